@@ -19,7 +19,7 @@ use phoenixmldb_proto::v1::{
     ListContainersRequest, ListContainersResponse, ListDocumentsRequest, ListDocumentsResponse, ListQueriesRequest,
     ListQueriesResponse, PrepareBulkUpdateRequest, PrepareBulkUpdateResponse, PutDocumentRequest, PutDocumentResponse,
     PutDocumentsRequest, PutDocumentsResponse, QuerySummary, RenameContainerRequest, RenameContainerResponse,
-    RunBulkUpdateRequest,
+    RunBulkUpdateRequest, UpdateContainerRequest, UpdateContainerResponse,
 };
 use std::collections::VecDeque;
 use std::io::ErrorKind;
@@ -155,6 +155,13 @@ impl ContainerService for Node {
         &self,
         _: Request<ListContainersRequest>,
     ) -> Result<Response<ListContainersResponse>, Status> {
+        unused()
+    }
+
+    async fn update_container(
+        &self,
+        _: Request<UpdateContainerRequest>,
+    ) -> Result<Response<UpdateContainerResponse>, Status> {
         unused()
     }
 

@@ -80,6 +80,12 @@ impl Client {
         Self { inner: self.inner.clone(), options, retries_without_quorum: true }
     }
 
+    /// A clone with a longer request timeout, for a call that a node holds on purpose.
+    pub(crate) fn with_extra_time(&self, extra: Duration) -> Self {
+        let request_timeout = self.options.request_timeout.saturating_add(extra);
+        Self { options: Arc::new(ClusterClientOptions { request_timeout, ..self.options().clone() }), ..self.clone() }
+    }
+
     /// Makes the client return `NO_QUORUM` without further retries once every node that it can reach has reported that
     /// it is cut off from the majority. This suits interactive programs.
     #[must_use]
@@ -134,6 +140,20 @@ impl Client {
         self.attempt_erased(None, Effect::None, call).await
     }
 
+    /// Like [`Client::run_on`], beginning with the preferred node if it is healthy.
+    pub(crate) async fn run_preferring<T, F, Fut>(
+        &self,
+        preferred: Option<&str>,
+        call: F,
+    ) -> Result<(T, String), ClientError>
+    where
+        T: Send + 'static,
+        F: Fn(Channel) -> Fut + Send + Sync,
+        Fut: Future<Output = Result<T, tonic::Status>> + Send,
+    {
+        self.attempt_erased(preferred, Effect::None, call).await
+    }
+
     /// Like [`Client::run`], for a write with a number.
     ///
     /// Refusal: `OUTCOME_UNKNOWN`, when an earlier attempt may have been applied, and the last answer does not tell.
@@ -160,7 +180,7 @@ impl Client {
         Duration::from_millis(REQUEST_DEADLINE_MS_MAX)
     }
 
-    /// Like [`Client::run_write`], for a call that creates or deletes a container.
+    /// Like [`Client::run_write`], for a call that creates, changes or deletes a container.
     pub(crate) async fn run_on_container<T, F, Fut>(&self, call: F) -> Result<T, ClientError>
     where
         T: Send + 'static,

@@ -9,11 +9,12 @@ use phoenixmldb_proto::PublicError;
 use phoenixmldb_proto::v1::container_service_client::ContainerServiceClient;
 use phoenixmldb_proto::v1::document_service_client::DocumentServiceClient;
 use phoenixmldb_proto::v1::{
-    self, Consistency, ContainerInfo, ContainerOptions, CreateContainerRequest, CreateContainerResponse,
-    DeleteContainerRequest, DeleteDocumentRequest, DeleteDocumentResponse, DocumentExistsRequest,
-    DocumentExistsResponse, DocumentFormat, DocumentInfo, GetContainerRequest, GetDocumentResponse,
-    GetDocumentsRequest, GetDocumentsResponse, ListContainersRequest, ListDocumentsRequest, ListDocumentsResponse,
-    Metadata, PutDocumentRequest, PutDocumentResponse, PutDocumentsRequest, PutResult, RenameContainerRequest,
+    self, Consistency, ContainerInfo, ContainerOptions, ContainerSettings, CreateContainerRequest,
+    CreateContainerResponse, DeleteContainerRequest, DeleteDocumentRequest, DeleteDocumentResponse,
+    DocumentExistsRequest, DocumentExistsResponse, DocumentFormat, DocumentInfo, GetContainerRequest,
+    GetDocumentResponse, GetDocumentsRequest, GetDocumentsResponse, ListContainersRequest, ListDocumentsRequest,
+    ListDocumentsResponse, Metadata, PutDocumentRequest, PutDocumentResponse, PutDocumentsRequest, PutResult,
+    RenameContainerRequest, UpdateContainerRequest,
 };
 use phoenixmldb_types::Code;
 use phoenixmldb_types::limits::{DOCUMENT_BYTES_MAX, STREAMED_DOCUMENT_BYTES_MAX};
@@ -74,8 +75,8 @@ pub struct ReadOptions {
     /// Read consistency. If unspecified, a shard without a quorum returns its last replicated state and marks the
     /// response as stale.
     pub consistency: Consistency,
-    /// Read the document as of this timestamp, at most 20 minutes in the past. Older timestamps fail with
-    /// `TIMESTAMP_TOO_OLD`.
+    /// Read the document as of this timestamp, within the last 20 minutes or the container's history. Older
+    /// timestamps fail with `TIMESTAMP_TOO_OLD`.
     pub at_timestamp: Option<u64>,
     /// The document's shard key, for a container with a shard key path. It routes the read directly to the shard,
     /// avoiding a name lookup.
@@ -95,7 +96,7 @@ pub struct ListOptions {
     pub page_token: String,
     /// Read consistency, as in [`ReadOptions`].
     pub consistency: Consistency,
-    /// List the documents as of this timestamp, at most 20 minutes in the past.
+    /// List the documents as of this timestamp, within the last 20 minutes or the container's history.
     pub at_timestamp: Option<u64>,
 }
 
@@ -192,6 +193,24 @@ impl Client {
             async move { Ok(containers(channel).rename_container(request).await?.into_inner().container) }
         });
         Ok(renamed.await?.unwrap_or_default())
+    }
+
+    /// Changes the settings that are `Some`, and keeps the others; `Some(0)` turns one off. Like
+    /// [`Client::put_document_with`], the request is applied at most once.
+    ///
+    /// Errors: `CONTAINER_NOT_FOUND`; `INVALID_ARGUMENT` for a period below one second or above 100 years; `UNSUPPORTED` if
+    /// the node runs release 0.3.0 or older.
+    pub async fn update_container(
+        &self,
+        name: &str,
+        settings: ContainerSettings,
+    ) -> Result<ContainerInfo, ClientError> {
+        let message = UpdateContainerRequest { name: name.to_owned(), settings: Some(settings), call_id: call_id() };
+        let updated = self.run_on_container(|channel| {
+            let request = self.request(message.clone());
+            async move { Ok(containers(channel).update_container(request).await?.into_inner().container) }
+        });
+        Ok(updated.await?.unwrap_or_default())
     }
 
     /// The leader of the document's shard, if the options send reads to leaders.
@@ -479,7 +498,7 @@ impl Client {
     /// Lists one page of documents, sorted by name. The response's `next_page_token` selects the next page and is empty
     /// on the last page. All pages read the same snapshot.
     ///
-    /// Errors: `TIMESTAMP_TOO_OLD` more than 20 minutes after the first page.
+    /// Errors: `TIMESTAMP_TOO_OLD` more than 20 minutes after the first page, unless the container has a longer history.
     pub async fn list_documents(
         &self,
         container: &str,

@@ -27,6 +27,7 @@
 //! | [`documents`], [`indexes`], [`query`], [`admin`], [`access`] | requests, by topic |
 //! | [`transaction`] | atomic changes to multiple documents |
 //! | [`bulk`] | updates of any number of documents, in resumable batches |
+//! | [`changes`], [`versions`] | the change feed of a container, and the history of a document |
 //! | [`streams`] | streaming for documents of up to 1 GiB |
 //! | [`options`], `connection_string` | configuration and connection strings |
 //! | [`error`] | error types |
@@ -56,6 +57,7 @@ pub mod admin;
 mod attempt;
 pub mod binary;
 pub mod bulk;
+pub mod changes;
 mod client;
 mod confirmed;
 mod connection;
@@ -84,9 +86,12 @@ mod statistics;
 pub mod streams;
 pub mod transaction;
 pub mod transfer;
+pub mod versions;
 
 #[cfg(test)]
 mod attempts_test;
+#[cfg(test)]
+mod changes_test;
 #[cfg(test)]
 mod discovery_test;
 

@@ -76,7 +76,7 @@ impl Backoff {
     }
 }
 
-fn with_jitter(wait: Duration) -> Duration {
+pub(crate) fn with_jitter(wait: Duration) -> Duration {
     let percent = rand::rng().random_range(100 - JITTER_PERCENT..=100 + JITTER_PERCENT);
     wait.saturating_mul(percent) / 100
 }

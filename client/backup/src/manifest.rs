@@ -88,6 +88,11 @@ pub struct Container {
     pub strip_whitespace: bool,
     pub shard_key_path: Option<String>,
     pub indexes: Vec<String>,
+    /// How long replaced versions are retained. The versions themselves are not in the archive.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub history_ms: Option<u64>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub expire_after_ms: Option<u64>,
     pub documents: u64,
     /// Size of the documents' texts, as they were put.
     pub bytes: u64,

@@ -32,6 +32,8 @@ fn container(name: &str, id: u64, documents: &[Document]) -> Container {
         strip_whitespace: false,
         shard_key_path: Some("/order/@customer".into()),
         indexes: vec!["total".into(), "@status".into()],
+        history_ms: None,
+        expire_after_ms: None,
         documents: documents.len() as u64,
         bytes: documents.iter().map(|document| document.content.len() as u64).sum(),
         layers: Vec::new(),

@@ -29,7 +29,7 @@ pub const COMMANDS: &[Row] = &[
     row::<config::Config>("config", &["ChangeSettings"]),
     row::<container::Container>(
         "container",
-        &["CreateContainer", "ListContainers", "GetContainer", "RenameContainer", "DeleteContainer"],
+        &["CreateContainer", "ListContainers", "GetContainer", "UpdateContainer", "RenameContainer", "DeleteContainer"],
     ),
     row::<index::Index>("index", &["CreateIndex", "DropIndex", "ListIndexes", "RebuildIndexes", "GetCluster"]),
     row::<put::Put>("put", &["PutDocument"]),
@@ -39,6 +39,9 @@ pub const COMMANDS: &[Row] = &[
         &["GetDocument", "BeginTransaction", "TransactionSetMetadata", "CommitTransaction"],
     ),
     row::<ls::Ls>("ls", &["ListContainers", "ListDocuments"]),
+    row::<watch::Watch>("watch", &["ListChanges"]),
+    row::<history::History>("history", &["ListVersions"]),
+    row::<revert::Revert>("revert", &["ListVersions", "GetDocument", "PutDocument"]),
     row::<import::Import>("import", &["PutDocument"]),
     row::<export::Export>("export", &["ListContainers", "ListDocuments", "GetDocuments", "GetDocument"]),
     row::<backup::Backup>(
@@ -125,6 +128,9 @@ pub const GROUPS: &[(&str, &[&str])] = &[
             "mv",
             "rm",
             "metadata",
+            "history",
+            "revert",
+            "watch",
             "import",
             "export",
             "query",

@@ -46,6 +46,12 @@ impl CliError {
     }
 }
 
+/// Whether a node of an earlier release is in the way. Such a node demands `admin` for a call that it does not know.
+pub(crate) fn needs_upgrade(error: &ClientError) -> bool {
+    let ClientError::Refused { error, .. } = error else { return false };
+    matches!(error.code, Code::Unsupported | Code::Refused) || error.get("needs") == Some("admin")
+}
+
 /// The exit code for a refusal of the cluster.
 fn exit(code: Code) -> Exit {
     match code {

@@ -11,7 +11,8 @@ use std::time::Duration;
 /// failovers of the timestamp oracle and a slow response add.
 const DIFFERENCE_MS_MAX: u64 = 30_000;
 
-/// Age up to which a time is assumed to come from this machine's clock, in milliseconds: longer than history is retained.
+/// Age up to which a time is assumed to come from this machine's clock, in milliseconds. An older one is more
+/// likely to come from `history` or a calendar.
 const RECENT_MS: u64 = 3_600_000;
 
 /// Longest wait for the database's time, in milliseconds. Stale reads must work without the timestamp oracle.
@@ -43,7 +44,7 @@ fn compare(local_ms: u64, database_ms: u64) -> Result<(), CliError> {
         difference_ms / 1_000
     );
     Err(CliError::new(Exit::Failed, why)
-        .next("pass a version to --at, and check the clocks: phoenixmldb-cluster status"))
+        .next("pass a version instead of a time, and check the clocks: phoenixmldb-cluster status"))
 }
 
 #[cfg(test)]

@@ -9,6 +9,7 @@ use phoenixmldb_cli::args::{COMMANDS, grammar};
 use phoenixmldb_cli::command::Row;
 use phoenixmldb_proto::admin::ContainerView;
 use phoenixmldb_proto::admin::cluster_service_server::ClusterServiceServer;
+use phoenixmldb_proto::v1::change_service_server::ChangeServiceServer;
 use phoenixmldb_proto::v1::container_service_server::ContainerServiceServer;
 use phoenixmldb_proto::v1::document_service_server::DocumentServiceServer;
 use phoenixmldb_proto::v1::index_service_server::IndexServiceServer;
@@ -48,6 +49,7 @@ async fn recording(calls: Calls) -> String {
         .add_service(ClusterServiceServer::new(Cluster(cluster, vec![check(0), check(7)])))
         .add_service(DocumentServiceServer::new(DocumentNode))
         .add_service(ContainerServiceServer::new(DocumentNode))
+        .add_service(ChangeServiceServer::new(DocumentNode))
         .add_service(IndexServiceServer::new(DocumentNode))
         .add_service(TransactionServiceServer::new(DocumentNode));
     tokio::spawn(services.serve_with_incoming(connections));

@@ -11,6 +11,7 @@ use crate::node::queries::RunningQueries;
 use crate::node::{DocumentNode, serve};
 use phoenixmldb_proto::admin::cluster_service_server::ClusterServiceServer;
 use phoenixmldb_proto::admin::{ClusterSnapshot, ShardCheck};
+use phoenixmldb_proto::v1::change_service_server::ChangeServiceServer;
 use phoenixmldb_proto::v1::container_service_server::ContainerServiceServer;
 use phoenixmldb_proto::v1::document_service_server::DocumentServiceServer;
 use phoenixmldb_proto::v1::index_service_server::IndexServiceServer;
@@ -47,6 +48,7 @@ async fn fixed(cluster: ClusterSnapshot, checks: Vec<ShardCheck>) -> String {
 async fn documents() {
     let services = Server::builder().add_service(DocumentServiceServer::new(DocumentNode));
     let services = services.add_service(ContainerServiceServer::new(DocumentNode));
+    let services = services.add_service(ChangeServiceServer::new(DocumentNode));
     let services = services.add_service(IndexServiceServer::new(DocumentNode));
     let services = services.add_service(QueryServiceServer::new(RunningQueries));
     let at = serve(services.add_service(TransactionServiceServer::new(DocumentNode))).await;

@@ -36,6 +36,8 @@ pub const CALLS: &[(&str, &[(&str, Need)])] = &[
             ("GetContainer", container(&[])),
             ("ListContainers", Need::Login),
             ("DeleteContainer", container(&[Container])),
+            // Setting an expiry needs `delete` too.
+            ("UpdateContainer", container(&[Container])),
             // On both names. Grants go by name, so with less a rename could reveal, plant or remove documents.
             ("RenameContainer", container(&[Get, Put, Delete, Query, Container])),
         ],
@@ -53,6 +55,14 @@ pub const CALLS: &[(&str, &[(&str, Need)])] = &[
             ("DocumentExists", container(&[Get])),
             ("DeleteDocument", container(&[Delete])),
             ("ListDocuments", container(&[Get])),
+        ],
+    ),
+    (
+        "phoenixmldb.v1.ChangeService",
+        &[
+            // A filter needs `query` too.
+            ("ListChanges", container(&[Get])),
+            ("ListVersions", container(&[Get])),
         ],
     ),
     (

@@ -13,7 +13,7 @@ use crate::refusal::Refusal;
 use crate::split_goal::PlannedSplit;
 use crate::{
     access, balancing, certificates, controllers, indexes, lost_disks, maintenance, moving, nodes, placing, renames,
-    restores, settings, splitting,
+    restores, retention, settings, splitting,
 };
 use phoenixmldb_types::generation::{FIRST_PUBLISHED_GENERATION, Feature};
 use phoenixmldb_types::{ContainerId, ContainerOptions, GroupId, IndexChanges, MapContainer, Settings};
@@ -97,6 +97,7 @@ fn change(state: &mut ClusterState, command: &Command) -> Result<Outcome, Refusa
                 indexes,
                 index_changes,
                 original_name: None,
+                retention: Default::default(),
             };
             state.next_container += 1;
             state.version += 1;
@@ -118,6 +119,7 @@ fn change(state: &mut ClusterState, command: &Command) -> Result<Outcome, Refusa
             Ok(Outcome::ContainerDeleted(Some(deleted.id)))
         }
         Command::RenameContainer { name, new_name, now_ms, .. } => renames::rename(state, name, new_name, *now_ms),
+        Command::UpdateContainer { name, change, now_ms, .. } => retention::change(state, name, *change, *now_ms),
         Command::ReleaseNames { map_version } => Ok(renames::release(state, *map_version)),
         Command::NodeStateChanged { node, state: new, reason, now_ms } => {
             nodes::node_state_changed(state, node, *new, reason, *now_ms)

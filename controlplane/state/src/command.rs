@@ -8,7 +8,7 @@ use crate::split_goal::SplitGoal;
 use phoenixmldb_types::shard_map::Replica;
 use phoenixmldb_types::{
     CallId, ClusterId, ContainerId, ContainerName, Epoch, GroupId, Index, IndexChange, MapNode, NodeName,
-    SecurityLevel, Settings, ShardId, ShardKeyPath, UnfinishedRestore,
+    RetentionChange, SecurityLevel, Settings, ShardId, ShardKeyPath, UnfinishedRestore,
 };
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
@@ -220,6 +220,14 @@ pub enum Command {
     },
     /// Every data node has stored this version of the cluster map, so the names that were vacated up to it are free.
     ReleaseNames { map_version: u64 },
+    /// Changes the history or expiry of a container.
+    UpdateContainer {
+        name: ContainerName,
+        change: RetentionChange,
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        call_id: Option<CallId>,
+        now_ms: u64,
+    },
     /// An operator asks for splits. The control leader begins them one by one.
     RequestSplit { goal: SplitGoal, now_ms: u64 },
     /// Plans the children of a shard. The shard's leader does the rest.
@@ -334,6 +342,7 @@ impl Command {
             Self::ChangeAccess { .. } => 9,
             Self::BeginRestore { .. } | Self::EndRestore { .. } => 11,
             Self::RenameContainer { .. } | Self::ReleaseNames { .. } => 11,
+            Self::UpdateContainer { .. } => 12,
             Self::RequestSplit { .. } | Self::BeginSplit { .. } | Self::CancelSplit { .. } | Self::EndSplit { .. } => {
                 12
             }
@@ -346,6 +355,7 @@ impl Command {
             Self::CreateContainer { call_id, .. }
             | Self::DeleteContainer { call_id, .. }
             | Self::RenameContainer { call_id, .. }
+            | Self::UpdateContainer { call_id, .. }
             | Self::ChangeIndexes { call_id, .. } => *call_id,
             Self::Form { .. }
             | Self::Register { .. }

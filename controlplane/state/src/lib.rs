@@ -25,6 +25,7 @@
 //! | `balancing` | commands about evening out the nodes |
 //! | `certificates` | commands about how closed the cluster is, and whose certificates count |
 //! | `maintenance` | commands about nodes that others do without for a while |
+//! | `retention` | the command that changes the history and expiry of a container |
 //! | [`renames`] | commands that rename containers and release their previous names |
 //! | `restores` | commands that mark the containers of an unfinished restore |
 //! | `access`, `access_change` | commands about users, roles and keys |
@@ -62,6 +63,7 @@ mod placing;
 pub mod refusal;
 pub mod renames;
 mod restores;
+mod retention;
 pub mod settings;
 mod split_goal;
 mod splitting;

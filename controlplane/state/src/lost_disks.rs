@@ -7,7 +7,7 @@ use crate::node_state::Level;
 use crate::outcome::Outcome;
 use crate::placing::check_replicas;
 use crate::refusal::Refusal;
-use phoenixmldb_types::{GroupId, NodeName};
+use phoenixmldb_types::{Feature, GroupId, NodeName};
 
 /// The node whose lost disk has this name: `node3` for `node3-old` and `node3-old2`.
 #[must_use]
@@ -50,6 +50,9 @@ pub(crate) fn accept_data_loss(
             "shard {} does not exist or would not have exactly one replica",
             wrong.shard
         )));
+    }
+    if state.cluster_generation() >= Feature::Changes.generation() {
+        state.shards.data_lost_ms = Some(state.shards.data_lost_ms.map_or(now_ms, |last| now_ms.max(last + 1)));
     }
     for Arrangement { shard, replicas } in shards {
         let Some(copy) = replicas.first() else { continue };

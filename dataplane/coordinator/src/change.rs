@@ -152,6 +152,7 @@ mod tests {
             indexes: Default::default(),
             index_changes: Default::default(),
             original_name: Some(name("staging")),
+            retention: Default::default(),
         }]);
         let found = |id: u64, known_as: &str| {
             let key = DocumentKey { container: ContainerId(id), name: DocumentName::parse("o1.xml").unwrap() };

@@ -2,7 +2,9 @@
 
 use async_trait::async_trait;
 use phoenixmldb_protocol::error::CoordinatorError;
-use phoenixmldb_types::{CallId, ContainerId, ContainerName, ContainerOptions, IndexChange, MapContainer};
+use phoenixmldb_types::{
+    CallId, ContainerId, ContainerName, ContainerOptions, IndexChange, MapContainer, RetentionChange,
+};
 
 /// Changes containers in the control plane. Attempts with the same `call_id` change it once and get the same answer.
 #[async_trait]
@@ -31,6 +33,14 @@ pub trait ControlPlane: Send + Sync + 'static {
         &self,
         name: &ContainerName,
         new_name: &ContainerName,
+        call_id: Option<CallId>,
+    ) -> Result<MapContainer, CoordinatorError>;
+
+    /// Changes the settings of a container, and returns it.
+    async fn update_container(
+        &self,
+        name: &ContainerName,
+        change: RetentionChange,
         call_id: Option<CallId>,
     ) -> Result<MapContainer, CoordinatorError>;
 

@@ -5,7 +5,7 @@
 
 use crate::change::{DocumentKey, Write};
 use crate::control_plane::ControlPlane;
-use crate::limits::{ELECTION_WAIT_MS_MAX, QUERIES_MAX, READ_QUORUM_WAIT_MS};
+use crate::limits::{ELECTION_WAIT_MS_MAX, FEED_PAGES_BYTES_MAX, QUERIES_MAX, READ_QUORUM_WAIT_MS};
 use crate::query::compiled::CompiledQuery;
 use crate::query_cache::QueryCache;
 use crate::query_memory::QueryAdmission;
@@ -19,7 +19,7 @@ use parking_lot::Mutex;
 use phoenixmldb_access::{Call, Permission, Permissions};
 use phoenixmldb_protocol::error::CoordinatorError;
 use phoenixmldb_protocol::kept_trees::KeptTrees;
-use phoenixmldb_protocol::memory_pool::MemoryReservation;
+use phoenixmldb_protocol::memory_pool::{MemoryPool, MemoryReservation};
 use phoenixmldb_protocol::transport::{Read, ReadConsistency, ShardTransport, TransportError};
 use phoenixmldb_shard::{Change, Outcome, ShardCommand};
 use phoenixmldb_types::idempotency::IdempotencyKey;
@@ -43,6 +43,7 @@ pub struct Coordinator {
     transactions: Arc<TransactionTable>,
     transaction_bytes_max: u64,
     queries: QueryAdmission,
+    feed_memory: Arc<MemoryPool>,
     spill_space: Option<Arc<SpillSpace>>,
     running_queries: Arc<RunningQueries>,
     slow_queries: Arc<SlowQueries>,
@@ -74,6 +75,7 @@ impl Coordinator {
             transactions: Arc::default(),
             transaction_bytes_max: TRANSACTION_BYTES_MAX,
             queries: QueryAdmission::default(),
+            feed_memory: MemoryPool::new("change feeds", FEED_PAGES_BYTES_MAX),
             spill_space: None,
             running_queries: Arc::default(),
             slow_queries: Arc::default(),
@@ -106,6 +108,16 @@ impl Coordinator {
     #[must_use]
     pub fn with_queries_bytes_max(self, bytes: u64) -> Self {
         Self { queries: QueryAdmission::new(QUERIES_MAX, bytes), ..self }
+    }
+
+    /// Sets another bound on the pages that consumers of change feeds have yet to receive, in bytes.
+    #[must_use]
+    pub fn with_feed_bytes_max(self, bytes: u64) -> Self {
+        Self { feed_memory: MemoryPool::new("change feeds", bytes), ..self }
+    }
+
+    pub(crate) fn feed_memory(&self) -> MemoryReservation {
+        self.feed_memory.reservation()
     }
 
     /// Lets large sorts spill to unnamed temporary files in this directory.

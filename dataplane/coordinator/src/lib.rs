@@ -13,6 +13,7 @@
 //! | `query/` | queries, from their text to their results |
 //! | `transactions/` | transactions, from their beginning to their commit on several shards |
 //! | `documents/` | single documents: put, get, delete, list; containers |
+//! | `feed/` | the change feed of a container |
 //! | `coordinator.rs` | the type [`Coordinator`]: what it holds, how it finds containers and asks shards |
 //! | `change.rs` | what a write changes, and on which shards |
 //! | `shards/` | the way to a shard: which one, who leads, how often it is asked |
@@ -38,6 +39,7 @@ mod control_plane;
 mod coordinator;
 pub mod crash_point;
 pub mod documents;
+mod feed;
 mod fingerprint;
 mod generation;
 pub mod limits;
@@ -53,7 +55,9 @@ mod transactions;
 pub use control_plane::ControlPlane;
 pub use coordinator::Coordinator;
 pub use documents::list::{ListRequest, Listed};
+pub use documents::versions::{VersionsPage, VersionsRequest};
 pub use documents::{DeleteRequest, DocumentInfo, GetRequest, NewDocument, PutRequest, PutResult, ReadAnswer};
+pub use feed::{FeedEvent, FeedPage, FeedRequest, FeedStart};
 pub use phoenixmldb_protocol::error::CoordinatorError;
 pub use phoenixmldb_protocol::transport::{
     Isolation, OpenTransaction, Read, ReadConsistency, ShardTransport, TransportError,

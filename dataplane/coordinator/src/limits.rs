@@ -306,3 +306,27 @@ pub const BULK_PROGRESS_MS: u64 = 1_000;
 
 /// Shortest pause before the child of a split is asked again whether it is open, in milliseconds: about one log entry.
 pub(crate) const OPENING_POLL_MS: u64 = 4;
+
+/// Longest wait of a change feed for its first event, in milliseconds: proxies commonly end a silent request after that.
+pub const FEED_WAIT_MS_MAX: u64 = 60_000;
+
+/// Pause of a waiting change feed, in milliseconds: a quarter of the time between two resolved timestamps.
+pub const FEED_POLL_MS: u64 = 250;
+
+/// How long a change feed retries a shard, in milliseconds: an election, and the first resolved timestamp after it.
+pub const FEED_RETRY_MS_MAX: u64 = 3_000;
+
+/// Documents after which a page of a change feed ends if it has to read them, in bytes: such a page usually fits into the
+/// 4 MiB that gRPC libraries accept by default.
+pub const FEED_PAGE_BYTES: u64 = 2 << 20;
+
+/// Largest document whose content a change feed includes, in bytes: larger ones are better read as a stream.
+pub const FEED_CONTENT_BYTES_MAX: u64 = 16 << 20;
+
+/// Memory for the pages of all change feeds of a node, in bytes: over a hundred full pages. It is separate from that of
+/// queries, which consumers that stop reading must not starve.
+pub const FEED_PAGES_BYTES_MAX: u64 = 1 << 30;
+
+/// Page of a change feed that needs none of that memory, in bytes: about what its connection takes anyway. Consumers that
+/// keep up are thus not held back by those that do not.
+pub const FEED_UNRESERVED_BYTES_MAX: u64 = 256 << 10;

@@ -9,6 +9,7 @@ use phoenixmldb_coordinator::{
     ControlPlane, Coordinator, CoordinatorError, OpenTransaction, QueryRequest, Read, ReadConsistency, ResultPart,
     Router, ShardTransport, TransportError,
 };
+use phoenixmldb_protocol::changes::{ShardChanges, ShardChangesRequest, ShardVersions, ShardVersionsRequest};
 use phoenixmldb_protocol::items::ResultItem;
 use phoenixmldb_protocol::query_info::QueryInfo;
 use phoenixmldb_protocol::transport::{
@@ -21,7 +22,7 @@ use phoenixmldb_store::EncodedDocument;
 use phoenixmldb_types::shard_map::{Epoch, HashRange, Replica, Shard, ShardMap};
 use phoenixmldb_types::{
     CallId, ClusterId, ClusterMap, Code, ContainerId, ContainerName, ContainerOptions, DocumentName, IndexChange,
-    IndexKey, MapContainer, MapNode, NodeName, RaftId, ShardId, Timestamp, TxnId,
+    IndexKey, MapContainer, MapNode, NodeName, RaftId, RetentionChange, ShardId, Timestamp, TxnId,
 };
 use phoenixmldb_xdm::ParseOptions;
 use phoenixmldb_xdm::atomic::Atomic;
@@ -86,6 +87,26 @@ impl ShardTransport for Shards {
         _: &phoenixmldb_protocol::transport::BatchReadRequest,
         _: Duration,
     ) -> Result<phoenixmldb_protocol::transport::BatchRead, TransportError> {
+        gone()
+    }
+
+    async fn changes(
+        &self,
+        _: &MapNode,
+        _: ShardId,
+        _: &ShardChangesRequest,
+        _: Duration,
+    ) -> Result<ShardChanges, TransportError> {
+        gone()
+    }
+
+    async fn versions(
+        &self,
+        _: &MapNode,
+        _: ShardId,
+        _: &ShardVersionsRequest,
+        _: Duration,
+    ) -> Result<ShardVersions, TransportError> {
         gone()
     }
 
@@ -290,6 +311,15 @@ impl ControlPlane for NoControl {
         Err(CoordinatorError::Forming { waiting: "there is no control plane".to_owned() })
     }
 
+    async fn update_container(
+        &self,
+        _: &ContainerName,
+        _: RetentionChange,
+        _: Option<CallId>,
+    ) -> Result<MapContainer, CoordinatorError> {
+        unreachable!("queries change no settings")
+    }
+
     async fn rename_container(
         &self,
         _: &ContainerName,
@@ -346,6 +376,7 @@ fn map() -> ClusterMap {
             indexes: Default::default(),
             index_changes: Default::default(),
             original_name: None,
+            retention: Default::default(),
         }],
         next_container: 2,
         removed: [].into(),

@@ -66,6 +66,7 @@ pub use fragment::{Access, AccessObserver, Invocation};
 pub use indexing::{IndexingError, SegmentSource, SegmentStep, postings_of};
 pub use metrics::Counters;
 pub use plan::AccessPath;
+pub use replica::feed::{FeedReader, FeedWindows, version_of};
 pub use replica::reader::{ReadyReplica, ShardReader, stored};
 pub use replica::repair::StoredVersion;
 pub use replica::state::{InstallGuard, RunningInstall, StateChanges, check_view};

@@ -274,3 +274,20 @@ pub const RANKED_HITS_GROWTH_FACTOR: usize = 8;
 
 /// Covers that a run keeps from the postings it reads, in bytes: those of [`POSTINGS_READ_MAX`] typical postings.
 pub const INLINE_COVERS_KEPT_BYTES_MAX: usize = 12 << 20;
+
+/// Containers for which a replica remembers how far its list of recent commits reaches, in containers: more than are written
+/// to at one time.
+pub const EVICTED_CONTAINERS_MAX: usize = 256;
+
+/// How long the result of a change feed's scan is kept unused, in milliseconds: longer than a consumer takes for a page.
+pub const FEED_WINDOW_IDLE_MS: u64 = 60_000;
+
+/// Scans for change feeds that run on a node at once, in scans: each takes a thread, and the memory of its result.
+pub const FEED_SCANS_MAX: usize = 2;
+
+/// Results of such scans that a node keeps, in windows: 16 consumers that catch up on 256 shards.
+pub const FEED_WINDOWS_MAX: usize = 4_096;
+
+/// Postings of earlier versions that count as one hit towards the cost of an index lookup, in postings: skipping them
+/// takes about as long as reading one document.
+pub const RETIRED_POSTINGS_PER_HIT: usize = 64;

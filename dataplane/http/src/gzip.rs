@@ -35,13 +35,16 @@ pub(crate) fn encode(mut response: Response, is_accepted: bool) -> Response {
         headers.insert(header::ETAG, tag);
     }
     response.map(|body| {
-        let start = Some((body.into_data_stream(), GzEncoder::new(Vec::new(), Compression::fast())));
+        let start = Some((body.into_data_stream(), GzEncoder::new(Vec::new(), Compression::fast()), None));
         Body::from_stream(futures::stream::try_unfold(start, |state| async move {
-            let Some((mut chunks, mut encoder)) = state else { return Ok(None) };
+            let Some((mut chunks, mut encoder, previous)) = state else { return Ok(None) };
+            // A chunk may hold a reservation of memory, which has to last until the connection asks for more.
+            drop(previous);
             let Some(chunk) = chunks.next().await else { return Ok(Some((encoder.finish()?, None))) };
-            encoder.write_all(&chunk?)?;
+            let chunk = chunk?;
+            encoder.write_all(&chunk)?;
             encoder.flush()?;
-            Ok::<_, axum::BoxError>(Some((std::mem::take(encoder.get_mut()), Some((chunks, encoder)))))
+            Ok::<_, axum::BoxError>(Some((std::mem::take(encoder.get_mut()), Some((chunks, encoder, Some(chunk))))))
         }))
     })
 }

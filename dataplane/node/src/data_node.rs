@@ -4,7 +4,7 @@
 
 use crate::automatic_indexes::AutomaticIndexes;
 use crate::limits::{GENERATION_PROBE_INTERVAL_MS, MESSAGE_BYTES_MAX, RECENT_COMMITS_BYTES_MAX};
-use crate::memory::{block_cache_bytes, buffered_bytes_max, queries_bytes_max, write_bytes_max};
+use crate::memory::{block_cache_bytes, buffered_bytes_max, feed_pages_bytes_max, queries_bytes_max, write_bytes_max};
 use crate::metrics::counters::NodeCounters;
 use crate::metrics::document_counts::DocumentCounts;
 use crate::metrics::export::NodeMetrics;
@@ -12,8 +12,8 @@ use crate::oracle_search::OracleSearch;
 use crate::reclaim::{DiskReclaimer, sweep_caches};
 use crate::replicas::{Replicas, ReplicasConfig};
 use crate::rpc::{
-    Admission, ContainerRpc, DocumentRpc, ForwardedRpc, ForwardingRpc, IndexRpc, QueryRpc, RestoreRpc, SeedRpc,
-    ShardRpc, TransactionRpc,
+    Admission, ChangeRpc, ContainerRpc, DocumentRpc, ForwardedRpc, ForwardingRpc, HeldResponses, IndexRpc, QueryRpc,
+    RestoreRpc, SeedRpc, ShardRpc, TransactionRpc,
 };
 use crate::timestamps::Timestamps;
 use crate::transport::{ClockGroup, Forwarder, NodeTransport, Peers};
@@ -21,6 +21,7 @@ use phoenixmldb_coordinator::{ControlPlane, Coordinator, Router, SpillSpace};
 use phoenixmldb_engine::{EngineLimits, RocksEngine};
 use phoenixmldb_proto::internal::forward_service_server::ForwardServiceServer;
 use phoenixmldb_proto::internal::seed_service_server::SeedServiceServer;
+use phoenixmldb_proto::v1::change_service_server::ChangeServiceServer;
 use phoenixmldb_proto::v1::container_service_server::ContainerServiceServer;
 use phoenixmldb_proto::v1::document_service_server::DocumentServiceServer;
 use phoenixmldb_proto::v1::index_service_server::IndexServiceServer;
@@ -131,6 +132,7 @@ impl DataNode {
             .with_spill_directory(config.data.clone())
             .with_transaction_bytes_max(transaction_bytes_max.min(write_bytes_max()))
             .with_buffered_bytes_max(buffered_bytes_max())
+            .with_feed_bytes_max(feed_pages_bytes_max())
             .with_slow_queries_from(config.slow_query)
             .with_kept_trees(replicas.kept_trees())
             .with_queries_bytes_max(queries_bytes_max());
@@ -214,6 +216,11 @@ impl DataNode {
             self.coordinator.clone(),
             self.counters.clone(),
         )));
+        routes.add_service(HeldResponses(ChangeServiceServer::new(ChangeRpc {
+            coordinator: self.coordinator.clone(),
+            clock: self.clock.clone(),
+            counters: self.counters.clone(),
+        })));
         routes.add_service(RestoreServiceServer::new(RestoreRpc::new(self.coordinator.clone(), self.replicas.clone())));
         routes.add_service(IndexServiceServer::new(IndexRpc::new(self.coordinator.clone(), self.counters.clone())));
         routes.add_service(

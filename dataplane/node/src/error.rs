@@ -103,6 +103,7 @@ pub(crate) fn public_error(error: &CoordinatorError) -> PublicError {
         | CoordinatorError::Deadline { .. }
         | CoordinatorError::DistortedTime { .. }
         | CoordinatorError::TooOld { .. }
+        | CoordinatorError::Cursor { .. }
         | CoordinatorError::TooManyResults { .. }
         | CoordinatorError::QueryLimit { .. }
         | CoordinatorError::BulkUpdate { .. }

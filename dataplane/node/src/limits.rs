@@ -376,6 +376,12 @@ pub const SPLIT_IMPORT_RETRY_MS: u64 = 50;
 /// How often a scanning split logs its position, in milliseconds: a new leader repeats at most this much work.
 pub const SPLIT_RECORD_INTERVAL_MS: u64 = 1_000;
 
+/// Undecided writes on a node from which a scanning split pauses, in writes: more than a light load has at once.
+pub const SPLIT_YIELD_WRITES_MIN: u64 = 8;
+
+/// Longest such pause, in multiples of the time that the last page took: a split must also finish on a busy node.
+pub const SPLIT_YIELD_FACTOR_MAX: u32 = 3;
+
 /// How long the replica of a shard that was split stays at least, in milliseconds: it tells nodes that have missed the
 /// newest map where to go.
 pub const RETIRED_KEPT_MS_MIN: u64 = 2_000;
@@ -386,3 +392,24 @@ pub const RETIRED_KEPT_MS_MAX: u64 = 600_000;
 /// How often an oversized shard is searched for a dominant shard key, in milliseconds: the search reads every version
 /// record, and its result changes slowly.
 pub const LARGEST_KEY_INTERVAL_MS: u64 = 300_000;
+
+/// Memory for the keys of change feeds that catch up, in bytes: one scan of a container then serves over a million events.
+pub const FEED_WINDOWS_BYTES_MAX: u64 = 128 << 20;
+
+/// Content in one page of a change feed, in bytes: a full page and the largest document that is included.
+pub const FEED_RESPONSE_BYTES_MAX: usize = 20 << 20;
+
+/// Longest time between two searches of a container for expired documents, in milliseconds: each reads all its keys.
+pub const EXPIRY_INTERVAL_MS_MAX: u64 = 300_000;
+
+/// How often a short expiry is enforced, or an idle history is trimmed, in times per period: at most a tenth late.
+pub const SWEEPS_PER_PERIOD: u64 = 10;
+
+/// Expired documents that a node deletes, in documents per second: they share its write rounds with clients.
+pub const EXPIRED_PER_S_MAX: u32 = 1_000;
+
+/// Expired documents that are deleted together, in documents: enough to share syncs, and a short delay for other writes.
+pub const EXPIRY_BATCH_DOCUMENTS: usize = 100;
+
+/// How long the deletion of an expired document may take, in milliseconds: an election. The next sweep retries it.
+pub const EXPIRY_DELETE_MS_MAX: u64 = 5_000;

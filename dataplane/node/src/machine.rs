@@ -9,10 +9,11 @@ use bytes::Bytes;
 use phoenixmldb_executor::StateChanges;
 use phoenixmldb_protocol::blocking::run_at_process_priority;
 use phoenixmldb_raft::{CommittedEntry, ReplicatedState, SnapshotReader, StateFault, blocking};
+use phoenixmldb_shard::age::Gaps;
 use phoenixmldb_shard::clock::ClockState;
 use phoenixmldb_shard::split::SplitCommand;
 use phoenixmldb_shard::txn::{TxnCommand, participant};
-use phoenixmldb_shard::{ShardCommand, apply};
+use phoenixmldb_shard::{ShardCommand, apply, meta};
 use phoenixmldb_store::apply_cache::ApplyCache;
 use phoenixmldb_store::keyspace::{self, MetaTag};
 use phoenixmldb_store::kv::Overlay;
@@ -44,7 +45,15 @@ impl ShardMachine {
     ) -> Result<Self, StateFault> {
         let installer = SnapshotInstaller::new(shard, kv.clone(), changes, folder);
         installer.resume()?;
-        Ok(Self { shard, kv, installer, cache: ApplyCache::default() })
+        let machine = Self { shard, kv, installer, cache: ApplyCache::default() };
+        machine.start_recording()?;
+        Ok(machine)
+    }
+
+    fn start_recording(&self) -> Result<(), StateFault> {
+        let last_commit = meta::timestamp(&*self.kv.snapshot(), self.shard, MetaTag::LastCommit);
+        self.installer.changes.start(last_commit.map_err(storage_fault("reading a shard's last commit"))?);
+        Ok(())
     }
 
     fn position_key(&self) -> Vec<u8> {
@@ -97,6 +106,7 @@ fn is_slow(command: &ShardCommand) -> bool {
         | ShardCommand::AdvanceResolved { .. }
         | ShardCommand::Configure { .. }
         | ShardCommand::Recall(_)
+        | ShardCommand::SetRetention(_)
         | ShardCommand::GiveUp { .. } => false,
     }
 }
@@ -166,7 +176,8 @@ impl ReplicatedState for ShardMachine {
 
     fn install(&mut self, chunks: Box<dyn SnapshotReader>, position: Bytes) -> Result<(), StateFault> {
         self.cache = ApplyCache::default();
-        self.installer.install(chunks, &position)
+        self.installer.install(chunks, &position)?;
+        self.start_recording()
     }
 }
 
@@ -186,6 +197,7 @@ impl ClockMachine {
         for (tag, value) in [(MetaTag::LastCommit, state.bound), (MetaTag::SafePoint, state.distorted_below)] {
             batch.put(Cf::Meta, keyspace::meta(CLOCK_PARTITION, tag), value.0.to_be_bytes().to_vec());
         }
+        batch.put(Cf::Meta, keyspace::meta(CLOCK_PARTITION, MetaTag::Retention), state.gaps.to_bytes());
         batch.put(Cf::Meta, keyspace::meta(CLOCK_PARTITION, MetaTag::Position), position.to_vec());
         self.kv.write(batch)
     }
@@ -201,7 +213,12 @@ pub(crate) fn clock_state(kv: &dyn Kv) -> Result<ClockState, KvError> {
         let value = bytes.as_ref().try_into().map(u64::from_be_bytes);
         value.map(Timestamp).map_err(|_| KvError::damaged("clock bound", "the value is not 8 bytes long"))
     };
-    Ok(ClockState { bound: read(MetaTag::LastCommit)?, distorted_below: read(MetaTag::SafePoint)? })
+    let gaps = view.get(Cf::Meta, &keyspace::meta(CLOCK_PARTITION, MetaTag::Retention))?.unwrap_or_default();
+    Ok(ClockState {
+        bound: read(MetaTag::LastCommit)?,
+        distorted_below: read(MetaTag::SafePoint)?,
+        gaps: Gaps::from_bytes(&gaps)?,
+    })
 }
 
 impl ReplicatedState for ClockMachine {

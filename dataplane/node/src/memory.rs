@@ -1,10 +1,10 @@
 //! Divides the memory of this process among queries, caches and writes.
 
 use crate::limits::{
-    BASE_MEMORY_BYTES, BLOCK_CACHE_BYTES_MAX, DECODED_BYTES_DEFAULT, MEMORY_PER_BLOCK_CACHE_BYTES, PUT_COPIES_MAX,
-    PUTS_BYTES_MAX, REQUEST_BODIES_BYTES_MAX,
+    BASE_MEMORY_BYTES, BLOCK_CACHE_BYTES_MAX, DECODED_BYTES_DEFAULT, FEED_WINDOWS_BYTES_MAX,
+    MEMORY_PER_BLOCK_CACHE_BYTES, PUT_COPIES_MAX, PUTS_BYTES_MAX, REQUEST_BODIES_BYTES_MAX,
 };
-use phoenixmldb_coordinator::limits::{BUFFERED_BYTES_MAX, QUERIES_BYTES_MAX};
+use phoenixmldb_coordinator::limits::{BUFFERED_BYTES_MAX, FEED_PAGES_BYTES_MAX, QUERIES_BYTES_MAX};
 use phoenixmldb_raft::host::{memory_bytes, memory_share};
 
 /// The memory left for requests and query caches, after [`BASE_MEMORY_BYTES`]. `None` if the system does not report
@@ -23,6 +23,18 @@ pub(crate) fn queries_bytes_max() -> u64 {
 #[must_use]
 pub(crate) fn decoded_bytes_max() -> u64 {
     spare_bytes().map_or(DECODED_BYTES_DEFAULT, |bytes| bytes / 8)
+}
+
+/// Bytes of the keys that are kept for change feeds that catch up: at most a sixteenth of the spare memory.
+#[must_use]
+pub(crate) fn feed_windows_bytes_max() -> usize {
+    spare_bytes().map_or(FEED_WINDOWS_BYTES_MAX, |bytes| FEED_WINDOWS_BYTES_MAX.min(bytes / 16)) as usize
+}
+
+/// Bytes of the pages that consumers of change feeds have yet to receive: at most a quarter of the spare memory.
+#[must_use]
+pub(crate) fn feed_pages_bytes_max() -> u64 {
+    spare_bytes().map_or(FEED_PAGES_BYTES_MAX, |bytes| FEED_PAGES_BYTES_MAX.min(bytes / 4))
 }
 
 /// Bytes that all puts in progress may hold together: at most half of the spare memory.

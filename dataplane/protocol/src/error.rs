@@ -147,6 +147,9 @@ pub enum CoordinatorError {
         /// The oldest timestamp that can still be read at.
         safe_point: u64,
     },
+    /// A change feed cannot start or continue where it was asked to.
+    #[error("{reason}")]
+    Cursor { code: Code, reason: String },
     /// The query has an error, or failed while it ran.
     #[error("{message}")]
     Query {
@@ -277,7 +280,7 @@ fn without(silent: &[String]) -> String {
 }
 
 /// Milliseconds since 1970 as `2026-03-01T12:00:00Z`.
-fn utc_text(ms: u64) -> String {
+pub fn utc_text(ms: u64) -> String {
     Atomic::DateTime(utc(ms), AtomicType::DateTime).to_str().to_string()
 }
 
@@ -379,7 +382,7 @@ impl CoordinatorError {
             Self::Overloaded { .. } => Code::Overloaded,
             Self::ShuttingDown => Code::ShuttingDown,
             Self::ReadOnly { .. } => Code::ReadOnly,
-            Self::Control { code, .. } => *code,
+            Self::Control { code, .. } | Self::Cursor { code, .. } => *code,
             Self::OlderRelease | Self::Internal { .. } => Code::Internal,
         }
     }
@@ -451,7 +454,17 @@ impl CoordinatorError {
             Self::Deadline { .. } => "increase --timeout or the deadline of the call",
             Self::ShuttingDown => "begin the transaction on another node, or after this one has restarted",
             Self::DistortedTime { .. } => "read at a version instead of a time of day",
-            Self::TooOld { .. } => "omit the timestamp, or use a later one",
+            Self::TooOld { .. } => {
+                "omit the timestamp, or use a later one; container set --history keeps versions longer"
+            }
+            Self::Cursor { code: Code::TimestampTooOld, .. } => {
+                "start again: export or list the container, and watch it with --since and that timestamp; container set \
+                 --history keeps changes longer"
+            }
+            Self::Cursor { .. } => {
+                "pass a cursor exactly as this container's feed returned it, or start again: export or list the container, \
+                 and watch it with --since and that timestamp"
+            }
             Self::TooManyResults { .. } => "raise max_results (--max-results), or truncate the result (--truncate)",
             Self::QueryKilled { documents_changed: 0 } => {
                 "contact the cluster operator before retrying: the query may have been slowing down other requests"

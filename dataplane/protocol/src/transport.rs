@@ -1,6 +1,7 @@
 //! What shards can be asked, and what they answer. The data node carries these calls over gRPC, and the simulation over
 //! its own network.
 
+use crate::changes::{ShardChanges, ShardChangesRequest, ShardVersions, ShardVersionsRequest};
 use crate::error::CoordinatorError;
 use crate::items::{ResultItem, Style};
 use crate::limits::PROJECTED_DOCUMENT_BYTES_MIN;
@@ -491,6 +492,24 @@ pub trait ShardTransport: Send + Sync + 'static {
         request: PageRequest<'_>,
         limit: Duration,
     ) -> Result<ShardPage, TransportError>;
+
+    /// Answered by any replica.
+    async fn changes(
+        &self,
+        node: &MapNode,
+        shard: ShardId,
+        request: &ShardChangesRequest,
+        limit: Duration,
+    ) -> Result<ShardChanges, TransportError>;
+
+    /// Answered by the leader.
+    async fn versions(
+        &self,
+        node: &MapNode,
+        shard: ShardId,
+        request: &ShardVersionsRequest,
+        limit: Duration,
+    ) -> Result<ShardVersions, TransportError>;
 
     /// Number of documents of a container on a shard, and the bytes of their texts: the newest, counted by the leader.
     async fn count(

@@ -3,7 +3,9 @@
 use phoenixmldb_node::{ControlPlane, CoordinatorError};
 use phoenixmldb_process::Link;
 use phoenixmldb_proto::PublicError;
-use phoenixmldb_types::{CallId, ContainerId, ContainerName, ContainerOptions, IndexChange, MapContainer};
+use phoenixmldb_types::{
+    CallId, ContainerId, ContainerName, ContainerOptions, IndexChange, MapContainer, RetentionChange,
+};
 
 pub(crate) struct Control(pub(crate) Link);
 
@@ -42,6 +44,15 @@ impl ControlPlane for Control {
         call_id: Option<CallId>,
     ) -> Result<MapContainer, CoordinatorError> {
         self.0.then_fetch_map(self.0.client().rename_container(name, new_name, call_id)).await.map_err(refused)
+    }
+
+    async fn update_container(
+        &self,
+        name: &ContainerName,
+        change: RetentionChange,
+        call_id: Option<CallId>,
+    ) -> Result<MapContainer, CoordinatorError> {
+        self.0.then_fetch_map(self.0.client().update_container(name, change, call_id)).await.map_err(refused)
     }
 
     async fn change_indexes(

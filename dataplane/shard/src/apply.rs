@@ -9,6 +9,7 @@ use crate::containers::{self, is_dropped};
 use crate::indexes;
 use crate::meta::{configuration, put_configuration, put_timestamp, raise_last_commit, timestamp};
 use crate::outcome::{Outcome, Refusal, Written};
+use crate::retention;
 use crate::safe_point;
 use crate::session;
 use crate::split::{self, SplitState};
@@ -74,6 +75,7 @@ pub fn apply(overlay: &mut Overlay<'_>, shard: ShardId, command: &ShardCommand) 
         ShardCommand::UpdateSegments(update) => {
             indexes::update_segments(overlay, shard, update).map(|()| Outcome::Done)
         }
+        ShardCommand::SetRetention(wanted) => retention::set(overlay, shard, *wanted).map(|()| Outcome::Done),
         ShardCommand::StartTallies => mvcc::start_tallies(overlay, shard).map(|()| Outcome::Done),
         ShardCommand::Upload(step) => uploads::apply(overlay, shard, step),
         ShardCommand::Recall(stamp) => Ok(session::earlier_answer(overlay, shard, stamp)?.unwrap_or(Outcome::Done)),

@@ -12,7 +12,8 @@
 //! Around a jump, timestamps do not tell when a write happened. The group records how far that *distortion* reaches, so
 //! that reads at such a time of day can be refused.
 
-use crate::limits::{CLOCK_AHEAD_MS_MAX, CLOCK_JUMP_MS, CLOCK_WINDOW_MS, GRANT_MAX};
+use crate::age::Gaps;
+use crate::limits::{CLOCK_AHEAD_MS_MAX, CLOCK_GAP_MS_MIN, CLOCK_JUMP_MS, CLOCK_WINDOW_MS, GRANT_MAX};
 use phoenixmldb_store::KvError;
 use phoenixmldb_store::codec::{Reader, Writer};
 use phoenixmldb_types::Timestamp;
@@ -20,12 +21,13 @@ use phoenixmldb_types::clock::offset_ms;
 use phoenixmldb_types::planted::{self, Bug};
 use std::time::Duration;
 
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct ClockState {
     /// Every timestamp that was ever given out is smaller.
     pub bound: Timestamp,
     /// Smaller timestamps may not match the time of day at which they were given out. Zero if there was no distortion.
     pub distorted_below: Timestamp,
+    pub gaps: Gaps,
 }
 
 const ENCODING: u8 = 1;
@@ -33,8 +35,8 @@ const ENCODING: u8 = 1;
 impl ClockState {
     /// The log entry that raises a replica to this state. Releases before 0.4.0 ignore what follows the bound.
     #[must_use]
-    pub fn to_command(self) -> Vec<u8> {
-        Writer::new().u8(ENCODING).u64(self.bound.0).u64(self.distorted_below.0).finish()
+    pub fn to_command(&self) -> Vec<u8> {
+        Writer::new().u8(ENCODING).u64(self.bound.0).u64(self.distorted_below.0).raw(&self.gaps.to_bytes()).finish()
     }
 
     /// Applies a log entry of [`ClockState::to_command`].
@@ -43,19 +45,22 @@ impl ClockState {
         reader.version(ENCODING)?;
         let bound = Timestamp(reader.u64()?);
         let distorted_below = if reader.is_empty() { Timestamp::ZERO } else { Timestamp(reader.u64()?) };
-        self.raise(Self { bound, distorted_below });
+        self.raise(Self { bound, distorted_below, gaps: Gaps::from_bytes(reader.rest())? });
         Ok(())
     }
 
-    /// Neither value ever falls.
+    /// Neither timestamp ever falls.
     fn raise(&mut self, to: Self) {
+        if to.bound >= self.bound && !to.gaps.is_empty() {
+            self.gaps = to.gaps;
+        }
         self.bound = self.bound.max(to.bound);
         self.distorted_below = self.distorted_below.max(to.distorted_below);
     }
 }
 
 /// The answer to a request for timestamps.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Grant {
     /// The first of the requested timestamps. The others follow without a gap.
     Given(Timestamp),
@@ -77,6 +82,10 @@ pub struct TimestampAllocator {
     is_distorted: bool,
     /// What [`ClockState::distorted_below`] must reach before the next timestamp is given out.
     distorted_below: Timestamp,
+    /// The same for [`ClockState::gaps`].
+    gaps: Gaps,
+    /// The time of the last timestamp minus the monotonic clock.
+    issued_offset_ms: Option<i64>,
 }
 
 impl TimestampAllocator {
@@ -86,11 +95,13 @@ impl TimestampAllocator {
         let start = if planted::on(Bug::ClockBelowBound) { Timestamp::ZERO } else { state.bound };
         Self {
             next: start,
-            state,
             reference: (start.ms(), monotonic),
             offset_ms: None,
             is_distorted: state.distorted_below == state.bound,
             distorted_below: state.distorted_below,
+            gaps: state.gaps.clone(),
+            issued_offset_ms: None,
+            state,
         }
     }
 
@@ -114,14 +125,28 @@ impl TimestampAllocator {
         let first = self.next.max(Timestamp(Timestamp::from_ms(now_ms).0 + Timestamp::ISSUED_LOGICAL_MIN));
         let after = Timestamp(first.0 + count);
         self.track_distortion(offset_ms(wall_ms, monotonic), now_ms - wall_ms, after);
+        self.track_gaps(now_ms, monotonic);
         let is_recorded = self.distorted_below <= self.state.distorted_below;
-        if after > self.state.bound || !is_recorded {
-            let bound = after.plus_ms(CLOCK_WINDOW_MS);
+        if after > self.state.bound || !is_recorded || self.gaps != self.state.gaps {
+            let bound = after.plus_ms(CLOCK_WINDOW_MS).max(self.state.bound);
             let distorted_below = if is_recorded { self.state.distorted_below } else { bound };
-            return Grant::RaiseTo(ClockState { bound, distorted_below });
+            return Grant::RaiseTo(ClockState { bound, distorted_below, gaps: self.gaps.clone() });
         }
         self.next = after;
         Grant::Given(first)
+    }
+
+    fn track_gaps(&mut self, now_ms: u64, monotonic: Duration) {
+        let offset = offset_ms(now_ms, monotonic);
+        let length_ms = match self.issued_offset_ms.replace(offset) {
+            Some(last) => u64::try_from(offset.saturating_sub(last)).unwrap_or(0),
+            None if self.state.bound == Timestamp::ZERO => 0,
+            // The last time that the previous leader is known to have measured.
+            None => now_ms.saturating_sub(self.state.bound.ms().saturating_sub(CLOCK_WINDOW_MS)),
+        };
+        if length_ms >= CLOCK_GAP_MS_MIN {
+            self.gaps.record(now_ms, length_ms);
+        }
     }
 
     /// A jump in either direction means that the clock was wrong before it or is wrong after it.
@@ -146,14 +171,14 @@ mod tests {
             steps in prop::collection::vec((0u8..4, 0u64..100_000, 1u32..50), 1..200)
         ) {
             let mut state = ClockState::default();
-            let mut allocator = TimestampAllocator::new(state, Duration::ZERO);
+            let mut allocator = TimestampAllocator::new(state.clone(), Duration::ZERO);
             let mut last = Timestamp::ZERO;
             let (mut now, mut monotonic) = (50_000u64, Duration::ZERO);
             for (kind, number, count) in steps {
                 match kind {
                     // A new leader, whose wall clock shows another time.
                     0 => {
-                        allocator = TimestampAllocator::new(state, monotonic);
+                        allocator = TimestampAllocator::new(state.clone(), monotonic);
                         now = number;
                     }
                     1 => now = number,
@@ -164,7 +189,7 @@ mod tests {
                             Grant::Given(first) => first,
                             Grant::RaiseTo(raised) => {
                                 state.apply(&raised.to_command()).unwrap();
-                                allocator.raised(state);
+                                allocator.raised(state.clone());
                                 let Grant::Given(first) = allocator.grant(count, now, monotonic) else {
                                     panic!("a raised bound is enough");
                                 };
@@ -188,7 +213,7 @@ mod tests {
 
     impl Leader {
         fn new(state: ClockState) -> Self {
-            Self { state, allocator: TimestampAllocator::new(state, Duration::ZERO) }
+            Self { state: state.clone(), allocator: TimestampAllocator::new(state, Duration::ZERO) }
         }
 
         fn at_bound(ms: u64) -> Self {
@@ -202,7 +227,7 @@ mod tests {
                     Grant::Given(first) => return first.ms(),
                     Grant::RaiseTo(raised) => self.state.apply(&raised.to_command()).unwrap(),
                 }
-                self.allocator.raised(self.state);
+                self.allocator.raised(self.state.clone());
             }
         }
 
@@ -275,7 +300,7 @@ mod tests {
     #[test]
     fn a_bound_never_falls_and_damage_is_an_error() {
         let mut state = ClockState::default();
-        let high = ClockState { bound: Timestamp(9), distorted_below: Timestamp(7) };
+        let high = ClockState { bound: Timestamp(9), distorted_below: Timestamp(7), gaps: Gaps::default() };
         state.apply(&high.to_command()).unwrap();
         // As releases before 0.4.0 write it.
         state.apply(&[1, 0, 0, 0, 0, 0, 0, 0, 4]).unwrap();

@@ -7,6 +7,7 @@ use crate::change::{SessionStamp, WriteOp};
 use crate::encoding::{ENCODING, read_document, read_list, write_document, write_documents};
 use crate::indexes::{IndexList, IndexPage};
 use crate::outcome::Outcome;
+use crate::retention::ContainerRetention;
 use crate::split::SplitCommand;
 use crate::txn::command::TxnCommand;
 use crate::uploads::UploadCommand;
@@ -72,6 +73,8 @@ pub enum ShardCommand {
     StartTallies,
     /// One step of splitting a shard, on the parent or on a child.
     Split(SplitCommand),
+    /// Sets the history and expiry of a container and raises its floor, unless the shard has newer settings.
+    SetRetention(ContainerRetention),
 }
 
 impl ShardCommand {
@@ -112,6 +115,7 @@ impl ShardCommand {
             Self::UpdateSegments(update) => update.write(writer.u8(13)).finish(),
             Self::StartTallies => writer.u8(14).finish(),
             Self::Split(step) => step.write(writer.u8(15)).finish(),
+            Self::SetRetention(retention) => retention.write(writer.u8(16)).finish(),
         }
     }
 
@@ -165,6 +169,7 @@ impl ShardCommand {
             13 => Self::UpdateSegments(SegmentUpdate::read(&mut reader)?),
             14 => Self::StartTallies,
             15 => Self::Split(SplitCommand::read(&mut reader)?),
+            16 => Self::SetRetention(ContainerRetention::read(&mut reader)?),
             kind => return Err(KvError::damaged("command", format!("unknown kind {kind}"))),
         };
         if reader.is_empty() { Ok(command) } else { Err(KvError::damaged("command", "unexpected trailing bytes")) }

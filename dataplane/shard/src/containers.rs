@@ -86,7 +86,7 @@ pub(crate) fn retain(
         }
         overlay.put(Cf::Meta, bound_key(shard), Writer::new().u8(FORMAT).u64(below.0).finish());
     }
-    forget_indexes(overlay, shard)?;
+    forget_settings(overlay, shard)?;
     // A document that is only prepared has a lock and no version yet.
     let mut present = mvcc::containers(overlay, shard, Cf::Write)?;
     present.extend(mvcc::containers(overlay, shard, Cf::Lock)?);
@@ -103,9 +103,10 @@ pub(crate) fn retain(
     Ok(())
 }
 
-/// Forgets the indexes of containers that the shard no longer serves.
-fn forget_indexes(overlay: &mut Overlay<'_>, shard: ShardId) -> Result<(), KvError> {
-    let keys = overlay.scan(Cf::Meta, keyspace::all_indexes(shard)).map(|pair| Ok(pair?.0));
+/// Forgets the indexes and the retention of containers that the shard no longer serves.
+fn forget_settings(overlay: &mut Overlay<'_>, shard: ShardId) -> Result<(), KvError> {
+    let ranges = [keyspace::all_indexes(shard), keyspace::all_retentions(shard)];
+    let keys = ranges.into_iter().flat_map(|range| overlay.scan(Cf::Meta, range)).map(|pair| Ok(pair?.0));
     for key in keys.collect::<Result<Vec<_>, KvError>>()? {
         let container = key.last_chunk().map(|number| ContainerId(u64::from_be_bytes(*number)));
         if let Some(container) = container

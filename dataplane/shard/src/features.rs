@@ -70,6 +70,7 @@ impl ShardCommand {
             Self::UpdateSegments(_) => Some(Feature::TextSegments),
             Self::StartTallies => Some(Feature::StoredTallies),
             Self::Split(_) => Some(Feature::ShardSplits),
+            Self::SetRetention(_) => Some(Feature::Retention),
             // A leader derives these from stored documents, and from indexes that the control plane has admitted by
             // the same generation.
             Self::CollectGarbage { .. } | Self::DefineIndexes(_) | Self::IndexDocuments(_) => None,

@@ -16,6 +16,8 @@
 //! | [`read`] | documents at a timestamp |
 //! | [`uploads`] | the blocks of a large document arrive in many entries |
 //! | [`safe_point`] | the oldest timestamp that can be read |
+//! | [`retention`] | containers with a longer history, or with an expiry |
+//! | [`age`] | how old a version certainly is, whatever clocks have done |
 //! | [`containers`] | a deleted container stays deleted |
 //! | [`clock`] | the clock group, which gives out timestamps |
 //! | [`snapshot`] | copies a shard to another replica |
@@ -29,6 +31,7 @@
 //! that the state is damaged, and the replica has to stop.
 #![allow(missing_docs)] // Only crates of this workspace import this one: a comment that repeats a name helps nobody.
 
+pub mod age;
 pub mod apply;
 pub mod change;
 pub mod clock;
@@ -42,6 +45,7 @@ pub mod limits;
 pub mod meta;
 pub mod outcome;
 pub mod read;
+pub mod retention;
 pub mod safe_point;
 pub mod session;
 pub mod snapshot;

@@ -85,3 +85,10 @@ pub const SPLIT_PAGE_KEYS_MAX: usize = 1_024;
 /// Memory for the keys that are written while a shard is copied, in bytes: about half a million keys. Beyond it the
 /// leader scans the shard for newer versions instead.
 pub const SPLIT_DIRTY_BYTES_MAX: usize = 64 * 1024 * 1024;
+
+/// Step of the timestamps beyond the monotonic clock that is recorded as a gap, in milliseconds: more than reading two
+/// clocks takes, and well below the shortest expiry.
+pub const CLOCK_GAP_MS_MIN: u64 = 250;
+
+/// Gaps that the oracle keeps apart, in gaps: each adds about ten bytes to its log entries.
+pub const CLOCK_GAPS_MAX: usize = 32;

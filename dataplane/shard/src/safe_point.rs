@@ -13,6 +13,7 @@
 
 use crate::limits::COLLECTED_VERSIONS_MAX;
 use crate::meta::{put_timestamp, timestamp};
+use crate::retention;
 use phoenixmldb_store::keyspace::{self, MetaTag};
 use phoenixmldb_store::kv::Overlay;
 use phoenixmldb_store::{KvError, Snapshot, version_gc};
@@ -39,7 +40,8 @@ pub(crate) fn advance(
     let mut left = COLLECTED_VERSIONS_MAX;
     for (container, name) in documents {
         let document = keyspace::document(shard, *container, name);
-        left -= version_gc::remove(overlay, &document, below, left)?;
+        let floor = retention::floor(overlay, shard, *container)?;
+        left -= version_gc::remove(overlay, &document, floor, left)?;
         if left == 0 {
             break;
         }

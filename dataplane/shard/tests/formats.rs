@@ -4,6 +4,7 @@
 //! data of an old one.
 
 use phoenixmldb_shard::indexes::{IndexList, IndexPage, IndexedDocument, ListedIndex};
+use phoenixmldb_shard::retention::ContainerRetention;
 use phoenixmldb_shard::split::{Fence, Import, Inheritance, Item, Progress, SplitCommand};
 use phoenixmldb_shard::txn::{Intent, ReadSet, TxnCommand, TxnStatus};
 use phoenixmldb_shard::uploads::UploadCommand;
@@ -14,7 +15,9 @@ use phoenixmldb_store::posting::{Posting, Postings};
 use phoenixmldb_store::references::{BlockReferences, BlockSource};
 use phoenixmldb_store::transfer::CopiedVersion;
 use phoenixmldb_store::{EncodedDocument, Placement};
-use phoenixmldb_types::{ContainerId, DocumentName, Epoch, HashRange, IndexKey, SessionId, ShardId, Timestamp, TxnId};
+use phoenixmldb_types::{
+    ContainerId, DocumentName, Epoch, HashRange, IndexKey, Retention, SessionId, ShardId, Timestamp, TxnId,
+};
 use std::fmt::Write;
 
 const TXN: TxnId = TxnId { anchor: ShardId(3), start_ts: Timestamp(0x10) };
@@ -112,6 +115,9 @@ fn commands_keep_their_bytes() {
         "01 09 0000000000000007 0000000000000002 01 00000002 0000000000000002 02 00",
     );
     check(&ShardCommand::StartTallies, "01 0E");
+    let settings = Retention { revision: 2, history_ms: 3, expire_after_ms: 4 };
+    let retention = ContainerRetention { container: ContainerId(1), settings, floor: Timestamp(5) };
+    check(&ShardCommand::SetRetention(retention), "01 10 0000000000000001 02 03 04 0000000000000005");
     let page = |last| IndexPage {
         container: ContainerId(7),
         version: 2,

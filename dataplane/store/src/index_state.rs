@@ -221,7 +221,7 @@ pub fn replace_postings(
     overlay.put(Cf::Block, keyspace::block(document, version, posting::LABEL), posting::encode(&written));
     mvcc::detach(overlay, document, commit_ts, Attachment::Backfill)?;
     let old: BTreeSet<Posting> = known.entries.difference(&postings.entries).cloned().collect();
-    inline_cover::clear(overlay, document, old.iter())?;
+    inline_cover::clear(overlay, document, old.iter(), None)?;
     // The version now has its new entries, so that only other versions keep an old one.
     for posting in unneeded_postings(overlay, document, old, &[])? {
         overlay.delete(Cf::Index, posting.key(document));

@@ -2,11 +2,12 @@
 //! lookup for each hit, neither of its version nor of its cover.
 //!
 //! ```text
-//!  value of a posting = nothing, or commit timestamp (u64) | cover
+//!  value of a posting = nothing, or commit timestamp (u64) | cover, or the timestamp (u64) at which it was retired
 //! ```
 //!
-//! A posting has a value only while the newest version of its document has that posting, and the value is that version's.
-//! Whatever replaces the version therefore rewrites or empties its postings. An empty value is always correct.
+//! A posting has a cover only while the newest version of its document has that posting, and the cover is that version's.
+//! Whatever replaces the version therefore rewrites or retires its postings. Readers skip those that were retired before
+//! their timestamp, so a long history adds no candidates. An empty value is always correct.
 
 use crate::kv::{Cf, KvError, Overlay, Snapshot};
 use crate::limits::{INLINE_COVER_BYTES_MAX, INLINE_COVERS_BYTES_MAX};
@@ -17,7 +18,13 @@ use phoenixmldb_types::Timestamp;
 #[must_use]
 pub fn visible(value: &[u8], at: Timestamp) -> Option<&[u8]> {
     let (commit_ts, cover) = value.split_first_chunk()?;
-    (u64::from_be_bytes(*commit_ts) <= at.0).then_some(cover)
+    (u64::from_be_bytes(*commit_ts) <= at.0 && !cover.is_empty()).then_some(cover)
+}
+
+/// Whether the value of a posting shows that the version which a reader at `at` sees does not have it.
+#[must_use]
+pub fn is_retired(value: &[u8], at: Timestamp) -> bool {
+    value.try_into().is_ok_and(|retired| u64::from_be_bytes(retired) <= at.0)
 }
 
 /// Stores the entries and the cover of a version.
@@ -41,16 +48,18 @@ pub(crate) fn put_entries(
     }
 }
 
-/// Empties the values of postings that the newest version of a document no longer has.
+/// Removes the covers of postings. `retired_at` is the commit from which no version has them, if that is known.
 pub(crate) fn clear<'a>(
     overlay: &mut Overlay<'_>,
     document: &[u8],
     postings: impl Iterator<Item = &'a Posting>,
+    retired_at: Option<Timestamp>,
 ) -> Result<(), KvError> {
+    let cleared = retired_at.map(|at| at.0.to_be_bytes().to_vec()).unwrap_or_default();
     for key in postings.map(|posting| posting.key(document)) {
         // The posting of a dropped index must not come back.
-        if overlay.get(Cf::Index, &key)?.is_some_and(|value| !value.is_empty()) {
-            overlay.put(Cf::Index, key, Vec::new());
+        if overlay.get(Cf::Index, &key)?.is_some_and(|value| value != cleared) {
+            overlay.put(Cf::Index, key, cleared.clone());
         }
     }
     Ok(())

@@ -1,4 +1,5 @@
-//! Whatever writes and index builds do, a posting has no cover but that of the newest version.
+//! Whatever writes and index builds do, a posting has no cover but that of the newest version, and is not retired for a
+//! reader who needs it.
 
 use crate::index_state::{self, Addition, IndexState};
 use crate::memory::{MemoryKv, change};
@@ -61,7 +62,14 @@ proptest! {
 
             let view = kv.snapshot();
             let stored = view.scan(Cf::Index, posting::all(&keyspace::container(SHARD, CONTAINER), IndexKey(1)));
-            let covered: Vec<_> = stored.map(Result::unwrap).filter(|(_, value)| !value.is_empty()).collect();
+            let covered: Vec<_> = stored.map(Result::unwrap).filter(|(_, value)| value.len() > 8).collect();
+            for at in (10..=now).map(Timestamp) {
+                let Some(info) = mvcc::record_at(&*view, &document, at).unwrap().and_then(Record::into_put) else { continue };
+                for posting in mvcc::postings(&*view, &document, &info).unwrap().entries {
+                    let value = view.get(Cf::Index, &posting.key(&document)).unwrap().unwrap();
+                    prop_assert!(!inline_cover::is_retired(&value, at));
+                }
+            }
             if matches!(step, Step::Put) {
                 prop_assert_eq!(covered.len(), if has_cover { values.len() } else { 0 });
             }

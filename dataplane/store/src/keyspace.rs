@@ -57,6 +57,8 @@ pub enum MetaTag {
     Tallies = 11,
     /// The shard is the parent or a child of a split in progress.
     Split = 12,
+    /// The history and expiry of a container, whose number follows.
+    Retention = 13,
 }
 
 /// What the family `txn` holds for each transaction, under its start timestamp.
@@ -212,6 +214,17 @@ pub fn indexes(id: ShardId, container: ContainerId) -> Vec<u8> {
 #[must_use]
 pub fn all_indexes(id: ShardId) -> Range<Vec<u8>> {
     meta(id, MetaTag::Indexes)..shard(id).u8(MetaTag::Indexes as u8 + 1).finish()
+}
+
+#[must_use]
+pub fn retention(id: ShardId, container: ContainerId) -> Vec<u8> {
+    shard(id).u8(MetaTag::Retention as u8).u64(container.0).finish()
+}
+
+/// As [`retention`], of all containers of the shard.
+#[must_use]
+pub fn all_retentions(id: ShardId) -> Range<Vec<u8>> {
+    meta(id, MetaTag::Retention)..shard(id).u8(MetaTag::Retention as u8 + 1).finish()
 }
 
 /// What the shard knows of the upload that began at this timestamp.

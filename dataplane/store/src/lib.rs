@@ -11,6 +11,7 @@
 //! | [`mvcc`] | what a reader at a timestamp sees; how a version is written |
 //! | [`visible`] | the same for many documents in a row |
 //! | `version` | the record of one version |
+//! | [`commit_order`] | finds versions in the order of their commits |
 //! | [`version_gc`] | removes versions that nobody can read any more |
 //! | [`transfer`] | copies a version, with its index entries, to another shard |
 //! | [`document`] | an encoded document, as it travels in requests and log entries |
@@ -47,6 +48,7 @@ pub mod apply_cache;
 pub mod binary;
 mod block;
 pub mod codec;
+pub mod commit_order;
 pub mod content;
 pub mod cover;
 pub mod cursor;

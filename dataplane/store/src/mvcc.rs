@@ -342,19 +342,20 @@ fn publish_after(
     }
     overlay.put(Cf::Write, keyspace::version(document, commit_ts), Record::Put(info.clone()).encode());
     if let Some(before) = before {
-        clear_inline_covers(overlay, document, before, &postings.entries)?;
+        clear_inline_covers(overlay, document, before, &postings.entries, commit_ts)?;
     }
     inline_cover::put_entries(overlay, document, commit_ts, &Postings { cover, ..postings }, true);
     record_change(overlay, document, before, Some(&info))?;
     Ok(info)
 }
 
-/// Empties the postings of a version that is being replaced, except those that are `rewritten` anyway.
+/// Retires the postings of a version that is replaced at `commit_ts`, except those that are `rewritten` anyway.
 pub(crate) fn clear_inline_covers(
     overlay: &mut Overlay<'_>,
     document: &[u8],
     old: &VersionInfo,
     rewritten: &BTreeSet<Posting>,
+    commit_ts: Timestamp,
 ) -> Result<(), KvError> {
     let (shard, container) = keyspace::place_of(document)?;
     // These checks spare the writes to a container without indexes any lookup.
@@ -364,7 +365,7 @@ pub(crate) fn clear_inline_covers(
         return Ok(());
     }
     let entries = postings(overlay, document, old)?.entries;
-    inline_cover::clear(overlay, document, entries.difference(rewritten))
+    inline_cover::clear(overlay, document, entries.difference(rewritten), Some(commit_ts))
 }
 
 /// The version under which the block with a version's index entries is stored, or would be: that of its content.
@@ -442,7 +443,7 @@ pub fn delete(
     commit_ts: Timestamp,
 ) -> Result<(), KvError> {
     overlay.put(Cf::Write, keyspace::version(document, commit_ts), Record::Delete { writer, commit_ts }.encode());
-    clear_inline_covers(overlay, document, before, &BTreeSet::new())?;
+    clear_inline_covers(overlay, document, before, &BTreeSet::new(), commit_ts)?;
     record_change(overlay, document, Some(before), None)
 }
 

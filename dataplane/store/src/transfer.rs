@@ -61,7 +61,7 @@ impl CopiedVersion {
         let before = newest.and_then(Record::into_put);
         overlay.put(Cf::Write, keyspace::version(document, commit_ts), self.record.encode());
         if let Some(before) = &before {
-            mvcc::clear_inline_covers(overlay, document, before, &self.postings.entries)?;
+            mvcc::clear_inline_covers(overlay, document, before, &self.postings.entries, commit_ts)?;
         }
         inline_cover::put_entries(overlay, document, commit_ts, &self.postings, true);
         if !self.backfill.is_empty() {

@@ -19,7 +19,7 @@ use crate::mvcc::{self, Record, VersionInfo};
 use crate::posting::{Attachment, Posting};
 use phoenixmldb_types::planted::{self, Bug};
 use phoenixmldb_types::{ContainerId, DocumentName, ShardId, Timestamp};
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// Number of versions of one document that a search reads one by one before it skips the others with a new scan, which
 /// costs about as much as reading these.
@@ -42,6 +42,18 @@ pub fn find(
     snapshot: &dyn Snapshot,
     shard: ShardId,
     below: Timestamp,
+    from: Option<Vec<u8>>,
+    limits: (usize, usize),
+) -> Result<Found, KvError> {
+    find_below_floors(snapshot, shard, below, &BTreeMap::new(), from, limits)
+}
+
+/// As [`find`], where the containers in `floors` and their directories are readable from an earlier timestamp on.
+pub fn find_below_floors(
+    snapshot: &dyn Snapshot,
+    shard: ShardId,
+    safe_point: Timestamp,
+    floors: &BTreeMap<ContainerId, Timestamp>,
     from: Option<Vec<u8>>,
     (documents_max, records_max): (usize, usize),
 ) -> Result<Found, KvError> {
@@ -66,6 +78,10 @@ pub fn find(
         }
         read += 1;
         let Some(((container, name), newer, older)) = current.as_mut() else { continue };
+        let floor = floors
+            .get(&container.base())
+            .filter(|_| !(container.is_directory() && planted::on(Bug::FloorWithoutDirectory)));
+        let below = floor.copied().unwrap_or(safe_point);
         if commit_ts > below {
             *newer += 1;
             if *newer == VERSIONS_BEFORE_SKIP {
@@ -80,6 +96,11 @@ pub fn find(
         }
         if documents.last().is_none_or(|last| (last.0, &last.1) != (*container, &*name)) {
             documents.push((*container, name.clone()));
+            // A removal compares index entries with those of all retained versions, so a long history ends the page.
+            if floor.is_some() && *newer >= VERSIONS_BEFORE_SKIP {
+                let all = keyspace::versions(keyspace::without_timestamp(&key), Timestamp::MAX);
+                read += snapshot.scan(Cf::Write, all).take(records_max).count();
+            }
         }
         if *older == VERSIONS_BEFORE_SKIP {
             let document = keyspace::document(shard, *container, name);

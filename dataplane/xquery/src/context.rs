@@ -9,7 +9,7 @@ use phoenixmldb_xdm::atomic::Moment;
 use phoenixmldb_xdm::error::{Result, fail};
 use phoenixmldb_xdm::types::SequenceType;
 use phoenixmldb_xdm::update::PendingUpdates;
-use phoenixmldb_xdm::{Item, Node, QName, QueryBudget, Sequence, Str};
+use phoenixmldb_xdm::{Atomic, Item, Node, QName, QueryBudget, Sequence, Str};
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 
@@ -256,6 +256,11 @@ pub trait Resolver: Send + Sync {
     fn text(&self, uri: &str, encoding: Option<&str>) -> Result<String> {
         let _ = encoding;
         Err(fail("FOUT1170", format!("text resource {uri} does not exist")))
+    }
+    /// A document as it was at a version or a time, for `dbxml:doc-at`. Error: FODC0002.
+    fn document_at(&self, uri: &str, at: &Atomic) -> Result<Node> {
+        let _ = at;
+        Err(fail("FODC0002", format!("{uri} has no history: only a database keeps earlier versions")))
     }
     /// The bytes at an absolute URI, for `dbxml:binary-doc`. Error: FODC0002.
     fn binary(&self, uri: &str) -> Result<Vec<u8>> {

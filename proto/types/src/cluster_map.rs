@@ -14,6 +14,7 @@ use crate::index::Index;
 use crate::key_path::ShardKeyPath;
 use crate::limits::AUTOMATIC_INDEXES_MAX;
 use crate::name::ContainerName;
+use crate::retention::Retention;
 use crate::security::Security;
 use crate::shard_map::ShardMap;
 use serde::{Deserialize, Serialize};
@@ -143,6 +144,9 @@ pub struct MapContainer {
     /// The name that it was created with, if it has another one now.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub original_name: Option<ContainerName>,
+    /// Its history and expiry.
+    #[serde(default, skip_serializing_if = "Retention::is_unset")]
+    pub retention: Retention,
 }
 
 impl MapContainer {

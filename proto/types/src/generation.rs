@@ -58,6 +58,10 @@ pub enum Feature {
     StoredTallies,
     /// Shards that are split while they serve.
     ShardSplits,
+    /// Requests for the versions of a container in commit order, and for those of one document.
+    Changes,
+    /// The history and expiry of containers.
+    Retention,
 }
 
 impl Feature {
@@ -77,6 +81,7 @@ impl Feature {
             Self::CoveringIndexes => 12,
             Self::StoredResults | Self::DatedConflicts => 12,
             Self::BulkUpdates => 12,
+            Self::Changes | Self::Retention => 12,
             Self::TextSegments | Self::StoredTallies | Self::ShardSplits => 12,
         }
     }
@@ -107,6 +112,8 @@ impl Feature {
             Self::TextSegments => "a text index with word positions",
             Self::StoredTallies => "stored document counts",
             Self::ShardSplits => "splitting a shard",
+            Self::Changes => "listing changes or versions",
+            Self::Retention => "history or expiry",
         }
     }
 }

@@ -86,3 +86,9 @@ pub const REQUEST_DEADLINE_MS_DEFAULT: u64 = 30_000;
 
 /// Longest deadline of a request, in milliseconds: ten minutes. Longer ones are shortened to it.
 pub const REQUEST_DEADLINE_MS_MAX: u64 = 600_000;
+
+/// Shortest history or expiry, in milliseconds: a smaller number was probably meant in another unit.
+pub const RETENTION_MS_MIN: u64 = 1_000;
+
+/// Longest history or expiry, in milliseconds: 100 years, which amounts to forever.
+pub const RETENTION_MS_MAX: u64 = 36_525 * 86_400_000;

@@ -160,6 +160,32 @@ bugs! {
     ImportAfterOpen = "import-after-open",
     /// Recovery keeps asking a participant that has been split, instead of its children.
     ResolveRetiredParticipant = "resolve-retired-participant",
+    /// A change feed reads above the resolved timestamp, and so passes transactions that are still locked.
+    FeedPastLocks = "feed-past-locks",
+    /// A change feed resumes inside a commit whose tombstones may have been collected.
+    FeedAtSafePoint = "feed-at-safe-point",
+    /// A change feed continues beyond the end of a shard's full page.
+    FeedPastFullPage = "feed-past-full-page",
+    /// A cursor has only a timestamp, and skips the rest of its commit.
+    FeedCursorWithoutName = "feed-cursor-without-name",
+    /// A change feed omits binary documents.
+    FeedHidesBinary = "feed-hides-binary",
+    /// A change feed reports the tombstone that a new shard key leaves on the former shard.
+    FeedShowsKeyMove = "feed-shows-key-move",
+    /// A cursor stays valid after commits were lost.
+    FeedSurvivesDataLoss = "feed-survives-data-loss",
+    /// New history claims to include versions that were collected before it was set.
+    FloorBelowSafePoint = "floor-below-safe-point",
+    /// A shard accepts the history setting of an outdated cluster map.
+    FloorFromMap = "floor-from-map",
+    /// The name directory of a container keeps no history.
+    FloorWithoutDirectory = "floor-without-directory",
+    /// Expiry deletes a document that was updated after it had been found.
+    ExpireWithoutVersion = "expire-without-version",
+    /// Ages are differences of timestamps, although a wrong clock can make those jump.
+    ExpireByOracleClock = "expire-by-oracle-clock",
+    /// Expiry does not return to a container whose documents had not expired yet.
+    ExpireSkipsIdle = "expire-skips-idle",
 }
 
 impl Bug {

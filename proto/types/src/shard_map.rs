@@ -140,6 +140,9 @@ pub struct ShardMap {
     /// The number of the next new shard; `None` before the first split. Numbers are never reused.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub next_shard: Option<ShardId>,
+    /// When an operator last accepted the loss of commits, in milliseconds since 1970. No change feed continues across it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub data_lost_ms: Option<u64>,
 }
 
 impl ShardMap {

@@ -85,6 +85,26 @@ pub fn duration_ms(text: &str) -> Result<u64, String> {
     duration_in(text, TimeUnit::Millisecond).map(|time| u64::try_from(time.as_millis()).unwrap_or(u64::MAX))
 }
 
+/// Parses the period of a container's history or expiry into milliseconds. `off` is 0.
+pub fn period_ms(text: &str) -> Result<u64, String> {
+    if text.trim().eq_ignore_ascii_case("off") {
+        return Ok(0);
+    }
+    let period = duration(text).map_err(|_| "expected a period such as 30m, 12h or 90d, or off")?;
+    crate::retention::check_period(u64::try_from(period.as_millis()).unwrap_or(u64::MAX))
+}
+
+/// Writes a period in the largest unit that divides it, as [`period_ms`] reads it.
+#[must_use]
+pub fn period_text(period_ms: u64) -> String {
+    let units = [(TimeUnit::Day, "d"), (TimeUnit::Hour, "h"), (TimeUnit::Minute, "m"), (TimeUnit::Second, "s")];
+    match units.into_iter().find(|(unit, _)| period_ms.is_multiple_of(unit.length_ms())) {
+        _ if period_ms == 0 => "off".to_owned(),
+        Some((unit, name)) => format!("{}{name}", period_ms / unit.length_ms()),
+        None => format!("{period_ms}ms"),
+    }
+}
+
 /// Parses a size into bytes, which is also the unit of a plain number.
 pub fn size_bytes(text: &str) -> Result<u64, String> {
     text.trim().parse::<ByteSize>().map(|size| size.as_u64()).map_err(|_| EXPECTED_SIZE.to_owned())
@@ -115,6 +135,16 @@ fn scaled_ms(number: &str, unit: TimeUnit) -> Result<u64, String> {
 mod tests {
     use super::*;
     use proptest::prelude::*;
+
+    #[test]
+    fn a_period_is_written_as_it_is_read_and_needs_a_unit() {
+        for text in ["off", "90d", "36h", "90s", "1500ms"] {
+            assert_eq!(period_text(period_ms(text).unwrap()), text);
+        }
+        for text in ["", "30", "-1d", "999ms", "99999d", "1 month"] {
+            assert!(period_ms(text).is_err(), "{text}");
+        }
+    }
 
     #[test]
     fn every_spelling_of_a_duration_is_accepted() {

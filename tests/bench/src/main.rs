@@ -28,6 +28,7 @@
 //! | [`bulk`] | `--bulk`: import, export, backup and restore |
 //! | [`scaling`], [`quota`] | `--quota`: three nodes against six, and the timestamp oracle |
 //! | [`splits`] | `--split` and `--split-quota`: what a split costs, and what it gains |
+//! | [`changes`] | `--changes`: the change feed, and what history costs current reads |
 //! | [`page`], [`markdown`] | `--render`: the benchmarks page, from the results of `tests/bench/run` |
 
 mod applications;
@@ -35,6 +36,7 @@ mod applications_data;
 mod basex;
 mod bulk;
 mod busy_machine;
+mod changes;
 mod collection;
 mod encrypted;
 mod etcd;
@@ -83,6 +85,7 @@ const EXAMPLES: &str = "Examples:
   phoenixmldb-bench --quota 25
   phoenixmldb-bench --split 2GB
   phoenixmldb-bench --split-quota 25
+  phoenixmldb-bench --changes 1000000
   phoenixmldb-bench --logins --clients 16,64
   phoenixmldb-bench --http --clients 16,64
   phoenixmldb-bench --busy 8 --clients 16 --seconds 60
@@ -171,6 +174,9 @@ struct Args {
     /// Split two shards and grow from three nodes to six, each limited to this share of a core; needs root
     #[arg(long, value_name = "PERCENT", group = "capacity", value_parser = clap::value_parser!(u64).range(10..))]
     split_quota: Option<u64>,
+    /// Measure the delay and cost of change feeds, catching up on so many events, and reads of documents with history
+    #[arg(long, value_name = "EVENTS", group = "capacity")]
+    changes: Option<u32>,
     /// Number of shards for puts and gets and for --failover; several for --idle
     #[arg(long, value_delimiter = ',', default_values_t = [phoenixmldb::SHARDS])]
     shards: Vec<usize>,
@@ -262,6 +268,10 @@ async fn main() -> Result<()> {
     }
     if let Some(core_percent) = args.split_quota {
         let report = Box::pin(splits::measure_gain(folder.path(), core_percent, length, say)).await?;
+        return print(&args, &report, &report.table());
+    }
+    if let Some(events) = args.changes {
+        let report = Box::pin(changes::measure(folder.path(), events, length, args.rounds, say)).await?;
         return print(&args, &report, &report.table());
     }
     if let Some(documents) = args.search {

@@ -12,6 +12,7 @@ mod backup_secrets;
 mod batch;
 mod binary_documents;
 mod bulk_updates;
+mod changes;
 mod client;
 mod closed;
 mod compose;

@@ -67,6 +67,8 @@ pub struct Report {
     pub lost_logs: u64,
     /// Shards that were split.
     pub splits: usize,
+    /// Events of change feeds that were checked.
+    pub feed_events: u64,
     /// The cluster generation at the end.
     pub generation: u32,
     pub violations: Vec<String>,
@@ -134,6 +136,7 @@ async fn history_of(seed: u64, config: RunConfig) -> Report {
         lists: Lists::default(),
         transactions: Transactions::new(seed),
         answered: AtomicU64::new(0),
+        feed_events: AtomicU64::new(0),
         pause_ms_max,
         stop: AtomicBool::new(false),
     });
@@ -185,6 +188,7 @@ async fn history_of(seed: u64, config: RunConfig) -> Report {
         moved_votes: world.moved_votes.load(Ordering::Relaxed),
         lost_logs: world.lost_logs.load(Ordering::Relaxed),
         splits: world.map().shards.retired.len(),
+        feed_events: clients.feed_events.load(Ordering::Relaxed),
         generation,
         violations,
         digest: format!("{digest:016x}"),
@@ -229,6 +233,8 @@ async fn run_under_faults(clients: &Arc<Clients>, faults: u64) -> u64 {
     running.push(tokio::spawn(clients.clone().renewer(1)));
     running.push(tokio::spawn(clients.clone().indexer()));
     running.push(tokio::spawn(clients.clone().totaller()));
+    running.push(tokio::spawn(clients.clone().consumer()));
+    running.push(tokio::spawn(clients.clone().expirer()));
     let faults = nemesis::disturb(&clients.world, &clients.history, faults).await;
     let calm = tokio::spawn(clients.clone().record_calm());
     stop_changing.store(true, Ordering::Relaxed);

@@ -1,18 +1,21 @@
-//! `container`: creates, lists, shows, renames and deletes containers.
+//! `container`: creates, lists, shows, configures, renames and deletes containers.
 
 use crate::command::Command;
 use crate::commands::ls::list_containers;
 use crate::consistency::Reads;
-use crate::error::CliError;
+use crate::error::{CliError, needs_upgrade};
 use crate::exit::Exit;
 use crate::global::Global;
-use crate::output::Out;
+use crate::output::{Out, report};
 use crate::table::table;
 use phoenixmldb_client::Client;
-use phoenixmldb_client::v1::{ContainerOptions, ContainerShard, ContainerStatistics, GetContainerResponse};
+use phoenixmldb_client::v1::{
+    ContainerOptions, ContainerSettings, ContainerShard, ContainerStatistics, GetContainerResponse,
+};
+use phoenixmldb_types::units::{period_ms, period_text};
 use serde_json::json;
 
-/// Create, list, inspect, rename or delete containers
+/// Create, list, inspect, configure, rename or delete containers
 #[derive(clap::Parser)]
 #[command(after_help = "\
 Examples:
@@ -48,7 +51,7 @@ Examples:
   phoenixmldb-cluster container ls
   phoenixmldb-cluster container ls -o wide")]
     Ls,
-    /// Show a container's size and options
+    /// Show a container's size, options and settings
     #[command(after_help = "\
 Examples:
   phoenixmldb-cluster container info orders
@@ -60,6 +63,22 @@ Examples:
         /// Include the figures of each shard
         #[arg(long)]
         shards: bool,
+    },
+    /// Change how long a container retains versions and documents
+    #[command(after_help = "\
+Examples:
+  phoenixmldb-cluster container set orders --history 90d
+  phoenixmldb-cluster container set sessions --expire-after 30d --history off")]
+    #[command(group(clap::ArgGroup::new("settings").required(true).multiple(true)))]
+    Set {
+        /// Container name
+        name: String,
+        /// Retain replaced and deleted versions for this long, such as 90d; off retains them for 20 minutes
+        #[arg(long, value_name = "PERIOD", value_parser = period_ms, group = "settings")]
+        history: Option<u64>,
+        /// Delete documents, including existing ones, that have not changed for this long, such as 30d; off keeps them
+        #[arg(long, value_name = "PERIOD", value_parser = period_ms, group = "settings")]
+        expire_after: Option<u64>,
     },
     /// Rename a container without moving its documents
     #[command(after_help = "\
@@ -92,6 +111,7 @@ impl Command for Container {
             Self::Create { name, .. } => format!("create container {name}"),
             Self::Ls => "list containers".to_owned(),
             Self::Info { name, .. } => format!("show container {name}"),
+            Self::Set { name, .. } => format!("change the settings of container {name}"),
             Self::Rename { name, new_name } => format!("rename container {name} to {new_name}"),
             Self::Delete { name, .. } => format!("delete container {name}"),
         }
@@ -110,6 +130,15 @@ impl Command for Container {
             }
             Self::Ls => return list_containers(&out, &client, Reads::Auto).await,
             Self::Info { name, shards } => info(&out, &client, &name, shards).await?,
+            Self::Set { name, history, expire_after } => {
+                let settings = ContainerSettings { history_ms: history, expire_after_ms: expire_after };
+                let updated = client.update_container(&name, settings).await?;
+                if out.json() {
+                    let mut value = json!({ "name": name });
+                    add_settings(&mut value, updated.settings.unwrap_or_default());
+                    out.value("Container", &value)?;
+                }
+            }
             Self::Rename { name, new_name } => {
                 client.rename_container(&name, &new_name).await?;
                 if out.json() {
@@ -144,6 +173,7 @@ async fn info(out: &Out, client: &Client, name: &str, per_shard: bool) -> Result
     let found = client.get_container(name).await?;
     let GetContainerResponse { statistics: total, shards, .. } = statistics(out, client, name, per_shard).await;
     let options = found.options.unwrap_or_default();
+    let settings = found.settings.unwrap_or_default();
     let restore = found.unfinished_restore.map(|restore| restore.backup_time);
     let strip = options.preserve_whitespace == Some(false);
     let path = Some(options.shard_key_path.clone()).filter(|path| !path.is_empty());
@@ -159,6 +189,7 @@ async fn info(out: &Out, client: &Client, name: &str, per_shard: bool) -> Result
             "indexes": options.indexes,
             "unfinishedRestore": restore,
         });
+        add_settings(&mut value, settings);
         if let Some(total) = &total {
             add_figures(&mut value, total);
             if per_shard {
@@ -177,6 +208,12 @@ async fn info(out: &Out, client: &Client, name: &str, per_shard: bool) -> Result
         if options.indexes.is_empty() { "none".to_owned() } else { options.indexes.join(", ") },
         time(found.created_ms),
     ))?;
+    if let Some(ms) = settings.history_ms {
+        out.line(&format!("History: {}", period_text(ms)))?;
+    }
+    if let Some(ms) = settings.expire_after_ms {
+        out.line(&format!("Expire after: {}", period_text(ms)))?;
+    }
     if let Some(backup_time) = restore {
         out.line(&format!("Restore: unfinished, from the backup of {backup_time}; documents may be missing"))?;
     }
@@ -199,6 +236,42 @@ async fn info(out: &Out, client: &Client, name: &str, per_shard: bool) -> Result
 fn time(ms: u64) -> String {
     let time = i64::try_from(ms).ok().and_then(|ms| jiff::Timestamp::from_millisecond(ms).ok());
     time.map_or_else(|| "unknown".to_owned(), |time| format!("{time:.0}"))
+}
+
+/// Adds the settings that are on to the JSON form of a container.
+pub(crate) fn add_settings(value: &mut serde_json::Value, settings: ContainerSettings) {
+    if let Some(ms) = settings.history_ms {
+        value["historyMs"] = ms.into();
+    }
+    if let Some(ms) = settings.expire_after_ms {
+        value["expireAfterMs"] = ms.into();
+    }
+}
+
+/// Gives a new container the settings of an export or backup. With all of them off it makes no call, which a cluster of an
+/// earlier release would reject.
+pub(crate) async fn apply_settings(client: &Client, name: &str, settings: ContainerSettings) -> Result<(), CliError> {
+    let flags: Vec<String> = [("--history", settings.history_ms), ("--expire-after", settings.expire_after_ms)]
+        .into_iter()
+        .filter_map(|(flag, ms)| ms.filter(|ms| *ms > 0).map(|ms| format!("{flag} {}", period_text(ms))))
+        .collect();
+    if flags.is_empty() {
+        return Ok(());
+    }
+    let Err(error) = client.update_container(name, settings).await else {
+        if let Some(ms) = settings.expire_after_ms.filter(|ms| *ms > 0) {
+            report(&format!("note: as in the source, documents of {name} expire after {}", period_text(ms)));
+        }
+        return Ok(());
+    };
+    let command = format!("phoenixmldb-cluster container set {name} {}", flags.join(" "));
+    let why = format!("container {name} was created, but its settings were not applied: {error}");
+    // Rolling back to an earlier release must not make the documents impossible to load.
+    if needs_upgrade(&error) {
+        report(&format!("warning: {why}; after upgrading the cluster, run: {command}"));
+        return Ok(());
+    }
+    Err(CliError::new(CliError::from(error).exit, why).next(format!("{command}, then run this command again")))
 }
 
 fn add_figures(value: &mut serde_json::Value, figures: &ContainerStatistics) {

@@ -69,19 +69,23 @@ impl Command for Export {
             // Otherwise nobody could tell the folder from one that was never written.
             folder.write_settings(Some(&settings)).map_err(|error| CliError::io(&error))?;
         }
+        let timestamp = read.read_timestamp.to_string();
         let is_stale = read.consistency() == Consistency::Stale;
         if out.json() {
             let list: Vec<_> =
                 refused.iter().map(|refusal| json!({ "what": refusal.what, "why": refusal.why })).collect();
             out.value(
                 "Export",
-                &json!({ "documents": documents, "bytes": bytes, "refused": list, "stale": is_stale, "ageMs": read.age_ms, "node": read.node }),
+                &json!({ "documents": documents, "bytes": bytes, "refused": list, "stale": is_stale, "ageMs": read.age_ms, "node": read.node, "timestamp": timestamp }),
             )?;
         } else {
             refused.iter().for_each(|refusal| out.note(&format!("not written: {}: {}", refusal.what, refusal.why)));
             tell_age(&out, &read);
             let (size, ms) = (bytesize::ByteSize(bytes), begun.elapsed().as_millis());
-            out.line(&format!("{} written, {size} in {ms} ms", plural(documents as usize, "document")))?;
+            out.line(&format!(
+                "{} written, {size} in {ms} ms; timestamp {timestamp}",
+                plural(documents as usize, "document")
+            ))?;
         }
         // An old state may lack acknowledged documents. With --consistency stale the operator has accepted that.
         let is_whole = refused.is_empty() && (!is_stale || self.consistency == Reads::Stale);
@@ -97,7 +101,7 @@ async fn settings(client: &Client, name: &str) -> Result<Settings, CliError> {
         Some(container) => container,
         None => client.get_container(name).await?,
     };
-    Ok(Settings::of(container.options.unwrap_or_default()))
+    Ok(Settings::of(container))
 }
 
 /// What has been written so far.

@@ -30,7 +30,7 @@ pub(crate) struct Get {
     /// Read consistency
     #[arg(long, value_enum, default_value = "auto")]
     consistency: Reads,
-    /// Read as of a version, or a time such as 2026-01-31T12:00:00Z, at most 20 minutes ago
+    /// Read as of a version, or a time such as 2026-01-31T12:00:00Z, within 20 minutes or the retained history
     #[arg(long, value_name = "TIME", value_parser = moment)]
     at: Option<u64>,
     /// The document's shard key, if the container has a shard key path; avoids a lookup by name

@@ -30,7 +30,7 @@ pub(crate) struct Ls {
     /// Read consistency
     #[arg(long, value_enum, default_value = "auto")]
     consistency: Reads,
-    /// List as of a version, or a time such as 2026-01-31T12:00:00Z, at most 20 minutes ago
+    /// List as of a version, or a time such as 2026-01-31T12:00:00Z, within 20 minutes or the retained history
     #[arg(long, value_name = "TIME", value_parser = moment, requires = "container")]
     at: Option<u64>,
 }

@@ -196,18 +196,30 @@ fn check(id: &str) -> Result<(), CliError> {
     Err(CliError::usage(why).next("phoenixmldb-cluster ops ls"))
 }
 
-pub(crate) fn canceled_split(shards: usize) -> String {
+fn canceled_split(shards: usize) -> String {
     format!("the split was canceled; the cluster has {}", plural(shards, "shard"))
 }
 
 /// Returns when an operation has ended, whoever leads the control group by then. Error: nothing has changed for as long as
 /// `limit`; it says why, as far as the cluster knows.
 pub(crate) async fn follow(out: &Out, client: &Client, id: &str, limit: Duration) -> Result<End, CliError> {
+    follow_to(out, client, id, limit, 0).await
+}
+
+/// Like [`follow`], for a split that should result in `shards_wanted` shards. A canceled split leaves the list like a
+/// finished one, so only the number of shards tells them apart.
+pub(crate) async fn follow_to(
+    out: &Out,
+    client: &Client,
+    id: &str,
+    limit: Duration,
+    mut shards_wanted: usize,
+) -> Result<End, CliError> {
     check(id)?;
     let (mut deadline, mut last) = (Instant::now() + limit, String::new());
     let mut shown = ProgressLine::new(out);
-    // A canceled split leaves the list like a finished one, but with fewer shards than it was to add.
-    let mut shards_wanted = 0;
+    // Without a plan, the number is taken from the progress of the operation.
+    let has_plan = shards_wanted > 0;
     loop {
         let seen = snapshot(client).await;
         let shards = seen.as_ref().map_or(0, |cluster| cluster.shards.len());
@@ -218,7 +230,7 @@ pub(crate) async fn follow(out: &Out, client: &Client, id: &str, limit: Duration
         }
         let known = seen.as_ref().ok().and_then(|cluster| cluster.operations.iter().find(|known| known.id == id));
         if let Some(known) = known {
-            if known.kind() == OperationKind::Split {
+            if !has_plan && known.kind() == OperationKind::Split {
                 shards_wanted = shards_wanted.max(shards + known.all.saturating_sub(known.done) as usize);
             }
             // Its age and its estimate change without any progress.

@@ -32,7 +32,7 @@ impl Command for Shards {
             && shown.is_empty()
         {
             let what = match cluster.shards.iter().any(|shard| shard.id > only) {
-                true => format!("shard {only} no longer exists: a split has replaced it"),
+                true => format!("shard {only} does not exist: its number belongs to a past or unfinished split"),
                 false => format!("shard {only} does not exist; the shard count is {}", cluster.shards.len()),
             };
             return Err(CliError::usage(what).next("phoenixmldb-cluster shards"));

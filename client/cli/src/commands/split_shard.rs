@@ -56,13 +56,10 @@ impl Command for SplitShard {
             format!("{}\nstarted; to follow it: phoenixmldb-cluster ops wait split", plan_text(&plan))
         } else {
             out.note(&plan_text(&plan));
-            ops::follow(&out, &client, "split", global.timeout).await?;
+            ops::follow_to(&out, &client, "split", global.timeout, plan.shards_after as usize)
+                .await?
+                .text("the split")?;
             let cluster = snapshot(&client).await?;
-            let is_left = |step: &SplitStep| cluster.shards.iter().any(|shard| shard.id == step.shard);
-            if plan.steps.iter().any(is_left) || cluster.shards.len() < plan.shards_after as usize {
-                let why = ops::canceled_split(cluster.shards.len());
-                return Err(CliError::new(Exit::Failed, why).next("phoenixmldb-cluster events"));
-            }
             format!("split; the cluster has {}", plural(cluster.shards.len(), "shard"))
         };
         if out.json() {

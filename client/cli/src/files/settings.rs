@@ -1,7 +1,7 @@
 //! The file with the settings of an exported container. `import` creates the container with them.
 
 use crate::files::from_json;
-use phoenixmldb_client::v1::ContainerOptions;
+use phoenixmldb_client::v1::{ContainerInfo, ContainerOptions, ContainerSettings};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -19,23 +19,34 @@ pub struct Settings {
     shard_key_path: Option<String>,
     #[serde(default)]
     indexes: Vec<String>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    history_ms: Option<u64>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    expire_after_ms: Option<u64>,
 }
 
 impl Settings {
     #[must_use]
-    pub fn of(options: ContainerOptions) -> Self {
+    pub fn of(container: ContainerInfo) -> Self {
+        let options = container.options.unwrap_or_default();
+        let settings = container.settings.unwrap_or_default();
         Self {
             format: FORMAT,
             strip_whitespace: options.preserve_whitespace == Some(false),
             shard_key_path: Some(options.shard_key_path).filter(|path| !path.is_empty()),
             indexes: options.indexes,
+            history_ms: settings.history_ms,
+            expire_after_ms: settings.expire_after_ms,
         }
     }
 
     /// Whether a container is created so without any settings.
     #[must_use]
     pub fn is_default(&self) -> bool {
-        !self.strip_whitespace && self.shard_key_path.is_none() && self.indexes.is_empty()
+        !self.strip_whitespace
+            && self.shard_key_path.is_none()
+            && self.indexes.is_empty()
+            && self.changeable() == ContainerSettings::default()
     }
 
     /// Whether both describe the same container. The order of indexes makes no difference.
@@ -44,6 +55,7 @@ impl Settings {
         self.strip_whitespace == other.strip_whitespace
             && self.shard_key_path == other.shard_key_path
             && BTreeSet::from_iter(&self.indexes) == BTreeSet::from_iter(&other.indexes)
+            && self.changeable() == other.changeable()
     }
 
     /// The options that create such a container.
@@ -54,6 +66,12 @@ impl Settings {
             preserve_whitespace: Some(!self.strip_whitespace),
             indexes: self.indexes.clone(),
         }
+    }
+
+    /// The settings that are applied after the container is created.
+    #[must_use]
+    pub fn changeable(&self) -> ContainerSettings {
+        ContainerSettings { history_ms: self.history_ms, expire_after_ms: self.expire_after_ms }
     }
 
     #[must_use]

@@ -5,6 +5,7 @@
 
 #![allow(dead_code)] // each test uses a part of it
 
+mod changes;
 pub(crate) mod cluster;
 pub(crate) mod indexes;
 pub(crate) mod page;
@@ -316,6 +317,17 @@ impl ContainerService for DocumentNode {
         };
         let containers = (1..).zip([CUT_OFF, HOSTILE, "orders"]).map(container).collect();
         Ok(Response::new(ListContainersResponse { containers }))
+    }
+
+    async fn update_container(&self, update: Request<UpdateContainerRequest>) -> Answer<UpdateContainerResponse> {
+        let UpdateContainerRequest { name, settings, .. } = update.into_inner();
+        let is_on = |ms: &u64| *ms > 0;
+        let settings = settings.map(|new| ContainerSettings {
+            history_ms: new.history_ms.filter(is_on),
+            expire_after_ms: new.expire_after_ms.filter(is_on),
+        });
+        let container = Some(ContainerInfo { name, settings, ..ContainerInfo::default() });
+        Ok(Response::new(UpdateContainerResponse { container }))
     }
 
     async fn rename_container(&self, _: Request<RenameContainerRequest>) -> Answer<RenameContainerResponse> {

@@ -13,7 +13,6 @@ use phoenixmldb_proto::admin::{
 };
 use phoenixmldb_proto::admin::{SplitShardRequest, SplitShardResponse};
 use phoenixmldb_proto::call_outcome::never_sent;
-use phoenixmldb_proto::internal::SplitRequest;
 use phoenixmldb_proto::internal::control_service_client::ControlServiceClient;
 use phoenixmldb_proto::internal::{
     BalanceRequest, CertifyRequest, CertifyUserRequest, ChangeAccessRequest, ChangeAccessResponse,
@@ -25,10 +24,11 @@ use phoenixmldb_proto::internal::{
     SecureRequest, SetMaintenanceRequest, ShardFinding, ShareAuthoritiesRequest, TransferControlRequest,
     TransferControlResponse, WatchMapRequest, WatchMapResponse,
 };
+use phoenixmldb_proto::internal::{ControlUpdateContainerRequest, SplitRequest};
 use phoenixmldb_state::AccessChange;
 use phoenixmldb_types::{
     CallId, ClusterMap, Code, ContainerId, ContainerName, ContainerOptions, IndexChange, MapContainer, NodeName,
-    RaftId, boxed,
+    RaftId, RetentionChange, boxed,
 };
 use prost::Message;
 use std::error::Error as _;
@@ -329,6 +329,27 @@ impl ControlClient {
             })
             .await?;
         decode_container(&answer.container)
+    }
+
+    /// Changes the settings of a container. Calls with the same `call_id` take effect once.
+    #[boxed]
+    pub async fn update_container(
+        &self,
+        name: &ContainerName,
+        change: RetentionChange,
+        call_id: Option<CallId>,
+    ) -> Result<MapContainer, PublicError> {
+        let request = &ControlUpdateContainerRequest {
+            cluster_id: self.cluster_id.clone(),
+            incarnation: self.incarnation.clone(),
+            name: name.to_string(),
+            history_ms: change.history_ms,
+            expire_after_ms: change.expire_after_ms,
+            call_id: Some(self.call_id_bytes(call_id)),
+        };
+        let answer =
+            self.ask(Self::search(), |mut client| async move { client.update_container(request.clone()).await });
+        decode_container(&answer.await?.container)
     }
 
     /// The cluster as the leader sees it.

@@ -21,17 +21,20 @@ use phoenixmldb_proto::internal::{
     ControlChangeSettingsRequest, ControlChangeSettingsResponse, ControlCreateContainerRequest,
     ControlCreateContainerResponse, ControlDeleteContainerRequest, ControlDeleteContainerResponse,
     ControlMarkRestoreRequest, ControlMarkRestoreResponse, ControlPostponeRebuildRequest,
-    ControlPostponeRebuildResponse, ControlRenameContainerRequest, ControlRenameContainerResponse, GetSnapshotRequest,
-    GetSnapshotResponse, Greeting, HeartbeatRequest, HeartbeatResponse, InviteRequest, InviteResponse,
-    ReadEventsRequest, ReadEventsResponse, RecallRequest, RecallResponse, RecordBackupRequest, RecordBackupResponse,
-    RecordCheckRequest, RecordCheckResponse, RecordVerbRequest, RecordVerbResponse, RegisterRequest, RegisterResponse,
-    RemoveRequest, RemoveResponse, ReplaceDiskRequest, ReplaceDiskResponse, SecureRequest, SecureResponse,
-    SetMaintenanceRequest, SetMaintenanceResponse, ShardFinding, ShareAuthoritiesRequest, ShareAuthoritiesResponse,
-    TransferControlRequest, TransferControlResponse, WatchMapRequest, WatchMapResponse,
+    ControlPostponeRebuildResponse, ControlRenameContainerRequest, ControlRenameContainerResponse,
+    ControlUpdateContainerRequest, ControlUpdateContainerResponse, GetSnapshotRequest, GetSnapshotResponse, Greeting,
+    HeartbeatRequest, HeartbeatResponse, InviteRequest, InviteResponse, ReadEventsRequest, ReadEventsResponse,
+    RecallRequest, RecallResponse, RecordBackupRequest, RecordBackupResponse, RecordCheckRequest, RecordCheckResponse,
+    RecordVerbRequest, RecordVerbResponse, RegisterRequest, RegisterResponse, RemoveRequest, RemoveResponse,
+    ReplaceDiskRequest, ReplaceDiskResponse, SecureRequest, SecureResponse, SetMaintenanceRequest,
+    SetMaintenanceResponse, ShardFinding, ShareAuthoritiesRequest, ShareAuthoritiesResponse, TransferControlRequest,
+    TransferControlResponse, WatchMapRequest, WatchMapResponse,
 };
 use phoenixmldb_proto::internal::{SplitRequest, SplitResponse};
 use phoenixmldb_state::{Backup, ClusterState, Command, Finding, Outcome};
-use phoenixmldb_types::{CallId, Code, ContainerName, Epoch, Index, MapNode, NodeName, RaftId, ShardId, ShardKeyPath};
+use phoenixmldb_types::{
+    CallId, Code, ContainerName, Epoch, Index, MapNode, NodeName, RaftId, RetentionChange, ShardId, ShardKeyPath,
+};
 use prost::Message;
 use std::pin::Pin;
 use std::sync::Arc;
@@ -236,6 +239,30 @@ impl ControlService for ControlRpc {
         let container = serde_json::to_vec(&container)
             .map_err(|error| PublicError::new(Code::Internal, format!("writing a container: {error}")))?;
         Ok(Response::new(ControlRenameContainerResponse { container: container.into() }))
+    }
+
+    async fn update_container(
+        &self,
+        request: Request<ControlUpdateContainerRequest>,
+    ) -> Result<Response<ControlUpdateContainerResponse>, Status> {
+        let request = request.into_inner();
+        let controller = self.controller(&request.cluster_id, &request.incarnation)?;
+        let command = Command::UpdateContainer {
+            name: ContainerName::parse(&request.name).map_err(invalid)?,
+            change: RetentionChange { history_ms: request.history_ms, expire_after_ms: request.expire_after_ms },
+            call_id: call_id(request.call_id.as_deref())?,
+            now_ms: controller.now_ms(),
+        };
+        let container = match controller.propose(&command).await? {
+            Outcome::Container(container, _) => serde_json::to_vec(&container).map_err(|error| error.to_string()),
+            other => Err(format!("{other:?}")),
+        };
+        let container =
+            container.map_err(|reason| PublicError::new(Code::Internal, format!("updating a container: {reason}")))?;
+        // The client may ask any node for the settings next.
+        let version = controller.state().borrow().version;
+        controller.wait_until_known(version).await;
+        Ok(Response::new(ControlUpdateContainerResponse { container: container.into() }))
     }
 
     async fn change_indexes(

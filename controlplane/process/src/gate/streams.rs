@@ -48,9 +48,9 @@ pub(super) fn until(lost: impl Future<Output = ()> + Send + 'static, answer: Res
     answer.map(|body| Body::new(Watched { body, lost: Box::pin(lost) }))
 }
 
-/// Whether the request or the answer of a call is a document or a result that can take minutes to transfer.
+/// Whether the request or the answer of a call is a document or a result that can take minutes to arrive.
 pub(super) fn is_transfer(path: &str) -> bool {
-    path.ends_with("DocumentStream") || is_query(path)
+    path.ends_with("DocumentStream") || path.ends_with("/ListChanges") || is_query(path)
 }
 
 /// A body that asks before each frame whether the call may continue.

@@ -19,7 +19,7 @@ const EXPOSED_HEADERS: &str = "Accept-Ranges, Content-Range, ETag, Link, Locatio
                                Phoenixml-Result-Omitted, Phoenixml-Stale-Ms";
 
 const ALLOWED_HEADERS: &str = "Accept, Authorization, Content-Digest, Content-Encoding, Content-Type, Idempotency-Key, If-Match, \
-                               If-None-Match, If-Range, Range, Phoenixml-Cluster, Phoenixml-Metadata, Phoenixml-Write-Id";
+                               If-None-Match, Last-Event-ID, If-Range, Range, Phoenixml-Cluster, Phoenixml-Metadata, Phoenixml-Write-Id";
 
 fn text<'a>(request: &'a Request, name: &str) -> Option<&'a str> {
     // A value that is not ASCII must not count as absent.

@@ -96,3 +96,18 @@ fn a_container_keeps_its_shard_key_path() {
     assert_eq!(serde_json::from_str::<ClusterMap>(&map).unwrap().containers, vec![first]);
     assert!(!serde_json::to_string(&create("plain", false, false)).unwrap().contains("shard"), "as it always was");
 }
+
+#[test]
+fn settings_keep_their_encoding_and_get_a_revision_only_when_they_change() {
+    let mut state = formed();
+    let create = r#"{"createContainer":{"name":"c","strip_whitespace":false,"if_not_exists":false,"now_ms":1}}"#;
+    let line = r#"{"updateContainer":{"name":"c","change":{"history_ms":5000,"expire_after_ms":null},"now_ms":29}}"#;
+    let update: Command = serde_json::from_str(line).unwrap();
+    assert_eq!((serde_json::to_string(&update).unwrap().as_str(), update.generation()), (line, 12));
+    assert!(matches!(apply(&mut state, &update), Outcome::Refused(_)));
+    for command in [serde_json::from_str(create).unwrap(), update.clone(), update] {
+        apply(&mut state, &command);
+    }
+    let stored = serde_json::to_string(&state.containers).unwrap();
+    assert!(stored.contains(r#""retention":{"revision":1,"history_ms":5000,"expire_after_ms":0}"#), "{stored}");
+}

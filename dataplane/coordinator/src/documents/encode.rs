@@ -120,6 +120,7 @@ mod tests {
             indexes: Default::default(),
             index_changes: Default::default(),
             original_name: None,
+            retention: Default::default(),
         };
         let name = DocumentName::parse("d").unwrap();
         let put = |text: &[u8]| encode_document(DocumentRef { container: &container, name: &name }, text, None);

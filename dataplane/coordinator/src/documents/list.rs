@@ -96,6 +96,15 @@ impl<'a> Token<'a> {
     }
 }
 
+/// The number of entries that a request asks for in this field.
+pub(crate) fn page_size(field: &'static str, count: u32) -> Result<u32, CoordinatorError> {
+    match count {
+        0 => Ok(PAGE_ENTRIES_DEFAULT),
+        1..=PAGE_ENTRIES_MAX => Ok(count),
+        _ => Err(CoordinatorError::Field { field, rule: format!("{count} exceeds the limit of {PAGE_ENTRIES_MAX}") }),
+    }
+}
+
 impl Coordinator {
     /// Lists one page of documents in name order over all shards. The token keeps the timestamp of the first page, so
     /// all pages show one snapshot. It also lets a minority of the replicas serve the next pages, if they have resolved
@@ -112,10 +121,7 @@ impl Coordinator {
         let (deadline, mut consistency) = (Instant::now() + limit, request.consistency);
         let this = &self.for_reads(consistency);
         let container = &ContainerName::parse(request.container)?;
-        if request.count > PAGE_ENTRIES_MAX {
-            let rule = format!("{} exceeds the limit of {PAGE_ENTRIES_MAX}", request.count);
-            return Err(CoordinatorError::Field { field: "page_size", rule });
-        }
+        let count = page_size("page_size", request.count)?;
         let token = (!request.token.is_empty()).then(|| Token::parse(request.token)).transpose()?;
         let at = match (request.at, token.map(|token| token.at.0)) {
             (Some(asked), Some(before)) if asked != before => {
@@ -127,7 +133,6 @@ impl Coordinator {
         if let Some(at) = at {
             consistency = this.check_given_timestamp(at, consistency, limit).await?;
         }
-        let count = if request.count == 0 { PAGE_ENTRIES_DEFAULT } else { request.count };
         let ListRequest { prefix, delimiter, .. } = request;
         let folders = Folders { prefix, delimiter };
         let resumed = token.map(|token| folders.resume_after(token.after));

@@ -3,6 +3,8 @@
 //! | file | what |
 //! |---|---|
 //! | `containers` | creates, deletes and describes containers |
+//! | `retention` | changes their history and expiry, and deletes expired documents |
+//! | `versions` | the history of a document |
 //! | `list` | pages of documents in name order |
 //! | `shard_pages` | what each shard contributes to such a page |
 //! | `batch` | puts many documents in one call |
@@ -35,9 +37,11 @@ pub(crate) mod read;
 mod read_batch;
 pub(crate) mod read_point;
 pub(crate) mod request;
+mod retention;
 pub(crate) mod shard_key;
-mod shard_pages;
+pub(crate) mod shard_pages;
 pub(crate) mod upload;
+pub(crate) mod versions;
 pub(crate) mod write;
 
 pub use batch::{NewDocument, PutResult};

@@ -202,7 +202,7 @@ impl Coordinator {
     }
 
     /// Reads a document on the shard of `hash`.
-    pub(super) async fn read_at_hash(
+    pub(crate) async fn read_at_hash(
         &self,
         hash: u64,
         document: DocumentRef<'_>,

@@ -11,7 +11,7 @@ use phoenixmldb_types::folders::Folders;
 use phoenixmldb_types::{ContainerId, ContainerName, DocumentName, ShardId};
 
 /// How many entries of a page one of so many shards is unlikely to exceed. The number is about Poisson-distributed.
-fn share(count: u32, shards: usize) -> u32 {
+pub(crate) fn share(count: u32, shards: usize) -> u32 {
     let mean = count.div_ceil(u32::try_from(shards).unwrap_or(u32::MAX).max(1));
     count.min(mean + PAGE_SHARE_DEVIATIONS * (mean.isqrt() + 1))
 }

@@ -11,6 +11,7 @@
 //! | `here`, `evaluate` | evaluates the plan on this node |
 //! | `resolver`, `shards` | what the engine asks for: documents, collections, and the requests of its operators |
 //! | `reader`, `held_documents` | reads single documents; keeps track of those that a query holds |
+//! | `history` | reads earlier versions of documents |
 //! | `binary` | reads and lists binary documents |
 //! | `requests`, `pruning`, `fan_out`, `previous_release` | starts a fragment on the shards that it concerns |
 //! | `selection`, `pushdown` | receives selected documents, and results that the shards have computed |
@@ -45,6 +46,7 @@ mod fan_out;
 mod group_spill;
 mod held_documents;
 mod here;
+mod history;
 mod interface;
 pub(crate) mod modules;
 mod partial_groups;

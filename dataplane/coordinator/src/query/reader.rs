@@ -101,7 +101,7 @@ pub(crate) struct ClusterReader {
 }
 
 /// Error: the document is binary, and so has no tree.
-fn refuse_binary(info: &DocumentInfo) -> Fetched<()> {
+pub(super) fn refuse_binary(info: &DocumentInfo) -> Fetched<()> {
     let Some(media_type) = &info.stored.media_type else { return Ok(()) };
     Err(CoordinatorError::BinaryDocument {
         container: info.container.to_string(),

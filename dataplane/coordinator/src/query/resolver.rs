@@ -4,6 +4,7 @@
 use crate::coordinator::Coordinator;
 use crate::query::binary::BinaryContent;
 use crate::query::held_documents::Origin;
+use crate::query::history::timestamp_of;
 use crate::query::modules::StoredModules;
 use crate::query::reader::{ClusterReader, Fetched, ReadScope};
 use crate::query::shards::ClusterShards;
@@ -11,13 +12,13 @@ use parking_lot::Mutex;
 use phoenixmldb_access::{Permission, Permissions};
 use phoenixmldb_protocol::transport::{FragmentRequest, Output, Read, ReadConsistency};
 use phoenixmldb_protocol::uris::document_uri;
-use phoenixmldb_types::{ContainerName, MediaType};
+use phoenixmldb_types::{ContainerName, MediaType, Timestamp};
 use phoenixmldb_xdm::error::{Result, fail};
 use phoenixmldb_xdm::input::decode_text;
 use phoenixmldb_xdm::json::JsonWriter;
 use phoenixmldb_xdm::serialize::xml::document_to_xml;
 use phoenixmldb_xdm::update::PendingUpdates;
-use phoenixmldb_xdm::{Item, Node, Sequence, Str, Tree};
+use phoenixmldb_xdm::{Atomic, Item, Node, Sequence, Str, Tree};
 use phoenixmldb_xquery::Resolver;
 use phoenixmldb_xquery::distribute::documents_variable;
 use phoenixmldb_xquery::shards::{ShardRequest, Shards};
@@ -33,6 +34,8 @@ pub(crate) struct ClusterResolver {
     uris: Mutex<HashMap<String, Vec<Str>>>,
     /// Results of `doc()`, by the argument.
     documents: Mutex<HashMap<String, Weak<Tree>>>,
+    /// Results of `dbxml:doc-at()`, by the arguments.
+    versions: Mutex<HashMap<(String, Timestamp), Weak<Tree>>>,
     /// The result of `dbxml:containers()`, which has to be stable.
     containers: Mutex<Option<Vec<Str>>>,
 }
@@ -63,6 +66,7 @@ impl ClusterResolver {
             collections: Mutex::default(),
             uris: Mutex::default(),
             documents: Mutex::default(),
+            versions: Mutex::default(),
             containers: Mutex::default(),
         }
     }
@@ -114,6 +118,23 @@ impl Resolver for ClusterResolver {
         reader.held.pin(&node);
         reader.has_fetched.store(true, Ordering::Relaxed);
         self.documents.lock().insert(uri.to_owned(), Arc::downgrade(&node.tree));
+        Ok(node)
+    }
+
+    fn document_at(&self, uri: &str, at: &Atomic) -> Result<Node> {
+        let at = timestamp_of(at)?;
+        let key = (uri.to_owned(), at);
+        if let Some(known) = self.versions.lock().get(&key).and_then(Weak::upgrade) {
+            return Ok(Node::root_of(&known));
+        }
+        let node = self.reader().document_at(uri, at)?;
+        let mut versions = self.versions.lock();
+        if versions.len() == versions.capacity() {
+            versions.retain(|_, tree| tree.strong_count() > 0);
+            let alive = versions.len();
+            versions.reserve(alive);
+        }
+        versions.insert(key, Arc::downgrade(&node.tree));
         Ok(node)
     }
 

@@ -6,15 +6,16 @@ use crate::error::{Result, failed};
 use crate::fragment::IndexCondition;
 use crate::key_ranges::KeyRanges;
 use crate::limits::{
-    FOLDER_POSTINGS_MIN, POSTINGS_PER_FOLDER_DOCUMENT_MAX, POSTINGS_SKIPPED_MAX, SELECTED_DOCUMENTS_MIN,
+    FOLDER_POSTINGS_MIN, POSTINGS_PER_FOLDER_DOCUMENT_MAX, POSTINGS_SKIPPED_MAX, RETIRED_POSTINGS_PER_HIT,
+    SELECTED_DOCUMENTS_MIN,
 };
 use crate::replica::inline_covers::InlineCovers;
 use crate::replica::reader::View;
 use crate::shard_run::ShardRun;
 use phoenixmldb_store::kv::Caching;
 use phoenixmldb_store::posting::{Mark, Posting};
-use phoenixmldb_store::{Cf, KvError, Snapshot, index_state, keyspace, posting};
-use phoenixmldb_types::DocumentName;
+use phoenixmldb_store::{Cf, KvError, Snapshot, index_state, inline_cover, keyspace, posting};
+use phoenixmldb_types::{DocumentName, Timestamp};
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -85,7 +86,7 @@ fn narrow_by(
             let found = match text_indexes.get(&index.key) {
                 Some(Some(text)) => text.documents(terms, most),
                 Some(None) => Ok(None),
-                None => documents(&*view.snapshot, &prefix, postings, most, &mut run.covers.borrow_mut()),
+                None => documents(&*view.snapshot, &prefix, postings, read_ts, most, &mut run.covers.borrow_mut()),
             };
             match found.map_err(failed)? {
                 Some(mut names) => {
@@ -107,6 +108,7 @@ fn documents(
     snapshot: &dyn Snapshot,
     prefix: &[u8],
     ranges: &KeyRanges,
+    read_ts: Timestamp,
     most: usize,
     covers: &mut InlineCovers,
 ) -> std::result::Result<Option<BTreeSet<DocumentName>>, KvError> {
@@ -117,16 +119,21 @@ fn documents(
     postings.seek(&start);
     let skipped_max = if ranges.all().len() > POSTINGS_SKIPPED_MAX { POSTINGS_SKIPPED_MAX } else { 0 };
     let mut skipped = 0;
+    let mut retired = 0;
     while let Some((key, value)) = postings.entry()? {
         let posting = &key[prefix.len()..];
         let Some(range) = ranges.at_or_after(posting) else { break };
         if *range.start <= *posting {
-            if names.len() == most {
+            if inline_cover::is_retired(value, read_ts) {
+                retired += 1;
+            } else {
+                let name = posting::document_of(key)?;
+                covers.keep(&name, value);
+                names.push(name);
+            }
+            if names.len() + retired / RETIRED_POSTINGS_PER_HIT > most {
                 return Ok(None);
             }
-            let name = posting::document_of(key)?;
-            covers.keep(&name, value);
-            names.push(name);
             skipped = 0;
             postings.advance();
         } else if skipped < skipped_max {

@@ -20,7 +20,7 @@ use crate::shard_run::ShardRun;
 use crate::tuples::{run_over, tuple};
 use phoenixmldb_protocol::indexing::order::exceptional_marks;
 use phoenixmldb_store::posting::{self, Posting, Rank};
-use phoenixmldb_store::{Cf, Snapshot, index_state, keyspace};
+use phoenixmldb_store::{Cf, Snapshot, index_state, inline_cover, keyspace};
 use phoenixmldb_types::DocumentName;
 use phoenixmldb_types::limits::DOCUMENT_BYTES_MAX;
 use phoenixmldb_xdm::{Tree, ValueRange};
@@ -264,6 +264,9 @@ pub(crate) fn by_index_order(run: &ShardRun<'_>) -> Result<Option<Vec<DocumentNa
             snapshot.scan(Cf::Index, values)
         };
         let mut last = None;
+        let read_ts = run.reader.replica.read_ts;
+        let postings =
+            postings.filter(|pair| !pair.as_ref().is_ok_and(|(_, value)| inline_cover::is_retired(value, read_ts)));
         let postings = postings.map(|pair| {
             let (key, value) = pair.map_err(failed)?;
             ranked(&key).inspect(|(_, name)| run.covers.borrow_mut().keep(name, &value))

@@ -1,13 +1,15 @@
 //! The commits that a replica has applied lately. What a query has learned of a container then stays useful: only the documents
 //! that changed since have to be looked at again.
 
-use crate::limits::RECENT_COMMITS_BYTES_MAX;
+use crate::limits::{EVICTED_CONTAINERS_MAX, RECENT_COMMITS_BYTES_MAX};
 use parking_lot::Mutex;
 use phoenixmldb_shard::safe_point;
+use phoenixmldb_store::commit_order::Position;
 use phoenixmldb_store::{Batch, Cf, KvError, Snapshot, Write, keyspace, mvcc};
 use phoenixmldb_types::planted::{self, Bug};
 use phoenixmldb_types::{ContainerId, DocumentName, ShardId, Timestamp};
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::ops::Range;
 
 /// Memory that an entry takes besides its key, in bytes.
 const ENTRY_BYTES: usize = size_of::<Commit>() + 2 * size_of::<usize>();
@@ -32,6 +34,24 @@ struct Commits {
     bytes: usize,
     /// All commits above this timestamp are in the list. `None` until a reader has said what was committed last.
     complete_above: Option<Timestamp>,
+    /// A commit that is not in the list is at or below this timestamp, or that of its container in `evicted`.
+    /// `None` while the state is being replaced.
+    started_above: Option<Timestamp>,
+    /// Kept by container, so that a busy one does not force scans on the feeds of the others.
+    evicted: BTreeMap<ContainerId, Timestamp>,
+}
+
+impl Commits {
+    fn note_eviction(&mut self, commit: &Commit) {
+        self.complete_above = self.complete_above.map(|above| above.max(commit.at));
+        let Ok(container) = keyspace::parse_container(&commit.key) else { return };
+        let newest = self.evicted.entry(container).or_default();
+        *newest = commit.at.max(*newest);
+        if self.evicted.len() > EVICTED_CONTAINERS_MAX {
+            let evicted = std::mem::take(&mut self.evicted);
+            self.started_above = self.started_above.map(|above| evicted.into_values().fold(above, Timestamp::max));
+        }
+    }
 }
 
 #[derive(Debug)]
@@ -63,8 +83,42 @@ impl RecentCommits {
         while commits.bytes > self.bytes_max {
             let Some(oldest) = commits.versions.pop_front() else { break };
             commits.bytes -= oldest.key.len() + ENTRY_BYTES;
-            commits.complete_above = commits.complete_above.map(|above| above.max(oldest.at));
+            commits.note_eviction(&oldest);
         }
+    }
+
+    pub(crate) fn start(&self, last_commit: Timestamp) {
+        self.commits.lock().started_above = Some(last_commit);
+    }
+
+    /// The first `count` versions with these keys, which are those of one container, after a position and up to `until`.
+    /// `None` when the list does not go back so far.
+    pub(crate) fn in_order(
+        &self,
+        keys: &Range<Vec<u8>>,
+        after: &Position,
+        until: Timestamp,
+        count: usize,
+    ) -> Result<Option<Vec<Position>>, KvError> {
+        let (shard, container) = keyspace::place_of(&keys.start)?;
+        let last_key =
+            after.name.as_ref().map(|name| keyspace::version(&keyspace::document(shard, container, name), after.at));
+        let from = after.complete_ts();
+        let commits = self.commits.lock();
+        let evicted = commits.evicted.get(&container).copied().unwrap_or_default();
+        if commits.started_above.is_none_or(|above| above.max(evicted) > from) {
+            return Ok(None);
+        }
+        let follows = |commit: &&Commit| {
+            commit.at > after.at || commit.at == after.at && last_key.as_ref().is_some_and(|last| commit.key > *last)
+        };
+        let newer = commits.versions.iter().rev().take_while(|commit| commit.latest > from).filter(follows);
+        let wanted = newer.filter(|commit| commit.at <= until && keys.contains(&commit.key));
+        let mut found: Vec<_> = wanted.map(|commit| (commit.at, &commit.key)).collect();
+        found.sort_unstable();
+        // An index build can write a record again.
+        found.dedup();
+        found.into_iter().take(count).map(|(_, key)| Position::of_key(key)).collect::<Result<_, _>>().map(Some)
     }
 
     /// The state was replaced.

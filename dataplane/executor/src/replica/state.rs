@@ -6,7 +6,7 @@ use crate::error::failed;
 use parking_lot::{Mutex, MutexGuard};
 use phoenixmldb_protocol::transport::TransportError;
 use phoenixmldb_shard::split::DirtyKeys;
-use phoenixmldb_shard::{containers, safe_point};
+use phoenixmldb_shard::{containers, retention, safe_point};
 use phoenixmldb_store::{Batch, Snapshot};
 use phoenixmldb_types::{ContainerId, ShardId, Timestamp};
 use std::sync::Arc;
@@ -63,6 +63,11 @@ impl StateChanges {
         self.commits.record(batch);
     }
 
+    /// Declares that every commit above this one will be recorded. Call it when the state has been opened or replaced.
+    pub fn start(&self, last_commit: Timestamp) {
+        self.commits.start(last_commit);
+    }
+
     fn step(&self) {
         self.installs.fetch_add(1, Ordering::AcqRel);
     }
@@ -113,7 +118,7 @@ impl Drop for RunningInstall<'_> {
 }
 
 /// Checks that a view still has every version of the container that a reader at `at` may see. Take the view after
-/// `guard`. Errors: a snapshot has replaced the state, the container was deleted, or `at` is below the safe point.
+/// `guard`. Errors: a snapshot has replaced the state, the container was deleted, or `at` precedes its history.
 pub fn check_view(
     view: &dyn Snapshot,
     guard: &InstallGuard,
@@ -128,6 +133,9 @@ pub fn check_view(
     if at == Timestamp::MAX {
         return Ok(());
     }
-    let safe_point = safe_point::get(view, shard).map_err(failed)?;
-    if at < safe_point { Err(TransportError::TooOld { safe_point }) } else { Ok(()) }
+    if safe_point::is_readable(view, shard, at).map_err(failed)? {
+        return Ok(());
+    }
+    let floor = retention::floor(view, shard, container).map_err(failed)?;
+    if at < floor { Err(TransportError::TooOld { safe_point: floor }) } else { Ok(()) }
 }

@@ -9,9 +9,9 @@ use crate::parameters::wrong_value;
 use crate::services::Services;
 use crate::spool::SelfDelimiting;
 use crate::views::non_empty;
-use axum::body::Body;
-use axum::http::{HeaderValue, Method, header};
-use axum::response::Response;
+use axum::body::{Body, Bytes};
+use axum::http::{Extensions, HeaderValue, Method, header};
+use axum::response::{IntoResponse, Response};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use futures::StreamExt;
@@ -112,6 +112,18 @@ fn first_request(context: &Context) -> Result<ListChangesRequest, Problem> {
     })
 }
 
+/// A page, with the extensions of the response that it came in. They keep its memory reserved until it has been sent.
+struct Held<T> {
+    page: T,
+    memory: Extensions,
+}
+
+impl AsRef<[u8]> for Held<Vec<u8>> {
+    fn as_ref(&self) -> &[u8] {
+        &self.page
+    }
+}
+
 /// A position in a change feed. Each page is a call of its own, so the caller's permissions are checked again.
 struct Feed {
     services: Services,
@@ -119,20 +131,20 @@ struct Feed {
 }
 
 impl Feed {
-    async fn next_page(&mut self, wait_ms: u32) -> Result<ListChangesResponse, Problem> {
+    async fn next_page(&mut self, wait_ms: u32) -> Result<Held<ListChangesResponse>, Problem> {
         // The service waits for at most half of the deadline.
         let default = Duration::from_millis(REQUEST_DEADLINE_MS_DEFAULT + 2 * u64::from(wait_ms));
         let services = self.services.with_timeout(self.services.timeout().unwrap_or(default));
         let request = ListChangesRequest { wait_ms, ..self.request.clone() };
-        let page = services.changes().list_changes(request).await?.into_inner();
+        let (_, page, memory) = services.changes().list_changes(request).await?.into_parts();
         self.request.after.clone_from(&page.cursor);
         self.request.since_timestamp = None;
-        Ok(page)
+        Ok(Held { page, memory })
     }
 
     /// The next page as server-sent events. The progress event also keeps an idle connection open.
-    async fn next_events(&mut self, wait_ms: u32) -> Result<Vec<u8>, Problem> {
-        let page = self.next_page(wait_ms).await?;
+    async fn next_events(&mut self, wait_ms: u32) -> Result<Bytes, Problem> {
+        let Held { page, memory } = self.next_page(wait_ms).await?;
         let progress = progress_view(&page);
         let mut text = Vec::new();
         for event in page.events {
@@ -140,7 +152,7 @@ impl Feed {
             write_event(&mut text, &fields, &event_view(event, self.request.with_content));
         }
         write_event(&mut text, &format!("event: progress\nid: {}", page.cursor), &progress);
-        Ok(text)
+        Ok(Bytes::from_owner(Held { page: text, memory }))
     }
 }
 
@@ -162,11 +174,11 @@ async fn stream(mut feed: Feed, wait_ms: u32, is_head: bool) -> Result<Response,
             Err(problem) => {
                 let mut text = Vec::new();
                 write_event(&mut text, "event: error", &problem.to_json());
-                Some((text, None))
+                Some((text.into(), None))
             }
         }
     });
-    let chunks = futures::stream::iter([first]).chain(rest).map(Ok::<Vec<u8>, Infallible>);
+    let chunks = futures::stream::iter([first]).chain(rest).map(Ok::<Bytes, Infallible>);
     let mut response = Response::new(Body::from_stream(chunks));
     response.extensions_mut().insert(SelfDelimiting);
     response.headers_mut().insert(header::CONTENT_TYPE, HeaderValue::from_static(EVENT_STREAM));
@@ -182,10 +194,12 @@ pub(crate) async fn list(context: Context, _: RequestBody) -> Result<Response, P
         let wait_ms = wait_ms.unwrap_or(PROGRESS_INTERVAL_MS_MAX);
         stream(feed, wait_ms.clamp(PROGRESS_INTERVAL_MS_MIN, PROGRESS_INTERVAL_MS_MAX), is_head).await?
     } else {
-        let page = feed.next_page(wait_ms.filter(|_| !is_head).unwrap_or(0)).await?;
+        let Held { page, memory } = feed.next_page(wait_ms.filter(|_| !is_head).unwrap_or(0)).await?;
         let mut view = progress_view(&page);
         view["events"] = page.events.into_iter().map(|event| event_view(event, feed.request.with_content)).collect();
-        json::ok(&view)
+        let mut text = view.to_string().into_bytes();
+        text.push(b'\n');
+        ([(header::CONTENT_TYPE, JSON)], Bytes::from_owner(Held { page: text, memory })).into_response()
     };
     response.headers_mut().insert(header::CACHE_CONTROL, HeaderValue::from_static("no-store"));
     Ok(response)

@@ -292,6 +292,7 @@ mod tests {
             indexes: [].into(),
             index_changes: IndexChanges { version: 1, added: vec![index], ..IndexChanges::default() },
             original_name: None,
+            retention: Default::default(),
         };
         let kv = MemoryKv::default();
         let documents = INDEXED_PAGE_DOCUMENTS as u64 * 2 + 1;
@@ -338,6 +339,7 @@ mod tests {
             indexes: [].into(),
             index_changes: IndexChanges { version, ..IndexChanges::default() },
             original_name: None,
+            retention: Default::default(),
         };
         let builds = IndexBuilds::default();
         let attempts = std::cell::RefCell::new(Vec::new());

@@ -5,11 +5,13 @@
 //! | `recovery` | finishes transactions whose coordinators are gone |
 //! | `retention` | forgets finished transactions and unused sessions |
 //! | `version_gc` | removes old versions of documents, and keeps readers from missing them |
+//! | `expiry` | deletes expired documents, in one task for all shards |
 //! | `index_build` | builds indexes of containers that had documents before |
 //! | `progress` | how far this work has got on each shard |
 //!
 //! A shard that does not answer delays only what needs it.
 
+pub(crate) mod expiry;
 pub(crate) mod index_build;
 pub(crate) mod progress;
 mod recovery;

@@ -2,6 +2,7 @@
 
 use crate::limits::FINISHED_TRANSACTIONS_MAX;
 use parking_lot::Mutex;
+use phoenixmldb_shard::age::Ages;
 use phoenixmldb_shard::limits::SESSION_LIFETIME_MS;
 use phoenixmldb_types::{SessionId, ShardId, Timestamp};
 use std::collections::{BTreeSet, HashMap};
@@ -115,12 +116,16 @@ pub(super) struct GcPass {
     pub(super) below: Timestamp,
     /// The key at which the pass continues; `None` when the pass is over.
     pub(super) next: Option<Vec<u8>>,
+    /// Decides how far the floors of containers with history rise.
+    pub(super) ages: Ages,
+    /// The sum of the revisions of the shard's retention settings when the pass began.
+    pub(super) revisions: u64,
 }
 
 impl GcPass {
     /// Stands for the pass before the first one. The first pass begins a while after it.
     fn none() -> Self {
-        Self { began: Instant::now(), below: Timestamp::ZERO, next: None }
+        Self { began: Instant::now(), below: Timestamp::ZERO, next: None, ages: Ages::default(), revisions: 0 }
     }
 }
 

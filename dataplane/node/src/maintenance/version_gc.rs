@@ -9,24 +9,25 @@
 
 use super::progress::{GcPass, Round};
 use crate::error::failed;
-use crate::limits::{GC_STEPS_MAX, GC_VERSIONS_READ_MAX};
+use crate::limits::{GC_STEPS_MAX, GC_VERSIONS_READ_MAX, SWEEPS_PER_PERIOD};
 use crate::replicas::Replicas;
 use crate::timestamps::Timestamps;
 use bytes::Bytes;
 use phoenixmldb_protocol::transport::TransportError;
 use phoenixmldb_raft::{LeaderToken, RaftGroup, blocking};
 use phoenixmldb_shard::limits::COLLECTED_DOCUMENTS_MAX;
+use phoenixmldb_shard::retention::{self, ContainerRetention};
 use phoenixmldb_shard::split::SplitState;
 use phoenixmldb_shard::{ShardCommand, meta};
 use phoenixmldb_store::keyspace::{self, MetaTag};
 use phoenixmldb_store::version_gc;
-use phoenixmldb_types::Timestamp;
 use phoenixmldb_types::planted::{self, Bug};
+use phoenixmldb_types::{ShardId, Timestamp};
 use std::time::Duration;
 use tokio::time::Instant;
 
 impl Replicas {
-    /// Continues the current pass. Begins a new one if it is time and a commit has followed the last pass.
+    /// Continues the current pass. Begins a new one if it is time and there can be new garbage.
     pub(super) async fn collect_versions(
         &self,
         round: &Round<'_>,
@@ -47,35 +48,30 @@ impl Replicas {
             if pass.began.elapsed() < Duration::from_millis(history_ms / 4) {
                 return Ok(());
             }
-            let last = meta::timestamp(&*self.kv().snapshot(), shard, MetaTag::LastCommit);
-            if last.map_err(|error| failed(&error))? <= pass.below {
-                return Ok(());
-            }
-            let now = timestamps.next().await.map_err(TransportError::Clock)?;
-            // Versions above the resolved timestamp stay in any case. A search for them would find the same documents
-            // again and again.
-            let resolved = meta::timestamp(&*self.kv().snapshot(), shard, MetaTag::Resolved);
-            let resolved = resolved.map_err(|error| failed(&error))?;
-            let below = Timestamp::from_ms(now.ms().saturating_sub(history_ms)).min(resolved);
-            if below <= pass.below {
-                round.save_gc_pass(GcPass { began: Instant::now(), ..pass });
-                return Ok(());
-            }
-            pass = GcPass { began: Instant::now(), below, next: Some(keyspace::shard_range(shard).start) };
+            pass = self.next_gc_pass(shard, pass, timestamps).await?;
         }
         for _ in 0..GC_STEPS_MAX {
             let Some(from) = pass.next.take() else { break };
+            let histories = raised_floors(&self.retentions(shard)?, &pass);
+            let floors = histories.iter().map(|history| (history.container, history.floor)).collect();
             let limits = (COLLECTED_DOCUMENTS_MAX, GC_VERSIONS_READ_MAX);
-            let found = blocking(|| version_gc::find(&*self.kv().snapshot(), shard, pass.below, Some(from), limits));
-            let found = found.map_err(|error| failed(&error))?;
-            pass.next = match found.documents.first() {
-                None => found.next,
-                // One command removes a limited number of versions. The next step starts at the same document and finds
-                // the rest.
-                Some((container, name)) => Some(keyspace::document(shard, *container, name)),
+            let find = || {
+                version_gc::find_below_floors(&*self.kv().snapshot(), shard, pass.below, &floors, Some(from), limits)
             };
-            if !found.documents.is_empty() {
-                let command = ShardCommand::CollectGarbage { below: pass.below, documents: found.documents };
+            let found = blocking(find).map_err(|error| failed(&error))?;
+            let Some((container, name)) = found.documents.first() else {
+                pass.next = found.next;
+                continue;
+            };
+            // One command removes a limited number of versions. The next step starts at the same document and finds
+            // the rest.
+            pass.next = Some(keyspace::document(shard, *container, name));
+            let has_garbage =
+                |history: &ContainerRetention| found.documents.iter().any(|(id, _)| id.base() == history.container);
+            let mut commands: Vec<_> =
+                histories.into_iter().filter(has_garbage).map(ShardCommand::SetRetention).collect();
+            commands.push(ShardCommand::CollectGarbage { below: pass.below, documents: found.documents });
+            for command in commands {
                 let proposed = group.propose_as(token, Bytes::from(command.to_bytes())).await;
                 proposed.map_err(|error| self.group_error(group, &error))?;
             }
@@ -83,4 +79,50 @@ impl Replicas {
         round.save_gc_pass(pass);
         Ok(())
     }
+
+    fn retentions(&self, shard: ShardId) -> Result<Vec<ContainerRetention>, TransportError> {
+        retention::all(&*self.kv().snapshot(), shard).map_err(|error| failed(&error))
+    }
+
+    /// A new pass or, if that could find nothing, the finished one.
+    async fn next_gc_pass(
+        &self,
+        shard: ShardId,
+        last: GcPass,
+        timestamps: &Timestamps,
+    ) -> Result<GcPass, TransportError> {
+        let stored = |tag| meta::timestamp(&*self.kv().snapshot(), shard, tag).map_err(|error| failed(&error));
+        let last_commit = stored(MetaTag::LastCommit)?;
+        let retentions = self.retentions(shard)?;
+        let revisions = retentions.iter().map(|one| one.settings.revision).sum();
+        let histories = raised_floors(&retentions, &last);
+        // History ages, and can be shortened, without any commit.
+        let has_aged = |history: &ContainerRetention| {
+            history.floor < last_commit
+                && last.began.elapsed() >= Duration::from_millis(history.settings.history_ms / SWEEPS_PER_PERIOD)
+        };
+        let is_history_due = revisions != last.revisions || histories.iter().any(has_aged);
+        if last_commit <= last.below && !is_history_due {
+            return Ok(last);
+        }
+        let now = timestamps.next().await.map_err(TransportError::Clock)?;
+        // Versions above the resolved timestamp stay in any case. A search for them would find the same documents
+        // again and again.
+        let below = Timestamp::from_ms(now.ms().saturating_sub(self.history_ms())).min(stored(MetaTag::Resolved)?);
+        if below <= last.below && !is_history_due {
+            return Ok(GcPass { began: Instant::now(), ..last });
+        }
+        // Without an answer, no floor rises in this pass.
+        let ages = if histories.is_empty() { None } else { self.ages().await }.unwrap_or_default();
+        Ok(GcPass { began: Instant::now(), below, next: Some(keyspace::shard_range(shard).start), ages, revisions })
+    }
+}
+
+/// The containers with history, each with the floor that a pass may give it.
+fn raised_floors(retentions: &[ContainerRetention], pass: &GcPass) -> Vec<ContainerRetention> {
+    let raise = |known: &ContainerRetention| {
+        let floor = pass.ages.older_than(known.settings.history_ms).max(known.floor).min(pass.below);
+        ContainerRetention { floor, ..*known }
+    };
+    retentions.iter().filter(|known| known.settings.history_ms > 0).map(raise).collect()
 }

@@ -39,11 +39,13 @@ pub enum Method {
     /// Any call about transactions, except the work in them and their commit.
     Transaction,
     Commit,
+    /// `ListChanges`, without its wait for the first event.
+    Changes,
 }
 
 impl Method {
     /// All of them, in the order of their numbers.
-    pub const ALL: [Self; 11] = [
+    pub const ALL: [Self; 12] = [
         Self::Put,
         Self::Get,
         Self::Exists,
@@ -55,6 +57,7 @@ impl Method {
         Self::Container,
         Self::Transaction,
         Self::Commit,
+        Self::Changes,
     ];
 
     /// The value of the metrics' label `method`.
@@ -72,6 +75,7 @@ impl Method {
             Self::Container => "container",
             Self::Transaction => "transaction",
             Self::Commit => "commit",
+            Self::Changes => "changes",
         }
     }
 }
@@ -124,6 +128,10 @@ counters! {
         "Queries that returned partial results because shards were unreachable.";
     rejected_shard_requests: counter "phoenixmldb_rejected_shard_requests_total",
         "Requests to this node's replicas that were rejected because they came from another cluster.";
+    change_events: counter "phoenixmldb_change_events_total",
+        "Events that this node has delivered to change feeds.";
+    expired_documents: counter "phoenixmldb_expired_documents_total",
+        "Expired documents that this node has deleted as the leader of their shards.";
     clock_grants: counter "phoenixmldb_clock_grants_total",
         "Timestamp requests served by this node as leader of the timestamp oracle.";
     clock_timestamps: counter "phoenixmldb_clock_timestamps_total",

@@ -1,6 +1,7 @@
 //! Asks the timestamp oracle which times of day its timestamps do not match. `phoenixmldb_shard::clock` has the rule.
 //!
 //! The response is the timestamp below which they may not, as a big-endian u64, and a byte that is 1 if the leader responds.
+//! The leader appends a new timestamp and the gaps before it.
 
 use super::Replicas;
 use crate::limits::CLOCK_WAIT_MS;
@@ -9,6 +10,7 @@ use bytes::Bytes;
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
 use phoenixmldb_raft::Peer;
+use phoenixmldb_shard::age::{Ages, Gaps};
 use phoenixmldb_types::{Feature, GroupId, MapNode, Timestamp};
 use std::time::Duration;
 use tokio::time::Instant;
@@ -32,6 +34,20 @@ impl Replicas {
         known
     }
 
+    /// What tells the age of versions. `None` if the leader of the oracle does not respond.
+    pub(crate) async fn ages(&self) -> Option<Ages> {
+        let map = self.map()?;
+        let deadline = Instant::now() + Duration::from_millis(CLOCK_WAIT_MS);
+        let members = map.shards.clock.iter().filter_map(|replica| map.node(&replica.node));
+        let mut pending: FuturesUnordered<_> = members.map(|node| self.ask_distortion(node)).collect();
+        loop {
+            let response = tokio::time::timeout_at(deadline, pending.next()).await.ok()??.unwrap_or_default();
+            if let Some((now, gaps)) = response.get(size_of::<u64>() + 1..).and_then(<[u8]>::split_first_chunk) {
+                return Some(Ages { now: Timestamp(u64::from_be_bytes(*now)), gaps: Gaps::from_bytes(gaps).ok()? });
+            }
+        }
+    }
+
     async fn ask_distortion(&self, node: &MapNode) -> Option<Bytes> {
         if node.name == self.own {
             self.tell_distortion().await.ok()
@@ -44,8 +60,9 @@ impl Replicas {
 
     pub(super) async fn tell_distortion(&self) -> Result<Bytes, String> {
         // An idle leader notices a jump only when it issues a timestamp.
-        let is_leader = self.grant(1).await.is_ok();
+        let now = self.grant(1).await.ok();
         let state = clock_state(&*self.kv).map_err(|error| error.to_string())?;
-        Ok(Bytes::from([&state.distorted_below.0.to_be_bytes()[..], &[u8::from(is_leader)]].concat()))
+        let ages = now.map(|now| [&now.0.to_be_bytes()[..], &state.gaps.to_bytes()].concat()).unwrap_or_default();
+        Ok(Bytes::from([&state.distorted_below.0.to_be_bytes()[..], &[u8::from(now.is_some())], &ages].concat()))
     }
 }

@@ -10,6 +10,7 @@
 //! | `write_queue` | proposes the writes of all shards in rounds |
 //! | `resolved` | the timestamps at which replicas serve stale reads |
 //! | `read` | makes a replica ready for a timestamp, and reads there |
+//! | `changes` | reads for change feeds and document histories |
 //! | `serving` | turns requests away from the parent and the children of a split while they cannot serve |
 //! | `contact` | missed heartbeats and full disks that keep a group from committing |
 //! | `in_flight` | writes that are not decided yet, and latches |
@@ -20,6 +21,7 @@
 //!
 //! `transactions/`, `maintenance/` and `split/` add methods to [`Replicas`] as well.
 
+mod changes;
 mod clock_leader;
 mod contact;
 mod distortion;
@@ -42,7 +44,7 @@ pub(crate) use write::Leading;
 
 use crate::limits::CUT_OFF_POLL_MS;
 use crate::maintenance::progress::MaintenanceProgress;
-use crate::memory::decoded_bytes_max;
+use crate::memory::{decoded_bytes_max, feed_windows_bytes_max};
 use crate::metrics::counters::NodeCounters;
 use crate::seed::Seeds;
 use crate::split::Splits;
@@ -51,7 +53,7 @@ use in_flight::InFlight;
 use index_builds::IndexBuilds;
 use parking_lot::Mutex;
 use phoenixmldb_coordinator::Coordinator;
-use phoenixmldb_executor::{Executor, StateChanges};
+use phoenixmldb_executor::{Executor, FeedWindows, StateChanges};
 use phoenixmldb_protocol::kept_trees::KeptTrees;
 use phoenixmldb_protocol::transport::TransportError;
 use phoenixmldb_raft::{GroupError, Groups, Peer, RaftGroup};
@@ -101,6 +103,7 @@ pub struct Replicas {
     write_queue: Arc<WriteQueue>,
     opened_at: Mutex<HashMap<GroupId, tokio::time::Instant>>,
     executor: Arc<Executor>,
+    feed_windows: FeedWindows,
     counters: Arc<NodeCounters>,
     state_changes: Mutex<HashMap<ShardId, Arc<StateChanges>>>,
     /// Folder in which snapshots wait until they are installed.
@@ -167,6 +170,7 @@ impl Replicas {
             in_flight: Mutex::default(),
             opened_at: Mutex::default(),
             executor: Executor::new(decoded_bytes_max(), auto_index),
+            feed_windows: FeedWindows::new(feed_windows_bytes_max()),
             counters,
             state_changes: Mutex::default(),
             spool,
@@ -322,6 +326,10 @@ impl Replicas {
     #[must_use]
     pub fn kv(&self) -> &Arc<dyn Kv> {
         &self.kv
+    }
+
+    pub(crate) fn counters(&self) -> &NodeCounters {
+        &self.counters
     }
 
     pub(crate) fn executor(&self) -> &Executor {

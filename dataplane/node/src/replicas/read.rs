@@ -19,7 +19,7 @@ use phoenixmldb_protocol::transport::{
     PageRequest, Read, Served, ShardPage, Stored, TransportError,
 };
 use phoenixmldb_raft::{GroupError, RaftGroup, blocking, position_index};
-use phoenixmldb_shard::{meta, snapshot};
+use phoenixmldb_shard::{meta, retention, snapshot};
 use phoenixmldb_store::keyspace::{self, MetaTag};
 use phoenixmldb_store::mvcc::{self, VersionInfo};
 use phoenixmldb_store::statistics::ContainerStatistics;
@@ -40,11 +40,11 @@ pub enum Reader {
 }
 
 /// A replica that is ready for a read.
-struct PreparedRead {
+pub(super) struct PreparedRead {
     at: Timestamp,
     served: Served,
     /// Check it after taking a view.
-    guard: InstallGuard,
+    pub(super) guard: InstallGuard,
 }
 
 impl Replicas {
@@ -52,7 +52,7 @@ impl Replicas {
     /// timestamp, then confirm leadership, then resolve locks. Only then may the caller take a view. Leadership is
     /// confirmed after the wait, because a write may also have left the in-flight table when this leader was deposed,
     /// and the next leader may commit it.
-    async fn prepare_read(
+    pub(super) async fn prepare_read(
         &self,
         shard: ShardId,
         read: Read,
@@ -141,7 +141,7 @@ impl Replicas {
 
     /// The newest timestamp of which this replica knows that nothing will commit at or below it. Error: the replica
     /// knows none yet, or a snapshot is replacing it.
-    fn resolved_ts(&self, shard: ShardId) -> Result<Timestamp, TransportError> {
+    pub(super) fn resolved_ts(&self, shard: ShardId) -> Result<Timestamp, TransportError> {
         self.check_serving(shard)?;
         match self.newest_resolved(shard).map_err(|error| failed(&error))? {
             Timestamp::ZERO => Err(TransportError::Unreachable("the replica has no resolved timestamp yet".to_owned())),
@@ -173,7 +173,11 @@ impl Replicas {
         let (info, content) = {
             let announced = self.announced_resolved(shard);
             let view = self.kv.snapshot();
-            check_view(&*view, &guard, (shard, container), at)?;
+            match check_view(&*view, &guard, (shard, container), at) {
+                Err(TransportError::TooOld { safe_point })
+                    if retention::is_unchanged(&*view, &document, at, safe_point) == Ok(true) => {}
+                checked => checked?,
+            }
             let record = mvcc::record_at(&*view, &document, at).map_err(|error| failed(&error))?;
             if at == Timestamp::MAX {
                 // Report a timestamp at which a later read finds the same version: nothing can commit at or below the

@@ -13,11 +13,13 @@ use crate::limits::{
     FIRST_ENTRY_WAIT_MS, IDLE_ROUND_INTERVAL_MS, INITIALISE_AFTER_MS, RECONCILE_MS, RESOLVED_INTERVAL_MS,
 };
 use crate::machine::{ClockMachine, ShardMachine};
+use crate::maintenance::expiry;
 use crate::timestamps::Timestamps;
 use bytes::Bytes;
 use phoenixmldb_protocol::transport::TransportError;
 use phoenixmldb_raft::status::DiskState;
 use phoenixmldb_raft::{GroupError, LeaderToken, Peer, RaftGroup, StateFault};
+use phoenixmldb_shard::retention::{self, ContainerRetention};
 use phoenixmldb_shard::split::SplitCommand;
 use phoenixmldb_shard::{ShardCommand, containers, meta};
 use phoenixmldb_store::tally;
@@ -27,6 +29,7 @@ use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
+use tokio::task::JoinSet;
 use tokio::time::Instant;
 
 /// The epoch in which shards are placed for the first time.
@@ -76,6 +79,9 @@ impl Replicas {
         let Ok(Some(first_map)) = map.wait_for(Option::is_some).await.map(|first| first.clone()) else { return Ok(()) };
         // A map is stored before it is used, so no earlier process has opened a shard that this one does not know.
         self.groups.declare_unused_from(GroupId::shard(ShardId(first_map.shards.numbers_used()))).await?;
+        // Dropping the set ends the task.
+        let mut background = JoinSet::new();
+        background.spawn(expiry::run(self.clone()));
         loop {
             let known = map.borrow_and_update().clone();
             if let Some(known) = known {
@@ -92,6 +98,7 @@ impl Replicas {
                 let has_new_shard = led.iter().any(|(shard, group)| group.watermark() == 0 && self.is_listed(*shard));
                 if is_new_second {
                     next_second = self.ticker().next(RESOLVED_INTERVAL_MS);
+                    self.feed_windows.evict_idle();
                 }
                 let announces = known.supports(Feature::Leases) && !led.is_empty() && self.is_distributed(&known);
                 if announces && (is_new_second || has_new_shard) {
@@ -242,6 +249,8 @@ impl Replicas {
             if map.supports(Feature::StoredTallies) && tally::are_kept(&*view, shard) == Ok(false) {
                 commands.push(ShardCommand::StartTallies);
             }
+            let changed = map.containers.iter().filter(|one| retention::is_outdated(&*view, shard, one) == Ok(true));
+            commands.extend(changed.map(|one| ShardCommand::SetRetention(ContainerRetention::of(one))));
             commands.extend(index_builds::news(&*view, shard, map).unwrap_or_default());
             commands
         };

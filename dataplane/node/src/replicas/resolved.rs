@@ -78,7 +78,12 @@ impl Replicas {
     }
 
     /// Takes the same steps as a strong read at `ts`, but stays below the locks instead of resolving them.
-    async fn resolve(&self, shard: ShardId, group: &RaftGroup, ts: Timestamp) -> Result<Watermark, TransportError> {
+    pub(super) async fn resolve(
+        &self,
+        shard: ShardId,
+        group: &RaftGroup,
+        ts: Timestamp,
+    ) -> Result<Watermark, TransportError> {
         self.wait_decided(shard, group, ts).await?;
         group.read_barrier().await.map_err(|error| self.group_error(group, &error))?;
         let guard = self.state_changes(shard).guard();

@@ -9,12 +9,15 @@ use phoenixmldb_coordinator::{Coordinator, CoordinatorError};
 use phoenixmldb_proto::deadline::limit;
 use phoenixmldb_proto::v1::container_service_server::ContainerService;
 use phoenixmldb_proto::v1::{
-    ContainerInfo, ContainerOptions, CreateContainerRequest, CreateContainerResponse, DeleteContainerRequest,
-    DeleteContainerResponse, GetContainerRequest, GetContainerResponse, ListContainersRequest, ListContainersResponse,
-    RenameContainerRequest, RenameContainerResponse, UnfinishedRestore,
+    ContainerInfo, ContainerOptions, ContainerSettings, CreateContainerRequest, CreateContainerResponse,
+    DeleteContainerRequest, DeleteContainerResponse, GetContainerRequest, GetContainerResponse, ListContainersRequest,
+    ListContainersResponse, RenameContainerRequest, RenameContainerResponse, UnfinishedRestore, UpdateContainerRequest,
+    UpdateContainerResponse,
 };
 use phoenixmldb_types::limits::INDEXES_MAX;
-use phoenixmldb_types::{CallId, ClusterMap, Code, IndexChange, IndexDefinition, MapContainer, ShardKeyPath};
+use phoenixmldb_types::{
+    CallId, ClusterMap, Code, IndexChange, IndexDefinition, MapContainer, RetentionChange, ShardKeyPath,
+};
 use phoenixmldb_xquery::fulltext::WORDS_VERSION;
 use std::sync::Arc;
 use tonic::{Request, Response, Status};
@@ -46,6 +49,10 @@ fn container_to_wire(
         name: container.name.to_string(),
         id: container.id.0,
         options: Some(options),
+        settings: Some(ContainerSettings {
+            history_ms: Some(container.retention.history_ms).filter(|ms| *ms > 0),
+            expire_after_ms: Some(container.retention.expire_after_ms).filter(|ms| *ms > 0),
+        }),
         created_ms: container.created_ms,
         documents,
         bytes,
@@ -149,6 +156,23 @@ impl ContainerRpc {
         Ok(Response::new(RenameContainerResponse { container }))
     }
 
+    async fn update(
+        &self,
+        request: Request<UpdateContainerRequest>,
+    ) -> Result<Response<UpdateContainerResponse>, Status> {
+        let limit = limit(&request);
+        let coordinator = for_caller(&self.coordinator, &request)?;
+        let request = request.into_inner();
+        let call_id = call_id(request.call_id.as_deref())?;
+        let ContainerSettings { history_ms, expire_after_ms } = request.settings.unwrap_or_default();
+        let change = RetentionChange { history_ms, expire_after_ms };
+        let updated = coordinator.update_container(&request.name, change, call_id, limit).await.map_err(status)?;
+        let map = coordinator.router().map().ok();
+        Ok(Response::new(UpdateContainerResponse {
+            container: Some(container_to_wire(map.as_deref(), &updated, (0, 0))),
+        }))
+    }
+
     async fn delete(
         &self,
         request: Request<DeleteContainerRequest>,
@@ -189,6 +213,13 @@ impl ContainerService for ContainerRpc {
         request: Request<RenameContainerRequest>,
     ) -> Result<Response<RenameContainerResponse>, Status> {
         self.counters.observe(Method::Container, self.rename(request)).await
+    }
+
+    async fn update_container(
+        &self,
+        request: Request<UpdateContainerRequest>,
+    ) -> Result<Response<UpdateContainerResponse>, Status> {
+        self.counters.observe(Method::Container, self.update(request)).await
     }
 
     async fn delete_container(

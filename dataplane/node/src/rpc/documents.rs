@@ -225,7 +225,11 @@ impl DocumentRpc {
         let answer = answer.map_err(status)?;
         let Some((info, Some(content))) = answer.document else {
             let (container, document) = (request.container, request.name);
-            let refusal = public_error(&CoordinatorError::DocumentNotFound { container, document });
+            let mut refusal = public_error(&CoordinatorError::DocumentNotFound { container, document });
+            if request.at_timestamp.is_some() {
+                refusal.message.push_str(" at the requested time");
+                refusal.help = "list its versions: phoenixmldb-cluster history CONTAINER NAME".to_owned();
+            }
             let Some(read) = self.read_info(&answer.served).filter(|_| answer.served.stale) else {
                 return Err(refusal.into());
             };

@@ -8,7 +8,9 @@
 //! | `document_streams` | the pieces of its streams | |
 //! | `page_token` | tokens of its lists | |
 //! | `admission` | memory for large requests, before they are received | client |
+//! | `held_responses` | memory for large responses, until they are sent | client |
 //! | `containers` | `ContainerService` | client |
+//! | `changes` | `ChangeService` | client |
 //! | `indexes` | `IndexService` | client |
 //! | `query` | `QueryService` | client |
 //! | `query_limits` | the configured timeout and result limit | |
@@ -21,12 +23,14 @@
 //! | `shard` | `ShardService`, for other nodes; they call it with `transport/` | peer |
 
 mod admission;
+mod changes;
 mod containers;
 mod document_batches;
 mod document_streams;
 mod documents;
 mod forwarded;
 mod forwarding;
+mod held_responses;
 mod indexes;
 mod page_token;
 mod query;
@@ -39,10 +43,12 @@ mod transactions;
 mod wire;
 
 pub(crate) use admission::Admission;
+pub(crate) use changes::ChangeRpc;
 pub use containers::ContainerRpc;
 pub use documents::DocumentRpc;
 pub(crate) use forwarded::ForwardedRpc;
 pub(crate) use forwarding::ForwardingRpc;
+pub(crate) use held_responses::HeldResponses;
 pub use indexes::IndexRpc;
 pub use query::QueryRpc;
 pub use query_limits::QueryLimits;

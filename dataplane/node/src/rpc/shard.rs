@@ -6,6 +6,7 @@ use crate::metrics::counters::{NodeCounters, increment};
 use crate::replicas::{Reader, Replicas};
 use crate::statistics::statistics_to_wire;
 use crate::timestamps::Timestamps;
+use crate::transport::changes_wire::{position_from_wire, position_to_wire, version_to_wire};
 use crate::transport::{
     error_to_wire, open_to_wire, read_from_wire, running_query_to_wire, served_to_wire, stored_to_wire,
     unfinished_to_wire,
@@ -21,13 +22,15 @@ use phoenixmldb_proto::internal::{
     ChangeMembersRequest, ChangeMembersResponse, FragmentRequest, FragmentResponse, FragmentsRequest,
     FragmentsResponse, GrantRequest, GrantResponse, IndexCounts, KillQueryRequest, KillQueryResponse, QueriesRequest,
     QueriesResponse, RequestContext, ScanRequest, ScanResponse, ShardBlocksRequest, ShardBlocksResponse,
-    ShardCountRequest, ShardCountResponse, ShardGetManyRequest, ShardGetManyResponse, ShardGetRequest,
-    ShardGetResponse, ShardHashRequest, ShardHashResponse, ShardIndexCountsRequest, ShardIndexCountsResponse,
-    ShardListRequest, ShardListResponse, ShardRefreshRequest, ShardRefreshResponse, ShardResolvedRequest,
-    ShardResolvedResponse, ShardStatisticsResponse, ShardTransactionRequest, ShardTransactionResponse,
-    ShardWriteRequest, ShardWriteResponse, TransactionsRequest, TransactionsResponse, Voter,
+    ShardChangesRequest, ShardChangesResponse, ShardCountRequest, ShardCountResponse, ShardGetManyRequest,
+    ShardGetManyResponse, ShardGetRequest, ShardGetResponse, ShardHashRequest, ShardHashResponse,
+    ShardIndexCountsRequest, ShardIndexCountsResponse, ShardListRequest, ShardListResponse, ShardRefreshRequest,
+    ShardRefreshResponse, ShardResolvedRequest, ShardResolvedResponse, ShardStatisticsResponse,
+    ShardTransactionRequest, ShardTransactionResponse, ShardVersionsRequest, ShardVersionsResponse, ShardWriteRequest,
+    ShardWriteResponse, TransactionsRequest, TransactionsResponse, Voter,
 };
 use phoenixmldb_protocol::blocking::catch_panic_async;
+use phoenixmldb_protocol::changes;
 use phoenixmldb_protocol::transport::{BatchReadRequest, BlocksRequest, ContentWanted, FragmentStart, PageRequest};
 use phoenixmldb_raft::Peer;
 use phoenixmldb_shard::txn::ReadSet;
@@ -226,6 +229,48 @@ impl ShardService for ShardRpc {
                 read: None,
             });
             Ok(ShardGetManyResponse { documents: documents.collect() })
+        })
+        .await
+    }
+
+    async fn changes(&self, request: Request<ShardChangesRequest>) -> Result<Response<ShardChangesResponse>, Status> {
+        let ShardChangesRequest { context, shard, container, prefix, after, until, limit } = request.into_inner();
+        self.serve(context, async {
+            let request = changes::ShardChangesRequest {
+                container: ContainerId(container),
+                prefix,
+                after: position_from_wire(after)?,
+                until: Timestamp(until),
+                count: limit,
+            };
+            let found = self.replicas.changes(ShardId(shard), &request).await?;
+            Ok(ShardChangesResponse {
+                versions: found.versions.iter().map(version_to_wire).collect(),
+                complete: Some(position_to_wire(&found.complete)),
+                resolved: found.resolved.0,
+            })
+        })
+        .await
+    }
+
+    async fn versions(
+        &self,
+        request: Request<ShardVersionsRequest>,
+    ) -> Result<Response<ShardVersionsResponse>, Status> {
+        let ShardVersionsRequest { context, shard, container, name: text, read_timestamp, limit } =
+            request.into_inner();
+        self.serve(context, async {
+            let request = changes::ShardVersionsRequest {
+                container: ContainerId(container),
+                name: name(&text)?,
+                at: Timestamp(read_timestamp),
+                count: limit,
+            };
+            let found = self.replicas.versions(ShardId(shard), &request).await?;
+            Ok(ShardVersionsResponse {
+                versions: found.versions.iter().map(version_to_wire).collect(),
+                floor: found.floor.0,
+            })
         })
         .await
     }

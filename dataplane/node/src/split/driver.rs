@@ -7,7 +7,8 @@ use super::registry::Claim;
 use crate::error::failed;
 use crate::limits::{
     SPLIT_DRAIN_MS_MAX, SPLIT_DRAIN_POLL_MS, SPLIT_IMPORT_MS_MAX, SPLIT_IMPORT_RETRY_MS, SPLIT_LAST_PASS_MS,
-    SPLIT_LAST_PASS_MS_MAX, SPLIT_RECORD_INTERVAL_MS, SPLIT_RETRY_MS, SPLIT_UPLOAD_WAIT_MS_MAX,
+    SPLIT_LAST_PASS_MS_MAX, SPLIT_RECORD_INTERVAL_MS, SPLIT_RETRY_MS, SPLIT_UPLOAD_WAIT_MS_MAX, SPLIT_YIELD_FACTOR_MAX,
+    SPLIT_YIELD_WRITES_MIN,
 };
 use crate::replicas::{Leading, Replicas};
 use futures::future::try_join_all;
@@ -206,6 +207,9 @@ impl Driver<'_> {
             if self.is_sealed {
                 continue;
             }
+            if !pass.scanned_from().is_empty() {
+                self.yield_to_writes(page_begun.elapsed()).await;
+            }
             sleep_until(page_begun + self.time_at_copy_rate(bytes.iter().sum())).await;
             if recorded_at.elapsed() >= Duration::from_millis(SPLIT_RECORD_INTERVAL_MS) {
                 self.progress.scanned_from = pass.scanned_from();
@@ -214,6 +218,15 @@ impl Driver<'_> {
             }
         }
         Ok(PassCost { took: begun.elapsed(), pages })
+    }
+
+    /// Pauses a scan while client writes queue up on this node. Later passes do not pause, because they must outrun them.
+    async fn yield_to_writes(&self, page_time: Duration) {
+        let longest = (page_time * SPLIT_YIELD_FACTOR_MAX).min(Duration::from_millis(SPLIT_RETRY_MS));
+        let until = Instant::now() + longest;
+        while self.replicas.write_counts().1 >= SPLIT_YIELD_WRITES_MIN && Instant::now() < until {
+            sleep(Duration::from_millis(SPLIT_DRAIN_POLL_MS)).await;
+        }
     }
 
     /// The children's leaders send every byte to each of their followers.

@@ -4,12 +4,13 @@
 //! |---|---|
 //! | `peers` | connections to other nodes |
 //! | `forward` | forwards the calls of a transaction to its coordinator |
-//! | `wire`, `fragment_wire` | turn requests, answers and errors into messages and back |
+//! | `wire`, `fragment_wire`, `changes_wire` | turn requests, answers and errors into messages and back |
 //! | `multiplex` | carries the fragments of several shards over one call |
 //! | `clock_group` | asks a member of the clock group for timestamps |
 //!
 //! `rpc/shard.rs` is the other end. The coordinator decides which replica is called, and how often.
 
+pub(crate) mod changes_wire;
 mod clock_group;
 mod forward;
 pub(crate) mod fragment_wire;
@@ -21,6 +22,7 @@ pub use clock_group::ClockGroup;
 pub(crate) use forward::{ForwardFailure, Forwarder};
 pub use peers::Peers;
 use peers::{open_stream, with_limit};
+use phoenixmldb_protocol::changes::{ShardChanges, ShardChangesRequest, ShardVersions, ShardVersionsRequest};
 pub(crate) use wire::{
     error_to_wire, open_to_wire, read_from_wire, running_query_to_wire, served_to_wire, stored_to_wire,
     unfinished_to_wire, wanted_from_wire,
@@ -35,7 +37,7 @@ use async_trait::async_trait;
 use futures::{FutureExt, StreamExt};
 use phoenixmldb_coordinator::{Coordinator, OpenTransaction};
 use phoenixmldb_proto::internal::{
-    KillQueryRequest, QueriesRequest, RequestContext, ScanRequest, ShardBlocksRequest, ShardCountRequest,
+    self, KillQueryRequest, QueriesRequest, RequestContext, ScanRequest, ShardBlocksRequest, ShardCountRequest,
     ShardGetManyRequest, ShardGetRequest, ShardGetResponse, ShardIndexCountsRequest, ShardListRequest,
     ShardRefreshRequest, ShardResolvedRequest, ShardTransactionRequest, ShardWriteRequest, TransactionsRequest,
 };
@@ -207,6 +209,68 @@ impl ShardTransport for NodeTransport {
                 Err(status) if status.code() == tonic::Code::Unimplemented => Err(TransportError::OlderRelease),
                 Err(status) => Err(error_from_wire(&status)),
             }
+        })
+        .await
+    }
+
+    async fn changes(
+        &self,
+        node: &MapNode,
+        shard: ShardId,
+        request: &ShardChangesRequest,
+        limit: Duration,
+    ) -> Result<ShardChanges, TransportError> {
+        if node.name == self.own {
+            return with_limit(limit, self.replicas.changes(shard, request)).await;
+        }
+        // A request for versions may need a scan.
+        let limit = if request.count == 0 { stale_limit(Read::Stale, limit) } else { limit };
+        let request = internal::ShardChangesRequest {
+            context: self.context(limit),
+            shard: shard.0,
+            container: request.container.0,
+            prefix: request.prefix.clone(),
+            after: Some(changes_wire::position_to_wire(&request.after)),
+            until: request.until.0,
+            limit: request.count,
+        };
+        let mut client = self.peers.query_client(&node.peer_address)?;
+        with_limit(limit, async move {
+            let answer = client.changes(request).await.map_err(|status| error_from_wire(&status))?.into_inner();
+            Ok(ShardChanges {
+                versions: changes_wire::versions_from_wire(answer.versions)?,
+                complete: changes_wire::position_from_wire(answer.complete)?,
+                resolved: Timestamp(answer.resolved),
+            })
+        })
+        .await
+    }
+
+    async fn versions(
+        &self,
+        node: &MapNode,
+        shard: ShardId,
+        request: &ShardVersionsRequest,
+        limit: Duration,
+    ) -> Result<ShardVersions, TransportError> {
+        if node.name == self.own {
+            return with_limit(limit, self.replicas.versions(shard, request)).await;
+        }
+        let request = internal::ShardVersionsRequest {
+            context: self.context(limit),
+            shard: shard.0,
+            container: request.container.0,
+            name: request.name.to_string(),
+            read_timestamp: request.at.0,
+            limit: request.count,
+        };
+        let mut client = self.peers.client(&node.peer_address)?;
+        self.call_remote(shard, limit, async move {
+            let answer = client.versions(request).await.map_err(|status| error_from_wire(&status))?.into_inner();
+            Ok(ShardVersions {
+                versions: changes_wire::versions_from_wire(answer.versions)?,
+                floor: Timestamp(answer.floor),
+            })
         })
         .await
     }

@@ -34,7 +34,8 @@ pub struct Import {
 
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Item {
-    /// A block, or part of a session or transaction. The key lacks the shard's number. `None` removes it.
+    /// A block, part of a session or transaction, or a container's retention.
+    /// The key lacks the shard's number. `None` removes it.
     Pair {
         cf: Cf,
         key: Vec<u8>,
@@ -125,7 +126,7 @@ impl Item {
         Ok(match reader.u8()? {
             kind @ (1 | 2) => {
                 let family = reader.u8()?;
-                let cf = [Cf::Block, Cf::Txn, Cf::Session].into_iter().find(|cf| *cf as u8 == family);
+                let cf = [Cf::Block, Cf::Txn, Cf::Session, Cf::Meta].into_iter().find(|cf| *cf as u8 == family);
                 let cf =
                     cf.ok_or_else(|| KvError::damaged("command", format!("family {family} cannot be imported")))?;
                 let key = reader.bytes()?.to_vec();

@@ -15,6 +15,8 @@ pub(super) const TABLE: &[FunctionEntry] = &[
     fun("doc-available", &["xs:string?"], "xs:boolean", doc_available).depends(Depends::Documents),
     function(DATABASE_NAMESPACE, "binary-doc", &["xs:string?"], "xs:base64Binary?", binary_doc)
         .depends(Depends::Documents),
+    function(DATABASE_NAMESPACE, "doc-at", &["xs:string?", "xs:anyAtomicType"], "document-node()?", doc_at)
+        .depends(Depends::Documents),
     fun("collection", &["xs:string?"], "item()*", collection).required(0).depends(Depends::Documents),
     fun("uri-collection", &["xs:string?"], "xs:anyURI*", uri_collection).required(0).depends(Depends::Documents),
     fun("unparsed-text", &["xs:string?", "xs:string"], "xs:string?", unparsed_text)
@@ -81,6 +83,13 @@ fn doc(ctx: &mut CallContext<'_>, args: Vec<Sequence>) -> Result<Sequence> {
         ));
     }
     Ok(Sequence::from(ctx.dynamic().resolver.document(&uri)?))
+}
+
+fn doc_at(ctx: &mut CallContext<'_>, args: Vec<Sequence>) -> Result<Sequence> {
+    let args = Args::new(args);
+    let Some((text, at)) = args.text(0)?.zip(args.atomic(1)?) else { return Ok(Sequence::Empty) };
+    let uri = absolute(ctx, &text, "FODC0005")?;
+    Ok(Sequence::from(ctx.dynamic().resolver.document_at(&uri, &at)?))
 }
 
 fn binary_doc(ctx: &mut CallContext<'_>, args: Vec<Sequence>) -> Result<Sequence> {

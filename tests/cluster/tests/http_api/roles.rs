@@ -1,7 +1,7 @@
 //! HTTP has no permissions of its own: every caller gets the verdict of the corresponding gRPC call.
 
 use super::{Api, JSON, NDJSON, XQUERY, expect, json, problem};
-use phoenixmldb_client::v1::{Consistency, ContainerOptions, QueryOptions};
+use phoenixmldb_client::v1::{Consistency, ContainerOptions, ContainerSettings, QueryOptions};
 use phoenixmldb_client::{Client, ClientError, ClusterClientOptions, Credentials};
 use phoenixmldb_cluster_tests::secrets::PASSWORD;
 use std::collections::BTreeSet;
@@ -25,6 +25,7 @@ async fn calls(grpc: &Client) -> Vec<(&'static str, &'static str, &'static str, 
     let get = verdict(grpc.get_document("orders", "a.xml", Consistency::Strong).await);
     let query = verdict(grpc.query(QUERY).await);
     let create = verdict(grpc.create_container("orders", ContainerOptions::default(), true).await);
+    let update = verdict(grpc.update_container("orders", ContainerSettings::default()).await);
     let explain = verdict(grpc.explain(QUERY, Vec::new(), QueryOptions::default()).await);
     vec![
         ("PUT /v1/containers/orders", "", "", create),
@@ -36,7 +37,7 @@ async fn calls(grpc: &Client) -> Vec<(&'static str, &'static str, &'static str, 
         ("GET /v1/containers/orders/metadata/a.xml", "", "", get),
         ("GET /v1/containers/orders/history/a.xml", "", "", get),
         ("GET /v1/containers/orders/changes", "", "", get),
-        ("PATCH /v1/containers/orders", JSON, r#"{"historyMs": 0}"#, create),
+        ("PATCH /v1/containers/orders", JSON, r#"{"historyMs": 0}"#, update),
         ("GET /v1/containers/orders/documents", "", "", verdict(grpc.list_documents("orders", "", 0, "").await)),
         (
             "DELETE /v1/containers/orders/documents/x?ifExists=true",

@@ -8,6 +8,8 @@
 //! | [`keyed`] | move documents between shard keys |
 //! | [`renewed`] | deletes a container and creates it again |
 //! | [`totals`] | deletes documents, and checks cached sums and counts |
+//! | `feed` | mirrors containers from their change feeds, and reads their history |
+//! | `expiring` | writes documents that expire |
 //! | [`transactions`] | the steps of a transaction, for all of them |
 //! | `final_checks` | the checks of transactions and locks when no faults are left |
 //!
@@ -15,6 +17,8 @@
 
 pub mod accounts;
 pub mod documents;
+mod expiring;
+mod feed;
 mod final_checks;
 pub mod keyed;
 pub mod lists;
@@ -58,6 +62,7 @@ pub struct Clients {
     pub transactions: Transactions,
     /// Operations with a definite answer.
     pub answered: AtomicU64,
+    pub feed_events: AtomicU64,
     /// Longest pause between two operations of a client, in milliseconds.
     pub pause_ms_max: u64,
     /// Tells all clients to stop.

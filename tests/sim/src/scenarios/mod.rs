@@ -6,6 +6,7 @@
 #![allow(clippy::unwrap_used)] // a step that fails is a failed scenario
 
 mod catch_up;
+mod changes;
 mod cluster_map;
 mod leases;
 mod splits;
@@ -88,6 +89,22 @@ pub fn run(bug: Bug) -> Option<Vec<String>> {
         Bug::ResolveRetiredParticipant => {
             play(PLAIN_SEED, splits::a_transaction_with_a_retired_participant_is_finished)
         }
+        Bug::FeedPastLocks => play(PLAIN_SEED, changes::a_feed_waits_for_a_transaction_that_commits_late),
+        Bug::FeedAtSafePoint => play(PLAIN_SEED, changes::a_cursor_inside_a_collected_commit_is_too_old),
+        Bug::FeedPastFullPage | Bug::FeedCursorWithoutName => {
+            play(PLAIN_SEED, changes::pages_of_any_size_divide_a_large_commit)
+        }
+        Bug::FeedHidesBinary => play(PLAIN_SEED, changes::a_binary_document_has_events),
+        Bug::FeedShowsKeyMove => play(PLAIN_SEED, changes::a_new_shard_key_is_one_put),
+        Bug::FeedSurvivesDataLoss => play(PLAIN_SEED, changes::no_feed_continues_across_a_loss_of_data),
+        Bug::FloorBelowSafePoint => play(PLAIN_SEED, changes::history_begins_when_it_is_set),
+        Bug::FloorFromMap => play(PLAIN_SEED, changes::an_outdated_map_does_not_shorten_history),
+        Bug::FloorWithoutDirectory => {
+            play(PLAIN_SEED, changes::a_deleted_document_with_a_shard_key_is_kept_for_its_history)
+        }
+        Bug::ExpireWithoutVersion => play(PLAIN_SEED, changes::an_update_wins_against_expiry),
+        Bug::ExpireByOracleClock => play(PLAIN_SEED, changes::clocks_that_are_a_year_ahead_delete_nothing),
+        Bug::ExpireSkipsIdle => play(PLAIN_SEED, changes::a_document_expires_in_an_idle_container),
         Bug::MissingWithoutMap => play_with_controllers(cluster_map::a_node_with_an_old_map_does_not_deny_a_container),
         Bug::AcceptOlderMap => play_with_controllers(cluster_map::a_controller_that_is_behind_does_not_set_a_map_back),
         Bug::UseUnstoredMap => play_with_controllers(cluster_map::a_map_is_not_used_before_it_is_stored),

@@ -124,7 +124,17 @@ pub(crate) fn indexes() -> BTreeSet<Index> {
 pub(super) fn container(id: u64, name: ContainerName, shard_key_path: Option<ShardKeyPath>) -> MapContainer {
     let (indexes, index_changes) = (indexes(), IndexChanges::default());
     let (id, created_ms, strip_whitespace) = (ContainerId(id), 0, false);
-    MapContainer { name, id, created_ms, strip_whitespace, shard_key_path, indexes, index_changes, original_name: None }
+    MapContainer {
+        name,
+        id,
+        created_ms,
+        strip_whitespace,
+        shard_key_path,
+        indexes,
+        index_changes,
+        original_name: None,
+        retention: Default::default(),
+    }
 }
 
 /// The containers that exist from the start, in the order of their numbers, with their shard key paths.

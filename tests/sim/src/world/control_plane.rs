@@ -4,7 +4,9 @@ use super::World;
 use phoenixmldb_controller::link::Link;
 use phoenixmldb_coordinator::{ControlPlane, CoordinatorError};
 use phoenixmldb_proto::PublicError;
-use phoenixmldb_types::{CallId, ClusterMap, ContainerId, ContainerName, ContainerOptions, IndexChange, MapContainer};
+use phoenixmldb_types::{
+    CallId, ClusterMap, ContainerId, ContainerName, ContainerOptions, IndexChange, MapContainer, RetentionChange,
+};
 use std::sync::{Arc, Weak};
 
 pub(super) struct Linked(pub(super) Link);
@@ -42,6 +44,15 @@ impl ControlPlane for Linked {
         call_id: Option<CallId>,
     ) -> Result<MapContainer, CoordinatorError> {
         self.0.then_fetch_map(self.0.client().rename_container(name, new_name, call_id)).await.map_err(refused)
+    }
+
+    async fn update_container(
+        &self,
+        name: &ContainerName,
+        change: RetentionChange,
+        call_id: Option<CallId>,
+    ) -> Result<MapContainer, CoordinatorError> {
+        self.0.then_fetch_map(self.0.client().update_container(name, change, call_id)).await.map_err(refused)
     }
 
     async fn change_indexes(
@@ -113,6 +124,16 @@ impl ControlPlane for Scripted {
         _: Option<CallId>,
     ) -> Result<MapContainer, CoordinatorError> {
         Err(not_simulated("renaming a container"))
+    }
+
+    async fn update_container(
+        &self,
+        name: &ContainerName,
+        change: RetentionChange,
+        _: Option<CallId>,
+    ) -> Result<MapContainer, CoordinatorError> {
+        let there = self.change(|world| world.change_retention(name, change))?.container(name).cloned();
+        there.ok_or_else(|| CoordinatorError::ContainerNotFound { name: name.to_string() })
     }
 
     async fn change_indexes(

@@ -8,10 +8,11 @@ use super::{Running, World};
 use async_trait::async_trait;
 use futures::StreamExt;
 use phoenixmldb_coordinator::{OpenTransaction, Read, ShardTransport, TransportError};
-use phoenixmldb_node::limits::CLOCK_WAIT_MS;
+use phoenixmldb_node::limits::{CLOCK_WAIT_MS, STALE_WAIT_MS};
 use phoenixmldb_node::oracle_search::{OracleMembers, OracleSearch};
 use phoenixmldb_node::replicas::{Reader, Replicas};
 use phoenixmldb_node::timestamps::{ClockSource, Timestamps};
+use phoenixmldb_protocol::changes::{ShardChanges, ShardChangesRequest, ShardVersions, ShardVersionsRequest};
 use phoenixmldb_protocol::query_info::QueryInfo;
 use phoenixmldb_protocol::transport::{
     BatchRead, BatchReadRequest, BlocksRequest, DocumentStream, FragmentRequest, FragmentStream, PageRequest,
@@ -168,6 +169,31 @@ impl ShardTransport for Links {
     ) -> Result<BatchRead, TransportError> {
         let request = request.clone();
         let read = move |replicas: Arc<Replicas>, _| async move { replicas.get_many(shard, &request).await };
+        self.ask(&node.name, limit, read).await
+    }
+
+    async fn changes(
+        &self,
+        node: &MapNode,
+        shard: ShardId,
+        request: &ShardChangesRequest,
+        limit: Duration,
+    ) -> Result<ShardChanges, TransportError> {
+        let limit = if request.count == 0 { limit.min(Duration::from_millis(STALE_WAIT_MS)) } else { limit };
+        let request = request.clone();
+        let read = move |replicas: Arc<Replicas>, _| async move { replicas.changes(shard, &request).await };
+        self.ask(&node.name, limit, read).await
+    }
+
+    async fn versions(
+        &self,
+        node: &MapNode,
+        shard: ShardId,
+        request: &ShardVersionsRequest,
+        limit: Duration,
+    ) -> Result<ShardVersions, TransportError> {
+        let request = request.clone();
+        let read = move |replicas: Arc<Replicas>, _| async move { replicas.versions(shard, &request).await };
         self.ask(&node.name, limit, read).await
     }
 

@@ -6,7 +6,7 @@ use super::{MAP_DELAY_MS_MAX, Node, World};
 use phoenixmldb_raft::testing::Dice;
 use phoenixmldb_state::{CompleteIndexes, change_container};
 use phoenixmldb_types::shard_map::Replica;
-use phoenixmldb_types::{ClusterMap, ContainerName, GroupId, IndexChange, MapNode, ShardId};
+use phoenixmldb_types::{ClusterMap, ContainerName, GroupId, IndexChange, MapNode, RetentionChange, ShardId};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -125,6 +125,16 @@ impl World {
         for CompleteIndexes { container: id, version } in all {
             let known = map.containers.iter_mut().filter(|container| container.id == id);
             known.for_each(|container| container.index_changes.built = version);
+        }
+        self.spread_at_random(map);
+    }
+
+    /// Without a control plane: changes the history or expiry of a container.
+    pub(super) fn change_retention(self: &Arc<Self>, name: &ContainerName, change: RetentionChange) {
+        let mut map = ClusterMap::clone(&self.map());
+        map.version += 1;
+        for container in map.containers.iter_mut().filter(|container| container.name == *name) {
+            container.retention = container.retention.changed(change);
         }
         self.spread_at_random(map);
     }

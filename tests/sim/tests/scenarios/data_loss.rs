@@ -63,6 +63,7 @@ fn a_shard_without_any_replica_restarts_empty() {
         let shards = unavailable(&cluster.until_down(dead).await);
         cluster.world.operator.accept_data_loss(&shards).await.unwrap();
         cluster.world.operator.remove(dead, false).await.unwrap();
+        assert!(cluster.world.map().shards.data_lost_ms.is_some(), "change feeds have to end");
         let lost = cluster.lost().await;
         let here = cluster.through("node1");
         assert!(!lost.is_empty() && lost.iter().all(|name| shards.contains(&shard_of(&here, name).0)), "{lost:?}");

@@ -8,6 +8,7 @@ mod connectivity;
 mod containers;
 mod data_loss;
 mod failover;
+mod feed;
 mod first_leader;
 mod idempotent_commits;
 mod locks;

@@ -6,7 +6,7 @@ use crate::exit::Exit;
 use phoenixmldb_access::{Caller, Denied, Grant, Permission, Permissions, Rights};
 use phoenixmldb_client::Client;
 use phoenixmldb_client::admin_v1::{ClusterSnapshot, ContainerView};
-use phoenixmldb_client::v1::ContainerInfo;
+use phoenixmldb_client::v1::{ContainerInfo, ContainerSettings};
 use tokio::time::Instant;
 
 /// The cluster as a majority of its controllers has it now: a minority may not have heard of a container.
@@ -45,6 +45,11 @@ pub(crate) async fn described(client: &Client, wanted: &[&ContainerView]) -> Res
         }
         tokio::time::sleep(POLL).await;
     }
+}
+
+/// The history and expiry that a container had when it was backed up.
+pub(crate) fn settings_of(container: &phoenixmldb_backup::Container) -> ContainerSettings {
+    ContainerSettings { history_ms: container.history_ms, expire_after_ms: container.expire_after_ms }
 }
 
 /// Why the user may not read a container. Nodes answer as if a container without any grant did not exist, so only the

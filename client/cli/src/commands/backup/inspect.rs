@@ -1,7 +1,9 @@
 //! `backup ls` and `backup verify`: look at archives, without a cluster.
 
+use super::containers::settings_of;
 use super::new_file::PARTIAL;
 use super::{open, open_on, refused};
+use crate::commands::container::add_settings;
 use crate::error::CliError;
 use crate::exit::Exit;
 use crate::output::Out;
@@ -61,7 +63,11 @@ fn summary(file: &Path, manifest: &Manifest) -> Value {
 
 fn list_containers(out: &Out, file: &Path, manifest: &Manifest) -> Result<Exit, CliError> {
     if out.json() {
-        let container = |container: &phoenixmldb_backup::Container| json!({ "name": container.name, "documents": container.documents, "bytes": container.bytes, "stripWhitespace": container.strip_whitespace, "shardKeyPath": container.shard_key_path, "indexes": container.indexes });
+        let container = |container: &phoenixmldb_backup::Container| {
+            let mut value = json!({ "name": container.name, "documents": container.documents, "bytes": container.bytes, "stripWhitespace": container.strip_whitespace, "shardKeyPath": container.shard_key_path, "indexes": container.indexes });
+            add_settings(&mut value, settings_of(container));
+            value
+        };
         let mut value = summary(file, manifest);
         value["containers"] = manifest.containers.iter().map(container).collect();
         out.value("BackupContents", &value)?;

@@ -66,7 +66,7 @@ struct What {
     /// Back up only this container; repeatable
     #[arg(long = "container", value_name = "NAME", value_parser = ContainerName::parse)]
     containers: Vec<ContainerName>,
-    /// Snapshot to back up: a version, or a time such as 2026-01-31T12:00:00Z, at most 20 minutes ago
+    /// Snapshot to back up: a version, or a time such as 2026-01-31T12:00:00Z, within 20 minutes or the retained history
     #[arg(long, value_name = "TIME", value_parser = moment)]
     at: Option<u64>,
     /// Take an incremental backup of the changes since this full backup

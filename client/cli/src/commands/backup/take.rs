@@ -7,7 +7,7 @@
 //! ```
 //!
 //! Nothing is stopped or locked. Every document is read at one timestamp, so the backup has each transaction as a whole
-//! or not at all. The cluster keeps old versions for 20 minutes only. When that is too short, a new timestamp is
+//! or not at all. The cluster keeps old versions for 20 minutes by default. When that is too short, a new timestamp is
 //! chosen and the pass continues. Further passes read only what has changed, until one needs a single timestamp.
 
 use super::containers::{described, known};
@@ -161,7 +161,10 @@ pub(super) async fn run(global: &Global, to: &Path, what: What) -> Result<Exit, 
         let [size, file_size] = [bytes, file_bytes].map(bytesize::ByteSize);
         let ms = begun.elapsed().as_millis();
         let (documents, containers) = (plural(documents as usize, "document"), plural(containers, "container"));
-        let summary = format!("{documents} in {containers} backed up, {size} in {ms} ms; file size {file_size}");
+        let timestamp = manifest.source.timestamp;
+        let summary = format!(
+            "{documents} in {containers} backed up, {size} in {ms} ms; file size {file_size}; timestamp {timestamp}"
+        );
         if is_dash(to) {
             out.note(&summary);
         } else {
@@ -236,7 +239,7 @@ async fn write(out: &Out, client: &Client, output: impl Write, inputs: Inputs<'_
             return Ok(Written { manifest, cluster });
         }
         at = new_timestamp(client).await?;
-        out.note("old versions are retained for only 20 minutes; reading what has changed since the backup began");
+        out.note("the snapshot is no longer retained; reading what has changed since the backup began");
     }
     let why = format!("incomplete after {LAYERS_MAX} passes: documents change faster than they can be read");
     Err(CliError::new(Exit::Failed, why).next("retry under a lower write load, or back up one container at a time"))
@@ -304,12 +307,15 @@ async fn chosen(
 /// What a new container needs to be like this one.
 fn settings(container: ContainerInfo) -> Result<Container, CliError> {
     let options = container.options.unwrap_or_default();
+    let settings = container.settings.unwrap_or_default();
     Ok(Container {
         name: ContainerName::parse(&container.name).map_err(|error| CliError::new(Exit::Failed, error.to_string()))?,
         id: container.id,
         strip_whitespace: options.preserve_whitespace == Some(false),
         shard_key_path: Some(options.shard_key_path).filter(|path| !path.is_empty()),
         indexes: options.indexes,
+        history_ms: settings.history_ms,
+        expire_after_ms: settings.expire_after_ms,
         documents: 0,
         bytes: 0,
         layers: Vec::new(),

@@ -6,6 +6,7 @@ mod store;
 mod tell;
 
 use crate::command::Command;
+use crate::commands::container::apply_settings;
 use crate::error::CliError;
 use crate::exit::Exit;
 use crate::files::csv::CsvImport;
@@ -212,7 +213,7 @@ async fn create(out: &Out, client: &Client, container: &str, settings: &Settings
     };
     // Creating needs the container permission even if the container exists. If the lookup fails, creating tells why.
     if let Ok(existing) = client.get_container(container).await {
-        if !settings.is_equivalent(&Settings::of(existing.options.unwrap_or_default())) {
+        if !settings.is_equivalent(&Settings::of(existing)) {
             note_difference();
         }
         return Ok(());
@@ -220,6 +221,7 @@ async fn create(out: &Out, client: &Client, container: &str, settings: &Settings
     match client.create_container(container, settings.options(), true).await {
         Ok(answer) => {
             if answer.created {
+                apply_settings(client, container, settings.changeable()).await?;
                 out.note(&format!("created container {container} with the exported settings"));
             }
             Ok(())

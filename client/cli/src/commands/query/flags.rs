@@ -83,7 +83,7 @@ pub(crate) struct ClusterFlags {
     /// Read consistency
     #[arg(long, value_enum, default_value = "auto", conflicts_with = "local_only")]
     pub(super) consistency: Reads,
-    /// Query as of a version, or a time such as 2026-01-31T12:00:00Z, at most 20 minutes ago
+    /// Query as of a version, or a time such as 2026-01-31T12:00:00Z, within 20 minutes or the retained history
     #[arg(long, value_name = "TIME", value_parser = moment, conflicts_with = "local_only")]
     pub(super) at: Option<u64>,
     /// Return partial results if shards are unavailable

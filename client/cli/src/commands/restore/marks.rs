@@ -1,12 +1,12 @@
 //! Marks the containers of a restore until it has finished, so that an interrupted one is visible and can be resumed.
 
 use super::targets::Target;
-use crate::error::CliError;
+use crate::error::{CliError, needs_upgrade};
 use crate::exit::Exit;
 use crate::output::Out;
 use phoenixmldb_backup::Archive;
 use phoenixmldb_client::admin_v1::MarkRestoreRequest;
-use phoenixmldb_client::{Client, ClientError, Code};
+use phoenixmldb_client::{Client, Code};
 use std::io::{Read, Seek};
 
 fn request<R: Read + Seek>(archive: &Archive<R>, targets: &[&Target], finished: bool) -> MarkRestoreRequest {
@@ -16,12 +16,6 @@ fn request<R: Read + Seek>(archive: &Archive<R>, targets: &[&Target], finished: 
         backup_time: archive.manifest().source.time.clone(),
         finished,
     }
-}
-
-/// Whether a node of an earlier release is in the way. Such a node demands `admin` for a call that it does not know.
-fn needs_upgrade(error: &ClientError) -> bool {
-    let ClientError::Refused { error, .. } = error else { return false };
-    matches!(error.code, Code::Unsupported | Code::Refused) || error.get("needs") == Some("admin")
 }
 
 /// Marks the targets. Returns false if the cluster cannot keep marks yet, in which case the restore proceeds without.

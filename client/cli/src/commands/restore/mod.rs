@@ -16,11 +16,13 @@ pub(crate) mod store;
 pub(crate) mod targets;
 
 use crate::command::Command;
+use crate::commands::backup::containers::settings_of;
 use crate::commands::backup::interruption::unless_interrupted;
 use crate::commands::backup::pipes::check_one_input;
 use crate::commands::backup::progress::Progress;
 use crate::commands::backup::secrets::SecretFlags;
 use crate::commands::backup::{open_on, refused};
+use crate::commands::container::apply_settings;
 use crate::commands::import::patient;
 use crate::error::CliError;
 use crate::exit::Exit;
@@ -120,7 +122,7 @@ impl Command for Restore {
     }
 }
 
-/// Creates and fills the containers, and removes their marks unless a document was rejected.
+/// Creates, fills and configures the containers, and removes their marks unless a document was rejected.
 async fn store_all(
     client: &Client,
     archive: &Archive<fs_err::File>,
@@ -151,6 +153,10 @@ async fn store_all(
             create(target).await?;
         }
         done.store(client, archive, target, |_, _| true, progress).await?;
+    }
+    // After the documents, so that none expires during the restore; before the marks end, so that a failure is resumed.
+    for target in targets.iter().filter(|target| !target.exists || target.is_marked) {
+        apply_settings(client, target.name.as_str(), settings_of(&manifest.containers[target.place])).await?;
     }
     if is_marked && done.refused == 0 {
         marks::end(client, archive, targets).await?;

@@ -1,0 +1,74 @@
+//! `dbxml:doc-at`: earlier versions of documents in queries.
+
+use crate::documents::request::DocumentRef;
+use crate::query::reader::{ClusterReader, Fetched, refuse_binary};
+use phoenixmldb_protocol::error::CoordinatorError;
+use phoenixmldb_protocol::transport::{ContentWanted, Read, ReadConsistency};
+use phoenixmldb_protocol::trees::{tree, unreadable};
+use phoenixmldb_types::{ContainerName, Timestamp};
+use phoenixmldb_xdm::atomic::AtomicType;
+use phoenixmldb_xdm::error::{Result, fail, quoted};
+use phoenixmldb_xdm::{Atomic, Node};
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+const NANOS_PER_MS: i128 = 1_000_000;
+
+/// The timestamp that a version or an `xs:dateTime` stands for.
+pub(super) fn timestamp_of(at: &Atomic) -> Result<Timestamp> {
+    if let Atomic::DateTime(moment, AtomicType::DateTime | AtomicType::DateTimeStamp) = at {
+        return Ok(Timestamp::end_of_ms(u64::try_from(moment.instant(0).max(0) / NANOS_PER_MS).unwrap_or(u64::MAX)));
+    }
+    let text = at.to_str();
+    let version = text.trim().parse().ok().filter(|version| *version > 0).map(Timestamp);
+    version.ok_or_else(|| {
+        fail("FORG0001", format!("{} is not a version; pass a version or an xs:dateTime", quoted(&text)))
+    })
+}
+
+impl ClusterReader {
+    /// Blocks the thread. The tree has no origin, so updates to it are not stored.
+    pub(super) fn document_at(&self, uri: &str, at: Timestamp) -> Result<Node> {
+        self.has_fetched.store(true, Ordering::Relaxed);
+        match self.runtime.block_on(Box::pin(self.fetch_at(uri, at))) {
+            Ok(found) => found.ok_or_else(|| fail("FODC0002", format!("document {uri} did not exist at {}", at.0))),
+            Err(error @ (CoordinatorError::TooOld { .. } | CoordinatorError::DistortedTime { .. })) => {
+                Err(fail("FODC0002", format!("cannot read {uri}: {error}; {}", error.help())))
+            }
+            Err(error) => Err(self.query_error(error)),
+        }
+    }
+
+    async fn fetch_at(&self, uri: &str, at: Timestamp) -> Fetched<Option<Node>> {
+        let deadline = self.scope.deadline;
+        let Some((container, name)) = self.place(uri).await? else { return Ok(None) };
+        let container = &self.find_container(&ContainerName::parse(&container)?).await?;
+        let name = &self.coordinator.meant_name(container, &name, deadline).await?;
+        let document = DocumentRef { container, name };
+        self.coordinator.check_given_timestamp(at.0, ReadConsistency::Stale, Duration::ZERO).await?;
+        // A query sees nothing beyond its own snapshot.
+        let read = match self.scope.read {
+            Read::At(snapshot) => Read::At(at.min(snapshot)),
+            Read::StaleAt(snapshot) => Read::StaleAt(at.min(snapshot)),
+            Read::Newest | Read::Stale => Read::StaleAt(at),
+        };
+        if read == self.scope.read {
+            self.reads.lock().documents.insert(document.key(), container.name.clone());
+        }
+        let found = self.coordinator.read_document(document, read, ContentWanted::Whole, deadline).await?.document;
+        let Some((info, Some(content))) = found else { return Ok(None) };
+        if self
+            .restricted_shard(container)?
+            .is_some_and(|only| !self.coordinator.router().are_related(only, info.shard))
+        {
+            return Ok(None);
+        }
+        refuse_binary(&info)?;
+        let charge = self.held.new_charge();
+        self.held.charge(&charge, info.stored.bytes, &|| uri.to_owned())?;
+        let content = self.coordinator.whole(&info, content, deadline).await?;
+        let tree = tree(container.name.as_str(), &info.stored, &content).map_err(unreadable)?;
+        Ok(Some(Node::root_of(&tree.handle(None, Some(Arc::new(charge))))))
+    }
+}

@@ -1,0 +1,161 @@
+//! Deletes the expired documents of the shards that are led here.
+//!
+//! They are ordinary conditional deletes, so a concurrent update wins, and directories, indexes and feeds follow. The
+//! sweeps of a node take turns, so that a large backlog in one container does not hold up the others.
+
+use crate::error::failed;
+use crate::limits::{
+    EXPIRED_PER_S_MAX, EXPIRY_BATCH_DOCUMENTS, EXPIRY_DELETE_MS_MAX, EXPIRY_INTERVAL_MS_MAX, GC_VERSIONS_READ_MAX,
+    RESOLVED_INTERVAL_MS, SWEEPS_PER_PERIOD,
+};
+use crate::replicas::Replicas;
+use futures::future::join_all;
+use phoenixmldb_protocol::blocking::run_at_process_priority;
+use phoenixmldb_protocol::transport::TransportError;
+use phoenixmldb_raft::blocking;
+use phoenixmldb_shard::age::Ages;
+use phoenixmldb_shard::retention;
+use phoenixmldb_store::kv::Caching;
+use phoenixmldb_store::visible::VisibleVersions;
+use phoenixmldb_store::{KvError, Snapshot, keyspace};
+use phoenixmldb_types::planted::{self, Bug};
+use phoenixmldb_types::{ContainerId, DocumentName, MapContainer, ShardId, Timestamp};
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+use tokio::time::{Instant, sleep_until, timeout};
+
+/// The search of one container on one shard.
+#[derive(Default)]
+struct Sweep {
+    /// When it was last due.
+    begun: Option<Instant>,
+    /// The last name that a running sweep has seen.
+    after: Option<DocumentName>,
+    /// No document that the sweep has passed, or that was written since, is older.
+    oldest: Timestamp,
+}
+
+struct Expired {
+    name: DocumentName,
+    version: Timestamp,
+}
+
+impl Sweep {
+    fn is_due(&self, container: &MapContainer) -> bool {
+        let interval_ms = (container.retention.expire_after_ms / SWEEPS_PER_PERIOD).min(EXPIRY_INTERVAL_MS_MAX);
+        self.after.is_some() || self.begun.is_none_or(|begun| begun.elapsed() >= Duration::from_millis(interval_ms))
+    }
+
+    fn next_batch(
+        &mut self,
+        view: &dyn Snapshot,
+        shard: ShardId,
+        container: ContainerId,
+        cutoff: Timestamp,
+    ) -> Result<Vec<Expired>, KvError> {
+        let keys = keyspace::name_range(shard, container, "", self.after.take().as_ref().map(DocumentName::as_str));
+        let mut documents = VisibleVersions::new(view, keys, Timestamp::MAX, Caching::Bypass);
+        let mut expired = Vec::new();
+        let mut read = 0;
+        while let Some((name, info)) = documents.next_document()? {
+            read += 1;
+            if info.commit_ts <= cutoff {
+                expired.push(Expired { name: name.clone(), version: info.commit_ts });
+            } else {
+                self.oldest = self.oldest.min(info.commit_ts);
+            }
+            if expired.len() == EXPIRY_BATCH_DOCUMENTS || read == GC_VERSIONS_READ_MAX {
+                self.after = Some(name);
+                break;
+            }
+        }
+        Ok(expired)
+    }
+
+    /// Deletes the next batch.
+    async fn step(
+        &mut self,
+        replicas: &Replicas,
+        shard: ShardId,
+        container: &MapContainer,
+        ages: &Ages,
+    ) -> Result<(), TransportError> {
+        let begun = Instant::now();
+        let cutoff = ages.older_than(container.retention.expire_after_ms);
+        if self.after.is_none() {
+            self.begun = Some(begun);
+            if cutoff < self.oldest || planted::on(Bug::ExpireSkipsIdle) && self.oldest > Timestamp::ZERO {
+                return Ok(());
+            }
+            self.oldest = replicas.newest_resolved(shard).map_err(|error| failed(&error))?;
+        }
+        let guard = replicas.state_changes(shard).guard();
+        let find = || self.next_batch(&*replicas.kv().snapshot(), shard, container.id, cutoff);
+        let expired = blocking(|| run_at_process_priority(find)).map_err(|error| failed(&error))?;
+        guard.check()?;
+        if expired.is_empty() {
+            return Ok(());
+        }
+        confirm_settings(replicas, shard, container).await?;
+        let coordinator = replicas.coordinator()?;
+        let limit = Duration::from_millis(EXPIRY_DELETE_MS_MAX);
+        let deletes: Vec<_> =
+            expired.iter().map(|one| coordinator.expire(container, &one.name, one.version, limit)).collect();
+        let deleted = join_all(deletes).await.iter().filter(|deleted| deleted.is_ok()).count();
+        replicas.counters().expired_documents.fetch_add(deleted as u64, Ordering::Relaxed);
+        if deleted < expired.len() {
+            self.oldest = Timestamp::ZERO;
+        }
+        sleep_until(begun + Duration::from_secs(expired.len() as u64) / EXPIRED_PER_S_MAX).await;
+        Ok(())
+    }
+}
+
+/// Error: this node's map may be outdated. A change of the settings is acknowledged once the shards have it.
+async fn confirm_settings(replicas: &Replicas, shard: ShardId, container: &MapContainer) -> Result<(), TransportError> {
+    let group = replicas.group(shard)?;
+    let confirmed = timeout(Duration::from_millis(EXPIRY_DELETE_MS_MAX), group.read_barrier()).await;
+    confirmed.map_err(|error| failed(&error))?.map_err(|error| replicas.group_error(&group, &error))?;
+    replicas.check_serving(shard)?;
+    match retention::get(&*replicas.kv().snapshot(), shard, container.id).map_err(|error| failed(&error))? {
+        Some(known) if known.settings == container.retention => Ok(()),
+        Some(_) | None => Err(failed(&"the settings are being changed")),
+    }
+}
+
+/// Never returns.
+pub(crate) async fn run(replicas: Arc<Replicas>) {
+    let mut sweeps: BTreeMap<(ShardId, ContainerId), Sweep> = BTreeMap::new();
+    let mut is_unfinished = false;
+    loop {
+        if !std::mem::take(&mut is_unfinished) {
+            replicas.ticker().tick(RESOLVED_INTERVAL_MS).await;
+        }
+        let Some(map) = replicas.map() else { continue };
+        let expires = |one: &&MapContainer| one.retention.expire_after_ms > 0 && !map.restores.contains_key(&one.name);
+        let containers: Vec<_> = map.containers.iter().filter(expires).collect();
+        let mut known = std::mem::take(&mut sweeps);
+        let mut ages = None;
+        for container in containers {
+            for shard in replicas.led() {
+                let key = (shard, container.id);
+                let sweep = sweeps.entry(key).or_insert(known.remove(&key).unwrap_or_default());
+                if map.shards.shard(shard).is_none() || !sweep.is_due(container) {
+                    continue;
+                }
+                if ages.is_none() {
+                    ages = Some(replicas.ages().await);
+                }
+                let Some(Some(ages)) = &ages else { continue };
+                if let Err(error) = Box::pin(sweep.step(&replicas, shard, container, ages)).await {
+                    tracing::debug!(%shard, container = %container.name, %error, "expiry failed; will retry");
+                    *sweep = Sweep::default();
+                }
+                is_unfinished |= sweep.after.is_some();
+                tokio::task::yield_now().await;
+            }
+        }
+    }
+}
