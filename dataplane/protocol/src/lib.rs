@@ -2,7 +2,7 @@
 //!
 //! | file | what |
 //! |---|---|
-//! | [`transport`], [`changes`], [`items`], [`query_info`] | what shards can be asked and what they answer; values and items as they travel |
+//! | [`transport`], [`items`], [`query_info`] | what shards can be asked and what they answer; values and items as they travel |
 //! | [`cluster_access`], [`kept_trees`] | what an executor needs from the coordinator of its node, and the reverse |
 //! | [`indexing`] | the index entries of documents; which conditions and orders an index answers |
 //! | [`trees`], [`uris`], [`projecting`] | stored documents as the query engine sees them, whole or in parts |
@@ -14,7 +14,6 @@
 
 pub mod blocking;
 pub mod cache;
-pub mod changes;
 pub mod cluster_access;
 pub mod error;
 pub mod indexing;

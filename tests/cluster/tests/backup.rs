@@ -6,7 +6,7 @@ use phoenixmldb_client::v1::ContainerOptions;
 use phoenixmldb_client::{Client, ClientError, Code};
 use phoenixmldb_cluster_tests::random::{self, Draw};
 use phoenixmldb_cluster_tests::{
-    LONG_TIMEOUTS, cli, cli_command, formed, ok, refused, signal, single, stored, turn, until,
+    LONG_TIMEOUTS, cli, cli_command, formed, is_long_run, ok, refused, signal, single, skipped, stored, turn, until,
 };
 use phoenixmldb_local::LocalCluster;
 use std::collections::BTreeMap;
@@ -241,6 +241,9 @@ async fn whatever_was_put_or_updated_survives_backup_and_restore() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn documents_that_outgrow_a_message_survive_backup_and_restore() {
+    if !is_long_run() {
+        return skipped("backups of documents above 64 MiB are tested by ./check --long");
+    }
     let _turn = turn().await;
     let folder = tempfile::tempdir().unwrap();
     let (_node, client) = single(folder.path()).await;

@@ -3,7 +3,7 @@
 //! Needs a Docker engine and docker-compose. Where there is none, the test prints that it is skipped.
 
 use phoenixmldb_cluster_tests::secrets::{PASSWORD, write_private};
-use phoenixmldb_cluster_tests::{alone, documented_status, skipped, until};
+use phoenixmldb_cluster_tests::{alone, documented_status, is_long_run, skipped, until};
 use phoenixmldb_local::sibling;
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -109,6 +109,9 @@ async fn compose_clusters_form_and_survive_a_killed_container() {
     }
     three.healthy("node1").await;
     drop(three);
+    if !is_long_run() {
+        return skipped("split.yml and secure.yml are tested by ./check --long");
+    }
 
     let Some(split) = Compose::up("split.yml") else { return };
     let status = split.healthy("d1").await;

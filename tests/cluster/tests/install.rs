@@ -65,7 +65,7 @@ fn the_tarball_is_relocatable_and_has_a_checksum() {
     let package = |binaries: &Path, artifact: &str| {
         let mut command = Command::new(root().join("deploy/package/build.sh"));
         command.arg(artifact).env("PHOENIXMLDB_PROGRAMS", binaries).env("PHOENIXMLDB_DIST", dist.path());
-        command.output().unwrap()
+        command.env("PHOENIXMLDB_COMPRESSION", "fast").output().unwrap()
     };
     assert_eq!(package(server.parent().unwrap(), "floppy").status.code(), Some(2));
     let without_binaries = package(dist.path(), "tarball");
