@@ -9,12 +9,12 @@ use phoenixmldb_coordinator::{
     ControlPlane, Coordinator, CoordinatorError, OpenTransaction, QueryRequest, Read, ReadConsistency, ResultPart,
     Router, ShardTransport, TransportError,
 };
-use phoenixmldb_protocol::changes::{ShardChanges, ShardChangesRequest, ShardVersions, ShardVersionsRequest};
 use phoenixmldb_protocol::items::ResultItem;
 use phoenixmldb_protocol::query_info::QueryInfo;
 use phoenixmldb_protocol::transport::{
     BlocksRequest, DocumentContent, DocumentStream, FragmentPart, FragmentRequest, FragmentStream, FragmentSummary,
-    Output, PageRequest, ReadRequest, SelectedDocument, Served, ShardPage, Stored, Tuple, Unfinished,
+    Output, PageRequest, ReadRequest, SelectedDocument, Served, ShardChanges, ShardChangesRequest, ShardPage,
+    ShardVersions, ShardVersionsRequest, Stored, Tuple, Unfinished,
 };
 use phoenixmldb_shard::txn::{ReadSet, TxnStatus};
 use phoenixmldb_shard::{Outcome, Refusal, ShardCommand};

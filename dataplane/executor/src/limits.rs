@@ -290,4 +290,4 @@ pub const FEED_WINDOWS_MAX: usize = 4_096;
 
 /// Postings of earlier versions that count as one hit towards the cost of an index lookup, in postings: skipping them
 /// takes about as long as reading one document.
-pub const RETIRED_POSTINGS_PER_HIT: usize = 64;
+pub const RETIRED_POSTINGS_PER_HIT_MAX: usize = 64;

@@ -403,7 +403,7 @@ pub const FEED_RESPONSE_BYTES_MAX: usize = 20 << 20;
 pub const EXPIRY_INTERVAL_MS_MAX: u64 = 300_000;
 
 /// How often a short expiry is enforced, or an idle history is trimmed, in times per period: at most a tenth late.
-pub const SWEEPS_PER_PERIOD: u64 = 10;
+pub const SWEEPS_PER_PERIOD_MIN: u64 = 10;
 
 /// Expired documents that a node deletes, in documents per second: they share its write rounds with clients.
 pub const EXPIRED_PER_S_MAX: u32 = 1_000;

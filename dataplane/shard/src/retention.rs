@@ -3,9 +3,9 @@
 //! A container with history is readable from its *floor* on, which is at or below the shard's safe point and never falls.
 //! The settings are part of the shard's state, so that a leader with an outdated cluster map cannot remove too much.
 
-use crate::{containers, safe_point};
+use crate::{containers, meta};
 use phoenixmldb_store::codec::{Reader, Writer};
-use phoenixmldb_store::keyspace::{self, FORMAT};
+use phoenixmldb_store::keyspace::{self, FORMAT, MetaTag};
 use phoenixmldb_store::kv::Overlay;
 use phoenixmldb_store::{Cf, KvError, Snapshot, mvcc};
 use phoenixmldb_types::planted::{self, Bug};
@@ -65,7 +65,7 @@ pub fn is_outdated(view: &dyn Snapshot, shard: ShardId, container: &MapContainer
 
 /// The oldest timestamp at which a container, or its name directory, can be read.
 pub fn floor(view: &dyn Snapshot, shard: ShardId, container: ContainerId) -> Result<Timestamp, KvError> {
-    let safe_point = safe_point::get(view, shard)?;
+    let safe_point = meta::timestamp(view, shard, MetaTag::SafePoint)?;
     let owner = if planted::on(Bug::FloorWithoutDirectory) { container } else { container.base() };
     let history = get(view, shard, owner)?.filter(|known| known.settings.history_ms > 0);
     Ok(history.map_or(safe_point, |known| known.floor.min(safe_point)))

@@ -65,7 +65,7 @@ impl PartialOrd for Position {
 pub struct Window {
     pub after: Position,
     pub end: Position,
-    /// In commit order.
+    /// Sorted, and all of them have a name.
     pub versions: Vec<Position>,
 }
 

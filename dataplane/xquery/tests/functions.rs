@@ -45,10 +45,9 @@ const ARRAY: &str = "append 2, filter 2, flatten 1, fold-left 3, fold-right 3, f
 const CSV: &str = "csv-doc 1 2, csv-to-arrays 1 2, csv-to-xml 1 2, parse-csv 1 2";
 
 /// Functions that ask the database.
-const DATABASE: &str = "doc-at 2, metadata 1 2";
+const DATABASE: &str = "metadata 1 2";
 /// Functions that manage documents.
-const MANAGEMENT: &str =
-    "binary-doc 1, containers 0, copy 2 3, delete 1 2, move 2 3, put 2 3, remove-metadata 2, set-metadata 2 3";
+const MANAGEMENT: &str = "binary-doc 1, containers 0, copy 2 3, delete 1 2, doc-at 2, move 2 3, put 2 3, remove-metadata 2, set-metadata 2 3";
 /// The error code that sets the status of an HTTP response.
 const ENDPOINTS: &str = "http 1";
 const FULL_TEXT: &str = "contains 2, is-stop-word 1 2, mark 2 3, score 2, select 2 3 4 5 6 7, \

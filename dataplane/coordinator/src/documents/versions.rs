@@ -5,8 +5,8 @@ use crate::documents::list::page_size;
 use crate::limits::FAN_OUT_MAX;
 use crate::shards::retry::RequestKind;
 use crate::shards::splits::follow_splits;
-use phoenixmldb_protocol::changes::{ShardVersions, ShardVersionsRequest, Version};
 use phoenixmldb_protocol::error::CoordinatorError;
+use phoenixmldb_protocol::transport::{ShardVersions, ShardVersionsRequest, Version};
 use phoenixmldb_types::planted::{self, Bug};
 use phoenixmldb_types::{ContainerName, Feature, MapContainer, Timestamp, boxed};
 use std::time::Duration;
@@ -23,7 +23,7 @@ pub struct VersionsRequest<'a> {
 
 #[derive(Debug)]
 pub struct VersionsPage {
-    /// Newest first.
+    /// Newest first, including deletions.
     pub versions: Vec<Version>,
     pub more: bool,
 }
@@ -51,7 +51,7 @@ fn page_of(shards: Vec<ShardVersions>, at: Timestamp, count: usize) -> VersionsP
 }
 
 impl Coordinator {
-    /// A strong read.
+    /// A strong read, so that a client can make a write conditional on the first version.
     #[boxed]
     pub async fn list_versions<'a>(
         &'a self,

@@ -10,11 +10,10 @@ use crate::limits::{
 use crate::query::evaluate::run_engine;
 use crate::query_memory::EvaluationMemory;
 use futures::StreamExt;
-use phoenixmldb_protocol::changes::Version;
 use phoenixmldb_protocol::error::{CoordinatorError, engine_error};
 use phoenixmldb_protocol::memory_pool::MemoryReservation;
 use phoenixmldb_protocol::time::utc;
-use phoenixmldb_protocol::transport::{ContentWanted, Read, Stored};
+use phoenixmldb_protocol::transport::{ContentWanted, Read, Stored, Version};
 use phoenixmldb_protocol::trees::{tree, unreadable};
 use phoenixmldb_store::EncodedDocument;
 use phoenixmldb_types::limits::DOCUMENT_BYTES_MAX;

@@ -16,10 +16,9 @@ use crate::limits::{FEED_POLL_MS, FEED_WAIT_MS_MAX};
 use content::Selection;
 use cursor::{Cursor, FeedId};
 use phoenixmldb_access::{Permission, Permissions};
-use phoenixmldb_protocol::changes::{Position, ShardChangesRequest, Version};
 use phoenixmldb_protocol::error::{CoordinatorError, utc_text};
 use phoenixmldb_protocol::memory_pool::MemoryReservation;
-use phoenixmldb_protocol::transport::ReadConsistency;
+use phoenixmldb_protocol::transport::{Position, ReadConsistency, ShardChangesRequest, Version};
 use phoenixmldb_store::EncodedDocument;
 use phoenixmldb_types::limits::DOCUMENT_NAME_BYTES_MAX;
 use phoenixmldb_types::{Code, ContainerName, Feature, MapContainer, ShardId, Timestamp, boxed};
@@ -34,7 +33,7 @@ pub enum FeedStart<'a> {
     Now,
     /// With the first commit above this timestamp.
     Since(Timestamp),
-    /// After this cursor.
+    /// With the first event that follows the cursor of an event or a page.
     After(&'a str),
 }
 

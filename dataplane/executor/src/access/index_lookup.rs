@@ -6,7 +6,7 @@ use crate::error::{Result, failed};
 use crate::fragment::IndexCondition;
 use crate::key_ranges::KeyRanges;
 use crate::limits::{
-    FOLDER_POSTINGS_MIN, POSTINGS_PER_FOLDER_DOCUMENT_MAX, POSTINGS_SKIPPED_MAX, RETIRED_POSTINGS_PER_HIT,
+    FOLDER_POSTINGS_MIN, POSTINGS_PER_FOLDER_DOCUMENT_MAX, POSTINGS_SKIPPED_MAX, RETIRED_POSTINGS_PER_HIT_MAX,
     SELECTED_DOCUMENTS_MIN,
 };
 use crate::replica::inline_covers::InlineCovers;
@@ -131,7 +131,7 @@ fn documents(
                 covers.keep(&name, value);
                 names.push(name);
             }
-            if names.len() + retired / RETIRED_POSTINGS_PER_HIT > most {
+            if names.len() + retired / RETIRED_POSTINGS_PER_HIT_MAX > most {
                 return Ok(None);
             }
             skipped = 0;

@@ -9,7 +9,7 @@ use crate::error::{Result, failed};
 use crate::limits::{FEED_SCANS_MAX, FEED_WINDOW_IDLE_MS, FEED_WINDOWS_MAX};
 use parking_lot::Mutex;
 use phoenixmldb_protocol::blocking::run_blocking;
-use phoenixmldb_protocol::changes::{ShardChanges, ShardChangesRequest, Version};
+use phoenixmldb_protocol::transport::{ShardChanges, ShardChangesRequest, Version};
 use phoenixmldb_store::commit_order::{Position, Window};
 use phoenixmldb_store::mvcc::Record;
 use phoenixmldb_store::{Cf, Kv, Snapshot, keyspace};
@@ -35,7 +35,7 @@ pub fn version_of(name: DocumentName, record: &Record) -> Version {
 #[derive(PartialEq)]
 struct Source {
     keys: Range<Vec<u8>>,
-    /// As in [`InstallGuard::state`].
+    /// Changes when a snapshot replaces the state of the replica.
     state: u64,
 }
 
@@ -112,7 +112,7 @@ impl FeedWindows {
 pub struct FeedReader<'a> {
     pub kv: &'a dyn Kv,
     pub shard: ShardId,
-    /// Taken before `resolved`.
+    /// Must be taken before `resolved` is read, so that both belong to one state.
     pub guard: InstallGuard,
     pub resolved: Timestamp,
     pub windows: &'a FeedWindows,

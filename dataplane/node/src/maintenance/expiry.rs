@@ -6,7 +6,7 @@
 use crate::error::failed;
 use crate::limits::{
     EXPIRED_PER_S_MAX, EXPIRY_BATCH_DOCUMENTS, EXPIRY_DELETE_MS_MAX, EXPIRY_INTERVAL_MS_MAX, GC_VERSIONS_READ_MAX,
-    RESOLVED_INTERVAL_MS, SWEEPS_PER_PERIOD,
+    RESOLVED_INTERVAL_MS, SWEEPS_PER_PERIOD_MIN,
 };
 use crate::replicas::Replicas;
 use futures::future::join_all;
@@ -44,7 +44,7 @@ struct Expired {
 
 impl Sweep {
     fn is_due(&self, container: &MapContainer) -> bool {
-        let interval_ms = (container.retention.expire_after_ms / SWEEPS_PER_PERIOD).min(EXPIRY_INTERVAL_MS_MAX);
+        let interval_ms = (container.retention.expire_after_ms / SWEEPS_PER_PERIOD_MIN).min(EXPIRY_INTERVAL_MS_MAX);
         self.after.is_some() || self.begun.is_none_or(|begun| begun.elapsed() >= Duration::from_millis(interval_ms))
     }
 
@@ -125,7 +125,7 @@ async fn confirm_settings(replicas: &Replicas, shard: ShardId, container: &MapCo
     }
 }
 
-/// Never returns.
+/// Sweeps whichever shards this node leads, until the task is dropped.
 pub(crate) async fn run(replicas: Arc<Replicas>) {
     let mut sweeps: BTreeMap<(ShardId, ContainerId), Sweep> = BTreeMap::new();
     let mut is_unfinished = false;

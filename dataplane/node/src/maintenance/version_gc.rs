@@ -9,7 +9,7 @@
 
 use super::progress::{GcPass, Round};
 use crate::error::failed;
-use crate::limits::{GC_STEPS_MAX, GC_VERSIONS_READ_MAX, SWEEPS_PER_PERIOD};
+use crate::limits::{GC_STEPS_MAX, GC_VERSIONS_READ_MAX, SWEEPS_PER_PERIOD_MIN};
 use crate::replicas::Replicas;
 use crate::timestamps::Timestamps;
 use bytes::Bytes;
@@ -99,7 +99,7 @@ impl Replicas {
         // History ages, and can be shortened, without any commit.
         let has_aged = |history: &ContainerRetention| {
             history.floor < last_commit
-                && last.began.elapsed() >= Duration::from_millis(history.settings.history_ms / SWEEPS_PER_PERIOD)
+                && last.began.elapsed() >= Duration::from_millis(history.settings.history_ms / SWEEPS_PER_PERIOD_MIN)
         };
         let is_history_due = revisions != last.revisions || histories.iter().any(has_aged);
         if last_commit <= last.below && !is_history_due {

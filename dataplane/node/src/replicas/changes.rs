@@ -5,8 +5,9 @@ use crate::error::failed;
 use crate::limits::{CLOCK_WAIT_MS, RESOLVED_INTERVAL_MS};
 use crate::transactions::locks::LockScope;
 use phoenixmldb_executor::{FeedReader, check_view, version_of};
-use phoenixmldb_protocol::changes::{ShardChanges, ShardChangesRequest, ShardVersions, ShardVersionsRequest};
-use phoenixmldb_protocol::transport::{Read, TransportError};
+use phoenixmldb_protocol::transport::{
+    Read, ShardChanges, ShardChangesRequest, ShardVersions, ShardVersionsRequest, TransportError,
+};
 use phoenixmldb_raft::{GroupError, RaftGroup};
 use phoenixmldb_shard::{meta, retention};
 use phoenixmldb_store::keyspace::{self, MetaTag};

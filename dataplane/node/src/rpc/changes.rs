@@ -12,7 +12,7 @@ use phoenixmldb_proto::v1::{
     ListVersionsRequest, ListVersionsResponse,
 };
 use phoenixmldb_protocol::blocking::{catch_panic_async, run_blocking};
-use phoenixmldb_protocol::changes::Version;
+use phoenixmldb_protocol::transport::Version;
 use phoenixmldb_types::Timestamp;
 use phoenixmldb_types::clock::Clock;
 use std::sync::Arc;

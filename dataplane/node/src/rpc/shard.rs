@@ -30,8 +30,9 @@ use phoenixmldb_proto::internal::{
     ShardWriteResponse, TransactionsRequest, TransactionsResponse, Voter,
 };
 use phoenixmldb_protocol::blocking::catch_panic_async;
-use phoenixmldb_protocol::changes;
-use phoenixmldb_protocol::transport::{BatchReadRequest, BlocksRequest, ContentWanted, FragmentStart, PageRequest};
+use phoenixmldb_protocol::transport::{
+    self, BatchReadRequest, BlocksRequest, ContentWanted, FragmentStart, PageRequest,
+};
 use phoenixmldb_raft::Peer;
 use phoenixmldb_shard::txn::ReadSet;
 use phoenixmldb_shard::{Outcome, ShardCommand};
@@ -236,7 +237,7 @@ impl ShardService for ShardRpc {
     async fn changes(&self, request: Request<ShardChangesRequest>) -> Result<Response<ShardChangesResponse>, Status> {
         let ShardChangesRequest { context, shard, container, prefix, after, until, limit } = request.into_inner();
         self.serve(context, async {
-            let request = changes::ShardChangesRequest {
+            let request = transport::ShardChangesRequest {
                 container: ContainerId(container),
                 prefix,
                 after: position_from_wire(after)?,
@@ -260,7 +261,7 @@ impl ShardService for ShardRpc {
         let ShardVersionsRequest { context, shard, container, name: text, read_timestamp, limit } =
             request.into_inner();
         self.serve(context, async {
-            let request = changes::ShardVersionsRequest {
+            let request = transport::ShardVersionsRequest {
                 container: ContainerId(container),
                 name: name(&text)?,
                 at: Timestamp(read_timestamp),

@@ -3,8 +3,7 @@
 use super::wire::{stored_from_wire, stored_to_wire};
 use crate::error::failed;
 use phoenixmldb_proto::internal::{CommitPosition, ShardVersion, StoredInfo};
-use phoenixmldb_protocol::changes::{Position, Version};
-use phoenixmldb_protocol::transport::TransportError;
+use phoenixmldb_protocol::transport::{Position, TransportError, Version};
 use phoenixmldb_types::{DocumentName, Timestamp};
 
 pub(crate) fn position_to_wire(position: &Position) -> CommitPosition {

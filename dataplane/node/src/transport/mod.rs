@@ -22,7 +22,6 @@ pub use clock_group::ClockGroup;
 pub(crate) use forward::{ForwardFailure, Forwarder};
 pub use peers::Peers;
 use peers::{open_stream, with_limit};
-use phoenixmldb_protocol::changes::{ShardChanges, ShardChangesRequest, ShardVersions, ShardVersionsRequest};
 pub(crate) use wire::{
     error_to_wire, open_to_wire, read_from_wire, running_query_to_wire, served_to_wire, stored_to_wire,
     unfinished_to_wire, wanted_from_wire,
@@ -44,8 +43,8 @@ use phoenixmldb_proto::internal::{
 use phoenixmldb_protocol::query_info::QueryInfo;
 use phoenixmldb_protocol::transport::{
     BatchRead, BatchReadRequest, BlocksRequest, ContentWanted, DocumentStream, FragmentRequest, FragmentStart,
-    FragmentStream, LostContact, PageRequest, Read, ReadRequest, Served, ShardPage, ShardTransport, Stored,
-    TransportError, Unfinished,
+    FragmentStream, LostContact, PageRequest, Read, ReadRequest, Served, ShardChanges, ShardChangesRequest, ShardPage,
+    ShardTransport, ShardVersions, ShardVersionsRequest, Stored, TransportError, Unfinished,
 };
 use phoenixmldb_shard::txn::{ReadSet, TxnStatus};
 use phoenixmldb_shard::{Outcome, Refusal, ShardCommand};

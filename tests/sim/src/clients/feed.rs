@@ -7,7 +7,7 @@ use super::Clients;
 use super::transactions::STEP_MS;
 use crate::world::{CONTAINER, KEYED_CONTAINER, LISTS_CONTAINER};
 use phoenixmldb_coordinator::{Coordinator, CoordinatorError, FeedRequest, FeedStart, ListRequest, ReadConsistency};
-use phoenixmldb_protocol::changes::Position;
+use phoenixmldb_protocol::transport::Position;
 use phoenixmldb_raft::testing::Dice;
 use phoenixmldb_types::{Code, DocumentName, RetentionChange, Timestamp};
 use std::collections::BTreeMap;

@@ -17,6 +17,9 @@ pub fn unposted(
     let mut used = container.all_indexes();
     used.retain(|index| index_state::is_usable(state.as_ref(), index.key, index.since, Timestamp::MAX));
     for (name, info) in mvcc::list(view, shard, container.id, "", None, usize::MAX, Timestamp::MAX)?.0 {
+        if info.media_type.is_some() {
+            continue;
+        }
         let document = keyspace::document(shard, container.id, &name);
         let content = mvcc::load(view, &document, &info)?;
         let mut values = ValueCollector::new(container, content.metadata.as_ref());

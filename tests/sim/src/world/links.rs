@@ -12,11 +12,11 @@ use phoenixmldb_node::limits::{CLOCK_WAIT_MS, STALE_WAIT_MS};
 use phoenixmldb_node::oracle_search::{OracleMembers, OracleSearch};
 use phoenixmldb_node::replicas::{Reader, Replicas};
 use phoenixmldb_node::timestamps::{ClockSource, Timestamps};
-use phoenixmldb_protocol::changes::{ShardChanges, ShardChangesRequest, ShardVersions, ShardVersionsRequest};
 use phoenixmldb_protocol::query_info::QueryInfo;
 use phoenixmldb_protocol::transport::{
     BatchRead, BatchReadRequest, BlocksRequest, DocumentStream, FragmentRequest, FragmentStream, PageRequest,
-    ReadRequest, Served, ShardPage, Stored, Unfinished,
+    ReadRequest, Served, ShardChanges, ShardChangesRequest, ShardPage, ShardVersions, ShardVersionsRequest, Stored,
+    Unfinished,
 };
 use phoenixmldb_shard::txn::{ReadSet, TxnStatus};
 use phoenixmldb_shard::{Outcome, Refusal, ShardCommand};

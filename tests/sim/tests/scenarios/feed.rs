@@ -46,7 +46,7 @@ fn an_idle_feed_advances_without_entries_in_the_logs_of_shards() {
 }
 
 #[test]
-fn a_feed_resumes_within_three_seconds_of_a_failover_and_a_minority_says_so() {
+fn a_feed_resumes_soon_after_a_failover_and_a_minority_says_so() {
     operate(nodes(3), async |cluster| {
         let cursor = start(&cluster.through("node1")).await;
         let node = cluster.through("node2");
