@@ -28,7 +28,7 @@ pub mod rounds;
 pub mod secrets;
 mod slow_link;
 
-use phoenixmldb_client::admin_v1::{ClusterSnapshot, ShardView};
+use phoenixmldb_client::admin_v1::ClusterSnapshot;
 use phoenixmldb_client::v1::Consistency;
 use phoenixmldb_client::{Client, ClusterClientOptions, Code, RetryPolicy};
 use phoenixmldb_local::{LocalCluster, LocalNode, free_ports};
@@ -224,22 +224,6 @@ pub async fn heartbeats_per_second(leader: &str, group: &str, follower: &str) ->
     tokio::time::sleep(Duration::from_secs(3)).await;
     let (ended, after) = sent().await;
     (after - before) / (ended - begun).as_secs_f64()
-}
-
-/// Two of five data nodes that are no majority of the clock group, and the shards of which only one copy is elsewhere: some, and
-/// not all.
-#[must_use]
-pub fn two_with_common_shards(seen: &ClusterSnapshot) -> ([String; 2], Vec<u32>) {
-    let names: Vec<String> = (1..=5).map(|number| format!("node{number}")).collect();
-    let holds = |shard: &ShardView, node: &str| shard.replicas.iter().any(|replica| replica.node == node);
-    let common = |a: &str, b: &str| -> Vec<u32> {
-        seen.shards.iter().filter(|shard| holds(shard, a) && holds(shard, b)).map(|shard| shard.id).collect()
-    };
-    let voters = |name: &String| usize::from(seen.clock_nodes.contains(name));
-    let pairs = names.iter().flat_map(|a| names.iter().map(move |b| (a, b))).filter(|(a, b)| a < b);
-    let few = pairs.filter(|(a, b)| voters(a) + voters(b) <= seen.clock_nodes.len() / 2);
-    let mut found = few.map(|(a, b)| ([a.clone(), b.clone()], common(a, b)));
-    found.find(|(_, shards)| !shards.is_empty() && shards.len() < seen.shards.len()).unwrap()
 }
 
 /// Sends a signal to processes. `STOP` and `CONT` simulate a machine that hangs; `STOP` returns once no thread runs.

@@ -121,7 +121,13 @@ async fn a_backup_under_load_is_restored_into_clusters_of_any_size() {
         let before = committed.load(Ordering::Relaxed);
         until("transfers go on", || async { committed.load(Ordering::Relaxed) >= before + more }).await;
     };
-    passed(20).await;
+    // A query that fetches the accounts also sees each transfer whole.
+    let fetched =
+        "let $c := collection('accounts') return sum(for $a in $c order by document-uri($a) return $a/account)";
+    for _ in 0..10 {
+        passed(2).await;
+        assert_eq!(client.query(fetched).await.unwrap().items[0].text, (ACCOUNTS * BALANCE).to_string());
+    }
     let taken = tokio::task::spawn_blocking({
         let (at, file) = (cluster.endpoints(), file.clone());
         move || ok(&cli(&at, &["backup", "--to", &file, "--json"]))

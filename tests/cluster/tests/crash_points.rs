@@ -271,7 +271,10 @@ impl Drill {
         let ready = format!("--endpoint node{victim}:5432 ready");
         until(&format!("{case}: node{victim} is ready"), || async { self.cli(&ready).0 == 0 }).await;
         self.hosts.recovered().await;
-        assert!(!self.ok("txn list").contains(id), "{case}: something is left after its return");
+        // A leader notes a finished commit in memory first. If the leadership returns before that is logged, the record
+        // is listed again until recovery has repeated the last step.
+        let is_finished = || async { !self.ok("txn list").contains(id) };
+        until(&format!("{case}: nothing is left after its return"), is_finished).await;
         assert_eq!((self.value(&first), self.value(&second)), seen, "{case}: after its return");
         gone
     }

@@ -1,6 +1,6 @@
 //! The commands that accept the loss of data. The simulation tests how shards go on without their majority.
 
-use phoenixmldb_client::v1::ContainerOptions;
+use phoenixmldb_client::v1::{Consistency, ContainerOptions, QueryOptions};
 use phoenixmldb_cluster_tests::rounds::{check_documents, write};
 use phoenixmldb_cluster_tests::{LONG_TIMEOUTS, cli, formed, ok, refused, stored, turn, until};
 use phoenixmldb_local::LocalCluster;
@@ -16,8 +16,9 @@ async fn a_shard_without_any_copy_begins_again_without_documents() {
     write(&client, 1).await;
     let seen = client.get_cluster().await.unwrap();
     let dead = (1..=4).map(|number| format!("node{number}")).find(|name| !seen.clock_nodes.contains(name)).unwrap();
-    let lost = seen.shards.iter().filter(|shard| shard.replicas[0].node == dead).map(|shard| shard.id.to_string());
-    let lost = lost.collect::<Vec<_>>().join(",");
+    let missing: Vec<u32> =
+        seen.shards.iter().filter(|shard| shard.replicas[0].node == dead).map(|shard| shard.id).collect();
+    let lost = missing.iter().map(ToString::to_string).collect::<Vec<_>>().join(",");
     let accept =
         |shards: &str| refused(&cli(&cluster.endpoints(), &["remove-node", &dead, "--accept-data-loss", shards]));
     let (code, error) = accept("shard=0");
@@ -27,6 +28,16 @@ async fn a_shard_without_any_copy_begins_again_without_documents() {
     cluster.node(&dead).unwrap().kill().unwrap();
     let at: Vec<String> =
         cluster.nodes.iter().filter(|node| node.name != dead).map(|node| node.client.clone()).collect();
+    let partial =
+        QueryOptions { allow_partial: true, consistency: Consistency::Strong.into(), ..QueryOptions::default() };
+    // The first runs on the shards, and the second on the coordinator.
+    for count in ["count(collection('orders')//o)", "count((collection('orders'), ())/o)"] {
+        until("a partial query lists the lost shards", || async {
+            let found = client.query_with(count, Vec::new(), partial.clone()).await;
+            found.is_ok_and(|found| found.summary.missing_shards == missing)
+        })
+        .await;
+    }
     until("the node is down, and what was only there is given up", || async {
         cli(&at, &["remove-node", &dead, "--accept-data-loss", &lost, "--timeout", "60s"]).status.success()
     })

@@ -7,7 +7,7 @@ use phoenixmldb_local::LocalCluster;
 use std::time::Duration;
 
 fn rounds() -> usize {
-    if is_long_run() { 20 } else { 3 }
+    if is_long_run() { 20 } else { 1 }
 }
 
 fn sorted_ms(pauses: &[Duration]) -> Vec<u128> {

@@ -77,7 +77,6 @@ mod startup;
 mod status;
 mod storage_model;
 mod tls;
-mod transaction_failover;
 mod transactions;
 mod tutorial;
 mod unattended;

@@ -416,19 +416,6 @@ async fn the_cluster_settings_override_those_of_a_node() {
     let (code, error) = refused(&cli(&at, &["config", "set", "sharding.shardCount=32"]));
     assert_eq!(code, 2, "{error}");
     assert!(error.contains("the initial number of shards"), "{error}");
-    let copies = |count: usize| {
-        let at = &at;
-        move || async move {
-            let shards = client(at.clone()).get_cluster().await.unwrap().shards;
-            shards.iter().all(|shard| shard.replicas.len() == count)
-        }
-    };
-    for count in [1, 3] {
-        let change = format!("sharding.replicationFactor={count}");
-        let told = ok(&cli(&at, &["config", "set", &change]));
-        assert!(told.contains("sharding.replicationFactor") && told.ends_with(&format!("-> {count}\n")), "{told}");
-        until("each shard has as many copies", copies(count)).await;
-    }
     assert!(ok(&cli(&at, &["config", "show", "--cluster"])).contains("sharding.shardCount"));
 
     // Leaders stay where they are while the timeouts change, and no node is restarted.
@@ -491,22 +478,4 @@ async fn a_node_without_quorum_shows_its_last_view_as_old() {
         .await;
         until("it serves again", || async { http::get(&at, "/ready").await.status == 200 }).await;
     }
-}
-
-#[tokio::test]
-async fn only_controllers_can_lead_the_control_plane() {
-    let _turn = turn().await;
-    let folder = tempfile::tempdir().unwrap();
-    let mut cluster = LocalCluster::split(folder.path(), 1, 1, LONG_TIMEOUTS).unwrap();
-    let _client = formed(&mut cluster).await;
-    let at = cluster.endpoints();
-    let (code, error) = refused(&cli(&at, &["transfer-leadership", "--to", "node1"]));
-    assert_eq!(code, 1, "{error}");
-    let lines = "error: cannot make node1 the leader\n  \
-                 why:  node1 is not a voter in the control group; the voter is control1\n  \
-                 next: for shards: phoenixmldb-cluster transfer-leadership --to node1 --shards\n";
-    assert_eq!(error, lines);
-    let (code, error) = refused(&cli(&at, &["transfer-leadership", "--to", "node9"]));
-    assert_eq!(code, 1, "{error}");
-    assert!(error.contains("node \"node9\" does not exist; known nodes: control1, node1"), "{error}");
 }

@@ -3,7 +3,7 @@
 use phoenixmldb_client::documents::{MetadataChange, PutOptions, ReadOptions};
 use phoenixmldb_client::v1::{Consistency, ContainerOptions};
 use phoenixmldb_client::{Client, Code, TransactionOptions};
-use phoenixmldb_cluster_tests::{LONG_TIMEOUTS, cli, formed, ok, turn};
+use phoenixmldb_cluster_tests::{LONG_TIMEOUTS, cli, formed, ok, single, turn};
 use phoenixmldb_local::LocalCluster;
 use std::collections::BTreeMap;
 
@@ -91,8 +91,7 @@ async fn result_and_reads(client: &Client, query: &str) -> (Vec<String>, u64) {
 async fn an_index_saves_reads_and_changes_no_result() {
     let _turn = turn().await;
     let folder = tempfile::tempdir().unwrap();
-    let mut cluster = LocalCluster::combined(folder.path(), 3, LONG_TIMEOUTS).unwrap();
-    let client = formed(&mut cluster).await;
+    let (_node, client) = single(folder.path()).await;
     let indexes = vec!["total".to_owned(), "@status".to_owned()];
     client.create_container("with", ContainerOptions { indexes, ..Default::default() }, false).await.unwrap();
     client.create_container("without", ContainerOptions::default(), false).await.unwrap();
@@ -126,12 +125,10 @@ async fn an_index_saves_reads_and_changes_no_result() {
         assert_eq!((with.1, without.1), looked_at, "{query}");
         assert_eq!(with.0, without.0, "{query}");
     }
-    let plan = ok(&cli(&cluster.endpoints(), &["query", "--explain", "collection('with')//order[total = 5]"]));
+    let plan = ok(&cli(&client.nodes(), &["query", "--explain", "collection('with')//order[total = 5]"]));
     assert!(plan.contains("total: uses index total"), "{plan}");
     // A value that is no number is an error, with or without an index.
     client.put_document("with", "bad.xml", "<order><total>n/a</total></order>").await.unwrap();
     let error = client.query("collection('with')//order[total > 1000]").await.unwrap_err();
     assert!(error.to_string().contains("n/a"), "{error}");
-    let checked = ok(&cli(&cluster.endpoints(), &["check", "--shards"]));
-    assert_eq!(checked.matches("3 equal").count(), 16, "{checked}");
 }

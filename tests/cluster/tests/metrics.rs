@@ -6,8 +6,8 @@ use phoenixmldb_client::admin_v1::LastBackup;
 use phoenixmldb_client::v1::{Consistency, ContainerOptions};
 use phoenixmldb_cluster_tests::http::get;
 use phoenixmldb_cluster_tests::metrics::{MetricsPage, scrape};
-use phoenixmldb_cluster_tests::{LONG_TIMEOUTS, alone, client, formed, healthy, until};
-use phoenixmldb_local::{LocalCluster, LocalNode, free_ports};
+use phoenixmldb_cluster_tests::{LONG_TIMEOUTS, alone, formed, until};
+use phoenixmldb_local::LocalCluster;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The documented metrics of a page, by name, with type and labels.
@@ -123,39 +123,4 @@ async fn exported_metrics_match_the_documentation() {
     assert_eq!(page.status, 404);
     assert!(page.body.contains("/cluster/metrics") && page.body.contains("/ready"), "{}", page.body);
     assert!(get(&nodes[0], "/cluster/metrics").await.headers["x-control-applied"].parse::<u64>().unwrap() > 0);
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn snapshots_are_taken_at_the_configured_threshold() {
-    const THRESHOLD: f64 = 200.0;
-    let _alone = alone().await;
-    let folder = tempfile::tempdir().unwrap();
-    let mut node = LocalNode::single(folder.path(), free_ports(1).unwrap()[0]).unwrap();
-    node.add_args(&["--shards", "1", "--snapshot-threshold", "200"]);
-    node.start().unwrap();
-    let client = client(vec![node.client.clone()]);
-    healthy(&client).await;
-    client.create_container("c", ContainerOptions::default(), false).await.unwrap();
-    let figure = |name: &'static str| {
-        let address = node.client.clone();
-        async move { scrape(&address, "/metrics").await.value(name, &[("group", "shard-0")]).unwrap() }
-    };
-    let mut taken = Vec::new();
-    for _ in 0..2 {
-        let (count, at) =
-            (figure("phoenixmldb_snapshots_total").await, figure("phoenixmldb_raft_snapshot_index").await);
-        while figure("phoenixmldb_raft_last_index").await < at + THRESHOLD - 20.0 {
-            client.put_document("c", "a.xml", "<a/>").await.unwrap();
-        }
-        assert_eq!(figure("phoenixmldb_snapshots_total").await, count, "not before");
-        for _ in 0..21 {
-            client.put_document("c", "a.xml", "<a/>").await.unwrap();
-        }
-        // Raft reports the index of a snapshot only after it has been counted.
-        until("a snapshot is taken", || async { figure("phoenixmldb_raft_snapshot_index").await > at }).await;
-        assert_eq!(figure("phoenixmldb_snapshots_total").await, count + 1.0);
-        taken.push(figure("phoenixmldb_raft_snapshot_index").await);
-    }
-    // Entries that are committed together trigger one snapshot.
-    assert!((THRESHOLD..THRESHOLD + 20.0).contains(&(taken[1] - taken[0])), "{taken:?}");
 }

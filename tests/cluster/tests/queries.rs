@@ -1,7 +1,7 @@
 //! Queries over sixteen shards: their results are complete and in document order, and errors have the place in the
 //! query.
 
-use phoenixmldb_client::v1::{Consistency, ContainerOptions, QueryOptions, TypedValue, Variable};
+use phoenixmldb_client::v1::{ContainerOptions, QueryOptions, TypedValue, Variable};
 use phoenixmldb_client::{Client, ClientError, Code};
 use phoenixmldb_cluster_tests::{LONG_TIMEOUTS, cli, formed, ok, refused, turn};
 use phoenixmldb_local::LocalCluster;
@@ -75,7 +75,9 @@ async fn queries_over_all_shards_are_complete_and_ordered() {
     let query = "for $o in collection('orders')//order order by number($o/total) descending return string($o/total)";
     let totals: Vec<f64> = texts(&client, query).await.iter().map(|text| text.parse().unwrap()).collect();
     assert!(totals.len() == DOCUMENTS as usize && totals.windows(2).all(|pair| pair[0] >= pair[1]));
-    assert_eq!(texts(&client, "doc('orders/o0000007.xml')/order/@id/string()").await, ["O0000007"]);
+    let named = client.query("doc('orders/o0000007.xml')/order/@id/string()").await.unwrap();
+    assert_eq!(Vec::from_iter(named.items.into_iter().map(|item| item.text)), ["O0000007"]);
+    assert_eq!((named.summary.shards_queried, named.summary.restricted_by.as_str()), (1, "document"));
 
     // Documents with equal sort keys stay in the order of their names, over all shards.
     let query = "for $o in collection('orders')//order order by $o/total > 1000 return string($o/@id)";
@@ -114,18 +116,6 @@ async fn queries_over_all_shards_are_complete_and_ordered() {
     assert_eq!(code, 3);
     assert!(text.contains("XPST0003"), "{text}");
     assert_eq!(ok(&cli(&at, &["query", "--method", "json", "map { 'a': 1 }"])), "{\"a\":1}\n");
-
-    // With two of three copies lost, a strong query fails. It never returns a part of the result.
-    cluster.nodes[0].kill().unwrap();
-    cluster.nodes[1].kill().unwrap();
-    let only = phoenixmldb_cluster_tests::client(vec![cluster.nodes[2].client.clone()]);
-    let strong = QueryOptions { consistency: Consistency::Strong.into(), ..QueryOptions::default() };
-    let asked = only.query_with("count(collection('orders')//order)", Vec::new(), strong).await;
-    let refusal = asked.unwrap_err();
-    assert!(
-        matches!(refusal.code(), Some(Code::ClockUnavailable | Code::NoQuorum | Code::ShardUnavailable)),
-        "{refusal}"
-    );
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -3,8 +3,7 @@
 use phoenixmldb_client::TransactionOptions;
 use phoenixmldb_client::query::QueryResult;
 use phoenixmldb_client::v1::ContainerOptions;
-use phoenixmldb_cluster_tests::{LONG_TIMEOUTS, formed, single, turn, until};
-use phoenixmldb_local::LocalCluster;
+use phoenixmldb_cluster_tests::{single, turn};
 
 fn texts(result: QueryResult) -> Vec<String> {
     result.items.into_iter().map(|item| item.text).collect()
@@ -56,38 +55,4 @@ async fn scores_depend_only_on_the_documents_that_a_query_sees() {
         assert_eq!(texts(reader.execute(&query).await.unwrap()), before, "{container}: an earlier snapshot");
         reader.rollback().await.unwrap();
     }
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_text_index_answers_alone_after_writes_and_a_failover() {
-    let _turn = turn().await;
-    let folder = tempfile::tempdir().unwrap();
-    let mut cluster = LocalCluster::combined(folder.path(), 3, LONG_TIMEOUTS).unwrap();
-    let client = formed(&mut cluster).await;
-    client.create_container("c", ContainerOptions::default(), false).await.unwrap();
-    let put = async |numbers: std::ops::Range<usize>, repeats: usize| {
-        for number in numbers {
-            client.put_document("c", &format!("{number}.xml"), article(number, repeats)).await.unwrap();
-        }
-    };
-    let answers_alone = async |expected: usize| {
-        until("a search reads no document", || async {
-            let result = client.query("count(collection('c')/a[b contains text 'red red'])").await.unwrap();
-            let is_alone =
-                result.summary.shards.iter().all(|shard| (&*shard.found_by, shard.documents) == ("the index b", 0));
-            assert_eq!(texts(result), [expected.to_string()]);
-            is_alone
-        })
-        .await;
-    };
-    put(0..40, 2).await;
-    client.create_index("c", "b as text", false).await.unwrap();
-    answers_alone(40).await;
-
-    put(30..50, 1).await;
-    client.delete_document("c", "0.xml", false).await.unwrap();
-    cluster.node("node2").unwrap().stop().unwrap();
-    answers_alone(29).await;
-    put(45..60, 3).await;
-    answers_alone(44).await;
 }

@@ -1,17 +1,15 @@
-//! Containers with a shard key: documents with the same key share a shard, names are unique over all shards, and a
-//! document whose key changes is always in exactly one place, even if nodes die.
+//! Containers with a shard key: documents with the same key share a shard, and a query for one key asks only that shard.
+//! The simulation tests how documents move when their key changes.
 
-#![allow(clippy::unwrap_used, clippy::print_stdout)] // a step that fails is a failed test; the test prints figures
+#![allow(clippy::unwrap_used)] // a step that fails is a failed test
 
-use phoenixmldb_client::documents::{PutOptions, ReadOptions};
+use phoenixmldb_client::documents::ReadOptions;
 use phoenixmldb_client::v1::{Consistency, ContainerOptions, QueryOptions, TypedValue, Variable};
 use phoenixmldb_client::{Client, ClientError, Code, TransactionOptions};
 use phoenixmldb_cluster_tests::metrics::scrape;
-use phoenixmldb_cluster_tests::{LONG_TIMEOUTS, cli, formed, healthy, ok, refused, turn, until};
+use phoenixmldb_cluster_tests::{LONG_TIMEOUTS, cli, formed, ok, refused, turn, until};
 use phoenixmldb_local::LocalCluster;
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
 
 const PATH: &str = "/order/customerId";
 
@@ -29,23 +27,6 @@ fn code_and_message(error: &ClientError) -> (Code, String) {
         ClientError::Refused { error, .. } => (error.code, error.message.clone()),
         other => panic!("{other}"),
     }
-}
-
-/// A customer whose orders are on another shard than those of `customer`.
-async fn customer_on_another_shard(client: &Client, container: &str, customer: &str) -> String {
-    let shard = client.locate_key(container, customer).await.unwrap().shard;
-    for number in 0.. {
-        let other = format!("{customer}-{number}");
-        if client.locate_key(container, &other).await.unwrap().shard != shard {
-            return other;
-        }
-    }
-    unreachable!("customers are spread over all shards")
-}
-
-async fn query_text(client: &Client, query: &str) -> String {
-    let items = client.query(query).await.unwrap().items;
-    items.into_iter().map(|item| item.text).collect::<Vec<_>>().join(" ")
 }
 
 /// The number of requests of each shard, over all nodes.
@@ -188,164 +169,21 @@ async fn documents_with_the_same_shard_key_share_a_shard() {
         assert!(message.contains("orders/bad.xml") && message.contains(PATH), "{message}");
     }
     assert!(!client.document_exists("orders", "bad.xml").await.unwrap());
-}
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_changed_shard_key_moves_the_document() {
-    let _turn = turn().await;
-    let folder = tempfile::tempdir().unwrap();
-    let mut cluster = LocalCluster::combined(folder.path(), 3, LONG_TIMEOUTS).unwrap();
-    let client = formed(&mut cluster).await;
-    create_keyed_container(&client, "orders").await;
-    let other = customer_on_another_shard(&client, "orders", "C1").await;
-    let (name, put) = ("o1.xml", |xml: String, options| client.put_document_with("orders", "o1.xml", xml, options));
-
-    let first = put(order("C1", 1), PutOptions::default()).await.unwrap().document.unwrap();
-    let second = put(order(&other, 2), PutOptions::default()).await.unwrap().document.unwrap();
-    assert_ne!(first.shard, second.shard);
-    assert_eq!(first.created_ms, second.created_ms, "it is the same document");
-    let got = client.get_document("orders", name, Consistency::Strong).await.unwrap();
-    assert_eq!(&got.content[..], order(&other, 2).as_bytes());
-    let before = client.get_document_at("orders", name, first.version, Consistency::Strong).await.unwrap();
-    assert_eq!(&before.content[..], order("C1", 1).as_bytes(), "as it was, where it was");
-    assert_eq!(query_text(&client, "count(collection('orders'))").await, "1");
-    assert_eq!(client.list_documents("orders", "", 0, "").await.unwrap().documents.len(), 1);
-
-    // Conditions hold, whether the key stays or changes.
-    let absent = PutOptions { no_overwrite: true, ..PutOptions::default() };
-    let version = |version| PutOptions { if_version: Some(version), ..PutOptions::default() };
-    for customer in ["C1", &other] {
-        let (found, message) = code_and_message(&put(order(customer, 3), absent.clone()).await.unwrap_err());
-        assert_eq!(found, Code::DocumentExists, "{message}");
-        let (found, message) = code_and_message(&put(order(customer, 3), version(first.version)).await.unwrap_err());
-        assert_eq!(found, Code::VersionConflict, "{message}");
-    }
-    let back = put(order("C1", 4), version(second.version)).await.unwrap().document.unwrap();
-    let same = put(order("C1", 5), version(back.version)).await.unwrap().document.unwrap();
-    assert_eq!(same.shard, first.shard);
-    assert!(client.delete_document("orders", name, false).await.unwrap().deleted);
-    assert!(!client.delete_document("orders", name, true).await.unwrap().deleted);
-    let (found, _) = code_and_message(&client.delete_document("orders", name, false).await.unwrap_err());
-    assert_eq!(found, Code::DocumentNotFound);
-    assert!(!client.document_exists("orders", name).await.unwrap());
-    put(order(&other, 6), absent).await.unwrap();
-
-    // A transaction sees its own move at once. Others see it after the commit, and then all of it.
-    let txn = client.begin(TransactionOptions::default()).await.unwrap();
-    txn.put("orders", name, order("C1", 7)).await.unwrap();
-    txn.put("orders", "o2.xml", order("C2", 8)).await.unwrap();
-    assert_eq!(&txn.get("orders", name).await.unwrap().content[..], order("C1", 7).as_bytes());
-    let seen = txn.execute("for $o in collection('orders')/order return string($o/customerId)").await.unwrap();
-    assert_eq!(seen.items.iter().map(|item| item.text.as_str()).collect::<Vec<_>>(), ["C1", "C2"]);
-    assert_eq!(query_text(&client, "string(collection('orders')/order/customerId)").await, other);
-    txn.commit().await.unwrap();
-    assert_eq!(query_text(&client, "collection('orders')/order/customerId/string()").await, "C1 C2");
-    assert_eq!(query_text(&client, "collection('orders')/order[customerId = 'C1']/total/string()").await, "7");
-
-    // An updating query can change the key too.
-    let update = format!("replace value of node doc('orders/o1.xml')/order/customerId with '{other}'");
-    client.execute(&update).await.unwrap();
-    let moved = client.get_document("orders", name, Consistency::Strong).await.unwrap();
-    assert_eq!(&moved.content[..], order(&other, 7).as_bytes());
-    assert_eq!(moved.document.unwrap().shard, second.shard);
-    let error = client.execute("delete node doc('orders/o1.xml')/order/customerId").await.unwrap_err();
+    // An updating query can change the key, but cannot remove it.
+    let key = "doc('orders/other/7.xml')/order/customerId";
+    client.execute(&format!("replace value of node {key} with 'C123'")).await.unwrap();
+    let moved = client.get_document("orders", "other/7.xml", Consistency::Strong).await.unwrap();
+    assert_eq!((&moved.content[..], moved.document.unwrap().shard), (order("C123", 1).as_bytes(), shard));
+    let error = client.execute(&format!("delete node {key}")).await.unwrap_err();
     assert_eq!(code_and_message(&error).0, Code::ShardKeyMissing, "{error}");
-    assert_eq!(query_text(&client, "count(collection('orders'))").await, "2");
+    assert_eq!(client.query("count(collection('orders'))").await.unwrap().items[0].text, "140");
 
-    // Two transactions move the same document. The first to commit wins.
-    let (one, two) =
-        (client.begin(TransactionOptions::default()).await, client.begin(TransactionOptions::default()).await);
-    let (one, two) = (one.unwrap(), two.unwrap());
-    one.put("orders", name, order("C3", 9)).await.unwrap();
-    two.put("orders", name, order("C4", 9)).await.unwrap();
-    one.commit().await.unwrap();
-    assert_eq!(code_and_message(&two.commit().await.unwrap_err()).0, Code::TxnConflict);
-    assert_eq!(query_text(&client, "collection('orders')/order/customerId/string()").await, "C3 C2");
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn names_stay_unique_while_documents_move_and_a_node_dies() {
-    let _turn = turn().await;
-    let folder = tempfile::tempdir().unwrap();
-    let mut cluster = LocalCluster::combined(folder.path(), 3, LONG_TIMEOUTS).unwrap();
-    let client = formed(&mut cluster).await;
-    create_keyed_container(&client, "orders").await;
-
-    // Clients put the same new name with different keys at the same time. One document results, with the newest
-    // version.
-    for round in 0..10 {
-        let name = format!("new/{round}.xml");
-        let puts = (0..4).map(|writer| {
-            let (client, name) = (client.clone(), name.clone());
-            tokio::spawn(async move { client.put_document("orders", &name, order(&format!("W{writer}"), round)).await })
-        });
-        let mut versions = Vec::new();
-        for put in puts.collect::<Vec<_>>() {
-            versions.push(put.await.unwrap().unwrap().document.unwrap().version);
-        }
-        let got = client.get_document("orders", &name, Consistency::Strong).await.unwrap().document.unwrap();
-        assert_eq!(Some(&got.version), versions.iter().max(), "{name}");
-        let page = client.list_documents("orders", &name, 0, "").await.unwrap();
-        assert_eq!(page.documents.len(), 1, "{name}: {:?}", page.documents);
-    }
-
-    // Clients change the keys of documents again and again, others read them by name, and a node dies.
-    let names: Vec<String> = (0..3).map(|number| format!("moving/{number}.xml")).collect();
-    for name in &names {
-        client.put_document("orders", name, order("M0", 0)).await.unwrap();
-    }
-    let stop = Arc::new(AtomicBool::new(false));
-    let movers: Vec<_> = names
-        .iter()
-        .cloned()
-        .map(|name| {
-            let (client, stop) = (client.clone(), stop.clone());
-            tokio::spawn(async move {
-                let mut moves = 0;
-                while !stop.load(Ordering::Relaxed) {
-                    moves += 1;
-                    client.put_document("orders", &name, order(&format!("M{moves}"), moves)).await.unwrap();
-                }
-                moves
-            })
-        })
-        .collect();
-    let readers: Vec<_> = names
-        .iter()
-        .cloned()
-        .map(|name| {
-            let (client, stop) = (client.clone(), stop.clone());
-            tokio::spawn(async move {
-                let (mut newest, mut reads) = (0, 0);
-                while !stop.load(Ordering::Relaxed) {
-                    let got = client.get_document("orders", &name, Consistency::Strong).await.unwrap();
-                    let version = got.document.unwrap().version;
-                    assert!(version >= newest, "{name} went back");
-                    newest = version;
-                    let page = client.list_documents("orders", &name, 0, "").await.unwrap();
-                    assert_eq!(page.documents.len(), 1, "{name}: {:?}", page.documents);
-                    reads += 1;
-                }
-                reads
-            })
-        })
-        .collect();
-    tokio::time::sleep(std::time::Duration::from_secs(1)).await;
-    cluster.nodes[1].kill().unwrap();
-    tokio::time::sleep(std::time::Duration::from_secs(3)).await;
-    stop.store(true, Ordering::Relaxed);
-    for (name, mover) in names.iter().zip(movers) {
-        let moves = mover.await.unwrap();
-        let got = client.get_document("orders", name, Consistency::Strong).await.unwrap();
-        assert_eq!(&got.content[..], order(&format!("M{moves}"), moves).as_bytes(), "{name}");
-        println!("{name}: {moves} moves");
-    }
-    for reader in readers {
-        println!("{} reads", reader.await.unwrap());
-    }
-    cluster.nodes[1].start().unwrap();
-    healthy(&client).await;
-    assert_eq!(query_text(&client, "count(collection('orders'))").await, "13");
-    let checked = ok(&cli(&cluster.endpoints(), &["check", "--shards"]));
-    assert_eq!(checked.matches("3 equal").count(), 16, "{checked}");
+    // A query in a transaction finds a document that the transaction has moved, and finds it once.
+    let txn = client.begin(TransactionOptions::default()).await.unwrap();
+    txn.put("orders", "other/7.xml", order("D7", 777)).await.unwrap();
+    let seen =
+        txn.execute("count(collection('orders')), collection('orders')/order[total = 777]/customerId/string()").await;
+    assert_eq!(Vec::from_iter(seen.unwrap().items.into_iter().map(|item| item.text)), ["140", "D7"]);
+    txn.rollback().await.unwrap();
 }

@@ -1,7 +1,7 @@
 //! A single server without a cluster: documents, names, conditions, restarts, and errors.
 
 use phoenixmldb_client::documents::{ListOptions, PutOptions};
-use phoenixmldb_client::v1::{Consistency, ContainerOptions, ListDocumentsResponse, QueryOptions};
+use phoenixmldb_client::v1::{Consistency, ContainerOptions, ListDocumentsResponse};
 use phoenixmldb_client::{Client, Code};
 use phoenixmldb_cluster_tests::{cli, healthy, ok, refused, single, skipped, turn};
 use std::process::Command;
@@ -133,34 +133,6 @@ async fn the_command_line_handles_documents_and_errors() {
     assert!(error.contains("127.0.0.1:1") && error.contains("--endpoint"), "{error}");
 }
 
-#[tokio::test]
-async fn documents_are_spread_evenly_over_all_shards() {
-    let _turn = turn().await;
-    let folder = tempfile::tempdir().unwrap();
-    let (_node, client) = single(folder.path()).await;
-    client.create_container("orders", ContainerOptions::default(), false).await.unwrap();
-    let mut tasks = tokio::task::JoinSet::new();
-    for share in 0..20 {
-        let client = client.clone();
-        tasks.spawn(async move {
-            let mut shards = Vec::new();
-            for number in 0..50 {
-                let name = format!("o{}.xml", share * 50 + number);
-                shards.push(client.put_document("orders", &name, "<o/>").await.unwrap().document.unwrap().shard);
-            }
-            shards
-        });
-    }
-    let mut counts = [0_u32; 16];
-    for shard in tasks.join_all().await.into_iter().flatten() {
-        counts[shard as usize] += 1;
-    }
-    // Chi square with 15 degrees of freedom has the mean 15. The limit is three standard deviations of 5.5 above it.
-    let mean = 1000.0 / 16.0;
-    let chi_square: f64 = counts.iter().map(|count| (f64::from(*count) - mean).powi(2) / mean).sum();
-    assert!(chi_square < 31.5, "{counts:?}: {chi_square}");
-}
-
 #[test]
 fn a_full_disk_is_named_with_the_system_error() {
     let folder = tempfile::tempdir().unwrap();
@@ -201,16 +173,4 @@ async fn a_folder_or_port_in_use_is_refused() {
     let text = String::from_utf8_lossy(&output.stderr).into_owned();
     assert_eq!(output.status.code(), Some(1));
     assert!(text.contains(&format!("port {port} is already in use")), "{text}");
-}
-
-#[tokio::test]
-async fn stale_queries_do_not_fall_behind_idle_shards() {
-    let _turn = turn().await;
-    let folder = tempfile::tempdir().unwrap();
-    let (_node, client) = single(folder.path()).await;
-    client.create_container("books", ContainerOptions::default(), false).await.unwrap();
-    client.put_document("books", "a.xml", "<a/>").await.unwrap();
-    let options = QueryOptions { consistency: Consistency::Stale.into(), ..QueryOptions::default() };
-    let found = client.query_with("count(collection('books'))", Vec::new(), options).await.unwrap();
-    assert_eq!(found.items[0].text, "1");
 }

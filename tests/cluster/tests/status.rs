@@ -1,43 +1,7 @@
-//! `status` is right even if the first node that it asks is cut off, and if no quorum is left.
+//! `status` is right just after a node has stopped, and if no quorum is left.
 
-use phoenixmldb_cluster_tests::hosts::{Hosts, server_command};
-use phoenixmldb_cluster_tests::{LONG_TIMEOUTS, cli, formed, healthy, skipped, turn, until};
+use phoenixmldb_cluster_tests::{LONG_TIMEOUTS, cli, formed, healthy, turn, until};
 use phoenixmldb_local::LocalCluster;
-
-/// A host beside the nodes that reaches all of them.
-const OPERATOR: u32 = 4;
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn status_shows_the_majority_even_if_a_cut_off_node_is_asked() {
-    let _turn = turn().await;
-    let Some(mut hosts) = Hosts::new(OPERATOR) else { return skipped("it needs root and network namespaces") };
-    for node in 1..=3 {
-        hosts.start(node, &format!("{} {}", server_command(node, 3), LONG_TIMEOUTS.join(" ")));
-    }
-    hosts.healthy().await;
-    for other in [2, 3] {
-        hosts.drop_packets(1, Some(other), 100);
-        hosts.drop_packets(other, Some(1), 100);
-    }
-    let status = |nodes: &str, more: &str| {
-        hosts.run(OPERATOR, &format!("phoenixmldb-cluster --endpoint {nodes} status {more} --timeout 20s"))
-    };
-    // Asked alone, the cut-off node returns its last view and says that it is old.
-    until("node1 knows that it is cut off", || async { status("node1", "").1.contains(" old, no quorum)") }).await;
-    let all = "node1,node2,node3";
-    until("the others miss it", || async { status(all, "").1.contains("  node1: down ") }).await;
-    for _ in 0..3 {
-        let (code, text, error) = status(all, "--check");
-        assert!(text.starts_with("Cluster: default\nLeader: node"), "{text}{error}");
-        assert!(text.contains("\nShards: 16 (16 under-replicated: 2 of 3 copies)\n"), "{text}");
-        assert_eq!(code, 5, "a node is missing: {text}{error}");
-    }
-    for node in 1..=3 {
-        hosts.heal(node);
-    }
-    hosts.healthy().await;
-    assert_eq!(status(all, "--check").0, 0);
-}
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn dead_nodes_are_never_shown_as_healthy_without_quorum() {

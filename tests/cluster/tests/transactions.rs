@@ -52,7 +52,7 @@ async fn transactions_keep_their_promises() {
     begin_reports_start_and_deadline(&client, &cluster).await;
     writes_are_seen_inside_at_once_and_outside_after_the_commit(&client).await;
     the_first_committer_wins(&client).await;
-    write_skew_depends_on_the_isolation(&client).await;
+    a_serializable_read_of_a_missing_document_is_validated(&client).await;
     ends_and_limits(&client, &cluster).await;
     updates_over_many_shards(&client).await;
     on_the_command_line(&client, &cluster).await;
@@ -173,49 +173,8 @@ async fn the_first_committer_wins(client: &Client) {
     assert_eq!(rounds.load(Ordering::Relaxed), 2);
 }
 
-/// Two doctors are on call, and each may leave if the other one stays. Snapshot isolation lets both leave (write skew),
-/// serializable isolation does not.
-async fn write_skew_depends_on_the_isolation(client: &Client) {
-    for (isolation, both_may) in [(Isolation::Snapshot, true), (Isolation::Serializable, false)] {
-        for by_query in [false, true] {
-            for doctor in ["alice.xml", "bob.xml"] {
-                client.put_document("orders", doctor, "<doctor on='yes'/>").await.unwrap();
-            }
-            let mut leave = Vec::new();
-            for (own, other) in [("alice.xml", "bob.xml"), ("bob.xml", "alice.xml")] {
-                let txn = begin(client, isolation).await;
-                if by_query {
-                    let on = txn.execute("count(collection('orders')/doctor[@on = 'yes'])").await.unwrap();
-                    assert_eq!(on.items[0].text, "2");
-                } else {
-                    assert!(text(&txn, "orders", other).await.contains("yes"));
-                }
-                txn.put("orders", own, "<doctor on='no'/>").await.unwrap();
-                leave.push(txn);
-            }
-            let mut left = Vec::new();
-            for txn in leave {
-                left.push(txn.commit().await);
-            }
-            assert!(left[0].is_ok(), "{isolation:?}: {left:?}");
-            assert_eq!(left[1].is_ok(), both_may, "{isolation:?}, by query {by_query}: {left:?}");
-            let on = query_one(client, "count(collection('orders')/doctor[@on = 'yes'])").await;
-            assert_eq!(on, if both_may { "0" } else { "1" }, "{isolation:?}, by query {by_query}");
-        }
-        // Both isolations prevent lost updates.
-        client.put_document("orders", "n.xml", "<n>0</n>").await.unwrap();
-        let mut both = Vec::new();
-        for _ in 0..2 {
-            let txn = begin(client, isolation).await;
-            assert_eq!(text(&txn, "orders", "n.xml").await, "<n>0</n>");
-            txn.put("orders", "n.xml", "<n>1</n>").await.unwrap();
-            both.push(txn);
-        }
-        let second = both.pop().unwrap();
-        both.pop().unwrap().commit().await.unwrap();
-        assert_eq!(code(second.commit().await, "").0, Code::TxnConflict);
-    }
-    // Reading a missing document is checked too: a document that appears in the meantime is a conflict.
+/// A document that appears in the meantime is a conflict. The simulation tests write skew and lost updates.
+async fn a_serializable_read_of_a_missing_document_is_validated(client: &Client) {
     let absent = begin(client, Isolation::Serializable).await;
     assert_eq!(code(absent.get("orders", "ghost.xml").await, "").0, Code::DocumentNotFound);
     absent.put("inventory", "seen.xml", "<no-ghost/>").await.unwrap();

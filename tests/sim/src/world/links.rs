@@ -25,6 +25,7 @@ use phoenixmldb_types::{ContainerId, DocumentName, IndexKey, MapNode, NodeName, 
 use std::future::Future;
 use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
+use tokio::sync::watch;
 
 /// Runs work on other threads to its end, while the simulation stands still. Otherwise the results of a run would
 /// depend on how fast the threads are.
@@ -40,13 +41,21 @@ pub struct Links {
     address: u64,
     local: Arc<Replicas>,
     timestamps: Arc<OnceLock<Timestamps>>,
+    /// Tasks that the node has spawned, such as its commits, outlive a simulated crash. They must reach nobody.
+    has_ended: watch::Receiver<bool>,
 }
 
 impl Links {
     /// Makes the links of a node. They need [`Links::start`] before the first call.
     #[must_use]
-    pub fn new(world: Weak<World>, own: NodeName, address: u64, local: Arc<Replicas>) -> Self {
-        Self { world, own, address, local, timestamps: Arc::default() }
+    pub fn new(
+        world: Weak<World>,
+        own: NodeName,
+        address: u64,
+        local: Arc<Replicas>,
+        has_ended: watch::Receiver<bool>,
+    ) -> Self {
+        Self { world, own, address, local, timestamps: Arc::default(), has_ended }
     }
 
     /// Starts the node's source of timestamps, which uses these links.
@@ -83,6 +92,9 @@ impl Links {
         let round_trip = async {
             if *node == self.own {
                 return work(self.local.clone(), self.timestamps().clone()).await;
+            }
+            if *self.has_ended.borrow() {
+                return Err(gone("the sender has crashed"));
             }
             let world = self.world.upgrade().ok_or_else(|| gone("the simulation is over"))?;
             let address = world.address(node);

@@ -139,7 +139,8 @@ impl World {
             recent_commits_bytes_max: 2_048,
         };
         let replicas = Replicas::new(config);
-        let links = Links::new(Arc::downgrade(self), node.name.clone(), node.id, replicas.clone());
+        let links =
+            Links::new(Arc::downgrade(self), node.name.clone(), node.id, replicas.clone(), has_ended.subscribe());
         let timestamps = links.start();
         let router = Arc::new(Router::new(node.name.clone(), map.clone()));
         let control_plane: Arc<dyn ControlPlane> = match &control {

@@ -13,7 +13,7 @@ fn unavailable(seen: &ClusterSnapshot) -> Vec<u32> {
 }
 
 /// Two nodes of one shard that the control group and the timestamp oracle can do without.
-fn two_of_a_shard(seen: &ClusterSnapshot) -> [String; 2] {
+pub(crate) fn two_of_a_shard(seen: &ClusterSnapshot) -> [String; 2] {
     let mut pairs = seen
         .shards
         .iter()

@@ -3,6 +3,7 @@
 use crate::operated::{node, nodes, operate};
 use phoenixmldb_proto::admin::{ClusterSnapshot, TransferLeadershipRequest};
 use phoenixmldb_proto::states::NodeStatus;
+use phoenixmldb_status::{healthy, render};
 use phoenixmldb_types::GroupId;
 use std::time::Duration;
 use tokio::time::sleep;
@@ -138,5 +139,36 @@ fn a_leader_sends_twenty_heartbeats_a_second() {
         let before = sent();
         sleep(10 * SECOND).await;
         assert!((190..=210).contains(&(sent() - before)), "{}", sent() - before);
+    });
+}
+
+#[test]
+fn the_majority_reports_a_partitioned_node_as_down_until_it_returns() {
+    operate(nodes(3), async |cluster| {
+        for other in [2, 3] {
+            cluster.world.network.cut(1, other);
+            cluster.world.network.cut(other, 1);
+        }
+        let seen = cluster.until_down("node1").await;
+        let status = render(&seen);
+        assert!(!healthy(&seen) && status.contains("\nLeader: node") && status.contains("  node1: down "), "{status}");
+        assert!(status.contains("\nShards: 8 (8 under-replicated: 2 of 3 copies)\n"), "{status}");
+        cluster.world.network.heal();
+        cluster.settled().await;
+    });
+}
+
+#[test]
+fn only_voters_can_lead_the_control_group() {
+    operate(nodes(4), async |cluster| {
+        let refusal = async |to: &str| {
+            let request = TransferLeadershipRequest { to: to.to_owned(), ..Default::default() };
+            cluster.world.operator.transfer(request).await.unwrap_err()
+        };
+        let refused = refusal("node4").await;
+        assert_eq!(refused.message, "node4 is not a voter in the control group; the voters are node1, node2, node3");
+        assert_eq!(refused.help, "for shards: phoenixmldb-cluster transfer-leadership --to node4 --shards");
+        let unknown = refusal("node9").await.message;
+        assert_eq!(unknown, "node \"node9\" does not exist; known nodes: node1, node2, node3, node4");
     });
 }

@@ -15,11 +15,14 @@ mod locks;
 mod log_bound;
 mod operated;
 mod outcomes;
+mod placement;
 mod planted;
+mod queries;
 mod quorum_loss;
 mod rebalance;
 mod replica_moves;
 mod splits;
+mod transactions;
 
 use phoenixmldb_sim::history::History;
 use phoenixmldb_sim::scenarios::steps::*;

@@ -19,7 +19,7 @@ use tokio::time::{Instant, sleep};
 pub(crate) const SHARDS: u32 = 8;
 
 /// Enough for every shard to hold some.
-const DOCUMENTS: u32 = 40;
+pub(crate) const DOCUMENTS: u32 = 40;
 
 /// Longest wait for a condition.
 const PATIENCE: Duration = Duration::from_secs(60);

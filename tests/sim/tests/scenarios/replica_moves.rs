@@ -1,7 +1,7 @@
 //! Replicas and votes move to other nodes when their node is lost, removed or rebuilt.
 
 use crate::operated::{Cluster, is_member, node, nodes, operate, voters};
-use phoenixmldb_proto::admin::ClusterSnapshot;
+use phoenixmldb_proto::admin::{ChangeSettingsRequest, ClusterSnapshot};
 use phoenixmldb_proto::states::ShardStatus;
 use phoenixmldb_sim::ClusterConfig;
 use phoenixmldb_types::Code;
@@ -122,5 +122,18 @@ fn a_cluster_grown_from_one_node_survives_its_loss() {
         assert_ne!(cluster.until_down("node1").await.leader, "node1");
         cluster.check().await;
         cluster.write().await;
+    });
+}
+
+#[test]
+fn shards_follow_a_change_of_the_replication_factor() {
+    operate(nodes(3), async |cluster| {
+        for count in [1_usize, 3] {
+            let changes = [("sharding.replicationFactor".to_owned(), count.to_string())].into();
+            cluster.world.operator.change_settings(&ChangeSettingsRequest { changes }).await.unwrap();
+            let has_followed = |seen: &ClusterSnapshot| seen.shards.iter().all(|shard| shard.replicas.len() == count);
+            cluster.until("each shard has as many replicas", has_followed).await;
+            cluster.check().await;
+        }
     });
 }

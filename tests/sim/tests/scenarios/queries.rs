@@ -1,0 +1,145 @@
+//! What queries return while shards are lost, idle or failing over.
+//!
+//! The simulation can only run queries that are evaluated on the shards. One that fetches documents, or that reads the
+//! writes of its own transaction, blocks forever: see `Coordinator::pausing_for_engine`.
+
+use crate::data_loss::two_of_a_shard;
+use crate::operated::{DOCUMENTS, nodes, operate};
+use crate::{LIMIT, eventually, put, shard_of};
+use phoenixmldb_coordinator::{Coordinator, CoordinatorError, QueryRequest, ReadConsistency, ResultPart, Summary};
+use phoenixmldb_proto::admin::{ClusterSnapshot, TransferLeadershipRequest};
+use phoenixmldb_sim::ClusterConfig;
+use phoenixmldb_sim::world::CONTAINER;
+use phoenixmldb_types::{IndexChange, IndexDefinition, ShardId};
+use std::time::Duration;
+use tokio::time::sleep;
+
+const COUNT: &str = "count(collection('sim')/o)";
+
+pub(crate) fn request(text: &str, consistency: ReadConsistency) -> QueryRequest {
+    QueryRequest { text: text.to_owned(), consistency, ..QueryRequest::default() }
+}
+
+/// The items of a query, joined to one text, and its summary.
+pub(crate) async fn query(through: &Coordinator, request: QueryRequest) -> Result<(String, Summary), CoordinatorError> {
+    let (mut parts, mut found) = (through.query(request, LIMIT).await?, String::new());
+    loop {
+        match parts.recv().await.unwrap()? {
+            ResultPart::Items(items) => found.push_str(&items.text),
+            ResultPart::Summary(summary) => return Ok((found, summary)),
+        }
+    }
+}
+
+/// The shards that have replicas on both nodes, each with the node of its third replica.
+fn shared_by(seen: &ClusterSnapshot, pair: &[String; 2]) -> Vec<(ShardId, String)> {
+    let shared = seen.shards.iter().filter_map(|shard| {
+        let others: Vec<_> = shard.replicas.iter().filter(|replica| !pair.contains(&replica.node)).collect();
+        (others.len() == 1).then(|| (ShardId(shard.id), others[0].node.clone()))
+    });
+    shared.collect()
+}
+
+fn document_on(through: &Coordinator, is_wanted: impl Fn(ShardId) -> bool) -> String {
+    (0..DOCUMENTS).map(|number| format!("{number}.xml")).find(|name| is_wanted(shard_of(through, name))).unwrap()
+}
+
+#[test]
+fn queries_over_lost_shards_fail_or_are_stale_or_marked_partial() {
+    // The other shards have to keep the versions at which the lost ones stand still.
+    operate(ClusterConfig { history_ms: 600_000, ..nodes(6) }, async |cluster| {
+        let seen = cluster.view().await;
+        let dead = two_of_a_shard(&seen);
+        let (lost, last): (Vec<ShardId>, Vec<String>) = shared_by(&seen, &dead).into_iter().unzip();
+        // The last replica of one shard leads it, and accepts a write that is never decided. No reader may wait for it.
+        let transfer = TransferLeadershipRequest { to: last[0].clone(), shards: vec![lost[0].0], ..Default::default() };
+        cluster.world.operator.transfer(transfer).await.unwrap();
+        cluster.until("it leads", |seen| seen.shards[lost[0].0 as usize].leader == last[0]).await;
+        sleep(Duration::from_secs(5)).await;
+        cluster.kill(&dead[0]).await;
+        cluster.kill(&dead[1]).await;
+        let (leader, name) = (cluster.through(&last[0]), document_on(&cluster.through(&last[0]), |at| at == lost[0]));
+        leader.put_document(put(CONTAINER, &name, "<never/>", true), LIMIT).await.unwrap_err();
+        let seen = cluster.until_down(&dead[1]).await;
+        let here = cluster.through(&seen.nodes.iter().find(|node| !dead.contains(&node.name)).unwrap().name);
+        let refused = query(&here, request(COUNT, ReadConsistency::Strong)).await.unwrap_err();
+        let (CoordinatorError::NoQuorum { shard, .. } | CoordinatorError::ShardUnavailable { shard, .. }) = &refused
+        else {
+            panic!("{refused}")
+        };
+        assert!(lost.contains(shard), "{refused}");
+        let partial = QueryRequest { allow_partial: true, ..request(COUNT, ReadConsistency::Strong) };
+        let (found, summary) = query(&here, partial).await.unwrap();
+        assert_eq!((&summary.missing, summary.served.stale), (&lost, false));
+        assert!(found.parse::<u32>().unwrap() < DOCUMENTS, "{found}");
+        let (found, summary) = query(&here, request(COUNT, ReadConsistency::Auto)).await.unwrap();
+        assert_eq!((found, summary.served.stale, summary.missing.len()), (DOCUMENTS.to_string(), true, 0));
+    });
+}
+
+#[test]
+fn a_query_of_one_shard_is_not_affected_by_the_loss_of_others() {
+    operate(nodes(6), async |cluster| {
+        let seen = cluster.view().await;
+        let dead = two_of_a_shard(&seen);
+        let (lost, last): (Vec<ShardId>, Vec<String>) = shared_by(&seen, &dead).into_iter().unzip();
+        cluster.kill(&dead[0]).await;
+        cluster.kill(&dead[1]).await;
+        cluster.until_down(&dead[1]).await;
+        let here = cluster.through(&last[0]);
+        let name = document_on(&here, |shard| !lost.contains(&shard));
+        let all = request("collection('sim')/o/string()", ReadConsistency::Strong);
+        let (found, summary) = query(&here, QueryRequest { shard_key: Some(name.clone()), ..all }).await.unwrap();
+        assert_eq!((summary.shards_queried, summary.restricted_by), (1, "shard_key"));
+        assert_eq!(Vec::from_iter(summary.shards.iter().map(|(shard, _)| *shard)), [shard_of(&here, &name)]);
+        assert!(found.contains('1'), "{found}");
+    });
+}
+
+#[test]
+fn stale_queries_on_one_node_do_not_fall_behind_idle_shards() {
+    operate(ClusterConfig { copies: 1, ..nodes(1) }, async |cluster| {
+        let here = cluster.through("node1");
+        sleep(Duration::from_secs(10)).await;
+        here.put_document(put(CONTAINER, "new.xml", "<new/>", true), LIMIT).await.unwrap();
+        let (found, _) = query(&here, request("count(collection('sim')/new)", ReadConsistency::Stale)).await.unwrap();
+        assert_eq!(found, "1");
+    });
+}
+
+#[test]
+fn a_text_index_answers_alone_after_writes_and_a_failover() {
+    operate(nodes(3), async |cluster| {
+        let here = cluster.through("node1");
+        here.create_container("c", &Default::default(), false, None, LIMIT).await.unwrap();
+        let write = async |numbers: std::ops::Range<usize>, repeats: usize| {
+            for number in numbers {
+                let article = format!("<a><b>{}{}</b></a>", "red ".repeat(repeats), "pen ".repeat(number % 7));
+                here.put_document(put("c", &format!("{number}.xml"), &article, true), LIMIT).await.unwrap();
+            }
+        };
+        write(0..40, 2).await;
+        // Nodes rebuild the index if their tokenizer is newer.
+        let definition = IndexDefinition::parse("b as text").unwrap();
+        let create = IndexChange::Create { definition, if_not_exists: false, words_version: 2 };
+        here.change_indexes("c", &create, None, LIMIT).await.unwrap();
+        until_the_index_answers_alone(&here, "40").await;
+        write(30..50, 1).await;
+        here.delete_document("c", "0.xml", None, false, None, LIMIT).await.unwrap();
+        cluster.stop("node2").await;
+        until_the_index_answers_alone(&here, "29").await;
+        write(45..60, 3).await;
+        until_the_index_answers_alone(&here, "44").await;
+    });
+}
+
+/// Repeats a search until it reads no document. Every attempt has to return the expected count.
+async fn until_the_index_answers_alone(through: &Coordinator, expected: &str) {
+    eventually(|| async {
+        let search = request("count(collection('c')/a[b contains text 'red red'])", ReadConsistency::Strong);
+        let (found, summary) = query(through, search).await.unwrap();
+        assert_eq!(found, expected);
+        summary.shards.iter().all(|(_, shard)| shard.found_by == "the index b" && shard.documents == 0).then_some(())
+    })
+    .await;
+}
