@@ -27,7 +27,7 @@ impl Controller {
         let steps = vote_steps(state, &self.heartbeats.lock(), &voters, self.clock.monotonic());
         let now_ms = self.clock.wall_ms();
         if !steps.added.is_empty() {
-            let (added, reason) = (steps.added, "three voters tolerate one failure".to_owned());
+            let (added, reason) = (steps.added, steps.reason);
             self.propose_or_log(&Command::SetControllers { added, removed: Vec::new(), reason, now_ms }).await;
             return;
         }
@@ -36,7 +36,7 @@ impl Controller {
         }
         match self.group.change_members(&steps.voters).await {
             Ok(true) if !steps.removed.is_empty() => {
-                let (removed, reason) = (steps.removed, "the node is lost or is being removed".to_owned());
+                let (removed, reason) = (steps.removed, steps.reason);
                 self.propose_or_log(&Command::SetControllers { added: Vec::new(), removed, reason, now_ms }).await;
             }
             Ok(_) => {}

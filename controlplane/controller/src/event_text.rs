@@ -18,6 +18,12 @@ pub(crate) enum EventKind<'a> {
     RebalancingStarted,
     RebalancingPaused,
     ReplicationFactorChanged,
+    /// The subject has become a voter of the control group in place of `replaced`, which still votes.
+    SuccessorChosen {
+        replaced: &'a str,
+    },
+    /// Any other change of the control group's voters.
+    VotersChanged,
     Other,
 }
 
@@ -26,6 +32,14 @@ const DISK_REPLACED: &str = "its disk is lost: {} copies are made again, and {} 
 const REPLICA_MOVED: &str = "copy moved {}";
 const REBALANCING_STARTED: &str = "rebalancing begins: {}";
 const REBALANCING_PAUSED: &str = "rebalancing is paused";
+const VOTER_ADDED: &str = "gets a vote in the control group: {}";
+const VOTER_REMOVED: &str = "has no vote any more in the control group: {}";
+const REPLACES_VOTER: &str = "it replaces {}";
+
+/// The reason for a new voter, which is classified as [`EventKind::SuccessorChosen`].
+pub(crate) fn replaces_voter(replaced: &str) -> String {
+    filled(REPLACES_VOTER, &[replaced])
+}
 
 /// Stored texts, and how they are shown. `{}` stands for the next value, and `{noun}` for a count with that noun.
 const SHOWN: &[(&str, &str)] = &[
@@ -47,8 +61,8 @@ const SHOWN: &[(&str, &str)] = &[
         "goes on with the copy on {} alone: what only {} had is lost",
         "recovered from the replica on {} alone: data held only by {} is lost",
     ),
-    ("gets a vote in the control group: {}", "becomes a voter in the control group: {}"),
-    ("has no vote any more in the control group: {}", "is no longer a voter in the control group: {}"),
+    (VOTER_ADDED, "becomes a voter in the control group: {}"),
+    (VOTER_REMOVED, "is no longer a voter in the control group: {}"),
     (
         "maintenance begins: another node is to lead 1 shard",
         "maintenance started: transferring the leadership of 1 shard",
@@ -95,6 +109,13 @@ pub(crate) fn kind(stored: &str) -> EventKind<'_> {
         EventKind::RebalancingPaused
     } else if values("settings changed: {}replication_factor{}", stored).is_some() {
         EventKind::ReplicationFactorChanged
+    } else if let Some(&[reason]) = values(VOTER_ADDED, stored).as_deref() {
+        match values(REPLACES_VOTER, reason).as_deref() {
+            Some(&[replaced]) => EventKind::SuccessorChosen { replaced },
+            _ => EventKind::VotersChanged,
+        }
+    } else if values(VOTER_REMOVED, stored).is_some() {
+        EventKind::VotersChanged
     } else {
         EventKind::Other
     }

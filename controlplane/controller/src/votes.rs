@@ -2,6 +2,7 @@
 //!
 //! `phoenixmldb_placement` chooses the nodes and the steps to them. Here is what the heartbeats say of each node.
 
+use crate::event_text::{self, EventKind};
 use crate::heartbeats::{Health, Heartbeats};
 use phoenixmldb_placement::{ControlNode, Future, NextVoters, VoteChanges, change_votes, next_voters};
 use phoenixmldb_raft::Peer;
@@ -20,6 +21,8 @@ pub(crate) struct VoteSteps {
     pub(crate) voters: Vec<Peer>,
     /// Nodes that the group does without as soon as it has agreed on these voters.
     pub(crate) removed: Vec<NodeName>,
+    /// Why the nodes are added or removed, for the event.
+    pub(crate) reason: String,
 }
 
 fn future(state: &ClusterState, record: &NodeRecord, heartbeats: &Heartbeats, now: Duration) -> Future {
@@ -59,6 +62,38 @@ pub(crate) fn control_nodes(
     known.chain(late).chain(awaited).collect()
 }
 
+/// The node that has just become a voter in place of another, if that one has come back or its removal was canceled.
+/// Keeping both would leave an even number of voters, or fill the group up to five.
+fn needless_successor<'a>(state: &ClusterState, nodes: &'a [ControlNode]) -> Option<&'a ControlNode> {
+    let is_about_voters =
+        |kind: EventKind| matches!(kind, EventKind::SuccessorChosen { .. } | EventKind::VotersChanged);
+    let last = state.events.iter().rfind(|event| is_about_voters(event_text::kind(&event.text)))?;
+    let EventKind::SuccessorChosen { replaced } = event_text::kind(&last.text) else { return None };
+    let voters = || nodes.iter().filter(|node| node.votes);
+    let is_back = voters().any(|node| node.name.as_str() == replaced && node.is_ready);
+    let is_even = voters().all(|node| node.future == Future::Stays) && voters().count().is_multiple_of(2);
+    voters().find(|node| node.name.as_str() == last.subject).filter(|_| is_back && is_even)
+}
+
+/// The nodes that gain or lose a vote next, and why.
+fn changes(state: &ClusterState, nodes: &[ControlNode]) -> (VoteChanges, String) {
+    // Before shards are placed, the first nodes may still be on their way.
+    if !state.shards.is_formed() {
+        return Default::default();
+    }
+    if let Some(successor) = needless_successor(state, nodes) {
+        let changes = VoteChanges { added: Vec::new(), removed: vec![successor.name.clone()] };
+        return (changes, "the voter that it was to replace stays".to_owned());
+    }
+    let changes = change_votes(nodes);
+    let reason = match nodes.iter().find(|node| node.votes && node.future != Future::Stays) {
+        _ if changes.added.is_empty() => "the node is lost or is being removed".to_owned(),
+        Some(going) => event_text::replaces_voter(going.name.as_str()),
+        None => "three voters tolerate one failure".to_owned(),
+    };
+    (changes, reason)
+}
+
 /// The next steps for a group that has these voters.
 pub(crate) fn vote_steps(
     state: &ClusterState,
@@ -66,12 +101,8 @@ pub(crate) fn vote_steps(
     voters: &BTreeMap<u64, Peer>,
     now: Duration,
 ) -> VoteSteps {
-    // Before shards are placed, the first nodes may still be on their way.
-    let VoteChanges { mut added, mut removed } = if state.shards.is_formed() {
-        change_votes(&control_nodes(state, heartbeats, voters, now))
-    } else {
-        VoteChanges::default()
-    };
+    let (VoteChanges { mut added, mut removed }, reason) =
+        changes(state, &control_nodes(state, heartbeats, voters, now));
     if planted::on(Bug::VoteGoesFirst) {
         let leaving = state.nodes.values().filter(|record| record.draining && record.node.controller);
         removed.extend(leaving.map(|record| record.node.name.clone()));
@@ -81,7 +112,8 @@ pub(crate) fn vote_steps(
     let ids: Vec<RaftId> = voters.keys().copied().map(RaftId).collect();
     let is_healthy = |node: &MapNode| heartbeats.health(&node.name, now) == Health::Healthy;
     let Some(NextVoters { voters: next, removed }) = next_voters(&nodes, &ids, removed, &is_healthy) else {
-        return VoteSteps { added, ..VoteSteps::default() };
+        let reason = if added.is_empty() { String::new() } else { reason };
+        return VoteSteps { added, reason, ..VoteSteps::default() };
     };
     let newcomer = |node: &MapNode| Peer {
         raft_id: node.raft_id.0,
@@ -89,7 +121,7 @@ pub(crate) fn vote_steps(
         address: node.peer_address.clone(),
     };
     let peer = |id: RaftId| voters.get(&id.0).cloned().or_else(|| state.by_raft_id(id).map(newcomer));
-    VoteSteps { added, voters: next.into_iter().filter_map(peer).collect(), removed }
+    VoteSteps { added, voters: next.into_iter().filter_map(peer).collect(), removed, reason }
 }
 
 #[cfg(test)]

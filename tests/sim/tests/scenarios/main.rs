@@ -23,6 +23,7 @@ mod rebalance;
 mod replica_moves;
 mod splits;
 mod transactions;
+mod voters;
 
 use phoenixmldb_sim::history::History;
 use phoenixmldb_sim::scenarios::steps::*;
