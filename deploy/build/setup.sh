@@ -7,7 +7,7 @@
 export PHOENIXMLDB_CACHE="${PHOENIXMLDB_CACHE:-$HOME/.cache/phoenixmldb}"
 export CARGO_TARGET_DIR="${CARGO_TARGET_DIR:-$PHOENIXMLDB_CACHE/target}"
 export PATH="$PATH:$PHOENIXMLDB_CACHE/tools/bin"
-TEST_REPORT=target/nextest/default/junit.xml
+TEST_REPORTS=(target/nextest/{default,background}/junit.xml)
 . deploy/build/shipped.sh
 
 say() { printf '  %-10s %s\n' "$1" "$2" >&2; }
