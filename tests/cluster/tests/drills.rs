@@ -73,6 +73,9 @@ async fn a_scheduled_drill_kills_a_node_and_loses_nothing() {
     assert!(ok(&partition).contains("Drill partition on demo: passed\n"));
     assert!(String::from_utf8_lossy(&partition.stderr).contains("rejects writes with NO_QUORUM"));
 
+    let split = demo.run(&["drill", "run", "split", "--yes", "--reports", "reports"]);
+    assert!(ok(&split).contains("Drill split on demo: passed\n"));
+
     // Ctrl-C while a node stands still: it goes on.
     let mut drill = demo.command("phoenixmldb-cluster".as_ref());
     drill.args(["drill", "run", "pause", "--yes"]).stdout(Stdio::null()).stderr(Stdio::piped());

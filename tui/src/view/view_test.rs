@@ -7,7 +7,9 @@ use super::*;
 use crate::event::{Event, Key};
 use crate::format::is_obeyed;
 use crate::update::update;
-use phoenixmldb_client::admin_v1::{ClusterSnapshot, LastBackup, NodeCertificate, RefusedCall, SecurityView};
+use phoenixmldb_client::admin_v1::{
+    ClusterSnapshot, LastBackup, NodeCertificate, OperationStep, OperationView, RefusedCall, SecurityView,
+};
 use phoenixmldb_status::fixture;
 use proptest::prelude::*;
 use ratatui::Terminal;
@@ -68,6 +70,27 @@ fn a_closed_cluster_is_shown_as_such() {
         assert_eq!(text.lines().next().unwrap().contains("secured: "), shown.is_some(), "{text}");
         assert!(text.contains(shown.unwrap_or("UNSECURED  ")), "{text}");
     }
+}
+
+#[test]
+fn a_split_is_shown_and_shard_numbers_may_have_gaps() {
+    let mut cluster = fixture::healthy();
+    cluster.shards.iter_mut().for_each(|shard| shard.id = 3 * shard.id + 40);
+    let step =
+        OperationStep { group: "shard 40".into(), to: "90, 91".into(), percent: 41.0, ..OperationStep::default() };
+    cluster.operations = vec![OperationView {
+        id: "split".into(),
+        kind: "split".into(),
+        state: "running".into(),
+        all: 1,
+        steps: vec![step],
+        ..OperationView::default()
+    }];
+    let text = |screen| plain::text(&drawn(&model(screen, &cluster), 160, 48));
+    let overview = text(Screen::Overview);
+    assert!(overview.contains("0 of 1 shard added; shard 40 -> 90, 91 41%"), "{overview}");
+    let shards = text(Screen::Shards);
+    assert!(shards.contains("shard 40") && shards.contains("85"), "{shards}");
 }
 
 /// A cluster that is being closed: one certificate ends soon, one node has none, and a stranger chooses his own name.
