@@ -3,7 +3,8 @@
 //! See `docs/develop/changes.md` for the guarantees, and `docs/develop/rust-client.md` for an example.
 
 use crate::limits::{
-    FEED_RETRY_MS_MAX, FEED_RETRY_MS_MIN, FEED_WAIT_MS_DEFAULT, FEED_WAIT_MS_MAX, FEED_WAIT_MS_MIN, MESSAGE_BYTES_MAX,
+    FEED_PAGE_ENTRIES_DEFAULT, FEED_RETRY_MS_MAX, FEED_RETRY_MS_MIN, FEED_WAIT_MS_DEFAULT, FEED_WAIT_MS_MAX,
+    FEED_WAIT_MS_MIN, MESSAGE_BYTES_MAX,
 };
 use crate::retry::with_jitter;
 use crate::sign_in::Channel;
@@ -38,7 +39,7 @@ pub struct WatchOptions {
     pub filter: String,
     /// Include the content and metadata of each put, unless the document exceeds 16 MiB.
     pub with_content: bool,
-    /// Maximum number of events per page, from 1 to 10,000. 0 means 1,000.
+    /// Maximum number of events per page, from 1 to 10,000. 0 means 5,000.
     pub page_size: u32,
     /// How long [`ChangeFeed::next_page`] waits before it returns an empty page. It is kept between 100 ms and 60 s;
     /// `None` means 10 s.
@@ -163,7 +164,7 @@ impl Client {
             prefix: options.prefix,
             filter: options.filter,
             with_content: options.with_content,
-            limit: options.page_size,
+            limit: if options.page_size == 0 { FEED_PAGE_ENTRIES_DEFAULT } else { options.page_size },
             ..ListChangesRequest::default()
         };
         match options.start {

@@ -10,6 +10,10 @@ pub(crate) const ROLLBACK_WAIT_MS: u64 = 1_000;
 /// Wait of a change feed for an event, in milliseconds: well below the idle timeouts of common proxies.
 pub(crate) const FEED_WAIT_MS_DEFAULT: u32 = 10_000;
 
+/// Default page of a change feed, in events: a busy cluster resolves about this many at once, and each page costs a request
+/// to every shard.
+pub(crate) const FEED_PAGE_ENTRIES_DEFAULT: u32 = 5_000;
+
 /// Shortest wait of a change feed, in milliseconds, so that an idle feed is not a busy loop.
 pub(crate) const FEED_WAIT_MS_MIN: u32 = 100;
 

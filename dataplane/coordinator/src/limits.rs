@@ -320,6 +320,9 @@ pub const FEED_RETRY_MS_MAX: u64 = 3_000;
 /// 4 MiB that gRPC libraries accept by default.
 pub const FEED_PAGE_BYTES: u64 = 2 << 20;
 
+/// Longest error of a filter in an event, in bytes: `fn:error` can raise one of any length for each event of a page.
+pub const FEED_FILTER_ERROR_BYTES_MAX: usize = 1 << 10;
+
 /// Largest document whose content a change feed includes, in bytes: larger ones are better read as a stream.
 pub const FEED_CONTENT_BYTES_MAX: u64 = 16 << 20;
 

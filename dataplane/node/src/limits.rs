@@ -346,6 +346,9 @@ pub const FIRST_ENTRY_WAIT_MS: u64 = 10_000;
 /// smaller one stay in the cache, and covers would save little.
 pub const COVERED_SHARD_BYTES_MIN: u64 = 2 << 20;
 
+/// Time that a page of a change feed spans at least on a single node, in milliseconds: a tenth of the delay in a cluster.
+pub const FEED_BATCH_MS: u64 = 100;
+
 /// How long a pass of a split may take for the seal to follow it, in milliseconds. The last pass, during which the shard
 /// is unavailable, takes about as long.
 pub const SPLIT_LAST_PASS_MS: u64 = 100;

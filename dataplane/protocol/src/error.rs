@@ -453,7 +453,9 @@ impl CoordinatorError {
             Self::ReadOnly { .. } => "free up space on the disk, or enlarge it: phoenixmldb-cluster status",
             Self::Deadline { .. } => "increase --timeout or the deadline of the call",
             Self::ShuttingDown => "begin the transaction on another node, or after this one has restarted",
-            Self::DistortedTime { .. } => "read at a version instead of a time of day",
+            Self::DistortedTime { .. } => {
+                "read at a version instead of a time of day; to list versions: phoenixmldb-cluster history CONTAINER NAME"
+            }
             Self::TooOld { .. } => {
                 "omit the timestamp, or use a later one; container set --history keeps versions longer"
             }

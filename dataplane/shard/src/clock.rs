@@ -125,7 +125,7 @@ impl TimestampAllocator {
         let first = self.next.max(Timestamp(Timestamp::from_ms(now_ms).0 + Timestamp::ISSUED_LOGICAL_MIN));
         let after = Timestamp(first.0 + count);
         self.track_distortion(offset_ms(wall_ms, monotonic), now_ms - wall_ms, after);
-        self.track_gaps(now_ms, monotonic);
+        self.track_gaps(now_ms, now_ms - wall_ms, monotonic);
         let is_recorded = self.distorted_below <= self.state.distorted_below;
         if after > self.state.bound || !is_recorded || self.gaps != self.state.gaps {
             let bound = after.plus_ms(CLOCK_WINDOW_MS).max(self.state.bound);
@@ -136,13 +136,15 @@ impl TimestampAllocator {
         Grant::Given(first)
     }
 
-    fn track_gaps(&mut self, now_ms: u64, monotonic: Duration) {
+    fn track_gaps(&mut self, now_ms: u64, ahead_ms: u64, monotonic: Duration) {
+        // Releases before 0.4.0 recorded no gaps. If they have left timestamps ahead of the clocks, there was a jump.
+        let unrecorded_ms = if self.state.gaps.is_empty() && ahead_ms > CLOCK_AHEAD_MS_MAX { ahead_ms } else { 0 };
         let offset = offset_ms(now_ms, monotonic);
         let length_ms = match self.issued_offset_ms.replace(offset) {
             Some(last) => u64::try_from(offset.saturating_sub(last)).unwrap_or(0),
             None if self.state.bound == Timestamp::ZERO => 0,
             // The last time that the previous leader is known to have measured.
-            None => now_ms.saturating_sub(self.state.bound.ms().saturating_sub(CLOCK_WINDOW_MS)),
+            None => now_ms.saturating_sub(self.state.bound.ms().saturating_sub(CLOCK_WINDOW_MS)) + unrecorded_ms,
         };
         if length_ms >= CLOCK_GAP_MS_MIN {
             self.gaps.record(now_ms, length_ms);
@@ -295,6 +297,16 @@ mod tests {
         let mut leader = Leader::at_bound(START_MS + 60_000);
         leader.ask(START_MS, Duration::ZERO);
         assert!(leader.is_distorted(START_MS));
+    }
+
+    #[test]
+    fn a_jump_under_an_earlier_release_does_not_count_as_age() {
+        const DAY_MS: u64 = 86_400_000;
+        let wall_ms = 1_000 * DAY_MS;
+        let mut leader = Leader::at_bound(wall_ms + 365 * DAY_MS);
+        let now = Timestamp::from_ms(leader.ask(wall_ms, Duration::ZERO));
+        let ages = crate::age::Ages { now, gaps: leader.state.gaps };
+        assert!(ages.older_than(30 * DAY_MS).ms() <= wall_ms - 30 * DAY_MS);
     }
 
     #[test]

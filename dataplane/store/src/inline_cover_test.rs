@@ -5,7 +5,7 @@ use crate::index_state::{self, Addition, IndexState};
 use crate::memory::{MemoryKv, change};
 use crate::mvcc::{self, Record};
 use crate::posting::{self, Posting, Postings};
-use crate::{Cf, EncodedDocument, Kv, inline_cover, keyspace};
+use crate::{Cf, EncodedDocument, Kv, inline_cover, keyspace, version_gc};
 use phoenixmldb_types::{ContainerId, DocumentName, IndexKey, ShardId, Timestamp};
 use phoenixmldb_xdm::ParseOptions;
 use proptest::prelude::*;
@@ -33,10 +33,38 @@ fn step() -> impl Strategy<Value = (Step, BTreeSet<u8>, bool)> {
     (kind, prop::collection::btree_set(0u8..4, 0..3), prop::bool::weighted(0.8))
 }
 
+fn with_history() -> MemoryKv {
+    let kv = MemoryKv::default();
+    change(&kv, |overlay| overlay.put(Cf::Meta, keyspace::retention(SHARD, CONTAINER), vec![1]));
+    kv
+}
+
+#[test]
+fn a_history_adds_no_candidates_and_leaves_no_postings_behind() {
+    let kv = with_history();
+    let document = keyspace::document(SHARD, CONTAINER, &DocumentName::parse("a").unwrap());
+    let posting = |value: u8| Posting::number(IndexKey(1), f64::from(value));
+    for (at, value) in (10..).zip([1, 2, 3, 1, 4]) {
+        let postings = Postings { entries: [posting(value)].into(), index_version: 0, cover: None };
+        let content = EncodedDocument::from_xml(b"<a/>", &ParseOptions::default()).unwrap();
+        let content = EncodedDocument { postings, ..content };
+        change(&kv, |overlay| mvcc::put(overlay, &document, &content, Timestamp(at))).unwrap();
+    }
+    let candidates = |at: u64| -> Vec<u8> {
+        let stored = |value: u8| kv.snapshot().get(Cf::Index, &posting(value).key(&document)).unwrap();
+        (1..=4).filter(|value| stored(*value).is_some_and(|it| !inline_cover::is_retired(&it, Timestamp(at)))).collect()
+    };
+    assert_eq!(candidates(14), [4]);
+    for (below, left) in [(12, &[1, 3, 4][..]), (13, &[1, 4]), (14, &[4])] {
+        change(&kv, |overlay| version_gc::remove(overlay, &document, Timestamp(below), 10)).unwrap();
+        assert_eq!(candidates(0), left);
+    }
+}
+
 proptest! {
     #[test]
-    fn only_postings_of_the_newest_version_have_a_cover(steps in prop::collection::vec(step(), 1..14)) {
-        let kv = MemoryKv::default();
+    fn only_postings_of_the_newest_version_have_a_cover(steps in prop::collection::vec(step(), 1..14), has_history: bool) {
+        let kv = if has_history { with_history() } else { MemoryKv::default() };
         let document = keyspace::document(SHARD, CONTAINER, &DocumentName::parse("a").unwrap());
         let newest = || mvcc::record_at(&*kv.snapshot(), &document, Timestamp::MAX).unwrap().and_then(Record::into_put);
         let state = IndexState { version: 99, ..IndexState::default() };

@@ -361,7 +361,12 @@ pub(crate) fn clear_inline_covers(
     // These checks spare the writes to a container without indexes any lookup.
     let may_have_postings = old.blocks.iter().any(|(label, _)| *label == posting::LABEL)
         || index_state::get(overlay, shard, container)?.is_some();
-    if !may_have_postings || overlay.get(Cf::Index, &Attachment::Cover.key(document, old.commit_ts))?.is_none() {
+    if !may_have_postings {
+        return Ok(());
+    }
+    let has_cover = overlay.get(Cf::Index, &Attachment::Cover.key(document, old.commit_ts))?.is_some();
+    // Without history the version is collected soon, and replicas of earlier releases would not retire its postings.
+    if !has_cover && overlay.get(Cf::Meta, &keyspace::retention(shard, container))?.is_none() {
         return Ok(());
     }
     let entries = postings(overlay, document, old)?.entries;

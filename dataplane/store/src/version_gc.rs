@@ -13,10 +13,10 @@
 //! have garbage ([`find`]). Every replica then decides from its own state what to remove ([`remove`]), so that replicas
 //! stay equal.
 
-use crate::keyspace;
 use crate::kv::{Cf, KvError, Overlay, Scan, Snapshot};
 use crate::mvcc::{self, Record, VersionInfo};
 use crate::posting::{Attachment, Posting};
+use crate::{inline_cover, keyspace};
 use phoenixmldb_types::planted::{self, Bug};
 use phoenixmldb_types::{ContainerId, DocumentName, ShardId, Timestamp};
 use std::collections::{BTreeMap, BTreeSet};
@@ -96,7 +96,7 @@ pub fn find_below_floors(
         }
         if documents.last().is_none_or(|last| (last.0, &last.1) != (*container, &*name)) {
             documents.push((*container, name.clone()));
-            // A removal compares index entries with those of all retained versions, so a long history ends the page.
+            // A removal may compare index entries with those of all retained versions, so a long history ends the page.
             if floor.is_some() && *newer >= VERSIONS_BEFORE_SKIP {
                 let all = keyspace::versions(keyspace::without_timestamp(&key), Timestamp::MAX);
                 read += snapshot.scan(Cf::Write, all).take(records_max).count();
@@ -139,7 +139,8 @@ pub fn remove(
     for info in &removed {
         entries.extend(mvcc::postings(overlay, document, info)?.entries);
     }
-    for posting in unneeded_postings(overlay, document, entries, &removed)? {
+    let unretired = remove_retired_postings(overlay, document, entries, below)?;
+    for posting in unneeded_postings(overlay, document, unretired, &removed)? {
         overlay.delete(Cf::Index, posting.key(document));
     }
     for (info, attachment) in removed.iter().flat_map(|info| Attachment::ALL.map(|attachment| (info, attachment))) {
@@ -156,6 +157,27 @@ pub fn remove(
         overlay.delete(Cf::Block, keyspace::block(document, version, label));
     }
     Ok(garbage.len())
+}
+
+/// Removes the entries that were retired by `below`, and returns those that have not been retired at all. Deciding by the
+/// entry alone spares a search through every version of a long history.
+fn remove_retired_postings(
+    overlay: &mut Overlay<'_>,
+    document: &[u8],
+    entries: BTreeSet<Posting>,
+    below: Timestamp,
+) -> Result<BTreeSet<Posting>, KvError> {
+    let mut unretired = BTreeSet::new();
+    for posting in entries {
+        let key = posting.key(document);
+        let Some(value) = overlay.get(Cf::Index, &key)? else { continue };
+        if inline_cover::is_retired(&value, below) {
+            overlay.delete(Cf::Index, key);
+        } else if !inline_cover::is_retired(&value, Timestamp::MAX) {
+            unretired.insert(posting);
+        }
+    }
+    Ok(unretired)
 }
 
 /// The blocks of the nearest remaining puts on either side of the removed versions. `visible` is what readers at the safe

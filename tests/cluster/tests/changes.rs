@@ -49,6 +49,9 @@ fn check_feed(at: &[String], since: &str, folder: &Path) {
     for filter in ["/order/total > 100", "declare variable $least := 100; /order[total > $least]"] {
         assert_eq!(watch(1, &["--since", since, "--where", filter]), ["put a.xml", "delete a.xml"], "{filter}");
     }
+    let verbose = "error((), string-join((1 to 10000) ! 'é'))";
+    let failed = run(at, &[&bounded[..], &["--since", since, "--where", verbose]].concat());
+    assert!((1_000..=1_024).contains(&text(&failed[0], "filterError").len()));
     let cursor = text(&all[1], "cursor");
     assert_eq!(watch(2, &["--after", cursor]), changes(&all[2..]));
     let file = folder.join("cursor").display().to_string();

@@ -5,7 +5,8 @@ use super::gather::Gathered;
 use crate::coordinator::Coordinator;
 use crate::documents::request::DocumentRef;
 use crate::limits::{
-    FAN_OUT_MAX, FEED_CONTENT_BYTES_MAX, FEED_PAGE_BYTES, FEED_POLL_MS, FEED_UNRESERVED_BYTES_MAX, QUERY_BYTES_MAX,
+    FAN_OUT_MAX, FEED_CONTENT_BYTES_MAX, FEED_FILTER_ERROR_BYTES_MAX, FEED_PAGE_BYTES, FEED_POLL_MS,
+    FEED_UNRESERVED_BYTES_MAX, QUERY_BYTES_MAX,
 };
 use crate::query::evaluate::run_engine;
 use crate::query_memory::EvaluationMemory;
@@ -85,7 +86,10 @@ fn is_delivered(filter: &Query, container: &str, event: &mut FeedEvent, budget: 
     context.context_item = Some(Item::Node(Node::root_of(&tree(container, stored, content).map_err(unreadable)?)));
     context.budget = budget;
     let matches = filter.run(&context).and_then(|result| result.effective_boolean_value());
-    event.filter_error = matches.as_ref().err().map(|error| format!("{}: {}", error.code.local, error.message));
+    event.filter_error = matches.as_ref().err().map(|error| {
+        let text = format!("{}: {}", error.code.local, error.message);
+        text[..text.floor_char_boundary(FEED_FILTER_ERROR_BYTES_MAX)].to_owned()
+    });
     Ok(matches.unwrap_or(true))
 }
 
@@ -135,9 +139,13 @@ impl Coordinator {
             ends_commit: false,
             filter_error: None,
         };
-        let events: Vec<_> = page.versions.drain(..).zip(contents).map(event).collect();
-        let Some(filter) = selection.filter.clone().filter(|_| !events.is_empty()) else { return Ok(events) };
-        let mut events = self.filter_events(filter, container.name.to_string(), events, deadline).await?;
+        let Some(filter) = selection.filter.clone().filter(|_| !page.versions.is_empty()) else {
+            return Ok(page.versions.drain(..).zip(contents).map(event).collect());
+        };
+        let events = page.versions.iter().cloned().zip(contents).map(event).collect();
+        let verdicts = self.filter_events(filter, container.name.to_string(), events, deadline).await?;
+        page.truncate(verdicts.len());
+        let mut events: Vec<_> = verdicts.into_iter().take(page.versions.len()).flatten().collect();
         for event in &mut events {
             event.content.take_if(|_| !event.version.as_put().is_some_and(|stored| selection.returns(stored)));
         }
@@ -184,13 +192,14 @@ impl Coordinator {
         Ok(Some(Box::new(self.whole(&info, content, deadline).await?)))
     }
 
+    /// Judges as many events as the time allows, at least one. `None` stands for an event that does not match.
     async fn filter_events(
         &self,
         filter: Query,
         container: String,
         events: Vec<FeedEvent>,
         deadline: Instant,
-    ) -> Result<Vec<FeedEvent>> {
+    ) -> Result<Vec<Option<FeedEvent>>> {
         let slot = self.queries().admit()?;
         let queries = self.queries().clone();
         // Clients retry after an exceeded deadline, so the error has to reach them before it.
@@ -199,21 +208,24 @@ impl Coordinator {
         let is_over = move || Instant::now() >= until || abandoned.has_changed().is_err();
         run_engine(move || {
             let _slot = slot;
-            let mut delivered = Vec::new();
+            let mut verdicts = Vec::new();
             for mut event in events {
                 let (budget, memory) = EvaluationMemory::budget(queries.reservation(), is_over.clone());
                 let is_wanted = is_delivered(&filter, &container, &mut event, budget)?;
                 if is_over() {
+                    if !verdicts.is_empty() {
+                        break;
+                    }
                     return Err(CoordinatorError::Control {
                         code: Code::QueryLimit,
                         message: format!("the filter ran out of time at {}", event.version.name()),
                         help: "simplify the filter or raise the timeout, and resume from the last cursor".to_owned(),
                     });
                 }
-                delivered.extend(is_wanted.then_some(event));
+                verdicts.push(is_wanted.then_some(event));
                 memory.refusal().map_or(Ok(()), Err)?;
             }
-            Ok(delivered)
+            Ok(verdicts)
         })
         .await?
     }

@@ -2,7 +2,7 @@
 
 use super::Replicas;
 use crate::error::failed;
-use crate::limits::{CLOCK_WAIT_MS, RESOLVED_INTERVAL_MS};
+use crate::limits::{CLOCK_WAIT_MS, FEED_BATCH_MS, RESOLVED_INTERVAL_MS};
 use crate::transactions::locks::LockScope;
 use phoenixmldb_executor::{FeedReader, check_view, version_of};
 use phoenixmldb_protocol::transport::{
@@ -23,7 +23,7 @@ impl Replicas {
         let group = self.group(shard)?;
         let map = self.map().ok_or(TransportError::NoReplica)?;
         if request.count == 0 && !self.is_distributed(&map) {
-            self.resolve_on_demand(shard, &group).await;
+            self.resolve_on_demand(shard, &group, request.after.at).await;
         }
         let guard = self.state_changes(shard).guard();
         let mut resolved = self.resolved_ts(shard)?;
@@ -42,10 +42,17 @@ impl Replicas {
 
     /// A node that has all replicas resolves no timestamps for idle shards by itself. After a failure, the feed stays
     /// where it is and asks again.
-    async fn resolve_on_demand(&self, shard: ShardId, group: &RaftGroup) {
+    async fn resolve_on_demand(&self, shard: ShardId, group: &RaftGroup, cursor: Timestamp) {
+        let now = async || self.coordinator().ok()?.now(Duration::from_millis(CLOCK_WAIT_MS)).await.ok();
         let resolve = async {
-            let now = self.coordinator().ok()?.now(Duration::from_millis(CLOCK_WAIT_MS)).await.ok()?;
-            self.resolve(shard, group, now).await.ok()
+            let mut at = now().await?;
+            // Under steady writes, a consumer that keeps up would otherwise ask for pages of one event in a tight loop.
+            let early_ms = FEED_BATCH_MS.saturating_sub(at.ms().saturating_sub(cursor.ms()));
+            if early_ms > 0 {
+                tokio::time::sleep(Duration::from_millis(early_ms)).await;
+                at = now().await?;
+            }
+            self.resolve(shard, group, at).await.ok()
         };
         if let Ok(Some(watermark)) = tokio::time::timeout(Duration::from_millis(RESOLVED_INTERVAL_MS), resolve).await {
             group.announce(watermark);
