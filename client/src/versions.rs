@@ -50,8 +50,9 @@ impl Client {
         // If no replaced version matches `to`, the read returns the current one or explains why there is none.
         let Some(at) = self.last_visible(container, name, to, page).await?.or(to) else {
             let message = format!("no earlier version of {container}/{name} is retained");
+            // Naming a period here could shorten a longer history, which removes versions.
             let help =
-                format!("to retain versions for longer: phoenixmldb-cluster container set {container} --history 30d");
+                format!("check the name, and the retained history: phoenixmldb-cluster container info {container}");
             let error = Box::new(PublicError::new(Code::DocumentNotFound, message).help(help));
             return Err(ClientError::Refused { error, node: String::new(), attempts: 0 });
         };

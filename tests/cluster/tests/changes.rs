@@ -52,6 +52,8 @@ fn check_feed(at: &[String], since: &str, folder: &Path) {
     let verbose = "error((), string-join((1 to 10000) ! 'é'))";
     let failed = run(at, &[&bounded[..], &["--since", since, "--where", verbose]].concat());
     assert!((1_000..=1_024).contains(&text(&failed[0], "filterError").len()));
+    let failed = run(at, &[&bounded[..], &["--since", since, "--where", "doc('orders/exported.xml')"]].concat());
+    assert_eq!(failed[0]["filterError"], "FODC0002: a filter cannot read other documents");
     let cursor = text(&all[1], "cursor");
     assert_eq!(watch(2, &["--after", cursor]), changes(&all[2..]));
     let file = folder.join("cursor").display().to_string();

@@ -87,7 +87,10 @@ fn is_delivered(filter: &Query, container: &str, event: &mut FeedEvent, budget: 
     context.budget = budget;
     let matches = filter.run(&context).and_then(|result| result.effective_boolean_value());
     event.filter_error = matches.as_ref().err().map(|error| {
-        let text = format!("{}: {}", error.code.local, error.message);
+        // The engine would say that the other document does not exist.
+        let reason =
+            if error.code.local == "FODC0002" { "a filter cannot read other documents" } else { &error.message };
+        let text = format!("{}: {reason}", error.code.local);
         text[..text.floor_char_boundary(FEED_FILTER_ERROR_BYTES_MAX)].to_owned()
     });
     Ok(matches.unwrap_or(true))
