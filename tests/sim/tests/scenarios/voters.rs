@@ -1,26 +1,53 @@
 //! The control group keeps its size when a voter that was about to be replaced stays.
 
-use crate::operated::{nodes, operate, voters};
-use phoenixmldb_sim::ClusterConfig;
+use crate::operated::{Cluster, nodes, operate, voters};
+use phoenixmldb_proto::admin::TransferLeadershipRequest;
 use std::time::Duration;
 use tokio::time::{sleep, timeout};
+
+fn chosen_voters(cluster: &Cluster) -> usize {
+    cluster.world.map().nodes.iter().filter(|node| node.controller).count()
+}
+
+/// Cancels the removal of node3 as soon as its successor has been chosen.
+async fn cancel_a_removal(cluster: &Cluster) {
+    cluster.world.operator.remove("node3", false).await.unwrap();
+    let chosen = async {
+        while chosen_voters(cluster) < 4 {
+            sleep(Duration::from_millis(1)).await;
+        }
+    };
+    timeout(Duration::from_secs(60), chosen).await.unwrap();
+    cluster.world.operator.remove("node3", true).await.unwrap();
+}
+
+async fn expect_the_first_voters(cluster: &Cluster) {
+    sleep(Duration::from_secs(10)).await;
+    assert_eq!(chosen_voters(cluster), 3, "{}", cluster.events().await);
+    assert_eq!(voters(&cluster.settled().await), ["node1", "node2", "node3"]);
+}
 
 #[test]
 fn a_canceled_removal_leaves_the_same_three_voters() {
     for count in [4, 5] {
-        operate(ClusterConfig { spare_nodes: 0, ..nodes(count) }, async |cluster| {
-            let first: Vec<String> = voters(&cluster.view().await).into_iter().map(str::to_owned).collect();
-            cluster.world.operator.remove("node3", false).await.unwrap();
-            let has_successor = || cluster.world.map().nodes.iter().filter(|node| node.controller).count() == 4;
-            let chosen = async {
-                while !has_successor() {
-                    sleep(Duration::from_millis(1)).await;
-                }
-            };
-            timeout(Duration::from_secs(60), chosen).await.unwrap();
-            cluster.world.operator.remove("node3", true).await.unwrap();
-            cluster.until("the successor has no vote", |seen| voters(seen) == first).await;
-            assert_eq!(voters(&cluster.settled().await), first);
+        operate(nodes(count), async |cluster| {
+            cancel_a_removal(cluster).await;
+            expect_the_first_voters(cluster).await;
         });
     }
+}
+
+#[test]
+fn a_successor_that_leads_gives_up_its_vote_when_the_voter_returns() {
+    operate(nodes(4), async |cluster| {
+        cluster.kill("node3").await;
+        cluster.until_down("node3").await;
+        cancel_a_removal(cluster).await;
+        cluster.until("node4 votes", |seen| voters(seen).contains(&"node4")).await;
+        sleep(Duration::from_secs(2)).await;
+        let transfer = TransferLeadershipRequest { to: "node4".to_owned(), ..Default::default() };
+        cluster.world.operator.transfer(transfer).await.unwrap();
+        cluster.start("node3").await;
+        expect_the_first_voters(cluster).await;
+    });
 }
