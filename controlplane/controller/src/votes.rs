@@ -65,14 +65,17 @@ pub(crate) fn control_nodes(
 /// The node that has just become a voter in place of another, if that one has come back or its removal was canceled.
 /// Keeping both would leave an even number of voters, or fill the group up to five.
 fn needless_successor<'a>(state: &ClusterState, nodes: &'a [ControlNode]) -> Option<&'a ControlNode> {
+    let voters = || nodes.iter().filter(|node| node.votes);
+    let is_even = voters().all(|node| node.future == Future::Stays) && voters().count().is_multiple_of(2);
+    if !is_even {
+        return None;
+    }
     let is_about_voters =
         |kind: EventKind| matches!(kind, EventKind::SuccessorChosen { .. } | EventKind::VotersChanged);
     let last = state.events.iter().rfind(|event| is_about_voters(event_text::kind(&event.text)))?;
     let EventKind::SuccessorChosen { replaced } = event_text::kind(&last.text) else { return None };
-    let voters = || nodes.iter().filter(|node| node.votes);
     let is_back = voters().any(|node| node.name.as_str() == replaced && node.is_ready);
-    let is_even = voters().all(|node| node.future == Future::Stays) && voters().count().is_multiple_of(2);
-    voters().find(|node| node.name.as_str() == last.subject).filter(|_| is_back && is_even)
+    voters().find(|node| node.name.as_str() == last.subject).filter(|_| is_back)
 }
 
 /// The nodes that gain or lose a vote next, and why.
