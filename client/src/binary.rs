@@ -38,7 +38,7 @@ pub(crate) fn checked_media_type(text: &str) -> Result<String, ClientError> {
     }
 }
 
-fn with_media_type(put: PutDocumentRequest, media_type: &str) -> Result<PutDocumentRequest, ClientError> {
+pub(crate) fn with_media_type(put: PutDocumentRequest, media_type: &str) -> Result<PutDocumentRequest, ClientError> {
     Ok(PutDocumentRequest { media_type: checked_media_type(media_type)?, ..put })
 }
 
@@ -52,7 +52,7 @@ pub(crate) fn check_is_binary(stored: &DocumentInfo) -> Result<(), ClientError> 
     Err(refusal(PublicError::new(Code::Unsupported, message).help("upgrade all nodes, and store the document again")))
 }
 
-fn checked(response: PutDocumentResponse) -> Result<PutDocumentResponse, ClientError> {
+pub(crate) fn checked(response: PutDocumentResponse) -> Result<PutDocumentResponse, ClientError> {
     response.document.iter().try_for_each(check_is_binary)?;
     Ok(response)
 }

@@ -1,11 +1,12 @@
 //! Requests that restore a backup. They need the `container` permission on the containers that they name.
 
+use crate::binary::{checked, with_media_type};
 use crate::documents::{NewDocument, PutOptions};
 use crate::leader_cache::cluster;
 use crate::{Client, ClientError};
 use bytes::Bytes;
 use phoenixmldb_proto::PublicError;
-use phoenixmldb_proto::admin::MarkRestoreRequest;
+use phoenixmldb_proto::admin::{MarkAtomicRestoreRequest, MarkRestoreRequest};
 use phoenixmldb_proto::v1::{DocumentInfo, PutDocumentRequest, PutDocumentResponse};
 use std::io;
 use tokio::io::AsyncRead;
@@ -50,6 +51,46 @@ impl Client {
         options: PutOptions,
     ) -> Result<PutDocumentResponse, ClientError> {
         self.put_stream(verbatim(container, name, options), open).await
+    }
+
+    /// Like [`Client::put_binary`], for a container that is being restored.
+    pub async fn restore_binary(
+        &self,
+        container: &str,
+        name: &str,
+        media_type: &str,
+        content: impl Into<Bytes>,
+        options: PutOptions,
+    ) -> Result<PutDocumentResponse, ClientError> {
+        let put = with_media_type(verbatim(container, name, options), media_type)?;
+        checked(Box::pin(self.put_content(put, content.into())).await?)
+    }
+
+    /// Like [`Client::put_binary_from`], for a container that is being restored.
+    pub async fn restore_binary_from<R: AsyncRead + Unpin>(
+        &self,
+        container: &str,
+        name: &str,
+        media_type: &str,
+        open: impl Fn() -> io::Result<R>,
+        options: PutOptions,
+    ) -> Result<PutDocumentResponse, ClientError> {
+        let put = with_media_type(verbatim(container, name, options), media_type)?;
+        checked(Box::pin(self.put_stream(put, open)).await?)
+    }
+
+    /// Like [`Client::mark_restore`], but only the `restore_*` methods can use the documents of a marked container. To
+    /// remove the marks, pass a `restored_timestamp` from after the last write.
+    pub async fn mark_atomic_restore(
+        &self,
+        mark: MarkRestoreRequest,
+        restored_timestamp: u64,
+    ) -> Result<(), ClientError> {
+        self.run(None, |channel| {
+            let request = self.request(MarkAtomicRestoreRequest { mark: Some(mark.clone()), restored_timestamp });
+            async move { cluster(channel).mark_atomic_restore(request).await.map(drop) }
+        })
+        .await
     }
 
     /// Marks the containers of a restore as unfinished before they are created, or removes the marks afterwards.

@@ -97,6 +97,7 @@ fn change(state: &mut ClusterState, command: &Command) -> Result<Outcome, Refusa
                 indexes,
                 index_changes,
                 original_name: None,
+                restored_at: None,
                 retention: Default::default(),
             };
             state.next_container += 1;
@@ -175,7 +176,9 @@ fn change(state: &mut ClusterState, command: &Command) -> Result<Outcome, Refusa
         Command::SetSecurityLevel { level, now_ms } => certificates::set_level(state, *level, *now_ms),
         Command::ChangeAccess { change, by, now_ms } => access::change(state, change, by, *now_ms),
         Command::BeginRestore { containers, restore, now_ms } => restores::begin(state, containers, restore, *now_ms),
-        Command::EndRestore { containers, restore, now_ms } => Ok(restores::end(state, containers, restore, *now_ms)),
+        Command::EndRestore { containers, restore, restored_at, now_ms } => {
+            Ok(restores::end(state, containers, restore, *restored_at, *now_ms))
+        }
         Command::RecordBackup { backup, now_ms } => {
             // A backup with --at, or one that took long, may show an earlier moment than the last one. A record in
             // the future comes from a wrong clock. Releases before 0.4.0 keep it, which affects only what they report.

@@ -8,7 +8,7 @@ use crate::split_goal::SplitGoal;
 use phoenixmldb_types::shard_map::Replica;
 use phoenixmldb_types::{
     CallId, ClusterId, ContainerId, ContainerName, Epoch, GroupId, Index, IndexChange, MapNode, NodeName,
-    RetentionChange, SecurityLevel, Settings, ShardId, ShardKeyPath, UnfinishedRestore,
+    RetentionChange, SecurityLevel, Settings, ShardId, ShardKeyPath, Timestamp, UnfinishedRestore,
 };
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
@@ -209,7 +209,14 @@ pub enum Command {
     /// Marks the containers that a restore is about to create or resume. Refused if one of them exists without this mark.
     BeginRestore { containers: Vec<ContainerName>, restore: UnfinishedRestore, now_ms: u64 },
     /// Removes this mark from the containers that have it.
-    EndRestore { containers: Vec<ContainerName>, restore: UnfinishedRestore, now_ms: u64 },
+    EndRestore {
+        containers: Vec<ContainerName>,
+        restore: UnfinishedRestore,
+        /// A timestamp after the last write of an atomic restore.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        restored_at: Option<Timestamp>,
+        now_ms: u64,
+    },
     /// Gives a container another name. Its previous name stays reserved until [`Command::ReleaseNames`].
     RenameContainer {
         name: ContainerName,
@@ -340,6 +347,7 @@ impl Command {
             Self::TrustAuthorities { .. } | Self::SetSecurityLevel { .. } => 8,
             Self::SetChain { .. } | Self::ChangeAccess { change: AccessChange::Import { .. }, .. } => 10,
             Self::ChangeAccess { .. } => 9,
+            Self::BeginRestore { restore, .. } | Self::EndRestore { restore, .. } if restore.is_atomic => 12,
             Self::BeginRestore { .. } | Self::EndRestore { .. } => 11,
             Self::RenameContainer { .. } | Self::ReleaseNames { .. } => 11,
             Self::UpdateContainer { .. } => 12,

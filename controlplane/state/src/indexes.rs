@@ -204,6 +204,7 @@ mod tests {
             indexes: [Index::parse("total").unwrap()].into(),
             index_changes: Default::default(),
             original_name: None,
+            restored_at: None,
             retention: Default::default(),
         }
     }

@@ -5,7 +5,11 @@ use crate::limits::CONTAINERS_MAX;
 use crate::node_state::Level;
 use crate::outcome::Outcome;
 use crate::refusal::Refusal;
-use phoenixmldb_types::{ContainerName, UnfinishedRestore};
+use phoenixmldb_types::{ContainerName, Timestamp, UnfinishedRestore};
+
+fn has_mark(state: &ClusterState, name: &ContainerName, restore: &UnfinishedRestore) -> bool {
+    state.restores.get(name).is_some_and(|mark| mark.has_same_backup(restore))
+}
 
 pub(crate) fn begin(
     state: &mut ClusterState,
@@ -13,8 +17,7 @@ pub(crate) fn begin(
     restore: &UnfinishedRestore,
     now_ms: u64,
 ) -> Result<Outcome, Refusal> {
-    let unmarked: Vec<&ContainerName> =
-        containers.iter().filter(|name| state.restores.get(*name) != Some(restore)).collect();
+    let unmarked: Vec<&ContainerName> = containers.iter().filter(|name| !has_mark(state, name, restore)).collect();
     if let Some(name) = unmarked.iter().find(|name| state.containers.contains_key(**name)) {
         return Err(Refusal::ContainerExists(name.to_string()));
     }
@@ -30,12 +33,15 @@ pub(crate) fn end(
     state: &mut ClusterState,
     containers: &[ContainerName],
     restore: &UnfinishedRestore,
+    restored_at: Option<Timestamp>,
     now_ms: u64,
 ) -> Outcome {
-    let marked: Vec<&ContainerName> =
-        containers.iter().filter(|name| state.restores.get(*name) == Some(restore)).collect();
+    let marked: Vec<&ContainerName> = containers.iter().filter(|name| has_mark(state, name, restore)).collect();
     for name in &marked {
-        state.restores.remove(*name);
+        let was_atomic = state.restores.remove(*name).is_some_and(|mark| mark.is_atomic);
+        if let Some(container) = state.containers.get_mut(*name).filter(|_| was_atomic) {
+            container.restored_at = restored_at;
+        }
     }
     record(state, &marked, restore, "finished", now_ms);
     Outcome::Done

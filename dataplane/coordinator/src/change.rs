@@ -152,6 +152,7 @@ mod tests {
             indexes: Default::default(),
             index_changes: Default::default(),
             original_name: Some(name("staging")),
+            restored_at: None,
             retention: Default::default(),
         }]);
         let found = |id: u64, known_as: &str| {

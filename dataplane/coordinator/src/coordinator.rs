@@ -9,6 +9,7 @@ use crate::limits::{ELECTION_WAIT_MS_MAX, FEED_PAGES_BYTES_MAX, QUERIES_MAX, REA
 use crate::query::compiled::CompiledQuery;
 use crate::query_cache::QueryCache;
 use crate::query_memory::QueryAdmission;
+use crate::restores;
 use crate::running_queries::RunningQueries;
 use crate::shards::retry::{LeaderWait, RequestKind, ask_any, ask_leader};
 use crate::shards::router::Router;
@@ -58,6 +59,8 @@ pub struct Coordinator {
     has_stale_fallback: bool,
     /// Puts store their text as it is, because it is restored from a backup.
     is_verbatim: bool,
+    /// The request may use a container that an atomic restore has not finished.
+    sees_restores: bool,
     /// The shard that has the uploaded blocks of the put. Its children do not.
     upload_shard: Option<ShardId>,
     idempotency_key: Option<IdempotencyKey>,
@@ -86,6 +89,7 @@ impl Coordinator {
             pauses_for_engine: false,
             has_stale_fallback: false,
             is_verbatim: false,
+            sees_restores: false,
             upload_shard: None,
             idempotency_key: None,
             call: Call::unrestricted(),
@@ -208,7 +212,13 @@ impl Coordinator {
         if !is_verbatim {
             return self.clone();
         }
-        Self { is_verbatim, ..self.needing(Permissions::of(&[Permission::Put, Permission::Container])) }
+        let needed = Permissions::of(&[Permission::Put, Permission::Container]);
+        Self { is_verbatim, sees_restores: true, ..self.needing(needed) }
+    }
+
+    /// A clone that describes or repairs a container, even while an atomic restore hides its documents.
+    pub(crate) fn seeing_restores(&self) -> Self {
+        Self { sees_restores: true, ..self.clone() }
     }
 
     /// For a request whose write id stands for an idempotency key.
@@ -280,13 +290,21 @@ impl Coordinator {
     /// Errors: the caller lacks a permission on it; or may do nothing with it, and then it does not exist for the caller.
     pub(crate) async fn find_container(&self, name: &ContainerName) -> Result<MapContainer, CoordinatorError> {
         self.check_container(name)?;
-        match self.router.container(name) {
-            Err(CoordinatorError::ContainerNotFound { .. }) => {
-                let confirmed = self.confirm_map(name).await;
-                // Even after a failure, the container may have arrived with a map from elsewhere.
-                self.router.container(name).map_err(|missing| confirmed.err().unwrap_or(missing))
-            }
-            found => found,
+        let map = self.router.map()?;
+        if let Ok(container) = self.usable_container(&map, name) {
+            return Ok(container);
+        }
+        let confirmed = self.confirm_map(name).await;
+        // Even after a failure, the container may have arrived with a map from elsewhere.
+        self.usable_container(&*self.router.map()?, name).map_err(|missing| confirmed.err().unwrap_or(missing))
+    }
+
+    fn usable_container(&self, map: &ClusterMap, name: &ContainerName) -> Result<MapContainer, CoordinatorError> {
+        let container =
+            map.container(name).ok_or_else(|| CoordinatorError::ContainerNotFound { name: name.to_string() })?;
+        match map.atomic_restore(name) {
+            Some(restore) if !self.sees_restores => Err(restores::unfinished(name, restore)),
+            Some(_) | None => Ok(container.clone()),
         }
     }
 
@@ -372,7 +390,7 @@ impl Coordinator {
             result => return result,
         }
         self.confirm_map(name).await?;
-        let container = self.router.container(name)?;
+        let container = self.usable_container(&*self.router.map()?, name)?;
         if container.id == deleted {
             return Err(CoordinatorError::ContainerNotFound { name: name.to_string() });
         }

@@ -19,6 +19,7 @@
 //! | `shards/` | the way to a shard: which one, who leads, how often it is asked |
 //! | `query_memory.rs`, `crash_point.rs` | admission of queries; steps at which tests kill a node |
 //! | `control_plane.rs`, `query_cache.rs` | what is asked of the control plane; compiled queries |
+//! | `restores.rs` | hides a container until its restore has finished |
 //! | `running_queries.rs`, `slow_queries.rs` | the queries that run on this node, and those that took long, for operators |
 //! | `fingerprint.rs` | distinguishes a retry from a different write with the same write id |
 //! | `limits.rs` | every bound with its reason |
@@ -46,6 +47,7 @@ pub mod limits;
 mod query;
 mod query_cache;
 mod query_memory;
+mod restores;
 mod running_queries;
 mod shards;
 mod slow_queries;

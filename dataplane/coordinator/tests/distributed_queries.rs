@@ -376,6 +376,7 @@ fn map() -> ClusterMap {
             indexes: Default::default(),
             index_changes: Default::default(),
             original_name: None,
+            restored_at: None,
             retention: Default::default(),
         }],
         next_container: 2,

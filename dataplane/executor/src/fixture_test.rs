@@ -126,6 +126,7 @@ impl Replica {
             indexes: BTreeSet::new(),
             index_changes: IndexChanges { added, ..IndexChanges::default() },
             original_name: None,
+            restored_at: None,
             retention: Default::default(),
         };
         let executor = Executor::new(1 << 30, auto_index);

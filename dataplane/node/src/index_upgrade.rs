@@ -84,6 +84,7 @@ mod tests {
             indexes: [].into(),
             index_changes: IndexChanges { version: 1, built: 1, added, ..IndexChanges::default() },
             original_name: None,
+            restored_at: None,
             retention: Default::default(),
         }
     }

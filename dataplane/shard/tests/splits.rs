@@ -66,6 +66,7 @@ impl Splitting {
             indexes: [].into(),
             index_changes: Default::default(),
             original_name: None,
+            restored_at: None,
             retention: Default::default(),
         };
         let split = shards.split.clone().unwrap();

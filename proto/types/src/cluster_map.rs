@@ -17,6 +17,7 @@ use crate::name::ContainerName;
 use crate::retention::Retention;
 use crate::security::Security;
 use crate::shard_map::ShardMap;
+use crate::timestamp::Timestamp;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -147,6 +148,10 @@ pub struct MapContainer {
     /// Its history and expiry.
     #[serde(default, skip_serializing_if = "Retention::is_unset")]
     pub retention: Retention,
+    /// When an atomic restore finished. Earlier snapshots hold only some of the documents, so they do not show the
+    /// container.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub restored_at: Option<Timestamp>,
 }
 
 impl MapContainer {
@@ -234,6 +239,17 @@ pub struct UnfinishedRestore {
     pub backup: String,
     /// The point in time that the backup reflects, in UTC.
     pub backup_time: String,
+    /// Only the restore can use the container until the mark is removed.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_atomic: bool,
+}
+
+impl UnfinishedRestore {
+    /// Whether both restore the same backup.
+    #[must_use]
+    pub fn has_same_backup(&self, other: &Self) -> bool {
+        self.backup == other.backup && self.backup_time == other.backup_time
+    }
 }
 
 /// The nodes, containers, settings and shards of a cluster, at one version.
@@ -313,6 +329,12 @@ impl ClusterMap {
     #[must_use]
     pub fn node(&self, name: &NodeName) -> Option<&MapNode> {
         self.nodes.iter().find(|node| node.name == *name)
+    }
+
+    /// The unfinished restore that keeps this container from being used, if there is one.
+    #[must_use]
+    pub fn atomic_restore(&self, name: &ContainerName) -> Option<&UnfinishedRestore> {
+        self.restores.get(name).filter(|restore| restore.is_atomic)
     }
 
     /// `None` when no container has this name.

@@ -154,6 +154,13 @@ impl ClusterService for Cluster {
         Ok(Response::new(CreateJoinTokenResponse { token }))
     }
 
+    async fn mark_atomic_restore(
+        &self,
+        _: Request<MarkAtomicRestoreRequest>,
+    ) -> Result<Response<MarkAtomicRestoreResponse>, Status> {
+        Ok(Response::new(MarkAtomicRestoreResponse {}))
+    }
+
     async fn mark_restore(&self, _: Request<MarkRestoreRequest>) -> Result<Response<MarkRestoreResponse>, Status> {
         Ok(Response::new(MarkRestoreResponse {}))
     }

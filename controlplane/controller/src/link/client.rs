@@ -575,9 +575,10 @@ impl ControlClient {
             .map_err(|error| PublicError::new(Code::Internal, format!("reading a response: {error}")))
     }
 
-    /// Marks the containers of a restore as unfinished, or removes the marks.
+    /// Marks the containers of a restore as unfinished, or removes the marks. `atomic` is the `restored_timestamp` of an
+    /// atomic restore.
     #[boxed]
-    pub async fn mark_restore(&self, mark: &MarkRestoreRequest) -> Result<(), PublicError> {
+    pub async fn mark_restore(&self, mark: &MarkRestoreRequest, atomic: Option<u64>) -> Result<(), PublicError> {
         self.ask(Self::search(), |mut client| {
             let request = ControlMarkRestoreRequest {
                 cluster_id: self.cluster_id.clone(),
@@ -586,6 +587,8 @@ impl ControlClient {
                 backup: mark.backup.clone(),
                 backup_time: mark.backup_time.clone(),
                 finished: mark.finished,
+                atomic: atomic.is_some(),
+                restored_timestamp: atomic.unwrap_or_default(),
             };
             async move { client.mark_restore(request).await }
         })

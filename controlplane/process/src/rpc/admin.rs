@@ -19,12 +19,13 @@ use phoenixmldb_proto::admin::{
     AcceptDataLossRequest, AcceptDataLossResponse, ChangeSettingsRequest, ChangeSettingsResponse, CheckShardsRequest,
     CheckShardsResponse, CreateJoinTokenRequest, CreateJoinTokenResponse, GetClusterRequest, GetClusterResponse,
     GetNodeMetricsRequest, GetNodeMetricsResponse, GetSecurityRequest, GetSecurityResponse, GetTopologyRequest,
-    GetTopologyResponse, ListEventsRequest, ListEventsResponse, LocateRequest, LocateResponse, MarkRestoreRequest,
-    MarkRestoreResponse, PostponeRebuildRequest, PostponeRebuildResponse, RebalanceRequest, RebalanceResponse,
-    RebuildNodeRequest, RebuildNodeResponse, RecordBackupRequest, RecordBackupResponse, RemoveNodeRequest,
-    RemoveNodeResponse, SetMaintenanceRequest, SetMaintenanceResponse, SetSecurityLevelRequest,
-    SetSecurityLevelResponse, TransferLeadershipRequest, TransferLeadershipResponse, WatchClusterRequest,
-    WatchClusterResponse, WatchTopologyRequest, WatchTopologyResponse,
+    GetTopologyResponse, ListEventsRequest, ListEventsResponse, LocateRequest, LocateResponse,
+    MarkAtomicRestoreRequest, MarkAtomicRestoreResponse, MarkRestoreRequest, MarkRestoreResponse,
+    PostponeRebuildRequest, PostponeRebuildResponse, RebalanceRequest, RebalanceResponse, RebuildNodeRequest,
+    RebuildNodeResponse, RecordBackupRequest, RecordBackupResponse, RemoveNodeRequest, RemoveNodeResponse,
+    SetMaintenanceRequest, SetMaintenanceResponse, SetSecurityLevelRequest, SetSecurityLevelResponse,
+    TransferLeadershipRequest, TransferLeadershipResponse, WatchClusterRequest, WatchClusterResponse,
+    WatchTopologyRequest, WatchTopologyResponse,
 };
 use phoenixmldb_proto::admin::{SplitShardRequest, SplitShardResponse};
 use phoenixmldb_proto::internal::{RemoveResponse, ReplaceDiskResponse, TransferControlResponse};
@@ -351,8 +352,19 @@ impl ClusterService for AdminRpc {
         request: Request<MarkRestoreRequest>,
     ) -> Result<Response<MarkRestoreResponse>, Status> {
         backups::check_may_mark(backups::admitted(&request)?, &request.get_ref().containers)?;
-        self.view.client.mark_restore(request.get_ref()).await?;
+        self.view.client.mark_restore(request.get_ref(), None).await?;
         Ok(Response::new(MarkRestoreResponse {}))
+    }
+
+    async fn mark_atomic_restore(
+        &self,
+        request: Request<MarkAtomicRestoreRequest>,
+    ) -> Result<Response<MarkAtomicRestoreResponse>, Status> {
+        let MarkAtomicRestoreRequest { mark, restored_timestamp } = request.get_ref().clone();
+        let mark = mark.unwrap_or_default();
+        backups::check_may_mark(backups::admitted(&request)?, &mark.containers)?;
+        self.view.client.mark_restore(&mark, Some(restored_timestamp)).await?;
+        Ok(Response::new(MarkAtomicRestoreResponse {}))
     }
 
     async fn record_backup(

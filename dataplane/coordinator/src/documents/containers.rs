@@ -127,7 +127,7 @@ impl Coordinator {
     /// The container as the map describes it.
     #[boxed]
     pub async fn described_container(&self, name: &str) -> Result<MapContainer, CoordinatorError> {
-        self.find_container(&ContainerName::parse(name)?).await
+        self.seeing_restores().find_container(&ContainerName::parse(name)?).await
     }
 
     /// For each index of a container, in the order of [`MapContainer::all_indexes`]: how many documents have a value that is none of
@@ -214,7 +214,7 @@ impl Coordinator {
             let total = counts.iter().fold((0, 0), |(documents, bytes), (_, (d, b))| (documents + d, bytes + b));
             Ok((container, total))
         };
-        self.with_container(&ContainerName::parse(name)?, count).await
+        self.seeing_restores().with_container(&ContainerName::parse(name)?, count).await
     }
 
     /// All containers of this node's map, as [`Coordinator::container`]; `limit` is for all of them together. Leaves

@@ -41,7 +41,7 @@ impl Coordinator {
         limit: Duration,
     ) -> Result<RepairedPage, CoordinatorError> {
         let deadline = Instant::now() + limit;
-        let container = &self.find_container(&ContainerName::parse(container)?).await?;
+        let container = &self.seeing_restores().find_container(&ContainerName::parse(container)?).await?;
         let (pass, after) = match token.split_once('/') {
             Some((pass @ (DOCUMENTS | ENTRIES), after)) => (pass, after),
             None if token.is_empty() => (DOCUMENTS, ""),

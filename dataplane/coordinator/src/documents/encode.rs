@@ -120,6 +120,7 @@ mod tests {
             indexes: Default::default(),
             index_changes: Default::default(),
             original_name: None,
+            restored_at: None,
             retention: Default::default(),
         };
         let name = DocumentName::parse("d").unwrap();

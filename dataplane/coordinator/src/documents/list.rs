@@ -138,20 +138,22 @@ impl Coordinator {
         let resumed = token.map(|token| folders.resume_after(token.after));
         let after = resumed.as_deref();
         let page = &|container, read| PageRequest { container, prefix, delimiter, after, count, read };
-        let list_strong = |id| async move {
+        let list_strong = |container: MapContainer| async move {
             let point = this.strong_point(at, limit).await?;
-            let pages = this.pages(page(id, point.read), deadline).await?;
-            Ok::<_, CoordinatorError>((id, point, pages))
+            crate::restores::check_snapshot(&container, point.read)?;
+            let pages = this.pages(page(container.id, point.read), deadline).await?;
+            Ok::<_, CoordinatorError>((container.id, point, pages))
         };
         let list_strong = &list_strong;
         let list = |container: MapContainer| async move {
             if consistency != ReadConsistency::Stale {
-                match list_strong(container.id).await {
+                match list_strong(container.clone()).await {
                     Err(error) if falls_back_to_stale(&error, consistency) => {}
                     listed => return listed,
                 }
             }
             let (point, _) = self.stale_point(&self.router().shards()?, at, deadline, false).await?;
+            crate::restores::check_snapshot(&container, point.read)?;
             let pages = self.pages(page(container.id, point.read), deadline).await?;
             Ok((container.id, point, pages))
         };
@@ -182,7 +184,7 @@ impl Coordinator {
         let found = self.find_container(name).await?;
         let Some(container) = expected.filter(|expected| *expected != found.id) else { return Ok(found) };
         self.confirm_map(name).await?;
-        let found = self.router().container(name)?;
+        let found = self.find_container(name).await?;
         if found.id == container { Ok(found) } else { Err(CoordinatorError::ContainerDropped { container }) }
     }
 

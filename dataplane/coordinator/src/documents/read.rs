@@ -77,6 +77,7 @@ impl Coordinator {
             let container = container.clone();
             async move {
                 let container = &container;
+                crate::restores::check_snapshot(container, read)?;
                 let read_named = |name| async move {
                     let document = DocumentRef { container, name };
                     match request.shard_key {

@@ -71,6 +71,7 @@ impl Coordinator {
             consistency = this.check_given_timestamp(at, consistency, limit).await?;
         }
         let read_at = |container: MapContainer, point: ReadPoint| async move {
+            crate::restores::check_snapshot(&container, point.read)?;
             let entries = follow_splits(|| this.read_entries(&container, names, point.read, deadline)).await?;
             Ok::<_, CoordinatorError>((entries, point.served))
         };

@@ -138,6 +138,7 @@ mod tests {
             indexes: Default::default(),
             index_changes: Default::default(),
             original_name: None,
+            restored_at: None,
             retention: Default::default(),
         };
         let document = EncodedDocument::from_xml(xml.as_bytes(), &ParseOptions::default()).unwrap();

@@ -238,7 +238,11 @@ impl Resolver for ClusterResolver {
         }
         let map = reader.coordinator.needing(Permissions::of(&[])).visible_map();
         let map = map.map_err(|error| reader.query_error(error))?;
-        let mut names: Vec<Str> = map.containers.iter().map(|container| Str::from(container.name.as_str())).collect();
+        let shown = map.containers.iter().filter(|container| {
+            map.atomic_restore(&container.name).is_none()
+                && crate::restores::check_snapshot(container, reader.scope.read).is_ok()
+        });
+        let mut names: Vec<Str> = shown.map(|container| Str::from(container.name.as_str())).collect();
         names.sort();
         *known = Some(names.clone());
         Ok(names)

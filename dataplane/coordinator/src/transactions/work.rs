@@ -100,6 +100,7 @@ impl Coordinator {
         let container = self.find_container(name).await?;
         if let Some(transaction) = transaction {
             transaction.containers.check(&container)?;
+            crate::restores::check_snapshot(&container, Read::At(transaction.handle.0))?;
         }
         Ok(container)
     }

@@ -140,6 +140,7 @@ mod tests {
             indexes: BTreeSet::new(),
             index_changes: IndexChanges::default(),
             original_name: None,
+            restored_at: None,
             retention: Default::default(),
         };
         let kv = MemoryKv::default();

@@ -292,6 +292,7 @@ mod tests {
             indexes: [].into(),
             index_changes: IndexChanges { version: 1, added: vec![index], ..IndexChanges::default() },
             original_name: None,
+            restored_at: None,
             retention: Default::default(),
         };
         let kv = MemoryKv::default();
@@ -339,6 +340,7 @@ mod tests {
             indexes: [].into(),
             index_changes: IndexChanges { version, ..IndexChanges::default() },
             original_name: None,
+            restored_at: None,
             retention: Default::default(),
         };
         let builds = IndexBuilds::default();

@@ -59,7 +59,9 @@ fn container_to_wire(
         unfinished_restore: map.and_then(|map| map.restores.get(&container.name)).map(|restore| UnfinishedRestore {
             backup: restore.backup.clone(),
             backup_time: restore.backup_time.clone(),
+            atomic: restore.is_atomic,
         }),
+        restored_timestamp: container.restored_at.unwrap_or_default().0,
     }
 }
 

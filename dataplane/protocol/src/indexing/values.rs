@@ -508,6 +508,7 @@ mod tests {
             indexes: BTreeSet::new(),
             index_changes: IndexChanges { version: 3, added, ..IndexChanges::default() },
             original_name: None,
+            restored_at: None,
             retention: Default::default(),
         };
         let document = EncodedDocument::from_xml(xml.as_bytes(), &ParseOptions::default()).unwrap();

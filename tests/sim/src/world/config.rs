@@ -133,6 +133,7 @@ pub(super) fn container(id: u64, name: ContainerName, shard_key_path: Option<Sha
         indexes,
         index_changes,
         original_name: None,
+        restored_at: None,
         retention: Default::default(),
     }
 }
