@@ -64,13 +64,20 @@ const IMPORTS: &[(&str, &[&str])] = &[
     ),
     ("client", &["proto", "tls", "types"]),
     ("backup", &["types"]),
+    ("bucket", &[]),
     ("drills", &["client", "status", "types"]),
     ("http", &["proto", "status", "types", "xdm"]),
     ("server", &["http", "node", "process", "proto", "types", "usage"]),
     ("status", &["proto", "types"]),
     ("local", &["client", "status"]),
     ("tui", &["client", "status", "types", "usage"]),
-    ("cli", &["access", "client", "backup", "drills", "local", "status", "types", "usage", "tui", "xquery", "xdm"]),
+    (
+        "cli",
+        &[
+            "access", "client", "backup", "bucket", "drills", "local", "status", "types", "usage", "tui", "xquery",
+            "xdm",
+        ],
+    ),
 ];
 
 /// Libraries whose types stay behind a border, and the crates that may use them.
@@ -79,7 +86,9 @@ const BORDERS: &[(&str, &[&str])] = &[
     ("rocksdb", &["raft-rocks", "engine"]),
     ("ratatui", &["tui"]),
     ("crossterm", &["tui"]),
-    ("rustls", &["tls"]),
+    ("rustls", &["tls", "bucket"]),
+    ("object_store", &["bucket"]),
+    ("age", &["backup"]),
     ("tonic", &["proto", "raft", "controller", "process", "node", "http", "server", "client", "cli", "tui"]),
 ];
 

@@ -37,9 +37,11 @@ pub(crate) fn find<R: Read + Seek>(file: &mut R) -> Result<BTreeMap<String, Plac
     let (mut found, mut last) = (BTreeMap::new(), String::new());
     // Raw: an entry that only describes the next one, with a longer name say, is seen as what it is.
     for entry in archive.entries_with_seek()?.raw(true) {
-        let entry = entry.map_err(|error| match found.is_empty() {
-            true => BackupError::NotBackup("the file is not a tar archive".to_owned()),
-            false => BackupError::damaged(&format!("the entry after {last}"), error),
+        let entry = entry.map_err(|error| {
+            BackupError::unless_unreadable(error, |error| match found.is_empty() {
+                true => BackupError::NotBackup("the file is not a tar archive".to_owned()),
+                false => BackupError::damaged(&format!("the entry after {last}"), error),
+            })
         })?;
         let name = String::from_utf8_lossy(&entry.path_bytes()).into_owned();
         let (kind, place) = (entry.header().entry_type(), Place { at: entry.raw_file_position(), bytes: entry.size() });

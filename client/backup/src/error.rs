@@ -1,10 +1,13 @@
 //! Why an archive cannot be written, or is refused.
 
+use crate::input::ReadFailure;
+use std::io;
+
 #[derive(Debug, thiserror::Error)]
 pub enum BackupError {
     /// The file itself fails: the disk is full, say.
     #[error("{0}")]
-    Io(#[from] std::io::Error),
+    Io(#[source] io::Error),
     #[error("not a backup: {0}")]
     NotBackup(String),
     #[error("the file is compressed")]
@@ -23,6 +26,20 @@ pub enum BackupError {
     Passphrase,
     #[error("unexpected entry {entry} in the backup: {why}")]
     Foreign { entry: String, why: String },
+    #[error("the backup is encrypted")]
+    Encrypted,
+    #[error("the backup is encrypted to another key")]
+    WrongKey,
+    #[error("{0}")]
+    PublicKey(String),
+    #[error("it does not consist of unencrypted secret keys of age")]
+    SecretKey,
+}
+
+impl From<io::Error> for BackupError {
+    fn from(error: io::Error) -> Self {
+        Self::unless_unreadable(error, Self::Io)
+    }
 }
 
 impl BackupError {
@@ -36,12 +53,29 @@ impl BackupError {
             Self::CutShort(_) => "copy the file again from its source, or use another backup",
             Self::Newer { .. } => "use phoenixmldb-cluster from that release or a later one",
             Self::Damaged { .. } => "copy the file again from its source, or use another backup",
-            Self::Base { .. } => "specify the base backup: --base FILE",
+            Self::Base { .. } => "specify the base backup with --base FILE, or name the repository instead of the file",
+            Self::Encrypted => "specify the file with its secret key: --identity FILE",
+            Self::WrongKey => "pass the identity file whose public key was given to --encrypt-to",
+            Self::PublicKey(_) => {
+                "pass a key that begins with age1; to create one: phoenixmldb-cluster backup keygen FILE"
+            }
+            Self::SecretKey => {
+                "pass a file from backup keygen or age-keygen, with a line that begins with AGE-SECRET-KEY-"
+            }
             Self::Order { .. } => "this is a bug in the database; please report it",
             Self::Passphrase => {
                 "use the passphrase the backup was created with, or omit --with-secrets to restore only the documents"
             }
             Self::Foreign { .. } => "the archive has been modified; use the original backup file",
+        }
+    }
+
+    /// The failure of the input if that has caused the error, and otherwise what `invalid` makes of it.
+    pub(crate) fn unless_unreadable(error: io::Error, invalid: impl FnOnce(io::Error) -> Self) -> Self {
+        match error.downcast::<ReadFailure>() {
+            Ok(ReadFailure::Storage(error)) => Self::Io(error),
+            Ok(failure @ ReadFailure::Decryption) => Self::damaged("the archive", failure),
+            Err(error) => invalid(error),
         }
     }
 

@@ -29,6 +29,8 @@ pub struct Documents<R> {
     layers: Vec<Layer<R>>,
     /// How many there have to be, if that is known.
     expected: Option<u64>,
+    /// Deletions are returned too.
+    has_deletions: bool,
     read: u64,
     is_over: bool,
 }
@@ -67,7 +69,17 @@ impl<R: Read + Seek> Layer<R> {
 impl<R: Read + Seek> Documents<R> {
     pub(crate) fn new(layers: Layers<R>, expected: Option<u64>) -> Self {
         let layer = |files: Vec<Stored<R>>| Layer { files: files.into_iter(), open: None, next: None, last: None };
-        Self { layers: layers.into_iter().map(layer).collect(), expected, read: 0, is_over: false }
+        Self {
+            layers: layers.into_iter().map(layer).collect(),
+            expected,
+            has_deletions: false,
+            read: 0,
+            is_over: false,
+        }
+    }
+
+    pub(crate) fn with_deletions(layers: Layers<R>) -> Self {
+        Self { has_deletions: true, ..Self::new(layers, None) }
     }
 
     fn read(&mut self) -> Result<Option<Entry<R>>, BackupError> {
@@ -79,7 +91,7 @@ impl<R: Read + Seek> Documents<R> {
             let Some(name) = waiting.map(|document| &document.name).min().cloned() else { break };
             // All layers go past the name, and the last one of them has what holds.
             let same = self.layers.iter_mut().filter_map(|layer| layer.next.take_if(|next| next.name == name));
-            if let Some(document) = same.last().filter(|document| !document.deleted) {
+            if let Some(document) = same.last().filter(|document| self.has_deletions || !document.deleted) {
                 self.read += 1;
                 return Ok(Some(document));
             }

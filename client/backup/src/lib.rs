@@ -24,23 +24,31 @@
 //! | `entries` | finds the files of an archive |
 //! | `files` | ranges of a shared file, and temporary files |
 //! | [`read`] | opens an archive |
+//! | [`chain`] | joins a full backup and its incremental ones |
+//! | `input` | where an archive is read from |
+//! | [`encryption`] | whole archives in the `age` format |
+//! | [`repository`] | dated archives, their chains and their retention |
 //! | [`secrets`] | users, roles and keys, encrypted |
 //! | [`error`] | why an archive is refused |
 
 #![allow(missing_docs)] // Only the command line imports this crate: a comment that repeats a name helps nobody.
 
+pub mod chain;
 pub mod content;
 pub mod document;
 pub mod earlier;
+pub mod encryption;
 mod entries;
 pub mod error;
 mod files;
+mod input;
 pub mod layers;
 pub mod limits;
 mod long_line;
 pub mod manifest;
 mod part;
 pub mod read;
+pub mod repository;
 pub mod secrets;
 pub mod write;
 
@@ -48,6 +56,7 @@ pub use content::{Content, Entry};
 pub use document::Document;
 pub use earlier::{Earlier, Version};
 pub use error::BackupError;
+pub use input::Input;
 pub use manifest::{Container, Manifest, Since, Source};
 pub use read::Archive;
 pub use secrets::Secrets;
@@ -62,8 +71,8 @@ pub(crate) fn sha256(bytes: &[u8]) -> String {
     hexadecimal(&Sha256::digest(bytes))
 }
 
-/// As [`sha256`], for everything that a reader returns.
-pub(crate) fn sha256_of(mut reader: impl Read) -> io::Result<String> {
+/// The SHA-256 of everything that a reader returns, in hexadecimal.
+pub fn sha256_of(mut reader: impl Read) -> io::Result<String> {
     let mut hash = Sha256::new();
     let mut buffer = Vec::new();
     while reader.by_ref().take(limits::CHUNK_BYTES).read_to_end(&mut buffer)? > 0 {
@@ -71,6 +80,40 @@ pub(crate) fn sha256_of(mut reader: impl Read) -> io::Result<String> {
         buffer.clear();
     }
     Ok(hexadecimal(&hash.finalize()))
+}
+
+/// Measures what is written, because neither a pipe nor an upload can be read back.
+pub struct Measured<W> {
+    output: W,
+    bytes: u64,
+    hash: Sha256,
+}
+
+impl<W> Measured<W> {
+    pub fn new(output: W) -> Self {
+        Self { output, bytes: 0, hash: Sha256::new() }
+    }
+
+    pub const fn bytes(&self) -> u64 {
+        self.bytes
+    }
+
+    pub fn sha256(&self) -> String {
+        hexadecimal(&self.hash.clone().finalize())
+    }
+}
+
+impl<W: io::Write> io::Write for Measured<W> {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        let written = self.output.write(bytes)?;
+        self.bytes += written as u64;
+        self.hash.update(&bytes[..written]);
+        Ok(written)
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        self.output.flush()
+    }
 }
 
 fn hexadecimal(digest: &[u8]) -> String {

@@ -43,3 +43,18 @@ pub const SECRETS_KIB_MAX: u32 = 256 << 10;
 
 /// Most passes that an archive may ask for: with the most memory they take some seconds.
 pub const SECRETS_PASSES_MAX: u32 = 12;
+
+/// Incremental backups that are merged at a time, in archives: each needs a decoder of a few MiB and an open file.
+pub const MERGED_ARCHIVES: usize = 16;
+
+/// Longest chain in a repository, in backups: one a minute for a week, with room for retries. A restore opens each.
+pub const CHAIN_BACKUPS_MAX: usize = 12_000;
+
+/// Full backups that retention always keeps, with their incremental ones, in backups: one may turn out to be damaged.
+pub const FULL_BACKUPS_MIN: usize = 2;
+
+/// Largest record of a repository, in bytes: it has about 100 bytes for each container.
+pub const RECORD_BYTES_MAX: u64 = 16 << 20;
+
+/// Largest file of keys, in bytes: hundreds of post-quantum keys.
+pub const KEY_FILE_BYTES_MAX: u64 = 1 << 20;

@@ -39,7 +39,7 @@ pub struct Manifest {
     pub secrets: Option<Secrets>,
 }
 
-/// A complete backup, of which another one has only what has changed since.
+/// The backup to which an incremental one adds its changes.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Since {
     pub time: String,
@@ -121,6 +121,17 @@ pub struct Part {
 }
 
 impl Manifest {
+    /// The file as a writer stores it.
+    pub(crate) fn text(&self) -> Vec<u8> {
+        serde_json::to_vec_pretty(self).expect("a manifest has only text and numbers")
+    }
+
+    /// The checksum of a manifest that was just written. [`crate::Archive::sha256`] has that of one that was read.
+    #[must_use]
+    pub fn sha256(&self) -> String {
+        crate::sha256(&self.text())
+    }
+
     #[must_use]
     pub fn documents(&self) -> u64 {
         self.containers.iter().map(|container| container.documents).fold(0, u64::saturating_add)

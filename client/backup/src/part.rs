@@ -36,12 +36,16 @@ impl<R: Read + Seek> PartReader<R> {
         BackupError::foreign(&self.part.file, why)
     }
 
+    fn invalid(&self, why: &str, error: io::Error) -> BackupError {
+        BackupError::unless_unreadable(error, |error| self.foreign(format!("{why}: {error}")))
+    }
+
     /// The next line. `None`: the file has ended where the manifest says.
     pub(crate) fn next_entry(&mut self) -> Result<Option<Entry<R>>, BackupError> {
         let begin = self.position();
         let mut line = Vec::new();
         let read = self.lines.by_ref().take(LINE_BYTES_MAX).read_until(b'\n', &mut line);
-        let read = read.map_err(|error| self.foreign(format!("it cannot be decompressed: {error}")))? as u64;
+        let read = read.map_err(|error| self.invalid("it cannot be decompressed", error))? as u64;
         if read == 0 && begin == self.part.line_bytes && self.documents == self.part.documents {
             return Ok(None);
         }
@@ -50,11 +54,16 @@ impl<R: Read + Seek> PartReader<R> {
         } else {
             serde_json::from_slice(&line).map_err(io::Error::from).and_then(Entry::new)
         };
+        let entry = entry.map_err(|error| self.invalid("a line is not a valid document", error));
+        let entry = match entry {
+            Err(unreadable @ (BackupError::Io(_) | BackupError::Damaged { .. })) => return Err(unreadable),
+            entry => entry,
+        };
         self.documents += 1;
         if read == 0 || self.position() > self.part.line_bytes || self.documents > self.part.documents {
             return Err(self.foreign(format!("its line and byte counts do not match {MANIFEST}")));
         }
-        let entry = entry.map_err(|error| self.foreign(format!("a line is not a valid document: {error}")))?;
+        let entry = entry?;
         if let Err(error) = Metadata::new(entry.metadata.clone()) {
             return Err(self.foreign(format!("document {}: {error}", entry.name)));
         }

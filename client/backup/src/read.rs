@@ -102,8 +102,8 @@ impl<R: Read + Seek> Archive<R> {
         }
     }
 
-    /// Completes an archive that has only what has changed since `base`. Error: it is not the one that the archive
-    /// needs.
+    /// Adds the base of an incremental backup. The result is incremental if the base is. Error: it is not the base that
+    /// the archive needs.
     pub fn on(mut self, base: Self) -> Result<Self, BackupError> {
         let Some(since) = self.manifest.since.take() else { return Ok(self) };
         if since.sha256 != base.sha256 {
@@ -112,7 +112,18 @@ impl<R: Read + Seek> Archive<R> {
         for (container, layers) in self.manifest.containers.iter().zip(&mut self.layers) {
             layers.splice(0..0, base.layers_of(container.id));
         }
+        self.manifest.since = base.manifest.since;
         Ok(self)
+    }
+
+    /// Gives a rewritten archive the identity of the original, by which later backups refer to it.
+    pub(crate) fn standing_for(self, original: &Self) -> Self {
+        Self { sha256: original.sha256.clone(), ..self }
+    }
+
+    /// As [`Self::documents`], with the deletions.
+    pub(crate) fn changes(&self, container: usize) -> Documents<R> {
+        Documents::with_deletions(self.layers[container].clone())
     }
 
     /// Error: it needs another archive to be complete.

@@ -229,7 +229,7 @@ impl<W: Write> Writer<W> {
                 None => manifest.unused.extend(layers.flatten()),
             }
         }
-        let text = serde_json::to_vec_pretty(&manifest).map_err(io::Error::from)?;
+        let text = manifest.text();
         self.file(MANIFEST, text.len() as u64, text.as_slice())?;
         let sum = format!("{}  {MANIFEST}\n", sha256(&text));
         self.file(MANIFEST_SUM, sum.len() as u64, sum.as_bytes())?;

@@ -1,6 +1,7 @@
 //! What went wrong, in three lines: what was not done, why, and what to type next.
 
 use crate::exit::Exit;
+use phoenixmldb_bucket::BucketError;
 use phoenixmldb_client::options::OptionsError;
 use phoenixmldb_client::{ClientError, Code};
 use phoenixmldb_local::LocalError;
@@ -32,8 +33,11 @@ impl CliError {
         self
     }
 
-    /// A file or folder cannot be used.
+    /// A file, a folder or a bucket cannot be used.
     pub fn io(error: &std::io::Error) -> Self {
+        if let Some(error) = BucketError::behind(error) {
+            return error.clone().into();
+        }
         Self::new(Exit::Failed, error.to_string())
             .next("check the path, its permissions and the free space on its disk")
     }
@@ -100,6 +104,12 @@ const HANDSHAKE_ADVICE: [(&str, &str); 7] = [
 fn handshake_advice(tried: &[(String, String)]) -> &'static str {
     let known = tried.iter().find_map(|(_, why)| HANDSHAKE_ADVICE.into_iter().find(|(part, _)| why.contains(*part)));
     known.map_or("", |(_, advice)| advice)
+}
+
+impl From<BucketError> for CliError {
+    fn from(error: BucketError) -> Self {
+        Self::new(Exit::Failed, error.why).next(error.next)
+    }
 }
 
 impl From<LocalError> for CliError {

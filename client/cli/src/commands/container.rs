@@ -174,6 +174,7 @@ async fn info(out: &Out, client: &Client, name: &str, per_shard: bool) -> Result
     let GetContainerResponse { statistics: total, shards, .. } = statistics(out, client, name, per_shard).await;
     let options = found.options.unwrap_or_default();
     let settings = found.settings.unwrap_or_default();
+    let is_hidden = found.unfinished_restore.as_ref().is_some_and(|restore| restore.atomic);
     let restore = found.unfinished_restore.map(|restore| restore.backup_time);
     let strip = options.preserve_whitespace == Some(false);
     let path = Some(options.shard_key_path.clone()).filter(|path| !path.is_empty());
@@ -215,7 +216,8 @@ async fn info(out: &Out, client: &Client, name: &str, per_shard: bool) -> Result
         out.line(&format!("Expire after: {}", period_text(ms)))?;
     }
     if let Some(backup_time) = restore {
-        out.line(&format!("Restore: unfinished, from the backup of {backup_time}; documents may be missing"))?;
+        let consequence = if is_hidden { "documents are not available yet" } else { "documents may be missing" };
+        out.line(&format!("Restore: unfinished, from the backup of {backup_time}; {consequence}"))?;
     }
     let Some(total) = total else { return Ok(()) };
     out.text(&format!(

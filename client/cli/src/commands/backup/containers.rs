@@ -4,9 +4,10 @@ use crate::cluster::{POLL, snapshot};
 use crate::error::CliError;
 use crate::exit::Exit;
 use phoenixmldb_access::{Caller, Denied, Grant, Permission, Permissions, Rights};
-use phoenixmldb_client::Client;
 use phoenixmldb_client::admin_v1::{ClusterSnapshot, ContainerView};
 use phoenixmldb_client::v1::{ContainerInfo, ContainerSettings};
+use phoenixmldb_client::{Client, TransactionOptions};
+use phoenixmldb_types::ContainerName;
 use tokio::time::Instant;
 
 /// The cluster as a majority of its controllers has it now: a minority may not have heard of a container.
@@ -45,6 +46,49 @@ pub(crate) async fn described(client: &Client, wanted: &[&ContainerView]) -> Res
         }
         tokio::time::sleep(POLL).await;
     }
+}
+
+/// A new timestamp. The start of a transaction sees everything that was acknowledged before.
+pub(crate) async fn new_timestamp(client: &Client) -> Result<u64, CliError> {
+    let txn = client.begin(TransactionOptions { read_only: true, ..TransactionOptions::default() }).await?;
+    let timestamp = txn.info().start_timestamp;
+    // The transaction holds no locks, and expires if the rollback fails.
+    drop(txn.rollback().await);
+    Ok(timestamp)
+}
+
+/// The containers of a backup, sorted by name.
+pub(super) struct Chosen {
+    pub(super) containers: Vec<ContainerInfo>,
+    /// Left out, because an atomic restore hid them at the timestamp.
+    pub(super) restoring: Vec<String>,
+}
+
+/// The containers to back up at a timestamp. Error: one that was asked for does not exist.
+pub(super) async fn chosen(
+    client: &Client,
+    cluster: &ClusterSnapshot,
+    wanted: &[ContainerName],
+    at: u64,
+) -> Result<Chosen, CliError> {
+    let exists = |name: &&ContainerName| cluster.containers.iter().any(|known| known.name == name.as_str());
+    if let Some(name) = wanted.iter().find(|name| !exists(name)) {
+        let why = format!("container {name} does not exist");
+        return Err(CliError::new(Exit::Failed, why).next("phoenixmldb-cluster container ls"));
+    }
+    let is_wanted = |known: &&ContainerView| wanted.is_empty() || wanted.iter().any(|name| name.as_str() == known.name);
+    let chosen: Vec<&ContainerView> = cluster.containers.iter().filter(is_wanted).collect();
+    let mut found = described(client, &chosen).await?;
+    found.sort_by(|a, b| a.name.cmp(&b.name));
+    let is_hidden = |info: &ContainerInfo| {
+        info.restored_timestamp > at || info.unfinished_restore.as_ref().is_some_and(|restore| restore.atomic)
+    };
+    let (hidden, containers): (Vec<_>, Vec<_>) = found.into_iter().partition(is_hidden);
+    if let Some(info) = hidden.first().filter(|_| !wanted.is_empty()) {
+        let why = format!("the restore of container {} had not finished at the time of the backup", info.name);
+        return Err(CliError::new(Exit::Failed, why).next("back it up after its restore has finished"));
+    }
+    Ok(Chosen { containers, restoring: hidden.into_iter().map(|info| info.name).collect() })
 }
 
 /// The history and expiry that a container had when it was backed up.

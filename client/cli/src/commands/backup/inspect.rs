@@ -2,80 +2,113 @@
 
 use super::containers::settings_of;
 use super::new_file::PARTIAL;
-use super::{open, open_on, refused};
+use super::origin::{OriginFlags, read_whole};
+use super::repository::Repository;
+use super::storage::Storage;
 use crate::commands::container::add_settings;
 use crate::error::CliError;
 use crate::exit::Exit;
-use crate::output::Out;
+use crate::output::{Out, shown};
 use crate::table::table;
 use bytesize::ByteSize;
-use phoenixmldb_backup::{Archive, Manifest};
+use phoenixmldb_backup::repository::{Name, Record};
+use phoenixmldb_backup::{Archive, Input};
+use phoenixmldb_bucket::Object;
 use phoenixmldb_status::format::plural;
 use serde_json::{Value, json};
+use std::collections::BTreeMap;
 use std::path::Path;
 
-/// Opens an archive, and reads every byte of it. Error: something is missing or damaged.
-pub(crate) fn open_whole(file: &Path, base: Option<&Path>) -> Result<Archive<fs_err::File>, CliError> {
-    let archive = open_on(file, base)?;
-    archive.complete().map_err(refused)?;
-    for document in archive.all_documents() {
-        document.map_err(refused)?;
-    }
-    Ok(archive)
+fn record_of(archive: &Archive<Input>) -> Record {
+    Record::of(archive.manifest(), archive.sha256())
 }
 
-/// Says whether an archive is whole.
-pub(super) fn verify(out: &Out, file: &Path, base: Option<&Path>) -> Result<Exit, CliError> {
-    let archive = open_whole(file, base)?;
-    let manifest = archive.manifest();
+/// Says whether an archive, or a backup of a repository, is whole.
+pub(super) fn verify(out: &Out, storage: &Storage, file: &Path, origin: &OriginFlags) -> Result<Exit, CliError> {
+    let archive = origin.open_in(out, storage, file)?;
+    read_whole(&archive)?;
+    let record = record_of(&archive);
     if out.json() {
-        out.value("BackupCheck", &summary(file, manifest))?;
+        out.value("BackupCheck", &summary(file, &record))?;
     } else {
-        let documents = plural(manifest.documents() as usize, "document");
-        let containers = plural(manifest.containers.len(), "container");
+        let documents = plural(record.documents() as usize, "document");
+        let containers = plural(record.containers.len(), "container");
         out.line(&format!("{} is intact: {documents} in {containers}", file.display()))?;
     }
     Ok(Exit::Ok)
 }
 
-/// Lists the containers of an archive, or the archives of a folder.
-pub(super) fn list(out: &Out, path: &Path) -> Result<Exit, CliError> {
-    if path.is_dir() { list_folder(out, path) } else { list_containers(out, path, open(path)?.manifest()) }
+/// Compares every archive of a repository with its record, which needs no key.
+pub(super) fn verify_all(out: &Out, storage: &Storage, folder: &Path, origin: &OriginFlags) -> Result<Exit, CliError> {
+    let Some(repository) = origin.repository(storage, folder)? else {
+        let why = format!("{} is not a repository with backups", folder.display());
+        return Err(CliError::new(Exit::Failed, why).next("omit --all, or name the location of --repository"));
+    };
+    let restorable = repository.catalog.restorable();
+    let mut problems = Vec::new();
+    for stored in repository.catalog.archives() {
+        problems.extend(repository.damage(stored.name)?);
+        if !restorable.contains_key(&stored.name.time_ms) {
+            problems.push(format!("{} depends on a backup that is missing", stored.name));
+        }
+    }
+    let backups = repository.catalog.archives().count();
+    if out.json() {
+        let value = json!({ "repository": folder.display().to_string(), "backups": backups, "problems": problems });
+        out.value("RepositoryCheck", &value)?;
+    } else if problems.is_empty() {
+        out.line(&format!("{} is intact: {}", folder.display(), plural(backups, "backup")))?;
+    } else {
+        problems.iter().try_for_each(|problem| out.line(problem))?;
+    }
+    if problems.is_empty() {
+        return Ok(Exit::Ok);
+    }
+    let next = "take a backup with --full; backups that depend on a damaged one cannot be restored";
+    Err(CliError::new(Exit::Failed, format!("the repository has {}", plural(problems.len(), "problem"))).next(next))
 }
 
-fn summary(file: &Path, manifest: &Manifest) -> Value {
-    let source = &manifest.source;
+/// Lists the containers of an archive, or the archives of a directory or a prefix.
+pub(super) fn list(out: &Out, storage: &Storage, path: &Path) -> Result<Exit, CliError> {
+    match storage.list(path)? {
+        Some(files) => list_folder(out, &Repository::new(storage, path, &files), files),
+        None => list_containers(out, path, &storage.open(path)?),
+    }
+}
+
+fn summary(file: &Path, record: &Record) -> Value {
     json!({
         "file": file.display().to_string(),
-        "timestamp": source.timestamp.to_string(),
-        "time": source.time,
-        "cluster": source.cluster_id,
-        "incarnation": source.incarnation,
-        "release": source.release,
-        "containers": manifest.containers.len(),
-        "documents": manifest.documents(),
-        "bytes": manifest.bytes(),
-        "hasSecrets": manifest.secrets.is_some(),
-        "incremental": manifest.since.is_some(),
-        "baseTime": manifest.since.as_ref().map(|since| &since.time),
+        "timestamp": record.timestamp.to_string(),
+        "time": record.time,
+        "cluster": record.cluster_id,
+        "incarnation": record.incarnation,
+        "release": record.release,
+        "containers": record.containers.len(),
+        "documents": record.documents(),
+        "bytes": record.bytes(),
+        "hasSecrets": record.has_secrets,
+        "incremental": record.base_time.is_some(),
+        "baseTime": record.base_time,
     })
 }
 
-fn list_containers(out: &Out, file: &Path, manifest: &Manifest) -> Result<Exit, CliError> {
+fn list_containers(out: &Out, file: &Path, archive: &Archive<Input>) -> Result<Exit, CliError> {
+    let manifest = archive.manifest();
     if out.json() {
         let container = |container: &phoenixmldb_backup::Container| {
             let mut value = json!({ "name": container.name, "documents": container.documents, "bytes": container.bytes, "stripWhitespace": container.strip_whitespace, "shardKeyPath": container.shard_key_path, "indexes": container.indexes });
             add_settings(&mut value, settings_of(container));
             value
         };
-        let mut value = summary(file, manifest);
+        let mut value = summary(file, &record_of(archive));
         value["containers"] = manifest.containers.iter().map(container).collect();
         out.value("BackupContents", &value)?;
         return Ok(Exit::Ok);
     }
     out.note(&format!("snapshot of cluster {} at {}", manifest.source.cluster_id, manifest.source.time));
     if let Some(since) = &manifest.since {
-        out.note(&format!("incremental backup, based on the full backup of {}", since.time));
+        out.note(&format!("incremental backup, based on the backup of {}", since.time));
     }
     let mut rows = vec![["CONTAINER", "DOCUMENTS", "BYTES"].map(str::to_owned).to_vec()];
     rows.extend(manifest.containers.iter().map(|container| {
@@ -85,35 +118,39 @@ fn list_containers(out: &Out, file: &Path, manifest: &Manifest) -> Result<Exit, 
     Ok(Exit::Ok)
 }
 
-/// Archives are sorted by the time that they show. Files that are no archives are left out, unless they end in `.tar`
-/// or `.partial`.
-fn list_folder(out: &Out, folder: &Path) -> Result<Exit, CliError> {
-    let io = |error| CliError::io(&error);
-    let (mut found, mut refused) = (Vec::new(), Vec::new());
-    for entry in fs_err::read_dir(folder).map_err(io)? {
-        let path = entry.map_err(io)?.path();
-        if !path.is_file() {
-            continue;
-        }
-        let name = path.file_name().unwrap_or_default().to_string_lossy().into_owned();
-        if name.ends_with(PARTIAL) {
-            refused.push((name, "unfinished; delete it unless a command is still writing it".to_owned()));
-            continue;
-        }
-        let read = fs_err::File::open(&path).map_err(Into::into).and_then(Archive::open);
-        match read {
-            Ok(archive) => {
-                let bytes = fs_err::metadata(&path).map_err(io)?.len();
-                found.push((archive.manifest().source.timestamp, name, path, archive.manifest().clone(), bytes));
+/// Archives are sorted by the time that they show. Files that are no archives are left out, unless they end in `.tar`,
+/// `.age` or `.partial`.
+fn list_folder(out: &Out, repository: &Repository<'_>, files: Vec<Object>) -> Result<Exit, CliError> {
+    let Repository { storage, folder, catalog } = repository;
+    let names: Vec<Name> = catalog.archives().map(|stored| stored.name).collect();
+    let mut records: BTreeMap<Name, Option<Record>> =
+        names.iter().copied().zip(storage.records(folder, &names)?).collect();
+    let restorable = catalog.restorable();
+    let mut found = Vec::new();
+    let mut refused = Vec::new();
+    for file in files {
+        let dated = Name::parse(&file.name);
+        if file.name.ends_with(PARTIAL) {
+            refused.push((file.name, "unfinished; delete it unless a command is still writing it".to_owned()));
+        } else if dated.is_some_and(|name| !restorable.contains_key(&name.time_ms)) {
+            refused.push((file.name, "a backup that it depends on is missing".to_owned()));
+        } else if let Some(record) = dated.and_then(|name| records.remove(&name).flatten()) {
+            found.push((file, record));
+        } else if dated.is_some() || !Name::is_of_repository(&file.name) {
+            match storage.open(&folder.join(&file.name)) {
+                Ok(archive) => found.push((file, record_of(&archive))),
+                Err(error) if file.name.ends_with(".tar") || file.name.ends_with(".age") => {
+                    refused.push((file.name, error.why));
+                }
+                Err(_) => {}
             }
-            Err(error) if name.ends_with(".tar") => refused.push((name, error.to_string())),
-            Err(_) => {}
         }
     }
-    found.sort_by(|a, b| (a.0, &a.1).cmp(&(b.0, &b.1)));
+    found.sort_by(|a, b| (a.1.timestamp, &a.0.name).cmp(&(b.1.timestamp, &b.0.name)));
     refused.sort();
     if out.json() {
-        let mut values: Vec<Value> = found.iter().map(|(_, _, path, manifest, _)| summary(path, manifest)).collect();
+        let mut values: Vec<Value> =
+            found.iter().map(|(file, record)| summary(&folder.join(&file.name), record)).collect();
         values.extend(
             refused
                 .iter()
@@ -124,14 +161,15 @@ fn list_folder(out: &Out, folder: &Path) -> Result<Exit, CliError> {
     }
     let header = ["FILE", "TIME", "CLUSTER", "CONTAINERS", "DOCUMENTS", "SIZE", "KIND", "BASE"];
     let mut rows = vec![header.map(str::to_owned).to_vec()];
-    rows.extend(found.into_iter().map(|(_, name, _, manifest, bytes)| {
-        let (containers, documents) = (manifest.containers.len().to_string(), manifest.documents().to_string());
-        let (kind, base) = manifest.since.map_or(("full", "-".to_owned()), |since| ("incremental", since.time));
-        let size = ByteSize(bytes).to_string();
-        vec![name, manifest.source.time, manifest.source.cluster_id, containers, documents, size, kind.to_owned(), base]
+    rows.extend(found.into_iter().map(|(file, record)| {
+        let counts = [record.containers.len() as u64, record.documents()].map(|count| count.to_string());
+        let [containers, documents] = counts;
+        let (kind, base) = record.base_time.map_or(("full", "-".to_owned()), |time| ("incremental", time));
+        let size = ByteSize(file.bytes).to_string();
+        vec![file.name, record.time, record.cluster_id, containers, documents, size, kind.to_owned(), base]
     }));
     out.text(&table(&rows))?;
-    refused.iter().for_each(|(name, why)| out.note(&format!("{name}: {why}")));
+    refused.iter().for_each(|(name, why)| out.note(&format!("{}: {why}", shown(name))));
     Ok(Exit::Ok)
 }
 
@@ -143,8 +181,8 @@ mod tests {
     fn an_incremental_backup_shows_the_time_of_its_base() {
         let [full, changes] = ["format-1.tar", "format-1-changes.tar"].map(|name| {
             let file = Path::new(env!("CARGO_MANIFEST_DIR")).join("../backup/golden").join(name);
-            let archive = open(&file).unwrap();
-            summary(&file, archive.manifest())
+            let archive = Archive::open(Input::new(fs_err::File::open(&file).unwrap())).unwrap();
+            summary(&file, &record_of(&archive))
         });
         assert_eq!((&full["incremental"], &full["baseTime"]), (&json!(false), &Value::Null));
         assert_eq!((&changes["incremental"], &changes["baseTime"]), (&json!(true), &full["time"]));

@@ -2,7 +2,11 @@
 
 use crate::error::CliError;
 use crate::exit::Exit;
+use std::sync::atomic::{AtomicBool, Ordering};
 use tokio::signal::unix::{SignalKind, signal};
+
+/// Ends a request to a bucket, which blocks the work and so cannot be dropped with it.
+pub(super) static INTERRUPTED: AtomicBool = AtomicBool::new(false);
 
 /// Runs the work. Ctrl-C, SIGTERM, or the end of its terminal drops the work, and returns an error that has yet to say
 /// what to do next. Under `nohup`, the work outlives its terminal.
@@ -18,12 +22,26 @@ pub(crate) async fn unless_interrupted<T>(work: impl Future<Output = Result<T, C
     };
     let mut interrupt = signal(SignalKind::interrupt()).map_err(io)?;
     let mut terminate = signal(SignalKind::terminate()).map_err(io)?;
-    tokio::select! {
-        done = work => done,
-        _ = interrupt.recv() => Err(CliError::new(Exit::Interrupted, "the command was interrupted")),
-        _ = terminate.recv() => Err(CliError::new(Exit::Interrupted, "the command was terminated")),
-        _ = hung_up => Err(CliError::new(Exit::Interrupted, "the terminal was closed")),
-    }
+    let mut signalled = tokio::spawn(async move {
+        let why = tokio::select! {
+            _ = interrupt.recv() => "the command was interrupted",
+            _ = terminate.recv() => "the command was terminated",
+            _ = hung_up => "the terminal was closed",
+        };
+        INTERRUPTED.store(true, Ordering::Relaxed);
+        why
+    });
+    let why = tokio::select! {
+        done = work => match done {
+            Err(_) if INTERRUPTED.load(Ordering::Relaxed) => signalled.await,
+            done => {
+                signalled.abort();
+                return done;
+            }
+        },
+        why = &mut signalled => why,
+    };
+    Err(CliError::new(Exit::Interrupted, why.unwrap_or("the command was interrupted")))
 }
 
 /// Whether this process ignores SIGHUP. It reads `/proc`, because `sigaction` needs unsafe code.

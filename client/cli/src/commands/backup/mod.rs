@@ -1,13 +1,21 @@
-//! `backup`: writes the documents of a cluster to one archive, as they are at one moment, and looks at archives.
+//! `backup`: writes the documents of a cluster to an archive, as they are at one moment, and looks at archives.
 //!
 //! | file | what |
 //! |---|---|
+//! | `single` | `--to`: one archive |
+//! | `schedule` | `--repository`: the backup that is due, and retention |
 //! | `take` | chooses the moment and the containers, and writes the archive |
+//! | `changes` | what has changed since the base, from the change feed |
 //! | `pass` | adds to an archive what it lacks of each container |
+//! | `summary` | reports a finished backup |
 //! | `download` | reads documents in bounded memory; also for `restore` |
+//! | `storage` | files and objects in buckets |
+//! | `repository` | finds and opens the backups of a repository |
+//! | `origin` | what `restore`, `restore-node` and `verify` read |
 //! | `pipes` | standard output and standard input; also for `restore` |
 //! | `new_file` | a file that appears when it is whole, and not before |
 //! | `overwrite` | whether an existing backup may be replaced |
+//! | `keys` | the keys of encrypted archives |
 //! | `secrets` | users, roles and keys; also for `restore` |
 //! | `inspect` | `backup ls` and `backup verify` |
 //! | `containers` | which containers there are; also for `restore` |
@@ -17,16 +25,24 @@
 
 pub(crate) mod batches;
 pub(crate) mod calls;
+mod changes;
 pub(crate) mod containers;
 pub(crate) mod download;
-pub(crate) mod inspect;
+mod inspect;
 pub(crate) mod interruption;
+mod keys;
 mod new_file;
+pub(crate) mod origin;
 mod overwrite;
 mod pass;
 pub(crate) mod pipes;
 pub(crate) mod progress;
+mod repository;
+mod schedule;
 pub(crate) mod secrets;
+mod single;
+pub(crate) mod storage;
+mod summary;
 mod take;
 
 use crate::command::Command;
@@ -34,30 +50,58 @@ use crate::error::CliError;
 use crate::exit::Exit;
 use crate::global::Global;
 use crate::values::{duration, moment};
-use phoenixmldb_backup::{Archive, BackupError};
+use interruption::unless_interrupted;
+use keys::IdentityFlags;
+use origin::OriginFlags;
+use phoenixmldb_backup::{BackupError, Secrets};
 use phoenixmldb_types::ContainerName;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::time::Duration;
+use storage::{Storage, shown};
+use tokio::time::Instant;
 
-/// Write a consistent snapshot of all documents to a file
+/// Write a consistent snapshot of all documents to a file, a bucket or a repository
 #[derive(clap::Parser)]
 #[command(
     subcommand_negates_reqs = true,
     after_help = "\
 Examples:
   phoenixmldb-cluster backup --to backup.tar --overwrite
+  phoenixmldb-cluster backup --repository backups --keep 7d
   phoenixmldb-cluster backup --to orders.tar --container orders --at 2026-01-31T12:00:00Z
   phoenixmldb-cluster backup --to all.tar --with-secrets --passphrase-file password.txt
-  phoenixmldb-cluster backup verify backup.tar"
+  phoenixmldb-cluster backup verify backup.tar
+
+Wherever a backup or a repository is expected, s3://BUCKET/PATH works too. It
+uses AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY, AWS_REGION and AWS_ENDPOINT_URL."
 )]
 pub(crate) struct Backup {
     #[command(subcommand)]
     look: Option<Look>,
-    /// Backup file to write, or - for standard output
-    #[arg(long, value_name = "FILE", required = true)]
+    /// Backup file or S3 object to write, or - for standard output
+    #[arg(long, value_name = "FILE", required_unless_present = "repository")]
     to: Option<PathBuf>,
+    /// Directory or S3 prefix to which a dated backup is added, full or incremental as needed
+    #[arg(long, value_name = "LOCATION", conflicts_with_all = ["to", "at", "since", "overwrite"])]
+    repository: Option<PathBuf>,
+    #[command(flatten)]
+    retention: Retention,
     #[command(flatten)]
     what: What,
+}
+
+/// Which backups a repository gets and keeps.
+#[derive(clap::Args)]
+struct Retention {
+    /// Delete the repository's backups that are not needed to restore this period, such as 7d [default: keep all]
+    #[arg(long, value_name = "PERIOD", value_parser = duration, conflicts_with = "to")]
+    keep: Option<Duration>,
+    /// Time after which the repository gets another full backup [default: 24h]
+    #[arg(long, value_name = "PERIOD", value_parser = duration, conflicts_with = "to")]
+    full_every: Option<Duration>,
+    /// Add a full backup to the repository now
+    #[arg(long, conflicts_with = "to")]
+    full: bool,
 }
 
 /// What is backed up, and what may happen to the file.
@@ -78,8 +122,16 @@ struct What {
     /// Replace an existing file once the new backup is complete, unless it is a backup of another cluster
     #[arg(long)]
     overwrite: bool,
+    /// Encrypt the backup to this public age key, or to the keys in this file; repeatable
+    #[arg(long, value_name = "KEY")]
+    encrypt_to: Vec<String>,
+    #[command(flatten)]
+    identities: IdentityFlags,
     #[command(flatten)]
     secrets: secrets::SecretFlags,
+    /// The users that these flags ask for, once they have been fetched.
+    #[arg(skip)]
+    sealed_secrets: Option<Secrets>,
     /// Maximum time spent reading at one timestamp [default: as long as the cluster retains its versions]
     #[arg(long, hide = true, value_parser = duration)]
     round: Option<Duration>,
@@ -93,13 +145,15 @@ Examples:
   phoenixmldb-cluster backup verify backup.tar
   phoenixmldb-cluster backup verify backup.tar --json")]
     Verify {
-        /// Backup file, or - for standard input
+        /// Backup file or repository, or - for standard input
         file: PathBuf,
-        /// Full backup that an incremental backup is based on
-        #[arg(long, value_name = "FILE")]
-        base: Option<PathBuf>,
+        #[command(flatten)]
+        origin: OriginFlags,
+        /// Check the stored checksum of every backup in a repository, which needs no key
+        #[arg(long, conflicts_with_all = ["base", "at"])]
+        all: bool,
     },
-    /// List the backups in a directory, or the containers in a backup
+    /// List the backups in a directory or repository, or the containers in a backup
     #[command(
         alias = "list",
         after_help = "\
@@ -108,51 +162,87 @@ Examples:
   phoenixmldb-cluster backup ls backup.tar"
     )]
     Ls {
-        /// Directory or backup file
+        /// Directory, S3 prefix or backup file
         path: PathBuf,
+        #[command(flatten)]
+        identities: IdentityFlags,
+    },
+    /// Create a key for encrypted backups, and print its public key
+    #[command(after_help = "\
+Examples:
+  phoenixmldb-cluster backup keygen backup.key")]
+    Keygen {
+        /// New file for the secret key
+        file: PathBuf,
     },
 }
 
 impl Command for Backup {
     fn aim(&self) -> String {
-        match &self.look {
-            Some(Look::Verify { file, .. }) => format!("verify {}", file.display()),
-            Some(Look::Ls { path }) => format!("list {}", path.display()),
-            None => format!("back up to {}", self.to.as_deref().unwrap_or(Path::new("a file")).display()),
+        match (&self.look, self.to.as_ref().or(self.repository.as_ref())) {
+            (Some(Look::Verify { file, .. }), _) => format!("verify {}", shown(file)),
+            (Some(Look::Ls { path, .. }), _) => format!("list {}", shown(path)),
+            (Some(Look::Keygen { file }), _) => format!("create {}", shown(file)),
+            (None, Some(to)) => format!("back up to {}", shown(to)),
+            (None, None) => "back up".to_owned(),
         }
     }
 
-    async fn run(self, global: Global) -> Result<Exit, CliError> {
-        match (self.look, self.to) {
-            (Some(Look::Verify { file, base }), None) => inspect::verify(&global.out()?, &file, base.as_deref()),
-            (Some(Look::Ls { path }), None) => inspect::list(&global.out()?, &path),
-            (None, Some(to)) => take::run(&global, &to, self.what).await,
-            (Some(_), Some(_)) => Err(CliError::usage("--to applies only when taking a backup, not to verify or ls")),
-            (None, None) => Err(CliError::usage("--to is required")),
+    async fn run(mut self, global: Global) -> Result<Exit, CliError> {
+        let out = global.out()?;
+        match self.look.take() {
+            None => Box::pin(self.take(&global)).await,
+            Some(_) if self.to.is_some() || self.repository.is_some() => {
+                Err(CliError::usage("--to and --repository apply only when taking a backup, not to verify or ls"))
+            }
+            Some(Look::Verify { file, origin, all }) => {
+                let verify = if all { inspect::verify_all } else { inspect::verify };
+                verify(&out, &Storage::new(&global, &origin.identities)?, &file, &origin)
+            }
+            Some(Look::Ls { path, identities }) => inspect::list(&out, &Storage::new(&global, &identities)?, &path),
+            Some(Look::Keygen { file }) => keys::generate(&out, &file),
         }
+    }
+}
+
+impl Backup {
+    async fn take(self, global: &Global) -> Result<Exit, CliError> {
+        let Self { to, repository, retention, mut what, .. } = self;
+        let out = global.out()?;
+        let client = global.client()?;
+        let begun = Instant::now();
+        let storage = Storage::new(global, &what.identities)?;
+        // What may read standard input comes first, while Ctrl-C still ends the process at once.
+        pipes::check_one_input(&[what.since.as_deref(), what.secrets.passphrase_file()])?;
+        let since = to.as_deref().zip(what.since.as_deref());
+        let base = since.map(|(to, since)| single::open_base(&storage, to, since)).transpose()?;
+        what.sealed_secrets = what.secrets.take(global, &client).await?;
+        let taken = unless_interrupted(Box::pin(async {
+            match (&to, &repository) {
+                (Some(to), _) => single::run(global, &storage, to, base, &what).await,
+                (None, Some(folder)) => schedule::run(global, &storage, folder, &what, &retention).await,
+                (None, None) => Err(CliError::usage("--to or --repository is required")),
+            }
+        }));
+        let taken = taken.await.map_err(|error| match error.exit {
+            Exit::Interrupted if to.as_deref().is_some_and(pipes::is_dash) => {
+                error.next("the output is incomplete; discard it and run the command again")
+            }
+            Exit::Interrupted => error.next("the partial backup was removed; run the command again"),
+            Exit::Unhealthy | Exit::Timeout if !what.stale => {
+                error.next("phoenixmldb-cluster status; if the other nodes are permanently lost, add --stale")
+            }
+            _ => error,
+        })?;
+        summary::record(&out, &client, &what, &taken.written).await;
+        summary::tell(&out, taken, begun.elapsed())
     }
 }
 
 /// The error for an archive that cannot be written or used.
 pub(crate) fn refused(error: BackupError) -> CliError {
-    let next = error.help();
-    CliError::new(Exit::Failed, error.to_string()).next(next)
-}
-
-/// Opens an archive, on its base if there is one.
-pub(crate) fn open_on(file: &Path, base: Option<&Path>) -> Result<Archive<fs_err::File>, CliError> {
-    pipes::check_one_input(&[Some(file), base])?;
-    let (archive, base) = (open(file)?, base.map(open).transpose()?);
-    match base {
-        Some(base) => archive.on(base).map_err(refused),
-        None => Ok(archive),
+    match &error {
+        BackupError::Io(error) => CliError::io(error),
+        _ => CliError::new(Exit::Failed, error.to_string()).next(error.help()),
     }
-}
-
-pub(crate) fn open(file: &Path) -> Result<Archive<fs_err::File>, CliError> {
-    if file.is_dir() && !pipes::is_dash(file) {
-        let next = format!("phoenixmldb-cluster backup ls {}", crate::output::quoted(&file.display().to_string()));
-        return Err(CliError::new(Exit::Failed, format!("{} is a directory", file.display())).next(next));
-    }
-    Archive::open(pipes::open_seekable(file)?).map_err(refused)
 }

@@ -83,7 +83,7 @@ impl NewFile {
     }
 
     /// Removes what a killed process has left. Error: the process lives.
-    fn remove_abandoned(partial: &Path) -> Result<(), CliError> {
+    pub(super) fn remove_abandoned(partial: &Path) -> Result<(), CliError> {
         let io = |error| CliError::io(&error);
         check_name(partial, true)?;
         let is_file = fs_err::symlink_metadata(partial).map_err(io)?.is_file();

@@ -5,10 +5,9 @@
 
 use crate::error::CliError;
 use crate::exit::Exit;
-use phoenixmldb_backup::{Archive, BackupError, Manifest};
+use phoenixmldb_backup::{Archive, BackupError, Input, Manifest};
 use phoenixmldb_client::admin_v1::ClusterSnapshot;
 use phoenixmldb_status::format::plural;
-use std::io::ErrorKind;
 use std::path::Path;
 
 const KEEP_IT: &str = "move the file away if you no longer need it there, or choose another name for --to";
@@ -28,17 +27,21 @@ pub(super) fn unfinished_restores(cluster: &ClusterSnapshot) -> Option<String> {
 
 impl<'a> Existing<'a> {
     /// `None`: the path holds nothing that could be restored. Error: it may hold a backup, but cannot be examined.
-    pub(super) fn read(path: &'a Path) -> Result<Option<Self>, CliError> {
-        // Opening a pipe would block.
-        if !path.is_file() {
-            return Ok(None);
-        }
-        match fs_err::File::open(path).map_err(BackupError::from).and_then(Archive::open) {
+    pub(super) fn of(
+        path: &'a Path,
+        opened: Result<Result<Archive<Input>, BackupError>, CliError>,
+    ) -> Result<Option<Self>, CliError> {
+        let unchecked = |why: &str, next: &str| {
+            let why = format!("{} is not replaced, because its origin cannot be checked: {why}", path.display());
+            CliError::new(Exit::Refused, why).next(next)
+        };
+        match opened.map_err(|error| unchecked(&error.why, KEEP_IT))? {
             Ok(archive) => Ok(Some(Self { path, manifest: archive.manifest().clone() })),
-            Err(BackupError::Io(error)) if error.kind() == ErrorKind::NotFound => Ok(None),
             Err(error @ (BackupError::Io(_) | BackupError::Newer { .. })) => {
-                let why = format!("{} is not replaced, because its origin cannot be checked: {error}", path.display());
-                Err(CliError::new(Exit::Refused, why).next(KEEP_IT))
+                Err(unchecked(&error.to_string(), KEEP_IT))
+            }
+            Err(error @ (BackupError::Encrypted | BackupError::WrongKey)) => {
+                Err(unchecked(&error.to_string(), "pass its key with --identity FILE, or use --repository"))
             }
             Err(
                 BackupError::NotBackup(_)
@@ -48,6 +51,8 @@ impl<'a> Existing<'a> {
                 | BackupError::Base { .. }
                 | BackupError::Order { .. }
                 | BackupError::Passphrase
+                | BackupError::PublicKey(_)
+                | BackupError::SecretKey
                 | BackupError::Foreign { .. },
             ) => Ok(None),
         }
@@ -88,10 +93,14 @@ mod tests {
     use super::*;
     use phoenixmldb_client::admin_v1::Problem;
 
+    fn read(path: &Path) -> Result<Option<Existing<'_>>, CliError> {
+        Existing::of(path, Ok(Archive::open(Input::new(fs_err::File::open(path).unwrap()))))
+    }
+
     #[test]
     fn only_a_complete_state_of_the_same_cluster_replaces_a_backup() {
         let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../backup/golden/format-1.tar");
-        let existing = Existing::read(&path).unwrap().unwrap();
+        let existing = read(&path).unwrap().unwrap();
         let source = &existing.manifest.source;
         let same = ClusterSnapshot {
             cluster_id: source.cluster_id.clone(),
@@ -114,11 +123,10 @@ mod tests {
     fn a_file_that_cannot_be_restored_is_not_protected() {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("daily.tar");
-        assert!(Existing::read(&path).unwrap().is_none());
         let whole = std::fs::read(Path::new(env!("CARGO_MANIFEST_DIR")).join("../backup/golden/format-1.tar")).unwrap();
         for content in [&b""[..], b"text", &whole[..700]] {
             std::fs::write(&path, content).unwrap();
-            assert!(Existing::read(&path).unwrap().is_none(), "{} bytes", content.len());
+            assert!(read(&path).unwrap().is_none(), "{} bytes", content.len());
         }
     }
 }

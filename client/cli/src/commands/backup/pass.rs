@@ -14,16 +14,17 @@
 
 use super::batches::{Batch, BatchReader, RESPONSE_BYTES_MAX, received_bytes};
 use super::calls::{Calls, READS_MAX};
-use super::containers::known;
+use super::changes::{Changes, ContainerChanges};
+use super::containers::{known, new_timestamp};
 use super::download::{MESSAGE_DOCUMENT_BYTES_MAX, in_chunks, message_bytes_max};
 use super::progress::Progress;
 use super::refused;
 use crate::error::CliError;
 use crate::exit::Exit;
-use phoenixmldb_backup::{BackupError, Container, Document, Earlier, Version, Writer};
+use phoenixmldb_backup::{BackupError, Container, Document, Earlier, Input, Version, Writer};
 use phoenixmldb_client::documents::{ListOptions, ReadOptions};
-use phoenixmldb_client::v1::{Consistency, DocumentInfo, GetDocumentResponse};
-use phoenixmldb_client::{Client, ClientError, Code, TransactionOptions};
+use phoenixmldb_client::v1::{ChangeKind, Consistency, DocumentInfo, GetDocumentResponse};
+use phoenixmldb_client::{Client, ClientError, Code};
 use phoenixmldb_types::DocumentName;
 use std::collections::VecDeque;
 use std::io::Write;
@@ -46,8 +47,10 @@ pub(super) struct Pass<'a, 'o, W: Write> {
     pub(super) renew_after: Option<Duration>,
     /// The pass has read at more than one timestamp.
     pub(super) is_mixed: bool,
+    /// Containers whose changes are known, so that they need no listing.
+    pub(super) changes: &'a Changes,
     pub(super) writer: &'a mut Writer<W>,
-    pub(super) earlier: &'a mut Earlier<fs_err::File>,
+    pub(super) earlier: &'a mut Earlier<Input>,
     pub(super) progress: &'a mut Progress<'o>,
 }
 
@@ -108,19 +111,14 @@ struct Listing {
     has_ended: bool,
 }
 
-/// A new timestamp. The start of a transaction sees everything that was acknowledged before.
-pub(super) async fn new_timestamp(client: &Client) -> Result<u64, CliError> {
-    let txn = client.begin(TransactionOptions { read_only: true, ..TransactionOptions::default() }).await?;
-    let timestamp = txn.info().start_timestamp;
-    // The transaction holds no locks, and expires if the rollback fails.
-    drop(txn.rollback().await);
-    Ok(timestamp)
-}
-
 impl<W: Write> Pass<'_, '_, W> {
     /// Adds what has changed in a container. Error: one of its documents cannot be read at all.
     pub(super) async fn copy(&mut self, container: &Container) -> Result<End, CliError> {
-        let end = match Box::pin(self.changes(container)).await {
+        let copied = match self.changes.get(&container.id) {
+            Some(changes) => Box::pin(self.known_changes(container, changes)).await,
+            None => Box::pin(self.listed_changes(container)).await,
+        };
+        let end = match copied {
             Ok(end) => end,
             Err(Unread::Deleted) => End::Deleted,
             Err(Unread::Late(error) | Unread::Missing(error) | Unread::Failed(error)) => return Err(error),
@@ -137,7 +135,35 @@ impl<W: Write> Pass<'_, '_, W> {
         }
     }
 
-    async fn changes(&mut self, container: &Container) -> Result<End, Unread> {
+    async fn known_changes(&mut self, container: &Container, changes: &ContainerChanges) -> Result<End, Unread> {
+        let reader = BatchReader::new(self.client);
+        self.writer.begin(container.clone())?;
+        let mut calls = Calls::new(READS_MAX);
+        let mut open = Batch::default();
+        for last in changes.last.values() {
+            let change = match last.kind() {
+                ChangeKind::Delete => Change::Gone(parse(&last.name)?),
+                ChangeKind::Put | ChangeKind::Unspecified => Change::New(DocumentInfo {
+                    container: container.name.to_string(),
+                    name: last.name.clone(),
+                    version: last.version,
+                    modified_ms: last.modified_ms,
+                    bytes: last.bytes,
+                    ..DocumentInfo::default()
+                }),
+            };
+            if let Some(batch) = open.push(change, last.bytes, &reader) {
+                self.start(&mut calls, &reader, batch).await?;
+            }
+        }
+        if let Some(batch) = open.take() {
+            self.start(&mut calls, &reader, batch).await?;
+        }
+        while self.write_oldest(&mut calls).await? {}
+        Ok(End::Whole { documents: changes.totals.documents, bytes: changes.totals.bytes })
+    }
+
+    async fn listed_changes(&mut self, container: &Container) -> Result<End, Unread> {
         let reader = BatchReader::new(self.client);
         self.writer.begin(container.clone())?;
         let mut known = self.earlier.begin(container.id).peekable();
@@ -368,7 +394,8 @@ fn line(info: &DocumentInfo, got: GetDocumentResponse) -> Result<Document, CliEr
     let head = Document {
         name: parse(&info.name)?,
         version: info.version,
-        created_ms: info.created_ms,
+        // The change feed does not have it.
+        created_ms: got.document.as_ref().map_or(info.created_ms, |read| read.created_ms),
         modified_ms: info.modified_ms,
         metadata: got.metadata.unwrap_or_default().values,
         // Not that of the listing: a pass that mixes snapshots may have read a later version.

@@ -2,7 +2,7 @@
 
 use crate::error::CliError;
 use fs_err::File;
-use std::io::{self, IsTerminal, Write};
+use std::io::{self, IsTerminal};
 use std::os::fd::AsFd;
 use std::os::unix::fs::FileTypeExt;
 use std::path::Path;
@@ -53,22 +53,4 @@ pub(super) fn open_seekable(path: &Path) -> Result<File, CliError> {
         CliError { why, ..failed(error) }.next("set TMPDIR to a directory with room for the whole backup")
     })?;
     Ok(File::from_parts(copy, path))
-}
-
-/// Counts what is written, because a pipe has no size.
-pub(super) struct Counted<W> {
-    pub(super) out: W,
-    pub(super) bytes: u64,
-}
-
-impl<W: Write> Write for Counted<W> {
-    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        let written = self.out.write(bytes)?;
-        self.bytes += written as u64;
-        Ok(written)
-    }
-
-    fn flush(&mut self) -> io::Result<()> {
-        self.out.flush()
-    }
 }

@@ -10,195 +10,118 @@
 //! or not at all. The cluster keeps old versions for 20 minutes by default. When that is too short, a new timestamp is
 //! chosen and the pass continues. Further passes read only what has changed, until one needs a single timestamp.
 
-use super::containers::{described, known};
-use super::interruption::unless_interrupted;
-use super::new_file::NewFile;
-use super::overwrite::{Existing, unfinished_restores};
-use super::pass::{End, Pass, new_timestamp};
-use super::pipes::{Counted, check_one_input, is_dash, standard_output};
+use super::changes::Changes;
+use super::containers::{chosen, known, new_timestamp};
+use super::overwrite::Existing;
+use super::pass::{End, Pass};
 use super::progress::Progress;
-use super::{What, open, refused};
+use super::storage::Destination;
+use super::{What, refused};
 use crate::commands::import::patient;
 use crate::error::CliError;
 use crate::exit::Exit;
-use crate::global::Global;
-use crate::output::{Out, complain, document};
+use crate::output::Out;
 use crate::time_of_day::check_clocks;
+use phoenixmldb_backup::encryption::Recipients;
 use phoenixmldb_backup::limits::LAYERS_MAX;
 use phoenixmldb_backup::manifest::{Node, Shard};
-use phoenixmldb_backup::{Archive, Container, Earlier, Manifest, Secrets, Since, Source, Writer};
+use phoenixmldb_backup::repository::Record;
+use phoenixmldb_backup::{Archive, Container, Earlier, Input, Manifest, Measured, Source, Writer};
 use phoenixmldb_client::Client;
-use phoenixmldb_client::admin_v1::{ClusterSnapshot, ContainerView, LastBackup, NodeView, ShardView};
+use phoenixmldb_client::admin_v1::{ClusterSnapshot, NodeView, ShardView};
 use phoenixmldb_client::documents::ListOptions;
 use phoenixmldb_client::v1::ContainerInfo;
-use phoenixmldb_status::format::plural;
 use phoenixmldb_types::{ContainerName, Timestamp};
-use serde_json::json;
-use std::io::Write;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use tokio::time::Instant;
 
-/// Where the archive goes.
-enum Destination {
-    File(NewFile),
-    StandardOutput(fs_err::File),
+/// The moment that a backup begins with.
+pub(super) struct Snapshot {
+    /// Retries until the timeout.
+    pub(super) client: Client,
+    pub(super) at: u64,
+    /// The moment was asked for. Otherwise a backup that takes long may go on at a later one.
+    is_fixed: bool,
 }
 
-impl Destination {
-    fn open(to: &Path, may_replace: bool) -> Result<Self, CliError> {
-        if is_dash(to) {
-            return standard_output().map(Self::StandardOutput);
-        }
-        NewFile::create(to, may_replace).map(Self::File)
+impl Snapshot {
+    pub(super) async fn choose(client: &Client, what: &What) -> Result<Self, CliError> {
+        let client = patient(client).await?;
+        check_clocks(&client, what.at).await?;
+        let fixed = if what.stale { Some(last_common(&client).await?) } else { what.at };
+        let at = match fixed {
+            Some(at) => at,
+            None => new_timestamp(&client).await?,
+        };
+        Ok(Self { client, at, is_fixed: fixed.is_some() })
     }
+}
 
-    fn file(&self) -> &fs_err::File {
-        match self {
-            Self::File(new) => new.file(),
-            Self::StandardOutput(file) => file,
-        }
-    }
+/// The backup that an incremental one builds on.
+pub(super) struct Base {
+    pub(super) record: Record,
+    pub(super) method: Method,
+}
 
-    /// Where temporary files go. The system's directory may be in memory, so that of the backup is preferred.
-    fn scratch_folder(&self) -> PathBuf {
-        match self {
-            Self::File(new) => new.folder().to_owned(),
-            Self::StandardOutput(_) => std::env::temp_dir(),
-        }
-    }
+/// How the changes since the base are found.
+pub(super) enum Method {
+    Feed(Changes),
+    /// By listing all documents, and comparing their versions with those in the base.
+    Comparison(Box<Archive<Input>>),
 }
 
 /// What an archive is made of, apart from the cluster's documents.
-struct Inputs<'a> {
-    what: &'a What,
-    base: Option<Archive<fs_err::File>>,
-    secrets: Option<Secrets>,
-    scratch_folder: PathBuf,
+pub(super) struct Inputs<'a> {
+    pub(super) what: &'a What,
+    pub(super) base: Option<Base>,
+    pub(super) recipients: &'a Recipients,
     /// The backup that this one is to replace.
-    existing: Option<Existing<'a>>,
+    pub(super) existing: Option<Existing<'a>>,
 }
 
-struct Written {
-    manifest: Manifest,
+pub(super) struct Written {
+    pub(super) manifest: Manifest,
     /// The cluster as it was when the last pass began.
-    cluster: ClusterSnapshot,
+    pub(super) cluster: ClusterSnapshot,
+    pub(super) file_bytes: u64,
+    pub(super) file_sha256: String,
 }
 
-/// The backup at `to`, if the command would replace one.
-fn existing<'a>(to: &'a Path, what: &What) -> Result<Option<Existing<'a>>, CliError> {
-    if what.overwrite && !is_dash(to) { Existing::read(to) } else { Ok(None) }
+/// A backup that has been published.
+pub(super) struct Taken {
+    pub(super) path: PathBuf,
+    pub(super) written: Written,
+    /// How many backups retention has deleted; `None` outside a repository.
+    pub(super) expired: Option<usize>,
+    /// What went wrong afterwards.
+    pub(super) failure: Option<CliError>,
 }
 
-/// Error: the new backup must not replace the file. The file and the cluster are examined again, because another backup
-/// or a restore may have started in the meantime.
-async fn check_replacement(client: &Client, to: &Path, what: &What, written: &Written) -> Result<(), CliError> {
-    let Some(existing) = existing(to, what)? else { return Ok(()) };
-    existing.check_cluster(&written.cluster)?;
-    // A complete backup is not discarded merely because the cluster has just become unreachable.
-    if let Ok(cluster) = known(client, what.stale).await {
-        existing.check_cluster(&cluster)?;
-    }
-    if what.containers.is_empty() { existing.check_contents(&written.manifest) } else { Ok(()) }
-}
-
-pub(super) async fn run(global: &Global, to: &Path, what: What) -> Result<Exit, CliError> {
-    let (out, client, begun) = (global.out()?, global.client()?, Instant::now());
-    check_one_input(&[what.since.as_deref(), what.secrets.passphrase_file()])?;
-    let base = what.since.as_deref().map(open).transpose()?;
-    if let Some(since) = what.since.as_deref().filter(|since| NewFile::would_destroy(to, since)) {
-        let why = format!("this would destroy {}, the base that the incremental backup needs", since.display());
-        let next = "choose another file name for --to, or omit --since to take a full backup";
-        return Err(CliError::new(Exit::Failed, why).next(next));
-    }
-    let secrets = what.secrets.take(global, &client).await?;
-    let destination = Destination::open(to, what.overwrite)?;
-    let existing = existing(to, &what)?;
-    let inputs = Inputs { what: &what, base, secrets, scratch_folder: destination.scratch_folder(), existing };
-    let mut output = Counted { out: destination.file(), bytes: 0 };
-    let written = unless_interrupted(Box::pin(write(&out, &client, &mut output, inputs))).await;
-    let written = written.map_err(|error| match error.exit {
-        Exit::Interrupted if is_dash(to) => {
-            error.next("the output is incomplete; discard it and run the command again")
-        }
-        Exit::Interrupted => error.next("the partial backup was removed; run the command again"),
-        Exit::Unhealthy | Exit::Timeout if !what.stale => {
-            error.next("phoenixmldb-cluster status; if the other nodes are permanently lost, add --stale")
-        }
-        _ => error,
-    })?;
-    let file_bytes = output.bytes;
-    if let Destination::File(new) = destination {
-        check_replacement(&client, to, &what, &written).await?;
-        new.publish(what.overwrite)?;
-    }
-    let Written { manifest, cluster } = written;
-    if let Some(containers) = unfinished_restores(&cluster) {
-        complain(&format!(
-            "warning: the restore of {containers} is unfinished, so this backup may lack documents; keep the earlier \
-             backups\n"
-        ));
-    } else if what.containers.is_empty() && !what.stale {
-        let backup = LastBackup {
-            at_ms: Timestamp(manifest.source.timestamp).ms(),
-            documents: manifest.documents(),
-            bytes: manifest.bytes(),
-        };
-        // The backup is whole, whatever the cluster says. An older release does not know the call.
-        if let Err(error) = client.record_backup(backup).await {
-            out.note(&format!("the backup could not be recorded in the cluster: {error}"));
-        }
-    }
-    let (containers, documents, bytes) = (manifest.containers.len(), manifest.documents(), manifest.bytes());
-    if out.json() {
-        let Source { timestamp, time, .. } = manifest.source;
-        let value = json!({ "file": to.display().to_string(), "timestamp": timestamp.to_string(), "time": time, "containers": containers, "documents": documents, "bytes": bytes, "fileBytes": file_bytes });
-        if is_dash(to) {
-            complain(&format!("{}\n", document("Backup", &value)?));
-        } else {
-            out.value("Backup", &value)?;
-        }
-    } else {
-        let [size, file_size] = [bytes, file_bytes].map(bytesize::ByteSize);
-        let ms = begun.elapsed().as_millis();
-        let (documents, containers) = (plural(documents as usize, "document"), plural(containers, "container"));
-        let timestamp = manifest.source.timestamp;
-        let summary = format!(
-            "{documents} in {containers} backed up, {size} in {ms} ms; file size {file_size}; timestamp {timestamp}"
-        );
-        if is_dash(to) {
-            out.note(&summary);
-        } else {
-            out.line(&summary)?;
-        }
-    }
-    Ok(Exit::Ok)
-}
-
-async fn write(out: &Out, client: &Client, output: impl Write, inputs: Inputs<'_>) -> Result<Written, CliError> {
-    let Inputs { what, base, secrets, scratch_folder, existing } = inputs;
-    let client = &patient(client).await?;
-    check_clocks(client, what.at).await?;
-    // Without it, a backup that takes long may go on at a later moment.
-    let fixed = if what.stale { Some(last_common(client).await?) } else { what.at };
-    let mut at = match fixed {
-        Some(at) => at,
-        None => new_timestamp(client).await?,
-    };
-    let since = base.as_ref().map(|base| check_base(base, at)).transpose()?;
-    let base_cluster = base.as_ref().map(|base| base.manifest().source.incarnation.clone());
+pub(super) async fn write(
+    out: &Out,
+    snapshot: &Snapshot,
+    destination: &mut Destination,
+    inputs: Inputs<'_>,
+) -> Result<Written, CliError> {
+    let Inputs { what, base, recipients, existing } = inputs;
+    let Snapshot { ref client, mut at, is_fixed } = *snapshot;
+    let scratch_folder = destination.scratch_folder();
+    let output = recipients.wrap(Measured::new(destination)).map_err(refused)?;
     let mut writer = Writer::new(output, Timestamp(at).ms() / 1_000).with_scratch_folder(&scratch_folder);
-    if let Some(secrets) = secrets {
+    if let Some(secrets) = what.sealed_secrets.clone() {
         writer.keep(secrets);
     }
-    let mut earlier = Earlier::new(base, &scratch_folder);
+    let since = base.as_ref().map(|base| base.record.as_base());
+    let (changes, compared) = match base.map(|base| base.method) {
+        Some(Method::Feed(changes)) => (changes, None),
+        Some(Method::Comparison(archive)) => (Changes::new(), Some(*archive)),
+        None => (Changes::new(), None),
+    };
+    let mut earlier = Earlier::new(compared, &scratch_folder);
     let mut progress = Progress::new(out, "read", 0);
     for _ in 0..LAYERS_MAX {
         // After the timestamp: a container with a document from before it is listed.
         let cluster = known(client, what.stale).await?;
-        if base_cluster.as_ref().is_some_and(|base| *base != cluster.incarnation) {
-            let why = format!("the --since backup was not taken from cluster {}", cluster.cluster_id);
-            return Err(CliError::new(Exit::Failed, why).next("omit --since"));
-        }
         if let Some(existing) = &existing {
             existing.check_cluster(&cluster)?;
         }
@@ -207,17 +130,22 @@ async fn write(out: &Out, client: &Client, output: impl Write, inputs: Inputs<'_
             at,
             chosen: Instant::now(),
             is_stale: what.stale,
-            is_fixed: fixed.is_some(),
+            is_fixed: is_fixed || !changes.is_empty(),
             renew_after: what.round,
             is_mixed: false,
+            changes: &changes,
             writer: &mut writer,
             earlier: &mut earlier,
             progress: &mut progress,
         };
+        let chosen = chosen(client, &cluster, &what.containers, at).await?;
+        for name in chosen.restoring {
+            out.note(&format!("container {name} is skipped, because its restore had not finished"));
+        }
         let mut containers = Vec::new();
-        for info in chosen(client, &cluster, &what.containers).await? {
+        for info in chosen.containers {
             // Only a moment that was asked for can be that early.
-            let is_later = fixed.is_some_and(|at| info.created_ms > Timestamp(at).ms());
+            let is_later = is_fixed && info.created_ms > Timestamp(at).ms();
             let mut container = settings(info)?;
             match pass.copy(&container).await? {
                 End::Whole { documents: 0, .. } if is_later => {}
@@ -230,13 +158,14 @@ async fn write(out: &Out, client: &Client, output: impl Write, inputs: Inputs<'_
                 }
             }
         }
-        if fixed.is_some() && containers.is_empty() {
+        if is_fixed && containers.is_empty() {
             let why = format!("no container existed at {}", time(at));
             return Err(CliError::new(Exit::Failed, why).next("choose a later time, or omit --at"));
         }
         if !pass.is_mixed {
-            let (_, manifest) = writer.finish(source(&cluster, at), since, containers).map_err(refused)?;
-            return Ok(Written { manifest, cluster });
+            let (output, manifest) = writer.finish(source(&cluster, at), since, containers).map_err(refused)?;
+            let stored = output.finish().map_err(refused)?;
+            return Ok(Written { manifest, cluster, file_bytes: stored.bytes(), file_sha256: stored.sha256() });
         }
         at = new_timestamp(client).await?;
         out.note("the snapshot is no longer retained; reading what has changed since the backup began");
@@ -255,17 +184,6 @@ async fn last_common(client: &Client) -> Result<u64, CliError> {
     Ok(read.map_or(0, |read| read.read_timestamp))
 }
 
-/// What the new backup says of its base. Errors: the base has only changes itself, or is newer.
-fn check_base(base: &Archive<fs_err::File>, at: u64) -> Result<Since, CliError> {
-    base.complete().map_err(|error| refused(error).next("pass a full backup to --since"))?;
-    let source = &base.manifest().source;
-    if source.timestamp > at {
-        let why = format!("the --since backup is newer than the requested snapshot: {}", source.time);
-        return Err(CliError::new(Exit::Failed, why).next("choose an earlier backup"));
-    }
-    Ok(Since { time: source.time.clone(), sha256: base.sha256().to_owned() })
-}
-
 fn source(cluster: &ClusterSnapshot, timestamp: u64) -> Source {
     let node = |node: &NodeView| Node { name: node.name.clone(), release: node.version.clone() };
     let shard = |shard: &ShardView| Shard { id: shard.id, position: shard.commit_index, epoch: shard.epoch };
@@ -281,27 +199,9 @@ fn source(cluster: &ClusterSnapshot, timestamp: u64) -> Source {
 }
 
 /// The time of a timestamp, in UTC.
-fn time(timestamp: u64) -> String {
+pub(super) fn time(timestamp: u64) -> String {
     let ms = i64::try_from(Timestamp(timestamp).ms()).unwrap_or(i64::MAX);
     jiff::Timestamp::from_millisecond(ms).map_or_else(|_| format!("{ms} ms"), |time| time.to_string())
-}
-
-/// The containers to back up, sorted by name. Error: one that was asked for does not exist.
-async fn chosen(
-    client: &Client,
-    cluster: &ClusterSnapshot,
-    wanted: &[ContainerName],
-) -> Result<Vec<ContainerInfo>, CliError> {
-    let exists = |name: &&ContainerName| cluster.containers.iter().any(|known| known.name == name.as_str());
-    if let Some(name) = wanted.iter().find(|name| !exists(name)) {
-        let why = format!("container {name} does not exist");
-        return Err(CliError::new(Exit::Failed, why).next("phoenixmldb-cluster container ls"));
-    }
-    let is_wanted = |known: &&ContainerView| wanted.is_empty() || wanted.iter().any(|name| name.as_str() == known.name);
-    let chosen: Vec<&ContainerView> = cluster.containers.iter().filter(is_wanted).collect();
-    let mut found = described(client, &chosen).await?;
-    found.sort_by(|a, b| a.name.cmp(&b.name));
-    Ok(found)
 }
 
 /// What a new container needs to be like this one.

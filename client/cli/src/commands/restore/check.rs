@@ -1,5 +1,5 @@
 //! Reads everything that is to be restored, before anything is written. Documents that are in the cluster already have
-//! to be equal to those of the backup.
+//! to be equal to those of the backup, unless their container is hidden, so that only the restore can have stored them.
 
 use super::targets::{Target, in_use, occupied};
 use crate::commands::backup::calls::{Calls, READS_MAX};
@@ -26,6 +26,9 @@ pub(super) async fn run<R: Read + Seek>(
         target.there = count_there(client, archive, target, progress).await?;
         if target.exists {
             let documents = client.get_container(target.name.as_str()).await?.documents;
+            if target.is_hidden {
+                target.there = documents.min(archive.manifest().containers[target.place].documents);
+            }
             if documents > target.there {
                 let how = format!("with {} not in the backup", plural((documents - target.there) as usize, "document"));
                 return Err(occupied(&target.name, &how));
@@ -47,7 +50,7 @@ async fn count_there<R: Read + Seek>(
         let entry = entry.map_err(refused)?;
         let bytes = entry.content.bytes();
         progress.add(bytes);
-        if !target.exists {
+        if !target.exists || target.is_hidden {
             // Lets an interruption be noticed.
             tokio::task::yield_now().await;
             continue;

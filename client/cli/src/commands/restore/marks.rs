@@ -1,6 +1,7 @@
-//! Marks the containers of a restore until it has finished, so that an interrupted one is visible and can be resumed.
+//! Marks the containers of a restore until it has finished, which hides their documents and lets it be resumed.
 
 use super::targets::Target;
+use crate::commands::backup::containers::new_timestamp;
 use crate::error::{CliError, needs_upgrade};
 use crate::exit::Exit;
 use crate::output::Out;
@@ -28,7 +29,15 @@ pub(super) async fn begin<R: Read + Seek>(
     if targets.is_empty() {
         return Ok(false);
     }
-    match client.mark_restore(request(archive, targets, false)).await {
+    let mark = request(archive, targets, false);
+    let marked = match client.mark_atomic_restore(mark.clone(), 0).await {
+        Err(error) if needs_upgrade(&error) => {
+            out.note("the cluster has not been upgraded completely, so documents become visible as they are restored");
+            client.mark_restore(mark).await
+        }
+        marked => marked,
+    };
+    match marked {
         Ok(()) => Ok(true),
         Err(error) if needs_upgrade(&error) => {
             out.note(&format!(
@@ -45,11 +54,16 @@ pub(super) async fn begin<R: Read + Seek>(
     }
 }
 
+/// Removes all marks in one step, with which the containers appear.
 pub(super) async fn end<R: Read + Seek>(
     client: &Client,
     archive: &Archive<R>,
     targets: &[Target],
 ) -> Result<(), CliError> {
     let targets: Vec<&Target> = targets.iter().collect();
-    Ok(client.mark_restore(request(archive, &targets, true)).await?)
+    let mark = request(archive, &targets, true);
+    match client.mark_atomic_restore(mark.clone(), new_timestamp(client).await?).await {
+        Err(error) if needs_upgrade(&error) => Ok(client.mark_restore(mark).await?),
+        ended => Ok(ended?),
+    }
 }

@@ -8,7 +8,8 @@
 //! | `store` | stores the documents |
 //!
 //! Nothing in the cluster is ever replaced or deleted. So an interrupted restore is run again: what it has stored is
-//! equal to the backup, and is left as it is. Only containers that carry the mark of this backup are resumed.
+//! equal to the backup, and is left as it is. Only containers that carry the mark of this backup are resumed. The
+//! marks hide the documents, so all containers appear at once when the marks are removed.
 
 mod check;
 mod marks;
@@ -18,10 +19,11 @@ pub(crate) mod targets;
 use crate::command::Command;
 use crate::commands::backup::containers::settings_of;
 use crate::commands::backup::interruption::unless_interrupted;
+use crate::commands::backup::origin::OriginFlags;
 use crate::commands::backup::pipes::check_one_input;
 use crate::commands::backup::progress::Progress;
 use crate::commands::backup::secrets::SecretFlags;
-use crate::commands::backup::{open_on, refused};
+use crate::commands::backup::storage::shown;
 use crate::commands::container::apply_settings;
 use crate::commands::import::patient;
 use crate::error::CliError;
@@ -29,7 +31,7 @@ use crate::exit::Exit;
 use crate::global::Global;
 use crate::output::Out;
 use crate::table::table;
-use phoenixmldb_backup::{Archive, Manifest};
+use phoenixmldb_backup::{Archive, Input, Manifest};
 use phoenixmldb_client::Client;
 use phoenixmldb_status::format::plural;
 use phoenixmldb_types::ContainerName;
@@ -47,7 +49,7 @@ Examples:
   phoenixmldb-cluster restore --from backup.tar
   phoenixmldb-cluster restore --from backup.tar --container orders --as orders-before")]
 pub(crate) struct Restore {
-    /// Backup file, or - for standard input
+    /// Backup file, S3 object or repository, or - for standard input
     #[arg(long, value_name = "FILE")]
     from: PathBuf,
     /// Restore only this container; without this flag, the cluster must be empty
@@ -56,12 +58,14 @@ pub(crate) struct Restore {
     /// Restore the container under this name
     #[arg(long = "as", value_name = "NAME", requires = "container", value_parser = ContainerName::parse)]
     new_name: Option<ContainerName>,
-    /// Full backup that an incremental backup is based on
-    #[arg(long, value_name = "FILE")]
-    base: Option<PathBuf>,
+    #[command(flatten)]
+    origin: OriginFlags,
     /// Validate the backup and the cluster without writing anything
     #[arg(long)]
     dry_run: bool,
+    /// Finish the restore even if the cluster rejects some documents
+    #[arg(long)]
+    allow_partial: bool,
     #[command(flatten)]
     secrets: SecretFlags,
 }
@@ -69,16 +73,15 @@ pub(crate) struct Restore {
 impl Command for Restore {
     fn aim(&self) -> String {
         match &self.container {
-            Some(container) => format!("restore {container} from {}", self.from.display()),
-            None => format!("restore {}", self.from.display()),
+            Some(container) => format!("restore {container} from {}", shown(&self.from)),
+            None => format!("restore {}", shown(&self.from)),
         }
     }
 
     async fn run(self, global: Global) -> Result<Exit, CliError> {
         let (out, client, begun) = (global.out()?, global.client()?, Instant::now());
-        check_one_input(&[Some(self.from.as_path()), self.base.as_deref(), self.secrets.passphrase_file()])?;
-        let archive = open_on(&self.from, self.base.as_deref())?;
-        archive.complete().map_err(refused)?;
+        check_one_input(&[Some(self.from.as_path()), self.origin.base.as_deref(), self.secrets.passphrase_file()])?;
+        let archive = self.origin.open(&global, &self.from)?;
         let manifest = archive.manifest().clone();
         let mut targets = targets::choose(&manifest, self.container.as_ref(), self.new_name.as_ref())?;
         let users = self.secrets.open(&global, &manifest)?;
@@ -103,7 +106,7 @@ impl Command for Restore {
         let incomplete: Vec<&Target> = targets.iter().filter(|target| !target.is_complete(&manifest)).collect();
         let is_marked = marks::begin(&out, client, &archive, &incomplete).await?;
         let is_marked = is_marked || targets.iter().any(|target| target.is_marked);
-        let stored = store_all(client, &archive, &targets, is_marked, &mut progress);
+        let stored = store_all(client, &archive, &targets, is_marked, self.allow_partial, &mut progress);
         let done = unless_interrupted(Box::pin(stored)).await.map_err(|error| {
             // Some of it is stored, whatever the reason was.
             let exit = if error.exit == Exit::Interrupted { Exit::Interrupted } else { Exit::Partial };
@@ -113,6 +116,9 @@ impl Command for Restore {
                 "delete the incomplete container, then run the command again"
             })
         })?;
+        if is_marked && done.refused > 0 && !self.allow_partial {
+            out.note("the restore stays unfinished; to do without the rejected documents, add --allow-partial");
+        }
         // Last of all: from then on the cluster may want a login that this command does not have.
         let told = match &users {
             Some(users) => restore_users(&out, client, users).await?,
@@ -125,9 +131,10 @@ impl Command for Restore {
 /// Creates, fills and configures the containers, and removes their marks unless a document was rejected.
 async fn store_all(
     client: &Client,
-    archive: &Archive<fs_err::File>,
+    archive: &Archive<Input>,
     targets: &[Target],
     is_marked: bool,
+    allow_partial: bool,
     progress: &mut Progress<'_>,
 ) -> Result<Done, CliError> {
     let manifest = archive.manifest();
@@ -158,7 +165,7 @@ async fn store_all(
     for target in targets.iter().filter(|target| !target.exists || target.is_marked) {
         apply_settings(client, target.name.as_str(), settings_of(&manifest.containers[target.place])).await?;
     }
-    if is_marked && done.refused == 0 {
+    if is_marked && (done.refused == 0 || allow_partial) {
         marks::end(client, archive, targets).await?;
     }
     Ok(done)

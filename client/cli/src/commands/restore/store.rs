@@ -55,7 +55,7 @@ enum Stored {
     Refused { what: String, why: String },
 }
 
-/// Lets a request read from an archive. The reads are local and short, so they may block.
+/// Lets a request read from an archive. The reads are short, so they may block.
 struct Blocking<R>(R);
 
 impl<R: Read + Unpin> AsyncRead for Blocking<R> {
@@ -242,10 +242,10 @@ async fn store_binary<R: Read + Seek>(
     let options = PutOptions { no_overwrite: true, metadata: Some(metadata), ..PutOptions::default() };
     let stored = if bytes <= DOCUMENT_BYTES_MAX as u64 {
         let content = content.into_bytes().map_err(|error| CliError::io(&error))?;
-        client.put_binary(target.name.as_str(), name.as_str(), media_type, content, options).await
+        client.restore_binary(target.name.as_str(), name.as_str(), media_type, content, options).await
     } else {
         let open = || content.reader().map(Blocking);
-        client.put_binary_from(target.name.as_str(), name.as_str(), media_type, open, options).await
+        client.restore_binary_from(target.name.as_str(), name.as_str(), media_type, open, options).await
     };
     outcome(target, name.as_str(), bytes, stored)
 }

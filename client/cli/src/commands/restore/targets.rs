@@ -23,6 +23,8 @@ pub(crate) struct Target {
     pub(super) exists: bool,
     /// The cluster marks it as an unfinished restore of this backup.
     pub(super) is_marked: bool,
+    /// Nothing but that restore has been able to use it.
+    pub(super) is_hidden: bool,
     /// So many of its documents are in the cluster already.
     pub(super) there: u64,
 }
@@ -30,7 +32,7 @@ pub(crate) struct Target {
 impl Target {
     /// A container that the cluster has, for the one at this place in the manifest.
     pub(crate) const fn existing(place: usize, name: ContainerName) -> Self {
-        Self { place, name, exists: true, is_marked: false, there: 0 }
+        Self { place, name, exists: true, is_marked: false, is_hidden: false, there: 0 }
     }
 
     /// Whether the cluster has the container with all documents of the backup.
@@ -105,9 +107,14 @@ pub(super) async fn find<R: Read + Seek>(
         }
         if let Some(other) = found.unfinished_restore.as_ref().filter(|restore| restore.backup != archive.sha256()) {
             let how = format!("with an unfinished restore of another backup, that of {}", other.backup_time);
-            return Err(occupied(&target.name, &how));
+            let next = format!(
+                "resume from that backup (in a repository: --at {}), or delete the container",
+                other.backup_time
+            );
+            return Err(occupied(&target.name, &how).next(next));
         }
         target.exists = true;
+        target.is_hidden = found.unfinished_restore.as_ref().is_some_and(|restore| restore.atomic);
         target.is_marked = found.unfinished_restore.is_some();
     }
     Ok(())

@@ -8,7 +8,8 @@
 mod refill;
 mod stage;
 
-use super::backup::inspect::open_whole;
+use super::backup::origin::OriginFlags;
+use super::backup::storage::shown;
 use super::data_loss::{LostShard, accept};
 use super::rebuild_node::{replace_disk, wait_for_rebuild};
 use super::restore::store::Done;
@@ -19,7 +20,7 @@ use crate::exit::Exit;
 use crate::global::Global;
 use crate::output::Out;
 use bytesize::ByteSize;
-use phoenixmldb_backup::Archive;
+use phoenixmldb_backup::{Archive, Input};
 use phoenixmldb_client::Client;
 use phoenixmldb_client::admin_v1::{ClusterSnapshot, RebuildNodeResponse};
 use phoenixmldb_client::v1::EndRestoreResponse;
@@ -44,12 +45,11 @@ backup into a new cluster instead; see phoenixmldb-cluster restore --help.")]
 pub(crate) struct RestoreNode {
     /// Node name; the restored node keeps it
     node: NodeName,
-    /// Backup of this cluster
+    /// Backup of this cluster: a file, an S3 object or a repository
     #[arg(long, value_name = "FILE")]
     from: PathBuf,
-    /// Full backup that an incremental backup is based on
-    #[arg(long, value_name = "FILE")]
-    base: Option<PathBuf>,
+    #[command(flatten)]
+    origin: OriginFlags,
     /// Recover these shards (shard=7,9) from a permanent loss of quorum; one without a surviving replica is refilled
     /// from the backup
     #[arg(long, value_name = "SHARDS", value_delimiter = ',')]
@@ -62,13 +62,13 @@ pub(crate) struct RestoreNode {
 
 impl Command for RestoreNode {
     fn aim(&self) -> String {
-        format!("restore {} from {}", self.node, self.from.display())
+        format!("restore {} from {}", self.node, shown(&self.from))
     }
 
     async fn run(self, global: Global) -> Result<Exit, CliError> {
         let (out, client, node) = (global.out()?, global.client()?, self.node.as_str());
         // Before anything changes: a node that is given up cannot be taken back.
-        let archive = open_whole(&self.from, self.base.as_deref())?;
+        let archive = self.origin.open_whole(&global, &self.from)?;
         let cluster = snapshot(&client).await?;
         let source = &archive.manifest().source;
         if source.incarnation != cluster.incarnation {
@@ -131,7 +131,7 @@ impl RestoreNode {
         out: &Out,
         client: &Client,
         cluster: &ClusterSnapshot,
-        archive: &Archive<fs_err::File>,
+        archive: &Archive<Input>,
         shards: &[u32],
     ) -> Result<Done, CliError> {
         if shards.is_empty() {

@@ -6,7 +6,7 @@ use crate::commands::restore::targets::Target;
 use crate::error::CliError;
 use crate::exit::Exit;
 use crate::output::Out;
-use phoenixmldb_backup::{Archive, Container, Entry};
+use phoenixmldb_backup::{Archive, Container, Entry, Input};
 use phoenixmldb_client::Client;
 use phoenixmldb_client::admin_v1::ClusterSnapshot;
 use phoenixmldb_client::v1::RepairDirectoryRequest;
@@ -32,7 +32,7 @@ impl Refill<'_> {
         out: &Out,
         client: &Client,
         cluster: &ClusterSnapshot,
-        archive: &Archive<fs_err::File>,
+        archive: &Archive<Input>,
     ) -> Result<Done, CliError> {
         let ranges = self.ranges(cluster)?;
         let mut done = Done::default();
@@ -44,7 +44,7 @@ impl Refill<'_> {
             let Some(place) = containers.iter().position(|container| container.id == live.id) else { continue };
             // The container may have been renamed, before or after the backup.
             let placement_name = parse(&client.original_container_name(&live.name).await?)?;
-            let was_lost = |_: &Container, entry: &Entry<fs_err::File>| {
+            let was_lost = |_: &Container, entry: &Entry<Input>| {
                 let hash = document_hash(&placement_name, &entry.name);
                 ranges.iter().any(|range| range.contains(&hash))
                     || lost.contains(entry.name.as_str())

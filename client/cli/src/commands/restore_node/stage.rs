@@ -8,7 +8,7 @@ use crate::exit::Exit;
 use crate::output::Out;
 use futures::SinkExt;
 use futures::channel::mpsc;
-use phoenixmldb_backup::Archive;
+use phoenixmldb_backup::{Archive, Input};
 use phoenixmldb_client::Client;
 use phoenixmldb_client::v1::{StageBackupRequest, StagedPiece};
 use phoenixmldb_types::limits::PIECE_BYTES;
@@ -27,7 +27,7 @@ pub(super) async fn stage(
     out: &Out,
     client: &Client,
     node: &str,
-    archive: &Archive<fs_err::File>,
+    archive: &Archive<Input>,
     patience: Duration,
 ) -> Result<String, CliError> {
     let renew = async {
@@ -67,7 +67,7 @@ async fn wait_until_serving(client: &Client, node: &str, patience: Duration) -> 
 /// Cuts the documents into messages of about one piece. It ends early if the call has ended, which reports the reason.
 async fn read(
     out: &Out,
-    archive: &Archive<fs_err::File>,
+    archive: &Archive<Input>,
     mut sender: mpsc::Sender<StageBackupRequest>,
 ) -> Result<(), CliError> {
     let mut progress = Progress::new(out, "sent", archive.manifest().documents());

@@ -32,12 +32,18 @@ const POLL: Duration = Duration::from_millis(20);
 pub(crate) struct Restore {
     /// Data directory to create; it must be empty or not exist
     pub(crate) data: PathBuf,
-    /// Backup file, or - for standard input
+    /// Backup file, S3 object or repository, or - for standard input
     #[arg(long, value_name = "FILE")]
     from: PathBuf,
     /// Full backup that an incremental backup is based on
     #[arg(long, value_name = "FILE")]
     base: Option<PathBuf>,
+    /// In a repository, use the last backup up to this time [default: the newest]
+    #[arg(long, value_name = "TIME")]
+    at: Option<OsString>,
+    /// File with the secret age key of an encrypted backup
+    #[arg(long, value_name = "FILE")]
+    identity: Option<PathBuf>,
     /// Number of shards of the new database [default: that of phoenixmldb-server]
     #[arg(long, value_name = "COUNT")]
     shards: Option<u32>,
@@ -114,9 +120,11 @@ impl Restore {
 
     fn restore_flags(&self, as_json: bool) -> Vec<OsString> {
         let files = [
-            ("--from=", Some(&self.from)),
-            ("--base=", self.base.as_ref()),
-            ("--passphrase-file=", self.passphrase_file.as_ref()),
+            ("--from=", Some(self.from.as_os_str())),
+            ("--base=", self.base.as_deref().map(Path::as_os_str)),
+            ("--at=", self.at.as_deref()),
+            ("--identity=", self.identity.as_deref().map(Path::as_os_str)),
+            ("--passphrase-file=", self.passphrase_file.as_deref().map(Path::as_os_str)),
         ];
         let files = files.into_iter().filter_map(|(flag, file)| {
             let mut word = OsString::from(flag);

@@ -1,0 +1,187 @@
+//! Learns from the change feed what an incremental backup has to contain, so that it costs in proportion to the changes
+//! and needs nothing of its base but the totals.
+
+use super::containers::{chosen, confirmed};
+use crate::error::CliError;
+use crate::exit::Exit;
+use phoenixmldb_backup::repository::{Record, Totals};
+use phoenixmldb_client::documents::ListOptions;
+use phoenixmldb_client::v1::{ChangeKind, Consistency, DocumentVersion, ListChangesRequest};
+use phoenixmldb_client::{Client, ClientError, Code};
+use phoenixmldb_types::ContainerName;
+use phoenixmldb_types::limits::BATCH_DOCUMENTS_MAX;
+use std::collections::BTreeMap;
+use tokio::time::Instant;
+
+/// Events in one page: the most that a node returns.
+const PAGE_EVENTS: u32 = 10_000;
+
+/// Longest wait for a page, in milliseconds. A feed is about a second behind, and does not end a wait without events.
+const WAIT_MS: u32 = 100;
+
+/// Most changed documents, in documents: their names take up to a few hundred megabytes.
+const CHANGES_MAX: usize = 500_000;
+
+/// Most new content, in bytes. It is read at one timestamp, so it has to take much less than the retention of versions.
+const CONTENT_BYTES_MAX: u64 = 4 << 30;
+
+/// By the number of each container that the base has too.
+pub(super) type Changes = BTreeMap<u64, ContainerChanges>;
+
+pub(super) struct ContainerChanges {
+    /// The last change of each document, by name.
+    pub(super) last: BTreeMap<String, DocumentVersion>,
+    /// After the changes.
+    pub(super) totals: Totals,
+}
+
+enum Stop {
+    /// The feed cannot tell the changes, for this reason.
+    Unknown(String),
+    Failed(CliError),
+}
+
+impl From<ClientError> for Stop {
+    fn from(error: ClientError) -> Self {
+        match error.code() {
+            Some(
+                Code::TimestampTooOld
+                | Code::Unsupported
+                | Code::Refused
+                | Code::PermissionDenied
+                | Code::InvalidArgument
+                | Code::ContainerNotFound
+                | Code::Internal,
+            ) => Self::Unknown(error.to_string()),
+            _ => Self::Failed(error.into()),
+        }
+    }
+}
+
+struct Collector<'a> {
+    client: &'a Client,
+    since: u64,
+    until: u64,
+    documents: usize,
+    content_bytes: u64,
+}
+
+/// The changes from `base` to the timestamp `until`. The inner error says why they have to be found in another way.
+pub(super) async fn collect(
+    client: &Client,
+    base: &Record,
+    wanted: &[ContainerName],
+    until: u64,
+) -> Result<Result<Changes, String>, CliError> {
+    let cluster = confirmed(client).await?;
+    let mut collector = Collector { client, since: base.timestamp, until, documents: 0, content_bytes: 0 };
+    let known: BTreeMap<u64, Totals> = base.containers.iter().map(|totals| (totals.id, *totals)).collect();
+    let mut changes = Changes::new();
+    for container in chosen(client, &cluster, wanted, until).await?.containers {
+        let collected = match known.get(&container.id) {
+            Some(before) => collector.changes(&container.name, *before).await.map(Some),
+            None => collector.count_new(&container.name).await.map(|()| None),
+        };
+        match collected {
+            Ok(found) => changes.extend(found.map(|found| (container.id, found))),
+            Err(Stop::Unknown(why)) => return Ok(Err(why)),
+            Err(Stop::Failed(error)) => return Err(error),
+        }
+    }
+    // Feeds are opened by name, so a container that was renamed meanwhile may have been mistaken for another.
+    let now = confirmed(client).await?;
+    let names: BTreeMap<u64, &str> = now.containers.iter().map(|it| (it.id, it.name.as_str())).collect();
+    if cluster.containers.iter().any(|it| changes.contains_key(&it.id) && names.get(&it.id) != Some(&it.name.as_str()))
+    {
+        return Ok(Err("a container was renamed or deleted meanwhile".to_owned()));
+    }
+    Ok(Ok(changes))
+}
+
+impl Collector<'_> {
+    fn add_content(&mut self, bytes: u64) -> Result<(), Stop> {
+        self.content_bytes = self.content_bytes.saturating_add(bytes);
+        if self.content_bytes > CONTENT_BYTES_MAX {
+            return Err(Stop::Unknown(format!("more than {} have changed", bytesize::ByteSize(CONTENT_BYTES_MAX))));
+        }
+        Ok(())
+    }
+
+    async fn count_new(&mut self, container: &str) -> Result<(), Stop> {
+        self.add_content(self.client.get_container(container).await?.bytes)
+    }
+
+    async fn changes(&mut self, container: &str, before: Totals) -> Result<ContainerChanges, Stop> {
+        let last = self.last_changes(container).await?;
+        let puts = last.values().filter(|change| change.kind() == ChangeKind::Put);
+        let added_bytes = puts.clone().map(|put| put.bytes).sum();
+        self.add_content(added_bytes)?;
+        let mut totals =
+            Totals { documents: before.documents + puts.count() as u64, bytes: before.bytes + added_bytes, ..before };
+        let names: Vec<&String> = last.keys().collect();
+        for batch in names.chunks(BATCH_DOCUMENTS_MAX) {
+            for bytes in self.sizes_in_base(container, batch.iter().copied().cloned().collect()).await? {
+                totals.documents = totals.documents.saturating_sub(1);
+                totals.bytes = totals.bytes.saturating_sub(bytes);
+            }
+        }
+        Ok(ContainerChanges { last, totals })
+    }
+
+    async fn last_changes(&mut self, container: &str) -> Result<BTreeMap<String, DocumentVersion>, Stop> {
+        let mut request = ListChangesRequest {
+            container: container.to_owned(),
+            since_timestamp: Some(self.since),
+            limit: PAGE_EVENTS,
+            ..ListChangesRequest::default()
+        };
+        let mut last = BTreeMap::new();
+        let patience = self.client.options().request_timeout;
+        let mut deadline = Instant::now() + patience;
+        loop {
+            let page = self.client.list_changes(request.clone()).await?;
+            if page.cursor != request.after {
+                deadline = Instant::now() + patience;
+            }
+            let changes = page.events.into_iter().filter_map(|event| event.change);
+            for change in changes.filter(|change| change.version <= self.until) {
+                self.documents += usize::from(last.insert(change.name.clone(), change).is_none());
+            }
+            if self.documents > CHANGES_MAX {
+                return Err(Stop::Unknown(format!("more than {CHANGES_MAX} documents have changed")));
+            }
+            if page.complete_timestamp >= self.until {
+                return Ok(last);
+            }
+            if Instant::now() >= deadline {
+                let why = format!("the change feed of {container} has not advanced for {} s", patience.as_secs());
+                return Err(Stop::Failed(CliError::new(Exit::Timeout, why)));
+            }
+            request = ListChangesRequest { after: page.cursor, since_timestamp: None, wait_ms: WAIT_MS, ..request };
+        }
+    }
+
+    /// The size of each of these documents that the base has.
+    async fn sizes_in_base(&self, container: &str, mut names: Vec<String>) -> Result<Vec<u64>, Stop> {
+        let at_timestamp = Some(self.since);
+        let mut sizes = Vec::new();
+        while !names.is_empty() {
+            let asked = names.len();
+            let read = self.client.get_documents(container, names, Consistency::Strong, at_timestamp).await?;
+            sizes.extend(read.documents.into_iter().filter_map(|got| got.document).map(|info| info.bytes));
+            names = read.omitted;
+            if names.len() == asked {
+                break;
+            }
+        }
+        // These are too large for a batch. A name is the first of all that begin with it.
+        for name in names {
+            let consistency = Consistency::Strong;
+            let options =
+                ListOptions { prefix: name.clone(), page_size: 1, consistency, at_timestamp, ..ListOptions::default() };
+            let listed = self.client.list_documents_with(container, options).await?.documents;
+            sizes.extend(listed.into_iter().filter(|info| info.name == name).map(|info| info.bytes));
+        }
+        Ok(sizes)
+    }
+}

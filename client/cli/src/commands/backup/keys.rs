@@ -1,0 +1,82 @@
+//! The keys with which archives are encrypted and decrypted, and `backup keygen`.
+
+use super::new_file::NewFile;
+use crate::error::CliError;
+use crate::exit::Exit;
+use crate::output::Out;
+use phoenixmldb_backup::BackupError;
+use phoenixmldb_backup::encryption::{Identities, KeyPair, Recipients, has_secret_key};
+use phoenixmldb_backup::limits::KEY_FILE_BYTES_MAX;
+use serde_json::json;
+use std::io::{Read, Write};
+use std::path::{Path, PathBuf};
+
+#[derive(clap::Args)]
+pub(crate) struct IdentityFlags {
+    /// File with the secret age key of encrypted backups; repeatable
+    #[arg(long = "identity", value_name = "FILE")]
+    files: Vec<PathBuf>,
+}
+
+fn invalid(flag: &str, error: &BackupError) -> CliError {
+    CliError::usage(format!("{flag}: {error}")).next(error.help())
+}
+
+/// The text of a key file, which Windows tools may have saved as UTF-16.
+fn read(flag: &str, file: &Path) -> Result<String, CliError> {
+    if has_secret_key(&file.to_string_lossy()) {
+        let why = format!("{flag}: a secret key must not be given on the command line");
+        return Err(CliError::usage(why).next("pass the public key to --encrypt-to, and a file to --identity"));
+    }
+    let mut bytes = Vec::new();
+    let read = fs_err::File::open(file).and_then(|file| file.take(KEY_FILE_BYTES_MAX + 1).read_to_end(&mut bytes));
+    let unusable = |why: String| {
+        CliError::usage(format!("{flag}: {why}"))
+            .next("specify a key file; see: phoenixmldb-cluster help backup keygen")
+    };
+    if read.map_err(|error| unusable(error.to_string()))? as u64 > KEY_FILE_BYTES_MAX {
+        return Err(unusable(format!("{} exceeds {KEY_FILE_BYTES_MAX} bytes", file.display())));
+    }
+    Ok(encoding_rs::UTF_8.decode(&bytes).0.into_owned())
+}
+
+impl IdentityFlags {
+    pub(super) fn read(&self) -> Result<Identities, CliError> {
+        let mut identities = Identities::default();
+        for file in &self.files {
+            let text = read("--identity", file)?;
+            identities.add(&text).map_err(|error| invalid(&format!("--identity {}", file.display()), &error))?;
+        }
+        Ok(identities)
+    }
+}
+
+/// Each value is a public key, or a file of them.
+pub(super) fn recipients(values: &[String]) -> Result<Recipients, CliError> {
+    const FLAG: &str = "--encrypt-to";
+    let mut recipients = Recipients::default();
+    for value in values {
+        let is_key = value.trim().to_ascii_lowercase().starts_with("age1") && !Path::new(value).exists();
+        let text = if is_key { value.clone() } else { read(FLAG, Path::new(value))? };
+        recipients.add(&text).map_err(|error| invalid(FLAG, &error))?;
+    }
+    Ok(recipients)
+}
+
+pub(super) fn generate(out: &Out, file: &Path) -> Result<Exit, CliError> {
+    if file.symlink_metadata().is_ok() || super::pipes::is_dash(file) {
+        let why = format!("{} is not a new file, and a key never replaces one", file.display());
+        return Err(CliError::new(Exit::Failed, why).next("choose another file name"));
+    }
+    let KeyPair { public_key, identity_file } = KeyPair::generate();
+    let new = NewFile::create(file, false)?;
+    new.file().write_all(identity_file.as_bytes()).map_err(|error| CliError::io(&error))?;
+    new.publish(false)?;
+    if out.json() {
+        out.value("BackupKey", &json!({ "file": file.display().to_string(), "publicKey": public_key }))?;
+    } else {
+        out.line(&public_key)?;
+        out.note(&format!("keep a copy of {} off site: without it, the backups cannot be restored", file.display()));
+    }
+    Ok(Exit::Ok)
+}

@@ -1,0 +1,100 @@
+//! Reads a repository: chooses a backup by its time, opens its chain, and compares archives with their records.
+
+use super::refused;
+use super::storage::Storage;
+use super::take::time;
+use crate::error::CliError;
+use crate::exit::Exit;
+use crate::output::quoted;
+use phoenixmldb_backup::chain::Chain;
+use phoenixmldb_backup::repository::{Catalog, Name, Record, Stored};
+use phoenixmldb_backup::{Archive, Input, sha256_of};
+use phoenixmldb_bucket::Object;
+use phoenixmldb_types::Timestamp;
+use std::path::{Path, PathBuf};
+
+pub(super) struct Repository<'a> {
+    pub(super) storage: &'a Storage,
+    pub(super) folder: &'a Path,
+    pub(super) catalog: Catalog,
+}
+
+/// Says which of the many archives an error is about.
+fn about(name: Name, error: CliError) -> CliError {
+    CliError { why: format!("{name}: {}", error.why), ..error }
+}
+
+impl<'a> Repository<'a> {
+    pub(super) fn new(storage: &'a Storage, folder: &'a Path, files: &[Object]) -> Self {
+        let mut catalog = Catalog::default();
+        files.iter().for_each(|file| catalog.add(&file.name, file.bytes));
+        Self { storage, folder, catalog }
+    }
+
+    pub(super) fn path(&self, name: Name) -> PathBuf {
+        self.folder.join(name.to_string())
+    }
+
+    pub(super) fn record(&self, name: Name) -> Result<Option<Record>, CliError> {
+        Ok(self.storage.records(self.folder, &[name])?.pop().flatten())
+    }
+
+    fn list_command(&self) -> String {
+        format!("phoenixmldb-cluster backup ls {}", quoted(&self.folder.display().to_string()))
+    }
+
+    fn open(&self, name: Name) -> Result<Archive<Input>, CliError> {
+        self.storage.open(&self.path(name)).map_err(|error| about(name, error))
+    }
+
+    /// The last backup whose snapshot is not after `at`.
+    pub(super) fn choose(&self, at: Option<u64>) -> Result<Name, CliError> {
+        let at = at.unwrap_or(u64::MAX);
+        for stored in self.catalog.archives().rev().filter(|stored| stored.name.time_ms <= Timestamp(at).ms()) {
+            // A long backup ends at a later snapshot than the one in its name.
+            let timestamp = match self.record(stored.name)? {
+                Some(record) => record.timestamp,
+                None if at == u64::MAX => 0,
+                None => self.open(stored.name)?.manifest().source.timestamp,
+            };
+            if timestamp <= at {
+                return Ok(stored.name);
+            }
+        }
+        let why = format!("the repository has no backup from {} or earlier", time(at));
+        Err(CliError::new(Exit::Failed, why).next(self.list_command()))
+    }
+
+    /// Error: a backup in the chain is missing. An earlier backup is suggested, but never used in its place.
+    pub(super) fn chain(&self, name: Name) -> Result<Vec<Stored>, CliError> {
+        self.catalog.chain(name).map_err(|orphan| {
+            let next = match self.catalog.restorable().range(..name.time_ms).next_back() {
+                Some((time_ms, _)) => {
+                    format!("the last complete backup before it: --at {}", time(Timestamp::from_ms(*time_ms).0))
+                }
+                None => self.list_command(),
+            };
+            CliError::new(Exit::Failed, format!("the base of {orphan} is missing from the repository")).next(next)
+        })
+    }
+
+    pub(super) fn open_chain(&self, name: Name) -> Result<Archive<Input>, CliError> {
+        let names = self.chain(name)?;
+        let mut chain = Chain::new(self.open(names[0].name)?, &std::env::temp_dir());
+        for Stored { name, .. } in &names[1..] {
+            chain.push(self.open(*name)?).map_err(refused)?;
+        }
+        let archive = chain.finish().map_err(refused)?;
+        archive.complete().map_err(refused)?;
+        Ok(archive)
+    }
+
+    /// Reads an archive as it is stored, which needs no key. Returns what is wrong with it.
+    pub(super) fn damage(&self, name: Name) -> Result<Option<String>, CliError> {
+        let Some(record) = self.record(name)? else {
+            return Ok(Some(format!("the record of {name} is missing or damaged")));
+        };
+        let found = sha256_of(self.storage.input(&self.path(name))?).map_err(|error| refused(error.into()))?;
+        Ok((found != record.file_sha256).then(|| format!("{name} is corrupt: its SHA-256 checksum has changed")))
+    }
+}

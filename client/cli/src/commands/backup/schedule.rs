@@ -1,0 +1,193 @@
+//! `backup --repository`: takes the backup that is due, full or incremental, and deletes those that have expired.
+
+use super::changes::collect;
+use super::containers::known;
+use super::keys::recipients;
+use super::new_file::{NewFile, PARTIAL};
+use super::overwrite::unfinished_restores;
+use super::repository::Repository;
+use super::storage::{Storage, address};
+use super::take::{Base, Inputs, Method, Snapshot, Taken, Written, write};
+use super::{Retention, What};
+use crate::error::CliError;
+use crate::exit::Exit;
+use crate::global::Global;
+use crate::output::Out;
+use phoenixmldb_backup::encryption::Recipients;
+use phoenixmldb_backup::repository::{Name, Policy, Record, Stored};
+use phoenixmldb_client::admin_v1::ClusterSnapshot;
+use phoenixmldb_types::Timestamp;
+use std::io::Write;
+use std::os::unix::fs::DirBuilderExt;
+use std::path::Path;
+use std::time::Duration;
+
+/// Time between full backups by default. A restore reads every incremental backup since the last one.
+const FULL_EVERY_DEFAULT: Duration = Duration::from_secs(24 * 3_600);
+
+fn milliseconds(time: Duration) -> u64 {
+    u64::try_from(time.as_millis()).unwrap_or(u64::MAX)
+}
+
+/// Lists the repository. A directory is created, and relieved of what killed commands have left.
+fn open<'a>(storage: &'a Storage, folder: &'a Path) -> Result<Repository<'a>, CliError> {
+    if super::pipes::is_dash(folder) || storage.is_file(folder)? {
+        let why = format!("{} is not a directory or a prefix", folder.display());
+        return Err(CliError::new(Exit::Failed, why).next("choose another location for --repository"));
+    }
+    let is_local = address(folder)?.is_none();
+    if is_local {
+        let created = std::fs::DirBuilder::new().recursive(true).mode(0o700).create(folder);
+        let located = |error: std::io::Error| std::io::Error::other(format!("{}: {error}", folder.display()));
+        created.map_err(|error| CliError::io(&located(error)))?;
+    }
+    let files = storage.list(folder)?.unwrap_or_default();
+    for file in files.iter().filter(|file| file.name.strip_suffix(PARTIAL).is_some_and(Name::is_of_repository)) {
+        // This fails for a backup that is still running.
+        drop(is_local.then(|| NewFile::remove_abandoned(&folder.join(&file.name))));
+    }
+    Ok(Repository::new(storage, folder, &files))
+}
+
+/// A schedule keeps running after a disaster, against a new and empty cluster. Its backups must neither hide nor expire
+/// those of the lost one. `earlier` is the newest readable record.
+fn check_owner(earlier: &Record, cluster: &ClusterSnapshot, selection: &[String]) -> Result<(), CliError> {
+    let why = if earlier.incarnation != cluster.incarnation {
+        let which = if earlier.cluster_id == cluster.cluster_id { "another cluster named" } else { "cluster" };
+        format!("the repository belongs to {which} {}", earlier.cluster_id)
+    } else if earlier.selection != selection {
+        let containers = match earlier.selection.is_empty() {
+            true => "all containers".to_owned(),
+            false => format!("only {}", earlier.selection.join(", ")),
+        };
+        format!("the repository has backups of {containers}")
+    } else {
+        return Ok(());
+    };
+    Err(CliError::new(Exit::Refused, why)
+        .next("choose a new location for --repository, and keep this one for restores"))
+}
+
+struct Run<'a> {
+    out: Out,
+    repository: Repository<'a>,
+    what: &'a What,
+    retention: &'a Retention,
+    recipients: Recipients,
+    snapshot: Snapshot,
+}
+
+pub(super) async fn run(
+    global: &Global,
+    storage: &Storage,
+    folder: &Path,
+    what: &What,
+    retention: &Retention,
+) -> Result<Taken, CliError> {
+    let client = global.client()?;
+    let recipients = recipients(&what.encrypt_to)?;
+    let repository = open(storage, folder)?;
+    let snapshot = Snapshot::choose(&client, what).await?;
+    let mut run = Run { out: global.out()?, repository, what, retention, recipients, snapshot };
+    let mut taken = Box::pin(run.take()).await?;
+    // The backup counts even if this fails.
+    let expired = run.expire(&taken.written);
+    taken.expired = Some(*expired.as_ref().unwrap_or(&0));
+    taken.failure = expired.err().map(|error| CliError {
+        exit: Exit::Partial,
+        why: format!("the backup is complete, but expired backups were not deleted: {}", error.why),
+        ..error
+    });
+    Ok(taken)
+}
+
+impl Run<'_> {
+    async fn take(&mut self) -> Result<Taken, CliError> {
+        let mut selection: Vec<String> = self.what.containers.iter().map(ToString::to_string).collect();
+        selection.sort();
+        selection.dedup();
+        let cluster = known(&self.snapshot.client, self.what.stale).await?;
+        let mut newest = None;
+        for (age, stored) in self.repository.catalog.archives().rev().enumerate() {
+            if let Some(record) = self.repository.record(stored.name)? {
+                check_owner(&record, &cluster, &selection)?;
+                newest = (age == 0).then_some((stored.name, record));
+                break;
+            }
+        }
+        let base = self.base(newest.as_ref()).await?;
+        let base = base.inspect_err(|why| self.out.note(&format!("taking a full backup: {why}"))).ok();
+        let extended = newest.filter(|_| base.is_some());
+        let name = Name {
+            time_ms: Timestamp(self.snapshot.at).ms(),
+            base_ms: extended.as_ref().map(|(name, _)| name.time_ms),
+            is_encrypted: !self.recipients.keys().is_empty(),
+        };
+        let storage = self.repository.storage;
+        let path = self.repository.path(name);
+        let mut destination = storage.create(&path, false)?;
+        let inputs = Inputs { what: self.what, base, recipients: &self.recipients, existing: None };
+        let written = Box::pin(write(&self.out, &self.snapshot, &mut destination, inputs)).await?;
+        let record = Record {
+            selection,
+            recipients: self.recipients.keys().to_vec(),
+            file_sha256: written.file_sha256.clone(),
+            chain_bytes: extended.map_or(0, |(_, record)| record.chain_bytes) + written.file_bytes,
+            ..Record::of(&written.manifest, &written.manifest.sha256())
+        };
+        // The record comes first, because it means nothing without its archive.
+        let mut record_file = storage.create(&self.repository.folder.join(name.record_file()), false)?;
+        record_file.write_all(&record.to_bytes()).map_err(|error| CliError::io(&error))?;
+        record_file.publish(storage)?;
+        destination.publish(storage)?;
+        self.repository.catalog.add(&name.to_string(), written.file_bytes);
+        Ok(Taken { path, written, expired: None, failure: None })
+    }
+
+    /// What the backup builds on. The inner error says why it has to be a full one.
+    async fn base(&self, newest: Option<&(Name, Record)>) -> Result<Result<Base, String>, CliError> {
+        if self.retention.full || self.what.stale {
+            return Ok(Err("it was requested".to_owned()));
+        }
+        let full_every_ms = milliseconds(self.retention.full_every.unwrap_or(FULL_EVERY_DEFAULT));
+        let policy = Policy { full_every_ms, recipients: self.recipients.keys() };
+        let record = newest.map(|(_, record)| record);
+        let planned = self.repository.catalog.base(record, policy, Timestamp(self.snapshot.at).ms());
+        let (Ok(_), Some((name, record))) = (&planned, newest) else {
+            return Ok(Err(planned.err().unwrap_or_default().to_owned()));
+        };
+        let method = match collect(&self.snapshot.client, record, &self.what.containers, self.snapshot.at).await? {
+            Ok(changes) => Method::Feed(changes),
+            Err(why) if name.is_encrypted && !self.repository.storage.can_decrypt() => return Ok(Err(why)),
+            Err(why) => match self.repository.open_chain(*name) {
+                Ok(archive) => {
+                    self.out.note(&format!("comparing all documents with the last backup: {why}"));
+                    Method::Comparison(Box::new(archive))
+                }
+                Err(error) => return Ok(Err(error.why)),
+            },
+        };
+        Ok(Ok(Base { record: record.clone(), method }))
+    }
+
+    /// Returns how many backups were deleted. Error: the newest full backup, which would outlive them, is damaged.
+    fn expire(&self, written: &Written) -> Result<usize, CliError> {
+        let Some(keep) = self.retention.keep else { return Ok(0) };
+        let now_ms = Timestamp(self.snapshot.at).ms();
+        let files = self.repository.catalog.expired(now_ms.saturating_sub(milliseconds(keep)));
+        let backups = files.iter().filter(|file| Name::parse(file).is_some()).count();
+        if backups > 0 {
+            if written.manifest.documents() == 0 || unfinished_restores(&written.cluster).is_some() {
+                self.out.note("expired backups are kept while the cluster is empty or a restore is unfinished");
+                return Ok(0);
+            }
+            let is_full = |stored: &&Stored| stored.name.base_ms.is_none();
+            let full = self.repository.catalog.archives().rfind(is_full);
+            if let Some(damage) = full.map(|full| self.repository.damage(full.name)).transpose()?.flatten() {
+                return Err(CliError::new(Exit::Partial, damage).next("run the command again with --full"));
+            }
+        }
+        self.repository.storage.remove(self.repository.folder, &files)?;
+        Ok(backups)
+    }
+}
