@@ -13,10 +13,14 @@
 mod cursor;
 mod family;
 mod reclaim;
+mod scrub;
+
+pub use scrub::TableError;
 
 use bytes::Bytes;
 use cursor::RocksCursor;
 use family::{WRITE_BUFFER_BYTES_DEFAULT, family_options};
+use parking_lot::{Mutex, RwLock};
 use phoenixmldb_store::keyspace;
 use phoenixmldb_store::kv::{Batch, Caching, Cf, Cursor, Kv, KvError, Scan, Snapshot, Write};
 use rocksdb::{
@@ -25,10 +29,13 @@ use rocksdb::{
 };
 use std::ops::Range;
 use std::path::Path;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, OnceLock};
 
 type Db = DBWithThreadMode<MultiThreaded>;
+
+/// The column families, in the order of [`Cf::ALL`].
+type Families<'a> = [Arc<BoundColumnFamily<'a>>; Cf::ALL.len()];
 
 /// Space that is preallocated for the manifest, in bytes: the default of 4 MiB may not be free on a full disk.
 const MANIFEST_PREALLOCATED_BYTES: usize = 256 << 10;
@@ -73,8 +80,13 @@ pub struct RocksEngine {
     write_buffer_bytes: u64,
     /// The sequence number after the last deletion of a range of documents; 0 if there was none in this process.
     last_deletion: AtomicU64,
-    /// The first corruption that RocksDB has reported in this process.
-    corruption: OnceLock<String>,
+    /// The first corruption that RocksDB has reported since the database was opened or erased.
+    corruption: Mutex<Option<String>>,
+    cache: Cache,
+    /// Held exclusively while the column families are replaced.
+    replacement: RwLock<()>,
+    /// The families that are not compacted, because they may have a damaged file.
+    suspended: Mutex<Vec<Cf>>,
 }
 
 /// `what` is the operation that failed, such as `writing`.
@@ -90,6 +102,11 @@ impl RocksEngine {
 
     /// As [`RocksEngine::open`], with other limits.
     pub fn open_with(path: &Path, limits: EngineLimits) -> Result<Self, KvError> {
+        Self::open_suspending(path, limits, &[])
+    }
+
+    /// As [`RocksEngine::open_with`], with the compactions of some families suspended from the start.
+    pub fn open_suspending(path: &Path, limits: EngineLimits, suspended: &[Cf]) -> Result<Self, KvError> {
         let EngineLimits { files_open_max, block_cache_bytes, write_buffer_bytes } = limits;
         let mut options = Options::default();
         options.set_max_open_files(i32::try_from(files_open_max).unwrap_or(i32::MAX));
@@ -102,24 +119,40 @@ impl RocksEngine {
         options.set_bytes_per_sync(BYTES_PER_SYNC);
         options.set_auto_tuned_ratelimiter(BACKGROUND_BYTES_PER_S_MAX, BACKGROUND_REFILL_US, BACKGROUND_FAIRNESS);
         let cache = Cache::new_lru_cache(block_cache_bytes as usize);
-        let descriptors =
-            Cf::ALL.map(|cf| ColumnFamilyDescriptor::new(cf.name(), family_options(cf, &cache, write_buffer_bytes)));
+        let descriptors = Cf::ALL.map(|cf| {
+            let mut family = family_options(cf, &cache, write_buffer_bytes);
+            family.set_disable_auto_compactions(suspended.contains(&cf));
+            ColumnFamilyDescriptor::new(cf.name(), family)
+        });
         let db = DB::open_cf_descriptors(&options, path, descriptors)
             .map_err(|error| KvError::Database { what: "opening", reason: format!("{}: {error}", path.display()) })?;
-        Ok(Self { db, write_buffer_bytes, last_deletion: AtomicU64::new(0), corruption: OnceLock::new() })
+        Ok(Self {
+            db,
+            write_buffer_bytes,
+            last_deletion: AtomicU64::new(0),
+            corruption: Mutex::default(),
+            cache,
+            replacement: RwLock::default(),
+            suspended: Mutex::new(suspended.to_vec()),
+        })
     }
 
-    /// The first corruption that an operation has run into since the database was opened.
+    /// The first corruption that an operation has run into since the database was opened or erased.
     #[must_use]
-    pub fn corruption(&self) -> Option<&str> {
-        self.corruption.get().map(String::as_str)
+    pub fn corruption(&self) -> Option<String> {
+        self.corruption.lock().clone()
+    }
+
+    /// Remembers corruption, unless there is an earlier finding.
+    pub fn record_corruption(&self, reason: &str) {
+        self.corruption.lock().get_or_insert_with(|| reason.to_owned());
     }
 
     /// As [`database`], and remembers corruption: callers may recover from it, or pass it on as text.
     fn failed(&self, what: &'static str) -> impl Fn(rocksdb::Error) -> KvError {
         move |error| {
             if error.kind() == rocksdb::ErrorKind::Corruption {
-                self.corruption.get_or_init(|| error.to_string());
+                self.record_corruption(error.as_ref());
             }
             database(what)(error)
         }
@@ -138,12 +171,19 @@ impl RocksEngine {
     }
 
     fn family(&self, cf: Cf) -> Arc<BoundColumnFamily<'_>> {
+        let _stable = self.replacement.read();
+        self.handle(cf)
+    }
+
+    /// The caller holds `replacement`.
+    fn handle(&self, cf: Cf) -> Arc<BoundColumnFamily<'_>> {
         self.db.cf_handle(cf.name()).expect("column families are opened with the database")
     }
 
+    /// The caller holds `replacement` until the batch is written: a write to a dropped family fails all later ones.
     fn encoded(&self, batch: &Batch) -> WriteBatch {
         let families = Cf::ALL.map(|_| std::cell::OnceCell::new());
-        let family = |cf: Cf| families[cf as usize].get_or_init(|| self.family(cf));
+        let family = |cf: Cf| families[cf as usize].get_or_init(|| self.handle(cf));
         let mut writes = WriteBatch::default();
         for write in &batch.writes {
             match write {
@@ -165,12 +205,15 @@ impl RocksEngine {
 
 impl Kv for RocksEngine {
     fn snapshot(&self) -> Box<dyn Snapshot + '_> {
-        Box::new(RocksSnapshot { engine: self, snapshot: self.db.snapshot() })
+        let _stable = self.replacement.read();
+        let families = Cf::ALL.map(|cf| self.handle(cf));
+        Box::new(RocksSnapshot { engine: self, snapshot: self.db.snapshot(), families })
     }
 
     fn write(&self, batch: Batch) -> Result<(), KvError> {
         let mut options = WriteOptions::default();
         options.disable_wal(true);
+        let _stable = self.replacement.read();
         self.db.write_opt(self.encoded(&batch), &options).map_err(self.failed("writing"))?;
         self.note_deletions(&batch);
         Ok(())
@@ -180,6 +223,7 @@ impl Kv for RocksEngine {
         let mut options = WriteOptions::default();
         options.disable_wal(true);
         options.set_no_slowdown(true);
+        let _stable = self.replacement.read();
         match self.db.write_opt(self.encoded(batch), &options) {
             Ok(()) => {
                 self.note_deletions(batch);
@@ -258,19 +302,23 @@ impl Snapshot for ReadOnlyDb {
 struct RocksSnapshot<'a> {
     engine: &'a RocksEngine,
     snapshot: SnapshotWithThreadMode<'a, Db>,
+    /// They keep the snapshot readable, and its iterators valid, if the database is erased meanwhile.
+    families: Families<'a>,
 }
 
 impl Snapshot for RocksSnapshot<'_> {
     fn get(&self, cf: Cf, key: &[u8]) -> Result<Option<Bytes>, KvError> {
-        let value = self.snapshot.get_cf(&self.engine.family(cf), key).map_err(self.engine.failed("reading"))?;
+        let value = self.snapshot.get_cf(&self.families[cf as usize], key).map_err(self.engine.failed("reading"))?;
         Ok(value.map(Bytes::from))
     }
 
     fn get_uncached(&self, cf: Cf, key: &[u8]) -> Result<Option<Bytes>, KvError> {
         let mut options = ReadOptions::default();
         options.fill_cache(false);
-        let value =
-            self.snapshot.get_cf_opt(&self.engine.family(cf), key, options).map_err(self.engine.failed("reading"))?;
+        let value = self
+            .snapshot
+            .get_cf_opt(&self.families[cf as usize], key, options)
+            .map_err(self.engine.failed("reading"))?;
         Ok(value.map(Bytes::from))
     }
 
@@ -286,7 +334,7 @@ impl Snapshot for RocksSnapshot<'_> {
         if caching == Caching::Bypass {
             options.set_readahead_size(SCAN_READAHEAD_BYTES);
         }
-        let iterator = self.snapshot.raw_iterator_cf_opt(&self.engine.family(cf), options);
+        let iterator = self.snapshot.raw_iterator_cf_opt(&self.families[cf as usize], options);
         Box::new(RocksCursor { engine: self.engine, iterator })
     }
 
@@ -312,7 +360,7 @@ impl RocksSnapshot<'_> {
             false => from,
         };
         options.set_iterate_range(range.clone());
-        let pairs = self.snapshot.iterator_cf_opt(&self.engine.family(cf), options, from);
+        let pairs = self.snapshot.iterator_cf_opt(&self.families[cf as usize], options, from);
         Box::new(pairs.map(move |pair| {
             let (key, value) = pair.map_err(self.engine.failed("scanning"))?;
             Ok((Bytes::from(key), Bytes::from(value)))
