@@ -52,6 +52,11 @@ pub trait ReplicatedState: Send + 'static {
     /// well, so work that may wait for a disk belongs into [`blocking`].
     fn apply(&mut self, entries: &[CommittedEntry], position: Bytes) -> Result<Vec<Bytes>, StateFault>;
 
+    /// Whether a command has to be the last of its batch, so that the state after it can be read.
+    fn ends_batch(&self, _command: &[u8]) -> bool {
+        false
+    }
+
     /// Makes everything durable that was applied so far. The log is purged only up to there. Also called when the
     /// process stops.
     fn flush(&mut self) -> Result<(), StateFault>;
@@ -157,7 +162,7 @@ impl Machine {
 
     /// Applies a batch of `bytes` bytes. A small batch is applied in place if no other task uses the state.
     fn apply_batch(&self, batch: Vec<EntryResponder<C>>, bytes: usize) -> io::Result<u64> {
-        let work = |inner: &mut Inner| inner.apply(batch);
+        let work = |inner: &mut Inner| inner.apply_in_parts(batch);
         match self.inner.try_lock().filter(|_| bytes <= APPLY_IN_PLACE_BYTES_MAX) {
             Some(mut inner) => catch_panic("applying", &mut inner, work),
             None => self.with("applying", work),
@@ -192,6 +197,19 @@ impl Inner {
         self.state.flush().map_err(fault)?;
         self.durable = self.position.clone();
         Ok(self.durable.meta())
+    }
+
+    /// As [`Inner::apply`], with a separate write after each command that ends a batch.
+    fn apply_in_parts(&mut self, mut batch: Vec<EntryResponder<C>>) -> io::Result<u64> {
+        let mut commands = 0;
+        while !batch.is_empty() {
+            let last = batch.iter().position(|(entry, _)| {
+                matches!(&entry.payload, EntryPayload::Normal(Command(command)) if self.state.ends_batch(command))
+            });
+            let rest = last.map(|last| batch.split_off(last + 1)).unwrap_or_default();
+            commands += self.apply(std::mem::replace(&mut batch, rest))?;
+        }
+        Ok(commands)
     }
 
     /// Applies a batch and answers the proposals that wait for it. Returns the number of commands.

@@ -23,10 +23,16 @@ impl Groups {
     #[boxed]
     pub async fn resign(&self, limit: Duration) -> Vec<GroupId> {
         let groups = self.all();
+        Self::resign_from(&groups, limit).await;
+        let kept = |group: &&RaftGroup| group.leadership().is_some() && group.status().voters.len() > 1;
+        groups.iter().filter(kept).map(RaftGroup::id).collect()
+    }
+
+    /// Gives up the leadership of these groups until they are opened again, and waits up to `limit` for successors.
+    #[boxed]
+    pub async fn resign_from(groups: &[RaftGroup], limit: Duration) {
         groups.iter().for_each(RaftGroup::set_resigned);
         let given_up = futures::future::join_all(groups.iter().map(RaftGroup::step_down));
         drop(tokio::time::timeout(limit, given_up).await);
-        let kept = |group: &&RaftGroup| group.leadership().is_some() && group.status().voters.len() > 1;
-        groups.iter().filter(kept).map(RaftGroup::id).collect()
     }
 }

@@ -61,6 +61,11 @@ impl Controller {
             let error = PublicError::new(Code::Refused, "a node runs a version that cannot split shards");
             return Err(error.help("upgrade all nodes; see: phoenixmldb-cluster members -o wide"));
         }
+        let scrub = |settings: &Settings| (settings.scrub_interval_ms, settings.scrub_bytes_per_s);
+        if scrub(&new) != scrub(&old) && state.cluster_generation() < Feature::Scrub.generation() {
+            let error = PublicError::new(Code::Refused, "the scrub is unavailable until the cluster is upgraded");
+            return Err(error.help("finish the upgrade; see: phoenixmldb-cluster members -o wide"));
+        }
         if new != old {
             self.propose(&Command::SetSettings { settings: new.clone(), now_ms: self.clock.wall_ms() }).await?;
         }

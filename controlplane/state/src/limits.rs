@@ -26,6 +26,12 @@ pub const REMOVED_MAX: usize = 1_024;
 /// Slowest rate for copies of shards, in bytes per second: a copy of 64 GiB takes five hours, and Raft gives it six.
 pub const COPY_BYTES_PER_S_MIN: u64 = 4_000_000;
 
+/// Shortest pause between two scrub passes, in milliseconds: nodes look for a pass that is due once a second.
+pub const SCRUB_INTERVAL_MS_MIN: u64 = 1_000;
+
+/// Lowest rate of the scrub, in bytes per second: a comparison keeps old versions of a shard on disk while it reads.
+pub const SCRUB_BYTES_PER_S_MIN: u64 = 1_000_000;
+
 /// Most users, in users: each of them takes 250 bytes of the map, which travels whole to every node.
 pub const USERS_MAX: usize = 10_000;
 

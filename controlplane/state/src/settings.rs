@@ -6,11 +6,12 @@
 //! lists them by section.
 
 use crate::limits::COPY_BYTES_PER_S_MIN;
-use crate::limits::MAX_SHARD_BYTES_MIN;
+use crate::limits::{MAX_SHARD_BYTES_MIN, SCRUB_BYTES_PER_S_MIN, SCRUB_INTERVAL_MS_MIN};
 use crate::units::{byte_rate, duration, duration_ms, duration_range_ms, percentage, share, shown_rate};
-use crate::units::{shown_size, size_or_off};
+use crate::units::{duration_or_off, shown_size, size_or_off};
 use phoenixmldb_types::Settings;
 use phoenixmldb_types::limits::{REPLICATION_FACTOR_MAX, SHARDS_MAX};
+use phoenixmldb_types::units::period_text;
 use std::fmt;
 
 pub struct Setting {
@@ -118,6 +119,32 @@ pub const SETTINGS: &[Setting] = &[
             let bytes = settings.max_shard_bytes;
             rule(bytes == 0 || bytes >= MAX_SHARD_BYTES_MIN, || {
                 format!("{} is below the minimum of {}", shown_size(bytes), shown_size(MAX_SHARD_BYTES_MIN))
+            })
+        },
+    },
+    Setting {
+        key: "sharding.scrubInterval",
+        flag: "scrub-interval",
+        help: "Pause between a node's background checks for corrupt data, or off [default: 1d]",
+        read: Read::Text(|settings, text| duration_or_off(text).map(|ms| settings.scrub_interval_ms = ms)),
+        show: |settings| period_text(settings.scrub_interval_ms),
+        check: |settings| {
+            let ms = settings.scrub_interval_ms;
+            rule(ms == 0 || ms >= SCRUB_INTERVAL_MS_MIN, || {
+                format!("{} is below the minimum of {}", duration(ms), duration(SCRUB_INTERVAL_MS_MIN))
+            })
+        },
+    },
+    Setting {
+        key: "sharding.scrubRate",
+        flag: "scrub-rate",
+        help: "Maximum rate at which a node reads data to check it for corruption, or unlimited [default: 8MB/s]",
+        read: Read::Text(|settings, text| byte_rate(text).map(|rate| settings.scrub_bytes_per_s = rate)),
+        show: |settings| shown_rate(settings.scrub_bytes_per_s),
+        check: |settings| {
+            let rate = settings.scrub_bytes_per_s;
+            rule(rate == 0 || rate >= SCRUB_BYTES_PER_S_MIN, || {
+                format!("{} is below the minimum of {}", shown_rate(rate), shown_rate(SCRUB_BYTES_PER_S_MIN))
             })
         },
     },
@@ -272,6 +299,7 @@ pub(crate) fn changes(old: &Settings, new: &Settings) -> String {
     let all = list!(
         shard_count replication_factor rebalance_threshold election_timeout_min_ms election_timeout_max_ms heartbeat_ms
         snapshot_threshold max_log_entries expect_data_nodes repair_after_ms copy_bytes_per_s max_shard_bytes
+        scrub_interval_ms scrub_bytes_per_s
     );
     all.into_iter().flatten().collect::<Vec<_>>().join(", ")
 }
@@ -307,6 +335,8 @@ mod tests {
         );
         wrong(|s| s.snapshot_threshold = 0, "raft.snapshotThreshold: must be at least 1");
         wrong(|s| s.copy_bytes_per_s = 999_000, "sharding.copyRate: 999kB/s is below the minimum of 4MB/s");
+        wrong(|s| s.scrub_interval_ms = 24, "sharding.scrubInterval: 24ms is below the minimum of 1s");
+        wrong(|s| s.scrub_bytes_per_s = 8, "sharding.scrubRate: 8B/s is below the minimum of 1MB/s");
         wrong(|s| s.repair_after_ms = 0, "sharding.repairAfter: must be greater than 0");
         wrong(|s| s.max_shard_bytes = 4, "sharding.maxShardBytes: 4B is below the minimum of 1MB");
         wrong(|s| s.max_log_entries = 9_999, "raft.maxLogEntries: 9999 is less than snapshotThreshold, 10000");
@@ -325,6 +355,8 @@ mod tests {
             max_log_entries: 9,
             repair_after_ms: 90_000,
             copy_bytes_per_s: 12_500_000,
+            scrub_interval_ms: 0,
+            scrub_bytes_per_s: 0,
             max_shard_bytes: 0,
             ..Settings::default()
         };

@@ -7,6 +7,11 @@ pub(crate) fn duration_ms(text: &str) -> Result<u64, String> {
     units::duration_ms(text).map_err(|rule| format!("{text:?}: {rule}"))
 }
 
+/// Reads a duration, or `off`, which is 0.
+pub(crate) fn duration_or_off(text: &str) -> Result<u64, String> {
+    if text.trim().eq_ignore_ascii_case("off") { Ok(0) } else { duration_ms(text) }
+}
+
 /// Reads a range of durations: `150-300ms` or `150ms-300ms`. A single duration stands for the range up to its double.
 pub(crate) fn duration_range_ms(text: &str) -> Result<(u64, u64), String> {
     let Some((low, high)) = text.split_once('-') else {

@@ -75,9 +75,17 @@ pub enum ShardCommand {
     Split(SplitCommand),
     /// Sets the history and expiry of a container and raises its floor, unless the shard has newer settings.
     SetRetention(ContainerRetention),
+    /// Changes nothing. It marks the position in the log at which the replicas are compared.
+    Compare,
 }
 
 impl ShardCommand {
+    /// Whether these bytes are a [`ShardCommand::Compare`], without decoding any other command.
+    #[must_use]
+    pub fn is_compare(bytes: &[u8]) -> bool {
+        bytes == [ENCODING, 17]
+    }
+
     #[must_use]
     pub fn to_bytes(&self) -> Vec<u8> {
         let writer = Writer::new().u8(ENCODING);
@@ -116,6 +124,7 @@ impl ShardCommand {
             Self::StartTallies => writer.u8(14).finish(),
             Self::Split(step) => step.write(writer.u8(15)).finish(),
             Self::SetRetention(retention) => retention.write(writer.u8(16)).finish(),
+            Self::Compare => writer.u8(17).finish(),
         }
     }
 
@@ -170,6 +179,7 @@ impl ShardCommand {
             14 => Self::StartTallies,
             15 => Self::Split(SplitCommand::read(&mut reader)?),
             16 => Self::SetRetention(ContainerRetention::read(&mut reader)?),
+            17 => Self::Compare,
             kind => return Err(KvError::damaged("command", format!("unknown kind {kind}"))),
         };
         if reader.is_empty() { Ok(command) } else { Err(KvError::damaged("command", "unexpected trailing bytes")) }

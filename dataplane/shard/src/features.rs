@@ -69,6 +69,7 @@ impl ShardCommand {
             Self::IndexDocuments(page) if !page.additions.is_empty() => Some(Feature::CoveringIndexes),
             Self::UpdateSegments(_) => Some(Feature::TextSegments),
             Self::StartTallies => Some(Feature::StoredTallies),
+            Self::Compare => Some(Feature::Scrub),
             Self::Split(_) => Some(Feature::ShardSplits),
             Self::SetRetention(_) => Some(Feature::Retention),
             // A leader derives these from stored documents, and from indexes that the control plane has admitted by

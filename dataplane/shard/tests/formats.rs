@@ -115,6 +115,9 @@ fn commands_keep_their_bytes() {
         "01 09 0000000000000007 0000000000000002 01 00000002 0000000000000002 02 00",
     );
     check(&ShardCommand::StartTallies, "01 0E");
+    check(&ShardCommand::Compare, "01 11");
+    assert!(ShardCommand::is_compare(&ShardCommand::Compare.to_bytes()));
+    assert!(!ShardCommand::is_compare(&ShardCommand::StartTallies.to_bytes()));
     let settings = Retention { revision: 2, history_ms: 3, expire_after_ms: 4 };
     let retention = ContainerRetention { container: ContainerId(1), settings, floor: Timestamp(5) };
     check(&ShardCommand::SetRetention(retention), "01 10 0000000000000001 02 03 04 0000000000000005");

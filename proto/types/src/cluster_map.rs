@@ -52,6 +52,12 @@ pub struct Settings {
     /// Most bytes per second that a node sends to make copies of shards on other nodes; 0: as many as it can.
     #[serde(skip_serializing_if = "is_zero")]
     pub copy_bytes_per_s: u64,
+    /// Time from the end of one scrub pass of a node to the start of the next, in milliseconds. 0: the scrub is off.
+    #[serde(skip_serializing_if = "is_scrub_interval_default")]
+    pub scrub_interval_ms: u64,
+    /// Most bytes per second that a node reads for scrub passes; 0: as many as it can.
+    #[serde(skip_serializing_if = "is_scrub_rate_default")]
+    pub scrub_bytes_per_s: u64,
     /// Size of a shard's documents above which it is split automatically, in bytes. 0: never, which is also what the
     /// settings of earlier releases mean.
     #[serde(default, skip_serializing_if = "is_zero")]
@@ -63,6 +69,20 @@ const REPAIR_AFTER_MS_DEFAULT: u64 = 300_000;
 
 /// A replica of this size is rebuilt on another node within a few minutes; see `docs/operate/scaling.md`.
 const MAX_SHARD_BYTES_DEFAULT: u64 = 4_000_000_000;
+
+/// One day: damage is then unlikely to reach a second replica before the first is repaired.
+const SCRUB_INTERVAL_MS_DEFAULT: u64 = 86_400_000;
+
+/// A small share of any disk's throughput, which still covers several hundred gigabytes a day.
+const SCRUB_BYTES_PER_S_DEFAULT: u64 = 8_000_000;
+
+fn is_scrub_interval_default(ms: &u64) -> bool {
+    *ms == SCRUB_INTERVAL_MS_DEFAULT
+}
+
+fn is_scrub_rate_default(bytes_per_s: &u64) -> bool {
+    *bytes_per_s == SCRUB_BYTES_PER_S_DEFAULT
+}
 
 /// The default is left out, so that maps look as they did before this setting existed.
 fn is_repair_default(ms: &u64) -> bool {
@@ -87,6 +107,8 @@ impl Default for Settings {
             expect_data_nodes: 0,
             repair_after_ms: REPAIR_AFTER_MS_DEFAULT,
             copy_bytes_per_s: 0,
+            scrub_interval_ms: SCRUB_INTERVAL_MS_DEFAULT,
+            scrub_bytes_per_s: SCRUB_BYTES_PER_S_DEFAULT,
             max_shard_bytes: MAX_SHARD_BYTES_DEFAULT,
         }
     }

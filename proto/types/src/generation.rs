@@ -56,6 +56,8 @@ pub enum Feature {
     TextSegments,
     /// Document counts that replicas store and keep up to date.
     StoredTallies,
+    /// Comparisons of replicas at a log entry, and the settings of the scrub.
+    Scrub,
     /// Shards that are split while they serve.
     ShardSplits,
     /// Requests for the versions of a container in commit order, and for those of one document.
@@ -81,6 +83,7 @@ impl Feature {
             Self::CoveringIndexes => 12,
             Self::StoredResults | Self::DatedConflicts => 12,
             Self::BulkUpdates => 12,
+            Self::Scrub => 12,
             Self::Changes | Self::Retention => 12,
             Self::TextSegments | Self::StoredTallies | Self::ShardSplits => 12,
         }
@@ -111,6 +114,7 @@ impl Feature {
             Self::BulkUpdates => "a bulk update",
             Self::TextSegments => "a text index with word positions",
             Self::StoredTallies => "stored document counts",
+            Self::Scrub => "the scrub",
             Self::ShardSplits => "splitting a shard",
             Self::Changes => "listing changes or versions",
             Self::Retention => "history or expiry",
