@@ -627,6 +627,20 @@ mod tests {
     }
 
     #[test]
+    fn a_node_that_repairs_itself_needs_no_rebuild_and_leaves_a_notice() {
+        let repairing = |node, _| Beat { is_corrupt: node == 3, is_repairing: node == 3, ..Beat::default() };
+        let repaired = |node, _| Beat { was_repaired: node == 3, ..Beat::default() };
+        for (cluster, expected) in [
+            (seen(&cluster(), 5, repairing), ("corruption", "warn")),
+            (seen(&cluster(), 5, repaired), ("scrub", "notice")),
+        ] {
+            let [problem] = &cluster.problems[..] else { panic!("{:?}", cluster.problems) };
+            assert_eq!((problem.kind.as_str(), problem.level.as_str()), expected);
+            assert!(!problem.next.contains("rebuild-node"), "{problem:?}");
+        }
+    }
+
+    #[test]
     fn lag_is_measured_in_entries_and_in_time() {
         let beat =
             |_, second: u64| Beat { last: second * 10, matched: [second * 10, second.min(5) * 10], ..Beat::default() };

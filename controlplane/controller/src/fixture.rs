@@ -73,6 +73,8 @@ pub(crate) struct Beat {
     pub(crate) is_joint: bool,
     /// The node has found corrupt data.
     pub(crate) is_corrupt: bool,
+    pub(crate) is_repairing: bool,
+    pub(crate) was_repaired: bool,
     pub(crate) ahead_ms: i64,
     /// The resolved timestamp of each group, in milliseconds since 1970.
     pub(crate) resolved_ms: u64,
@@ -91,6 +93,8 @@ impl Default for Beat {
             matched,
             is_joint: false,
             is_corrupt: false,
+            is_repairing: false,
+            was_repaired: false,
             ahead_ms: 0,
             resolved_ms: 0,
             disk_free_bytes: 50 << 30,
@@ -126,7 +130,8 @@ impl Beat {
         };
         let groups = [GroupId::CLOCK, SHARD, GroupId(17)].map(|group| (group.0, report(group)));
         let corruption = if self.is_corrupt { "checksum mismatch" } else { "" }.to_owned();
-        heartbeats
-            .record(name(node), Heartbeat { at: now, load, corruption, groups: groups.into(), ..Heartbeat::default() });
+        let repaired = if self.was_repaired { "checksum mismatch" } else { "" }.to_owned();
+        let scrubbed = Heartbeat { corruption, is_repairing: self.is_repairing, repaired, ..Heartbeat::default() };
+        heartbeats.record(name(node), Heartbeat { at: now, load, groups: groups.into(), ..scrubbed });
     }
 }

@@ -48,6 +48,12 @@ pub struct Heartbeat {
     pub refusals: Vec<RefusedCall>,
     /// The first corruption that the node found on its disk. Empty: none.
     pub corruption: String,
+    /// The node is replacing corrupt data from other replicas.
+    pub is_repairing: bool,
+    /// Why it cannot do so. Empty: it can, or has not tried.
+    pub repair_obstacle: String,
+    /// The corruption that it has repaired within the last day. Empty: none.
+    pub repaired: String,
     /// The node's copies, by group.
     pub groups: BTreeMap<u32, GroupReport>,
 }
@@ -64,6 +70,8 @@ impl Heartbeat {
         self.notes.truncate(NOTES_MAX);
         self.notes.iter_mut().for_each(|note| shorten(note, NOTE_BYTES_MAX));
         shorten(&mut self.corruption, NOTE_BYTES_MAX);
+        shorten(&mut self.repair_obstacle, NOTE_BYTES_MAX);
+        shorten(&mut self.repaired, NOTE_BYTES_MAX);
         for clients in [&mut self.plain_clients, &mut self.anonymous_clients] {
             clients.truncate(NOTES_MAX);
             clients.iter_mut().for_each(|client| shorten(client, NOTE_BYTES_MAX));

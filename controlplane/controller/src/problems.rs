@@ -20,7 +20,7 @@ use std::time::Duration;
 const CAUSE: &str = "; ";
 
 /// All kinds of problems, for metrics.
-pub const KINDS: [&str; 7] = ["copies", "members", "timestamps", "disk", "clock", "corruption", "shard-size"];
+pub const KINDS: [&str; 8] = ["copies", "members", "timestamps", "disk", "clock", "corruption", "scrub", "shard-size"];
 
 /// The cause of a node that is down after it reported corruption.
 pub(crate) const CORRUPT_DATA: &str = "corrupt data";
@@ -105,6 +105,7 @@ pub(crate) fn problems(known: &Observations<'_>) -> Vec<Problem> {
         found.extend(known.disk(name));
         found.extend(known.copies(name));
         found.extend(known.clock(name));
+        found.extend(known.repaired(name));
     }
     found.extend(known.database_time());
     found.extend(crate::restores::unfinished(known.state));
@@ -124,6 +125,14 @@ impl Observations<'_> {
         let text = match self.heartbeats.get(name) {
             _ if record.draining && !self.is_there(name) => return None,
             Some(last) if last.corruption.is_empty() => return None,
+            Some(last) if last.is_repairing && self.is_there(name) => {
+                let text = format!("{CORRUPT_DATA} on its disk is being repaired: {}", last.corruption);
+                let next = "keep the other nodes running until the repair ends, and check this node's disk".to_owned();
+                return Some(problem("corruption", "warn", name, text, next));
+            }
+            Some(last) if !last.repair_obstacle.is_empty() => {
+                format!("{CORRUPT_DATA} on its disk: {}; not repaired: {}", last.corruption, last.repair_obstacle)
+            }
             Some(last) => format!("{CORRUPT_DATA} on its disk: {}", last.corruption),
             None if cause(record, None) == CORRUPT_DATA => format!("{CORRUPT_DATA} on its disk"),
             None => return None,
@@ -139,6 +148,13 @@ impl Observations<'_> {
             )
         };
         Some(problem("corruption", "warn", name, text, next))
+    }
+
+    /// The scrub has repaired a node. Nothing is missing any more, but the disk may be failing.
+    fn repaired(&self, name: &NodeName) -> Option<Problem> {
+        let last = self.heartbeats.get(name).filter(|last| !last.repaired.is_empty() && last.corruption.is_empty())?;
+        let text = format!("{CORRUPT_DATA} was replaced from other replicas: {}", last.repaired);
+        Some(problem("scrub", "notice", name, text, "check its disk and memory".to_owned()))
     }
 
     fn disk(&self, name: &NodeName) -> Option<Problem> {

@@ -1,4 +1,4 @@
-//! Remembers that the node has found corrupt data on its disk, until its data directory is replaced.
+//! Remembers that the node has found corrupt data on its disk, until the scrub or an operator replaces the data.
 //!
 //! A corrupt block can be repaired from another replica, but the damaged file remains. The node stops when a compaction or
 //! a snapshot reads that file, so operators have to hear of the first finding, also after a restart.
@@ -6,12 +6,15 @@
 use crate::data_dir::DataDir;
 use crate::error::REPLACE_DATA;
 use crate::limits::CORRUPTION_REPORT_MS_MAX;
+use crate::verify::LOG_DATABASE;
 use parking_lot::{Condvar, Mutex};
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 use std::time::Duration;
 
 pub(crate) const CORRUPTION_FILE: &str = "corruption.json";
+
+const UNLESS_REPAIRED: &str = "unless the scrub repairs it";
 
 /// The content of [`CORRUPTION_FILE`].
 #[derive(Serialize, Deserialize)]
@@ -47,7 +50,7 @@ impl Corruption {
             Err(error) => Some(error.to_string()),
         };
         if let Some(reason) = &reason {
-            tracing::error!("this node has found corrupt data before: {reason}; {REPLACE_DATA}");
+            tracing::error!("this node has found corrupt data before: {reason}; {UNLESS_REPAIRED}, {REPLACE_DATA}");
         }
         let state = State { is_stored: reason.is_some(), reason, is_reported: false };
         Self { dir, state: Mutex::new(state), reported: Condvar::new() }
@@ -60,14 +63,29 @@ impl Corruption {
             return;
         }
         if state.reason.is_none() {
-            tracing::error!("found corrupt data on this node's disk: {reason}; {REPLACE_DATA}");
+            tracing::error!("found corrupt data on this node's disk: {reason}; {UNLESS_REPAIRED}, {REPLACE_DATA}");
         }
         let finding = Finding { reason: state.reason.get_or_insert_with(|| reason.to_owned()).clone() };
         // On a full or failing disk, the next call tries again.
         state.is_stored = self.dir.write(CORRUPTION_FILE, &finding).is_ok();
     }
 
-    pub(crate) fn reason(&self) -> Option<String> {
+    /// Forgets the finding after the document database was replaced, unless it concerns the Raft log.
+    pub(crate) fn forget_replaced(&self) {
+        let mut state = self.state.lock();
+        if state.reason.as_ref().is_none_or(|reason| reason.contains(&format!("{LOG_DATABASE}/"))) {
+            return;
+        }
+        match std::fs::remove_file(self.dir.path().join(CORRUPTION_FILE)) {
+            Err(error) if error.kind() != std::io::ErrorKind::NotFound => {
+                tracing::warn!(%error, "cannot remove {CORRUPTION_FILE} after a repair; stop the node and delete it");
+            }
+            Ok(()) | Err(_) => *state = State::default(),
+        }
+    }
+
+    #[must_use]
+    pub fn reason(&self) -> Option<String> {
         self.state.lock().reason.clone()
     }
 
@@ -86,6 +104,18 @@ impl Corruption {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn replacing_the_documents_clears_all_findings_but_those_in_the_log() {
+        for (reason, is_kept) in [("mismatch in /d/datadb/7.sst", false), ("mismatch in /d/raftdb/7.sst", true)] {
+            let folder = tempfile::tempdir().unwrap();
+            let dir = Arc::new(DataDir::open(folder.path()).unwrap());
+            let corruption = Corruption::load(dir.clone());
+            corruption.record(reason);
+            corruption.forget_replaced();
+            assert_eq!([corruption.reason().is_some(), Corruption::load(dir).reason().is_some()], [is_kept; 2]);
+        }
+    }
 
     #[test]
     fn the_first_finding_survives_a_restart() {

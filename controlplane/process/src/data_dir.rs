@@ -9,6 +9,7 @@
 //! | `bootstrap.json` | what `init` or `join` recorded for the first start |
 //! | `control.state` | the state of the control group at its last snapshot |
 //! | `corruption.json` | the first corrupt data that the node found, see `corruption.rs` |
+//! | `scrub.json` | the progress of the scrub, and its recent repairs |
 //! | `reserved-space` | disk space that is released when the disk is full, see `ballast.rs` |
 //! | `raftdb/`, `datadb/` | Raft logs; documents |
 //! | `raftdb.mark` | how long the write-ahead log of `raftdb` has to be |

@@ -22,6 +22,21 @@ pub struct DataReport {
     pub groups: BTreeMap<GroupId, GroupReport>,
     /// Corrupt data that a read has found since the start.
     pub corruption: Option<String>,
+    pub repair: RepairReport,
+}
+
+/// What the scrub has found, and what it does about corruption.
+#[derive(Default)]
+pub struct RepairReport {
+    /// Damage that the scrub keeps track of itself.
+    pub finding: Option<String>,
+    pub is_repairing: bool,
+    /// Why the node cannot repair itself.
+    pub obstacle: Option<String>,
+    /// The damage that was repaired recently.
+    pub repaired: Option<String>,
+    /// How often this process has replaced the whole document database.
+    pub replacements: u64,
 }
 
 pub type LoadProbe = Arc<dyn Fn() -> DataReport + Send + Sync>;
@@ -49,6 +64,7 @@ pub(crate) struct LastReport {
     notes: Vec<String>,
     is_read_only: bool,
     has_corruption: bool,
+    replacements: u64,
 }
 
 impl ProcessReporter {
@@ -69,7 +85,10 @@ impl ProcessReporter {
 
 impl Reporter for ProcessReporter {
     fn report(&mut self, map: Option<&ClusterMap>) -> NodeReport {
-        let DataReport { mut load, groups, corruption: found } = (self.load)();
+        let DataReport { mut load, groups, corruption: found, repair } = (self.load)();
+        if repair.replacements != self.last.replacements {
+            self.corruption.forget_replaced();
+        }
         if let Some(reason) = found {
             self.corruption.record(&reason);
         }
@@ -78,8 +97,12 @@ impl Reporter for ProcessReporter {
         load.read_only = self.groups.is_disk_full();
         let notes = map.map(|map| Given::ignored(&self.given, &map.settings)).unwrap_or_default();
         self.log_changes(&load, &notes);
-        self.last =
-            LastReport { notes: notes.clone(), is_read_only: load.read_only, has_corruption: corruption.is_some() };
+        self.last = LastReport {
+            notes: notes.clone(),
+            is_read_only: load.read_only,
+            has_corruption: corruption.is_some(),
+            replacements: repair.replacements,
+        };
         let callers = &self.security.callers;
         let now_ms = self.readiness.now_ms();
         let heartbeat = HeartbeatRequest {
@@ -92,7 +115,10 @@ impl Reporter for ProcessReporter {
             plain_peers: u32::try_from(encryption::plain_peers()).unwrap_or(u32::MAX),
             load: load.encode_to_vec().into(),
             notes,
-            corruption: corruption.unwrap_or_default(),
+            corruption: corruption.or(repair.finding).unwrap_or_default(),
+            is_repairing: repair.is_repairing,
+            repair_obstacle: repair.obstacle.unwrap_or_default(),
+            repaired: repair.repaired.unwrap_or_default(),
             is_catching_up: self.readiness.is_pending(Milestone::CaughtUp),
             ..HeartbeatRequest::default()
         };

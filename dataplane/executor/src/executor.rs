@@ -146,10 +146,10 @@ impl Executor {
         Ok(receiver.boxed())
     }
 
-    /// Whether a read has found a corrupt or missing block since the start.
+    /// The corrupt or missing blocks that reads have found since the start.
     #[must_use]
-    pub fn has_found_damage(&self) -> bool {
-        self.caches.counters.damaged_blocks.load(Ordering::Relaxed) > 0
+    pub fn damaged_blocks(&self) -> u64 {
+        self.caches.counters.damaged_blocks.load(Ordering::Relaxed)
     }
 
     #[must_use]

@@ -15,8 +15,10 @@ use crate::rpc::{
     Admission, ChangeRpc, ContainerRpc, DocumentRpc, ForwardedRpc, ForwardingRpc, HeldResponses, IndexRpc, QueryRpc,
     RestoreRpc, SeedRpc, ShardRpc, TransactionRpc,
 };
+use crate::scrub::comparison::{Comparer, ComparisonLog};
+use crate::scrub::driver::Scrubber;
 use crate::timestamps::Timestamps;
-use crate::transport::{ClockGroup, Forwarder, NodeTransport, Peers};
+use crate::transport::{ClockGroup, Forwarder, NodeTransport, Peers, ScrubPeers};
 use phoenixmldb_coordinator::{ControlPlane, Coordinator, Router, SpillSpace};
 use phoenixmldb_engine::{EngineLimits, RocksEngine};
 use phoenixmldb_proto::internal::forward_service_server::ForwardServiceServer;
@@ -31,7 +33,7 @@ use phoenixmldb_proto::v1::transaction_service_server::TransactionServiceServer;
 use phoenixmldb_raft::host::{DiskSpace, write_buffer_bytes};
 use phoenixmldb_raft::{Groups, StateFault};
 use phoenixmldb_shard::limits::HISTORY_MS;
-use phoenixmldb_store::Kv;
+use phoenixmldb_store::{Cf, Kv};
 use phoenixmldb_types::clock::Clock;
 use phoenixmldb_types::{ClusterId, ClusterMap, NodeName, boxed};
 use std::path::PathBuf;
@@ -55,6 +57,10 @@ pub struct DataNodeConfig {
     pub map: watch::Receiver<Option<Arc<ClusterMap>>>,
     /// Creates and deletes containers.
     pub control: Arc<dyn ControlPlane>,
+    /// Learns whether the replicas of a shard are equal.
+    pub comparisons: Arc<dyn ComparisonLog>,
+    /// Whether an earlier process has found corrupt data in the data directory.
+    pub has_found_corruption: bool,
     /// Bytes that one transaction may change.
     pub transaction_bytes_max: u64,
     /// Time from which a query is logged as slow. `None`: none is.
@@ -91,7 +97,9 @@ impl DataNode {
             block_cache_bytes: block_cache_bytes(),
             write_buffer_bytes: write_buffer_bytes(DiskSpace::of(&path)),
         };
-        let engine = RocksEngine::open_with(&path, limits)
+        // A compaction that reads a damaged file would stop the node again before the scrub can replace the file.
+        let suspended: &[Cf] = if config.has_found_corruption { &Cf::ALL } else { &[] };
+        let engine = RocksEngine::open_suspending(&path, limits, suspended)
             .map_err(|error| StateFault::new(format!("opening the database {}", path.display()), error))?;
         let engine = Arc::new(engine);
         let kv: Arc<dyn Kv> = engine.clone();
@@ -115,9 +123,12 @@ impl DataNode {
         let count_task = tokio::spawn(document_counts.clone().run(replicas.clone()));
         let reclaim_task = tokio::spawn(DiskReclaimer::new(replicas.clone(), engine.clone(), path).run());
         let sweep_task = tokio::spawn(sweep_caches(replicas.clone()));
+        let peers = Arc::new(Peers::default());
+        let comparer = Comparer::new(ScrubPeers::new(replicas.clone(), peers.clone()), config.comparisons);
+        let scrubber = Scrubber::new(replicas.clone(), engine.clone(), comparer, clock.clone(), &config.data);
+        let scrub_task = tokio::spawn(scrubber.run(on_fatal.clone()));
         let metrics =
             Arc::new(NodeMetrics::new(counters.clone(), document_counts, replicas.clone(), engine, clock.clone()));
-        let peers = Arc::new(Peers::default());
         let members = ClockGroup::new(name.clone(), cluster_id.to_string(), replicas.clone(), peers.clone());
         let source = OracleSearch::new(name.clone(), replicas.clone(), Box::new(members));
         let timestamps = Timestamps::start(source, &groups.config().runtime);
@@ -155,7 +166,7 @@ impl DataNode {
                 }
             }
         });
-        let mut background_tasks = vec![replicas_task, probe_task, count_task, reclaim_task, sweep_task];
+        let mut background_tasks = vec![replicas_task, probe_task, count_task, reclaim_task, sweep_task, scrub_task];
         background_tasks.push(tokio::spawn(crate::index_upgrade::run(replicas.clone(), control.clone())));
         if config.auto_index {
             let automatic = AutomaticIndexes::new();

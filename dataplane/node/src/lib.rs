@@ -20,6 +20,7 @@
 //! | `snapshot` | sends the state of a shard to another node, and installs one |
 //! | `split` | copies a shard to its children, seals it, and opens them |
 //! | `reclaim` | frees the disk space and cache memory of deleted containers and replicas |
+//! | `scrub` | looks for corrupt data in the background, and replaces damaged replicas |
 //! | `statistics`, [`verify`] | the sizes of a container as messages; checks the databases of a stopped node |
 //! | `seed` | builds new replicas from a staged backup |
 //! | [`timestamps`] | asks the clock group, with one request for all waiting callers |
@@ -47,6 +48,7 @@ pub mod oracle_search;
 mod reclaim;
 pub mod replicas;
 pub mod rpc;
+mod scrub;
 mod seed;
 mod snapshot;
 mod split;
@@ -60,3 +62,5 @@ pub use data_node::{DataNode, DataNodeConfig};
 pub use memory::request_bodies_bytes_max;
 pub use phoenixmldb_coordinator::{ControlPlane, CoordinatorError, SpillFile, SpillSpace};
 pub use phoenixmldb_raft::raise_priority;
+pub use scrub::comparison::ComparisonLog;
+pub use scrub::state::ScrubReport;

@@ -416,3 +416,51 @@ pub const EXPIRY_BATCH_DOCUMENTS: usize = 100;
 
 /// How long the deletion of an expired document may take, in milliseconds: an election. The next sweep retries it.
 pub const EXPIRY_DELETE_MS_MAX: u64 = 5_000;
+
+/// Time between two checks whether the scrub has work, in milliseconds: other periodic tasks wake at the same moments.
+pub const SCRUB_POLL_MS: u64 = 1_000;
+
+/// What the scrub reads between two pauses, in bytes: about a millisecond of work, so that no request waits for it.
+pub const SCRUB_SLICE_BYTES: u64 = 256 << 10;
+
+/// The least that a key counts for in the scrub's rate, in bytes: stepping over a key costs as much as reading this.
+pub const SCRUB_KEY_BYTES_MIN: u64 = 256;
+
+/// Longest step of verifying table files, in milliseconds: obsolete files are not deleted during a step, and a restart
+/// repeats it.
+pub const SCRUB_STEP_MS_MAX: u64 = 10_000;
+
+/// How long a replica holds a view for a comparison that nobody asks for, in milliseconds: the request follows the log
+/// entry at once, unless the entry is being replayed.
+pub const SCRUB_VIEW_HELD_MS: u64 = 20_000;
+
+/// Views of one shard that wait for their request, in views: each has a thread, and a replayed log may ask for many.
+pub const SCRUB_VIEWS_MAX: usize = 3;
+
+/// Longest wait for a replica to apply the entry of a comparison, or for another short step, in milliseconds: a replica
+/// that lags further is not fit to be compared or copied.
+pub const SCRUB_CALL_MS_MAX: u64 = 10_000;
+
+/// Longest wait for the digest of a shard, in milliseconds: a day covers a very large shard at the lowest rate. A peer
+/// that has failed is noticed much earlier, by its connection.
+pub const SCRUB_DIGEST_MS_MAX: u64 = 86_400_000;
+
+/// First pause after a failed attempt at a repair or a step of a pass, in milliseconds: enough for an election.
+pub const SCRUB_RETRY_MS_MIN: u64 = 2_000;
+
+/// Longest such pause, in milliseconds: an attempt may read every shard of the node on its peers.
+pub const SCRUB_RETRY_MS_MAX: u64 = 600_000;
+
+/// Most repairs of a node within [`SCRUB_REPAIR_WINDOW_MS`], in repairs: a disk that needs more is failing, and each
+/// repair lowers the redundancy for a while.
+pub const SCRUB_REPAIRS_MAX: usize = 3;
+
+/// The period in which repairs are counted, in milliseconds: a week spans several passes at the default interval.
+pub const SCRUB_REPAIR_WINDOW_MS: u64 = 7 * 86_400_000;
+
+/// How long `status` mentions a repair, in milliseconds: an operator who looks once a day sees it.
+pub const SCRUB_NOTICE_MS: u64 = 86_400_000;
+
+/// Longest wait for other replicas to take over before damaged ones are discarded, in milliseconds: after that an
+/// election is quicker.
+pub const DISCARD_HAND_OVER_MS_MAX: u64 = 3_000;

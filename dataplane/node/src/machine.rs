@@ -4,6 +4,7 @@
 //! separates the two. Damaged data is a fault and stops the replica.
 
 use crate::error::storage_fault;
+use crate::scrub::views::HeldViews;
 use crate::snapshot::{OutgoingSnapshot, SnapshotInstaller};
 use bytes::Bytes;
 use phoenixmldb_executor::StateChanges;
@@ -32,6 +33,7 @@ pub(crate) struct ShardMachine {
     kv: Arc<dyn Kv>,
     installer: SnapshotInstaller,
     cache: ApplyCache,
+    views: Arc<HeldViews>,
 }
 
 impl ShardMachine {
@@ -45,9 +47,15 @@ impl ShardMachine {
     ) -> Result<Self, StateFault> {
         let installer = SnapshotInstaller::new(shard, kv.clone(), changes, folder);
         installer.resume()?;
-        let machine = Self { shard, kv, installer, cache: ApplyCache::default() };
+        let machine = Self { shard, kv, installer, cache: ApplyCache::default(), views: Arc::default() };
         machine.start_recording()?;
         Ok(machine)
+    }
+
+    /// Sets where the views for comparisons are held.
+    #[must_use]
+    pub(crate) fn with_views(self, views: Arc<HeldViews>) -> Self {
+        Self { views, ..self }
     }
 
     fn start_recording(&self) -> Result<(), StateFault> {
@@ -106,6 +114,7 @@ fn is_slow(command: &ShardCommand) -> bool {
         | ShardCommand::AdvanceResolved { .. }
         | ShardCommand::Configure { .. }
         | ShardCommand::Recall(_)
+        | ShardCommand::Compare
         | ShardCommand::SetRetention(_)
         | ShardCommand::GiveUp { .. } => false,
     }
@@ -134,6 +143,11 @@ impl ReplicatedState for ShardMachine {
         let mut has_large_step = false;
         for entry in entries {
             let command = ShardCommand::from_bytes(&entry.command).map_err(&broken)?;
+            if matches!(command, ShardCommand::Compare) {
+                // The proposer needs the index to ask the replicas for their views.
+                replies.push(Bytes::copy_from_slice(&entry.index.to_be_bytes()));
+                continue;
+            }
             if let ShardCommand::Transaction(step) = &command
                 && crash_point::are_watched()
             {
@@ -163,7 +177,14 @@ impl ReplicatedState for ShardMachine {
         drop(view);
         let written = if has_large_step { aside(|| self.write(batch)) } else { self.write(batch) };
         written.map_err(&broken)?;
+        if let Some(last) = entries.last().filter(|last| self.ends_batch(&last.command)) {
+            blocking(|| self.views.hold(self.kv.clone(), self.shard, last.index));
+        }
         Ok(replies)
+    }
+
+    fn ends_batch(&self, command: &[u8]) -> bool {
+        ShardCommand::is_compare(command)
     }
 
     fn flush(&mut self) -> Result<(), StateFault> {

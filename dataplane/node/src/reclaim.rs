@@ -73,8 +73,8 @@ impl DiskReclaimer {
         loop {
             self.replicas.ticker().tick(RECLAIM_INTERVAL_MS).await;
             // A compaction that reads a corrupt file fails all later writes, which stops the node.
-            if self.engine.corruption().is_some() {
-                return;
+            if self.engine.corruption().is_some() || self.engine.has_suspended_compactions() {
+                continue;
             }
             let deletion = Some(self.engine.last_deletion());
             let Some(map) = self.replicas.map() else { continue };

@@ -1,10 +1,12 @@
-//! Lets the coordinator of this node create, change and delete containers through the control leader.
+//! Lets the coordinator of this node create, change and delete containers through the control leader, and its scrub
+//! report to it.
 
-use phoenixmldb_node::{ControlPlane, CoordinatorError};
+use phoenixmldb_node::{ComparisonLog, ControlPlane, CoordinatorError};
 use phoenixmldb_process::Link;
 use phoenixmldb_proto::PublicError;
+use phoenixmldb_proto::internal::ShardFinding;
 use phoenixmldb_types::{
-    CallId, ContainerId, ContainerName, ContainerOptions, IndexChange, MapContainer, RetentionChange,
+    CallId, ContainerId, ContainerName, ContainerOptions, IndexChange, MapContainer, RetentionChange, ShardId,
 };
 
 pub(crate) struct Control(pub(crate) Link);
@@ -66,5 +68,16 @@ impl ControlPlane for Control {
 
     async fn refresh(&self) -> Result<(), CoordinatorError> {
         self.0.fetch_map().await.map_err(refused)
+    }
+}
+
+#[async_trait::async_trait]
+impl ComparisonLog for Control {
+    async fn record(&self, shard: ShardId, difference: String) -> Result<(), String> {
+        self.0
+            .client()
+            .record_check(&[ShardFinding { shard: shard.0, difference }])
+            .await
+            .map_err(|error| error.message)
     }
 }

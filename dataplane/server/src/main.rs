@@ -8,10 +8,10 @@ mod http_api;
 
 use args::{Configured, Program, Verb};
 use clap::{CommandFactory, FromArgMatches};
-use phoenixmldb_node::{DataNode, DataNodeConfig, raise_priority};
+use phoenixmldb_node::{DataNode, DataNodeConfig, ScrubReport, raise_priority};
 use phoenixmldb_process::process::DataRole;
 use phoenixmldb_process::program::{check_processor, end_on_fatal, finish, print_error, start_log};
-use phoenixmldb_process::reporter::DataReport;
+use phoenixmldb_process::reporter::{DataReport, RepairReport};
 use phoenixmldb_process::signals::Signals;
 use phoenixmldb_process::{Process, StartError, config, standalone};
 use std::process::ExitCode;
@@ -116,6 +116,8 @@ async fn run(config: Configured, mut signals: Signals) -> Result<(), StartError>
         clock: process.config().clock.clone(),
         map: link.map(),
         control: Arc::new(control_plane::Control(link.clone())),
+        comparisons: Arc::new(control_plane::Control(link.clone())),
+        has_found_corruption: process.corruption().reason().is_some(),
         transaction_bytes_max: config.txn_max_bytes,
         slow_query: config.slow_query,
         auto_index: config.auto_index,
@@ -125,9 +127,12 @@ async fn run(config: Configured, mut signals: Signals) -> Result<(), StartError>
     .map_err(|fault| StartError::Storage(fault.to_string()))?;
     let (metrics, load) = (node.metrics().clone(), node.metrics().clone());
     let probe = Arc::new(move || {
+        // Read first, so that a finding from before a replacement is never reported after it.
+        let ScrubReport { finding, is_repairing, obstacle, repaired, replacements } = load.scrub_report();
+        let repair = RepairReport { finding, is_repairing, obstacle, repaired, replacements };
         let corruption = load.corruption();
         let (load, groups) = load.load();
-        DataReport { load, groups, corruption }
+        DataReport { load, groups, corruption, repair }
     });
     let data_role = DataRole {
         metrics: Arc::new(move || metrics.families()),

@@ -132,6 +132,14 @@ counters! {
         "Events that this node has delivered to change feeds.";
     expired_documents: counter "phoenixmldb_expired_documents_total",
         "Expired documents that this node has deleted as the leader of their shards.";
+    scrub_passes: counter "phoenixmldb_scrub_passes_total",
+        "Scrub passes that this node has completed.";
+    scrub_age_s: gauge "phoenixmldb_scrub_age_seconds",
+        "Time since this node completed a scrub pass, or since it first started if it has completed none.";
+    scrub_skipped_shards: counter "phoenixmldb_scrub_skipped_shards_total",
+        "Shards that this node's scrub could not compare completely, because a replica did not respond.";
+    scrub_repairs: counter "phoenixmldb_scrub_repairs_total",
+        "Repairs in which this node has replaced damaged replicas from their peers.";
     clock_grants: counter "phoenixmldb_clock_grants_total",
         "Timestamp requests served by this node as leader of the timestamp oracle.";
     clock_timestamps: counter "phoenixmldb_clock_timestamps_total",

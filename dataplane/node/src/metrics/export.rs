@@ -5,6 +5,7 @@ use crate::metrics::counters::{Method, NodeCounters, QUERY_KINDS, SHARD_BOUNDS, 
 use crate::metrics::document_counts::DocumentCounts;
 use crate::metrics::sliding_window::SlidingWindow;
 use crate::replicas::Replicas;
+use crate::scrub::state::ScrubReport;
 use parking_lot::Mutex;
 use phoenixmldb_engine::RocksEngine;
 use phoenixmldb_executor::Executor;
@@ -122,11 +123,17 @@ impl NodeMetrics {
         (load, reports)
     }
 
-    /// The corrupt data that this node has found since its start, whether or not it was repaired.
+    /// The corrupt data that this node has found since it started or replaced its database.
     #[must_use]
     pub fn corruption(&self) -> Option<String> {
-        let block = self.replicas.executor().has_found_damage().then_some("a document block is corrupt or missing");
-        self.engine.corruption().or(block).map(str::to_owned)
+        let has_damaged_block = self.replicas.executor().damaged_blocks() > self.replicas.scrub().erased_blocks();
+        let block = || has_damaged_block.then(|| "a document block is corrupt or missing".to_owned());
+        self.engine.corruption().or_else(block)
+    }
+
+    #[must_use]
+    pub fn scrub_report(&self) -> ScrubReport {
+        self.replicas.scrub().report()
     }
 
     /// The metrics of the data role.

@@ -5,6 +5,8 @@
 //! | `reconcile` | opens replicas as the cluster map says, and keeps the shards led here in step with it |
 //! | `failback` | when leadership goes back to the preferred copy |
 //! | `remove` | removes copies that the map has moved to other nodes |
+//! | `discard` | discards damaged replicas, which their leaders then rebuild |
+//! | `scrub_steps` | answers the requests of another node's scrub |
 //! | `seed` | fetches the state of a new replica while a backup is staged |
 //! | `write` | gives a write its timestamp, and takes it through the shard's log |
 //! | `write_queue` | proposes the writes of all shards in rounds |
@@ -24,6 +26,7 @@
 mod changes;
 mod clock_leader;
 mod contact;
+mod discard;
 mod distortion;
 mod failback;
 mod grant_frames;
@@ -34,6 +37,7 @@ mod reconcile;
 mod remove;
 mod resolved;
 mod round_pace;
+mod scrub_steps;
 mod seed;
 pub(crate) mod serving;
 mod write;
@@ -46,6 +50,7 @@ use crate::limits::CUT_OFF_POLL_MS;
 use crate::maintenance::progress::MaintenanceProgress;
 use crate::memory::{decoded_bytes_max, feed_windows_bytes_max};
 use crate::metrics::counters::NodeCounters;
+use crate::scrub::state::ScrubState;
 use crate::seed::Seeds;
 use crate::split::Splits;
 use failback::Failback;
@@ -115,6 +120,9 @@ pub struct Replicas {
     maintenance: MaintenanceProgress,
     index_builds: IndexBuilds,
     splits: Splits,
+    scrub: ScrubState,
+    /// Held while replicas are opened, removed or discarded.
+    placement: tokio::sync::Mutex<()>,
     /// For shards that this node leads in place of their preferred copy.
     failbacks: Mutex<HashMap<ShardId, Failback>>,
     /// The newest epoch of the shard map whose moved copies have been removed from this node.
@@ -179,6 +187,8 @@ impl Replicas {
             maintenance: MaintenanceProgress::default(),
             index_builds: IndexBuilds::default(),
             splits: Splits::default(),
+            scrub: ScrubState::default(),
+            placement: tokio::sync::Mutex::default(),
             failbacks: Mutex::default(),
             removed_epoch: Mutex::default(),
             retired_at: Mutex::default(),
@@ -236,6 +246,10 @@ impl Replicas {
 
     pub(crate) fn splits(&self) -> &Splits {
         &self.splits
+    }
+
+    pub(crate) fn scrub(&self) -> &ScrubState {
+        &self.scrub
     }
 
     pub(crate) fn index_builds(&self) -> &IndexBuilds {

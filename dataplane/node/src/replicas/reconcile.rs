@@ -85,6 +85,7 @@ impl Replicas {
         loop {
             let known = map.borrow_and_update().clone();
             if let Some(known) = known {
+                let placement = self.placement.lock().await;
                 self.seeds.discard_if_idle();
                 // A removal must not overlap the installation of a seed.
                 if !self.seeds.is_transferring() {
@@ -94,6 +95,7 @@ impl Replicas {
                 if is_new_second || opened_version != Some(known.version) {
                     opened_version = self.open_replicas(&known).await?.then_some(known.version);
                 }
+                drop(placement);
                 let led = self.start_rounds(&known, &mut rounds, &timestamps);
                 let has_new_shard = led.iter().any(|(shard, group)| group.watermark() == 0 && self.is_listed(*shard));
                 if is_new_second {
@@ -141,7 +143,7 @@ impl Replicas {
     }
 
     /// Returns whether every replica that the map places here is open and has members.
-    async fn open_replicas(self: &Arc<Self>, map: &ClusterMap) -> Result<bool, StateFault> {
+    pub(super) async fn open_replicas(self: &Arc<Self>, map: &ClusterMap) -> Result<bool, StateFault> {
         let members = |replicas: &[Replica]| -> BTreeMap<u64, Peer> {
             let peer = |replica: &Replica| {
                 let node = map.node(&replica.node)?;
@@ -169,7 +171,8 @@ impl Replicas {
                 Some(shard) if map.shards.shard(shard).is_some() && self.waits_for_seed(map, shard) => continue,
                 Some(shard) => {
                     let changes = self.state_changes(shard);
-                    let mut machine = ShardMachine::open(shard, self.kv.clone(), changes, &self.spool)?;
+                    let machine = ShardMachine::open(shard, self.kv.clone(), changes, &self.spool)?;
+                    let mut machine = machine.with_views(self.scrub.views.clone());
                     if goes_on_alone {
                         self.groups.make_only_member(id, &mut machine).await?;
                     }

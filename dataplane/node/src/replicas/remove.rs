@@ -36,7 +36,7 @@ impl Replicas {
             if may_be_here && !self.is_placed(group) {
                 match group.as_shard().filter(|shard| map.shards.retired.contains_key(shard)) {
                     Some(retired) if self.is_still_needed(retired) => is_complete = false,
-                    Some(_) | None => self.remove_copy(group).await?,
+                    Some(_) | None => self.remove_copy(group, "the shard map no longer places it here").await?,
                 }
             }
         }
@@ -58,7 +58,7 @@ impl Replicas {
         is_needed
     }
 
-    async fn remove_copy(&self, group: GroupId) -> Result<(), StateFault> {
+    pub(super) async fn remove_copy(&self, group: GroupId, reason: &str) -> Result<(), StateFault> {
         let place = group.as_shard().unwrap_or(CLOCK_PARTITION);
         let position = keyspace::meta(place, MetaTag::Position);
         let was_open = self.groups.get(group).is_some();
@@ -68,7 +68,7 @@ impl Replicas {
             let changes = self.state_changes(place);
             blocking(|| snapshot::remove_state(&*self.kv, place, &changes))?;
             self.opened_at.lock().remove(&group);
-            tracing::info!(%group, "removed the local replica: the shard map no longer places it here");
+            tracing::info!(%group, "removed the local replica: {reason}");
         }
         Ok(())
     }

@@ -131,6 +131,7 @@ impl Replicas {
             | ShardCommand::IndexDocuments(_)
             | ShardCommand::UpdateSegments(_)
             | ShardCommand::StartTallies
+            | ShardCommand::Compare
             | ShardCommand::Split(_)
             | ShardCommand::ForgetSessions { .. } => {
                 // The leader proposes these commands itself.

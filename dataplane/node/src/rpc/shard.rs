@@ -21,9 +21,9 @@ use phoenixmldb_proto::internal::shard_service_server::{ShardService, ShardServi
 use phoenixmldb_proto::internal::{
     ChangeMembersRequest, ChangeMembersResponse, FragmentRequest, FragmentResponse, FragmentsRequest,
     FragmentsResponse, GrantRequest, GrantResponse, IndexCounts, KillQueryRequest, KillQueryResponse, QueriesRequest,
-    QueriesResponse, RequestContext, ScanRequest, ScanResponse, ShardBlocksRequest, ShardBlocksResponse,
-    ShardChangesRequest, ShardChangesResponse, ShardCountRequest, ShardCountResponse, ShardGetManyRequest,
-    ShardGetManyResponse, ShardGetRequest, ShardGetResponse, ShardHashRequest, ShardHashResponse,
+    QueriesResponse, RequestContext, ScanRequest, ScanResponse, ScrubRequest, ScrubResponse, ShardBlocksRequest,
+    ShardBlocksResponse, ShardChangesRequest, ShardChangesResponse, ShardCountRequest, ShardCountResponse,
+    ShardGetManyRequest, ShardGetManyResponse, ShardGetRequest, ShardGetResponse, ShardHashRequest, ShardHashResponse,
     ShardIndexCountsRequest, ShardIndexCountsResponse, ShardListRequest, ShardListResponse, ShardRefreshRequest,
     ShardRefreshResponse, ShardResolvedRequest, ShardResolvedResponse, ShardStatisticsResponse,
     ShardTransactionRequest, ShardTransactionResponse, ShardVersionsRequest, ShardVersionsResponse, ShardWriteRequest,
@@ -334,6 +334,11 @@ impl ShardService for ShardRpc {
             Ok(ShardHashResponse { applied_index, hash, keys })
         })
         .await
+    }
+
+    async fn scrub(&self, request: Request<ScrubRequest>) -> Result<Response<ScrubResponse>, Status> {
+        let mut request = request.into_inner();
+        self.serve(request.context.take(), self.replicas.scrub_step(&request)).await
     }
 
     async fn count(&self, request: Request<ShardCountRequest>) -> Result<Response<ShardCountResponse>, Status> {

@@ -16,12 +16,14 @@ mod forward;
 pub(crate) mod fragment_wire;
 pub(crate) mod multiplex;
 mod peers;
+mod scrub;
 mod wire;
 
 pub use clock_group::ClockGroup;
 pub(crate) use forward::{ForwardFailure, Forwarder};
 pub use peers::Peers;
 use peers::{open_stream, with_limit};
+pub(crate) use scrub::ScrubPeers;
 pub(crate) use wire::{
     error_to_wire, open_to_wire, read_from_wire, running_query_to_wire, served_to_wire, stored_to_wire,
     unfinished_to_wire, wanted_from_wire,

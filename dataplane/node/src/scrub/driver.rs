@@ -1,0 +1,418 @@
+//! The task that runs the passes and repairs of a node. `record.rs` and `verdict.rs` make its decisions.
+
+use super::comparison::{Comparer, Urgency};
+use super::record::{Position, Record};
+use super::tables::{confirm_damage, verify_step};
+use super::verdict::{check_size, is_in_majority, sources};
+use crate::limits::{SCRUB_POLL_MS, SCRUB_RETRY_MS_MAX, SCRUB_RETRY_MS_MIN};
+use crate::metrics::counters::increment;
+use crate::replicas::Replicas;
+use phoenixmldb_engine::{RocksEngine, TableError};
+use phoenixmldb_raft::{StateFault, blocking};
+use phoenixmldb_store::Cf;
+use phoenixmldb_types::clock::Clock;
+use phoenixmldb_types::{ClusterMap, Feature, GroupId, NodeName, ShardId};
+use std::fs::{self, File};
+use std::io::{self, Write};
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+use tokio::time::Instant;
+
+const RECORD_FILE: &str = "scrub.json";
+
+/// What is known about the table files.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Tables {
+    Trusted,
+    /// A pass, a read or an earlier process has met an error.
+    Suspected,
+    /// A read has failed a checksum, but the files are intact, so that error needs no further check.
+    Acquitted,
+    Damaged,
+}
+
+/// Spaces out attempts that fail.
+struct Backoff {
+    next_attempt: Instant,
+    pause_ms: u64,
+}
+
+impl Backoff {
+    fn new() -> Self {
+        Self { next_attempt: Instant::now(), pause_ms: SCRUB_RETRY_MS_MIN }
+    }
+
+    fn is_due(&self) -> bool {
+        Instant::now() >= self.next_attempt
+    }
+
+    fn postpone(&mut self) {
+        self.next_attempt = Instant::now() + Duration::from_millis(self.pause_ms);
+        self.pause_ms = (self.pause_ms * 2).min(SCRUB_RETRY_MS_MAX);
+    }
+}
+
+pub(crate) struct Scrubber {
+    replicas: Arc<Replicas>,
+    engine: Arc<RocksEngine>,
+    comparer: Comparer,
+    clock: Arc<dyn Clock>,
+    file: PathBuf,
+    record: Record,
+    tables: Tables,
+    /// Why the last attempt at a repair was given up.
+    obstacle: Option<String>,
+    repairs: Backoff,
+    passes: Backoff,
+    prompts: Backoff,
+}
+
+fn name(group: GroupId) -> String {
+    group.as_shard().map_or_else(|| "the timestamp oracle".to_owned(), |shard| format!("shard {shard}"))
+}
+
+fn is_on(map: &ClusterMap) -> bool {
+    map.supports(Feature::Scrub) && map.settings.scrub_interval_ms > 0
+}
+
+fn write_durably(path: &Path, record: &Record) -> io::Result<()> {
+    let partial = path.with_extension("partial");
+    let mut file = File::create(&partial)?;
+    file.write_all(&serde_json::to_vec(record)?)?;
+    file.sync_all()?;
+    fs::rename(&partial, path)?;
+    path.parent().map_or(Ok(()), |directory| File::open(directory)?.sync_all())
+}
+
+impl Scrubber {
+    pub(crate) fn new(
+        replicas: Arc<Replicas>,
+        engine: Arc<RocksEngine>,
+        comparer: Comparer,
+        clock: Arc<dyn Clock>,
+        directory: &Path,
+    ) -> Self {
+        let file = directory.join(RECORD_FILE);
+        let record = match fs::read(&file) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => {
+                Record { ended_ms: clock.wall_ms(), ..Record::default() }
+            }
+            // Losing the record only makes the next pass start now.
+            read => read.ok().and_then(|bytes| serde_json::from_slice(&bytes).ok()).unwrap_or_default(),
+        };
+        // A crash may have interrupted a repair before the damaged files were gone.
+        let is_suspected =
+            engine.has_suspended_compactions() || record.running_repair().is_some_and(|repair| repair.is_whole);
+        replicas.scrub().suspects.lock().clone_from(&record.suspects);
+        let mut scrubber = Self {
+            replicas,
+            engine,
+            comparer,
+            clock,
+            file,
+            record,
+            tables: Tables::Trusted,
+            obstacle: None,
+            repairs: Backoff::new(),
+            passes: Backoff::new(),
+            prompts: Backoff::new(),
+        };
+        if is_suspected {
+            scrubber.set_tables(Tables::Suspected);
+        }
+        scrubber
+    }
+
+    /// Runs until the node stops.
+    pub(crate) async fn run(mut self, on_fatal: Arc<dyn Fn(String) + Send + Sync>) {
+        // Otherwise every restart would postpone the first pass.
+        if !self.file.exists() {
+            self.save_or_warn();
+        }
+        loop {
+            let step = self.step().await;
+            self.publish();
+            match step {
+                Ok(true) => {}
+                Ok(false) => self.replicas.ticker().tick(SCRUB_POLL_MS).await,
+                Err(fault) => return on_fatal(fault.to_string()),
+            }
+        }
+    }
+
+    /// Does the most urgent piece of work. Returns whether more may follow at once.
+    async fn step(&mut self) -> Result<bool, StateFault> {
+        if self.needs_confirmation() {
+            self.set_tables(Tables::Suspected);
+            let is_damaged = confirm_damage(&self.engine, &self.replicas.scrub().throttle).await;
+            let otherwise = if self.engine.corruption().is_some() { Tables::Acquitted } else { Tables::Trusted };
+            self.set_tables(if is_damaged { Tables::Damaged } else { otherwise });
+            self.repairs = Backoff::new();
+        }
+        let Some(map) = self.replicas.map().filter(|map| map.shards.is_formed()) else { return Ok(false) };
+        self.update_suspects(&map);
+        if self.needs_repair() {
+            self.attempt_repair(&map).await?;
+            return Ok(true);
+        }
+        if self.record.running_repair().is_some() {
+            self.follow_rebuild(&map).await;
+            return Ok(false);
+        }
+        let may_scrub = is_on(&map) && self.tables != Tables::Damaged && self.passes.is_due();
+        match self.record.next(map.settings.scrub_interval_ms, self.clock.wall_ms()) {
+            Some(position) if may_scrub => Ok(self.continue_pass(&map, position).await),
+            Some(_) | None => Ok(false),
+        }
+    }
+
+    fn needs_confirmation(&self) -> bool {
+        self.tables == Tables::Suspected || (self.tables == Tables::Trusted && self.engine.corruption().is_some())
+    }
+
+    fn has_damage(&self) -> bool {
+        self.tables == Tables::Damaged || !self.replicas.scrub().suspects.lock().is_empty()
+    }
+
+    fn needs_repair(&self) -> bool {
+        self.has_damage() && self.repairs.is_due()
+    }
+
+    fn set_tables(&mut self, tables: Tables) {
+        self.tables = tables;
+        let is_doubted = matches!(tables, Tables::Suspected | Tables::Damaged);
+        self.replicas.scrub().doubts_tables.store(is_doubted, Ordering::SeqCst);
+    }
+
+    /// Forgets suspects that have left this node, and stores new ones.
+    fn update_suspects(&mut self, map: &ClusterMap) {
+        let suspects = {
+            let mut suspects = self.replicas.scrub().suspects.lock();
+            suspects.retain(|shard| self.replicas.placed_groups(map).contains(&GroupId::shard(ShardId(*shard))));
+            suspects.clone()
+        };
+        if suspects != self.record.suspects {
+            self.record.suspects = suspects;
+            self.save_or_warn();
+        }
+        if !self.has_damage() {
+            self.obstacle = None;
+            self.repairs = Backoff::new();
+        }
+    }
+
+    /// Does one step of a pass, unless something more urgent comes up. Returns whether the pass has advanced.
+    async fn continue_pass(&mut self, map: &ClusterMap, position: Position) -> bool {
+        let interrupted = async {
+            while !self.needs_confirmation()
+                && !self.needs_repair()
+                && self.replicas.map().is_some_and(|map| is_on(&map))
+            {
+                self.replicas.ticker().tick(SCRUB_POLL_MS).await;
+                self.publish();
+            }
+        };
+        let next = tokio::select! {
+            next = self.scrub_at(map, position) => next,
+            () = interrupted => return false,
+        };
+        match next {
+            Ok(next) => {
+                if next.is_none() {
+                    self.record.ended_ms = self.clock.wall_ms();
+                    increment(&self.replicas.counters().scrub_passes);
+                }
+                self.record.position = next;
+                self.save_or_warn();
+                self.passes = Backoff::new();
+                return true;
+            }
+            Err(TableError::Damaged(_)) => self.set_tables(Tables::Suspected),
+            Err(TableError::Failed(reason)) => tracing::warn!("the scrub is paused and will retry: {reason}"),
+        }
+        self.passes.postpone();
+        self.needs_confirmation()
+    }
+
+    /// Returns the next position, or `None` at the end of the pass.
+    async fn scrub_at(&self, map: &ClusterMap, position: Position) -> Result<Option<Position>, TableError> {
+        match position {
+            Position::Tables { family, key } => {
+                let Some(cf) = Cf::ALL.get(family) else { return Ok(Some(Position::Shards { from: 0 })) };
+                let pace = self.replicas.scrub().throttle.pace(map.settings.scrub_bytes_per_s);
+                Ok(Some(match verify_step(&self.engine, *cf, key, pace).await? {
+                    Some(key) => Position::Tables { family, key },
+                    None => Position::Tables { family: family + 1, key: Vec::new() },
+                }))
+            }
+            Position::Shards { from } => {
+                // Exactly one node compares each shard, whichever replica leads.
+                let own = self.replicas.own();
+                let shards = map.shards.shards.iter();
+                let ours = shards.filter(|shard| matches!(&shard.replicas[..], [first, _, ..] if first.node == *own));
+                let Some(shard) = ours.map(|shard| shard.id).filter(|id| id.0 >= from).min() else { return Ok(None) };
+                // A node that has just started would skip all of its shards.
+                while !self.replicas.is_voting(GroupId::shard(shard)) && self.replicas.has_copy(GroupId::shard(shard)) {
+                    self.replicas.ticker().tick(SCRUB_POLL_MS).await;
+                }
+                if let Err(reason) = self.comparer.compare(map, shard).await {
+                    increment(&self.replicas.counters().scrub_skipped_shards);
+                    tracing::info!(%shard, "the scrub skips this shard until its next pass: {reason}");
+                }
+                Ok(Some(Position::Shards { from: shard.0 + 1 }))
+            }
+        }
+    }
+
+    async fn attempt_repair(&mut self, map: &ClusterMap) -> Result<(), StateFault> {
+        self.publish();
+        let outcome = match self.plan_repair(map).await {
+            Ok(groups) if groups.is_empty() => Ok(()),
+            Ok(groups) => self.discard(map, &groups).await?,
+            Err(obstacle) => Err(obstacle),
+        };
+        if let Err(obstacle) = &outcome {
+            if self.obstacle.as_ref() != Some(obstacle) {
+                tracing::warn!("cannot repair the corrupt data now, and will retry: {obstacle}");
+            }
+            self.repairs.postpone();
+        }
+        self.obstacle = outcome.err();
+        Ok(())
+    }
+
+    /// The replicas that are damaged and can be discarded now. The error says why there are none.
+    async fn plan_repair(&self, map: &ClusterMap) -> Result<Vec<GroupId>, String> {
+        if !is_on(map) {
+            return Err("the scrub is off, or the cluster has not been upgraded yet".to_owned());
+        }
+        self.record.check_budget(self.clock.wall_ms())?;
+        if map.shards.split.is_some() {
+            return Err("a shard is being split".to_owned());
+        }
+        let is_whole = self.tables == Tables::Damaged;
+        let mut damaged = self.replicas.placed_groups(map);
+        damaged.retain(|group| self.replicas.scrub().is_in_doubt(*group));
+        let own = self.replicas.own();
+        let others = |group: GroupId| -> Vec<NodeName> {
+            map.shards.copies(group).iter().map(|replica| replica.node.clone()).filter(|node| node != own).collect()
+        };
+        if is_whole {
+            // This is cheap, and usually finds an obstacle before the peers have read anything.
+            for group in &damaged {
+                self.check_peers(map, *group, &others(*group)).await?;
+            }
+        }
+        let urgency = if is_whole { Urgency::Urgent } else { Urgency::Paced };
+        let mut confirmed = Vec::new();
+        for group in damaged {
+            let Some(shard) = group.as_shard() else {
+                confirmed.push((group, others(group)));
+                continue;
+            };
+            let in_group = |reason| format!("{}: {reason}", name(group));
+            let answers = self.comparer.digests(map, group, urgency).await.map_err(in_group)?;
+            if !is_whole && is_in_majority(own, &answers) {
+                self.replicas.scrub().suspects.lock().remove(&shard.0);
+            } else {
+                confirmed.push((group, sources(own, &answers).map_err(in_group)?));
+            }
+        }
+        // The comparisons may have taken hours.
+        for (group, sources) in &confirmed {
+            self.check_peers(map, *group, sources).await?;
+        }
+        if is_whole && confirmed.is_empty() {
+            return Err("the node holds no replicas".to_owned());
+        }
+        Ok(confirmed.into_iter().map(|(group, _)| group).collect())
+    }
+
+    /// Checks that a group can do without the replica here, because `sources` have everything that it has committed.
+    async fn check_peers(&self, map: &ClusterMap, group: GroupId, sources: &[NodeName]) -> Result<(), String> {
+        let check = async {
+            check_size(map.shards.copies(group).len())?;
+            let index = self.replicas.settled_commit_index(map, group)?;
+            self.comparer.check_vouched(map, group, sources, index).await
+        };
+        check.await.map_err(|reason| format!("{}: {reason}", name(group)))
+    }
+
+    /// The inner error says why nothing was discarded.
+    async fn discard(&mut self, map: &ClusterMap, groups: &[GroupId]) -> Result<Result<(), String>, StateFault> {
+        let is_whole = self.tables == Tables::Damaged;
+        let finding = self.engine.corruption().filter(|_| is_whole).or_else(|| self.difference()).unwrap_or_default();
+        let before = self.record.clone();
+        self.record.begin_repair(finding, is_whole, self.clock.wall_ms());
+        // A repair that is not counted could be repeated without end by a node that keeps crashing.
+        if let Err(error) = blocking(|| write_durably(&self.file, &self.record)) {
+            self.record = before;
+            return Ok(Err(format!("{} cannot be written: {error}", self.file.display())));
+        }
+        let erase = || self.engine.erase();
+        if !self.replicas.discard(map, groups, if is_whole { Some(&erase) } else { None }).await? {
+            self.record = before;
+            self.save_or_warn();
+            return Ok(Err("replicas are being moved".to_owned()));
+        }
+        let state = self.replicas.scrub();
+        state.suspects.lock().retain(|shard| !groups.contains(&GroupId::shard(ShardId(*shard))));
+        if is_whole {
+            state.erased_blocks.store(self.replicas.executor().damaged_blocks(), Ordering::SeqCst);
+            self.set_tables(Tables::Trusted);
+        }
+        self.prompts = Backoff::new();
+        self.prompts.postpone();
+        Ok(Ok(()))
+    }
+
+    /// Ends the running repair once all replicas vote again.
+    async fn follow_rebuild(&mut self, map: &ClusterMap) {
+        let mut pending = self.replicas.placed_groups(map);
+        pending.retain(|group| !self.replicas.is_voting(*group));
+        if pending.is_empty() {
+            let is_whole = self.record.running_repair().is_some_and(|repair| repair.is_whole);
+            self.record.complete_repair(self.clock.wall_ms());
+            self.save_or_warn();
+            self.replicas.scrub().report.lock().replacements += u64::from(is_whole);
+            increment(&self.replicas.counters().scrub_repairs);
+            tracing::warn!("the damaged replicas were rebuilt from their peers; check this node's disk and memory");
+        } else if self.prompts.is_due() {
+            // A leader learns of the empty log from one rejected append. If that reply is lost, an idle shard sends no other.
+            self.prompts.postpone();
+            for group in pending.into_iter().filter(|group| group.as_shard().is_some()) {
+                if let Err(reason) = self.comparer.mark(map, group).await {
+                    tracing::debug!(%group, reason, "cannot prompt the leader to rebuild the replica");
+                }
+            }
+        }
+    }
+
+    /// Describes the replicas here that are said to differ from the majority.
+    fn difference(&self) -> Option<String> {
+        let shards: Vec<String> = self.replicas.scrub().suspects.lock().iter().map(u32::to_string).collect();
+        (!shards.is_empty()).then(|| format!("its replica differs from the majority in shard {}", shards.join(", ")))
+    }
+
+    fn publish(&self) {
+        let now_ms = self.clock.wall_ms();
+        let age_s = now_ms.saturating_sub(self.record.ended_ms) / 1_000;
+        self.replicas.counters().scrub_age_s.store(age_s, Ordering::Relaxed);
+        let running = self.record.running_repair();
+        let finding = self.difference().or_else(|| running.map(|repair| repair.finding.clone()));
+        let is_repairing = self.obstacle.is_none() && (self.has_damage() || running.is_some());
+        let mut report = self.replicas.scrub().report.lock();
+        report.finding = finding;
+        report.is_repairing = is_repairing;
+        report.obstacle.clone_from(&self.obstacle);
+        report.repaired = self.record.notice(now_ms).map(str::to_owned);
+    }
+
+    fn save_or_warn(&self) {
+        if let Err(error) = blocking(|| write_durably(&self.file, &self.record)) {
+            tracing::warn!(%error, "cannot write {}; after a restart the scrub will repeat work", self.file.display());
+        }
+    }
+}

@@ -1,0 +1,30 @@
+//! Looks for corrupt data in the background, and replaces damaged replicas from their peers.
+//!
+//! ```text
+//!  a pass:    verify this node's table files ─► compare the shards whose preferred replica is here
+//!                      │ damaged                        │ a replica differs from the majority: its node is told
+//!                      ▼                                ▼
+//!  a repair:  all replicas of this node           that replica
+//!                      └──────────────┬─────────────────┘
+//!             a majority agrees without it ─► that majority vouches for itself ─► discard ─► the leaders rebuild
+//! ```
+//!
+//! | file | what |
+//! |---|---|
+//! | `verdict` | pure: what a comparison means, and when a replica may be discarded |
+//! | `record` | pure: when a pass is due, where it continues, and how many repairs are allowed |
+//! | `driver` | the task that runs passes and repairs |
+//! | `tables` | verifies table files |
+//! | `comparison` | asks the replicas of a shard for digests and for their state |
+//! | `views` | holds the state of a shard at one log entry, and hashes it |
+//! | `pace` | limits the rate of reading |
+//! | `state` | what the task shares with request handlers and heartbeats |
+
+pub(crate) mod comparison;
+pub(crate) mod driver;
+mod pace;
+mod record;
+pub(crate) mod state;
+mod tables;
+pub(crate) mod verdict;
+pub(crate) mod views;
