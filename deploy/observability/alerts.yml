@@ -75,7 +75,7 @@ groups:
           summary: 'shards with inconsistent replicas: {{ $value }}'
           description: 'The last consistency check found replicas with different content. Leave all disks unchanged, and run `phoenixmldb-cluster check --shards` to find the replica that differs.'
 
-      # Any finding is serious, and lasts until the node is rebuilt. One minute only covers a failed scrape.
+      # Any finding is serious, and lasts until the node is repaired or rebuilt. One minute only covers a failed scrape.
       - alert: PhoenixmlDbNodeCorrupt
         expr: max by (cluster, node) (phoenixmldb_node_corrupt) > 0
         for: 1m
@@ -83,7 +83,17 @@ groups:
           severity: critical
         annotations:
           summary: '{{ $labels.node }} has found corrupt data on its disk'
-          description: 'The node can stop at any time, even if the damaged blocks were repaired. Run `phoenixmldb-cluster status` for details. Stop {{ $labels.node }}, check its disk, start it with an empty data directory, and run `phoenixmldb-cluster rebuild-node` for it.'
+          description: 'The node can stop at any time. Run `phoenixmldb-cluster status` to see whether the scrub is repairing it. If not, stop {{ $labels.node }}, check its disk, start it with an empty data directory, and run `phoenixmldb-cluster rebuild-node` for it.'
+
+      # A small node is repaired before the previous alert fires. This one lasts for a day. One minute covers a failed scrape.
+      - alert: PhoenixmlDbNodeRepaired
+        expr: max by (cluster) (phoenixmldb_problems{kind="scrub"}) > 0
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: 'the scrub has replaced corrupt data on a node'
+          description: 'No data was lost, but the hardware may be failing. Run `phoenixmldb-cluster status` for the node, and check its disk and memory.'
 
       # 30 seconds is ample: a node polls the control leader twice a second and finds a new leader within a few seconds.
       - alert: PhoenixmlDbNodeCutOff

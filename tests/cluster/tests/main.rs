@@ -67,6 +67,7 @@ mod replica_moves;
 mod restarts;
 mod rolling_upgrade;
 mod running_queries;
+mod scrub;
 mod security;
 mod server_process;
 mod shard_keys;

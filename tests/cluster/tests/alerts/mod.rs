@@ -201,6 +201,7 @@ async fn alerts_hold_in_their_state_and_never_in_a_healthy_cluster() {
     for (metric, label, value, alert) in [
         ("phoenixmldb_node_clock_offset_seconds", ("node", "node2"), -5.0, "PhoenixmlDbClockOff"),
         ("phoenixmldb_node_corrupt", ("node", "node2"), 1.0, "PhoenixmlDbNodeCorrupt"),
+        ("phoenixmldb_problems", ("kind", "scrub"), 1.0, "PhoenixmlDbNodeRepaired"),
         ("phoenixmldb_node_behind_seconds", ("node", "node2"), 41.0, "PhoenixmlDbCopiesBehind"),
         ("phoenixmldb_cluster_view_age_seconds", ("instance", nodes[1].as_str()), 41.0, "PhoenixmlDbNodeCutOff"),
         ("phoenixmldb_problems", ("kind", "timestamps"), 1.0, "PhoenixmlDbNeedsAttention"),

@@ -7,6 +7,7 @@ mod conflicts;
 mod connectivity;
 mod containers;
 mod data_loss;
+mod discarded_replicas;
 mod failover;
 mod feed;
 mod first_leader;
