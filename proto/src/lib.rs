@@ -45,6 +45,9 @@ pub const ERROR_DESCRIPTORS: &[u8] = tonic_types::pb::FILE_DESCRIPTOR_SET;
 /// The metadata in which a client says who asks for a change of the cluster.
 pub const OPERATOR: &str = "phoenixmldb-operator-bin";
 
+/// The header in which a proxy names the path below which it serves a node.
+pub const FORWARDED_PREFIX: &str = "x-forwarded-prefix";
+
 /// An extension of an in-process `GetDocumentStream` request. A document of up to this many bytes is returned in one
 /// message, as the content of its head.
 #[derive(Clone, Copy, Debug)]

@@ -56,6 +56,9 @@ pub enum StartError {
     Duplicate { name: String, address: String },
     #[error("port {port} {reason}")]
     Port { port: u16, reason: String },
+    /// The machine does not have the listen address, or cannot resolve its name.
+    #[error("port {port} {reason}")]
+    Bind { port: u16, reason: String },
     /// The certificate of the client port cannot be used.
     #[error("{0}")]
     Tls(TlsError),
@@ -94,6 +97,9 @@ impl StartError {
                  --bootstrap-peer {address} --node-id ANOTHER-NAME"
             ),
             Self::Port { .. } => "choose another --port or --raft-port".to_owned(),
+            Self::Bind { .. } => "set --bind and --raft-bind to addresses of this machine, or start the node once its \
+                 network is up"
+                .to_owned(),
             Self::Tls(error) => error.help(),
             Self::AdminPassword { .. } => {
                 "specify a readable file that contains only the password for the user admin".to_owned()

@@ -13,6 +13,7 @@
 //! | [`forming`] | greetings, and what is decided from them; pure |
 //! | [`config`] | flags, environment and file |
 //! | [`data_dir`], [`descriptors`], [`signals`], [`program`] | the folder; file descriptors; SIGTERM; log, errors and exit codes |
+//! | `json_log` | fatal errors and panics as JSON |
 //! | `predecessor` | waits for the lock and the ports of a process that was just killed |
 //! | [`ports`] | both ports: connections, addresses, HTTP pages, health |
 //! | `audit` | the log of who has done what |
@@ -47,6 +48,7 @@ mod find_cluster;
 pub mod forming;
 mod gate;
 mod greet;
+mod json_log;
 pub mod limits;
 pub mod log_database;
 pub mod metrics;

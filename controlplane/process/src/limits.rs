@@ -129,6 +129,10 @@ pub const CORRUPTION_REPORT_MS_MAX: u64 = 1_500;
 /// Default of `--shutdown-timeout`, in milliseconds: the default grace period of Kubernetes.
 pub const SHUTDOWN_TIMEOUT_MS_DEFAULT: u64 = 30_000;
 
+/// Longest `--drain-delay`, in milliseconds: several times the slowest health checks of load balancers, so a longer one
+/// is a mistaken unit.
+pub const DRAIN_DELAY_MS_MAX: u64 = 600_000;
+
 /// Part of the shutdown timeout that is reserved for the last heartbeat, the calls of other nodes and the final flush, in
 /// milliseconds. A short timeout reserves a quarter instead.
 pub const SHUTDOWN_RESERVE_MS_MAX: u64 = 2_000;

@@ -25,6 +25,7 @@ use crate::ports::health::{self, DataNodes};
 use crate::ports::http::{MoreMetrics, Scrape, Scraped, forming_routes, greetings_only, routes, wrong_port};
 use crate::ports::multiplex;
 use crate::ports::port::{Port, Users};
+use crate::ports::proxies::TrustedProxies;
 use crate::readiness::{Milestone, Readiness};
 use crate::reporter::{LastReport, LoadProbe, ProcessReporter};
 use crate::resources::ResourceProbe;
@@ -159,6 +160,7 @@ impl Process {
         let health = forming_routes(readiness.clone());
         let clients_max = descriptors.for_clients_up_to(config.callers.max_connections);
         let client_port = Port::open(Users::Clients, (&config.bind, config.port), health, clients_max, &here).await?;
+        client_port.trust(TrustedProxies(config.callers.trusted_proxies.clone()));
         let rejections = Rejections::default();
         let mut greetings = RoutesBuilder::default();
         ControlRpc::forming(Arc::new(NodeIdentity::forming(greeting_state.clone(), rejections.clone())))
@@ -448,7 +450,7 @@ impl Process {
         let identity = NodeIdentity::forming(self.greeting_state.clone(), self.rejections.clone());
         ControlRpc::new(Arc::new(identity.of_member(signer, link.map())), controller, link.client().clone())
             .add_to(&mut peer);
-        let relayed_metrics = MetricsRpc::new(self.own.raft_id);
+        let relayed_metrics = MetricsRpc::new(self.own.raft_id, &self.config.shown);
         peer.add_service(relayed_metrics.service());
         (data_role.add_peer_services)(&mut peer);
         self.peer_port.serve(peer.routes().prepare().into_axum_router().fallback(wrong_port));
@@ -538,6 +540,20 @@ impl Process {
         let timeout = self.config.shutdown_timeout;
         let reserve = (timeout / 4).min(Duration::from_millis(SHUTDOWN_RESERVE_MS_MAX));
         *self.shutdown_deadline.get_or_init(|| Instant::now() + timeout.saturating_sub(reserve))
+    }
+
+    /// Fails the readiness check and keeps serving for the drain delay, so that load balancers move away before any
+    /// request is rejected. Whatever makes the node ready must have stopped.
+    pub async fn drain(&self) {
+        let delay = self.config.drain_delay;
+        if delay.is_zero() {
+            return;
+        }
+        self.readiness.set_waiting(STOPPING);
+        self.service_manager.stopping();
+        self.client_port.drain();
+        tracing::info!("shutting down: serving for another {delay:?}; send a second signal to exit immediately");
+        tokio::time::sleep(delay).await;
     }
 
     /// Transfers the leaderships of this node to others. Until then it serves as before, and afterwards it sends

@@ -1,15 +1,34 @@
 //! What the `main` functions of both server programs share: the log, errors on the terminal, and the exit code.
 
-use crate::config::LogConfig;
+use crate::config::{LogConfig, LogFormat};
 use crate::corruption::{Corruption, is_corruption};
 use crate::error::{StartError, storage_help};
+use crate::json_log;
 use crate::signals::end;
+use clap::{ArgMatches, Command};
+use phoenixmldb_usage::NothingToRun;
 use std::fs::{File, OpenOptions};
 use std::io::{IsTerminal, Write};
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::Path;
 use std::sync::Arc;
+use tracing_subscriber::filter::Directive;
 use tracing_subscriber::fmt::writer::{BoxMakeWriter, MakeWriterExt};
+
+/// Parses the command line as [`phoenixmldb_usage::parse_args`] does. If the line or the environment asks for JSON logs,
+/// every error is JSON from here on, including one in that line.
+#[must_use]
+pub fn parse_args(grammar: Command) -> ArgMatches {
+    let line: Vec<_> = std::env::args_os().collect();
+    if json_log::is_requested(&line, std::env::var_os("PHOENIXMLDB_LOG_FORMAT")) {
+        json_log::enable();
+        if let Err(NothingToRun::Error(text)) = phoenixmldb_usage::parse_line(grammar.clone(), &line) {
+            print_error_text(&text);
+            end(i32::from(phoenixmldb_usage::EXIT_CODE));
+        }
+    }
+    phoenixmldb_usage::parse_args(grammar)
+}
 
 /// Starts logging to standard error, and to the configured file. A file that cannot be opened does not keep the node
 /// from serving.
@@ -24,11 +43,24 @@ pub fn start_log(config: &LogConfig) {
         Some(file) => BoxMakeWriter::new(std::io::stderr.and(file)),
         None => BoxMakeWriter::new(std::io::stderr),
     };
+    // The filter would report an invalid directive itself, as plain text.
+    let (valid, invalid): (Vec<&str>, Vec<&str>) =
+        config.level.split(',').partition(|directive| directive.parse::<Directive>().is_ok());
     // The Raft library logs much at every level that does not concern operators.
-    let filter = tracing_subscriber::EnvFilter::new(format!("openraft=error,{}", config.level));
+    let filter = tracing_subscriber::EnvFilter::new(format!("openraft=error,{}", valid.join(",")));
     let log = tracing_subscriber::fmt().with_env_filter(filter).with_writer(writer);
     // Reporting a failed write would panic once the terminal is closed, which a server outlives.
-    log.with_ansi(has_colors).log_internal_errors(false).init();
+    let log = log.log_internal_errors(false);
+    match config.format {
+        LogFormat::Text => log.with_ansi(has_colors).init(),
+        LogFormat::Json => {
+            json_log::enable();
+            log.with_ansi(false).json().flatten_event(true).with_current_span(false).with_span_list(false).init();
+        }
+    }
+    for directive in invalid {
+        tracing::error!("ignoring {directive:?} in the log level; use a level or a module=level pair");
+    }
     if let Some(failure) = failure {
         tracing::error!("{failure}; logging to standard error only until the path is corrected");
     }
@@ -46,7 +78,13 @@ fn open_log_file(path: &Path) -> std::io::Result<File> {
 /// Prints on stderr why a program does not start: what has failed, why, and what to type next.
 pub fn print_error(program: &str, why: &str, next: &str) {
     let next = if next.is_empty() { format!("{program} --help") } else { next.to_owned() };
-    let text = phoenixmldb_usage::error_text(&format!("run {program}"), why, &next);
+    print_error_text(&phoenixmldb_usage::error_text(&format!("run {program}"), why, &next));
+}
+
+fn print_error_text(text: &str) {
+    if json_log::is_enabled() {
+        return json_log::print_error(module_path!(), json_log::error_fields(text));
+    }
     // There is no other place for this text if stderr fails.
     drop(std::io::stderr().lock().write_all(text.as_bytes()));
 }

@@ -36,6 +36,7 @@ pub async fn run(config: ProcessConfig, mut signals: Signals) -> Result<(), Star
     };
     let until_resigned = async {
         tokio::select! { () = serving => {}, () = signals.came() => {} }
+        process.drain().await;
         process.resign(&groups).await;
     };
     tokio::select! {

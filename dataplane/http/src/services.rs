@@ -115,7 +115,9 @@ impl Service<Request<tonic::body::Body>> for Services {
             request.headers_mut().insert("grpc-timeout", value.expect("digits are a valid header value"));
         }
         if let Some(connection) = &self.connection {
-            request.extensions_mut().insert(TcpConnectInfo { local_addr: None, remote_addr: Some(connection.remote) });
+            request
+                .extensions_mut()
+                .insert(TcpConnectInfo { local_addr: None, remote_addr: Some(connection.client()) });
             request.extensions_mut().insert(connection.clone());
         }
         if let Some(key) = self.idempotency_key {

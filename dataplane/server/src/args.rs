@@ -209,11 +209,13 @@ impl Flags {
     ) -> Result<Configured, ConfigError> {
         let resolved = self.resolve()?;
         let given = Sources::new(matches, &resolved.file, &self.node).given(&resolved.settings);
+        let shown = self.describe(matches, &resolved).0;
         let single = resolved.single();
         let file = resolved.file;
         let bind = self.node.listens_on(&file);
         let raft_bind = self.node.raft_listens_on(&file).unwrap_or_else(|| bind.clone());
         let shutdown_timeout = self.node.shutdown_timeout(&file);
+        let drain_delay = self.node.drain_delay(&file);
         let uses_leases = self.node.uses_leases(&file);
         let log = self.node.log(&file);
         let query_limits = QueryLimits { timeout: file.query_timeout, max_results: file.query_max_results };
@@ -240,6 +242,8 @@ impl Flags {
             settings: resolved.settings,
             given,
             uses_leases,
+            shown,
+            drain_delay,
             shutdown_timeout,
             clock: Arc::new(SystemClock),
             raft_runtime: raft.clone(),
@@ -257,7 +261,10 @@ impl Flags {
 
     /// All values with their origins, and warnings.
     pub(crate) fn rows(&self, matches: &ArgMatches) -> Result<(Vec<Row>, Vec<String>), ConfigError> {
-        let resolved = self.resolve()?;
+        Ok(self.describe(matches, &self.resolve()?))
+    }
+
+    fn describe(&self, matches: &ArgMatches, resolved: &Resolved) -> (Vec<Row>, Vec<String>) {
         let (node, file) = (&self.node, &resolved.file);
         let sources = Sources::new(matches, file, node);
         let text = |flag: Option<&String>, file: Option<&String>| flag.or(file).cloned().unwrap_or_default();
@@ -304,9 +311,9 @@ impl Flags {
         ];
         let values = values.into_iter().chain(node.callers.over(&file.callers).shown()).chain(node.shown(file));
         let mut rows = sources.rows(values, &resolved.settings);
-        let mut notes = resolved.notes;
+        let mut notes = resolved.notes.clone();
         add_recorded(&mut rows, &mut notes, &resolved.data);
-        Ok((rows, notes))
+        (rows, notes)
     }
 }
 

@@ -10,7 +10,7 @@ use args::{Configured, Program, Verb};
 use clap::{CommandFactory, FromArgMatches};
 use phoenixmldb_node::{DataNode, DataNodeConfig, ScrubReport, raise_priority};
 use phoenixmldb_process::process::DataRole;
-use phoenixmldb_process::program::{check_processor, end_on_fatal, finish, print_error, start_log};
+use phoenixmldb_process::program::{check_processor, end_on_fatal, finish, parse_args, print_error, start_log};
 use phoenixmldb_process::reporter::{DataReport, RepairReport};
 use phoenixmldb_process::signals::Signals;
 use phoenixmldb_process::{Process, StartError, config, standalone};
@@ -29,7 +29,7 @@ const PROGRAM: &str = "phoenixmldb-server";
 const RAFT_THREADS_MAX: usize = 4;
 
 fn main() -> ExitCode {
-    let matches = phoenixmldb_usage::parse_args(Program::command());
+    let matches = parse_args(Program::command());
     let program = Program::from_arg_matches(&matches).unwrap_or_else(|error| error.exit());
     if let Some(Verb::Completion(completion)) = &program.verb {
         return phoenixmldb_usage::print_completion(completion, Program::command());
@@ -154,6 +154,7 @@ async fn run(config: Configured, mut signals: Signals) -> Result<(), StartError>
     };
     let until_resigned = async {
         tokio::select! { () = serving => {}, () = signals.came() => {} }
+        process.drain().await;
         // Open transactions depend on the background tasks, which for example release the locks of failed commits.
         let has_transactions = node.refuse_new_transactions();
         if !has_transactions {

@@ -13,6 +13,18 @@ pub struct Connection {
     pub is_tls: bool,
     /// Who the other end is, as its certificate proves. `None`: it showed none.
     pub identity: Option<Identity>,
+    /// Set if the other end is a trusted proxy that sends this request for a client.
+    pub forwarded: Option<Forwarded>,
+}
+
+/// What a trusted proxy reports about the client of a request. It can take privileges away from the connection, but
+/// never adds any.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct Forwarded {
+    /// `None` if the proxy has sent something other than an address.
+    pub client: Option<IpAddr>,
+    /// Whether the client has reached the proxy over TLS.
+    pub is_tls: bool,
 }
 
 /// The name in a certificate that an authority of this cluster has signed, and that is valid now.
@@ -56,7 +68,8 @@ impl Connection {
     /// A connection without encryption.
     #[must_use]
     pub fn plain(remote: SocketAddr) -> Self {
-        Self { remote: SocketAddr::new(remote.ip().to_canonical(), remote.port()), is_tls: false, identity: None }
+        let remote = SocketAddr::new(remote.ip().to_canonical(), remote.port());
+        Self { remote, is_tls: false, identity: None, forwarded: None }
     }
 
     /// An encrypted connection.
@@ -68,16 +81,25 @@ impl Connection {
     /// Whether nobody on the way can read what passes over the connection.
     #[must_use]
     pub fn is_private(&self) -> bool {
-        self.is_tls || self.is_local()
+        self.is_tls || (self.remote.ip().is_loopback() && self.forwarded.is_none_or(|forwarded| forwarded.is_tls))
     }
 
-    /// Whether what passes over the connection stays on this machine.
+    /// Whether the client runs on this machine. A forwarded request never counts as local.
     #[must_use]
     pub fn is_local(&self) -> bool {
-        match self.remote.ip() {
-            IpAddr::V4(address) => address.is_loopback(),
-            IpAddr::V6(address) => address.is_loopback(),
-        }
+        self.remote.ip().is_loopback() && self.forwarded.is_none()
+    }
+
+    /// Whether the other end, and the client behind it, are in private networks.
+    #[must_use]
+    pub fn is_near(&self) -> bool {
+        is_near(self.remote.ip()) && self.forwarded.is_none_or(|forwarded| forwarded.client.is_some_and(is_near))
+    }
+
+    /// The address to log and to throttle. Proxies do not report the port of a client, so that is 0.
+    #[must_use]
+    pub fn client(&self) -> SocketAddr {
+        self.forwarded.and_then(|forwarded| forwarded.client).map_or(self.remote, |client| SocketAddr::new(client, 0))
     }
 }
 

@@ -4,7 +4,7 @@ use clap::{ArgMatches, CommandFactory, FromArgMatches, Parser, Subcommand};
 use phoenixmldb_process::config::{
     self, ConfigError, ConfigVerb, FileConfig, NodeFlags, ProcessConfig, Row, Sources, TlsConfig, add_recorded,
 };
-use phoenixmldb_process::program::{check_processor, finish, print_error, start_log};
+use phoenixmldb_process::program::{check_processor, finish, parse_args, print_error, start_log};
 use phoenixmldb_process::signals::Signals;
 use phoenixmldb_process::standalone;
 use phoenixmldb_types::clock::SystemClock;
@@ -97,6 +97,7 @@ impl Flags {
         start_log(&node.log(file));
         resolved.notes.iter().for_each(|note| tracing::warn!("{note}"));
         Ok(ProcessConfig {
+            shown: self.describe(matches, &resolved).0,
             given: Sources::new(matches, file, node).given(&resolved.settings),
             node_id: resolved.node_id,
             data: resolved.data,
@@ -119,6 +120,7 @@ impl Flags {
             bootstrap: Vec::new(),
             settings: resolved.settings,
             uses_leases: node.uses_leases(file),
+            drain_delay: node.drain_delay(file),
             shutdown_timeout: node.shutdown_timeout(file),
             clock: Arc::new(SystemClock),
             raft_runtime: raft.clone(),
@@ -127,7 +129,10 @@ impl Flags {
 
     /// All values with their origins, and warnings.
     fn rows(&self, matches: &ArgMatches) -> Result<(Vec<Row>, Vec<String>), ConfigError> {
-        let resolved = self.resolve()?;
+        Ok(self.describe(matches, &self.resolve()?))
+    }
+
+    fn describe(&self, matches: &ArgMatches, resolved: &Resolved) -> (Vec<Row>, Vec<String>) {
         let (node, file) = (&self.node, &resolved.file);
         let sources = Sources::new(matches, file, node);
         let text = |flag: Option<&String>, file: Option<&String>| flag.or(file).cloned().unwrap_or_default();
@@ -140,7 +145,7 @@ impl Flags {
             ("server.data", "data", resolved.data.display().to_string()),
             ("server.port", "port", resolved.ports.0.to_string()),
             ("server.raftPort", "raft_port", resolved.ports.1.to_string()),
-            ("server.bind", "bind", resolved.bind),
+            ("server.bind", "bind", resolved.bind.clone()),
             ("server.advertise", "advertise", text(node.advertise.as_ref(), file.advertise.as_ref())),
             (
                 "server.advertiseRaft",
@@ -154,9 +159,9 @@ impl Flags {
         ];
         let values = values.into_iter().chain(node.callers.over(&file.callers).shown()).chain(node.shown(file));
         let mut rows = sources.rows(values, &resolved.settings);
-        let mut notes = resolved.notes;
+        let mut notes = resolved.notes.clone();
         add_recorded(&mut rows, &mut notes, &resolved.data);
-        Ok((rows, notes))
+        (rows, notes)
     }
 }
 
@@ -166,7 +171,7 @@ fn refused(error: &ConfigError) -> ExitCode {
 }
 
 fn main() -> ExitCode {
-    let matches = phoenixmldb_usage::parse_args(Program::command());
+    let matches = parse_args(Program::command());
     let program = Program::from_arg_matches(&matches).unwrap_or_else(|error| error.exit());
     if let Some(Verb::Completion(completion)) = &program.verb {
         return phoenixmldb_usage::print_completion(completion, Program::command());

@@ -2,8 +2,10 @@
 
 use super::error::{ConfigError, wrong};
 use super::http::HttpRules;
+use super::proxies::trusted_proxy;
 use super::section::Section;
 use clap::builder::BoolishValueParser;
+use ipnet::IpNet;
 use serde_json::Value;
 use std::path::PathBuf;
 
@@ -35,6 +37,9 @@ pub struct CallerRules {
     /// Maximum number of concurrent client connections [default and maximum: a third of the file descriptor limit]
     #[arg(long, env = "PHOENIXMLDB_MAX_CONNECTIONS", hide_env_values = true, value_parser = clap::value_parser!(u64).range(1..))]
     pub max_connections: Option<u64>,
+    /// Addresses or networks of the proxies whose X-Forwarded-For and X-Forwarded-Prefix headers are believed
+    #[arg(long, env = "PHOENIXMLDB_TRUSTED_PROXIES", hide_env_values = true, value_name = "NETWORKS", value_delimiter = ',', value_parser = trusted_proxy)]
+    pub trusted_proxies: Vec<IpNet>,
     #[command(flatten)]
     pub http: HttpRules,
 }
@@ -50,6 +55,9 @@ impl CallerRules {
         self.secure_with = server.text("secureWith", |text| Ok(PathBuf::from(text)))?;
         self.allow_plain_passwords = switch(server, "allowPlainPasswords")?;
         self.open_metrics = switch(server, "openMetrics")?;
+        let proxies = server.strings("trustedProxies")?;
+        let networks = proxies.iter().map(|text| trusted_proxy(text)).collect::<Result<_, _>>();
+        self.trusted_proxies = networks.map_err(|rule| wrong("server.trustedProxies", rule))?;
         self.max_connections = server.number("maxConnections")?;
         match self.max_connections {
             Some(0) => Err(wrong("server.maxConnections", "must be at least 1, or no client could connect")),
@@ -75,13 +83,14 @@ impl CallerRules {
             audit_reads: self.audit_reads || file.audit_reads,
             audit_writes: self.audit_writes || file.audit_writes,
             max_connections: self.max_connections.or(file.max_connections),
+            trusted_proxies: if self.trusted_proxies.is_empty() { file } else { self }.trusted_proxies.clone(),
             http: self.http.over(&file.http),
         }
     }
 
     /// Each rule with its key, its flag and its value, for `config show`.
     #[must_use]
-    pub fn shown(&self) -> [(&'static str, &'static str, String); 11] {
+    pub fn shown(&self) -> [(&'static str, &'static str, String); 12] {
         let auth_flag = if self.secure_with.is_some() { "secure_with" } else { "require_auth" };
         [
             ("server.tls.clientCertificates", "require_client_cert", self.require_client_cert.to_string()),
@@ -97,6 +106,11 @@ impl CallerRules {
                 "server.maxConnections",
                 "max_connections",
                 self.max_connections.map(|most| most.to_string()).unwrap_or_default(),
+            ),
+            (
+                "server.trustedProxies",
+                "trusted_proxies",
+                self.trusted_proxies.iter().map(ToString::to_string).collect::<Vec<_>>().join(","),
             ),
             ("audit.reads", "audit_reads", self.audit_reads.to_string()),
             ("audit.writes", "audit_writes", self.audit_writes.to_string()),

@@ -6,7 +6,7 @@
 
 use super::error::ConfigError;
 use super::file::FileConfig;
-use super::log::log_level;
+use super::log::{LogFormat, log_level};
 use super::section::Section;
 use phoenixmldb_types::intent::INTENT_FILE;
 use phoenixmldb_types::limits::REQUEST_DEADLINE_MS_MAX;
@@ -66,6 +66,7 @@ impl FileConfig {
         });
         self.read_leniently(root, "logging", |config, section| {
             config.log_level = config.valid(section.text("level", log_level));
+            config.log_format = config.valid(section.text("format", LogFormat::parse));
             config.log_file = config.valid(section.text("file", path));
         });
         self.read_leniently(root, "query", |config, section| {

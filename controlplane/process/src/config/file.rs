@@ -7,6 +7,8 @@ use super::addresses::{address, read_peers};
 use super::callers::{CallerRules, switch};
 use super::error::{ConfigError, wrong};
 use super::http::HttpRules;
+use super::log::LogFormat;
+use super::proxies::drain_delay;
 use super::section::{Section, both, is_off, port, small};
 use super::settings::check_settings;
 use super::tls::TlsConfig;
@@ -55,6 +57,8 @@ pub struct FileConfig {
     pub auto_index: Option<bool>,
     pub read_lease: Option<bool>,
     pub shutdown_timeout: Option<Duration>,
+    pub drain_delay: Option<Duration>,
+    pub log_format: Option<LogFormat>,
     pub log_level: Option<String>,
     pub log_file: Option<PathBuf>,
     pub query_timeout: Option<Duration>,
@@ -144,6 +148,7 @@ impl FileConfig {
             }
             config.raft_bind = section.text("raftBind", |text| Ok(text.to_owned()))?;
             config.shutdown_timeout = section.text("shutdownTimeout", units::duration)?;
+            config.drain_delay = section.text("drainDelay", drain_delay)?;
             config.advertise = section.text("advertise", address)?;
             config.advertise_raft = section.text("advertiseRaft", address)?;
             config.zone = section.text("zone", |text| Ok(text.to_owned()))?;
@@ -412,6 +417,8 @@ mod tests {
             (r#"{"server":{"advertise":"::1"}}"#, "server.advertise", "needs brackets"),
             (r#"{"server":{"tlsNames":"db"}}"#, "server.tlsNames", "a list of strings"),
             (r#"{"server":{"tlsNames":["db:5432"]}}"#, "server.tlsNames", "without a port"),
+            (r#"{"server":{"trustedProxies":["lb"]}}"#, "server.trustedProxies", "not an IP address"),
+            (r#"{"server":{"drainDelay":"1h"}}"#, "server.drainDelay", "at most 10 minutes"),
             (r#"{"raft":{"profile":"moon"}}"#, "raft.profile", "\"moon\" is not lan or wan"),
             (r#"{"server":{"bind":"::1","host":"::"}}"#, "server.host", "set only one of them"),
             (

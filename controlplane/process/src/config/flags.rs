@@ -7,7 +7,8 @@ use super::callers::CallerRules;
 use super::dotnet;
 use super::error::{ConfigError, wrong};
 use super::file::FileConfig;
-use super::log::{LogConfig, log_filter, log_level};
+use super::log::{LogConfig, LogFormat, log_filter, log_level};
+use super::proxies::drain_delay;
 use super::settings::{SettingFlags, check_settings, notes};
 use super::tls::{OpenTo, TlsConfig};
 use crate::limits::SHUTDOWN_TIMEOUT_MS_DEFAULT;
@@ -83,6 +84,9 @@ pub struct NodeFlags {
     /// Maximum time to shut down after SIGTERM, during which open transactions can finish [default: 30s]
     #[arg(long, env = "PHOENIXMLDB_SHUTDOWN_TIMEOUT", hide_env_values = true, value_name = "TIME", value_parser = units::duration)]
     pub shutdown_timeout: Option<Duration>,
+    /// Time to keep serving after SIGTERM while /ready fails, so that load balancers move away first [default: 0s]
+    #[arg(long, env = "PHOENIXMLDB_DRAIN_DELAY", hide_env_values = true, value_name = "TIME", value_parser = drain_delay)]
+    pub drain_delay: Option<Duration>,
     /// Confirm every strong read with a quorum instead of relying on leader leases, for machines with unreliable clocks
     #[arg(long, env = "PHOENIXMLDB_NO_READ_LEASE", hide_env_values = true, value_parser = clap::builder::BoolishValueParser::new())]
     pub no_read_lease: bool,
@@ -91,6 +95,9 @@ pub struct NodeFlags {
     /// Log level (error, warn, info, debug, trace), optionally per module: info,phoenixmldb_raft=debug [default: info]
     #[arg(long, env = "PHOENIXMLDB_LOG", hide_env_values = true, value_name = "LEVEL", value_parser = log_filter)]
     pub log: Option<String>,
+    /// Format of the log; json writes one object per line [default: text]
+    #[arg(long, env = "PHOENIXMLDB_LOG_FORMAT", hide_env_values = true, value_name = "FORMAT", value_enum)]
+    pub log_format: Option<LogFormat>,
     /// Environment variable that PhoenixmlDb for .NET uses for --log
     #[arg(long, hide = true, env = "PHOENIXMLDB_LOG_LEVEL", hide_env_values = true, value_parser = log_level)]
     pub log_level: Option<String>,
@@ -175,13 +182,18 @@ impl NodeFlags {
     }
 
     #[must_use]
+    pub fn drain_delay(&self, file: &FileConfig) -> Duration {
+        self.drain_delay.or(file.drain_delay).unwrap_or_default()
+    }
+
+    #[must_use]
     pub fn uses_leases(&self, file: &FileConfig) -> bool {
         !self.no_read_lease && file.read_lease.unwrap_or(true)
     }
 
     /// The key, flag and value of each setting that both programs show in the same way.
     #[must_use]
-    pub fn shown(&self, file: &FileConfig) -> [(&'static str, &'static str, String); 7] {
+    pub fn shown(&self, file: &FileConfig) -> [(&'static str, &'static str, String); 9] {
         let log = self.log(file);
         let level_flag = if self.log.is_some() { "log" } else { "log_level" };
         [
@@ -193,8 +205,10 @@ impl NodeFlags {
             ),
             ("server.raftBind", "raft_bind", self.raft_listens_on(file).unwrap_or_default()),
             ("server.shutdownTimeout", "shutdown_timeout", format!("{}ms", self.shutdown_timeout(file).as_millis())),
+            ("server.drainDelay", "drain_delay", format!("{}ms", self.drain_delay(file).as_millis())),
             ("reads.lease", "no_read_lease", self.uses_leases(file).to_string()),
             ("logging.level", level_flag, log.level),
+            ("logging.format", "log_format", log.format.name().to_owned()),
             ("logging.file", "", log.file.map(|path| path.display().to_string()).unwrap_or_default()),
         ]
     }
@@ -237,7 +251,8 @@ impl NodeFlags {
     #[must_use]
     pub fn log(&self, file: &FileConfig) -> LogConfig {
         let level = self.log.as_ref().or(self.log_level.as_ref()).or(file.log_level.as_ref());
-        LogConfig { level: level.map_or("info", String::as_str).to_owned(), file: file.log_file.clone() }
+        let format = self.log_format.or(file.log_format).unwrap_or_default();
+        LogConfig { level: level.map_or("info", String::as_str).to_owned(), file: file.log_file.clone(), format }
     }
 
     #[must_use]

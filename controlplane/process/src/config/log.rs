@@ -1,4 +1,4 @@
-//! The level and destination of a node's log.
+//! The level, format and destination of a node's log.
 
 use std::path::PathBuf;
 
@@ -9,6 +9,27 @@ pub struct LogConfig {
     pub level: String,
     /// A file that receives the log in addition to standard error.
     pub file: Option<PathBuf>,
+    pub format: LogFormat,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default, clap::ValueEnum)]
+pub enum LogFormat {
+    #[default]
+    Text,
+    Json,
+}
+
+impl LogFormat {
+    pub(super) fn parse(text: &str) -> Result<Self, String> {
+        <Self as clap::ValueEnum>::from_str(text, true).map_err(|_| format!("{text:?} is not text or json"))
+    }
+
+    pub(super) fn name(self) -> &'static str {
+        match self {
+            Self::Text => "text",
+            Self::Json => "json",
+        }
+    }
 }
 
 /// Reads a level by its name in the original product, or else a filter as that of `--log`.

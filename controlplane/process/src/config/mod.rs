@@ -7,11 +7,12 @@
 //! | `file`, `section`, `addresses` | the JSON file: its keys, one object of it, and lists of other nodes |
 //! | `comments`, `unique_keys` | JSON as people write it, and without keys that stand twice |
 //! | `dotnet` | the sections and variables of PhoenixmlDb for .NET |
-//! | `log` | the level and destination of the log |
+//! | `log` | the level, format and destination of the log |
 //! | `sources` | where each value comes from |
 //! | `users` | users and roles in that file |
 //! | `http` | the host names and web origins that may use the HTTP API |
 //! | `callers` | what a node asks of its callers beyond what the cluster asks |
+//! | `proxies` | trusted proxies and the drain delay |
 //! | `node`, `tls` | the result: what a node is started with |
 //! | `show` | `config show` and `config validate` |
 
@@ -25,6 +26,7 @@ mod flags;
 mod http;
 mod log;
 mod node;
+mod proxies;
 mod section;
 mod settings;
 mod show;
@@ -39,7 +41,7 @@ pub use error::ConfigError;
 pub use file::{FileConfig, NodeRole, slow_query_ms, txn_max_bytes};
 pub use flags::NodeFlags;
 pub use http::HttpRules;
-pub use log::LogConfig;
+pub use log::{LogConfig, LogFormat};
 pub use node::ProcessConfig;
 pub use settings::check_settings;
 pub use show::{ConfigVerb, add_recorded, run};

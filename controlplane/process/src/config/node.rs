@@ -1,7 +1,7 @@
 //! What a node is started with.
 
 use super::callers::CallerRules;
-use super::sources::Given;
+use super::sources::{Given, Row};
 use super::tls::TlsConfig;
 use super::users::GivenAccess;
 use phoenixmldb_types::clock::Clock;
@@ -54,7 +54,11 @@ pub struct ProcessConfig {
     pub given: Vec<Given>,
     /// Whether the node gives lease promises, and serves strong reads under a lease.
     pub uses_leases: bool,
-    /// The maximum time from the first signal to the exit.
+    /// What `config show` printed at startup, for support bundles. Secrets appear only as the paths of their files.
+    pub shown: Vec<Row>,
+    /// How long the node keeps serving after the first signal.
+    pub drain_delay: Duration,
+    /// The maximum time from the end of the drain delay to the exit.
     pub shutdown_timeout: Duration,
     pub clock: Arc<dyn Clock>,
     /// The runtime of Raft and of the peer port.

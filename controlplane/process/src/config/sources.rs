@@ -59,6 +59,7 @@ impl Given {
 }
 
 /// A value and where it comes from.
+#[derive(Clone)]
 pub struct Row {
     /// The key in the file.
     pub key: &'static str,

@@ -169,7 +169,7 @@ impl Gate {
     fn note(&self, by: Option<&Connection>) {
         let could_encrypt = || self.map.borrow().as_ref().is_some_and(|map| map.security.level >= SecurityLevel::Tls);
         if let Some(by) = by.filter(|by| !by.is_tls && could_encrypt()) {
-            self.security.callers.plain.note(by.remote.ip(), self.clock.wall_ms());
+            self.security.callers.plain.note(by.client().ip(), self.clock.wall_ms());
         }
     }
 
@@ -243,7 +243,7 @@ impl Gate {
         rules::check_connection(&self.rules, true, connection)?;
         let caller = self.sign_in.caller(&self.access(), login, connection).await?;
         if let Some(by) = connection.filter(|_| caller.user.is_none()) {
-            self.security.callers.anonymous.note(by.remote.ip(), self.clock.wall_ms());
+            self.security.callers.anonymous.note(by.client().ip(), self.clock.wall_ms());
         }
         let needed = match needed {
             Need::Nobody | Need::Login => Permissions::NONE,
@@ -322,7 +322,7 @@ pub(crate) async fn check(State(gate): State<Gate>, mut request: Request, next: 
     }
     let login = request.headers().get(header::AUTHORIZATION).cloned();
     let connection = request.extensions().get::<Connection>().cloned();
-    let (uri, from) = (request.uri().clone(), connection.as_ref().map(|connection| connection.remote));
+    let (uri, from) = (request.uri().clone(), connection.as_ref().map(Connection::client));
     let audited = rules::audited(&gate.rules, uri.path(), needed);
     let access = gate.access();
     let admitted = match audited == Audited::First && gate.log.is_broken() {

@@ -15,7 +15,7 @@ use phoenixmldb_access::{Caller, names};
 use phoenixmldb_proto::PublicError;
 use phoenixmldb_types::clock::Clock;
 use phoenixmldb_types::connection::{Connection, Identity};
-use phoenixmldb_types::{Access, Code, is_near};
+use phoenixmldb_types::{Access, Code};
 use sha2::{Digest, Sha256};
 use std::collections::HashMap;
 use std::net::{IpAddr, Ipv4Addr};
@@ -152,7 +152,7 @@ impl SignIn {
             let how = "use Basic with base64-encoded name:password, or Bearer with an API key";
             return Err(refuse("the authorization header is malformed", how));
         }
-        let is_allowed = |by: &Connection| self.rules.allow_plain_passwords && is_near(by.remote.ip());
+        let is_allowed = |by: &Connection| self.rules.allow_plain_passwords && by.is_near();
         if !connection.is_some_and(|by| by.is_private() || is_allowed(by)) {
             let what = if is_key { "API key" } else { "password" };
             let message = format!("this {what} was sent over an unencrypted connection and may have been intercepted");
@@ -209,7 +209,7 @@ impl SignIn {
         };
         // A name that nobody can have gets the answer of one that nobody has.
         let name = names::name(&name).unwrap_or_default();
-        let from = connection.map_or(IpAddr::V4(Ipv4Addr::UNSPECIFIED), |connection| connection.remote.ip());
+        let from = connection.map_or(IpAddr::V4(Ipv4Addr::UNSPECIFIED), |connection| connection.client().ip());
         let left = self.delays.lock().left(from, &name, self.clock.monotonic());
         if !left.is_zero() {
             let message = "too many failed login attempts from this address";
@@ -249,6 +249,7 @@ mod tests {
     use super::*;
     use phoenixmldb_types::access::{Hidden, Key, User};
     use phoenixmldb_types::clock::SystemClock;
+    use phoenixmldb_types::connection::Forwarded;
 
     const PASSWORD: &str = "correct horse battery";
 
@@ -294,6 +295,23 @@ mod tests {
             let sign_in = sign_in(CallerRules { allow_plain_passwords, ..CallerRules::default() });
             assert_eq!(who(&sign_in, &access, Some(&anna), from).await, expected, "{from}");
         }
+    }
+
+    #[tokio::test]
+    async fn clients_behind_one_proxy_are_throttled_separately() {
+        let sign_in = sign_in(CallerRules::default());
+        let access = cluster(None).0;
+        let attempt = async |client: &str, password: &str| {
+            let forwarded = Some(Forwarded { client: client.parse().ok(), is_tls: true });
+            let by = Connection { forwarded, ..Connection::tls("10.0.0.1:7".parse().unwrap(), None) };
+            sign_in.caller(&access, Some(&basic("anna", password)), Some(&by)).await.err().map(|error| error.message)
+        };
+        // Enough failures for the longest delay, which outlasts the test on any machine.
+        for _ in 0..10 {
+            sign_in.delays.lock().failed(IpAddr::from([203, 0, 113, 9]), "anna", sign_in.clock.monotonic());
+        }
+        assert!(attempt("203.0.113.9", PASSWORD).await.unwrap().starts_with("too many failed login attempts"));
+        assert_eq!(attempt("203.0.113.10", PASSWORD).await, None);
     }
 
     #[tokio::test]

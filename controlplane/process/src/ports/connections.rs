@@ -2,11 +2,12 @@
 //! connections from plain ones.
 //!
 //! A port that stops accepts no new connections, waits for calls that end by themselves, and then closes all
-//! connections.
+//! connections. A port that drains keeps serving, but asks its clients to give up their connections.
 
 use super::cluster_header::{self, CLUSTER_HEADER};
 use super::encryption::{Encryption, Users};
 use super::http::is_api_path;
+use super::proxies::TrustedProxies;
 use crate::limits::{
     ACCEPT_PAUSE_MS, CONNECTION_WINDOW_BYTES, CUT_AFTER_MS, FIRST_BYTES_MS_MAX, HEADERS_BYTES_MAX, IDLE_MS_MAX,
     LOGGED_AGAIN_AFTER_MS, MULTIPLEXED_STREAMS_MAX, PING_ANSWER_MS_MAX, PING_INTERVAL_MS, RESETS_PENDING_MAX,
@@ -14,7 +15,7 @@ use crate::limits::{
 };
 use axum::Router;
 use axum::body::{Body, Bytes};
-use axum::http::{HeaderValue, Request, Response};
+use axum::http::{HeaderValue, Request, Response, Version, header};
 use hyper::body::{Frame, Incoming, SizeHint};
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
@@ -26,7 +27,7 @@ use std::convert::Infallible;
 use std::net::SocketAddr;
 use std::pin::{Pin, pin};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::task::{Context, Poll};
 use std::time::Duration;
 use tokio::io::{AsyncBufReadExt, AsyncRead, AsyncWrite, BufReader};
@@ -124,7 +125,9 @@ struct Server {
     router: watch::Receiver<Router>,
     encryption: watch::Receiver<Encryption>,
     incarnation: watch::Receiver<Option<HeaderValue>>,
+    proxies: watch::Receiver<TrustedProxies>,
     calls: Arc<Calls>,
+    draining: watch::Receiver<bool>,
     stopping: watch::Receiver<bool>,
 }
 
@@ -133,6 +136,8 @@ pub(crate) struct Follows {
     pub(crate) router: watch::Receiver<Router>,
     pub(crate) encryption: watch::Receiver<Encryption>,
     pub(crate) incarnation: watch::Receiver<Option<HeaderValue>>,
+    pub(crate) proxies: watch::Receiver<TrustedProxies>,
+    pub(crate) draining: watch::Receiver<bool>,
     pub(crate) stopping: watch::Receiver<bool>,
 }
 
@@ -152,9 +157,9 @@ enum Begins {
     Encrypted,
 }
 
-async fn stopped(mut stopping: watch::Receiver<bool>) {
+async fn until_set(mut flag: watch::Receiver<bool>) {
     // The sender lives as long as the port.
-    drop(stopping.wait_for(|stopping| *stopping).await);
+    drop(flag.wait_for(|is_set| *is_set).await);
 }
 
 /// How a client begins. `None`: it sends nothing in time. The timeouts of the protocols begin only after the first bytes.
@@ -216,8 +221,8 @@ impl Server {
             .initial_connection_window_size(CONNECTION_WINDOW_BYTES)
             .keep_alive_interval(ms(PING_INTERVAL_MS))
             .keep_alive_timeout(ms(PING_ANSWER_MS_MAX));
-        let Follows { router, encryption, incarnation, stopping } = follows;
-        Self { users, http, router, encryption, incarnation, calls: Arc::default(), stopping }
+        let Follows { router, encryption, incarnation, proxies, draining, stopping } = follows;
+        Self { users, http, router, encryption, incarnation, proxies, calls: Arc::default(), draining, stopping }
     }
 
     fn answer(
@@ -225,14 +230,16 @@ impl Server {
         mut request: Request<Incoming>,
         connection: &Connection,
     ) -> impl Future<Output = Result<Response<Answer>, Infallible>> + use<> {
+        let connection = &self.proxies.borrow().resolve(connection, request.headers_mut());
         // Services ask for it with `remote_addr()`.
-        request.extensions_mut().insert(TcpConnectInfo { local_addr: None, remote_addr: Some(connection.remote) });
+        request.extensions_mut().insert(TcpConnectInfo { local_addr: None, remote_addr: Some(connection.client()) });
         request.extensions_mut().insert(connection.clone());
         let incarnation = self.incarnation.borrow().clone();
         let refused = incarnation.as_ref().and_then(|own| cluster_header::refuse(own, &request));
         let refused = refused.or_else(|| self.encryption.borrow().refuse(self.users, connection, &request));
         let call = ends_by_itself(request.uri().path()).then(|| Call::begin(&self.calls));
         let router = self.router.borrow().clone();
+        let draining = (request.version() < Version::HTTP_2).then(|| self.draining.clone());
         async move {
             let mut answer = match refused {
                 Some(refused) => refused,
@@ -240,6 +247,10 @@ impl Server {
             };
             if let Some(incarnation) = incarnation {
                 answer.headers_mut().insert(CLUSTER_HEADER, incarnation);
+            }
+            // Closing an idle HTTP/1 connection instead would race with the client's next request.
+            if draining.is_some_and(|draining| *draining.borrow()) {
+                answer.headers_mut().insert(header::CONNECTION, HeaderValue::from_static("close"));
             }
             Ok(answer.map(|body| Answer { body, _call: call }))
         }
@@ -249,6 +260,21 @@ impl Server {
     async fn until_rules(&self, holds: impl FnMut(&Encryption) -> bool) {
         // The sender lives as long as the port.
         drop(self.encryption.clone().wait_for(holds).await);
+    }
+
+    /// Waits until a connection has to close gracefully: any when the port stops, and one with HTTP/2 when it begins to
+    /// drain. A connection that is opened during the drain stays, or its client would reconnect for every call.
+    async fn until_closing(&self, is_http2: &AtomicBool) {
+        if !*self.draining.borrow() {
+            tokio::select! {
+                () = until_set(self.stopping.clone()) => return,
+                () = until_set(self.draining.clone()) => {}
+            }
+            if is_http2.load(Ordering::Relaxed) {
+                return;
+            }
+        }
+        until_set(self.stopping.clone()).await;
     }
 
     /// Serves a connection until the client closes it, or until the port stops and the calls have ended.
@@ -266,7 +292,10 @@ impl Server {
         let (server, kept) = (self.clone(), came_by.clone());
         let (close, closing) = watch::channel(false);
         let multiplexing = Multiplexing { closing, streams: Arc::new(Semaphore::new(MULTIPLEXED_STREAMS_MAX)) };
+        let is_http2 = Arc::new(AtomicBool::new(false));
+        let has_seen_http2 = is_http2.clone();
         let service = service_fn(move |mut request: Request<Incoming>| {
+            has_seen_http2.store(request.version() == Version::HTTP_2, Ordering::Relaxed);
             if request.uri().path() == phoenixmldb_proto::multiplex::PATH {
                 request.extensions_mut().insert(multiplexing.clone());
             }
@@ -275,7 +304,7 @@ impl Server {
         let mut connection = pin!(self.http.serve_connection(TokioIo::new(stream), service));
         let ended = tokio::select! {
             ended = connection.as_mut() => ended,
-            () = stopped(self.stopping.clone()) => {
+            () = self.until_closing(&is_http2) => {
                 close.send_replace(true);
                 connection.as_mut().graceful_shutdown();
                 connection.await
@@ -306,7 +335,7 @@ pub(crate) async fn serve(listener: TcpListener, users: Users, connections_max: 
     let mut logged: Option<Instant> = None;
     loop {
         let accepted = tokio::select! {
-            () = stopped(stopping.clone()) => break,
+            () = until_set(stopping.clone()) => break,
             accepted = listener.accept() => accepted,
             Some(_) = open.join_next() => continue,
         };

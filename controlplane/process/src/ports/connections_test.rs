@@ -210,3 +210,47 @@ fn watches_do_not_end_by_themselves() {
     assert!(ends_by_itself("/phoenixmldb.v1.DocumentService/PutDocument") && ends_by_itself("/metrics"));
     assert!(ends_by_itself("/v1/containers/films/documents/Watchlist.xml"));
 }
+
+#[tokio::test]
+async fn a_draining_port_answers_and_then_closes_each_connection() {
+    let (port, address) = port(Router::new().route("/", get(|| async { "here" })), 8).await;
+    let (mut kept, answer) = ask(&address).await;
+    assert!(!answer.contains("connection: close"), "{answer}");
+    port.drain();
+    assert!(ask(&address).await.1.contains("connection: close"));
+    kept.write_all(REQUEST).await.unwrap();
+    let mut last = String::new();
+    kept.read_to_string(&mut last).await.unwrap();
+    assert!(last.contains("connection: close") && last.ends_with("here"), "{last}");
+}
+
+#[tokio::test]
+async fn a_draining_port_sends_goaway_on_http2_connections() {
+    const DATA: u8 = 0;
+    const GOAWAY: u8 = 7;
+    const EMPTY_SETTINGS: &[u8] = &[0, 0, 0, 4, 0, 0, 0, 0, 0];
+    const GET_ROOT: &[u8] = &[0, 0, 6, 1, 5, 0, 0, 0, 1, 0x82, 0x86, 0x84, 0x01, 1, b'x'];
+    async fn until_frame(stream: &mut TcpStream, kind: u8) {
+        loop {
+            let mut head = [0; 9];
+            stream.read_exact(&mut head).await.unwrap();
+            let mut payload = vec![0; usize::from(u16::from_be_bytes([head[1], head[2]]))];
+            stream.read_exact(&mut payload).await.unwrap();
+            if head[3] == kind {
+                return;
+            }
+        }
+    }
+    let (port, address) = port(Router::new().route("/", get(|| async { "here" })), 8).await;
+    let request = async || {
+        let mut stream = TcpStream::connect(&address).await.unwrap();
+        stream.write_all(&[HTTP2, EMPTY_SETTINGS, GET_ROOT].concat()).await.unwrap();
+        until_frame(&mut stream, DATA).await;
+        stream
+    };
+    let mut earlier = request().await;
+    port.drain();
+    // An unanswered ping would cause a GOAWAY too.
+    tokio::time::timeout(ms(PING_INTERVAL_MS), until_frame(&mut earlier, GOAWAY)).await.unwrap();
+    request().await;
+}

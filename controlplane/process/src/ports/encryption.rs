@@ -16,7 +16,7 @@ use axum::response::IntoResponse;
 use phoenixmldb_proto::PublicError;
 use phoenixmldb_proto::problem::Problem;
 use phoenixmldb_tls::Acceptor;
-use phoenixmldb_types::{Code, Connection, Identity, RaftId, is_near};
+use phoenixmldb_types::{Code, Connection, Identity, RaftId};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
@@ -59,10 +59,10 @@ pub struct Encryption {
 impl Encryption {
     /// Why a caller gets no answer to anything. `None`: it depends on the request.
     fn refuses(&self, users: Users, by: &Connection) -> Option<PublicError> {
-        if self.is_near_only && !is_near(by.remote.ip()) {
+        if self.is_near_only && !by.is_near() {
             let message = format!(
                 "this cluster is unsecured and accepts connections from private networks only, not from {}",
-                by.remote.ip()
+                by.client().ip()
             );
             let help = "secure the cluster: phoenixmldb-cluster secure; or start the node with --open-to any";
             return Some(PublicError::new(Code::PermissionDenied, message).help(help));

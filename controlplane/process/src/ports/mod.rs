@@ -11,3 +11,4 @@ pub mod http;
 pub(crate) mod multiplex;
 pub(crate) mod oversized;
 pub mod port;
+pub(crate) mod proxies;

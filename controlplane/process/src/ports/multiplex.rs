@@ -100,7 +100,9 @@ impl Caller {
             headers.insert("grpc-timeout", HeaderValue::from_str(&call.timeout).map_err(malformed)?);
         }
         if let Some(connection) = &self.connection {
-            request.extensions_mut().insert(TcpConnectInfo { local_addr: None, remote_addr: Some(connection.remote) });
+            request
+                .extensions_mut()
+                .insert(TcpConnectInfo { local_addr: None, remote_addr: Some(connection.client()) });
             request.extensions_mut().insert(connection.clone());
         }
         Ok(request)

@@ -5,6 +5,7 @@
 use super::connections::{self, Follows};
 use super::encryption::Encryption;
 pub use super::encryption::Users;
+use super::proxies::TrustedProxies;
 use crate::error::StartError;
 use crate::limits::WAITING_CONNECTIONS_MAX;
 use crate::predecessor::acquire_when_released;
@@ -22,6 +23,8 @@ pub struct Port {
     router: watch::Sender<Router>,
     encryption: Arc<watch::Sender<Encryption>>,
     incarnation: watch::Sender<Option<HeaderValue>>,
+    proxies: watch::Sender<TrustedProxies>,
+    drain: watch::Sender<bool>,
     stop: watch::Sender<bool>,
     task: tokio::task::JoinHandle<()>,
 }
@@ -72,6 +75,10 @@ impl Port {
                 ErrorKind::AddrInUse => "is already in use".to_owned(),
                 _ => format!("on {host}: {error}"),
             };
+            // A name that cannot be resolved is not an error of the operating system.
+            if error.kind() == ErrorKind::AddrNotAvailable || error.raw_os_error().is_none() {
+                return StartError::Bind { port, reason };
+            }
             StartError::Port { port, reason }
         };
         let is_taken = |error: &Error| error.kind() == ErrorKind::AddrInUse;
@@ -80,10 +87,14 @@ impl Port {
         let router = watch::Sender::new(router);
         let (encryption, stop) = (Arc::new(watch::Sender::default()), watch::Sender::new(false));
         let incarnation = watch::Sender::new(None);
+        let proxies = watch::Sender::default();
+        let drain = watch::Sender::new(false);
         let follows = Follows {
             router: router.subscribe(),
             encryption: encryption.subscribe(),
             incarnation: incarnation.subscribe(),
+            proxies: proxies.subscribe(),
+            draining: drain.subscribe(),
             stopping: stop.subscribe(),
         };
         let task = runtime.spawn(async move {
@@ -92,7 +103,7 @@ impl Port {
                 Err(error) => tracing::error!(%error, "cannot serve a port"),
             }
         });
-        Ok(Self { address, router, encryption, incarnation, stop, task })
+        Ok(Self { address, router, encryption, incarnation, proxies, drain, stop, task })
     }
 
     #[must_use]
@@ -113,6 +124,15 @@ impl Port {
     #[must_use]
     pub fn encryption(&self) -> Arc<watch::Sender<Encryption>> {
         self.encryption.clone()
+    }
+
+    pub(crate) fn trust(&self, proxies: TrustedProxies) {
+        drop(self.proxies.send_replace(proxies));
+    }
+
+    /// Keeps serving, but asks clients to close their connections, so that they choose a node again.
+    pub(crate) fn drain(&self) {
+        self.drain.send_replace(true);
     }
 
     /// Accepts no new connections, and waits for the open calls, which are cancelled at `deadline`.

@@ -268,7 +268,7 @@ impl ClusterService for AdminRpc {
     ) -> Result<Response<GetNodeMetricsResponse>, Status> {
         let map = self.view.known_map()?;
         let node = request.into_inner().node;
-        Ok(Response::new(GetNodeMetricsResponse { text: node_metrics::fetch(&map, &node).await? }))
+        Ok(Response::new(node_metrics::fetch(&map, &node).await?))
     }
 
     async fn get_security(&self, _: Request<GetSecurityRequest>) -> Result<Response<GetSecurityResponse>, Status> {

@@ -1,11 +1,15 @@
-//! Passes the metrics of one node to another, which relays them to `doctor` and `secure`.
+//! Passes the metrics and the configuration of one node to another, which relays them to `doctor`, `secure` and
+//! `support-bundle`.
 
+use crate::config::{Origin, Row};
 use crate::ports::http::Scrape;
 use phoenixmldb_proto::PublicError;
+use phoenixmldb_proto::admin::{GetNodeMetricsResponse, NodeSetting};
 use phoenixmldb_proto::internal::metrics_service_client::MetricsServiceClient;
 use phoenixmldb_proto::internal::metrics_service_server::{MetricsService, MetricsServiceServer};
-use phoenixmldb_proto::internal::{ScrapeRequest, ScrapeResponse};
+use phoenixmldb_proto::internal::{ScrapeRequest, ScrapeResponse, ScrapedSetting};
 use phoenixmldb_raft::peer_connection::connect;
+use phoenixmldb_state::settings::shown;
 use phoenixmldb_types::{ClusterMap, Code, RaftId, exposition};
 use std::error::Error;
 use std::sync::{Arc, OnceLock};
@@ -23,13 +27,19 @@ const PAGE_BYTES_MAX: usize = 32 << 20;
 #[derive(Clone)]
 pub(crate) struct MetricsRpc {
     own: RaftId,
+    configuration: Arc<[ScrapedSetting]>,
     /// Set after the Raft port has begun to serve, because some metrics come from the client port.
     scrape: Arc<OnceLock<Scrape>>,
 }
 
 impl MetricsRpc {
-    pub(crate) fn new(own: RaftId) -> Self {
-        Self { own, scrape: Arc::default() }
+    pub(crate) fn new(own: RaftId, rows: &[Row]) -> Self {
+        let setting = |row: &Row| ScrapedSetting {
+            key: row.key.to_owned(),
+            value: row.value.clone(),
+            origin: row.origin.to_string(),
+        };
+        Self { own, configuration: rows.iter().map(setting).collect(), scrape: Arc::default() }
     }
 
     pub(crate) fn service(&self) -> MetricsServiceServer<Self> {
@@ -49,7 +59,11 @@ impl MetricsService for MetricsRpc {
         }
         let scrape = self.scrape.get().ok_or_else(|| PublicError::new(Code::Forming, "the node is starting"))?;
         let scraped = scrape().await;
-        Ok(Response::new(ScrapeResponse { text: exposition::text(&scraped.families) }))
+        Ok(Response::new(ScrapeResponse {
+            text: exposition::text(&scraped.families),
+            configuration: self.configuration.to_vec(),
+            version: phoenixmldb_usage::version().to_owned(),
+        }))
     }
 }
 
@@ -59,8 +73,19 @@ fn root_cause(error: &(dyn Error + 'static)) -> String {
     causes.last().map(ToString::to_string).unwrap_or_default()
 }
 
+/// Cluster settings can have changed since the node started, so their values are taken from the map.
+fn with_cluster_settings(scraped: ScrapeResponse, map: &ClusterMap) -> GetNodeMetricsResponse {
+    let current = shown(&map.settings);
+    let setting = |ScrapedSetting { key, value, origin }| match current.iter().find(|(known, _)| known.key == key) {
+        Some((_, value)) => NodeSetting { key, value: value.clone(), origin: Origin::Cluster.to_string() },
+        None => NodeSetting { key, value, origin },
+    };
+    let configuration = scraped.configuration.into_iter().map(setting).collect();
+    GetNodeMetricsResponse { text: scraped.text, configuration, version: scraped.version }
+}
+
 /// Fetches the metrics of a member. The errors are final, so that clients do not retry for a node that is down.
-pub(super) async fn fetch(map: &ClusterMap, name: &str) -> Result<String, PublicError> {
+pub(super) async fn fetch(map: &ClusterMap, name: &str) -> Result<GetNodeMetricsResponse, PublicError> {
     let Some(node) = map.nodes.iter().find(|node| node.name.as_str() == name) else {
         let message = format!("node {name:?} is not a member of the cluster");
         return Err(PublicError::new(Code::NodeNotFound, message).help("phoenixmldb-cluster members"));
@@ -74,7 +99,7 @@ pub(super) async fn fetch(map: &ClusterMap, name: &str) -> Result<String, Public
         let channel = connect(&endpoint).await.map_err(|error| failed(Code::Refused, &root_cause(&error)))?;
         let mut client = MetricsServiceClient::new(channel).max_decoding_message_size(PAGE_BYTES_MAX);
         match client.scrape(ScrapeRequest { raft_id: node.raft_id.0 }).await {
-            Ok(answer) => Ok(answer.into_inner().text),
+            Ok(answer) => Ok(with_cluster_settings(answer.into_inner(), map)),
             Err(status) if status.code() == tonic::Code::Unimplemented => {
                 Err(failed(Code::Unsupported, "this node runs an older release"))
             }
