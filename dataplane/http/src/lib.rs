@@ -15,6 +15,7 @@
 //! | `console` | the embedded files of the console |
 //! | `context`, `parameters`, `media`, `headers`, `conditions`, `write_id` | the head of a request |
 //! | `body`, `memory`, `digests`, `document_text`, `json`, `variables` | the body of a request |
+//! | `prefix` | the path prefix of a proxy |
 //! | `binary` | which uploads are binary documents; ranges |
 //! | `services`, `auto_commit` | in-process gRPC clients; transactions that last for one request |
 //! | `views`, `results`, `gzip`, `spool` | responses |
@@ -37,6 +38,7 @@ pub mod limits;
 mod media;
 mod memory;
 mod parameters;
+mod prefix;
 mod resources;
 mod results;
 mod routes;
@@ -59,6 +61,7 @@ use futures::future::BoxFuture;
 use memory::MemoryBudget;
 use parameters::Parameters;
 use phoenixmldb_proto::problem::Problem;
+use prefix::PathPrefix;
 use routes::{Lookup, Routes};
 use services::Services;
 use std::sync::Arc;
@@ -110,7 +113,9 @@ impl HttpApi {
         let accepts_gzip = gzip::is_accepted(request.headers());
         let needs_length = request.version() < Version::HTTP_11 && request.method() != Method::HEAD;
         let is_endpoint = request.uri().path().starts_with("/app/");
-        let response = self.dispatch(request).await?;
+        let prefix = PathPrefix::of(request.headers())?;
+        let mut response = self.dispatch(request).await?;
+        prefix.add_to(response.headers_mut());
         // Such a response may report a write that has committed, so it must not fail for lack of disk space.
         let is_in_memory = response.body().size_hint().exact().is_some();
         let response = conditions::omit_unmodified(gzip::encode(response, accepts_gzip));

@@ -84,6 +84,9 @@ pub const METADATA_HEADER_BYTES_MAX: usize = 8 << 10;
 /// Longest `Idempotency-Key`, in bytes: several UUIDs fit.
 pub const IDEMPOTENCY_KEY_BYTES_MAX: usize = 255;
 
+/// Longest `X-Forwarded-Prefix`, in bytes: far more than any real prefix, and small beside the headers that repeat it.
+pub const PREFIX_BYTES_MAX: usize = 256;
+
 /// Smallest response that is compressed, in bytes. A smaller one fits into a single packet anyway.
 pub const COMPRESSED_BYTES_MIN: u64 = 1_024;
 

@@ -4,6 +4,7 @@ use crate::body::RequestBody;
 use crate::context::Context;
 use crate::json;
 use crate::media::JSON;
+use crate::prefix::PathPrefix;
 use axum::http::header;
 use axum::response::{IntoResponse, Response};
 use phoenixmldb_proto::admin::{GetClusterRequest, GetTopologyRequest, ListEventsRequest};
@@ -43,6 +44,6 @@ pub(crate) async fn who_am_i(context: Context, _: RequestBody) -> Result<Respons
     Ok(json::ok(&json!(context.services.authenticate().await?)))
 }
 
-pub(crate) async fn openapi(_: Context, _: RequestBody) -> Result<Response, Problem> {
-    Ok(([(header::CONTENT_TYPE, JSON)], OPENAPI).into_response())
+pub(crate) async fn openapi(context: Context, _: RequestBody) -> Result<Response, Problem> {
+    Ok(([(header::CONTENT_TYPE, JSON)], PathPrefix::of(&context.headers)?.in_openapi(OPENAPI)).into_response())
 }

@@ -1,6 +1,6 @@
 // A query as a curl command, and as a program for the Python and C# clients.
 
-import { session } from "../shared/api.js";
+import { nodeUrl, pathPrefix, session } from "../shared/api.js";
 import { shellQuote } from "../shared/format.js";
 
 /** @import { QueryRequest, TypedValue } from "../shared/types.js" */
@@ -63,7 +63,8 @@ function variableLiterals({ variables = {} }, literals, sequence) {
 
 /** Credentials appear as placeholders, because snippets end up in files and chats. */
 function connectionString() {
-  const settings = [`Host=${location.hostname}:${location.port || (location.protocol === "https:" ? 443 : 80)}`];
+  const address = `${location.hostname}:${location.port || (location.protocol === "https:" ? 443 : 80)}`;
+  const settings = [`Host=${pathPrefix() ? nodeUrl("") : address}`];
   if (location.protocol === "https:") settings.push("TlsCa=ca.crt");
   if (session.authorization) settings.push("Username=USER", "Password=PASSWORD");
   return settings.join(";");
@@ -71,7 +72,7 @@ function connectionString() {
 
 /** @param {QueryRequest} request @param {boolean} isUpdating */
 function curl({ query, variables, container, consistency }, isUpdating) {
-  const url = new URL(isUpdating ? "/v1/update" : "/v1/query", location.origin);
+  const url = new URL(nodeUrl(isUpdating ? "/v1/update" : "/v1/query"));
   if (container) url.searchParams.set("container", container);
   if (consistency && !isUpdating) url.searchParams.set("consistency", consistency);
   url.searchParams.set("method", "auto");

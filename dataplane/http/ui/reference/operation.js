@@ -1,5 +1,6 @@
 // The parameters, body and responses of one operation.
 
+import { nodeUrl } from "../shared/api.js";
 import { fill, h } from "../shared/dom.js";
 import { shellQuote } from "../shared/format.js";
 import { badge, button, copyText, toast } from "../shared/widgets.js";
@@ -52,7 +53,7 @@ function curlCommand(api, { method, path, requestBody }, parameters) {
     else target += `${target.includes("?") ? "&" : "?"}${parameter.name}=${value}`;
   }
   const verb = method === "get" ? "" : method === "head" ? "--head " : `-X ${method.toUpperCase()} `;
-  const lines = [`curl ${verb}${shellQuote(location.origin + target)}`];
+  const lines = [`curl ${verb}${shellQuote(nodeUrl(target))}`];
   if (requestBody?.required) {
     const [type, { schema }] = Object.entries(requestBody.content)[0];
     const body = api.example(schema);

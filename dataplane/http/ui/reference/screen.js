@@ -1,6 +1,6 @@
 // The API screen: a reference rendered from the node's OpenAPI document.
 
-import { requestJson } from "../shared/api.js";
+import { nodeUrl, requestJson } from "../shared/api.js";
 import { fill, h } from "../shared/dom.js";
 import { button, card, emptyState, errorNotice, input, loading } from "../shared/widgets.js";
 import { OpenApi } from "./openapi.js";
@@ -62,7 +62,7 @@ export class ReferenceScreen {
         "div",
         "row",
         h("div", "grow", search),
-        h("a", { class: "button", href: DOCUMENT_PATH, target: "_blank" }, "openapi.json"),
+        h("a", { class: "button", href: nodeUrl(DOCUMENT_PATH), target: "_blank" }, "openapi.json"),
       ),
       groups,
     );

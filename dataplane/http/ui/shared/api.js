@@ -44,9 +44,19 @@ export function path(parts, ...names) {
   return String.raw(parts, ...names.map(encodeURIComponent));
 }
 
+/** The path below which a proxy serves the node, such as `/db`; empty if there is none. */
+export function pathPrefix() {
+  return location.pathname.replace(/\/ui\/[^/]*$/, "");
+}
+
+/** The URL at which the browser reaches a path of the node. @param {string} target */
+export function nodeUrl(target) {
+  return location.origin + pathPrefix() + target;
+}
+
 /** Sends a request and returns the response, whatever its status. @param {string} method @param {string} target @param {Options} options */
 export async function send(method, target, { parameters = {}, headers, json, body, signal } = {}) {
-  const url = new URL(target, location.origin);
+  const url = new URL(nodeUrl(target));
   for (const [name, value] of parameters instanceof URLSearchParams ? parameters : Object.entries(parameters)) {
     if (value !== undefined) url.searchParams.append(name, String(value));
   }
