@@ -5,11 +5,11 @@ use crate::leader_cache::{cluster, routes, topology};
 use crate::{Client, ClientError};
 use phoenixmldb_proto::admin::{
     AcceptDataLossRequest, BalanceView, ChangeSettingsRequest, CheckShardsRequest, ClusterSetting, ClusterSnapshot,
-    CreateJoinTokenRequest, Event, GetClusterRequest, GetNodeMetricsRequest, GetSecurityRequest, LastBackup,
-    ListEventsRequest, LocateRequest, LocateResponse, RebalanceRequest, RebuildNodeRequest, RebuildNodeResponse,
-    RecordBackupRequest, RemoveNodeRequest, RemoveNodeResponse, SecurityView, SetMaintenanceRequest,
-    SetSecurityLevelRequest, ShardCheck, ShardLeft, SplitShardRequest, SplitShardResponse, Topology,
-    TransferLeadershipRequest, WatchClusterRequest, WatchClusterResponse,
+    CreateJoinTokenRequest, Event, GetClusterRequest, GetNodeMetricsRequest, GetNodeMetricsResponse,
+    GetSecurityRequest, LastBackup, ListEventsRequest, LocateRequest, LocateResponse, RebalanceRequest,
+    RebuildNodeRequest, RebuildNodeResponse, RecordBackupRequest, RemoveNodeRequest, RemoveNodeResponse, SecurityView,
+    SetMaintenanceRequest, SetSecurityLevelRequest, ShardCheck, ShardLeft, SplitShardRequest, SplitShardResponse,
+    Topology, TransferLeadershipRequest, WatchClusterRequest, WatchClusterResponse,
 };
 use phoenixmldb_proto::v1::Consistency;
 use phoenixmldb_proto::{OPERATOR, PublicError};
@@ -179,9 +179,15 @@ impl Client {
     ///
     /// Errors: `UNSUPPORTED` if either node runs an older release, and `REFUSED` if the member does not respond.
     pub async fn get_node_metrics(&self, node: &str) -> Result<String, ClientError> {
+        Ok(self.get_node_diagnostics(node).await?.text)
+    }
+
+    /// Like [`Client::get_node_metrics`], but also returns the member's configuration and version. Those are empty if
+    /// either node runs an older release.
+    pub async fn get_node_diagnostics(&self, node: &str) -> Result<GetNodeMetricsResponse, ClientError> {
         self.run(None, |channel| {
             let request = self.request(GetNodeMetricsRequest { node: node.to_owned() });
-            async move { Ok(cluster(channel).get_node_metrics(request).await?.into_inner().text) }
+            async move { Ok(cluster(channel).get_node_metrics(request).await?.into_inner()) }
         })
         .await
     }

@@ -49,6 +49,7 @@ pub(crate) mod secure;
 pub(crate) mod shards;
 pub(crate) mod split_shard;
 pub(crate) mod status;
+pub(crate) mod support_bundle;
 pub(crate) mod token;
 pub(crate) mod transfer;
 pub(crate) mod transfer_leadership;
