@@ -73,7 +73,9 @@ extraEnv: []
 extraVolumes: []
 extraVolumeMounts: []
 
-# Time for a graceful shutdown. Kubernetes kills the pod 10 seconds later.
+# Time for which a terminating data node keeps serving, until Services and ingress controllers have dropped it.
+drainDelaySeconds: 5
+# Time for a graceful shutdown after that. Kubernetes kills the pod 10 seconds later.
 shutdownTimeoutSeconds: 30
 # Time for which a restarted pod must be ready before it counts as available.
 minReadySeconds: 10

@@ -113,7 +113,9 @@ def test_a_rolling_update_waits_for_replicas_to_catch_up(rendered):
         assert found["spec"]["updateStrategy"] == {"type": "RollingUpdate"}
         assert container["readinessProbe"]["httpGet"]["path"] == "/ready?caught-up"
         assert not {"livenessProbe", "lifecycle"} & container.keys()
-        assert (flag(pod, "--shutdown-timeout"), pod["spec"]["terminationGracePeriodSeconds"]) == (["30s"], 40)
+        delay = 0 if container["name"] == "controller" else 5
+        assert {"name": "PHOENIXMLDB_DRAIN_DELAY", "value": f"{delay}s"} in container["env"]
+        assert (flag(pod, "--shutdown-timeout"), pod["spec"]["terminationGracePeriodSeconds"]) == (["30s"], 40 + delay)
 
 
 def test_zones_share_the_replicas_and_never_roll_together(rendered):
@@ -210,6 +212,9 @@ def test_the_packaged_chart_has_the_alert_rules_and_their_labels(offline, tmp_pa
         ({"fullnameOverride": "1db"}, "must start with a letter"),
         ({"cluster": {"replicationFactor": 5}}, "exceeds replicas"),
         ({"podLabels": {"app.kubernetes.io/name": "mine"}}, "use another label"),
+        ({"config": {"server": {"port": 6000}}}, "config.server.port must be 5432"),
+        ({"config": {"server": {"raftPort": 6001}}}, "config.server.raftPort must be 5433"),
+        ({"config": {"server": {"drainDelay": "9s"}}}, "set drainDelaySeconds"),
         ({"ingress": {"enabled": True}}, "requires ingress.host"),
         ({"backup": {"enabled": True}}, "set backup.claim"),
         ({"backup": {"enabled": True, "claim": "backups"}}, "set backup.apiKeySecret"),

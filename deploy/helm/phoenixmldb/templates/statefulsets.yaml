@@ -12,6 +12,7 @@
 {{- range $set := include "phoenixmldb.sets" . | fromJsonArray }}
 {{- $isController := eq $set.component "controller" }}
 {{- $sizing := ternary $.Values.controllers $.Values $isController }}
+{{- $drainDelay := ternary 0 (int $.Values.drainDelaySeconds) $isController }}
 {{- $service := get $services $set.component }}
 {{- $siblings := include "phoenixmldb.selector" $ | fromYaml | merge (dict "app.kubernetes.io/component" $set.component) }}
 {{- $selector := deepCopy $siblings }}
@@ -57,7 +58,7 @@ spec:
         {{- end }}
     spec:
       {{- include "phoenixmldb.podSettings" $ | nindent 6 }}
-      terminationGracePeriodSeconds: {{ add $.Values.shutdownTimeoutSeconds 10 }}
+      terminationGracePeriodSeconds: {{ add $drainDelay $.Values.shutdownTimeoutSeconds 10 }}
       {{- with $nodeSelector }}
       nodeSelector:
         {{- toYaml . | nindent 8 }}
@@ -122,6 +123,8 @@ spec:
                 fieldRef: {fieldPath: metadata.name}
             # The root of a volume belongs to root and may contain lost+found.
             - {name: PHOENIXMLDB_DATA, value: /data/node}
+            # Not a flag, which the image of an earlier release would reject.
+            - {name: PHOENIXMLDB_DRAIN_DELAY, value: {{ printf "%ds" $drainDelay | quote }}}
             {{- $bootstrap := dict "PHOENIXMLDB_SHARDS" "shards" "PHOENIXMLDB_REPLICAS" "replicationFactor" "PHOENIXMLDB_EXPECT_DATA_NODES" "dataNodes" }}
             {{- if $.Values.controllers.separate }}
             {{- $_ := set $bootstrap "CONTROLLERS" "controllers" }}

@@ -34,6 +34,14 @@
 {{- fail (printf "podLabels sets %s, by which the chart selects its pods; use another label" .) }}
 {{- end }}
 {{- end }}
+{{- range $key, $port := dict "port" 5432 "raftPort" 5433 }}
+{{- if ne (int (dig "server" $key $port $.Values.config)) $port }}
+{{- fail (printf "config.server.%s must be %d, which the probes, Services and peers use; remove it, and set service.port to give clients another port" $key $port) }}
+{{- end }}
+{{- end }}
+{{- if hasKey (dig "server" dict .Values.config) "drainDelay" }}
+{{- fail "config.server.drainDelay would have no effect; set drainDelaySeconds, which also extends the pod's grace period" }}
+{{- end }}
 {{- if and .Values.ingress.enabled (not .Values.ingress.host) }}
 {{- fail "ingress.enabled requires ingress.host; set it to the name that clients will use" }}
 {{- end }}
