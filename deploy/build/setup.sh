@@ -54,6 +54,22 @@ need_rocksdb() {
 
 has_nextest() { command -v cargo-nextest >/dev/null; }
 
+# Unpacks the program of a Debian package into the tools directory. Installing the package would start a system service.
+unpack_server() {
+    local program=$1 directory
+    command -v "$program" >/dev/null || [ -x "/usr/sbin/$program" ] && return 0
+    command -v apt-get >/dev/null || return 1
+    [ -n "$(apt-cache search --names-only "^$program\$")" ] || apt-get update -qq >&2 || return 1
+    local libraries
+    mapfile -t libraries < <(apt-cache depends "$program" | awk '$1 == "Depends:" && $2 ~ /^lib/ { print $2 }')
+    install_packages "${libraries[@]}" || return 1
+    directory=$(mktemp -d)
+    (cd "$directory" && apt-get download -qq "$program" >&2 && dpkg-deb --extract ./*.deb . &&
+        install -D "usr/sbin/$program" "$PHOENIXMLDB_CACHE/tools/bin/$program") ||
+        say tools "cannot unpack $program; its tests will be skipped"
+    rm -rf "$directory"
+}
+
 # Installs what CI needs beyond a build: nextest for the test timings, and the tools without which tests are skipped.
 need_test_tools() {
     has_nextest || cargo install --locked cargo-nextest
@@ -64,6 +80,8 @@ need_test_tools() {
     type -P kill >/dev/null || missing+=(procps)
     command -v jq >/dev/null || missing+=(jq)
     install_packages "${missing[@]}" || true
+    unpack_server nginx || true
+    unpack_server haproxy || true
     # Debian does not package grpcurl.
     if ! command -v grpcurl >/dev/null && command -v micromamba >/dev/null; then
         micromamba create --quiet --yes --prefix "$PHOENIXMLDB_CACHE/tools" --channel conda-forge grpcurl >&2 || true
