@@ -18,12 +18,10 @@ pub(crate) enum EventKind<'a> {
     RebalancingStarted,
     RebalancingPaused,
     ReplicationFactorChanged,
-    /// The subject has become a voter of the control group in place of `replaced`, which still votes.
-    SuccessorChosen {
-        replaced: &'a str,
-    },
-    /// Any other change of the control group's voters.
-    VotersChanged,
+    Joined,
+    /// The control leader has made the subject a voter. A node that joins as a voter has no such event.
+    VoterAdded,
+    VoterRemoved,
     Other,
 }
 
@@ -34,12 +32,7 @@ const REBALANCING_STARTED: &str = "rebalancing begins: {}";
 const REBALANCING_PAUSED: &str = "rebalancing is paused";
 const VOTER_ADDED: &str = "gets a vote in the control group: {}";
 const VOTER_REMOVED: &str = "has no vote any more in the control group: {}";
-const REPLACES_VOTER: &str = "it replaces {}";
-
-/// The reason for a new voter, which is classified as [`EventKind::SuccessorChosen`].
-pub(crate) fn replaces_voter(replaced: &str) -> String {
-    filled(REPLACES_VOTER, &[replaced])
-}
+const JOINED: &str = "joined at {}";
 
 /// Stored texts, and how they are shown. `{}` stands for the next value, and `{noun}` for a count with that noun.
 const SHOWN: &[(&str, &str)] = &[
@@ -109,13 +102,12 @@ pub(crate) fn kind(stored: &str) -> EventKind<'_> {
         EventKind::RebalancingPaused
     } else if values("settings changed: {}replication_factor{}", stored).is_some() {
         EventKind::ReplicationFactorChanged
-    } else if let Some(&[reason]) = values(VOTER_ADDED, stored).as_deref() {
-        match values(REPLACES_VOTER, reason).as_deref() {
-            Some(&[replaced]) => EventKind::SuccessorChosen { replaced },
-            _ => EventKind::VotersChanged,
-        }
+    } else if values(JOINED, stored).is_some() {
+        EventKind::Joined
+    } else if values(VOTER_ADDED, stored).is_some() {
+        EventKind::VoterAdded
     } else if values(VOTER_REMOVED, stored).is_some() {
-        EventKind::VotersChanged
+        EventKind::VoterRemoved
     } else {
         EventKind::Other
     }

@@ -9,7 +9,7 @@ use phoenixmldb_raft::Peer;
 use phoenixmldb_state::{ClusterState, NodeRecord};
 use phoenixmldb_types::planted::{self, Bug};
 use phoenixmldb_types::{MapNode, NodeName, RaftId};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 /// What the control leader does next about the votes.
@@ -62,20 +62,40 @@ pub(crate) fn control_nodes(
     known.chain(late).chain(awaited).collect()
 }
 
-/// The node that has just become a voter in place of another, if that one has come back or its removal was canceled.
-/// Keeping both would leave an even number of voters, or fill the group up to five.
-fn needless_successor<'a>(state: &ClusterState, nodes: &'a [ControlNode]) -> Option<&'a ControlNode> {
+/// The newest voter that the control leader has added without removing another, if the number of voters is even because of
+/// it: the voter that it was to replace has come back, or its removal was canceled.
+///
+/// The leader only ever aims at an odd number. An even one is the operator's if a node has since joined as a voter, or if
+/// every addition was followed by a removal.
+fn surplus_voter<'a>(state: &ClusterState, nodes: &'a [ControlNode]) -> Option<&'a ControlNode> {
     let voters = || nodes.iter().filter(|node| node.votes);
-    let is_even = voters().all(|node| node.future == Future::Stays) && voters().count().is_multiple_of(2);
-    if !is_even {
+    let count = voters().count();
+    // Two voters are better than one if the third is only missing.
+    if count <= 2 || !count.is_multiple_of(2) || voters().any(|node| node.future != Future::Stays) {
         return None;
     }
-    let is_about_voters =
-        |kind: EventKind| matches!(kind, EventKind::SuccessorChosen { .. } | EventKind::VotersChanged);
-    let last = state.events.iter().rfind(|event| is_about_voters(event_text::kind(&event.text)))?;
-    let EventKind::SuccessorChosen { replaced } = event_text::kind(&last.text) else { return None };
-    let is_back = voters().any(|node| node.name.as_str() == replaced && node.is_ready);
-    voters().find(|node| node.name.as_str() == last.subject).filter(|_| is_back)
+    let voter = |name: &str| voters().find(|node| node.name.as_str() == name);
+    let mut unmatched_removals = 0;
+    let mut changed_later = BTreeSet::new();
+    for event in state.events.iter().rev() {
+        let subject = event.subject.as_str();
+        match event_text::kind(&event.text) {
+            EventKind::VoterRemoved => unmatched_removals += 1,
+            EventKind::VoterAdded if unmatched_removals > 0 => unmatched_removals -= 1,
+            EventKind::VoterAdded => return voter(subject).or_else(|| changed_later.into_iter().find_map(voter)),
+            EventKind::Joined if voter(subject).is_some() && !changed_later.contains(subject) => return None,
+            EventKind::Joined
+            | EventKind::RemovalStarted { .. }
+            | EventKind::DiskReplaced { .. }
+            | EventKind::ReplicaMoved
+            | EventKind::RebalancingStarted
+            | EventKind::RebalancingPaused
+            | EventKind::ReplicationFactorChanged
+            | EventKind::Other => continue,
+        }
+        changed_later.insert(subject);
+    }
+    None
 }
 
 /// The nodes that gain or lose a vote next, and why.
@@ -84,14 +104,16 @@ fn changes(state: &ClusterState, nodes: &[ControlNode]) -> (VoteChanges, String)
     if !state.shards.is_formed() {
         return Default::default();
     }
-    if let Some(successor) = needless_successor(state, nodes) {
-        let changes = VoteChanges { added: Vec::new(), removed: vec![successor.name.clone()] };
-        return (changes, "the voter that it was to replace stays".to_owned());
+    if let Some(surplus) = surplus_voter(state, nodes) {
+        // A voter that is silent may yet be lost, and one in maintenance may be stopped at any time.
+        let are_others_ready = nodes.iter().all(|node| !node.votes || node.is_ready || node.name == surplus.name);
+        let removed = Vec::from_iter(are_others_ready.then(|| surplus.name.clone()));
+        return (VoteChanges { added: Vec::new(), removed }, "the voter that it was to replace stays".to_owned());
     }
     let changes = change_votes(nodes);
     let reason = match nodes.iter().find(|node| node.votes && node.future != Future::Stays) {
         _ if changes.added.is_empty() => "the node is lost or is being removed".to_owned(),
-        Some(going) => event_text::replaces_voter(going.name.as_str()),
+        Some(going) => format!("it replaces {}", going.name),
         None => "three voters tolerate one failure".to_owned(),
     };
     (changes, reason)
@@ -113,6 +135,9 @@ pub(crate) fn vote_steps(
     }
     let nodes: Vec<&MapNode> = state.nodes.values().map(|record| &record.node).collect();
     let ids: Vec<RaftId> = voters.keys().copied().map(RaftId).collect();
+    // A removal that commits late can overtake the group, and its node has deleted its replica by now.
+    let is_stray = |node: &&&MapNode| !node.controller && ids.contains(&node.raft_id);
+    removed.extend(nodes.iter().filter(is_stray).map(|node| node.name.clone()));
     let is_healthy = |node: &MapNode| heartbeats.health(&node.name, now) == Health::Healthy;
     let Some(NextVoters { voters: next, removed }) = next_voters(&nodes, &ids, removed, &is_healthy) else {
         let reason = if added.is_empty() { String::new() } else { reason };
@@ -198,6 +223,43 @@ mod tests {
         assert_eq!(vote_steps(&state, &heard(&[1, 2]), &voters, NOW), VoteSteps::default());
         apply(&mut state, &Command::Forget { node: name(3), now_ms: 6 });
         assert_eq!(vote_steps(&state, &heard(&[1, 2]), &voters, NOW).removed, [former], "it will not come");
+    }
+
+    #[test]
+    fn only_an_even_number_that_the_leader_has_caused_is_undone() {
+        // `+` and `-` are changes by the control leader, and `j` is a node that joins as a voter.
+        let removed_after = |history: &str| {
+            let mut state = cluster();
+            for step in history.split(' ') {
+                let n = step[1..].parse().unwrap();
+                if !state.nodes.contains_key(&name(n)) {
+                    join(&mut state, n, step.starts_with('j'));
+                }
+                let named = |sign: char| Vec::from_iter(step.starts_with(sign).then(|| name(n)));
+                let reason = String::new();
+                apply(
+                    &mut state,
+                    &Command::SetControllers { added: named('+'), removed: named('-'), reason, now_ms: 5 },
+                );
+            }
+            let nodes = control_nodes(&state, &heard(&[1, 2, 3, 4, 5, 6]), &BTreeMap::new(), NOW);
+            surplus_voter(&state, &nodes).map(|node| node.name.clone())
+        };
+        assert_eq!(removed_after("+4"), Some(name(4)));
+        assert_eq!(removed_after("+4 +5 -1"), Some(name(4)), "one of two replaced voters stays");
+        assert_eq!(removed_after("+4 +5 -4"), Some(name(5)));
+        assert_eq!(removed_after("j4"), None);
+        assert_eq!(removed_after("+4 -1 j5"), None);
+        assert_eq!(removed_after("j4 +5 -1"), None, "the operator has removed one of five");
+    }
+
+    #[test]
+    fn a_voter_that_the_state_has_dropped_leaves_the_group() {
+        let mut state = cluster();
+        join(&mut state, 4, false);
+        let mut voters = control().voters;
+        voters.insert(4, Peer { raft_id: 4, ..Peer::default() });
+        assert_eq!(ids(&vote_steps(&state, &heard(&[1, 2, 3, 4]), &voters, NOW)), [1, 2, 3]);
     }
 
     #[test]
