@@ -142,10 +142,12 @@ impl Groups {
             .map(|peer| {
                 let (transport, body) = (transport.clone(), body.clone());
                 let contact = group.contact().clone();
+                let fence = self.fence().clone();
                 async move {
                     let answer = transport.call(&peer, Lane::Heartbeat, id, Kind::PreVote, body);
                     let answer = tokio::time::timeout(limit, answer).await.ok();
                     let answer = answer.and_then(|answer| {
+                        let answer = answer.inspect_err(|error| fence.note_failure(id, error));
                         answer.inspect_err(|error| contact.request_failed(peer.raft_id, error)).ok()
                     });
                     let answer = answer.and_then(|body| decode::<VoteResponse<C>>("pre-vote response", &body).ok());

@@ -4,6 +4,11 @@
 //! it through `on_fatal`. If the fault were a result of the command, replicas would disagree.
 
 use crate::peer::Peer;
+use phoenixmldb_types::GroupId;
+use std::sync::Arc;
+
+/// Called once when a group cannot go on. The process should end with an error.
+pub type OnFatal = Arc<dyn Fn(GroupId, String) + Send + Sync>;
 
 /// A disk failure or damaged data while applying entries. It stops the replica.
 #[derive(Clone, Debug, thiserror::Error)]

@@ -4,7 +4,8 @@
 
 use crate::cluster_clock::ClusterClock;
 use crate::disk_health::DiskHealth;
-use crate::error::StateFault;
+use crate::error::{OnFatal, StateFault};
+use crate::fence::Fence;
 use crate::group::RaftGroup;
 use crate::heartbeat;
 use crate::last_contact::LastContact;
@@ -36,8 +37,8 @@ use openraft::error::Fatal;
 use openraft::{Config, SnapshotPolicy};
 use parking_lot::RwLock;
 use phoenixmldb_types::planted::{self, Bug};
-use phoenixmldb_types::{GroupId, boxed};
-use std::collections::BTreeMap;
+use phoenixmldb_types::{GroupId, RaftId, boxed};
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
@@ -45,9 +46,6 @@ use tokio::time::Instant;
 
 /// openraft's lease of a leader, in milliseconds: a hundred years. `election.rs` finds out whether a leader is alive.
 const OPENRAFT_LEASE_MS: u64 = 100 * 365 * 86_400_000;
-
-/// Called once when a group cannot go on. The process should end with an error.
-pub type OnFatal = Arc<dyn Fn(GroupId, String) + Send + Sync>;
 
 /// Answers what other nodes send with [`Groups::request`]. The error says why the request is refused.
 pub type RequestHandler = Box<dyn Fn(GroupId, &[u8]) -> BoxFuture<'static, Result<Bytes, String>> + Send + Sync>;
@@ -96,6 +94,7 @@ pub struct Groups {
     lateness: Histogram,
     disk: Arc<DiskHealth>,
     reachability: Reachability,
+    fence: Arc<Fence>,
     leader_changes: Arc<LeaderChanges>,
     sent_heartbeats: SentHeartbeats,
     received_heartbeats: ReceivedHeartbeats,
@@ -115,6 +114,7 @@ impl Groups {
             has_new_groups: AtomicBool::new(false),
             tuning: SharedTuning::new(config.tuning),
             pace: Arc::default(),
+            fence: Arc::new(Fence::new(config.on_fatal.clone())),
             engine: Arc::new(LogQueue::new(engine, config.runtime.clone())),
             config,
             transport,
@@ -274,6 +274,20 @@ impl Groups {
 
     pub(crate) fn reachability(&self) -> &Reachability {
         &self.reachability
+    }
+
+    /// Rejects the requests of these disks from now on, because an operator has declared them lost.
+    pub fn shut_out(&self, disks: &BTreeSet<RaftId>) {
+        self.fence.shut_out(disks);
+    }
+
+    /// Reports the fatal error of a node that has learned that its own disk was declared lost.
+    pub fn stop_as_abandoned(&self) {
+        self.fence.stop(GroupId::CONTROL);
+    }
+
+    pub(crate) fn fence(&self) -> &Arc<Fence> {
+        &self.fence
     }
 
     pub(crate) fn leader_changes(&self) -> &LeaderChanges {

@@ -359,6 +359,7 @@ impl Groups {
         let decoded = decode_more::<Heartbeat, Announcements>("heartbeat", body).map_err(|error| error.to_string())?;
         let (heartbeat, announcements) = decoded;
         let Heartbeat { leader, ref led } = heartbeat;
+        self.fence().admit(leader)?;
         // Only the regular heartbeats of a leader have this part. Others ask about a single group.
         let renewals = announcements.is_some().then(Renewals::default);
         let promises = kind == Kind::LeaseHeartbeat && self.lease_policy().uses_leases(self.tuning().timing);
@@ -402,6 +403,7 @@ impl Groups {
     /// Answers whether a repeated heartbeat counts for all of its groups. The error says why it cannot be read.
     pub(crate) fn receive_repetition(&self, body: &[u8]) -> Result<Bytes, String> {
         let repetition: Repetition = decode("repeated heartbeat", body).map_err(|error| error.to_string())?;
+        self.fence().admit(repetition.leader)?;
         let now = self.runtime_clock().now();
         self.reachability().called_by(repetition.leader, true, now);
         let has_space = !self.disk().is_full() && !self.disk().takes_nothing();
@@ -432,7 +434,13 @@ async fn send_heartbeat(
     let Some(first) = heartbeat.led.first().map(|(id, _)| GroupId(*id)) else { return };
     let body = if kind == Kind::LeaseHeartbeat { encode(&(&heartbeat, announcements)) } else { encode(&heartbeat) };
     let answer = transport.call(&peer, Lane::Heartbeat, first, kind, body);
-    let answer = match tokio::time::timeout(Duration::from_millis(HEARTBEAT_ANSWER_MS_MAX), answer).await {
+    let answer = tokio::time::timeout(Duration::from_millis(HEARTBEAT_ANSWER_MS_MAX), answer).await;
+    if let Ok(Err(error)) = &answer
+        && let Some(groups) = groups.upgrade()
+    {
+        groups.fence().note_failure(first, error);
+    }
+    let answer = match answer {
         Ok(Ok(body)) => match Answer::decode(kind, &body) {
             Ok(answer) => answer,
             Err(_) => return,

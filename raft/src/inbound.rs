@@ -60,6 +60,9 @@ impl Groups {
         if kind == Kind::TransferLeader && self.disk().is_unfit() {
             return Err("the node's disk is full or was recently slow".to_owned());
         }
+        if matches!(kind, Kind::Append | Kind::Vote | Kind::PreVote | Kind::TransferLeader) {
+            self.admit_sender(body)?;
+        }
         self.open_group(group)?.receive(kind, body).await
     }
 
@@ -85,7 +88,13 @@ impl Groups {
         if self.disk().is_full() {
             return Err(DISK_FULL.to_owned());
         }
+        self.admit_sender(vote)?;
         self.open_group(group)?.receive_snapshot(vote, meta, chunks).await
+    }
+
+    /// Every request of openraft begins with its sender's vote. One that does not is rejected when it is decoded.
+    fn admit_sender(&self, request: &[u8]) -> Result<(), String> {
+        decode::<Vote>("vote", request).map_or(Ok(()), |vote| self.fence().admit(vote.leader_id.voted_for))
     }
 
     pub(crate) fn open_group(&self, group: GroupId) -> Result<RaftGroup, String> {

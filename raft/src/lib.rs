@@ -68,6 +68,7 @@
 //! | `log_loss` | replicas whose write-ahead log was deleted or cut short |
 //! | `seed` | a new replica starts from a state that was installed before it was opened |
 //! | `only_member` | a copy goes on without the others, which are lost |
+//! | `fence` | rejects and stops nodes that were declared lost |
 //! | `supervisor` | decides when a group needs a snapshot, purges its log, and notices when it ends |
 //!
 //! **Connection to openraft**
@@ -92,6 +93,7 @@ pub mod drill_faults;
 mod election;
 pub mod encryption;
 pub mod error;
+mod fence;
 pub mod group;
 pub mod groups;
 mod heartbeat;
@@ -150,6 +152,7 @@ mod watermark;
 pub use addresses::Addresses;
 pub use cluster_clock::ClusterClock;
 pub use error::{GroupError, StateFault};
+pub use fence::ABANDONED;
 pub use group::{LeaderToken, RaftGroup};
 pub use groups::{Groups, GroupsConfig, RequestHandler};
 pub use lease::LeaseClock;

@@ -313,3 +313,7 @@ pub const UNCALLED_ELECTION_TIMEOUTS_MAX: u32 = 3;
 
 /// Pings that a follower sends to its leader within that silence, in pings.
 pub const PINGS_PER_SILENCE: u32 = 4;
+
+/// How far a group that restarts from a new state skips ahead, in terms and in log entries: further than any other replica
+/// can have come, so that each of them takes the new state for the newer one.
+pub const RESTART_LEAP_ENTRIES: u64 = 1_000_000;

@@ -18,6 +18,7 @@
 //! A replica whose engine has lost writes does not know how far it was: see `log_loss.rs`.
 
 use crate::host::memory_share;
+use crate::limits::RESTART_LEAP_ENTRIES;
 use crate::limits::{
     APPEND_BYTES_MAX, APPLY_READ_BYTES_MAX, FULL_TAILS_MAX, LOG_MEASURED_SLICES_MAX, MEMORY_PER_TAIL_BYTES,
     TAIL_BYTES_MAX, TAIL_ENTRIES, WATERMARK_SAVE_MS,
@@ -387,6 +388,26 @@ impl LogStore {
         let entry = Entry { log_id, payload: EntryPayload::Membership(members) };
         self.submit_and_wait(LogOp::Vote(encode(&Vote::new(term, id)))).await?;
         self.submit_and_wait(LogOp::Append(vec![(index, encode(&entry))])).await
+    }
+
+    /// Votes for `own` in a term that no other replica has reached, and returns a position in it that is beyond every log.
+    pub(crate) async fn leap_ahead(&self, own: u64, applied: Option<LogId>) -> io::Result<LogId> {
+        let (term, index) = {
+            let shared = self.shared.lock();
+            let end = shared.last.max(shared.catch_up_to).max(applied);
+            let voted = shared.vote.map_or(0, |vote| vote.leader_id.term);
+            (end.map_or(0, |end| end.leader_id.term).max(voted), end.map_or(0, |end| end.index))
+        };
+        self.submit_and_wait(LogOp::Vote(encode(&Vote::new(term + RESTART_LEAP_ENTRIES, own)))).await?;
+        Ok(openraft::LogId::<CommittedLeader>::new_term_index(
+            term + RESTART_LEAP_ENTRIES,
+            index + RESTART_LEAP_ENTRIES,
+        ))
+    }
+
+    /// Drops all entries, because the state has moved on to `applied`. The log store must not be used afterwards.
+    pub(crate) async fn begin_after(&self, applied: LogId) -> io::Result<()> {
+        self.submit_and_wait(LogOp::Purge(applied.index, encode(&applied))).await
     }
 
     /// Appends the entry with which openraft begins a group, if the log has never had one. The log store must not be used

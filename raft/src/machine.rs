@@ -14,6 +14,7 @@
 use crate::error::StateFault;
 use crate::limits::{APPLY_BATCH_BYTES_MAX, APPLY_BATCH_ENTRIES_MAX, APPLY_IN_PLACE_BYTES_MAX};
 use crate::meter::{GroupMeter, count};
+use crate::peer::Peer;
 use crate::priority::gently;
 use crate::snapshot::{SnapshotData, SnapshotReader};
 use crate::type_config::{C, Command, LogId, Membership, Snapshot, SnapshotMeta, command_bytes, decode, encode};
@@ -81,6 +82,11 @@ pub fn position_index(position: &[u8]) -> io::Result<u64> {
 /// The last applied entry of a stored position; `None` for a new state.
 pub(crate) fn position_log_id(position: Option<&[u8]>) -> io::Result<Option<LogId>> {
     Ok(position.map(|bytes| decode::<Position>("stored position", bytes)).transpose()?.and_then(|known| known.applied))
+}
+
+/// The position of a state whose last entry has set these members.
+pub(crate) fn position_with_members(applied: LogId, members: openraft::Membership<u64, Peer>) -> Bytes {
+    encode(&Position { applied: Some(applied), membership: Membership::new(Some(applied), members) })
 }
 
 #[derive(Clone)]
