@@ -11,6 +11,9 @@ use phoenixmldb_proto::admin::{
     SetMaintenanceRequest, SetSecurityLevelRequest, ShardCheck, ShardLeft, SplitShardRequest, SplitShardResponse,
     Topology, TransferLeadershipRequest, WatchClusterRequest, WatchClusterResponse,
 };
+use phoenixmldb_proto::admin::{
+    FinalizeUpgradeRequest, FinalizeUpgradeResponse, RecoverQuorumRequest, RecoverQuorumResponse,
+};
 use phoenixmldb_proto::v1::Consistency;
 use phoenixmldb_proto::{OPERATOR, PublicError};
 use phoenixmldb_types::Code;
@@ -301,6 +304,30 @@ impl Client {
         self.run(None, |channel| {
             let request = self.signed(message.clone());
             async move { Ok(cluster(channel).accept_data_loss(request).await?.into_inner().shards) }
+        })
+        .await
+    }
+
+    /// Restarts a control group that has permanently lost its quorum from the most up-to-date surviving controller.
+    /// Changes that reached only the lost nodes are discarded, and their disks can never rejoin. The call is idempotent.
+    ///
+    /// Errors: `NODE_NOT_FOUND`; `REFUSED` if the request does not accept the loss, a quorum exists, a named node is
+    /// running, another member is not, or no controller has survived.
+    pub async fn recover_quorum(&self, request: RecoverQuorumRequest) -> Result<RecoverQuorumResponse, ClientError> {
+        self.run(None, |channel| {
+            let request = self.signed(request.clone());
+            async move { Ok(cluster(channel).recover_quorum(request).await?.into_inner()) }
+        })
+        .await
+    }
+
+    /// Finalizes an upgrade that nodes are holding, which enables the new features and rules out a rollback.
+    ///
+    /// Errors: `REFUSED` unless every member is running the new version.
+    pub async fn finalize_upgrade(&self) -> Result<FinalizeUpgradeResponse, ClientError> {
+        self.run(None, |channel| {
+            let request = self.signed(FinalizeUpgradeRequest {});
+            async move { Ok(cluster(channel).finalize_upgrade(request).await?.into_inner()) }
         })
         .await
     }

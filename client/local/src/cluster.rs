@@ -13,6 +13,7 @@ pub struct LocalNode {
     pub peer: String,
     program: PathBuf,
     args: Vec<String>,
+    variables: Vec<(String, String)>,
     log: PathBuf,
     child: Option<Child>,
 }
@@ -32,6 +33,7 @@ impl LocalNode {
             program: sibling(program)?,
             args: all,
             log: folder.join(format!("{name}.log")),
+            variables: Vec::new(),
             child: None,
         })
     }
@@ -46,6 +48,7 @@ impl LocalNode {
             program: sibling("phoenixmldb-server")?,
             args: ["--data", &data, "--bind", "127.0.0.1", "--port", &port.to_string()].map(str::to_owned).to_vec(),
             log: folder.join("local.log"),
+            variables: Vec::new(),
             child: None,
         })
     }
@@ -56,6 +59,7 @@ impl LocalNode {
         let log = std::fs::OpenOptions::new().create(true).append(true).open(&self.log).map_err(io)?;
         let child = Command::new(&self.program)
             .args(&self.args)
+            .envs(self.variables.iter().cloned())
             .stdin(Stdio::null())
             .stdout(Stdio::null())
             .stderr(log)
@@ -73,6 +77,11 @@ impl LocalNode {
     /// Adds arguments for the next start.
     pub fn add_args(&mut self, args: &[&str]) {
         self.args.extend(args.iter().map(|&arg| arg.to_owned()));
+    }
+
+    /// Sets an environment variable for the next start.
+    pub fn set_variable(&mut self, name: &str, value: &str) {
+        self.variables.push((name.to_owned(), value.to_owned()));
     }
 
     /// Sets the value of a flag for the next start.

@@ -140,6 +140,8 @@ pub const CALLS: &[(&str, &[(&str, Need)])] = &[
             ("RebuildNode", cluster(Operate)),
             ("PostponeRebuild", cluster(Operate)),
             ("AcceptDataLoss", cluster(Operate)),
+            ("RecoverQuorum", cluster(Operate)),
+            ("FinalizeUpgrade", cluster(Operate)),
             ("ChangeSettings", cluster(Operate)),
             ("Rebalance", cluster(Operate)),
             ("SplitShard", cluster(Operate)),

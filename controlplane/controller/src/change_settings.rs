@@ -6,6 +6,7 @@ use phoenixmldb_proto::admin::{ChangeSettingsRequest, ChangeSettingsResponse, Cl
 use phoenixmldb_state::Command;
 use phoenixmldb_state::settings::{Read, SETTINGS, Setting, check, shown};
 use phoenixmldb_types::Feature;
+use phoenixmldb_types::generation::COMPLETE_UPGRADE;
 use phoenixmldb_types::{Code, Settings, boxed};
 
 /// The settings with these changes. Error: an unknown key, or a value that breaks a rule.
@@ -58,8 +59,8 @@ impl Controller {
         // A controller of an earlier release would drop the setting.
         if new.max_shard_bytes != old.max_shard_bytes && state.cluster_generation() < Feature::ShardSplits.generation()
         {
-            let error = PublicError::new(Code::Refused, "a node runs a version that cannot split shards");
-            return Err(error.help("upgrade all nodes; see: phoenixmldb-cluster members -o wide"));
+            let error = PublicError::new(Code::Refused, "shards cannot be split until the upgrade is finalized");
+            return Err(error.help(COMPLETE_UPGRADE));
         }
         let scrub = |settings: &Settings| (settings.scrub_interval_ms, settings.scrub_bytes_per_s);
         if scrub(&new) != scrub(&old) && state.cluster_generation() < Feature::Scrub.generation() {

@@ -120,6 +120,7 @@ pub fn snapshot(
         security_details: (!state.security.is_default() || !state.access.is_open())
             .then(|| crate::security_view::view(state, heartbeats, viewpoint.now)),
         oldest_member_since_ms: state.nodes.values().map(|record| record.since_ms).min().unwrap_or(0),
+        upgrade: Some(crate::upgrade::view(state, heartbeats)),
         // The control leader adds these: they depend on moves that have failed.
         balance: None,
         operations: Vec::new(),

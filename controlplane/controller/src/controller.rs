@@ -10,6 +10,7 @@ use crate::membership::{Member, Membership};
 use crate::operations::{Operations, operations};
 use crate::peers::Dialer;
 use crate::postponed::PostponedRebuilds;
+use crate::quorum_loss::check_not_abandoned;
 use crate::stalls::Stalls;
 use crate::state_file::StateFile;
 use crate::trends::Trends;
@@ -73,6 +74,8 @@ impl Controller {
     pub(crate) async fn start(config: &ControllerConfig) -> Result<Arc<Self>, StateFault> {
         let ControllerConfig { own, file, groups, membership, settings, clock, dialer, .. } = config;
         let (machine, state) = ControlMachine::open(file.clone())?;
+        // The stored map may not have the last recovery yet.
+        groups.shut_out(&state.borrow().shards.abandoned);
         let others = membership.voters.iter().any(|voter| voter.name != *own)
             || state.borrow().nodes.values().any(|known| known.node.controller && known.node.name != *own);
         let group = groups.open_copy(GroupId::CONTROL, Box::new(machine), others).await?;
@@ -160,6 +163,7 @@ impl Controller {
             );
             return Err(PublicError::new(Code::Refused, message).help(help));
         }
+        self.check_upgrade_allows(command)?;
         let limit = Duration::from_millis(LEADER_SEARCH_MS);
         let proposed = tokio::time::timeout(limit, self.group.propose(Bytes::from(command.to_bytes()))).await;
         let reply = match proposed {
@@ -220,6 +224,7 @@ impl Controller {
         }
         self.discard_old_heartbeats();
         let state = self.state.borrow().clone();
+        check_not_abandoned(&state, disk)?;
         if state.is_member(&node, disk).map_err(|refusal| refused(&refusal))? {
             heartbeat.at = self.clock.monotonic();
             // A node that leads to its end has nobody to tell.
@@ -243,6 +248,7 @@ impl Controller {
     /// Records a node as a member. From then on, only the heartbeats of the process `boot_id` count for it.
     pub async fn register(&self, node: MapNode, version: String, boot_id: u64) -> Result<(), PublicError> {
         let name = node.name.clone();
+        check_not_abandoned(&self.state.borrow(), node.raft_id)?;
         // Before the proposal, so that the member is never taken for down, which would let `rebuild-node` discard its disk.
         if !self.state.borrow().nodes.contains_key(&name) {
             self.heartbeats.lock().expect_newcomer(name.clone(), self.clock.monotonic());
@@ -532,6 +538,30 @@ mod tests {
     fn report_generation(controller: &Controller, name: &str, disk: u64) {
         let heartbeat = Heartbeat { command_generation: phoenixmldb_state::GENERATION, ..Heartbeat::default() };
         controller.heartbeat(NodeName::parse(name).unwrap(), RaftId(disk), heartbeat).unwrap();
+    }
+
+    #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+    async fn a_held_generation_is_raised_only_by_finalize() {
+        let folder = tempfile::tempdir().unwrap();
+        let controller = alone(folder.path(), Settings::default()).await;
+        register(&controller, "c1", 1).await;
+        let earlier = Command::CompleteIndexes { all: Vec::new(), known_by_all: GENERATION - 1, now_ms: 2 };
+        controller.propose(&earlier).await.unwrap();
+        let report = |command_generation| {
+            let heartbeat = Heartbeat { command_generation, holds_generation: true, ..Heartbeat::default() };
+            controller.heartbeat(NodeName::parse("c1").unwrap(), RaftId(1), heartbeat).unwrap();
+        };
+        report(GENERATION - 1);
+        assert!(controller.finalize_upgrade().await.unwrap_err().message.ends_with("waiting for c1"));
+        report(GENERATION);
+        controller.perform_duties().await.unwrap();
+        let newest = Command::CancelSplit { by_operator: true, reason: String::new(), now_ms: 3 };
+        assert!(controller.propose(&newest).await.unwrap_err().help.ends_with("phoenixmldb-cluster finalize"));
+        assert_eq!(controller.state.borrow().generation, GENERATION - 1);
+        report(GENERATION);
+        assert!(controller.finalize_upgrade().await.unwrap());
+        assert!(!controller.finalize_upgrade().await.unwrap(), "nothing is left to do");
+        controller.propose(&newest).await.unwrap();
     }
 
     #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -32,6 +32,8 @@ pub struct Heartbeat {
     pub map_version: u64,
     /// The newest generation of control commands that the node can apply.
     pub command_generation: u32,
+    /// The node was started with `--hold-generation`.
+    pub holds_generation: bool,
     /// The node has the controller role, and can get a vote in the control group.
     pub can_vote: bool,
     /// The process has said that it ends.

@@ -3,7 +3,6 @@
 
 use crate::controller::Controller;
 use crate::heartbeats::{Health, election_report};
-use crate::index_builds::outdated_data_node;
 use crate::limits::{DOWN_AFTER_MS, DUTY_INTERVAL_MS, FOLLOWER_CHECK_INTERVAL_MS};
 use crate::problems::{Observations, is_due_as_event, problems, why_down};
 use crate::splits::Splitter;
@@ -12,7 +11,7 @@ use phoenixmldb_placement::{PlacementNode, clock_voters, place};
 use phoenixmldb_proto::PublicError;
 use phoenixmldb_proto::admin::Problem;
 use phoenixmldb_proto::internal::ElectionReport;
-use phoenixmldb_state::{ClusterState, Command, GENERATION, LeaderChange, Level, NodeState};
+use phoenixmldb_state::{ClusterState, Command, LeaderChange, Level, NodeState};
 use phoenixmldb_types::{Code, GroupId, NodeName, RaftId};
 use std::time::Duration;
 use tokio::time::Instant;
@@ -65,7 +64,7 @@ impl Controller {
         let expected = self.expected_data_nodes(&state) as usize;
         let may_place = !state.shards.is_formed() && nodes.len() >= expected.max(1) && !self.awaits_releases(&state);
         // Before the shards are placed, or a new cluster would reject its newest features during its first moments.
-        self.raise_generation(&state, now_ms).await?;
+        self.raise_generation(&state).await?;
         if may_place {
             let settings = &state.settings;
             let shards = place(settings.shard_count, settings.replication_factor, &nodes)
@@ -92,23 +91,8 @@ impl Controller {
             || state.nodes.keys().any(|name| heartbeats.health(name, now) == Health::Joining)
     }
 
-    fn all_voters_registered(&self, state: &ClusterState) -> bool {
+    pub(crate) fn all_voters_registered(&self, state: &ClusterState) -> bool {
         self.group.status().voters.keys().all(|id| state.by_raft_id(RaftId(*id)).is_some())
-    }
-
-    /// Records that all nodes know the newest commands, as soon as that is so. Later, when one of them is lost, nobody could
-    /// tell, and the command that replaces it, or a new index, would be refused.
-    async fn raise_generation(&self, state: &ClusterState, now_ms: u64) -> Result<(), PublicError> {
-        if state.cluster_generation() >= GENERATION {
-            return Ok(());
-        }
-        let all_known = self.all_voters_registered(state);
-        let outdated = outdated_data_node(state, &self.heartbeats.lock(), GENERATION);
-        if all_known && outdated.is_none() && self.outdated_controller(GENERATION).is_none() {
-            // Changes nothing but the generations.
-            self.propose(&Command::CompleteIndexes { all: Vec::new(), known_by_all: GENERATION, now_ms }).await?;
-        }
-        Ok(())
     }
 
     /// Records new leaders: those of shards and of the clock group from heartbeats, and this node for the control

@@ -21,6 +21,8 @@
 //! | `access` | admins change users, roles and keys |
 //! | `renames` | containers are renamed, and their previous names released |
 //! | `data_loss` | operators let shards go on without their majority |
+//! | `quorum_loss` | whether and from which controller the control group may restart without its majority; pure |
+//! | `upgrade`, `generation` | whether an upgrade is complete or held, pure; and how the generation is raised |
 //! | `security`, `security_view` | operators close the cluster, or open it again; what nodes tell of certificates and callers, pure |
 //! | `maintenance` | operators take nodes out of service for a while |
 //! | `verbs` | what operators have asked for becomes an event |
@@ -56,6 +58,7 @@ pub mod durable_file;
 mod event_text;
 #[cfg(test)]
 mod fixture;
+mod generation;
 pub mod heartbeats;
 mod incoming;
 mod index_builds;
@@ -74,6 +77,7 @@ pub mod peers;
 mod pins;
 mod postponed;
 pub mod problems;
+mod quorum_loss;
 pub mod removal;
 mod renames;
 mod request_rates;
@@ -87,6 +91,7 @@ mod stalls;
 pub mod state_file;
 pub mod time_span;
 pub mod trends;
+mod upgrade;
 mod verbs;
 mod votes;
 

@@ -204,3 +204,11 @@ pub const SPLIT_MEASURED_AFTER_MS: u64 = 10_000;
 
 /// What a split takes apart from copying, in milliseconds: elections in the children, and several heartbeats.
 pub const SPLIT_OVERHEAD_MS: u64 = 2_000;
+
+/// Longest wait for a member's answer before a recovery, in milliseconds. The member itself waits for up to a second to see
+/// whether it leads a quorum.
+pub const SURVEY_MS_MAX: u64 = 2_500;
+
+/// Longest search for the controller that carries out a recovery, in milliseconds: two controllers may each have to wait for
+/// silent members.
+pub const RECOVERY_MS_MAX: u64 = 15_000;

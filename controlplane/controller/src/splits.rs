@@ -9,6 +9,7 @@ use phoenixmldb_proto::admin::{OperationStep, OperationView, Problem};
 use phoenixmldb_proto::internal::{GroupReport, SplitReport};
 use phoenixmldb_proto::states::OperationKind;
 use phoenixmldb_state::{ClusterState, Command, PlannedSplit, SplitGoal};
+use phoenixmldb_types::generation::COMPLETE_UPGRADE;
 use phoenixmldb_types::limits::SPLIT_CHILDREN_MAX;
 use phoenixmldb_types::{Feature, GroupId, NodeName, ShardId, Split};
 use std::time::Duration;
@@ -51,8 +52,7 @@ impl Splitter<'_> {
         let state = self.state;
         let obstacle = |reason: String, next: &str| Some(Obstacle { reason, next: next.to_owned() });
         if state.cluster_generation() < Feature::ShardSplits.generation() {
-            let next = "upgrade all nodes; see: phoenixmldb-cluster members -o wide";
-            return obstacle("a node runs a version that cannot split shards".to_owned(), next);
+            return obstacle("shards cannot be split until the upgrade is finalized".to_owned(), COMPLETE_UPGRADE);
         }
         if let Some((name, _)) = state.nodes.iter().find(|(_, record)| record.draining) {
             return obstacle(format!("{name} is being removed"), "wait for that; see: phoenixmldb-cluster ops ls");

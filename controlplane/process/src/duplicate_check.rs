@@ -11,6 +11,7 @@ use crate::greet::{Unanswered, hello};
 use crate::limits::{HELLO_INTERVAL_MS, SEEN_ADDRESSES_MAX};
 use crate::process::Process;
 use phoenixmldb_controller::membership::{Member, Membership};
+use phoenixmldb_raft::ABANDONED;
 use phoenixmldb_types::{Code, RaftId, boxed};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -76,6 +77,9 @@ impl Process {
                 }
                 // A node of another cluster has the former address of a member now.
                 Ok(Err(_)) => {}
+                Err(unanswered) if unanswered.error.message == ABANDONED => {
+                    return Err(StartError::Abandoned { name: self.own.name.clone() });
+                }
                 Err(unanswered) => {
                     round.one_hangs |= unanswered.is_reachable && unanswered.error.code == Code::ControlUnavailable;
                 }

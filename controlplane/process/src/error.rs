@@ -54,6 +54,9 @@ pub enum StartError {
          of the two directories is a copy"
     )]
     Duplicate { name: String, address: String },
+    /// The control group was recovered without this disk.
+    #[error("{name} was declared lost with recover-quorum, and the cluster has continued without this data directory")]
+    Abandoned { name: NodeName },
     #[error("port {port} {reason}")]
     Port { port: u16, reason: String },
     /// The machine does not have the listen address, or cannot resolve its name.
@@ -95,6 +98,10 @@ impl StartError {
             Self::Duplicate { address, .. } => format!(
                 "stop the other process; or empty this data directory and run: phoenixmldb-cluster join \
                  --bootstrap-peer {address} --node-id ANOTHER-NAME"
+            ),
+            Self::Abandoned { name } => format!(
+                "move the data directory aside, and run: phoenixmldb-cluster rebuild-node {name} --no-wait; then start \
+                 the server"
             ),
             Self::Port { .. } => "choose another --port or --raft-port".to_owned(),
             Self::Bind { .. } => "set --bind and --raft-bind to addresses of this machine, or start the node once its \

@@ -320,6 +320,9 @@ impl Process {
         let (cluster_id, runtime) = (config.cluster_id.clone(), self.config.raft_runtime.clone());
         let transport = rpc::GrpcTransport::new(cluster_id, self.own.raft_id.0, self.addresses.clone(), runtime);
         let groups = Groups::new(config, Arc::new(log), transport);
+        if let Some(map) = self.saved_map.get() {
+            groups.shut_out(&map.shards.abandoned);
+        }
         disk_monitor::start(self.dir.path(), &groups).map_err(|error| StartError::Fault(error.to_string()))?;
         Ok(groups)
     }
@@ -406,6 +409,7 @@ impl Process {
             security: self.security.clone(),
             corruption: self.corruption(),
             given: self.config.given.clone(),
+            holds_generation: self.config.holds_generation,
             last: LastReport::default(),
         };
         link.clone().run(groups.clone(), Box::new(reporter)).await;
@@ -448,8 +452,7 @@ impl Process {
         };
         tokio::spawn(follower.run(link.map()));
         let identity = NodeIdentity::forming(self.greeting_state.clone(), self.rejections.clone());
-        ControlRpc::new(Arc::new(identity.of_member(signer, link.map())), controller, link.client().clone())
-            .add_to(&mut peer);
+        ControlRpc::new(Arc::new(identity.of_member(signer, link.map())), controller, link.clone()).add_to(&mut peer);
         let relayed_metrics = MetricsRpc::new(self.own.raft_id, &self.config.shown);
         peer.add_service(relayed_metrics.service());
         (data_role.add_peer_services)(&mut peer);

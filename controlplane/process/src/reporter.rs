@@ -55,6 +55,7 @@ pub(crate) struct ProcessReporter {
     pub(crate) security: Arc<NodeSecurity>,
     pub(crate) corruption: Arc<Corruption>,
     pub(crate) given: Vec<Given>,
+    pub(crate) holds_generation: bool,
     pub(crate) last: LastReport,
 }
 
@@ -108,6 +109,7 @@ impl Reporter for ProcessReporter {
         let heartbeat = HeartbeatRequest {
             uptime_s: self.readiness.uptime_s(),
             command_generation: GENERATION,
+            holds_generation: self.holds_generation,
             certificate_ends_ms: map.and_then(|map| self.security.certificate_ends_ms(map)).unwrap_or(0),
             plain_clients: callers.plain.recent(now_ms),
             anonymous_clients: callers.anonymous.recent(now_ms),

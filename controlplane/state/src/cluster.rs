@@ -118,7 +118,7 @@ fn is_unset(access: &Arc<Access>) -> bool {
     access.is_unset()
 }
 
-/// The replicated state. Only [`apply`](crate::apply()) changes it.
+/// The replicated state. Only [`apply`](crate::apply()) changes it, unless a [`Recovery`](crate::Recovery) replaces it.
 #[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
 pub struct ClusterState {
     /// Cluster id and incarnation; `None` until the cluster is formed.

@@ -27,6 +27,7 @@
 //! | `maintenance` | commands about nodes that others do without for a while |
 //! | `retention` | the command that changes the history and expiry of a container |
 //! | [`renames`] | commands that rename containers and release their previous names |
+//! | `recovery` | the state from which a control group restarts after losing its quorum |
 //! | `restores` | commands that mark the containers of an unfinished restore |
 //! | `access`, `access_change` | commands about users, roles and keys |
 //! | `balancing_mode` | whether that happens |
@@ -60,6 +61,7 @@ pub mod node_state;
 mod nodes;
 pub mod outcome;
 mod placing;
+mod recovery;
 pub mod refusal;
 pub mod renames;
 mod restores;
@@ -84,5 +86,6 @@ pub use lost_disks::node_of_lost_disk;
 pub use maintenance::other_leaders;
 pub use node_state::{Level, NodeState};
 pub use outcome::Outcome;
+pub use recovery::{Recovered, Recovery};
 pub use refusal::Refusal;
 pub use split_goal::{PlannedSplit, SplitGoal};

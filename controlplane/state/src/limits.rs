@@ -48,3 +48,11 @@ pub const AUTOMATIC_SPLITS_PAUSE_MS: u64 = 3_600_000;
 /// Smallest value of `sharding.maxShardBytes`, in bytes: a number without its unit must not split a cluster into thousands
 /// of shards.
 pub const MAX_SHARD_BYTES_MIN: u64 = 1_000_000;
+
+/// How many map versions, epochs and container numbers a recovered control group skips: more than the lost controllers can
+/// have assigned without any surviving node hearing of it.
+pub const RECOVERY_LEAP_MIN: u64 = 1_000_000;
+
+/// How far a restarted timestamp oracle begins above the newest surviving timestamp, in milliseconds: the time by which an
+/// oracle raises its upper bound.
+pub const RECOVERY_TIMESTAMP_MARGIN_MS: u64 = 3_000;

@@ -119,7 +119,8 @@ fn control_group(cluster: &ClusterSnapshot) -> Option<Attention<'static>> {
         lost => format!("{lost} shards are read-only"),
     };
     let what = format!("{} sees no control leader; {served}", cluster.view_from);
-    Some(Attention::new(CONTROL, Severity::Critical, what, "start or reconnect controllers"))
+    let next = "start or reconnect controllers; if they are lost for good: phoenixmldb-cluster recover-quorum --help";
+    Some(Attention::new(CONTROL, Severity::Critical, what, next))
 }
 
 fn down_nodes(cluster: &ClusterSnapshot) -> Vec<Attention<'static>> {

@@ -325,3 +325,23 @@ fn details_name_the_copies_that_are_behind() {
     }
     assert!(text.ends_with("Warnings:\n  node3: sharding.shardCount 32 is ignored\n"), "{text}");
 }
+
+#[test]
+fn an_unfinished_upgrade_says_whether_it_can_be_rolled_back() {
+    let line = |state: &str, generation: u32, waiting_for: &[&str]| {
+        let waiting_for = waiting_for.iter().map(ToString::to_string).collect();
+        let upgrade = phoenixmldb_proto::admin::UpgradeView {
+            state: state.into(),
+            generation,
+            waiting_for,
+            ..Default::default()
+        };
+        let text =
+            crate::render(&phoenixmldb_proto::admin::ClusterSnapshot { upgrade: Some(upgrade), ..Default::default() });
+        text.lines().find_map(|line| line.strip_prefix("Upgrade: ")).unwrap_or_default().to_owned()
+    };
+    assert_eq!(line("held", 11, &[]), "held at generation 11; roll back, or run: phoenixmldb-cluster finalize");
+    assert_eq!(line("held", 11, &["node3"]), "held at generation 11; waiting for node3");
+    assert_eq!(line("upgrading", 11, &["node3"]), "in progress, and final after the last node; waiting for node3");
+    assert_eq!([line("finalized", 12, &[]), line("upgrading", 0, &["node3"])], ["", ""]);
+}

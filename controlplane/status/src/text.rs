@@ -53,6 +53,29 @@ fn leader_line(cluster: &ClusterSnapshot) -> String {
     }
 }
 
+/// The state of an unfinished upgrade.
+fn upgrade_line(cluster: &ClusterSnapshot) -> Option<String> {
+    let Some(upgrade) = &cluster.upgrade else {
+        let mut versions = cluster.nodes.iter().map(|node| &node.version).filter(|version| !version.is_empty());
+        let first = versions.next()?;
+        let text = "Upgrade: in progress; the control leader still runs the previous version";
+        return versions.any(|version| version != first).then(|| text.to_owned());
+    };
+    let generation = upgrade.generation;
+    let waiting = upgrade.waiting_for.join(", ");
+    match (upgrade.state.as_str(), waiting.is_empty()) {
+        ("held", true) => {
+            Some(format!("Upgrade: held at generation {generation}; roll back, or run: phoenixmldb-cluster finalize"))
+        }
+        ("held", false) => Some(format!("Upgrade: held at generation {generation}; waiting for {waiting}")),
+        // A new cluster has no generation until it has heard from every node.
+        ("upgrading", false) if generation > 0 => {
+            Some(format!("Upgrade: in progress, and final after the last node; waiting for {waiting}"))
+        }
+        _ => None,
+    }
+}
+
 #[must_use]
 pub fn render(cluster: &ClusterSnapshot) -> String {
     let mut text = String::new();
@@ -70,6 +93,7 @@ pub fn render(cluster: &ClusterSnapshot) -> String {
         let parts = [operations::progress(split), operations::detail(split)];
         line(format!("Splitting: {}", parts.join("; ").trim_end_matches("; ")));
     }
+    upgrade_line(cluster).into_iter().for_each(&mut line);
     for Attention { what, next, .. } in attention(cluster).into_iter().filter(|one| !one.is_in_summary) {
         line(format!("Attention: {what}. Next: {next}"));
     }
@@ -144,6 +168,11 @@ pub fn details(cluster: &ClusterSnapshot) -> String {
             s.max_log_entries,
             s.repair_after_ms / 1000
         ));
+    }
+    if let Some(upgrade) = &cluster.upgrade {
+        let holding = upgrade.holding.join(", ");
+        let hold = if holding.is_empty() { String::new() } else { format!("; upgrades are held by {holding}") };
+        line(format!("Generation: {} ({}{hold})", upgrade.generation, upgrade.state));
     }
     line(format!("Security: {}", security(cluster)));
     if cluster.formed {

@@ -11,7 +11,7 @@ use futures::future::join_all;
 use phoenixmldb_protocol::error::CoordinatorError;
 use phoenixmldb_protocol::transport::{BlocksRequest, TransportError};
 use phoenixmldb_shard::ShardCommand;
-use phoenixmldb_types::generation::FIRST_PUBLISHED_GENERATION;
+use phoenixmldb_types::generation::{COMPLETE_UPGRADE, FIRST_PUBLISHED_GENERATION};
 use phoenixmldb_types::{
     ClusterMap, Code, ContainerId, DocumentName, Feature, GENERATION, MapNode, NodeName, ShardId, Timestamp, boxed,
 };
@@ -21,7 +21,7 @@ use std::time::Duration;
 enum Obstacle {
     Outdated(NodeName),
     Silent(NodeName),
-    /// The control leader has not seen the feature's generation on every node.
+    /// The control leader has not seen the feature's generation on every node, or a node holds the generation.
     UpgradeIncomplete,
 }
 
@@ -37,6 +37,12 @@ impl Obstacle {
 
     fn into_error(self, feature: Feature) -> CoordinatorError {
         let what = feature.description();
+        let help = match self {
+            Self::Outdated(_) | Self::Silent(_) => {
+                "start and upgrade all nodes; see: phoenixmldb-cluster members -o wide"
+            }
+            Self::UpgradeIncomplete => COMPLETE_UPGRADE,
+        };
         let (code, message) = match self {
             Self::Outdated(node) => {
                 (Code::InvalidArgument, format!("{what} is not supported by {node}, which runs an earlier version"))
@@ -45,10 +51,11 @@ impl Obstacle {
                 Code::Forming,
                 format!("{what} requires a current version on every node, and {node} has not reported its version"),
             ),
-            Self::UpgradeIncomplete => (Code::Refused, format!("{what} requires a current version on every node")),
+            Self::UpgradeIncomplete => {
+                (Code::Refused, format!("{what} requires a current version on every node, and a finalized upgrade"))
+            }
         };
-        let help = "start and upgrade all nodes; see: phoenixmldb-cluster members -o wide".to_owned();
-        CoordinatorError::Control { code, message, help }
+        CoordinatorError::Control { code, message, help: help.to_owned() }
     }
 }
 

@@ -41,6 +41,10 @@ pub const CLOCK_PAUSE_MS: u64 = 20;
 /// election takes. On a slower network it costs only a second request.
 pub const CLOCK_HEDGE_MS: u64 = 100;
 
+/// Longest wait for a quorum of the timestamp oracle during an inventory, in milliseconds: several round trips between
+/// regions, and less than the caller waits.
+pub const INVENTORY_QUORUM_MS_MAX: u64 = 1_000;
+
 /// Time for which timestamps are requested through another member before the leader is tried directly again, in
 /// milliseconds: each attempt delays one request by [`CLOCK_HEDGE_MS`] while the link is still down.
 pub const CLOCK_RELAY_MS: u64 = 3_000;

@@ -244,6 +244,7 @@ impl Flags {
             uses_leases,
             shown,
             drain_delay,
+            holds_generation: self.node.hold_generation,
             shutdown_timeout,
             clock: Arc::new(SystemClock),
             raft_runtime: raft.clone(),

@@ -3,13 +3,16 @@
 //! Each release has a generation, which its nodes report to the control leader. When all members have reported one, the
 //! leader records it, and it reaches the data plane as [`ClusterMap::generation`](crate::ClusterMap::generation). From
 //! then on a node of an earlier generation cannot join. A sender checks the generation before it uses a [`Feature`];
-//! a receiver accepts whatever it can decode.
+//! a receiver accepts whatever it can decode. A node can hold the generation until an operator finalizes the upgrade.
 
 /// The generation of this release. A feature that ships in a later release takes the next number.
 pub const GENERATION: u32 = 12;
 
 /// The first generation that the cluster map publishes, and that a data directory is marked for.
 pub const FIRST_PUBLISHED_GENERATION: u32 = 11;
+
+/// The next step when a feature is not available yet.
+pub const COMPLETE_UPGRADE: &str = "upgrade all nodes; then, if the upgrade is held, run: phoenixmldb-cluster finalize";
 
 /// Something that a node of an earlier release would misread, reject, or stop at.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]

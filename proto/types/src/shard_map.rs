@@ -12,8 +12,9 @@
 
 use crate::ids::{GroupId, NodeName, RaftId, ShardId};
 use crate::name::{ContainerName, DocumentName};
+use crate::timestamp::Timestamp;
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 /// Version of the shard map. It only grows. A request says by which version it was routed.
@@ -115,6 +116,15 @@ pub struct Split {
     pub is_canceled: bool,
 }
 
+/// The timestamp oracle has lost its majority for good, and was restarted from one replica.
+#[derive(Clone, Copy, PartialEq, Eq, Serialize, Deserialize, Debug)]
+pub struct ClockRestart {
+    /// The epoch in which that was decided.
+    pub epoch: Epoch,
+    /// The lost replicas may have issued any smaller timestamp.
+    pub floor: Timestamp,
+}
+
 /// Where all shards are, at one epoch. Only the control plane changes the map; all other nodes have copies of it.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize, Debug, Default)]
 pub struct ShardMap {
@@ -143,6 +153,12 @@ pub struct ShardMap {
     /// When an operator last accepted the loss of commits, in milliseconds since 1970. No change feed continues across it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub data_lost_ms: Option<u64>,
+    /// The last restart of the timestamp oracle.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub clock_restart: Option<ClockRestart>,
+    /// Disks that were given up together with the quorum of the control group. No Raft group listens to them any more.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub abandoned: BTreeSet<RaftId>,
 }
 
 impl ShardMap {
@@ -220,6 +236,9 @@ impl ShardMap {
     /// The epoch in which a group was left with a single copy. `None`: it was not, or has been placed anew since.
     #[must_use]
     pub fn alone_since(&self, group: GroupId) -> Option<Epoch> {
+        if group == GroupId::CLOCK {
+            return self.clock_restart.map(|restart| restart.epoch).filter(|since| *since == self.clock_epoch);
+        }
         let shard = self.shard(group.as_shard()?)?;
         self.alone.get(&shard.id).copied().filter(|since| *since == shard.epoch)
     }

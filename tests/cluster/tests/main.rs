@@ -18,6 +18,7 @@ mod closed;
 mod compose;
 mod conformance_equivalence;
 mod consistency_check;
+mod control_recovery;
 mod crash_points;
 mod dashboard;
 mod data_loss;

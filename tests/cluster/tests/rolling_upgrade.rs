@@ -1,10 +1,14 @@
-//! A cluster of an earlier release is upgraded node by node, and its clients notice nothing.
+//! A cluster of an earlier release is upgraded node by node, or rolled back, and its clients notice nothing.
 
+use phoenixmldb_client::admin_v1::UpgradeView;
 use phoenixmldb_client::v1::{Consistency, ContainerOptions};
 use phoenixmldb_client::{Client, ClientError};
-use phoenixmldb_cluster_tests::{LONG_TIMEOUTS, cli, formed, healthy, ok, on_two_shards, skipped, turn, until};
+use phoenixmldb_cluster_tests::{
+    LONG_TIMEOUTS, cli, formed, healthy, ok, on_two_shards, refused, skipped, turn, until,
+};
 use phoenixmldb_drills::load::{Load, Shape, lost};
 use phoenixmldb_local::{LocalCluster, sibling};
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
@@ -54,6 +58,15 @@ fn check_bulk_reads(endpoints: &[String]) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_rolling_upgrade_under_load_fails_no_call() {
+    upgrade_under_load(false).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_held_upgrade_is_rolled_back_and_finalized_without_a_failed_call() {
+    upgrade_under_load(true).await;
+}
+
+async fn upgrade_under_load(is_held: bool) {
     let Some(previous) = std::env::var_os("PHOENIXMLDB_PREVIOUS_SERVER") else {
         return skipped("it needs the last release, which ./check --long builds");
     };
@@ -61,6 +74,10 @@ async fn a_rolling_upgrade_under_load_fails_no_call() {
     let folder = tempfile::tempdir().unwrap();
     let mut cluster = LocalCluster::combined(folder.path(), 3, LONG_TIMEOUTS).unwrap();
     cluster.nodes.iter_mut().for_each(|node| node.set_program(previous.clone().into()));
+    if is_held {
+        // The previous release ignores the variable, so it stays set throughout.
+        cluster.nodes.iter_mut().for_each(|node| node.set_variable("PHOENIXMLDB_HOLD_GENERATION", "true"));
+    }
     let client = formed(&mut cluster).await;
     for container in ["drill", "pairs", "archive"] {
         client.create_container(container, ContainerOptions::default(), false).await.unwrap();
@@ -94,14 +111,43 @@ async fn a_rolling_upgrade_under_load_fails_no_call() {
     };
     serve_rounds().await;
     let endpoints = cluster.endpoints();
-    for node in &mut cluster.nodes {
-        tokio::task::block_in_place(|| check_bulk_reads(&endpoints));
-        tokio::task::block_in_place(|| node.stop().unwrap());
-        node.set_program(sibling("phoenixmldb-server").unwrap());
-        node.start().unwrap();
-        healthy(&client).await;
+    let run = |args: &[&str]| tokio::task::block_in_place(|| cli(&endpoints, args));
+    let mut roll_out = async |program: PathBuf| {
+        for node in &mut cluster.nodes {
+            tokio::task::block_in_place(|| check_bulk_reads(&endpoints));
+            tokio::task::block_in_place(|| node.stop().unwrap());
+            node.set_program(program.clone());
+            node.start().unwrap();
+            healthy(&client).await;
+            serve_rounds().await;
+        }
+    };
+    let until_upgrade_is = async |state: &str| {
+        let is_reached = |upgrade: UpgradeView| upgrade.state == state && upgrade.waiting_for.is_empty();
+        until(state, || async { client.get_cluster().await.is_ok_and(|seen| seen.upgrade.is_some_and(is_reached)) })
+            .await;
+    };
+    let current = sibling("phoenixmldb-server").unwrap();
+    roll_out(current.clone()).await;
+    if is_held {
+        until_upgrade_is("held").await;
+        assert!(ok(&run(&["status"])).contains("Upgrade: held at generation 11; roll back, or run:"));
+        // The previous release has to read what this one writes to the control log and to the indexes.
+        drop(ok(&run(&["index", "create", "archive", "a"])));
+        for newer in [&["split-shard", "0"][..], &["history", "pairs", "old.xml"]] {
+            let (code, error) = refused(&run(newer));
+            assert!(code == 8 && error.contains("phoenixmldb-cluster finalize"), "{newer:?}: {code} {error}");
+        }
         serve_rounds().await;
+
+        roll_out(previous.into()).await;
+        assert_eq!(refused(&run(&["finalize", "--yes"])).0, 8);
+        roll_out(current).await;
+        until_upgrade_is("held").await;
+        assert!(ok(&run(&["finalize", "--yes"])).starts_with("the upgrade is finalized"));
     }
+    until_upgrade_is("finalized").await;
+    until("new features work", || async { run(&["history", "pairs", "old.xml"]).status.success() }).await;
     // Features behind the generation gate become available during these rounds.
     serve_rounds().await;
 
@@ -113,5 +159,4 @@ async fn a_rolling_upgrade_under_load_fails_no_call() {
     assert_eq!(lost(&client, "drill", &seen.acknowledged).await, Ok(0));
     let checked = ok(&cli(&cluster.endpoints(), &["check", "--shards"]));
     assert_eq!(checked.matches("3 equal").count(), 16, "{checked}");
-    println!("{} rounds of transactions and queries", rounds.load(Ordering::Relaxed));
 }

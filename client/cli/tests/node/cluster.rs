@@ -127,6 +127,23 @@ impl ClusterService for Cluster {
         Ok(Response::new(AcceptDataLossResponse { shards }))
     }
 
+    async fn recover_quorum(
+        &self,
+        request: Request<RecoverQuorumRequest>,
+    ) -> Result<Response<RecoverQuorumResponse>, Status> {
+        if !request.get_ref().accept_data_loss {
+            return Err(PublicError::new(Code::Refused, "the control group would continue from node3 alone").into());
+        }
+        Ok(Response::new(RecoverQuorumResponse { recovered: true, controller: "node3".into(), ..Default::default() }))
+    }
+
+    async fn finalize_upgrade(
+        &self,
+        _: Request<FinalizeUpgradeRequest>,
+    ) -> Result<Response<FinalizeUpgradeResponse>, Status> {
+        Ok(Response::new(FinalizeUpgradeResponse { finalized: true, generation: 12 }))
+    }
+
     async fn get_node_metrics(
         &self,
         _: Request<GetNodeMetricsRequest>,

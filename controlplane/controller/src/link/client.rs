@@ -150,6 +150,20 @@ impl ControlClient {
         F: Fn(ControlServiceClient<PeerChannel>) -> Fut,
         Fut: Future<Output = Result<Response<T>, Status>>,
     {
+        self.ask_within(limit, Duration::from_millis(CALL_TIMEOUT_MS), call).await
+    }
+
+    /// As [`Self::ask`], where one controller may take `patience` to answer.
+    pub(super) async fn ask_within<T, F, Fut>(
+        &self,
+        limit: Duration,
+        patience: Duration,
+        call: F,
+    ) -> Result<T, PublicError>
+    where
+        F: Fn(ControlServiceClient<PeerChannel>) -> Fut,
+        Fut: Future<Output = Result<Response<T>, Status>>,
+    {
         let deadline = Instant::now() + limit;
         loop {
             let mut tried: Vec<String> = Vec::new();
@@ -158,7 +172,7 @@ impl ControlClient {
             todo.reverse();
             while let Some(address) = todo.pop() {
                 let left = deadline.saturating_duration_since(Instant::now());
-                let attempt = left.min(Duration::from_millis(CALL_TIMEOUT_MS));
+                let attempt = left.min(patience);
                 let answer = tokio::time::timeout(attempt, call(self.stub(&address)?)).await;
                 is_unreachable &= matches!(&answer, Ok(Err(status)) if never_sent(status));
                 let error = match answer {
@@ -195,6 +209,11 @@ impl ControlClient {
                 return Err(unavailable(format!("the control group has no leader: {}", tried.join("; "))));
             }
         }
+    }
+
+    /// The id and the incarnation of the cluster.
+    pub(super) fn cluster(&self) -> (String, String) {
+        (self.cluster_id.clone(), self.incarnation.clone())
     }
 
     fn search() -> Duration {

@@ -4,18 +4,21 @@
 //! |---|---|
 //! | `node_link` | registers the node, follows the cluster map and sends heartbeats |
 //! | `reporter` | what the link needs from its process, and what it tells it |
-//! | `client` | finds the control leader, and calls it |
+//! | `client`, `finalize` | finds the control leader, and calls it |
 //! | `own_controller` | starts and stops the node's controller as the map says |
 //! | `recall` | the control leader calls silent members |
+//! | `recovery` | restarts the control group after the permanent loss of its quorum |
 //! | `hand_over` | a node in maintenance transfers its leaderships |
 //! | `raft_settings` | the Raft groups follow the cluster settings |
 
 mod client;
+mod finalize;
 mod hand_over;
 mod node_link;
 mod own_controller;
 mod raft_settings;
 mod recall;
+mod recovery;
 mod reporter;
 
 pub use client::{ClientConfig, ControlClient, unavailable};

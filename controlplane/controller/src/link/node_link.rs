@@ -9,7 +9,7 @@ use crate::limits::{CALL_TIMEOUT_MS, HEARTBEAT_INTERVAL_MS, LAST_HEARTBEAT_MS_MA
 use parking_lot::Mutex;
 use phoenixmldb_proto::PublicError;
 use phoenixmldb_proto::internal::{GroupReport, HeartbeatRequest, NodeDescription};
-use phoenixmldb_raft::{Addresses, Groups, Role};
+use phoenixmldb_raft::{ABANDONED, Addresses, Groups, Role};
 use phoenixmldb_types::planted::{self, Bug};
 use phoenixmldb_types::{ClusterMap, Code, MapNode, RaftId, boxed};
 use std::sync::Arc;
@@ -110,6 +110,10 @@ impl Link {
 
     /// Accepts a map if it is newer than the known one: first stores it, then publishes it.
     fn accept_map(&self, map: ClusterMap) {
+        // Following it would delete replicas that may hold the only copy of the last writes. The node stops instead.
+        if map.shards.abandoned.contains(&RaftId(self.node.raft_id)) {
+            return;
+        }
         let mut newest_version = self.accepting.lock();
         let known = self.map.borrow().clone();
         let is_old = !map.is_newer_than(known.as_deref()) || map.version < *newest_version;
@@ -205,6 +209,9 @@ impl Link {
         } else {
             Registration::Pending(&error)
         });
+        if error.message == ABANDONED {
+            groups.stop_as_abandoned();
+        }
         if let Some(address) = error.get(RUNS_AT) {
             // The process ends anyway, even if the groups do not stop in time.
             drop(tokio::time::timeout(Duration::from_millis(CALL_TIMEOUT_MS), groups.shutdown()).await);

@@ -35,6 +35,9 @@ pub async fn follow_settings(groups: Weak<Groups>, mut map: watch::Receiver<Opti
         {
             groups.use_lease_heartbeats();
         }
+        if let Some((map, groups)) = map.borrow().as_ref().zip(groups.upgrade()) {
+            groups.shut_out(&map.shards.abandoned);
+        }
         if let Some(wanted) = wanted.filter(|wanted| *wanted != present) {
             let tune = |tuning| groups.upgrade().map(|groups| groups.tune(tuning));
             tune(present.bridge(wanted));

@@ -7,7 +7,7 @@ use crate::cluster_view::events;
 use crate::controller::Controller;
 use crate::heartbeats::Heartbeat;
 use crate::limits::EVENTS_PAGE_MAX;
-use crate::link::{ControlClient, OwnController};
+use crate::link::{Link, OwnController};
 use bytes::Bytes;
 use futures::Stream;
 use phoenixmldb_proto::PublicError;
@@ -30,6 +30,10 @@ use phoenixmldb_proto::internal::{
     SetMaintenanceResponse, ShardFinding, ShareAuthoritiesRequest, ShareAuthoritiesResponse, TransferControlRequest,
     TransferControlResponse, WatchMapRequest, WatchMapResponse,
 };
+use phoenixmldb_proto::internal::{
+    ControlFinalizeUpgradeRequest, ControlFinalizeUpgradeResponse, ControlRecoverQuorumRequest,
+    ControlRecoverQuorumResponse, SurveyRequest, SurveyResponse,
+};
 use phoenixmldb_proto::internal::{SplitRequest, SplitResponse};
 use phoenixmldb_state::{Backup, ClusterState, Command, Finding, Outcome};
 use phoenixmldb_types::{
@@ -45,8 +49,8 @@ use tonic::{Request, Response, Status};
 
 pub struct ControlRpc {
     identities: Arc<dyn Identities>,
-    /// `None` until the node belongs to a cluster. The client knows the addresses of the controllers.
-    member: Option<(OwnController, Arc<ControlClient>)>,
+    /// `None` until the node belongs to a cluster. The link knows the addresses of the controllers.
+    member: Option<(OwnController, Link)>,
 }
 
 impl ControlRpc {
@@ -59,12 +63,16 @@ impl ControlRpc {
     /// The service of a member. While the node has no controller, it refuses everything but greetings, with the address of
     /// a controller.
     #[must_use]
-    pub fn new(identities: Arc<dyn Identities>, controller: OwnController, client: Arc<ControlClient>) -> Self {
-        Self { identities, member: Some((controller, client)) }
+    pub fn new(identities: Arc<dyn Identities>, controller: OwnController, link: Link) -> Self {
+        Self { identities, member: Some((controller, link)) }
     }
 
     pub fn add_to(self, routes: &mut RoutesBuilder) {
         routes.add_service(ControlServiceServer::new(self));
+    }
+
+    fn member(&self) -> Result<&(OwnController, Link), PublicError> {
+        self.member.as_ref().ok_or_else(|| PublicError::new(Code::NotLeader, "this node is starting"))
     }
 
     /// The controller, if the caller means this cluster and this incarnation of it.
@@ -72,7 +80,7 @@ impl ControlRpc {
         self.identities.check_cluster(cluster_id, incarnation)?;
         self.member.as_ref().and_then(|(controller, _)| controller.get()).ok_or_else(|| {
             let error = PublicError::new(Code::NotLeader, "this node is not a controller");
-            let controllers = self.member.iter().flat_map(|(_, client)| client.addresses());
+            let controllers = self.member.iter().flat_map(|(_, link)| link.client().addresses());
             controllers.take(1).fold(error, |error, address| error.with("leader_address", address)).into()
         })
     }
@@ -152,6 +160,7 @@ impl ControlService for ControlRpc {
             boot_id: request.boot_id,
             map_version: request.map_version,
             command_generation: request.command_generation,
+            holds_generation: request.holds_generation,
             can_vote: request.can_vote,
             is_last: request.is_last,
             certificate_ends_ms: Some(request.certificate_ends_ms).filter(|ends_ms| *ends_ms > 0),
@@ -373,6 +382,39 @@ impl ControlService for ControlRpc {
         let shards: Vec<ShardId> = request.shards.into_iter().map(ShardId).collect();
         let response = controller.accept_data_loss(&shards).await?.encode_to_vec().into();
         Ok(Response::new(ControlAcceptDataLossResponse { response }))
+    }
+
+    async fn survey(&self, request: Request<SurveyRequest>) -> Result<Response<SurveyResponse>, Status> {
+        self.identities.check_cluster(&request.get_ref().cluster_id, &request.get_ref().incarnation)?;
+        let (own, link) = self.member()?;
+        let stored = link.map().borrow().clone();
+        Ok(Response::new(own.describe(stored.as_deref()).await?))
+    }
+
+    async fn recover_quorum(
+        &self,
+        request: Request<ControlRecoverQuorumRequest>,
+    ) -> Result<Response<ControlRecoverQuorumResponse>, Status> {
+        let request = request.into_inner();
+        let controller = self.controller(&request.cluster_id, &request.incarnation)?;
+        let lost: Result<Vec<NodeName>, _> = request.lost_nodes.iter().map(|name| NodeName::parse(name)).collect();
+        let lost = lost.map_err(invalid)?;
+        if lost.is_empty() {
+            return Err(invalid("lost_nodes: name every node that is permanently lost"));
+        }
+        let (own, _) = self.member()?;
+        let response = own.recover_quorum(&controller, &lost, request.accept_data_loss).await?;
+        Ok(Response::new(ControlRecoverQuorumResponse { response: response.encode_to_vec().into() }))
+    }
+
+    async fn finalize_upgrade(
+        &self,
+        request: Request<ControlFinalizeUpgradeRequest>,
+    ) -> Result<Response<ControlFinalizeUpgradeResponse>, Status> {
+        let controller = self.controller(&request.get_ref().cluster_id, &request.get_ref().incarnation)?;
+        let finalized = controller.finalize_upgrade().await?;
+        let generation = controller.state().borrow().cluster_generation();
+        Ok(Response::new(ControlFinalizeUpgradeResponse { finalized, generation }))
     }
 
     async fn mark_restore(

@@ -121,6 +121,7 @@ impl Flags {
             settings: resolved.settings,
             uses_leases: node.uses_leases(file),
             drain_delay: node.drain_delay(file),
+            holds_generation: node.hold_generation,
             shutdown_timeout: node.shutdown_timeout(file),
             clock: Arc::new(SystemClock),
             raft_runtime: raft.clone(),

@@ -90,6 +90,10 @@ pub struct NodeFlags {
     /// Confirm every strong read with a quorum instead of relying on leader leases, for machines with unreliable clocks
     #[arg(long, env = "PHOENIXMLDB_NO_READ_LEASE", hide_env_values = true, value_parser = clap::builder::BoolishValueParser::new())]
     pub no_read_lease: bool,
+    // It has no key in the configuration file, where it would keep an earlier release from starting after a rollback.
+    /// Keep upgrades reversible until phoenixmldb-cluster finalize; prefer the variable, which earlier versions ignore
+    #[arg(long, env = "PHOENIXMLDB_HOLD_GENERATION", hide_env_values = true, value_parser = clap::builder::BoolishValueParser::new())]
+    pub hold_generation: bool,
     #[command(flatten)]
     pub settings: SettingFlags,
     /// Log level (error, warn, info, debug, trace), optionally per module: info,phoenixmldb_raft=debug [default: info]

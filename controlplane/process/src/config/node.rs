@@ -58,6 +58,8 @@ pub struct ProcessConfig {
     pub shown: Vec<Row>,
     /// How long the node keeps serving after the first signal.
     pub drain_delay: Duration,
+    /// Whether an upgrade stays reversible until an operator finalizes it.
+    pub holds_generation: bool,
     /// The maximum time from the end of the drain delay to the exit.
     pub shutdown_timeout: Duration,
     pub clock: Arc<dyn Clock>,

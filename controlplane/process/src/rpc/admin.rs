@@ -27,6 +27,9 @@ use phoenixmldb_proto::admin::{
     TransferLeadershipRequest, TransferLeadershipResponse, WatchClusterRequest, WatchClusterResponse,
     WatchTopologyRequest, WatchTopologyResponse,
 };
+use phoenixmldb_proto::admin::{
+    FinalizeUpgradeRequest, FinalizeUpgradeResponse, RecoverQuorumRequest, RecoverQuorumResponse,
+};
 use phoenixmldb_proto::admin::{SplitShardRequest, SplitShardResponse};
 use phoenixmldb_proto::internal::{RemoveResponse, ReplaceDiskResponse, TransferControlResponse};
 use phoenixmldb_types::shard_map::key_hash;
@@ -245,6 +248,27 @@ impl ClusterService for AdminRpc {
         let names: Vec<String> = shards.iter().map(|shard| format!("shard={shard}")).collect();
         let verb = Verb::new(&request, "control", format!("--accept-data-loss {}", names.join(",")));
         Ok(Response::new(verb.carry_out(client, client.accept_data_loss(shards)).await?))
+    }
+
+    async fn recover_quorum(
+        &self,
+        request: Request<RecoverQuorumRequest>,
+    ) -> Result<Response<RecoverQuorumResponse>, Status> {
+        let asked = request.get_ref();
+        let client = &self.view.client;
+        let flag = if asked.accept_data_loss { " --accept-data-loss control" } else { "" };
+        let verb = Verb::new(&request, "control", format!("recover-quorum {}{flag}", asked.lost_nodes.join(" ")));
+        // After a refusal there is usually no leader that could record it.
+        let response = client.recover_quorum(asked).await?;
+        Ok(Response::new(verb.carry_out(client, std::future::ready(Ok(response))).await?))
+    }
+
+    async fn finalize_upgrade(
+        &self,
+        request: Request<FinalizeUpgradeRequest>,
+    ) -> Result<Response<FinalizeUpgradeResponse>, Status> {
+        let verb = Verb::new(&request, "control", "finalize".to_owned());
+        Ok(Response::new(verb.carry_out(&self.view.client, self.view.client.finalize_upgrade()).await?))
     }
 
     async fn change_settings(

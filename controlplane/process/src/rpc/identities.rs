@@ -134,6 +134,10 @@ impl NodeIdentity {
             let message = incarnation_conflict((&own.member.name, mine), (&other.member.name, theirs));
             return Err(self.rejections.refuse(message));
         }
+        if is_node && self.map.borrow().as_ref().is_some_and(|map| map.shards.abandoned.contains(&other.member.raft_id))
+        {
+            return Err(PublicError::new(Code::IdentityMismatch, phoenixmldb_raft::ABANDONED).into());
+        }
         let answer = if is_node { self.answer_node(&other) } else { own };
         let wanted_key = self.own.wanted_key().into();
         Ok(Greeting { wanted_key, ..hello_to_wire(&answer) })

@@ -45,7 +45,11 @@ impl Replicas {
         }
         let mut allocator = self.allocator.lock().await;
         if allocator.as_ref().is_none_or(|(term, _)| *term != token.term) {
-            let state = clock_state(&*self.kv).map_err(|error| failed(&error))?;
+            let mut state = clock_state(&*self.kv).map_err(|error| failed(&error))?;
+            // After a restart from one replica, the log may lack the last upper bounds.
+            if let Some(restart) = self.map().and_then(|map| map.shards.clock_restart) {
+                state.bound = state.bound.max(restart.floor);
+            }
             *allocator = Some((token.term, TimestampAllocator::new(state, self.clock.monotonic())));
         }
         let (_, current) = allocator.as_mut().expect("just set");

@@ -17,6 +17,7 @@
 //! | `contact` | missed heartbeats and full disks that keep a group from committing |
 //! | `in_flight` | writes that are not decided yet, and latches |
 //! | `index_builds` | which shards this node builds indexes for |
+//! | `inventory` | the timestamps and containers that a recovered control group must respect |
 //! | `clock_leader` | gives out timestamps while this node leads the clock group |
 //! | `distortion` | which times of day the timestamps do not match |
 //! | `grant_frames` | sends, answers and relays requests for timestamps |
@@ -32,6 +33,7 @@ mod failback;
 mod grant_frames;
 pub(crate) mod in_flight;
 pub(crate) mod index_builds;
+mod inventory;
 mod read;
 mod reconcile;
 mod remove;

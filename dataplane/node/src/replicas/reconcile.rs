@@ -178,7 +178,13 @@ impl Replicas {
                     }
                     self.groups.open_copy(id, Box::new(machine), has_others).await?
                 }
-                None => self.groups.open_copy(id, Box::new(ClockMachine::new(self.kv.clone())), has_others).await?,
+                None => {
+                    let mut machine = ClockMachine::new(self.kv.clone());
+                    if goes_on_alone {
+                        self.groups.make_only_member(id, &mut machine).await?;
+                    }
+                    self.groups.open_copy(id, Box::new(machine), has_others).await?
+                }
             };
             self.opened_at.lock().insert(id, tokio::time::Instant::now());
             drop(group);
@@ -190,6 +196,11 @@ impl Replicas {
     /// Whether the map leaves a shard with the copy of this node alone, and the shard has not gone on like that yet. The shard
     /// notes the epoch as soon as it does: the map on the disk may be older, and the shard may have got other copies since.
     pub(super) fn is_to_go_on_alone(&self, map: &ClusterMap, id: GroupId) -> bool {
+        if id == GroupId::CLOCK {
+            // The oracle notes no epoch. Instead it accepts no new members until a later map is on the disk.
+            let is_alone = |map: &ClusterMap| map.shards.alone_since(id).is_some();
+            return is_alone(map) && self.map().is_some_and(|newest| is_alone(&newest));
+        }
         let (Some(since), Some(shard)) = (map.shards.alone_since(id), id.as_shard()) else { return false };
         let noted = meta::configuration(&*self.kv.snapshot(), shard).ok().flatten();
         noted.is_none_or(|(epoch, _)| epoch < since)

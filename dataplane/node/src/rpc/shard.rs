@@ -29,6 +29,7 @@ use phoenixmldb_proto::internal::{
     ShardTransactionRequest, ShardTransactionResponse, ShardVersionsRequest, ShardVersionsResponse, ShardWriteRequest,
     ShardWriteResponse, TransactionsRequest, TransactionsResponse, Voter,
 };
+use phoenixmldb_proto::internal::{InventoryRequest, InventoryResponse};
 use phoenixmldb_protocol::blocking::catch_panic_async;
 use phoenixmldb_protocol::transport::{
     self, BatchReadRequest, BlocksRequest, ContentWanted, FragmentStart, PageRequest,
@@ -434,6 +435,10 @@ impl ShardService for ShardRpc {
             Ok(KillQueryResponse { killed: self.coordinator.kill_own_query(request.number) })
         })
         .await
+    }
+
+    async fn get_inventory(&self, request: Request<InventoryRequest>) -> Result<Response<InventoryResponse>, Status> {
+        self.serve(request.into_inner().context, self.replicas.inventory()).await
     }
 
     async fn change_members(

@@ -217,7 +217,7 @@ impl ControlRole {
     }
 
     pub(super) fn service(&self) -> ControlRpc {
-        ControlRpc::new(Arc::new(SimIdentities), self.controller.clone(), self.link.client().clone())
+        ControlRpc::new(Arc::new(SimIdentities), self.controller.clone(), self.link.clone())
     }
 }
 

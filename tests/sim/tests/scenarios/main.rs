@@ -6,6 +6,7 @@ mod clocks;
 mod conflicts;
 mod connectivity;
 mod containers;
+mod control_recovery;
 mod data_loss;
 mod discarded_replicas;
 mod failover;

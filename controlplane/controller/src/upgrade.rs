@@ -1,0 +1,76 @@
+//! How far an upgrade has come, and whether nodes hold it for an operator to finalize. Pure: `generation.rs` acts on it.
+//!
+//! The hold is a node setting that arrives with heartbeats, because the release that is being replaced could not store it.
+//! It cannot be missed: the generation is raised only on the evidence of a heartbeat from every member.
+
+use crate::heartbeats::Heartbeats;
+use phoenixmldb_proto::admin::UpgradeView;
+use phoenixmldb_state::{ClusterState, GENERATION};
+use phoenixmldb_types::NodeName;
+
+fn holding<'a>(state: &'a ClusterState, heartbeats: &'a Heartbeats) -> impl Iterator<Item = &'a NodeName> {
+    state.nodes.keys().filter(|name| heartbeats.get(name).is_some_and(|last| last.holds_generation))
+}
+
+/// A cluster without a generation is new, and has no earlier release to return to.
+pub(crate) fn is_held(state: &ClusterState, heartbeats: &Heartbeats) -> bool {
+    (1..GENERATION).contains(&state.cluster_generation()) && holding(state, heartbeats).next().is_some()
+}
+
+/// The members that keep the generation from being raised.
+pub(crate) fn outdated(state: &ClusterState, heartbeats: &Heartbeats) -> Vec<String> {
+    if state.cluster_generation() >= GENERATION {
+        return Vec::new();
+    }
+    let is_current = |name: &NodeName| heartbeats.get(name).is_some_and(|last| last.command_generation >= GENERATION);
+    state.nodes.keys().filter(|name| !is_current(name)).map(ToString::to_string).collect()
+}
+
+pub(crate) fn view(state: &ClusterState, heartbeats: &Heartbeats) -> UpgradeView {
+    let generation = state.cluster_generation();
+    let name = match generation {
+        GENERATION.. => "finalized",
+        _ if is_held(state, heartbeats) => "held",
+        _ => "upgrading",
+    };
+    UpgradeView {
+        state: name.to_owned(),
+        generation,
+        target_generation: GENERATION,
+        waiting_for: outdated(state, heartbeats),
+        holding: holding(state, heartbeats).map(ToString::to_string).collect(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::fixture::{cluster, name};
+    use crate::heartbeats::Heartbeat;
+    use phoenixmldb_state::{Command, apply};
+    use std::time::Duration;
+
+    /// The state of an upgrade and whom it waits for, if the three nodes report these generations and holds.
+    fn shown(generation: u32, reports: [(u32, bool); 3]) -> (String, Vec<String>) {
+        let mut state = cluster();
+        apply(&mut state, &Command::CompleteIndexes { all: Vec::new(), known_by_all: generation, now_ms: 5 });
+        let mut heartbeats = Heartbeats::since(Duration::ZERO);
+        for (n, (command_generation, holds_generation)) in (1..).zip(reports) {
+            heartbeats.record(name(n), Heartbeat { command_generation, holds_generation, ..Heartbeat::default() });
+        }
+        let UpgradeView { state, waiting_for, .. } = view(&state, &heartbeats);
+        (state, waiting_for)
+    }
+
+    #[test]
+    fn one_node_holds_an_upgrade_but_not_a_new_cluster() {
+        let old = (GENERATION - 1, false);
+        let new = (GENERATION, false);
+        let holds = (GENERATION, true);
+        assert_eq!(shown(GENERATION - 1, [new, new, old]), ("upgrading".into(), vec!["node3".into()]));
+        assert_eq!(shown(GENERATION - 1, [new, holds, old]), ("held".into(), vec!["node3".into()]));
+        assert_eq!(shown(GENERATION - 1, [new, holds, new]), ("held".into(), vec![]));
+        assert_eq!(shown(GENERATION, [holds; 3]), ("finalized".into(), vec![]));
+        assert_eq!(shown(0, [holds; 3]), ("upgrading".into(), vec![]));
+    }
+}
