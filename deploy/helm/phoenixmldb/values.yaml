@@ -75,7 +75,11 @@ extraVolumeMounts: []
 
 # Time for which a terminating data node keeps serving, until Services and ingress controllers have dropped it.
 drainDelaySeconds: 5
-# Time for a graceful shutdown after that. Kubernetes kills the pod 10 seconds later.
+
+# Keeps an upgrade reversible with `helm rollback` until you run `phoenixmldb-cluster finalize`.
+holdGeneration: false
+
+# Time for a graceful shutdown after the drain delay. Kubernetes kills the pod 10 seconds later.
 shutdownTimeoutSeconds: 30
 # Time for which a restarted pod must be ready before it counts as available.
 minReadySeconds: 10

@@ -224,3 +224,12 @@ def test_the_packaged_chart_has_the_alert_rules_and_their_labels(offline, tmp_pa
 def test_invalid_values_are_rejected_with_the_reason(offline, values, reason):
     with pytest.raises(CommandError, match=re.escape(reason)):
         offline.template(values)
+
+
+@pytest.mark.parametrize("is_held", [False, True])
+def test_every_node_holds_the_generation_only_on_request(offline, is_held):
+    pods = node_pods(offline.template({"holdGeneration": is_held, "controllers": {"separate": True}}))
+    assert len(pods) == 2
+    for pod in pods:
+        variables = pod["spec"]["containers"][0]["env"]
+        assert ({"name": "PHOENIXMLDB_HOLD_GENERATION", "value": "true"} in variables) == is_held

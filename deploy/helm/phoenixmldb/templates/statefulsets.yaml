@@ -140,6 +140,10 @@ spec:
             - {name: PHOENIXMLDB_USER, value: admin}
             - {name: PHOENIXMLDB_SECRET_FILE, value: /etc/phoenixmldb/admin/password}
             {{- end }}
+            {{- if $.Values.holdGeneration }}
+            # A variable, because the previous version would reject an unknown flag.
+            - {name: PHOENIXMLDB_HOLD_GENERATION, value: "true"}
+            {{- end }}
             {{- with $.Values.extraEnv }}
             {{- toYaml . | nindent 12 }}
             {{- end }}
