@@ -10,7 +10,8 @@ use phoenixmldb_proto::PublicError;
 use phoenixmldb_proto::admin::PostponeRebuildRequest;
 use phoenixmldb_proto::v1::restore_service_client::RestoreServiceClient;
 use phoenixmldb_proto::v1::{
-    EndRestoreRequest, EndRestoreResponse, RepairDirectoryRequest, RepairDirectoryResponse, StageBackupRequest,
+    EndRestoreRequest, EndRestoreResponse, RepairDirectoryRequest, RepairDirectoryResponse, RestoreReplicaRequest,
+    StageBackupRequest,
 };
 use std::time::Duration;
 use tonic::Status;
@@ -62,6 +63,15 @@ impl Client {
     ) -> Result<u64, ClientError> {
         let staged = self.restore_client_of(address).await?.stage_backup(messages).await;
         Ok(staged.map_err(|status| failure(address, &status))?.into_inner().documents)
+    }
+
+    /// Replaces a replica on the running node at `address`, using its staged backup. Call it again until it returns true.
+    ///
+    /// Errors: `REFUSED` unless the shard's other replicas are a majority, current and equal.
+    pub async fn restore_replica(&self, address: &str, shard: u32) -> Result<bool, ClientError> {
+        let request = self.request(RestoreReplicaRequest { shard });
+        let step = self.restore_client_of(address).await?.restore_replica(request).await;
+        Ok(step.map_err(|status| failure(address, &status))?.into_inner().restored)
     }
 
     /// Discards the backup that is staged on the node at `address`, and reports where its replicas came from.

@@ -114,6 +114,7 @@ pub const CALLS: &[(&str, &[(&str, Need)])] = &[
         "phoenixmldb.v1.RestoreService",
         &[
             ("StageBackup", cluster(Operate)),
+            ("RestoreReplica", cluster(Operate)),
             ("EndRestore", cluster(Operate)),
             // It rewrites documents, removes names, and returns them.
             ("RepairDirectory", container(&[Get, Put, Delete])),

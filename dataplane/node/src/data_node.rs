@@ -17,6 +17,7 @@ use crate::rpc::{
 };
 use crate::scrub::comparison::{Comparer, ComparisonLog};
 use crate::scrub::driver::Scrubber;
+use crate::scrub::restore::ReplicaRestorer;
 use crate::timestamps::Timestamps;
 use crate::transport::{ClockGroup, Forwarder, NodeTransport, Peers, ScrubPeers};
 use phoenixmldb_coordinator::{ControlPlane, Coordinator, Router, SpillSpace};
@@ -75,6 +76,7 @@ pub struct DataNodeConfig {
 
 /// A running data role.
 pub struct DataNode {
+    restorer: Arc<ReplicaRestorer>,
     coordinator: Coordinator,
     replicas: Arc<Replicas>,
     timestamps: Timestamps,
@@ -124,8 +126,9 @@ impl DataNode {
         let reclaim_task = tokio::spawn(DiskReclaimer::new(replicas.clone(), engine.clone(), path).run());
         let sweep_task = tokio::spawn(sweep_caches(replicas.clone()));
         let peers = Arc::new(Peers::default());
-        let comparer = Comparer::new(ScrubPeers::new(replicas.clone(), peers.clone()), config.comparisons);
-        let scrubber = Scrubber::new(replicas.clone(), engine.clone(), comparer, clock.clone(), &config.data);
+        let comparer = || Comparer::new(ScrubPeers::new(replicas.clone(), peers.clone()), config.comparisons.clone());
+        let restorer = Arc::new(ReplicaRestorer::new(replicas.clone(), comparer(), on_fatal.clone()));
+        let scrubber = Scrubber::new(replicas.clone(), engine.clone(), comparer(), clock.clone(), &config.data);
         let scrub_task = tokio::spawn(scrubber.run(on_fatal.clone()));
         let metrics =
             Arc::new(NodeMetrics::new(counters.clone(), document_counts, replicas.clone(), engine, clock.clone()));
@@ -174,6 +177,7 @@ impl DataNode {
             background_tasks.push(tokio::spawn(automatic.run(replicas.clone(), control)));
         }
         Ok(Self {
+            restorer,
             coordinator,
             replicas,
             timestamps,
@@ -232,7 +236,11 @@ impl DataNode {
             clock: self.clock.clone(),
             counters: self.counters.clone(),
         })));
-        routes.add_service(RestoreServiceServer::new(RestoreRpc::new(self.coordinator.clone(), self.replicas.clone())));
+        routes.add_service(RestoreServiceServer::new(RestoreRpc::new(
+            self.coordinator.clone(),
+            self.replicas.clone(),
+            self.restorer.clone(),
+        )));
         routes.add_service(IndexServiceServer::new(IndexRpc::new(self.coordinator.clone(), self.counters.clone())));
         routes.add_service(
             QueryServiceServer::new(QueryRpc::new(

@@ -93,7 +93,7 @@ pub(super) async fn rebuild(
 
 /// Gives up the disk of a node. From then on, a process with its name and an empty data directory joins and is sent
 /// replicas. Repeating the call while the rebuild is running changes nothing.
-pub(super) async fn replace_disk(client: &Client, node: &str) -> Result<RebuildNodeResponse, CliError> {
+async fn replace_disk(client: &Client, node: &str) -> Result<RebuildNodeResponse, CliError> {
     Ok(client.rebuild_node(node).await?)
 }
 

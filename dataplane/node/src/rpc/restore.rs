@@ -4,12 +4,13 @@ use super::wire::{for_caller, media_type_from_wire};
 use crate::error::status;
 use crate::limits::{DIRECTORY_REPAIR_PAGE_MS_MAX, UPLOAD_SILENCE_MS_MAX};
 use crate::replicas::Replicas;
+use crate::scrub::restore::ReplicaRestorer;
 use phoenixmldb_coordinator::Coordinator;
 use phoenixmldb_proto::PublicError;
 use phoenixmldb_proto::v1::restore_service_server::RestoreService;
 use phoenixmldb_proto::v1::{
-    EndRestoreRequest, EndRestoreResponse, RepairDirectoryRequest, RepairDirectoryResponse, StageBackupRequest,
-    StageBackupResponse, StagedPiece,
+    EndRestoreRequest, EndRestoreResponse, RepairDirectoryRequest, RepairDirectoryResponse, RestoreReplicaRequest,
+    RestoreReplicaResponse, StageBackupRequest, StageBackupResponse, StagedPiece,
 };
 use phoenixmldb_raft::blocking;
 use phoenixmldb_store::KvError;
@@ -23,12 +24,13 @@ use tonic::{Request, Response, Status, Streaming};
 pub struct RestoreRpc {
     coordinator: Coordinator,
     replicas: Arc<Replicas>,
+    restorer: Arc<ReplicaRestorer>,
 }
 
 impl RestoreRpc {
     #[must_use]
-    pub fn new(coordinator: Coordinator, replicas: Arc<Replicas>) -> Self {
-        Self { coordinator, replicas }
+    pub(crate) fn new(coordinator: Coordinator, replicas: Arc<Replicas>, restorer: Arc<ReplicaRestorer>) -> Self {
+        Self { coordinator, replicas, restorer }
     }
 }
 
@@ -103,6 +105,21 @@ impl RestoreService for RestoreRpc {
         let staged = tokio::task::spawn_blocking(move || stage(&replicas, pieces)).await;
         let documents = staged.map_err(|error| Status::internal(error.to_string()))??;
         Ok(Response::new(StageBackupResponse { documents }))
+    }
+
+    async fn restore_replica(
+        &self,
+        request: Request<RestoreReplicaRequest>,
+    ) -> Result<Response<RestoreReplicaResponse>, Status> {
+        let shard = ShardId(request.get_ref().shard);
+        let restorer = self.restorer.clone();
+        // A task of its own, because a client that goes away must not interrupt the removal of a replica.
+        let step = tokio::spawn(async move { restorer.step(shard).await }).await;
+        let restored = step.map_err(|error| Status::internal(error.to_string()))?.map_err(|reason| {
+            PublicError::new(Code::Refused, format!("the replica of shard {shard} is not replaced: {reason}"))
+                .help("retry once the cluster is healthy, or stop the node and empty its data directory first")
+        })?;
+        Ok(Response::new(RestoreReplicaResponse { restored }))
     }
 
     async fn end_restore(&self, _: Request<EndRestoreRequest>) -> Result<Response<EndRestoreResponse>, Status> {

@@ -14,6 +14,7 @@
 //! | `verdict` | pure: what a comparison means, and when a replica may be discarded |
 //! | `record` | pure: when a pass is due, where it continues, and how many repairs are allowed |
 //! | `driver` | the task that runs passes and repairs |
+//! | `restore` | replaces an intact replica in the same way, for `restore-node` |
 //! | `tables` | verifies table files |
 //! | `comparison` | asks the replicas of a shard for digests and for their state |
 //! | `views` | holds the state of a shard at one log entry, and hashes it |
@@ -24,6 +25,7 @@ pub(crate) mod comparison;
 pub(crate) mod driver;
 mod pace;
 mod record;
+pub(crate) mod restore;
 pub(crate) mod state;
 mod tables;
 pub(crate) mod verdict;

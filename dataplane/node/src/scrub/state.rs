@@ -30,6 +30,8 @@ pub(crate) struct ScrubState {
     pub(crate) suspects: Mutex<BTreeSet<u32>>,
     /// Set while table files are damaged or under suspicion.
     pub(super) doubts_tables: AtomicBool,
+    /// The replica that is about to be replaced from a backup.
+    pub(super) restoring: Mutex<Option<GroupId>>,
     pub(super) erased_blocks: AtomicU64,
     pub(super) report: Mutex<ScrubReport>,
 }
@@ -39,6 +41,7 @@ impl ScrubState {
     /// vouch for theirs, so two nodes can never discard their replicas by counting on each other.
     pub(crate) fn is_in_doubt(&self, group: GroupId) -> bool {
         self.doubts_tables.load(Ordering::SeqCst)
+            || *self.restoring.lock() == Some(group)
             || group.as_shard().is_some_and(|shard| self.suspects.lock().contains(&shard.0))
     }
 

@@ -125,6 +125,15 @@ impl Seeds {
         }
     }
 
+    pub(crate) fn is_staged(&self) -> bool {
+        self.state.lock().staged.is_some()
+    }
+
+    /// Whether the replica has been built from the staged backup, or is being built.
+    pub(crate) fn has_begun(&self, shard: ShardId) -> bool {
+        self.state.lock().transfers.contains_key(&shard)
+    }
+
     pub(crate) fn is_transferring(&self) -> bool {
         self.state.lock().running() > 0
     }

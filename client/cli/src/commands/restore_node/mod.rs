@@ -5,13 +5,14 @@
 //!  verify ─► [refill shards without a replica] ─► give up the disk ─► stage the backup on the node ─► rebuild
 //! ```
 
+mod in_place;
 mod refill;
 mod stage;
 
 use super::backup::origin::OriginFlags;
 use super::backup::storage::shown;
 use super::data_loss::{LostShard, accept};
-use super::rebuild_node::{replace_disk, wait_for_rebuild};
+use super::rebuild_node::wait_for_rebuild;
 use super::restore::store::Done;
 use crate::cluster::snapshot;
 use crate::command::Command;
@@ -38,10 +39,10 @@ Examples:
   phoenixmldb-cluster restore-node node3 --from backup.tar
   phoenixmldb-cluster restore-node node3 --from backup.tar --accept-data-loss shard=7,9
 
-Stop the node first if it is running, then start it with an empty data
-directory. Documents that have not changed come from the backup, and the other
-nodes send the rest. If a majority of the controllers is lost, restore the
-backup into a new cluster instead; see phoenixmldb-cluster restore --help.")]
+Start the node with an empty data directory. If it is running with its data,
+the command asks for confirmation and replaces its replicas one at a time.
+Documents that have not changed come from the backup, and the other nodes send
+the rest. If a majority of the controllers is lost, run recover-quorum first.")]
 pub(crate) struct RestoreNode {
     /// Node name; the restored node keeps it
     node: NodeName,
@@ -82,24 +83,7 @@ impl Command for RestoreNode {
         emptied.dedup();
         let refilled = self.refill_shards(&out, &client, &cluster, &archive, &emptied).await?;
 
-        let postponed = client.postpone_rebuild(node, POSTPONEMENT).await;
-        let replaced = replace_disk(&client, node).await;
-        let staged = match (postponed, &replaced) {
-            (Ok(()), Ok(_)) => stage(&out, &client, node, &archive, global.timeout).await.map(Some),
-            (Ok(()), Err(_)) => Ok(None),
-            (Err(error), _) => Err(error.into()),
-        };
-        drop(client.postpone_rebuild(node, Duration::ZERO).await);
-        let RebuildNodeResponse { copies, former } = replaced?;
-        let address = staged.unwrap_or_else(|error| {
-            out.note(&format!("the backup cannot be used, so the other nodes send everything: {}", error.why));
-            None
-        });
-        wait_for_rebuild(&out, &client, node, &former, global.timeout).await?;
-        let seeded = match &address {
-            Some(address) => client.end_restore(address).await?,
-            None => EndRestoreResponse::default(),
-        };
+        let Rebuilt { copies, seeded } = Box::pin(rebuild(&global, &client, node, &archive)).await?;
         seeded.problems.iter().for_each(|problem| out.note(&format!("replicated in full: {problem}")));
 
         let accounted = [&seeded.shards[..], &emptied].concat();
@@ -123,6 +107,44 @@ impl Command for RestoreNode {
         }
         Ok(if refilled.refused == 0 { Exit::Ok } else { Exit::Partial })
     }
+}
+
+struct Rebuilt {
+    copies: u32,
+    seeded: EndRestoreResponse,
+}
+
+/// Gives up the node's disk and waits for its rebuild, or replaces its replicas if it is running with that disk.
+async fn rebuild(global: &Global, client: &Client, node: &str, archive: &Archive<Input>) -> Result<Rebuilt, CliError> {
+    let out = global.out()?;
+    let postponed = client.postpone_rebuild(node, POSTPONEMENT).await;
+    let replaced = client.rebuild_node(node).await;
+    let staged = match (postponed, &replaced) {
+        (Ok(()), Ok(_)) => stage(&out, client, node, archive, global.timeout).await.map(Some),
+        (Ok(()), Err(_)) => Ok(None),
+        (Err(error), _) => Err(error.into()),
+    };
+    drop(client.postpone_rebuild(node, Duration::ZERO).await);
+    if replaced.as_ref().is_err_and(in_place::is_running) {
+        global.confirm("node", node, &format!("replaces the replicas of {node}, which is running with its disk"))?;
+        let address = stage(&out, client, node, archive, global.timeout).await;
+        drop(client.postpone_rebuild(node, Duration::ZERO).await);
+        let address = address?;
+        let copies = in_place::replace_replicas(client, node, &address, global.timeout).await;
+        let seeded = client.end_restore(&address).await;
+        return Ok(Rebuilt { copies: copies?, seeded: seeded? });
+    }
+    let RebuildNodeResponse { copies, former } = replaced?;
+    let address = staged.unwrap_or_else(|error| {
+        out.note(&format!("the backup cannot be used, so the other nodes send everything: {}", error.why));
+        None
+    });
+    wait_for_rebuild(&out, client, node, &former, global.timeout).await?;
+    let seeded = match &address {
+        Some(address) => client.end_restore(address).await?,
+        None => EndRestoreResponse::default(),
+    };
+    Ok(Rebuilt { copies, seeded })
 }
 
 impl RestoreNode {
