@@ -76,6 +76,7 @@ impl Recovery<'_> {
                 indexes: BTreeSet::new(),
                 index_changes: Default::default(),
                 original_name: None,
+                restored_at: None,
                 retention: Default::default(),
             };
             state.containers.insert(name.clone(), container);
