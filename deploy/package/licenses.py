@@ -28,6 +28,9 @@ BUNDLED_LICENSES = {
 # A crate that is published without a license file, and a crate from the same repository that has it.
 SIBLINGS = {"tonic-prost": "tonic"}
 
+# Copyright notices from the repositories of MIT-licensed crates that have neither a license file nor such a sibling.
+NOTICES = ROOT / "deploy/package/notices"
+
 # Browser libraries, which the HTTP crate embeds.
 VENDORED = {"phoenixmldb-http": ROOT / "dataplane/http/ui/vendor"}
 
@@ -89,10 +92,13 @@ def components(packages: list[str]) -> Iterator[Component]:
         directory = directories[SIBLINGS[name]] if name in SIBLINGS else Path(crate["manifest_path"]).parent
         files = license_files(name, directory)
         # The text of the Apache License names no copyright holder, so our own copy of it serves.
-        if not files and "Apache-2.0" in terms.split(" OR "):
+        if not files and "Apache-2.0" in re.split(" OR |/", terms):
             files = [ROOT / "LICENSE"]
+        # Neither does serde's copy of the MIT License.
+        if not files and terms == "MIT" and (NOTICES / f"{name}.txt").exists():
+            files = [NOTICES / f"{name}.txt", directories["serde"] / "LICENSE-MIT"]
         if not files:
-            sys.exit(f"error: the crate {name} has no license file; name its source in SIBLINGS in {__file__}")
+            sys.exit(f"error: the crate {name} has no license file; see SIBLINGS and NOTICES in {__file__}")
         yield Component(f"{name} {crate['version']}", terms, files)
 
 

@@ -32,6 +32,12 @@ def test_code_that_is_not_linked_is_left_out(server):
     assert "  librocksdb-sys " not in run(LICENSES, "phoenixmldb-cli")
 
 
+def test_a_crate_without_a_license_file_gets_its_notice_and_terms():
+    client = run(LICENSES, "phoenixmldb-cli")
+    assert client.count("Applies to: cookie-factory ") == 2
+    assert "Copyright 2017-2023 Geoffroy Couprie" in client
+
+
 def test_an_unknown_package_is_an_error():
     result = attempt(LICENSES, "phoenixmldb-nothing")
     assert (result.returncode, result.stdout) == (1, "")
