@@ -145,14 +145,40 @@ monitoring:
 
 backup:
   enabled: false
-  # An existing PersistentVolumeClaim for the backup files.
+  repository:
+    # s3://BUCKET/PATH/, or the name of a directory on the claim. Each installation needs a location of its own.
+    location: ""
+    # Keep the interval well below 20 minutes, for which the cluster retains the changes.
+    schedule: "*/5 * * * *"
+    # The period that stays restorable. If empty, nothing is deleted.
+    keep: 7d
+    fullEvery: 24h
+  s3:
+    # A Secret whose keys become environment variables, such as AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY.
+    secret: ""
+    # The URL of a service other than Amazon S3.
+    endpoint: ""
+    region: ""
+    # A Secret whose key `ca.crt` replaces the image's public CA certificates.
+    caSecret: ""
+  # An existing ServiceAccount for backup and restore pods, to which your platform attaches a role for the bucket.
+  serviceAccountName: ""
+  podAnnotations: {}
+  # An existing PersistentVolumeClaim, for backups that are not in a bucket.
   claim: ""
   # A Secret whose key `api-key` belongs to a user with the reader and monitor roles. Required with auth.enabled.
   apiKeySecret: ""
+  # Public keys from `phoenixmldb-cluster backup keygen`, to which the repository's backups are encrypted.
+  encryptTo: []
+  # A Secret whose key `identity` holds the secret key. Only the restore Job mounts it.
+  identitySecret: ""
+  # A Secret whose key `passphrase` adds users, roles and API keys to backups and restores. The API key must then belong
+  # to an administrator.
+  passphraseSecret: ""
   # Pauses the schedules. Set it while you restore.
   suspend: false
-  # Each entry is a CronJob that replaces the file NAME.tar once its new backup is complete. It fails rather than replace
-  # the backup of another cluster, including an earlier installation of this release.
+  # Used only without a repository. Each entry is a CronJob that replaces the file NAME.tar on the claim once its new
+  # backup is complete. It fails rather than replace the backup of another cluster, including an earlier installation.
   schedules:
     - {name: daily, cron: "0 2 * * 1-6"}
     - {name: weekly, cron: "0 2 * * 0"}
@@ -162,5 +188,8 @@ backup:
   resources:
     requests: {cpu: 250m, memory: 512Mi}
     limits: {memory: 1Gi}
-  # A file on the claim. Renders a Job that restores it; meant for `helm template --show-only templates/restore.yaml`.
+  # A repository or an archive, in a bucket or on the claim. Renders a Job that restores it; meant for
+  # `helm template --show-only templates/restore.yaml`.
   restoreFrom: ""
+  # Restores the repository's last backup up to this time, such as "2026-01-31T12:00:00Z". Default: the newest.
+  restoreAt: ""

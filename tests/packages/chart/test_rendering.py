@@ -11,7 +11,7 @@ import pytest
 import yaml
 
 from tools import CHART, ROOT, CommandError
-from variants import BACKUP, EVERYTHING, MONITORING, VARIANTS
+from variants import BACKUP, BUCKET, EVERYTHING, MONITORING, VARIANTS
 
 each_variant = pytest.mark.parametrize("variant", VARIANTS)
 
@@ -37,6 +37,19 @@ def job_pods(objects):
 def flag(pod, name):
     arguments = pod["spec"]["containers"][0]["args"]
     return [argument.removeprefix(f"{name}=") for argument in arguments if argument.startswith(f"{name}=")]
+
+
+def only_container(pod):
+    (container,) = pod["spec"]["containers"]
+    return container
+
+
+def secret_at(pod, path):
+    """The Secret and key that the pod sees at a path."""
+    mounts = {mount["mountPath"]: mount["name"] for mount in only_container(pod)["volumeMounts"]}
+    volumes = {volume["name"]: volume for volume in pod["spec"]["volumes"]}
+    secret = volumes[mounts[str(Path(path).parent)]]["secret"]
+    return secret["secretName"], {item["path"]: item["key"] for item in secret["items"]}[Path(path).name]
 
 
 def selects(selector, pod):
@@ -169,6 +182,60 @@ def test_backup_schedules_can_be_suspended(offline):
         assert [schedule["spec"]["suspend"] for schedule in schedules.values()] == [suspend] * 2
 
 
+def test_values_without_a_repository_write_and_restore_single_files(rendered):
+    assert [only_container(pod)["args"] for pod in job_pods(rendered["everything"])] == [
+        ["backup", "--to=/backups/daily.tar", "--overwrite"],
+        ["backup", "--to=/backups/weekly.tar", "--overwrite"],
+        ["restore", "--from=/backups/daily.tar"],
+    ]
+
+
+def test_reused_values_may_lack_the_keys_for_repositories(offline, rendered):
+    absent = dict.fromkeys(BUCKET.keys() - EVERYTHING["backup"].keys())
+    assert offline.template(EVERYTHING | {"backup": EVERYTHING["backup"] | absent}) == rendered["everything"]
+
+
+def test_a_repository_on_the_claim_replaces_the_single_files(rendered):
+    assert list(of_kind(rendered["repository"], "CronJob")) == ["db-phoenixmldb-backup"]
+    backup, restore = job_pods(rendered["repository"])
+    assert only_container(backup)["args"] == ["backup", "--repository=/backups/prod", "--keep=7d", "--full-every=24h"]
+    assert only_container(restore)["args"] == ["restore", "--from=/backups/prod"]
+    for pod in (backup, restore):
+        assert {"name": "backups", "persistentVolumeClaim": {"claimName": "backups"}} in pod["spec"]["volumes"]
+
+
+def test_jobs_reach_a_bucket_without_the_claim(offline):
+    backup, restore = job_pods(offline.template({"backup": BUCKET | {"claim": "backups"}}))
+    assert (flag(backup, "--repository"), flag(backup, "--keep")) == (["s3://backups/second/"], ["30d"])
+    assert (flag(restore, "--from"), flag(restore, "--at")) == (["s3://backups/first/"], ["2026-01-31T12:00:00Z"])
+    for pod in (backup, restore):
+        variables = {variable["name"]: variable["value"] for variable in only_container(pod)["env"]}
+        assert (variables["AWS_ENDPOINT_URL"], variables["AWS_REGION"]) == ("https://s3.example.com:9000", "eu-1")
+        assert secret_at(pod, variables["AWS_CA_BUNDLE"]) == ("s3-authority", "ca.crt")
+        assert secret_at(pod, *flag(pod, "--passphrase-file")) == ("backup-passphrase", "passphrase")
+        assert only_container(pod)["envFrom"] == [{"secretRef": {"name": "aws"}}]
+        assert (pod["spec"]["serviceAccountName"], pod["metadata"]["annotations"]) == ("backups", {"note": "1"})
+        assert not any("persistentVolumeClaim" in volume for volume in pod["spec"]["volumes"])
+
+
+def test_unset_values_do_not_hide_the_variables_of_the_secret(offline):
+    for pod in job_pods(offline.template({"backup": BUCKET | {"s3": {"secret": "aws"}}})):
+        assert not [variable for variable in only_container(pod)["env"] if variable["name"].startswith("AWS_")]
+
+
+def test_only_the_restore_gets_the_secret_key(rendered):
+    backup, restore = job_pods(rendered["bucket"])
+    assert flag(backup, "--encrypt-to") == BUCKET["encryptTo"]
+    assert "identity" not in json.dumps(backup)
+    assert secret_at(restore, *flag(restore, "--identity")) == ("backup-identity", "identity")
+
+
+def test_a_secret_key_among_the_public_ones_is_not_repeated(offline):
+    with pytest.raises(CommandError, match="takes public keys") as rejection:
+        offline.template({"backup": BUCKET | {"encryptTo": ["AGE-SECRET-KEY-1HIDDEN"]}})
+    assert "HIDDEN" not in str(rejection.value)
+
+
 def test_certificates_and_http_cover_every_client_name(rendered):
     (pod,) = node_pods(rendered["everything"])
     names = ["db-phoenixmldb" + suffix for suffix in ("", ".shop", ".shop.svc", ".shop.svc.k8s.example")]
@@ -218,6 +285,14 @@ def test_the_packaged_chart_has_the_alert_rules_and_their_labels(offline, tmp_pa
         ({"ingress": {"enabled": True}}, "requires ingress.host"),
         ({"backup": {"enabled": True}}, "set backup.claim"),
         ({"backup": {"enabled": True, "claim": "backups"}}, "set backup.apiKeySecret"),
+        ({"backup": {"restoreFrom": "daily.tar"}}, "set backup.claim"),
+        ({"backup": BUCKET | {"repository": {"location": "prod"}}}, "set backup.claim"),
+        ({"backup": BUCKET | {"repository": {"location": "gs://backups/"}}}, "/backup/repository/location"),
+        ({"backup": BUCKET | {"repository": {"keep": "7"}}}, "/backup/repository/keep"),
+        ({"backup": BUCKET | {"s3": {"endpoint": "s3.example.com"}}}, "/backup/s3/endpoint"),
+        ({"backup": BUCKET | {"restoreAt": "2026-01-31T12:00:00"}}, "/backup/restoreAt"),
+        ({"backup": BUCKET | {"s3": {}, "serviceAccountName": ""}}, "a bucket needs credentials"),
+        ({"backup": BACKUP | {"encryptTo": ["age1first"]}}, "applies only to a repository"),
         ({"monitoring": {"serviceMonitor": {"enabled": True}}}, "set monitoring.serviceMonitor.apiKeySecret"),
     ],
 )

@@ -277,6 +277,21 @@ def test_a_scheduled_backup_restores(install):
         cluster.cli("restore --from - < streamed.tar")
         assert db.container("orders").get("order.xml").xml().text == "second"
 
+        repository = {"enabled": True, "claim": "backups", "apiKeySecret": "backup-key"}
+        cluster.upgrade({"backup": repository | {"repository": {"location": "prod"}}})
+        for job in ("full", "incremental"):
+            db.container("orders").put("order.xml", f"<order>{job}</order>")
+            cluster.kubectl("create", "job", job, f"--from=cronjob/{NAME}-backup")
+            cluster.wait_for_job(job)
+        db.delete_container("orders")
+        cluster.kubectl("delete", "job", f"{NAME}-restore")
+        cluster.shell(f"""
+            helm -n backups get values db -o yaml |
+                helm -n backups template db {CHART} -f - --set backup.restoreFrom=prod -s templates/restore.yaml |
+                kubectl -n backups create -f -""")
+        cluster.wait_for_job(f"{NAME}-restore")
+        assert db.container("orders").get("order.xml").xml().text == "incremental"
+
 
 def test_an_unsecured_cluster_scales_and_can_be_secured_later(install):
     cluster = install("open", {"auth": {"enabled": False}, "cluster": {"shards": 4}})

@@ -4,6 +4,20 @@ from tools import Object
 
 BACKUP: Object = {"enabled": True, "claim": "backups", "apiKeySecret": "backup-key"}
 
+BUCKET: Object = {
+    "enabled": True,
+    "apiKeySecret": "backup-key",
+    "repository": {"location": "s3://backups/second/", "schedule": "* * * * *", "keep": "30d", "fullEvery": "12h"},
+    "s3": {"secret": "aws", "endpoint": "https://s3.example.com:9000", "region": "eu-1", "caSecret": "s3-authority"},
+    "serviceAccountName": "backups",
+    "podAnnotations": {"note": "1"},
+    "encryptTo": ["age1first", "age1second"],
+    "identitySecret": "backup-identity",
+    "passphraseSecret": "backup-passphrase",
+    "restoreFrom": "s3://backups/first/",
+    "restoreAt": "2026-01-31T12:00:00Z",
+}
+
 EVERYTHING: Object = {
     "image": {"repository": "registry.example.com/phoenixmldb", "tag": "1", "pullSecrets": ["registry"]},
     "auth": {"existingSecret": "my-admin"},
@@ -45,5 +59,7 @@ VARIANTS: dict[str, Object] = {
         "podDisruptionBudget": {"enabled": False},
         "backup": {"enabled": True, "claim": "backups"},
     },
+    "repository": {"backup": BACKUP | {"repository": {"location": "prod"}, "restoreFrom": "prod"}},
+    "bucket": {"backup": BUCKET},
     "everything": EVERYTHING,
 }

@@ -35,6 +35,10 @@ The pod template of a job that runs phoenixmldb-cluster once. Takes a dict:
   endpoints      default: the client Service
   apiKeySecret   default: log in as admin
   claim          mounted at /backups
+  files          Secrets, each a dict of name, secret and key, mounted at /etc/phoenixmldb/NAME/KEY
+  env            variables by name; empty ones are omitted
+  envSecret      a Secret of variables
+  annotations, serviceAccountName
 */}}
 {{- define "phoenixmldb.jobPod" -}}
 {{- $values := .root.Values -}}
@@ -43,8 +47,15 @@ metadata:
   labels:
     {{- include "phoenixmldb.selector" .root | nindent 4 }}
     app.kubernetes.io/component: {{ .component }}
+  {{- with .annotations }}
+  annotations:
+    {{- toYaml . | nindent 4 }}
+  {{- end }}
 spec:
   restartPolicy: Never
+  {{- with .serviceAccountName }}
+  serviceAccountName: {{ quote . }}
+  {{- end }}
   {{- include "phoenixmldb.podSettings" .root | nindent 2 }}
   {{- with $values.nodeSelector }}
   nodeSelector:
@@ -65,6 +76,15 @@ spec:
         - {name: PHOENIXMLDB_USER, value: admin}
         {{- end }}
         {{- end }}
+        {{- range $name, $value := .env }}
+        {{- if $value }}
+        - {name: {{ $name }}, value: {{ quote $value }}}
+        {{- end }}
+        {{- end }}
+      {{- with .envSecret }}
+      envFrom:
+        - secretRef: {name: {{ quote . }}}
+      {{- end }}
       resources:
         {{- toYaml .resources | nindent 8 }}
       volumeMounts:
@@ -76,8 +96,19 @@ spec:
         - {name: ca, mountPath: /etc/phoenixmldb/ca, readOnly: true}
         - {name: login, mountPath: /etc/phoenixmldb/login, readOnly: true}
         {{- end }}
+        {{- range .files }}
+        - {name: {{ .name }}, mountPath: /etc/phoenixmldb/{{ .name }}, readOnly: true}
+        {{- end }}
   volumes:
     - {name: tmp, emptyDir: {}}
+    {{- range .files }}
+    - name: {{ .name }}
+      secret:
+        secretName: {{ quote .secret }}
+        defaultMode: 288 # 0440
+        items:
+          - {key: {{ .key }}, path: {{ .key }}}
+    {{- end }}
     {{- with .claim }}
     - name: backups
       persistentVolumeClaim: {claimName: {{ quote . }}}

@@ -1,6 +1,6 @@
 {{- if .Values.backup.enabled }}
 {{- $backup := .Values.backup }}
-{{- range $backup.schedules }}
+{{- range include "phoenixmldb.backupSchedules" . | fromJsonArray }}
 ---
 apiVersion: batch/v1
 kind: CronJob
@@ -19,7 +19,6 @@ spec:
       backoffLimit: 2
       activeDeadlineSeconds: {{ int $backup.deadlineSeconds }}
       template:
-        {{- $args := list "backup" (printf "--to=/backups/%s.tar" .name) "--overwrite" }}
-        {{- include "phoenixmldb.jobPod" (dict "root" $ "component" "backup" "args" $args "resources" $backup.resources "claim" $backup.claim "apiKeySecret" $backup.apiKeySecret) | nindent 8 }}
+        {{- include "phoenixmldb.backupPod" (dict "root" $ "component" "backup" "location" .location "args" .args "apiKeySecret" $backup.apiKeySecret) | nindent 8 }}
 {{- end }}
 {{- end }}

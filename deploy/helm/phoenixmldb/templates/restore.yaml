@@ -12,6 +12,9 @@ spec:
   backoffLimit: 2
   activeDeadlineSeconds: {{ int $backup.deadlineSeconds }}
   template:
-    {{- $args := list "restore" (printf "--from=/backups/%s" .) }}
-    {{- include "phoenixmldb.jobPod" (dict "root" $ "component" "restore" "args" $args "resources" $backup.resources "claim" $backup.claim) | nindent 4 }}
+    {{- $args := list "restore" (printf "--from=%s" (include "phoenixmldb.backupPath" .)) }}
+    {{- with $backup.restoreAt }}
+    {{- $args = append $args (printf "--at=%s" .) }}
+    {{- end }}
+    {{- include "phoenixmldb.backupPod" (dict "root" $ "component" "restore" "location" . "args" $args) | nindent 4 }}
 {{- end }}

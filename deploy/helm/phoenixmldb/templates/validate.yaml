@@ -9,8 +9,10 @@
 {{- range include "phoenixmldb.sets" . | fromJsonArray }}
 {{- $names = append $names .name }}
 {{- end }}
+{{- $locations := compact (list .Values.backup.restoreFrom) }}
 {{- if .Values.backup.enabled }}
-{{- range .Values.backup.schedules }}
+{{- range include "phoenixmldb.backupSchedules" . | fromJsonArray }}
+{{- $locations = append $locations .location }}
 {{- $names = append $names (printf "%s-%s" $name .name) }}
 {{- end }}
 {{- end }}
@@ -45,8 +47,22 @@
 {{- if and .Values.ingress.enabled (not .Values.ingress.host) }}
 {{- fail "ingress.enabled requires ingress.host; set it to the name that clients will use" }}
 {{- end }}
-{{- if and (or .Values.backup.enabled .Values.backup.restoreFrom) (not .Values.backup.claim) }}
-{{- fail "backups need a volume; create a PersistentVolumeClaim and set backup.claim to its name" }}
+{{- range $locations }}
+{{- if not (or (hasPrefix "s3://" .) $.Values.backup.claim) }}
+{{- fail "backups need a volume or a bucket; create a PersistentVolumeClaim and set backup.claim to its name, or use a location of the form s3://BUCKET/PATH/" }}
+{{- end }}
+{{- if and (hasPrefix "s3://" .) (not (or (dig "s3" "secret" "" $.Values.backup) $.Values.backup.serviceAccountName)) }}
+{{- fail "a bucket needs credentials; set backup.s3.secret to a Secret with the AWS variables, or set backup.serviceAccountName" }}
+{{- end }}
+{{- end }}
+{{- /* Unlike the schema's errors, this one does not repeat the value, which may be a secret key. */}}
+{{- range .Values.backup.encryptTo }}
+{{- if not (regexMatch "^age1[a-z0-9]+$" .) }}
+{{- fail "backup.encryptTo takes public keys, which begin with age1; a secret key belongs in the Secret that backup.identitySecret names" }}
+{{- end }}
+{{- end }}
+{{- if and .Values.backup.enabled .Values.backup.encryptTo (not (dig "repository" "location" "" .Values.backup)) }}
+{{- fail "backup.encryptTo applies only to a repository; set backup.repository.location" }}
 {{- end }}
 {{- if and .Values.auth.enabled .Values.backup.enabled (not .Values.backup.apiKeySecret) }}
 {{- fail "backups of a secured cluster need a login; store the API key of a user with the reader and monitor roles in a Secret, and set backup.apiKeySecret" }}
