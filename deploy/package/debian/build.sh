@@ -4,15 +4,21 @@
 maintainer=${PHOENIXMLDB_MAINTAINER:-PhoenixmlDb Cluster maintainers <maintainers@phoenixmldb.invalid>}
 
 build_deb() {
-    local root=$stage/phoenixmldb-cli
+    local root=$stage/phoenixmldb-cli script
     stage_deb_binaries "$root" phoenixmldb-cluster
     stage_documentation "$root/usr/share/doc/phoenixmldb-cli" phoenixmldb-cli
+    install -D -m 644 -t "$root/lib/systemd/system" deploy/systemd/phoenixmldb-backup.{service,timer}
+    # It will hold credentials, so the operator installs it with a stricter mode than a packaged file has.
+    install -D -m 644 -t "$root/usr/share/doc/phoenixmldb-cli/examples" deploy/systemd/backup.env
+    for script in postinst prerm postrm; do
+        install -D -m 755 "deploy/package/debian/phoenixmldb-cli.$script" "$root/DEBIAN/$script"
+    done
     pack_deb "$root"
 
     root=$stage/phoenixmldb-server
     local doc=$root/usr/share/doc/phoenixmldb-server
     stage_deb_binaries "$root" phoenixmldb-server phoenixmldb-controller phoenixmldb-admin
-    install -D -m 644 -t "$root/lib/systemd/system" deploy/systemd/*.service
+    install -D -m 644 -t "$root/lib/systemd/system" deploy/systemd/phoenixmldb-{server,controller}.service
     install -D -m 644 deploy/systemd/phoenixmldb.sysusers "$root/usr/lib/sysusers.d/phoenixmldb.conf"
     install -D -m 644 -t "$root/etc/phoenixmldb" deploy/package/config/*
     install -D -m 755 -t "$root/DEBIAN" deploy/package/debian/{postinst,prerm,postrm}

@@ -28,6 +28,14 @@ while_running() {
     await server NRestarts 1
     expect_orders
 
+    [ "$(systemctl is-enabled phoenixmldb-backup.timer)" = disabled ]
+    install -m 600 /usr/share/doc/phoenixmldb-cli/examples/backup.env /etc/phoenixmldb/
+    echo BACKUP_REPOSITORY=/var/lib/phoenixmldb-backup >>/etc/phoenixmldb/backup.env
+    systemctl start phoenixmldb-backup
+    phoenixmldb-cluster backup verify /var/lib/phoenixmldb-backup
+    systemctl enable phoenixmldb-backup.timer
+    rm /etc/phoenixmldb/backup.env
+
     # The controller has no name yet, and must not restart in a loop.
     systemctl start phoenixmldb-controller || true
     await controller ActiveState failed

@@ -2,6 +2,7 @@
 
 import os
 import re
+import shlex
 import signal
 import socket
 import subprocess
@@ -39,7 +40,7 @@ def test_lintian_reports_no_error_or_warning(packages):
     run("lintian", "--fail-on", "error,warning", *packages)
 
 
-@pytest.mark.parametrize("daemon", DAEMONS)
+@pytest.mark.parametrize("daemon", [*DAEMONS, "backup"])
 def test_the_unit_is_valid_and_hardened(tree, tmp_path, daemon):
     packaged = tree / "lib/systemd/system" / unit(daemon).name
     relocated = tmp_path / packaged.name
@@ -116,3 +117,38 @@ def test_the_daemon_notifies_reloads_and_stays_within_its_filter(tree, tmp_path,
     made = set(re.findall(r"^\w+$", trace.read_text(), re.MULTILINE)) - {"syscall", "total"}
     assert "listen" in made
     assert made - system_calls(setting(daemon, "SystemCallFilter")) == set()
+
+
+def test_the_client_package_has_the_backup_timer_and_leaves_it_off(packages, tree):
+    contents = run("dpkg-deb", "--contents", packages[0])
+    for name in ("system/phoenixmldb-backup.service", "system/phoenixmldb-backup.timer", "examples/backup.env"):
+        assert name in contents
+    assert "phoenixmldb-backup" not in run("dpkg-deb", "--contents", packages[1])
+    assert not list(tree.rglob("*.wants"))
+    timer = (tree / "lib/systemd/system/phoenixmldb-backup.timer").read_text()
+    run("systemd-analyze", "calendar", re.search(r"^OnCalendar=(.*)", timer, re.MULTILINE)[1])
+
+
+def test_the_backup_service_fills_a_repository_within_its_filter(tree, tmp_path):
+    (port,) = free_ports(1)
+    example_file = (tree / "usr/share/doc/phoenixmldb-cli/examples/backup.env").read_text()
+    environment = {"PATH": os.environ["PATH"]} | dict(re.findall(r"^(\w+)=(.*)", example_file, re.MULTILINE))
+    environment |= {"BACKUP_REPOSITORY": f"{tmp_path}/with space", "PHOENIXMLDB_ENDPOINTS": f"127.0.0.1:{port}"}
+    environment["PHOENIXMLDB_CONTEXTS"] = f"{tmp_path}/contexts.toml"
+    # systemd splits $NAME into words, but not ${NAME}.
+    words = {"${BACKUP_REPOSITORY}": [environment["BACKUP_REPOSITORY"]]}
+    words["$BACKUP_OPTIONS"] = shlex.split(environment["BACKUP_OPTIONS"])
+    backup = [part for word in command("backup", tree) for part in words.get(word, [word])]
+    trace = tmp_path / "trace"
+    strace = ["strace", "--follow-forks", "--summary-only", "--summary-columns=name", f"--output={trace}"]
+
+    with subprocess.Popen([*command("server", tree), f"--data={tmp_path}/data", f"--port={port}"]) as server:
+        try:
+            run(backup[0], "status", "--wait=healthy", "--timeout=2m", env=environment)
+            run(backup[0], "container", "create", "orders", env=environment)
+            for kind in ("full", "incremental"):
+                assert f"{kind} backup {tmp_path}/with space/" in run(*strace, *backup, env=environment)
+                made = set(re.findall(r"^\w+$", trace.read_text(), re.MULTILINE)) - {"syscall", "total"}
+                assert made - system_calls(setting("backup", "SystemCallFilter")) == set()
+        finally:
+            server.kill()

@@ -106,6 +106,9 @@ def test_install_upgrade_and_uninstall_touch_only_their_own_files(tree, tmp_path
         assert run(prefix / "bin" / binary, "--version").startswith(binary)
     unit = (prefix / "share/phoenixmldb/systemd/phoenixmldb-server.service").read_text()
     assert f'ExecStart="{tmp_path}/R&D 100%%/bin/phoenixmldb-server" --config' in unit
+    unit = (prefix / "share/phoenixmldb/systemd/phoenixmldb-backup.service").read_text()
+    assert f'ExecStart="{tmp_path}/R&D 100%%/bin/phoenixmldb-cluster" backup' in unit
+    assert {"phoenixmldb-backup.timer", "backup.env"} <= files(prefix / "share/phoenixmldb/systemd")
 
     run(*install, "--uninstall", cwd=tmp_path)
     assert files(prefix) == {"bin/other"}
