@@ -99,7 +99,7 @@ impl Survey {
                     let message = format!("{name} cannot take part in the recovery: {reason}");
                     return Err(refused(
                         message,
-                        &format!("make sure that {name} runs the current version, and retry"),
+                        &format!("make sure that {name} has started and runs the current version, and retry"),
                     ));
                 }
             }
@@ -131,7 +131,9 @@ impl Survey {
     fn oracle(&self) -> Result<Option<Replica>, PublicError> {
         let replicas = &self.map.shards.clock;
         let is_member = |node: &MapNode| replicas.iter().any(|replica| replica.raft_id == node.raft_id);
-        let left = self.survivors().filter(|(node, _)| is_member(node)).count();
+        // A replica that is still catching up could never help to elect a leader.
+        let left =
+            self.survivors().filter(|(node, survivor)| is_member(node) && survivor.inventory.votes_in_oracle).count();
         let is_led = self.survivors().any(|(_, survivor)| survivor.inventory.leads_oracle);
         if replicas.is_empty() || is_led || left * 2 > replicas.len() {
             return Ok(None);
@@ -235,6 +237,32 @@ mod tests {
     }
 
     #[test]
+    fn a_node_that_the_survey_missed_rejects_the_recovered_map() {
+        let outdated = cluster();
+        let mut newest = outdated.clone();
+        join(&mut newest, 4, false);
+        let survey = survey(&outdated, &[(3, Some(5))]);
+        let mut state = survey.recovery(disks(&[1, 2]), RaftId(3), 8).unwrap().applied_to(&outdated).unwrap().state;
+        let recovered = state.map().unwrap();
+        assert!(!recovered.overlooks(&outdated.map().unwrap()));
+        join(&mut state, 4, false);
+        assert!(state.map().unwrap().overlooks(&newest.map().unwrap()), "even after it has registered again");
+        assert!(!state.map().unwrap().overlooks(&recovered));
+    }
+
+    #[test]
+    fn the_oracle_restarts_unless_a_majority_of_its_replicas_can_vote() {
+        for (both_vote, restarts) in [(true, false), (false, true)] {
+            let mut survey = survey(&cluster(), &[]);
+            for (node, votes_in_oracle) in [(2, both_vote), (3, true)] {
+                let inventory = InventoryResponse { votes_in_oracle, ..Default::default() };
+                survey.answers.insert(RaftId(node), Answer::Given(Survivor { inventory, ..Survivor::default() }));
+            }
+            assert_eq!(survey.oracle().unwrap().is_some(), restarts);
+        }
+    }
+
+    #[test]
     fn an_outdated_controller_drops_nothing_and_reuses_no_number() {
         let outdated = cluster();
         let mut newest = outdated.clone();
@@ -247,7 +275,7 @@ mod tests {
         apply(&mut newest, &Command::EndMove { group, from: replica(3), now_ms: 7 });
         let mut survey = survey(&newest, &[(3, Some(5))]);
         // Only the lost controllers knew the second container.
-        let inventory = InventoryResponse { newest_timestamp: 1 << 60, containers: vec![1, 2], leads_oracle: false };
+        let inventory = InventoryResponse { newest_timestamp: 1 << 60, containers: vec![1, 2], ..Default::default() };
         survey.answers.insert(RaftId(4), Answer::Given(Survivor { inventory, ..Survivor::default() }));
 
         let recovery = survey.recovery(disks(&[1, 2]), RaftId(3), 8).unwrap();

@@ -46,6 +46,7 @@ impl Recovery<'_> {
             catch_up(&mut state, self.map, self.now_ms);
         }
         let renamed_containers = self.keep_unlisted_containers(&mut state)?;
+        state.shards.recovered_from = Some(state.version);
         state.version += RECOVERY_LEAP_MIN;
         state.next_container += RECOVERY_LEAP_MIN;
         state.splitting.request = None;

@@ -7,6 +7,7 @@ use rocksdb::DBRawIteratorWithThreadMode;
 
 pub(crate) struct RocksCursor<'a> {
     pub(crate) engine: &'a RocksEngine,
+    pub(crate) erasures: u64,
     pub(crate) iterator: DBRawIteratorWithThreadMode<'a, Db>,
 }
 
@@ -22,7 +23,7 @@ impl Cursor for RocksCursor<'_> {
     fn entry(&self) -> Result<Option<Entry<'_>>, KvError> {
         match self.iterator.item() {
             Some(entry) => Ok(Some(entry)),
-            None => self.iterator.status().map(|()| None).map_err(self.engine.failed("scanning")),
+            None => self.iterator.status().map(|()| None).map_err(self.engine.failed_since(self.erasures, "scanning")),
         }
     }
 

@@ -82,6 +82,8 @@ pub struct RocksEngine {
     last_deletion: AtomicU64,
     /// The first corruption that RocksDB has reported since the database was opened or erased.
     corruption: Mutex<Option<String>>,
+    /// How often the database has been erased.
+    erasures: AtomicU64,
     cache: Cache,
     /// Held exclusively while the column families are replaced.
     replacement: RwLock<()>,
@@ -131,6 +133,7 @@ impl RocksEngine {
             write_buffer_bytes,
             last_deletion: AtomicU64::new(0),
             corruption: Mutex::default(),
+            erasures: AtomicU64::new(0),
             cache,
             replacement: RwLock::default(),
             suspended: Mutex::new(suspended.to_vec()),
@@ -150,8 +153,13 @@ impl RocksEngine {
 
     /// As [`database`], and remembers corruption: callers may recover from it, or pass it on as text.
     fn failed(&self, what: &'static str) -> impl Fn(rocksdb::Error) -> KvError {
+        self.failed_since(self.erasures.load(Ordering::Relaxed), what)
+    }
+
+    /// For a snapshot that was taken after so many erasures. Damage in files that have been erased since is no finding.
+    fn failed_since(&self, erasures: u64, what: &'static str) -> impl Fn(rocksdb::Error) -> KvError {
         move |error| {
-            if error.kind() == rocksdb::ErrorKind::Corruption {
+            if error.kind() == rocksdb::ErrorKind::Corruption && erasures == self.erasures.load(Ordering::Relaxed) {
                 self.record_corruption(error.as_ref());
             }
             database(what)(error)
@@ -207,7 +215,8 @@ impl Kv for RocksEngine {
     fn snapshot(&self) -> Box<dyn Snapshot + '_> {
         let _stable = self.replacement.read();
         let families = Cf::ALL.map(|cf| self.handle(cf));
-        Box::new(RocksSnapshot { engine: self, snapshot: self.db.snapshot(), families })
+        let erasures = self.erasures.load(Ordering::Relaxed);
+        Box::new(RocksSnapshot { engine: self, snapshot: self.db.snapshot(), families, erasures })
     }
 
     fn write(&self, batch: Batch) -> Result<(), KvError> {
@@ -304,11 +313,15 @@ struct RocksSnapshot<'a> {
     snapshot: SnapshotWithThreadMode<'a, Db>,
     /// They keep the snapshot readable, and its iterators valid, if the database is erased meanwhile.
     families: Families<'a>,
+    erasures: u64,
 }
 
 impl Snapshot for RocksSnapshot<'_> {
     fn get(&self, cf: Cf, key: &[u8]) -> Result<Option<Bytes>, KvError> {
-        let value = self.snapshot.get_cf(&self.families[cf as usize], key).map_err(self.engine.failed("reading"))?;
+        let value = self
+            .snapshot
+            .get_cf(&self.families[cf as usize], key)
+            .map_err(self.engine.failed_since(self.erasures, "reading"))?;
         Ok(value.map(Bytes::from))
     }
 
@@ -318,7 +331,7 @@ impl Snapshot for RocksSnapshot<'_> {
         let value = self
             .snapshot
             .get_cf_opt(&self.families[cf as usize], key, options)
-            .map_err(self.engine.failed("reading"))?;
+            .map_err(self.engine.failed_since(self.erasures, "reading"))?;
         Ok(value.map(Bytes::from))
     }
 
@@ -335,7 +348,7 @@ impl Snapshot for RocksSnapshot<'_> {
             options.set_readahead_size(SCAN_READAHEAD_BYTES);
         }
         let iterator = self.snapshot.raw_iterator_cf_opt(&self.families[cf as usize], options);
-        Box::new(RocksCursor { engine: self.engine, iterator })
+        Box::new(RocksCursor { engine: self.engine, erasures: self.erasures, iterator })
     }
 
     fn scan_backwards(&self, cf: Cf, range: Range<Vec<u8>>) -> Scan<'_> {
@@ -362,7 +375,7 @@ impl RocksSnapshot<'_> {
         options.set_iterate_range(range.clone());
         let pairs = self.snapshot.iterator_cf_opt(&self.families[cf as usize], options, from);
         Box::new(pairs.map(move |pair| {
-            let (key, value) = pair.map_err(self.engine.failed("scanning"))?;
+            let (key, value) = pair.map_err(self.engine.failed_since(self.erasures, "scanning"))?;
             Ok((Bytes::from(key), Bytes::from(value)))
         }))
     }

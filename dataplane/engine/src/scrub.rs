@@ -123,6 +123,7 @@ impl RocksEngine {
         let old_families = Cf::ALL.map(|cf| self.family(cf));
         {
             let _exclusive = self.replacement.write();
+            self.erasures.fetch_add(1, std::sync::atomic::Ordering::Relaxed);
             for cf in Cf::ALL {
                 self.db.drop_cf(cf.name()).map_err(database("dropping a column family"))?;
                 let options = family_options(cf, &self.cache, self.write_buffer_bytes);

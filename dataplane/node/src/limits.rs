@@ -459,6 +459,9 @@ pub const SCRUB_RETRY_MS_MAX: u64 = 600_000;
 /// repair lowers the redundancy for a while.
 pub const SCRUB_REPAIRS_MAX: usize = 3;
 
+/// Most repairs that a node remembers, in repairs: that many for each of several hundred replicas.
+pub const SCRUB_REMEMBERED_REPAIRS_MAX: usize = 2_000;
+
 /// The period in which repairs are counted, in milliseconds: a week spans several passes at the default interval.
 pub const SCRUB_REPAIR_WINDOW_MS: u64 = 7 * 86_400_000;
 

@@ -328,6 +328,14 @@ impl ClusterMap {
         known.is_none_or(|known| known.version < self.version)
     }
 
+    /// True when this map comes from a recovery of the control group that began with an older map than `known`. The node
+    /// that has `known` was not asked, and may have the only copy of replicas that this map places elsewhere.
+    #[must_use]
+    pub fn overlooks(&self, known: &Self) -> bool {
+        let is_after_recovery = !self.shards.abandoned.is_subset(&known.shards.abandoned);
+        is_after_recovery && self.shards.recovered_from.is_some_and(|version| version < known.version)
+    }
+
     /// True when every member understands the feature, including members that are down and those that join later.
     #[must_use]
     pub const fn supports(&self, feature: Feature) -> bool {

@@ -159,6 +159,9 @@ pub struct ShardMap {
     /// Disks that were given up together with the quorum of the control group. No Raft group listens to them any more.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub abandoned: BTreeSet<RaftId>,
+    /// The version of the cluster map from which the control group was last recovered.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub recovered_from: Option<u64>,
 }
 
 impl ShardMap {

@@ -5,7 +5,7 @@ use phoenixmldb_client::v1::ContainerOptions;
 use phoenixmldb_client::{Client, ClusterClientOptions, Credentials, Tls};
 use phoenixmldb_cluster_tests::rounds::{check_documents, write};
 use phoenixmldb_cluster_tests::secrets::{PASSWORD, write_private};
-use phoenixmldb_cluster_tests::{LONG_TIMEOUTS, cli, formed, ok, refused, turn, until, until_copies_are_equal};
+use phoenixmldb_cluster_tests::{LONG_TIMEOUTS, cli, formed, ok, refused, turn, until};
 use phoenixmldb_local::LocalCluster;
 use std::cell::RefCell;
 
@@ -18,7 +18,10 @@ async fn a_secured_cluster_recovers_in_place_from_one_of_three_nodes() {
     open.create_container("orders", ContainerOptions::default(), false).await.unwrap();
     write(&open, 1).await;
     let at = cluster.endpoints();
-    until_copies_are_equal(&at).await;
+    until("all replicas are equal", || async {
+        String::from_utf8_lossy(&cli(&at, &["check", "--shards"]).stdout).matches("3 equal").count() == 4
+    })
+    .await;
 
     let ca = folder.path().join("ca.crt");
     let ca_file = ca.display().to_string();

@@ -116,6 +116,16 @@ impl Link {
         }
         let mut newest_version = self.accepting.lock();
         let known = self.map.borrow().clone();
+        if known.as_ref().is_some_and(|known| map.overlooks(known)) {
+            static REPORTED: std::sync::Once = std::sync::Once::new();
+            REPORTED.call_once(|| {
+                tracing::error!(
+                    "the control group was recovered without this node, which has a newer cluster map and keeps its \
+                     replicas; save them with backup --stale through this node, then empty its data directory"
+                );
+            });
+            return;
+        }
         let is_old = !map.is_newer_than(known.as_deref()) || map.version < *newest_version;
         if is_old && !planted::on(Bug::AcceptOlderMap) {
             return;

@@ -146,6 +146,9 @@ impl Controller {
             // A process with an empty or another disk may have the address now.
             Ok(Ok(_) | Err(_)) | Err(_) => return (Answer::Silent, None),
         };
+        if described.is_starting {
+            return (Answer::Failed("it is still starting".to_owned()), None);
+        }
         let map = match (!described.map.is_empty()).then(|| decode_map(&described.map)).transpose() {
             Ok(map) => map,
             Err(error) => return (Answer::Failed(error.message), None),

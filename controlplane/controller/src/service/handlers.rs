@@ -385,6 +385,10 @@ impl ControlService for ControlRpc {
     }
 
     async fn survey(&self, request: Request<SurveyRequest>) -> Result<Response<SurveyResponse>, Status> {
+        // Silence would let an operator give up a disk that is about to return.
+        if let Some(raft_id) = self.identities.starting_disk().filter(|_| self.member.is_none()) {
+            return Ok(Response::new(SurveyResponse { raft_id, is_starting: true, ..SurveyResponse::default() }));
+        }
         self.identities.check_cluster(&request.get_ref().cluster_id, &request.get_ref().incarnation)?;
         let (own, link) = self.member()?;
         let stored = link.map().borrow().clone();

@@ -16,6 +16,11 @@ pub trait Identities: Send + Sync {
     /// leave it empty.
     fn check_cluster(&self, cluster_id: &str, incarnation: &str) -> Result<(), Status>;
 
+    /// The Raft ID of this node's data directory, if the node can be asked before it has started.
+    fn starting_disk(&self) -> Option<u64> {
+        None
+    }
+
     fn hello(&self, greeting: Greeting) -> Result<Greeting, Status>;
 
     fn recall(&self, request: RecallRequest) -> RecallResponse;

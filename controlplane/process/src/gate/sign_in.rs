@@ -236,7 +236,9 @@ impl SignIn {
 
 /// The user in the certificate of a connection; `None`: it has none for a user. Error: the user is gone.
 fn user_of_certificate(access: &Access, connection: Option<&Connection>) -> Result<Option<String>, PublicError> {
-    let Some(Identity::User(name)) = connection.and_then(|connection| connection.identity.as_ref()) else {
+    // The certificate of a proxy says nothing about its clients.
+    let direct = connection.filter(|connection| connection.forwarded.is_none());
+    let Some(Identity::User(name)) = direct.and_then(|connection| connection.identity.as_ref()) else {
         return Ok(None);
     };
     let name = names::name(name).ok().filter(|name| access.users.contains_key(name));
@@ -252,6 +254,14 @@ mod tests {
     use phoenixmldb_types::connection::Forwarded;
 
     const PASSWORD: &str = "correct horse battery";
+
+    #[test]
+    fn the_clients_of_a_proxy_do_not_inherit_its_certificate() {
+        let direct = Connection::tls("10.0.0.1:7".parse().unwrap(), Some(Identity::User("proxy".to_owned())));
+        assert!(user_of_certificate(&Access::default(), Some(&direct)).is_err(), "the certificate is looked up");
+        let forwarded = Connection { forwarded: Some(Forwarded { client: None, is_tls: true }), ..direct };
+        assert_eq!(user_of_certificate(&Access::default(), Some(&forwarded)), Ok(None));
+    }
 
     /// A cluster with the user anna, and a key of hers that ends then.
     fn cluster(ends_ms: Option<u64>) -> (Arc<Access>, HeaderValue) {

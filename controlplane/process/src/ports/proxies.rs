@@ -13,6 +13,9 @@ use std::net::{IpAddr, SocketAddr};
 const FORWARDED_FOR: &str = "x-forwarded-for";
 const FORWARDED_PROTO: &str = "x-forwarded-proto";
 
+/// Each of these shows that a request has passed through a proxy.
+const SIGNS_OF_PROXY: [&str; 5] = [FORWARDED_FOR, FORWARDED_PROTO, FORWARDED_PREFIX, "forwarded", "x-real-ip"];
+
 /// The peers whose `X-Forwarded-*` headers are believed.
 #[derive(Clone, Default)]
 pub(crate) struct TrustedProxies(pub(crate) Vec<IpNet>);
@@ -53,11 +56,16 @@ impl TrustedProxies {
     /// Returns the connection as it applies to one request. Removes the path prefix of an untrusted peer, so that the
     /// HTTP API can rely on any that it finds.
     pub(crate) fn resolve(&self, connection: &Connection, headers: &mut HeaderMap) -> Connection {
+        let is_forwarded = SIGNS_OF_PROXY.iter().any(|name| headers.contains_key(*name));
         if !self.contains(connection.remote.ip()) {
             headers.remove(FORWARDED_PREFIX);
-            return connection.clone();
+            // A proxy on this host that is listed as 127.0.0.1 may connect from ::1. Its clients must not become local.
+            let has_local_proxy = self.0.iter().any(|network| network.addr().is_loopback());
+            let is_local_proxy = is_forwarded && has_local_proxy && connection.remote.ip().is_loopback();
+            let forwarded = is_local_proxy.then_some(Forwarded { client: None, is_tls: false });
+            return Connection { forwarded, ..connection.clone() };
         }
-        let forwarded = headers.contains_key(FORWARDED_FOR).then(|| Forwarded {
+        let forwarded = is_forwarded.then(|| Forwarded {
             client: self.client(headers),
             is_tls: headers.contains_key(FORWARDED_PROTO)
                 && entries(headers, FORWARDED_PROTO).all(|scheme| scheme.eq_ignore_ascii_case(b"https")),
@@ -123,6 +131,9 @@ mod tests {
         // Local, near, private.
         for (peer, client, scheme, expected) in [
             ("127.0.0.1:7", None, None, (true, true, true)),
+            ("[::1]:7", None, None, (true, true, true)),
+            ("[::1]:7", Some("127.0.0.1"), Some("https"), (false, false, false)),
+            ("127.0.0.1:7", None, Some("https"), (false, false, true)),
             ("127.0.0.1:7", Some("203.0.113.9"), None, (false, false, false)),
             ("127.0.0.1:7", Some("127.0.0.1, 10.1.0.9"), None, (false, true, false)),
             ("127.0.0.1:7", Some("unknown"), None, (false, false, false)),

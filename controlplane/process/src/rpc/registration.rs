@@ -97,6 +97,10 @@ impl Identities for NodeIdentity {
         self.check_own_cluster(cluster_id, incarnation)
     }
 
+    fn starting_disk(&self) -> Option<u64> {
+        Some(self.own.lock().member.raft_id.0)
+    }
+
     fn hello(&self, greeting: Greeting) -> Result<Greeting, Status> {
         self.answer_greeting(greeting)
     }

@@ -22,7 +22,11 @@ impl Replicas {
             None => false,
         };
         let stored = blocking(|| self.read_inventory()).map_err(|error| failed(&error))?;
-        Ok(InventoryResponse { leads_oracle, ..stored })
+        let own = self.groups.config().own.raft_id;
+        let oracle = self.groups.get(GroupId::CLOCK);
+        let votes_in_oracle =
+            oracle.is_some_and(|oracle| oracle.status().voters.contains_key(&own) && !oracle.is_abstaining());
+        Ok(InventoryResponse { leads_oracle, votes_in_oracle, ..stored })
     }
 
     fn read_inventory(&self) -> Result<InventoryResponse, KvError> {
@@ -38,6 +42,6 @@ impl Replicas {
             }
         }
         let containers = containers.into_iter().collect();
-        Ok(InventoryResponse { newest_timestamp: newest.0, containers, leads_oracle: false })
+        Ok(InventoryResponse { newest_timestamp: newest.0, containers, ..InventoryResponse::default() })
     }
 }

@@ -288,7 +288,10 @@ impl Scrubber {
         if !is_on(map) {
             return Err("the scrub is off, or the cluster has not been upgraded yet".to_owned());
         }
-        self.record.check_budget(self.clock.wall_ms())?;
+        self.record.check_budget(
+            self.difference().filter(|_| self.tables != Tables::Damaged).as_deref(),
+            self.clock.wall_ms(),
+        )?;
         if map.shards.split.is_some() {
             return Err("a shard is being split".to_owned());
         }

@@ -1,6 +1,6 @@
 //! What the scrub remembers across restarts, and the decisions that depend on it. Pure: the time is a parameter.
 
-use crate::limits::{SCRUB_NOTICE_MS, SCRUB_REPAIR_WINDOW_MS, SCRUB_REPAIRS_MAX};
+use crate::limits::{SCRUB_NOTICE_MS, SCRUB_REMEMBERED_REPAIRS_MAX, SCRUB_REPAIR_WINDOW_MS, SCRUB_REPAIRS_MAX};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 
@@ -30,7 +30,7 @@ pub(super) struct Repair {
 pub(super) struct Record {
     /// When the last pass ended, or the node first started.
     pub(super) ended_ms: u64,
-    /// `None` between passes.
+    /// Where the running pass continues; `None` between passes.
     pub(super) position: Option<Position>,
     /// The shards whose replica here is said to differ from the majority.
     pub(super) suspects: BTreeSet<u32>,
@@ -47,10 +47,12 @@ impl Record {
         self.position.clone().or_else(first).filter(|_| interval_ms > 0)
     }
 
-    /// Checks that the node has not been repaired so often that its hardware must be failing.
-    pub(super) fn check_budget(&self, now_ms: u64) -> Result<(), String> {
-        let recent =
-            self.repairs.iter().filter(|repair| now_ms.abs_diff(repair.at_ms) < SCRUB_REPAIR_WINDOW_MS).count();
+    /// Checks that the same repair has not been needed so often that the hardware must be failing. `difference` is the
+    /// finding of a repair of single replicas, of which one incident can cause many; `None` for the whole database.
+    pub(super) fn check_budget(&self, difference: Option<&str>, now_ms: u64) -> Result<(), String> {
+        let is_same = |repair: &&Repair| difference.map_or(repair.is_whole, |finding| repair.finding == finding);
+        let is_recent = |repair: &&Repair| now_ms.abs_diff(repair.at_ms) < SCRUB_REPAIR_WINDOW_MS;
+        let recent = self.repairs.iter().filter(is_same).filter(is_recent).count();
         match recent < SCRUB_REPAIRS_MAX {
             true => Ok(()),
             false => Err(format!("the node was repaired {recent} times within a week, so its disk may be failing")),
@@ -61,7 +63,7 @@ impl Record {
         // Whoever waits for the database to be replaced would otherwise never hear of it.
         let is_whole = is_whole || self.running_repair().is_some_and(|running| running.is_whole);
         self.repairs.push(Repair { at_ms: now_ms, finding, is_whole, is_complete: false });
-        self.repairs.drain(..self.repairs.len().saturating_sub(SCRUB_REPAIRS_MAX));
+        self.repairs.drain(..self.repairs.len().saturating_sub(SCRUB_REMEMBERED_REPAIRS_MAX));
     }
 
     pub(super) fn running_repair(&self) -> Option<&Repair> {
@@ -103,11 +105,21 @@ mod tests {
     fn a_failing_disk_is_not_repaired_endlessly() {
         let mut record = Record::default();
         for day in 0..3 {
-            assert_eq!(record.check_budget(day * DAY_MS), Ok(()));
+            assert_eq!(record.check_budget(None, day * DAY_MS), Ok(()));
             record.begin_repair("checksum mismatch".to_owned(), true, day * DAY_MS);
         }
-        assert!(record.check_budget(7 * DAY_MS - 1).unwrap_err().contains("3 times"));
-        assert_eq!(record.check_budget(7 * DAY_MS), Ok(()));
+        assert!(record.check_budget(None, 7 * DAY_MS - 1).unwrap_err().contains("3 times"));
+        assert_eq!(record.check_budget(None, 7 * DAY_MS), Ok(()));
+    }
+
+    #[test]
+    fn replicas_that_differ_one_after_the_other_are_all_repaired() {
+        let mut record = Record::default();
+        for finding in ["shard 1", "shard 2", "shard 3", "shard 4", "shard 1", "shard 1"] {
+            assert_eq!(record.check_budget(Some(finding), 0), Ok(()));
+            record.begin_repair(finding.to_owned(), false, 0);
+        }
+        assert!(record.check_budget(Some("shard 1"), 0).is_err() && record.check_budget(None, 0).is_ok());
     }
 
     #[test]
