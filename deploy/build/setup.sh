@@ -70,6 +70,16 @@ unpack_server() {
     rm -rf "$directory"
 }
 
+# Installs a program that Debian does not package, in a prefix of its own.
+install_from_conda() {
+    local program=$1 prefix=$PHOENIXMLDB_CACHE/conda/$2
+    command -v "$program" >/dev/null && return 0
+    command -v micromamba >/dev/null || return 1
+    micromamba create --quiet --yes --prefix "$prefix" --channel conda-forge "$2" >&2 || return 1
+    mkdir -p "$PHOENIXMLDB_CACHE/tools/bin"
+    ln -sf "$prefix/bin/$program" "$PHOENIXMLDB_CACHE/tools/bin/"
+}
+
 # Installs what CI needs beyond a build: nextest for the test timings, and the tools without which tests are skipped.
 need_test_tools() {
     has_nextest || cargo install --locked cargo-nextest
@@ -82,10 +92,8 @@ need_test_tools() {
     install_packages "${missing[@]}" || true
     unpack_server nginx || true
     unpack_server haproxy || true
-    # Debian does not package grpcurl.
-    if ! command -v grpcurl >/dev/null && command -v micromamba >/dev/null; then
-        micromamba create --quiet --yes --prefix "$PHOENIXMLDB_CACHE/tools" --channel conda-forge grpcurl >&2 || true
-    fi
+    install_from_conda grpcurl grpcurl || true
+    install_from_conda minio minio-server || true
 }
 
 # Builds targets in the dev profile. Selecting a test makes cargo enable the features of development dependencies, so

@@ -7,7 +7,7 @@ use crate::content::{Content, Entry};
 use crate::document::Document;
 use crate::error::BackupError;
 use crate::input::Input;
-use crate::limits::{CHUNK_BYTES, MERGED_ARCHIVES};
+use crate::limits::{CHUNK_BYTES, MERGED_ARCHIVES_MAX};
 use crate::read::Archive;
 use crate::write::Writer;
 use std::io::{self, Read, Write};
@@ -29,7 +29,7 @@ impl Chain {
 
     pub fn push(&mut self, increment: Archive<Input>) -> Result<(), BackupError> {
         self.increments.push((0, increment));
-        while let Some(first) = self.increments.len().checked_sub(MERGED_ARCHIVES)
+        while let Some(first) = self.increments.len().checked_sub(MERGED_ARCHIVES_MAX)
             && let Some(&(merges, _)) = self.increments.last()
             && self.increments[first].0 == merges
         {

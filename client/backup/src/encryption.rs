@@ -68,7 +68,7 @@ impl Recipients {
         self.encryptor().map(drop)
     }
 
-    /// In sorted order.
+    /// Sorted, so that equal sets of keys compare equal.
     #[must_use]
     pub fn keys(&self) -> &[String] {
         &self.0

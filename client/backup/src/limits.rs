@@ -45,7 +45,7 @@ pub const SECRETS_KIB_MAX: u32 = 256 << 10;
 pub const SECRETS_PASSES_MAX: u32 = 12;
 
 /// Incremental backups that are merged at a time, in archives: each needs a decoder of a few MiB and an open file.
-pub const MERGED_ARCHIVES: usize = 16;
+pub const MERGED_ARCHIVES_MAX: usize = 16;
 
 /// Longest chain in a repository, in backups: one a minute for a week, with room for retries. A restore opens each.
 pub const CHAIN_BACKUPS_MAX: usize = 12_000;

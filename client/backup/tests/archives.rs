@@ -2,15 +2,17 @@
 
 #![allow(clippy::unwrap_used)] // a step that fails is a failed test
 
-use phoenixmldb_backup::limits::LINE_BYTES_MAX;
+use phoenixmldb_backup::chain::Chain;
+use phoenixmldb_backup::encryption::{Identities, KeyPair, Recipients};
+use phoenixmldb_backup::limits::{LINE_BYTES_MAX, MERGED_ARCHIVES_MAX};
 use phoenixmldb_backup::manifest::{MANIFEST, MANIFEST_SUM, Node, Shard};
 use phoenixmldb_backup::{
-    Archive, BackupError, Container, Content, Document, Earlier, Manifest, Since, Source, Version, Writer,
+    Archive, BackupError, Container, Content, Document, Earlier, Input, Manifest, Since, Source, Version, Writer,
 };
 use phoenixmldb_types::{ContainerName, DocumentName, Timestamp};
 use proptest::prelude::*;
 use std::collections::BTreeMap;
-use std::io::{Cursor, Read};
+use std::io::{Cursor, Read, Seek, Write};
 use std::path::Path;
 
 fn source() -> Source {
@@ -408,5 +410,161 @@ fn archives_of_every_release_are_read() {
         let seen = serde_json::to_string_pretty(&read_all(archive).unwrap().1).unwrap() + "\n";
         let expected = String::from_utf8(bytes(expected)).unwrap();
         assert!(seen == expected, "--- expected\n{expected}\n--- seen\n{seen}");
+    }
+}
+
+fn opened(bytes: &[u8]) -> Archive<Input> {
+    Archive::open(Input::new(Cursor::new(bytes.to_vec()))).unwrap()
+}
+
+fn documents_of(archive: &Archive<Input>) -> Result<Vec<Document>, BackupError> {
+    archive.documents(0).map(|entry| Ok(entry?.load()?)).collect()
+}
+
+/// A full backup and an incremental one for each further step. Also returns the documents after the last step.
+fn chain_of(steps: &[Vec<Document>]) -> (Vec<Vec<u8>>, Vec<Document>) {
+    let mut state = BTreeMap::new();
+    let mut since = None;
+    let mut archives = Vec::new();
+    for step in steps {
+        let changes: BTreeMap<_, _> = step.iter().map(|change| (change.name.clone(), change.clone())).collect();
+        state.extend(changes.clone());
+        state.retain(|_, document| !document.deleted);
+        let container = container("orders", 1, &state.values().cloned().collect::<Vec<_>>());
+        let mut writer = Writer::new(Vec::new(), 0);
+        writer.begin(container.clone()).unwrap();
+        changes.values().for_each(|change| writer.add(change).unwrap());
+        let (bytes, manifest) = writer.finish(source(), since, vec![container]).unwrap();
+        since = Some(Since { time: manifest.source.time.clone(), sha256: manifest.sha256() });
+        archives.push(bytes);
+    }
+    (archives, state.into_values().collect())
+}
+
+fn joined(archives: &[Vec<u8>]) -> Result<Archive<Input>, BackupError> {
+    let mut chain = Chain::new(opened(&archives[0]), &std::env::temp_dir());
+    archives[1..].iter().try_for_each(|bytes| chain.push(opened(bytes)))?;
+    chain.finish()
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig::with_cases(12))]
+
+    #[test]
+    fn a_chain_of_any_length_restores_its_last_state(
+        steps in prop::collection::vec(prop::collection::vec((0..40_u8, prop::option::of(any::<u8>())), 0..4), 1..320),
+    ) {
+        let change = |(name, content): (u8, Option<u8>)| match content {
+            Some(content) => document(&name.to_string(), &format!("<a>{content}</a>")),
+            None => Document::deletion(DocumentName::parse(&name.to_string()).unwrap()),
+        };
+        let steps: Vec<Vec<_>> = steps.into_iter().map(|step| step.into_iter().map(change).collect()).collect();
+        let (archives, expected) = chain_of(&steps);
+        let archive = joined(&archives).unwrap();
+        archive.complete().unwrap();
+        prop_assert_eq!(documents_of(&archive).unwrap(), expected);
+        let last = opened(archives.last().unwrap());
+        prop_assert_eq!(archive.sha256(), last.sha256());
+    }
+}
+
+#[test]
+fn merging_a_chain_keeps_large_documents_and_notices_a_gap() {
+    let mut steps = vec![vec![document("small", "<a/>")]; MERGED_ARCHIVES_MAX + 2];
+    steps[2].push(document("text", &format!("<a>{}</a>", "€".repeat(LINE_BYTES_MAX as usize / 3 + 1))));
+    let binary = Document { media_type: Some("image/png".into()), ..document("binary", "") };
+    steps[3].push(binary.with_content(vec![0xff; LINE_BYTES_MAX as usize]).unwrap());
+    let (mut archives, expected) = chain_of(&steps);
+    assert!(documents_of(&joined(&archives).unwrap()).unwrap() == expected);
+    archives.remove(3);
+    assert!(matches!(joined(&archives), Err(BackupError::Base { .. })));
+}
+
+fn encrypted(plain: &[u8], keys: &[&KeyPair]) -> Vec<u8> {
+    let mut recipients = Recipients::default();
+    keys.iter().for_each(|key| recipients.add(&key.public_key).unwrap());
+    let mut output = recipients.wrap(Vec::new()).unwrap();
+    output.write_all(plain).unwrap();
+    output.finish().unwrap()
+}
+
+fn decrypted(bytes: &[u8], identity_file: Option<&str>) -> Result<Vec<Document>, BackupError> {
+    let mut identities = Identities::default();
+    identity_file.map(|text| identities.add(text)).transpose()?;
+    documents_of(&Archive::open(identities.unwrap(Input::new(Cursor::new(bytes.to_vec())))?)?)
+}
+
+/// Documents that compress badly, and so span several chunks of age.
+fn noisy_documents() -> Vec<Document> {
+    let word = |number: u64| format!("{:x}", number.wrapping_mul(0x9E37_79B9_7F4A_7C15));
+    (10..50)
+        .map(|name| document(&name.to_string(), &(0..999).map(|at| word(name * 999 + at)).collect::<String>()))
+        .collect()
+}
+
+#[test]
+fn an_encrypted_archive_opens_with_each_of_its_keys_and_no_other() {
+    let [first, second, other] = [(); 3].map(|()| KeyPair::generate());
+    let documents = noisy_documents();
+    let plain = written(&[("orders", documents.clone())]);
+    let bytes = encrypted(&plain, &[&first, &second]);
+    assert!(!bytes.windows(MANIFEST.len()).any(|window| window == MANIFEST.as_bytes()));
+    let from_notepad = format!("\u{feff}{} \r\n", second.identity_file.replace('\n', "\r\n"));
+    for key in [&first.identity_file, &from_notepad] {
+        assert_eq!(decrypted(&bytes, Some(key)).unwrap(), documents);
+    }
+    assert_eq!(decrypted(&plain, Some(&first.identity_file)).unwrap(), documents);
+    assert!(matches!(decrypted(&bytes, None), Err(BackupError::Encrypted)));
+    assert!(matches!(decrypted(&bytes, Some(&other.identity_file)), Err(BackupError::WrongKey)));
+    assert!(matches!(decrypted(&bytes, Some(&first.public_key)), Err(BackupError::SecretKey)));
+    for wrong in [first.identity_file.as_str(), "", "age1short", "ssh-ed25519 AAAA"] {
+        assert!(!Recipients::default().add(wrong).unwrap_err().to_string().contains("AGE-SECRET"));
+    }
+}
+
+#[test]
+fn a_changed_or_truncated_encrypted_archive_is_reported_as_corrupt() {
+    let key = KeyPair::generate();
+    let whole = encrypted(&written(&[("orders", noisy_documents())]), &[&key]);
+    for place in [150, 200, 70_000, whole.len() / 2, whole.len() - 1] {
+        let mut changed = whole.clone();
+        changed[place] ^= 1;
+        for bytes in [&changed, &whole[..place]] {
+            let read = decrypted(bytes, Some(&key.identity_file));
+            assert!(matches!(read, Err(BackupError::Damaged { .. })), "{place}: {:?}", read.err());
+        }
+    }
+}
+
+/// Fails after this many reads.
+struct Failing(Cursor<Vec<u8>>, usize);
+
+impl Read for Failing {
+    fn read(&mut self, buffer: &mut [u8]) -> std::io::Result<usize> {
+        self.1 = self.1.checked_sub(1).ok_or_else(|| std::io::Error::other("connection reset"))?;
+        self.0.read(buffer)
+    }
+}
+
+impl Seek for Failing {
+    fn seek(&mut self, target: std::io::SeekFrom) -> std::io::Result<u64> {
+        self.0.seek(target)
+    }
+}
+
+#[test]
+fn a_failing_input_is_never_reported_as_a_damaged_archive() {
+    let key = KeyPair::generate();
+    let mut identities = Identities::default();
+    identities.add(&key.identity_file).unwrap();
+    let plain = written(&[("orders", noisy_documents())]);
+    for bytes in [encrypted(&plain, &[&key]), plain] {
+        for reads in 0.. {
+            let input = identities.unwrap(Input::new(Failing(Cursor::new(bytes.clone()), reads)));
+            match input.and_then(Archive::open).and_then(|archive| documents_of(&archive)) {
+                Ok(_) => break,
+                Err(error) => assert_eq!(error.to_string(), "connection reset", "after {reads} reads"),
+            }
+        }
     }
 }

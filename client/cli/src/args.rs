@@ -68,8 +68,6 @@ pub const COMMANDS: &[Row] = &[
             "ListContainers",
             "GetContainer",
             "GetDocument",
-            "BeginTransaction",
-            "RollbackTransaction",
             "MarkAtomicRestore",
             "CreateContainer",
             "PutDocument",

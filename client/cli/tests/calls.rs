@@ -44,6 +44,8 @@ async fn recording(calls: Calls) -> String {
     cluster.nodes.iter_mut().for_each(|node| node.client_address.clone_from(&address));
     // The one that the document service has, too.
     cluster.containers = vec![ContainerView { name: "orders".into(), id: 3, ..ContainerView::default() }];
+    // `finalize` has nothing to do without an upgrade.
+    cluster.upgrade.get_or_insert_default();
     let services = Server::builder()
         .layer(MapRequestLayer::new(record))
         .add_service(ClusterServiceServer::new(Cluster(cluster, vec![check(0), check(7)])))

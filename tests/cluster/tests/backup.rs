@@ -22,7 +22,10 @@ type Documents = BTreeMap<String, (String, BTreeMap<String, String>)>;
 
 /// Everything that a user can store in the containers: settings, and text and metadata of each document; now, or as it
 /// was at a timestamp.
-async fn contents(client: &Client, at_timestamp: Option<u64>) -> BTreeMap<String, (ContainerOptions, Documents)> {
+pub(crate) async fn contents(
+    client: &Client,
+    at_timestamp: Option<u64>,
+) -> BTreeMap<String, (ContainerOptions, Documents)> {
     let mut all = BTreeMap::new();
     for container in client.list_containers(false).await.unwrap() {
         let options = ListOptions { page_size: 10_000, at_timestamp, ..ListOptions::default() };
@@ -39,14 +42,14 @@ async fn contents(client: &Client, at_timestamp: Option<u64>) -> BTreeMap<String
     all
 }
 
-async fn put(client: &Client, container: &str, name: &str, text: &str, metadata: &[(&str, &str)]) {
+pub(crate) async fn put(client: &Client, container: &str, name: &str, text: &str, metadata: &[(&str, &str)]) {
     let metadata = metadata.iter().map(|(key, value)| ((*key).to_owned(), (*value).to_owned())).collect();
     let options = PutOptions { metadata: Some(metadata), ..PutOptions::default() };
     client.put_document_with(container, name, text.to_owned(), options).await.unwrap();
 }
 
 /// Containers of every kind, and accounts whose sum is constant.
-async fn fill(client: &Client) {
+pub(crate) async fn fill(client: &Client) {
     let keyed = ContainerOptions {
         shard_key_path: "/order/@customer".into(),
         indexes: vec!["total".into(), "@status".into()],
@@ -164,7 +167,7 @@ async fn a_backup_under_load_is_restored_into_clusters_of_any_size() {
 }
 
 /// The request with which a restore of this file marks its containers.
-fn mark_of(file: &str, containers: Vec<String>) -> MarkRestoreRequest {
+pub(crate) fn mark_of(file: &str, containers: Vec<String>) -> MarkRestoreRequest {
     let sum = ok(&Command::new("tar").args(["-xOf", file, "manifest.json.sha256"]).output().unwrap());
     let listed: serde_json::Value = serde_json::from_str(&ok(&cli(&[], &["backup", "ls", file, "--json"]))).unwrap();
     let backup_time = listed["time"].as_str().unwrap().to_owned();

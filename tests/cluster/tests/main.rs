@@ -8,6 +8,7 @@ mod any_node;
 mod audit;
 mod authorities;
 mod backup;
+mod backup_repositories;
 mod backup_secrets;
 mod batch;
 mod binary_documents;

@@ -74,6 +74,17 @@ async fn a_restored_node_gets_only_the_changes_from_its_peers() {
         "79
 "
     );
+
+    // A node that is running with its disk is restored too, after a confirmation.
+    let again = ["restore-node", "node3", "--from", &file, "--timeout", "60s", "--json"];
+    let (code, error) = refused(&cli(&at, &again));
+    assert!(code == 8 && error.contains("add --yes"), "{error}");
+    write(&client, 3).await;
+    let said = ok(&cli(&at, &[&again[..], &["--yes"]].concat()));
+    let report: serde_json::Value = serde_json::from_str(&said).unwrap();
+    assert!(report["bytesFromBackup"].as_u64().unwrap() > 4_000_000, "{said}");
+    until_copies_are_equal(&at).await;
+    check_documents(&client, 3).await;
 }
 
 #[tokio::test]

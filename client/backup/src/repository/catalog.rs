@@ -28,11 +28,14 @@ pub struct Policy<'a> {
 impl Catalog {
     /// Adds a file of the listing, unless it has the name of neither an archive nor a record.
     pub fn add(&mut self, file: &str, bytes: u64) {
-        self.archives.extend(Name::parse(file).map(|name| (name.time_ms, Stored { name, bytes })));
+        // Somebody may have decrypted an archive beside the original.
+        let is_copy = |name: &Name| self.archives.get(&name.time_ms).is_some_and(|known| known.name.is_encrypted);
+        let name = Name::parse(file).filter(|name| !is_copy(name));
+        self.archives.extend(name.map(|name| (name.time_ms, Stored { name, bytes })));
         self.records.extend(parse_record(file));
     }
 
-    /// Oldest first.
+    /// In the order of their times, the oldest first.
     pub fn archives(&self) -> impl DoubleEndedIterator<Item = &Stored> {
         self.archives.values()
     }

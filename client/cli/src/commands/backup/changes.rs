@@ -31,7 +31,7 @@ pub(super) type Changes = BTreeMap<u64, ContainerChanges>;
 pub(super) struct ContainerChanges {
     /// The last change of each document, by name.
     pub(super) last: BTreeMap<String, DocumentVersion>,
-    /// After the changes.
+    /// The size of the container once the changes are applied.
     pub(super) totals: Totals,
 }
 

@@ -70,7 +70,6 @@ Examples:
   phoenixmldb-cluster backup --repository backups --keep 7d
   phoenixmldb-cluster backup --to orders.tar --container orders --at 2026-01-31T12:00:00Z
   phoenixmldb-cluster backup --to all.tar --with-secrets --passphrase-file password.txt
-  phoenixmldb-cluster backup verify backup.tar
 
 Wherever a backup or a repository is expected, s3://BUCKET/PATH works too. It
 uses AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY, AWS_REGION and AWS_ENDPOINT_URL."

@@ -31,13 +31,6 @@ impl OriginFlags {
         self.open_in(&global.out()?, &Storage::new(global, &self.identities)?, from)
     }
 
-    /// As [`Self::open`], and reads every byte. Error: something is damaged.
-    pub(crate) fn open_whole(&self, global: &Global, from: &Path) -> Result<Archive<Input>, CliError> {
-        let archive = self.open(global, from)?;
-        read_whole(&archive)?;
-        Ok(archive)
-    }
-
     pub(super) fn open_in(&self, out: &Out, storage: &Storage, from: &Path) -> Result<Archive<Input>, CliError> {
         check_one_input(&[Some(from), self.base.as_deref()])?;
         if let Some(repository) = self.repository(storage, from)? {
@@ -74,7 +67,8 @@ impl OriginFlags {
     }
 }
 
-pub(super) fn read_whole(archive: &Archive<Input>) -> Result<(), CliError> {
+/// Reads every byte. Error: something is damaged.
+pub(crate) fn read_whole(archive: &Archive<Input>) -> Result<(), CliError> {
     archive.all_documents().try_for_each(|document| document.map(drop).map_err(refused))
 }
 

@@ -43,7 +43,7 @@ impl<'a> Repository<'a> {
         format!("phoenixmldb-cluster backup ls {}", quoted(&self.folder.display().to_string()))
     }
 
-    fn open(&self, name: Name) -> Result<Archive<Input>, CliError> {
+    pub(super) fn open(&self, name: Name) -> Result<Archive<Input>, CliError> {
         self.storage.open(&self.path(name)).map_err(|error| about(name, error))
     }
 
@@ -68,10 +68,11 @@ impl<'a> Repository<'a> {
     /// Error: a backup in the chain is missing. An earlier backup is suggested, but never used in its place.
     pub(super) fn chain(&self, name: Name) -> Result<Vec<Stored>, CliError> {
         self.catalog.chain(name).map_err(|orphan| {
-            let next = match self.catalog.restorable().range(..name.time_ms).next_back() {
-                Some((time_ms, _)) => {
-                    format!("the last complete backup before it: --at {}", time(Timestamp::from_ms(*time_ms).0))
-                }
+            let restorable = self.catalog.restorable();
+            let is_usable = |earlier: &Name| *earlier < name && restorable.contains_key(&earlier.time_ms);
+            let earlier = self.catalog.archives().map(|stored| stored.name).rfind(is_usable);
+            let next = match earlier.and_then(|earlier| self.record(earlier).ok().flatten()) {
+                Some(record) => format!("the last complete backup before it: --at {}", record.time),
                 None => self.list_command(),
             };
             CliError::new(Exit::Failed, format!("the base of {orphan} is missing from the repository")).next(next)

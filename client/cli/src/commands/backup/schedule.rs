@@ -31,17 +31,17 @@ fn milliseconds(time: Duration) -> u64 {
 
 /// Lists the repository. A directory is created, and relieved of what killed commands have left.
 fn open<'a>(storage: &'a Storage, folder: &'a Path) -> Result<Repository<'a>, CliError> {
-    if super::pipes::is_dash(folder) || storage.is_file(folder)? {
-        let why = format!("{} is not a directory or a prefix", folder.display());
+    let is_local = address(folder)?.is_none();
+    if super::pipes::is_dash(folder) || is_local && folder.is_file() {
+        let why = format!("{} is not a directory", folder.display());
         return Err(CliError::new(Exit::Failed, why).next("choose another location for --repository"));
     }
-    let is_local = address(folder)?.is_none();
     if is_local {
         let created = std::fs::DirBuilder::new().recursive(true).mode(0o700).create(folder);
         let located = |error: std::io::Error| std::io::Error::other(format!("{}: {error}", folder.display()));
         created.map_err(|error| CliError::io(&located(error)))?;
     }
-    let files = storage.list(folder)?.unwrap_or_default();
+    let files = storage.list(&folder.join(""))?.unwrap_or_default();
     for file in files.iter().filter(|file| file.name.strip_suffix(PARTIAL).is_some_and(Name::is_of_repository)) {
         // This fails for a backup that is still running.
         drop(is_local.then(|| NewFile::remove_abandoned(&folder.join(&file.name))));
@@ -75,6 +75,14 @@ struct Run<'a> {
     retention: &'a Retention,
     recipients: Recipients,
     snapshot: Snapshot,
+    needs_full: bool,
+}
+
+/// What retention has done.
+enum Expiry {
+    Deleted(usize),
+    /// Nothing, because the newest full backup has this damage.
+    Blocked(String),
 }
 
 pub(super) async fn run(
@@ -88,17 +96,25 @@ pub(super) async fn run(
     let recipients = recipients(&what.encrypt_to)?;
     let repository = open(storage, folder)?;
     let snapshot = Snapshot::choose(&client, what).await?;
-    let mut run = Run { out: global.out()?, repository, what, retention, recipients, snapshot };
-    let mut taken = Box::pin(run.take()).await?;
-    // The backup counts even if this fails.
-    let expired = run.expire(&taken.written);
-    taken.expired = Some(*expired.as_ref().unwrap_or(&0));
-    taken.failure = expired.err().map(|error| CliError {
-        exit: Exit::Partial,
-        why: format!("the backup is complete, but expired backups were not deleted: {}", error.why),
-        ..error
-    });
-    Ok(taken)
+    let needs_full = retention.full || what.stale;
+    let mut run = Run { out: global.out()?, repository, what, retention, recipients, snapshot, needs_full };
+    let taken = Box::pin(run.take()).await?;
+    let (taken, failure) = match run.expire(&taken.written) {
+        Ok(Expiry::Deleted(backups)) => return Ok(Taken { expired: Some(backups), ..taken }),
+        // The backup that was just taken depends on the damaged one.
+        Ok(Expiry::Blocked(damage)) => {
+            run.snapshot = Snapshot::choose(&client, what).await?;
+            run.needs_full = true;
+            let why = format!("{damage}; a new full backup was taken, and nothing was deleted");
+            let next = "check the storage; to find other damage, run backup verify with --all";
+            (Box::pin(run.take()).await?, CliError::new(Exit::Partial, why).next(next))
+        }
+        Err(error) => {
+            let why = format!("the backup is complete, but expired backups were not deleted: {}", error.why);
+            (taken, CliError { exit: Exit::Partial, why, ..error })
+        }
+    };
+    Ok(Taken { expired: Some(0), failure: Some(failure), ..taken })
 }
 
 impl Run<'_> {
@@ -107,14 +123,7 @@ impl Run<'_> {
         selection.sort();
         selection.dedup();
         let cluster = known(&self.snapshot.client, self.what.stale).await?;
-        let mut newest = None;
-        for (age, stored) in self.repository.catalog.archives().rev().enumerate() {
-            if let Some(record) = self.repository.record(stored.name)? {
-                check_owner(&record, &cluster, &selection)?;
-                newest = (age == 0).then_some((stored.name, record));
-                break;
-            }
-        }
+        let newest = self.check_repository(&cluster, &selection)?;
         let base = self.base(newest.as_ref()).await?;
         let base = base.inspect_err(|why| self.out.note(&format!("taking a full backup: {why}"))).ok();
         let extended = newest.filter(|_| base.is_some());
@@ -144,10 +153,44 @@ impl Run<'_> {
         Ok(Taken { path, written, expired: None, failure: None })
     }
 
+    /// Returns the newest backup if its record is readable. Error: the new backup does not belong in this repository.
+    fn check_repository(
+        &self,
+        cluster: &ClusterSnapshot,
+        selection: &[String],
+    ) -> Result<Option<(Name, Record)>, CliError> {
+        let refusal = |why: &str, next: &str| Err(CliError::new(Exit::Refused, why).next(next));
+        let Some(newest) = self.repository.catalog.archives().next_back().map(|stored| stored.name) else {
+            return Ok(None);
+        };
+        if newest.is_encrypted && self.recipients.keys().is_empty() && !self.retention.full {
+            let next = "add --encrypt-to KEY; to stop encrypting, take one backup with --full";
+            return refusal("the backups in this repository are encrypted, and this one would not be", next);
+        }
+        for Stored { name, .. } in self.repository.catalog.archives().rev() {
+            if let Some(record) = self.repository.record(*name)? {
+                check_owner(&record, cluster, selection)?;
+                return Ok((*name == newest).then_some((newest, record)));
+            }
+        }
+        // Somebody has copied the archives without their records.
+        let Ok(archive) = self.repository.open(newest) else {
+            let why = "the repository has no records, and its last backup cannot be opened to see whose it is";
+            return refusal(why, "pass its key with --identity FILE, or choose a new location for --repository");
+        };
+        let record = Record { selection: selection.to_vec(), ..Record::of(archive.manifest(), archive.sha256()) };
+        check_owner(&record, cluster, selection).map(|()| None)
+    }
+
     /// What the backup builds on. The inner error says why it has to be a full one.
     async fn base(&self, newest: Option<&(Name, Record)>) -> Result<Result<Base, String>, CliError> {
-        if self.retention.full || self.what.stale {
-            return Ok(Err("it was requested".to_owned()));
+        if self.needs_full {
+            return Ok(Err(if self.retention.full || self.what.stale {
+                "it was requested"
+            } else {
+                "the last one is damaged"
+            }
+            .to_owned()));
         }
         let full_every_ms = milliseconds(self.retention.full_every.unwrap_or(FULL_EVERY_DEFAULT));
         let policy = Policy { full_every_ms, recipients: self.recipients.keys() };
@@ -170,24 +213,24 @@ impl Run<'_> {
         Ok(Ok(Base { record: record.clone(), method }))
     }
 
-    /// Returns how many backups were deleted. Error: the newest full backup, which would outlive them, is damaged.
-    fn expire(&self, written: &Written) -> Result<usize, CliError> {
-        let Some(keep) = self.retention.keep else { return Ok(0) };
+    /// Deletes expired backups, after reading back the newest full one, which outlives them.
+    fn expire(&self, written: &Written) -> Result<Expiry, CliError> {
+        let Some(keep) = self.retention.keep else { return Ok(Expiry::Deleted(0)) };
         let now_ms = Timestamp(self.snapshot.at).ms();
         let files = self.repository.catalog.expired(now_ms.saturating_sub(milliseconds(keep)));
         let backups = files.iter().filter(|file| Name::parse(file).is_some()).count();
         if backups > 0 {
             if written.manifest.documents() == 0 || unfinished_restores(&written.cluster).is_some() {
                 self.out.note("expired backups are kept while the cluster is empty or a restore is unfinished");
-                return Ok(0);
+                return Ok(Expiry::Deleted(0));
             }
             let is_full = |stored: &&Stored| stored.name.base_ms.is_none();
             let full = self.repository.catalog.archives().rfind(is_full);
             if let Some(damage) = full.map(|full| self.repository.damage(full.name)).transpose()?.flatten() {
-                return Err(CliError::new(Exit::Partial, damage).next("run the command again with --full"));
+                return Ok(Expiry::Blocked(damage));
             }
         }
         self.repository.storage.remove(self.repository.folder, &files)?;
-        Ok(backups)
+        Ok(Expiry::Deleted(backups))
     }
 }

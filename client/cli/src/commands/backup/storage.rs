@@ -46,10 +46,12 @@ pub(super) fn address(path: &Path) -> Result<Option<Address>, CliError> {
 pub(crate) fn shown(path: &Path) -> String {
     let text = path.display().to_string();
     let Some((scheme, rest)) = text.split_once("://") else { return text };
+    // The query of a presigned URL is a credential too.
+    let rest = if Address::is_meant(&text) { rest } else { rest.split('?').next().unwrap_or(rest) };
     let has_login = rest.split('/').next().is_some_and(|server| server.contains([':', '@']));
     match rest.rsplit_once('@').filter(|_| has_login) {
         Some((_, place)) => format!("{scheme}://{place}"),
-        None => text,
+        None => format!("{scheme}://{rest}"),
     }
 }
 
@@ -92,10 +94,15 @@ impl Storage {
     /// The files of a directory, or the objects below a prefix. `None`: the path is neither.
     pub(super) fn list(&self, path: &Path) -> Result<Option<Vec<Object>>, CliError> {
         if let Some((bucket, address)) = self.remote(path)? {
-            if self.is_file(path)? {
-                return Ok(None);
-            }
-            let objects = bucket.list(&address.key)?;
+            let objects = match self.is_file(path) {
+                Ok(true) => return Ok(None),
+                Ok(false) => bucket.list(&address.key)?,
+                // A policy for `prefix/*` does not cover the key `prefix`.
+                Err(denied) if denied.why.contains("AccessDenied") => {
+                    bucket.list(&address.key).ok().filter(|objects| !objects.is_empty()).ok_or(denied)?
+                }
+                Err(error) => return Err(error),
+            };
             return Ok(Some(objects).filter(|objects| address.is_prefix || !objects.is_empty()));
         }
         if is_dash(path) || !path.is_dir() {
@@ -227,7 +234,7 @@ mod tests {
     fn credentials_in_a_url_are_never_shown() {
         for (given, expected) in [
             ("s3://id:se/cr@et@bucket/x.tar", "s3://bucket/x.tar"),
-            ("https://id@host/x", "https://host/x"),
+            ("https://id@host/x?X-Amz-Signature=1", "https://host/x"),
             ("s3://bucket/me@example.tar", "s3://bucket/me@example.tar"),
             ("a@b.tar", "a@b.tar"),
         ] {

@@ -105,7 +105,8 @@ pub(super) async fn write(
 ) -> Result<Written, CliError> {
     let Inputs { what, base, recipients, existing } = inputs;
     let Snapshot { ref client, mut at, is_fixed } = *snapshot;
-    let scratch_folder = destination.scratch_folder();
+    // Temporary files are not encrypted, so they stay off a volume that is not trusted with plain text.
+    let scratch_folder = if recipients.keys().is_empty() { destination.scratch_folder() } else { std::env::temp_dir() };
     let output = recipients.wrap(Measured::new(destination)).map_err(refused)?;
     let mut writer = Writer::new(output, Timestamp(at).ms() / 1_000).with_scratch_folder(&scratch_folder);
     if let Some(secrets) = what.sealed_secrets.clone() {

@@ -91,7 +91,7 @@ impl Command for Restore {
         } else if manifest.secrets.is_some() && self.container.is_none() {
             out.note("the backup also contains users, roles and API keys; add --with-secrets to restore them");
         }
-        targets::find(client, &archive, &mut targets, self.container.is_none(), &self.from).await?;
+        targets::find(client, &archive, &mut targets, self.container.is_none()).await?;
         let documents = targets.iter().map(|target| manifest.containers[target.place].documents).sum();
         let mut progress = Progress::new(&out, "checked", documents);
         let checked = check::run(client, &archive, &mut targets, &mut progress);

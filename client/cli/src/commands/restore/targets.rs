@@ -3,14 +3,12 @@
 use crate::commands::backup::containers::{confirmed, described};
 use crate::error::CliError;
 use crate::exit::Exit;
-use crate::output::quoted;
 use phoenixmldb_backup::{Archive, Container, Manifest};
 use phoenixmldb_client::Client;
 use phoenixmldb_client::admin_v1::ContainerView;
 use phoenixmldb_client::v1::ContainerOptions;
 use phoenixmldb_types::ContainerName;
 use std::io::{Read, Seek};
-use std::path::Path;
 
 /// A container to restore.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -86,7 +84,6 @@ pub(super) async fn find<R: Read + Seek>(
     archive: &Archive<R>,
     targets: &mut [Target],
     has_to_be_empty: bool,
-    file: &Path,
 ) -> Result<(), CliError> {
     let cluster = confirmed(client).await?;
     let is_target = |known: &&ContainerView| targets.iter().any(|target| target.name.as_str() == known.name);
@@ -94,9 +91,7 @@ pub(super) async fn find<R: Read + Seek>(
     if let (true, Some(other)) = (has_to_be_empty, others.first()) {
         let more = if others.len() > 1 { format!(" and {} more", others.len() - 1) } else { String::new() };
         let why = format!("the cluster is not empty: it has container {}{more}", other.name);
-        let from = quoted(&file.display().to_string());
-        let next =
-            format!("restore one container at a time: phoenixmldb-cluster restore --from {from} --container NAME");
+        let next = "restore one container at a time: add --container NAME to the command";
         return Err(CliError::new(Exit::Failed, why).next(next));
     }
     for found in described(client, &known).await? {

@@ -9,7 +9,7 @@ mod in_place;
 mod refill;
 mod stage;
 
-use super::backup::origin::OriginFlags;
+use super::backup::origin::{OriginFlags, read_whole};
 use super::backup::storage::shown;
 use super::data_loss::{LostShard, accept};
 use super::rebuild_node::wait_for_rebuild;
@@ -68,8 +68,7 @@ impl Command for RestoreNode {
 
     async fn run(self, global: Global) -> Result<Exit, CliError> {
         let (out, client, node) = (global.out()?, global.client()?, self.node.as_str());
-        // Before anything changes: a node that is given up cannot be taken back.
-        let archive = self.origin.open_whole(&global, &self.from)?;
+        let archive = self.origin.open(&global, &self.from)?;
         let cluster = snapshot(&client).await?;
         let source = &archive.manifest().source;
         if source.incarnation != cluster.incarnation {
@@ -77,6 +76,8 @@ impl Command for RestoreNode {
             let next = format!("phoenixmldb-cluster rebuild-node {node} needs no backup");
             return Err(CliError::new(Exit::Failed, why).next(next));
         }
+        // Before anything changes: a node that is given up cannot be taken back.
+        read_whole(&archive)?;
         let mut emptied = accept(&out, &client, &self.accept_data_loss).await?;
         emptied.extend(self.refill.iter().map(|shard| shard.0));
         emptied.sort_unstable();
