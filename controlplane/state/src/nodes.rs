@@ -8,6 +8,9 @@ use crate::refusal::Refusal;
 use phoenixmldb_types::limits::IDENTIFIER_BYTES_MAX;
 use phoenixmldb_types::{MapNode, NodeName};
 
+/// The first generation in which a member that registers again keeps its vote as it is.
+const KEPT_VOTES_GENERATION: u32 = 12;
+
 /// Checks the description that a node registers with.
 fn check_node(node: &MapNode, version: &str) -> Result<(), Refusal> {
     let refuse = |rule| Err(Refusal::BadNode { name: node.name.to_string(), rule });
@@ -103,6 +106,10 @@ pub(crate) fn register(
     let text = match state.nodes.get(&node.name) {
         Some(known) => {
             record = NodeRecord { node: record.node, version: record.version, ..known.clone() };
+            // The vote in the command may predate a change of the voters. Earlier releases apply it all the same.
+            if state.cluster_generation() >= KEPT_VOTES_GENERATION {
+                record.node.controller = known.node.controller;
+            }
             if *known == record {
                 return Ok(Outcome::Done);
             }

@@ -34,6 +34,9 @@ const RECOVERY_MS_MAX: u64 = 30_000;
 /// Longest time until all replicas and votes have moved, in simulated milliseconds: a rebuild, and then a rebalance.
 const SETTLING_MS_MAX: u64 = 90_000;
 
+/// Most events about nodes and shards in the report of a cluster that does not settle, in events: its last operations.
+const EVENTS_SHOWN_MAX: usize = 40;
+
 /// How many clients of each kind there are.
 const WRITERS: u64 = 3;
 const COUNTING: u64 = 2;
@@ -246,9 +249,14 @@ async fn run_under_faults(clients: &Arc<Clients>, faults: u64) -> u64 {
         Err(_) => {
             let view = clients.world.operator.snapshot(Duration::from_secs(1)).await;
             let operations = view.map(|view| view.operations).unwrap_or_default();
-            clients
-                .history
-                .violation("members", format!("replicas still move after {SETTLING_MS_MAX} ms: {operations:?}"));
+            let state = clients.world.control_state();
+            let events = state.iter().flat_map(|state| state.events.iter().rev());
+            let events = events.filter(|event| event.subject != "control").take(EVENTS_SHOWN_MAX);
+            let events: Vec<String> = events.map(|event| format!("{} {}", event.subject, event.text)).collect();
+            let work = state.as_ref().map(|state| (&state.moves, &state.balancing, &state.splitting.request));
+            let what =
+                format!("not settled after {SETTLING_MS_MAX} ms: {operations:?}, {work:?}; newest events: {events:?}");
+            clients.history.violation("members", what);
         }
     }
     clients.stop.store(true, Ordering::Relaxed);

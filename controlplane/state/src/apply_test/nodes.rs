@@ -183,3 +183,19 @@ fn an_outage_of_a_node_is_two_events() {
         Refusal::NodeNotFound { name: "node7".into(), known: vec![] }
     );
 }
+
+#[test]
+fn a_late_registration_does_not_undo_a_change_of_the_voters() {
+    for (generation, votes_again) in [(11, true), (12, false)] {
+        let mut state = formed();
+        state.generation = generation;
+        state.index_generation = generation;
+        let voter = |text, raft_id| register_node(MapNode { controller: true, ..node(text, raft_id) });
+        apply(&mut state, &voter("node8", 8));
+        apply(&mut state, &voter("node9", 9));
+        let removed = vec![name("node9")];
+        apply(&mut state, &Command::SetControllers { added: Vec::new(), removed, reason: String::new(), now_ms: 5 });
+        apply(&mut state, &voter("node9", 9));
+        assert_eq!(state.nodes[&name("node9")].node.controller, votes_again, "generation {generation}");
+    }
+}
