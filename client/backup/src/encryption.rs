@@ -147,7 +147,7 @@ impl Identities {
         Read::take(&mut input, MAGIC.len() as u64).read_to_end(&mut head)?;
         input.rewind()?;
         if head == ARMOR {
-            return Err(BackupError::Compressed("the file is in the armored form of age; decrypt it first with age"));
+            return Err(BackupError::Armored);
         }
         if head != MAGIC {
             return Ok(input);

@@ -28,6 +28,8 @@ pub enum BackupError {
     Foreign { entry: String, why: String },
     #[error("the backup is encrypted")]
     Encrypted,
+    #[error("the file is in the armored form of age")]
+    Armored,
     #[error("the backup is encrypted to another key")]
     WrongKey,
     #[error("{0}")]
@@ -55,6 +57,7 @@ impl BackupError {
             Self::Damaged { .. } => "copy the file again from its source, or use another backup",
             Self::Base { .. } => "specify the base backup with --base FILE, or name the repository instead of the file",
             Self::Encrypted => "specify the file with its secret key: --identity FILE",
+            Self::Armored => "decrypt it first: age --decrypt",
             Self::WrongKey => "pass the identity file whose public key was given to --encrypt-to",
             Self::PublicKey(_) => {
                 "pass a key that begins with age1; to create one: phoenixmldb-cluster backup keygen FILE"

@@ -138,9 +138,15 @@ impl Observations<'_> {
             None => return None,
         };
         let is_only_replica = |replicas: &[Replica]| matches!(replicas, [only] if only.node == *name);
+        let is_retrying = self.heartbeats.get(name).is_some_and(|last| !last.repair_obstacle.is_empty());
         let next = if self.state.shards.shards.iter().any(|shard| is_only_replica(&shard.replicas)) {
             "check its disk; rebuild-node needs other replicas, so restore a backup: phoenixmldb-cluster restore --help"
                 .to_owned()
+        } else if is_retrying {
+            format!(
+                "the node keeps retrying; if this persists while the other nodes are healthy, stop it, check its disk, \
+                 start it with an empty data directory, and run: phoenixmldb-cluster rebuild-node {name}"
+            )
         } else {
             format!(
                 "stop it, check its disk, start it with an empty data directory, and run: phoenixmldb-cluster \

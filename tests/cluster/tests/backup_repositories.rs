@@ -60,6 +60,12 @@ async fn a_repository_restores_any_of_its_times_and_expires_old_chains() {
     let whole = json(&cli(&client.nodes(), &["backup", "--to", &path("whole.tar"), "--json"]));
     assert_eq!((&taken[2].0["documents"], &taken[2].0["bytes"]), (&whole["documents"], &whole["bytes"]));
 
+    // An export as of the first backup has the order that was deleted afterwards.
+    let first = taken[0].0["timestamp"].as_str().unwrap();
+    assert_eq!(
+        json(&cli(&client.nodes(), &["export", "orders", &path("then"), "--at", first, "--json"]))["documents"],
+        30
+    );
     for (backup, expected) in &taken {
         ok(&restore(&["--identity", &key, "--at", backup["time"].as_str().unwrap()])).clear();
         assert!(contents(&new_client, None).await == *expected, "{backup}");

@@ -119,6 +119,13 @@ async fn what_is_left_of_a_lost_majority_goes_into_a_new_cluster() {
     assert!(error.contains("next: ") && error.contains("--stale"), "{error}");
     let said = ok(&cli(&at, &["backup", "--to", &file, "--stale"]));
     assert!(said.starts_with("60 documents in 1 container backed up"), "{said}");
+    old.nodes[1].stop().unwrap();
+    old.nodes[1].start().unwrap();
+    let again = format!("{file}.again");
+    until("a survivor that has restarted gives the same backup", || async {
+        cli(&at, &["backup", "--to", &again, "--stale", "--overwrite"]).stdout.starts_with(b"60 documents")
+    })
+    .await;
 
     let mut new = LocalCluster::split(&new, 1, 1, LONG_TIMEOUTS).unwrap();
     let client = formed(&mut new).await;

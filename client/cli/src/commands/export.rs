@@ -11,6 +11,8 @@ use crate::files::folder::Folder;
 use crate::files::listing::Refusal;
 use crate::files::settings::Settings;
 use crate::global::Global;
+use crate::time_of_day::check_clocks;
+use crate::values::moment;
 use phoenixmldb_client::documents::{ListOptions, ReadOptions};
 use phoenixmldb_client::v1::{Consistency, ContainerInfo, DocumentInfo, GetDocumentResponse, ReadInfo};
 use phoenixmldb_client::{Client, ClientError, Code};
@@ -40,6 +42,9 @@ pub(crate) struct Export {
     /// Read consistency; exits with status 9 if auto falls back to stale data
     #[arg(long, value_enum, default_value = "auto")]
     consistency: Reads,
+    /// Export as of a version, or a time such as 2026-01-31T12:00:00Z, within 20 minutes or the retained history
+    #[arg(long, value_name = "TIME", value_parser = moment)]
+    at: Option<u64>,
 }
 
 impl Command for Export {
@@ -51,13 +56,19 @@ impl Command for Export {
         let (out, client) = (global.out()?, global.client()?);
         let begun = Instant::now();
         let client = patient(&client).await?;
+        check_clocks(&client, self.at).await?;
         let settings = settings(&client, &self.container).await?;
         let folder = Folder::open(&self.folder).map_err(|error| CliError::io(&error))?;
         let own = Some(&settings).filter(|settings| !settings.is_default());
         folder.write_settings(own).map_err(|error| CliError::io(&error))?;
         let consistency = self.consistency.into();
-        let options =
-            ListOptions { prefix: self.prefix, consistency, page_size: PAGE_ENTRIES, ..ListOptions::default() };
+        let options = ListOptions {
+            prefix: self.prefix,
+            consistency,
+            page_size: PAGE_ENTRIES,
+            at_timestamp: self.at,
+            ..ListOptions::default()
+        };
         let (fetched, to_write) = mpsc::channel(1);
         let writer = tokio::task::spawn_blocking(move || write_all(folder, to_write));
         let read = fetch_all(&client, &self.container, options, fetched).await;

@@ -24,7 +24,17 @@ pub(crate) async fn confirmed(client: &Client) -> Result<ClusterSnapshot, CliErr
 
 /// As [`confirmed`]; or what the nodes that are left know, for a backup of a cluster that has lost its majority.
 pub(crate) async fn known(client: &Client, is_stale: bool) -> Result<ClusterSnapshot, CliError> {
-    if is_stale { snapshot(client).await } else { confirmed(client).await }
+    if !is_stale {
+        return confirmed(client).await;
+    }
+    let mut cluster = snapshot(client).await?;
+    // A node that has restarted without a quorum has no control state to show, but still has its cluster map.
+    for ContainerInfo { name, id, .. } in client.list_containers(false).await? {
+        if !cluster.containers.iter().any(|known| known.id == id) {
+            cluster.containers.push(ContainerView { name, id, ..ContainerView::default() });
+        }
+    }
+    Ok(cluster)
 }
 
 /// The containers with their options. A node may hear of a new container a moment later than the controllers.

@@ -169,7 +169,8 @@ Examples:
     /// Create a key for encrypted backups, and print its public key
     #[command(after_help = "\
 Examples:
-  phoenixmldb-cluster backup keygen backup.key")]
+  phoenixmldb-cluster backup keygen backup.key
+  phoenixmldb-cluster backup keygen backup.key --json")]
     Keygen {
         /// New file for the secret key
         file: PathBuf,

@@ -37,7 +37,7 @@ impl<'a> Existing<'a> {
         };
         match opened.map_err(|error| unchecked(&error.why, KEEP_IT))? {
             Ok(archive) => Ok(Some(Self { path, manifest: archive.manifest().clone() })),
-            Err(error @ (BackupError::Io(_) | BackupError::Newer { .. })) => {
+            Err(error @ (BackupError::Io(_) | BackupError::Newer { .. } | BackupError::Armored)) => {
                 Err(unchecked(&error.to_string(), KEEP_IT))
             }
             Err(error @ (BackupError::Encrypted | BackupError::WrongKey)) => {

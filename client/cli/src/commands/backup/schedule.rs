@@ -145,10 +145,13 @@ impl Run<'_> {
             ..Record::of(&written.manifest, &written.manifest.sha256())
         };
         // The record comes first, because it means nothing without its archive.
-        let mut record_file = storage.create(&self.repository.folder.join(name.record_file()), false)?;
-        record_file.write_all(&record.to_bytes()).map_err(|error| CliError::io(&error))?;
-        record_file.publish(storage)?;
-        destination.publish(storage)?;
+        let publish = || {
+            let mut record_file = storage.create(&self.repository.folder.join(name.record_file()), false)?;
+            record_file.write_all(&record.to_bytes()).map_err(|error| CliError::io(&error))?;
+            record_file.publish(storage)?;
+            destination.publish(storage)
+        };
+        publish().map_err(|error| CliError { why: format!("the backup was not stored: {}", error.why), ..error })?;
         self.repository.catalog.add(&name.to_string(), written.file_bytes);
         Ok(Taken { path, written, expired: None, failure: None })
     }
