@@ -74,7 +74,7 @@ pub(super) struct Chosen {
     pub(super) restoring: Vec<String>,
 }
 
-/// The containers to back up at a timestamp. Error: one that was asked for does not exist.
+/// Returns the containers to back up at a timestamp. Fails if a requested one does not exist or is being restored.
 pub(super) async fn chosen(
     client: &Client,
     cluster: &ClusterSnapshot,

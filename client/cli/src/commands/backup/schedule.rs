@@ -75,7 +75,8 @@ struct Run<'a> {
     retention: &'a Retention,
     recipients: Recipients,
     snapshot: Snapshot,
-    needs_full: bool,
+    /// Why the backup has to be a full one, whatever the repository holds.
+    full_reason: Option<&'static str>,
 }
 
 /// What retention has done.
@@ -96,15 +97,15 @@ pub(super) async fn run(
     let recipients = recipients(&what.encrypt_to)?;
     let repository = open(storage, folder)?;
     let snapshot = Snapshot::choose(&client, what).await?;
-    let needs_full = retention.full || what.stale;
-    let mut run = Run { out: global.out()?, repository, what, retention, recipients, snapshot, needs_full };
+    let full_reason = (retention.full || what.stale).then_some("it was requested");
+    let mut run = Run { out: global.out()?, repository, what, retention, recipients, snapshot, full_reason };
     let taken = Box::pin(run.take()).await?;
     let (taken, failure) = match run.expire(&taken.written) {
         Ok(Expiry::Deleted(backups)) => return Ok(Taken { expired: Some(backups), ..taken }),
         // The backup that was just taken depends on the damaged one.
         Ok(Expiry::Blocked(damage)) => {
             run.snapshot = Snapshot::choose(&client, what).await?;
-            run.needs_full = true;
+            run.full_reason.get_or_insert("the last one is damaged");
             let why = format!("{damage}; a new full backup was taken, and nothing was deleted");
             let next = "check the storage; to find other damage, run backup verify with --all";
             (Box::pin(run.take()).await?, CliError::new(Exit::Partial, why).next(next))
@@ -187,13 +188,8 @@ impl Run<'_> {
 
     /// What the backup builds on. The inner error says why it has to be a full one.
     async fn base(&self, newest: Option<&(Name, Record)>) -> Result<Result<Base, String>, CliError> {
-        if self.needs_full {
-            return Ok(Err(if self.retention.full || self.what.stale {
-                "it was requested"
-            } else {
-                "the last one is damaged"
-            }
-            .to_owned()));
+        if let Some(reason) = self.full_reason {
+            return Ok(Err(reason.to_owned()));
         }
         let full_every_ms = milliseconds(self.retention.full_every.unwrap_or(FULL_EVERY_DEFAULT));
         let policy = Policy { full_every_ms, recipients: self.recipients.keys() };

@@ -40,7 +40,7 @@ pub(super) struct Snapshot {
     /// Retries until the timeout.
     pub(super) client: Client,
     pub(super) at: u64,
-    /// The moment was asked for. Otherwise a backup that takes long may go on at a later one.
+    /// Set by `--at` and `--stale`. Otherwise, a long backup may move to a later snapshot.
     is_fixed: bool,
 }
 
