@@ -25,7 +25,8 @@ const DOCUMENTED: &[&str] = &["client", "proto", "types", "xdm", "xquery"];
 
 /// Which of our crates each crate may import.
 const IMPORTS: &[(&str, &[&str])] = &[
-    ("types", &[]),
+    ("macros", &[]),
+    ("types", &["macros"]),
     ("usage", &["types"]),
     ("tls", &["types"]),
     ("proto", &["types"]),
@@ -205,23 +206,15 @@ fn every_workspace_dependency_is_used() {
     }
 }
 
-/// Only builds that ask for them have planted bugs.
+/// Development builds contain the planted bugs, so no server may have a way to enable one.
 #[test]
-fn no_build_has_planted_bugs_unless_it_asks_for_them() {
-    let metadata = cargo_metadata::MetadataCommand::new().current_dir(root()).no_deps().exec().unwrap();
-    let asks = |switches: &[String]| switches.iter().any(|switch| switch.rsplit('/').next() == Some("planted"));
-    let mut asking = BTreeSet::new();
-    for package in &metadata.packages {
-        for dependency in &package.dependencies {
-            assert!(!asks(&dependency.features), "{} switches planted bugs on in {}", package.name, dependency.name);
-        }
-        for (feature, switches) in &package.features {
-            if asks(switches) {
-                asking.insert(format!("{}/{feature}", package.name));
-            }
-        }
-    }
-    assert_eq!(asking, BTreeSet::from(["phoenixmldb-sim/planted".to_owned()]));
+fn only_the_simulation_plants_bugs() {
+    let plants = |path: &&PathBuf| {
+        let text = fs::read_to_string(path).unwrap();
+        text.contains("planted::") && text.split(|c: char| !c.is_alphanumeric() && c != '_').any(|word| word == "plant")
+    };
+    let planting: Vec<String> = files(".rs").iter().filter(plants).map(|path| name(path)).collect();
+    assert_eq!(planting, ["tests/sim/src/mutations.rs", "tests/tidy.rs"]);
 }
 
 /// Every third-party package in the build of `selection`, with its features.

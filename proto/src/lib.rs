@@ -19,6 +19,7 @@
 //! | [`rules`], [`violations`] | the rules of a container and schema violations, as JSON and in errors |
 //! | `byte_range` | which bytes of a binary document a request means |
 //! | `json` | 64-bit timestamps in JSON |
+//! | `unary` | the code that all unary calls share |
 
 /// `phoenixmldb.v1`: the interface for applications.
 #[allow(missing_docs, clippy::all)]
@@ -69,6 +70,7 @@ pub mod rules;
 pub mod states;
 pub mod status;
 pub mod transform;
+mod unary;
 pub mod violations;
 
 pub use status::{ErrorClass, PublicError};

@@ -23,7 +23,6 @@ use crate::peer_connection::connect;
 use crate::round_trips::RoundTrips;
 use crate::snapshot::{SnapshotReader, SpoolError};
 use crate::transport::{Kind, Lane, Transport, TransportError, UNKNOWN_KIND};
-use async_trait::async_trait;
 use bytes::Bytes;
 use futures::stream::FuturesUnordered;
 use futures::{Stream, StreamExt};
@@ -261,7 +260,7 @@ impl Pump {
     }
 }
 
-#[async_trait]
+#[phoenixmldb_types::boxed]
 impl Transport for GrpcTransport {
     async fn call(
         &self,
@@ -406,7 +405,7 @@ async fn next_part(parts: &mut Streaming<SnapshotPart>) -> Result<Part, Status> 
     part.and_then(|part| part.part).ok_or_else(|| Status::data_loss("the snapshot transfer was interrupted"))
 }
 
-#[tonic::async_trait]
+#[phoenixmldb_types::boxed]
 impl RaftService for RaftRpc {
     type ExchangeStream = Pin<Box<dyn Stream<Item = Result<FrameBatch, Status>> + Send>>;
 

@@ -2,7 +2,6 @@
 
 #![allow(clippy::unwrap_used)] // a step that fails is a failed test
 
-use async_trait::async_trait;
 use futures::{StreamExt, TryStreamExt};
 use phoenixmldb_coordinator::limits::{FETCHED_BYTES_MAX, QUERIES_MAX};
 use phoenixmldb_coordinator::{
@@ -56,7 +55,7 @@ fn gone<T>() -> Result<T, TransportError> {
 
 struct Shards(Arc<Script>);
 
-#[async_trait]
+#[phoenixmldb_types::boxed]
 impl ShardTransport for Shards {
     fn lost_contact(&self, _: ShardId) -> Option<phoenixmldb_protocol::transport::LostContact> {
         None
@@ -294,7 +293,7 @@ impl ShardTransport for Shards {
 
 struct NoControl;
 
-#[async_trait]
+#[phoenixmldb_types::boxed]
 impl ControlPlane for NoControl {
     async fn create_container(
         &self,

@@ -146,7 +146,7 @@ impl OracleSearch {
     }
 }
 
-#[async_trait]
+#[phoenixmldb_types::boxed]
 impl ClockSource for OracleSearch {
     fn wait_limit(&self) -> Duration {
         let is_cut_off = self.replicas.is_cut_off(GroupId::CLOCK);

@@ -3,7 +3,6 @@
 
 #![allow(clippy::unwrap_used)] // a step that fails is a failed test
 
-use async_trait::async_trait;
 use phoenixmldb_node::replicas::{Replicas, ReplicasConfig};
 use phoenixmldb_node::timestamps::{ClockSource, Timestamps};
 use phoenixmldb_raft::{Addresses, Groups, GroupsConfig, MemoryLog, Peer, Tuning, rpc};
@@ -78,7 +77,7 @@ impl Snapshot for View<'_> {
 #[derive(Default)]
 struct Counter(AtomicU64);
 
-#[async_trait]
+#[phoenixmldb_types::boxed]
 impl ClockSource for Counter {
     async fn grant(&self, count: u32) -> Result<Timestamp, String> {
         Ok(Timestamp(1_000 + self.0.fetch_add(u64::from(count), Ordering::SeqCst)))

@@ -18,10 +18,7 @@ pub(crate) fn locate() -> Option<PathBuf> {
     }
     let archive = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../../shared/suites/xsd.tar.xz");
     let Ok(about) = archive.metadata() else {
-        loud(
-            "SKIPPED: there is no XML Schema test suite, so that the conformance of validation is NOT tested.\n\
-             SKIPPED: set PHOENIXMLDB_XSD_SUITE to the folder of its suite.xml.",
-        );
+        loud("SKIPPED the W3C XML Schema suite: set PHOENIXMLDB_XSD_SUITE to the folder of its suite.xml.");
         return None;
     };
     let home = Path::new(env!("CARGO_TARGET_TMPDIR"));

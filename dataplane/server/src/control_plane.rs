@@ -16,7 +16,7 @@ fn refused(error: PublicError) -> CoordinatorError {
     CoordinatorError::Control { code: error.code, message: error.message, help: error.help }
 }
 
-#[async_trait::async_trait]
+#[phoenixmldb_types::boxed]
 impl ControlPlane for Control {
     async fn create_container(
         &self,
@@ -81,7 +81,7 @@ impl ControlPlane for Control {
     }
 }
 
-#[async_trait::async_trait]
+#[phoenixmldb_types::boxed]
 impl ComparisonLog for Control {
     async fn record(&self, shard: ShardId, difference: String) -> Result<(), String> {
         self.0

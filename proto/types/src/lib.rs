@@ -50,15 +50,8 @@ pub mod units;
 pub mod user_reset;
 pub mod xquery_module;
 
-/// Makes an `async fn` return a boxed future. Put it on functions that another crate awaits.
-///
-/// rustc generates the code of an unboxed future in every crate that awaits it, together with everything that it awaits
-/// in turn. A boxed future is compiled once, where it is defined, and costs one allocation per call.
-///
-/// The body becomes an `async move` block. Arguments, and fields of arguments, that it does not mention are dropped
-/// before it runs, so do not use this on a function that takes ownership of a guard only to hold it.
 #[doc(hidden)]
-pub use async_recursion::async_recursion as boxed;
+pub use phoenixmldb_macros::boxed;
 
 pub use access::Access;
 pub use cluster_map::{ClusterMap, ContainerOptions, MapContainer, MapNode, Settings, UnfinishedRestore};

@@ -1,14 +1,11 @@
 //! Planted bugs: known bugs that the simulation can put back into the code, to prove that it finds them.
 //! `./check --mutations` does this with each of them.
 //!
-//! With the feature `planted`, a test calls `plant(bug)`, and [`on`] is true on that thread wherever the code asks for
-//! the bug. In every other build, [`on`] is always false and the compiler removes the bugs. Only `tests/sim` uses the
-//! feature, which `tests/tidy.rs` checks, and release builds refuse it.
+//! The simulation calls `plant(bug)`, and [`on`] is then true on that thread wherever the code asks for the bug. Only
+//! `tests/sim` calls it, which `tests/tidy.rs` checks. Without debug assertions, [`on`] is always false and the compiler
+//! removes the bugs.
 //!
 //! A bug belongs here if a database like this one has had it, or if a rule of the design exists to prevent it.
-
-#[cfg(all(feature = "planted", not(debug_assertions)))]
-compile_error!("the feature `planted` puts known bugs back for tests/sim: build without --release");
 
 macro_rules! bugs {
     ($($(#[doc = $doc:literal])+ $bug:ident = $name:literal,)+) => {
@@ -196,38 +193,29 @@ impl Bug {
     }
 }
 
-#[cfg(feature = "planted")]
 thread_local! {
     static PLANTED: std::cell::Cell<Option<Bug>> = const { std::cell::Cell::new(None) };
 }
 
 /// Plants a bug on this thread, instead of the one before. `None` plants none.
-#[cfg(feature = "planted")]
+///
+/// # Panics
+///
+/// If a bug is planted in a build without debug assertions, which does not contain it.
 pub fn plant(bug: Option<Bug>) {
     PLANTED.set(bug);
+    assert!(bug.is_none_or(on), "this build has no planted bugs; build without --release");
 }
 
 /// True when the bug is planted on this thread.
-#[cfg(feature = "planted")]
 #[must_use]
+#[inline]
 pub fn on(bug: Bug) -> bool {
-    PLANTED.get() == Some(bug)
-}
-
-/// True when the bug is planted on this thread, which never happens in this build.
-#[cfg(not(feature = "planted"))]
-#[must_use]
-#[inline(always)]
-pub const fn on(_: Bug) -> bool {
-    false
+    cfg!(debug_assertions) && PLANTED.get() == Some(bug)
 }
 
 /// Returns a function that plants the bug of this thread on the thread that calls it.
 pub fn inherit() -> impl Fn() + Send + Sync {
-    #[cfg(feature = "planted")]
     let bug = PLANTED.get();
-    move || {
-        #[cfg(feature = "planted")]
-        plant(bug);
-    }
+    move || plant(bug)
 }

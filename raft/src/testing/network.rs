@@ -6,7 +6,6 @@ use crate::limits::SNAPSHOT_IDLE_MS_MAX;
 use crate::peer::Peer;
 use crate::snapshot::SnapshotReader;
 use crate::transport::{Kind, Lane, Transport, TransportError};
-use async_trait::async_trait;
 use bytes::Bytes;
 use parking_lot::Mutex;
 use phoenixmldb_types::GroupId;
@@ -210,7 +209,7 @@ impl SimTransport {
     }
 }
 
-#[async_trait]
+#[phoenixmldb_types::boxed]
 impl Transport for SimTransport {
     async fn call(
         &self,

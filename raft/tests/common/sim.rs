@@ -34,7 +34,7 @@ pub struct Shape {
 /// Carries everything but heartbeats for all groups, as nodes of older releases do.
 struct WithoutNodeHeartbeats(Arc<dyn Transport>);
 
-#[async_trait::async_trait]
+#[phoenixmldb_types::boxed]
 impl Transport for WithoutNodeHeartbeats {
     async fn call(
         &self,

@@ -1,8 +1,8 @@
 //! Puts known bugs back, one by one, and runs the bug's scenario and then seeds until a rule is broken. Fails if a
 //! bug goes undetected.
 //!
-//! This is a separate program in builds with the feature `planted`, so that nobody can mistake a simulation with bugs
-//! for the normal one. Prints one line of JSON for each bug.
+//! This is a separate program, so that nobody can mistake a simulation with bugs for the normal one.
+//! Prints one line of JSON for each bug.
 
 use clap::Parser;
 use phoenixmldb_sim::{ClusterConfig, RunConfig, run, run_and_print, scenarios};

@@ -4,6 +4,7 @@ use crate::limits::{CALL_TIMEOUT_MS, LEADER_SEARCH_MS, MESSAGE_BYTES_MAX};
 use crate::membership::Membership;
 use crate::peers::{Dialer, PeerChannel};
 use bytes::Bytes;
+use futures::future::{BoxFuture, FutureExt, TryFutureExt};
 use parking_lot::Mutex;
 use phoenixmldb_proto::PublicError;
 use phoenixmldb_proto::admin::{
@@ -37,6 +38,9 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
 use tonic::{Response, Status, Streaming};
+
+type AnyAnswer = Box<dyn std::any::Any + Send>;
+type AnyCall<'a> = dyn Fn(ControlServiceClient<PeerChannel>) -> BoxFuture<'a, Result<AnyAnswer, Status>> + Sync + 'a;
 
 #[must_use]
 pub fn unavailable(message: String) -> PublicError {
@@ -147,8 +151,9 @@ impl ControlClient {
     /// idempotent. Gives up at once if no controller accepts connections and the outage has already outlasted a search.
     async fn ask<T, F, Fut>(&self, limit: Duration, call: F) -> Result<T, PublicError>
     where
-        F: Fn(ControlServiceClient<PeerChannel>) -> Fut,
-        Fut: Future<Output = Result<Response<T>, Status>>,
+        T: Send + 'static,
+        F: Fn(ControlServiceClient<PeerChannel>) -> Fut + Sync,
+        Fut: Future<Output = Result<Response<T>, Status>> + Send,
     {
         self.ask_within(limit, Duration::from_millis(CALL_TIMEOUT_MS), call).await
     }
@@ -161,9 +166,23 @@ impl ControlClient {
         call: F,
     ) -> Result<T, PublicError>
     where
-        F: Fn(ControlServiceClient<PeerChannel>) -> Fut,
-        Fut: Future<Output = Result<Response<T>, Status>>,
+        T: Send + 'static,
+        F: Fn(ControlServiceClient<PeerChannel>) -> Fut + Sync,
+        Fut: Future<Output = Result<Response<T>, Status>> + Send,
     {
+        let erased = |stub| call(stub).map_ok(|answer| Box::new(answer.into_inner()) as AnyAnswer).boxed();
+        let answer = self.ask_erased(limit, patience, &erased).await?;
+        Ok(*answer.downcast().expect("the answer is the one that `call` returned"))
+    }
+
+    /// The types of the call are erased, so that this loop is compiled once.
+    #[boxed]
+    async fn ask_erased(
+        &self,
+        limit: Duration,
+        patience: Duration,
+        call: &AnyCall<'_>,
+    ) -> Result<AnyAnswer, PublicError> {
         let deadline = Instant::now() + limit;
         loop {
             let mut tried: Vec<String> = Vec::new();
@@ -179,7 +198,7 @@ impl ControlClient {
                     Ok(Ok(answer)) => {
                         *self.leader.lock() = Some(address);
                         *self.last_answer.lock() = Instant::now();
-                        return Ok(answer.into_inner());
+                        return Ok(answer);
                     }
                     Ok(Err(status)) => {
                         let error = PublicError::from(&status);

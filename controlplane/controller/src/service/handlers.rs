@@ -103,7 +103,7 @@ fn map_bytes(state: &ClusterState) -> Result<Bytes, Status> {
     Ok(bytes.into())
 }
 
-#[tonic::async_trait]
+#[phoenixmldb_types::boxed]
 impl ControlService for ControlRpc {
     type WatchMapStream = Pin<Box<dyn Stream<Item = Result<WatchMapResponse, Status>> + Send>>;
 

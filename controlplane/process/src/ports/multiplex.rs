@@ -185,7 +185,7 @@ async fn serve(
     }
 }
 
-#[tonic::async_trait]
+#[phoenixmldb_types::boxed]
 impl MultiplexService for MultiplexRpc {
     type MultiplexStream = BoxStream<'static, Result<MultiplexResponse, Status>>;
 

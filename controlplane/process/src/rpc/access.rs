@@ -95,7 +95,7 @@ fn has_call_grant(change: &AccessChange) -> bool {
         || matches!(change, AccessChange::Import { access } if access.roles.values().any(any))
 }
 
-#[tonic::async_trait]
+#[phoenixmldb_types::boxed]
 impl AccessService for AccessRpc {
     async fn who_am_i(&self, request: Request<WhoAmIRequest>) -> Result<Response<WhoAmIResponse>, Status> {
         let access = self.access()?;

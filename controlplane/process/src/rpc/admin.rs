@@ -89,7 +89,7 @@ async fn replace_disk(client: &ControlClient, node: &str) -> Result<ReplaceDiskR
 
 type Answers<T> = Pin<Box<dyn Stream<Item = Result<T, Status>> + Send>>;
 
-#[tonic::async_trait]
+#[phoenixmldb_types::boxed]
 impl ClusterService for AdminRpc {
     type WatchClusterStream = Answers<WatchClusterResponse>;
     type WatchTopologyStream = Answers<WatchTopologyResponse>;

@@ -63,7 +63,7 @@ fn check_hosts(state: &ClusterState, chain: &str) -> Result<(), PublicError> {
     Err(PublicError::new(Code::InvalidArgument, message).help(help))
 }
 
-#[tonic::async_trait]
+#[phoenixmldb_types::boxed]
 impl CertificateAuthority for NodeIdentity {
     async fn certify_member(
         &self,

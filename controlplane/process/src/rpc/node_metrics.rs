@@ -51,7 +51,7 @@ impl MetricsRpc {
     }
 }
 
-#[tonic::async_trait]
+#[phoenixmldb_types::boxed]
 impl MetricsService for MetricsRpc {
     async fn scrape(&self, request: Request<ScrapeRequest>) -> Result<Response<ScrapeResponse>, Status> {
         if request.get_ref().raft_id != self.own.0 {

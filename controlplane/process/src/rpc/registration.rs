@@ -91,7 +91,7 @@ async fn who_is_at(address: &str, greeting: Greeting) -> Occupant {
     }
 }
 
-#[tonic::async_trait]
+#[phoenixmldb_types::boxed]
 impl Identities for NodeIdentity {
     fn check_cluster(&self, cluster_id: &str, incarnation: &str) -> Result<(), Status> {
         self.check_own_cluster(cluster_id, incarnation)

@@ -14,7 +14,7 @@ use phoenixmldb_xquery::distribute::FragmentPlan;
 use std::sync::Arc;
 use tokio::time::Instant;
 
-#[async_trait::async_trait]
+#[phoenixmldb_types::boxed]
 impl ClusterAccess for Coordinator {
     fn map(&self) -> Option<Arc<ClusterMap>> {
         self.router().map().ok()

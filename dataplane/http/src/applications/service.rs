@@ -79,7 +79,7 @@ async fn put_module(author: Author, request: PutModuleRequest) -> Result<PutModu
     Ok(PutModuleResponse { namespace, created, broken_endpoints, warning: change.warning.unwrap_or_default() })
 }
 
-#[tonic::async_trait]
+#[phoenixmldb_types::boxed]
 impl ApplicationService for ApplicationRpc {
     async fn deploy(&self, request: Request<DeployRequest>) -> Result<Response<DeployResponse>, Status> {
         self.serve(request, |author, it| async move { author.deploy(it.name, it.files, it.dry_run).await }).await

@@ -114,7 +114,7 @@ impl ChangeRpc {
     }
 }
 
-#[tonic::async_trait]
+#[phoenixmldb_types::boxed]
 impl ChangeService for ChangeRpc {
     async fn list_changes(
         &self,

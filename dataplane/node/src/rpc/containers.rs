@@ -214,7 +214,7 @@ impl ContainerRpc {
     }
 }
 
-#[tonic::async_trait]
+#[phoenixmldb_types::boxed]
 impl ContainerService for ContainerRpc {
     async fn create_container(
         &self,

@@ -312,7 +312,7 @@ impl DocumentRpc {
     }
 }
 
-#[tonic::async_trait]
+#[phoenixmldb_types::boxed]
 impl DocumentService for DocumentRpc {
     type GetDocumentStreamStream = GetPieces;
 

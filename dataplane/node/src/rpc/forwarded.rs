@@ -79,7 +79,7 @@ impl ForwardedRpc {
     }
 }
 
-#[tonic::async_trait]
+#[phoenixmldb_types::boxed]
 impl ForwardService for ForwardedRpc {
     type ExecuteStream = BoxStream<'static, Result<ForwardedResponse, Status>>;
 

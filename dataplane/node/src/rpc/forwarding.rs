@@ -189,7 +189,7 @@ impl ForwardingRpc {
     }
 }
 
-#[tonic::async_trait]
+#[phoenixmldb_types::boxed]
 impl TransactionService for ForwardingRpc {
     type TransactionExecuteStream = ExecuteStream;
 

@@ -138,7 +138,7 @@ impl IndexRpc {
     }
 }
 
-#[tonic::async_trait]
+#[phoenixmldb_types::boxed]
 impl IndexService for IndexRpc {
     async fn create_index(
         &self,

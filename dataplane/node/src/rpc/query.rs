@@ -296,7 +296,7 @@ fn progress_to_wire(progress: BulkProgress) -> BulkUpdateProgress {
     }
 }
 
-#[tonic::async_trait]
+#[phoenixmldb_types::boxed]
 impl QueryService for QueryRpc {
     type ExecuteStream = Pin<Box<dyn Stream<Item = Result<ExecuteResponse, Status>> + Send>>;
     type RunBulkUpdateStream = Pin<Box<dyn Stream<Item = Result<BulkUpdateProgress, Status>> + Send>>;

@@ -93,7 +93,7 @@ fn stage(replicas: &Replicas, mut pieces: Pieces) -> Result<u64, Status> {
     Ok(documents)
 }
 
-#[tonic::async_trait]
+#[phoenixmldb_types::boxed]
 impl RestoreService for RestoreRpc {
     async fn stage_backup(
         &self,

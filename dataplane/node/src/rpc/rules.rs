@@ -117,7 +117,7 @@ impl RuleRpc {
     }
 }
 
-#[tonic::async_trait]
+#[phoenixmldb_types::boxed]
 impl RuleService for RuleRpc {
     async fn set_rules(&self, request: Request<SetRulesRequest>) -> Result<Response<SetRulesResponse>, Status> {
         self.counters.observe(Method::Container, self.set(request)).await

@@ -57,7 +57,7 @@ impl ToReceiver for ReceiverStreams {
     }
 }
 
-#[tonic::async_trait]
+#[phoenixmldb_types::boxed]
 impl SeedService for SeedRpc {
     type FetchStream = ReceiverStream<Result<SeedResponse, Status>>;
 

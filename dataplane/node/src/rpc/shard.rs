@@ -116,7 +116,7 @@ fn name(text: &str) -> Result<DocumentName, TransportError> {
     DocumentName::parse(text).map_err(|error| failed(&error))
 }
 
-#[tonic::async_trait]
+#[phoenixmldb_types::boxed]
 impl ShardService for ShardRpc {
     type FragmentStream = Answers<FragmentResponse>;
     type FragmentsStream = Answers<FragmentsResponse>;

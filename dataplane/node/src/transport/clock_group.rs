@@ -5,7 +5,6 @@ use super::wire::error_from_wire;
 use crate::limits::CONNECT_TIMEOUT_MS;
 use crate::oracle_search::OracleMembers;
 use crate::replicas::Replicas;
-use async_trait::async_trait;
 use phoenixmldb_proto::internal::{GrantRequest, RequestContext};
 use phoenixmldb_protocol::transport::TransportError;
 use phoenixmldb_types::{Feature, MapNode, NodeName, Timestamp};
@@ -25,7 +24,7 @@ impl ClockGroup {
     }
 }
 
-#[async_trait]
+#[phoenixmldb_types::boxed]
 impl OracleMembers for ClockGroup {
     async fn grant(&self, member: &MapNode, count: u32, is_known_leader: bool) -> Result<Timestamp, TransportError> {
         if member.name == self.own {

@@ -34,7 +34,6 @@ use crate::limits::{CUT_OFF_GRACE_MS, STALE_WAIT_MS};
 use crate::replicas::{Reader, Replicas};
 use crate::statistics::statistics_from_wire;
 use crate::timestamps::Timestamps;
-use async_trait::async_trait;
 use futures::{FutureExt, StreamExt};
 use phoenixmldb_coordinator::{Coordinator, OpenTransaction};
 use phoenixmldb_proto::internal::{
@@ -113,7 +112,7 @@ impl NodeTransport {
     }
 }
 
-#[async_trait]
+#[phoenixmldb_types::boxed]
 impl ShardTransport for NodeTransport {
     async fn write(
         &self,

@@ -16,7 +16,7 @@ fn refused(error: PublicError) -> CoordinatorError {
     CoordinatorError::Control { code: error.code, message: error.message, help: error.help }
 }
 
-#[async_trait::async_trait]
+#[phoenixmldb_types::boxed]
 impl ControlPlane for Linked {
     async fn create_container(
         &self,
@@ -100,7 +100,7 @@ impl Scripted {
     }
 }
 
-#[async_trait::async_trait]
+#[phoenixmldb_types::boxed]
 impl ControlPlane for Scripted {
     async fn create_container(
         &self,

@@ -103,7 +103,7 @@ pub(super) fn client(dialer: SimDialer, config: ClusterConfig, own: u64, number:
 /// There is one cluster, and every node can be reached at its address.
 struct SimIdentities;
 
-#[tonic::async_trait]
+#[phoenixmldb_types::boxed]
 impl Identities for SimIdentities {
     fn check_cluster(&self, _: &str, _: &str) -> Result<(), Status> {
         Ok(())

@@ -5,7 +5,6 @@
 //! waits. A sender that gets no answer waits until its limit.
 
 use super::{Running, World};
-use async_trait::async_trait;
 use futures::StreamExt;
 use phoenixmldb_coordinator::{OpenTransaction, Read, ShardTransport, TransportError};
 use phoenixmldb_node::limits::{CLOCK_WAIT_MS, STALE_WAIT_MS};
@@ -143,7 +142,7 @@ impl Links {
     }
 }
 
-#[async_trait]
+#[phoenixmldb_types::boxed]
 impl ShardTransport for Links {
     async fn write(
         &self,
@@ -372,7 +371,7 @@ impl ShardTransport for Links {
     }
 }
 
-#[async_trait]
+#[phoenixmldb_types::boxed]
 impl OracleMembers for Links {
     async fn grant(&self, member: &MapNode, count: u32, _: bool) -> Result<Timestamp, TransportError> {
         let grant = move |replicas: Arc<Replicas>, _: Timestamps| async move { replicas.grant(count).await };
@@ -386,7 +385,7 @@ struct CheckedClock {
     search: Arc<OracleSearch>,
 }
 
-#[async_trait]
+#[phoenixmldb_types::boxed]
 impl ClockSource for CheckedClock {
     async fn grant(&self, count: u32) -> Result<Timestamp, String> {
         let Some(world) = self.world.upgrade() else { return Err("the simulation is over".to_owned()) };

@@ -2,6 +2,8 @@
 //!
 //! The file descriptors of the public interfaces are stored as well, for the server's reflection service.
 
+mod unary;
+
 use std::{env, error::Error, ffi::OsStr, fs, path::PathBuf};
 
 fn main() -> Result<(), Box<dyn Error>> {
@@ -21,12 +23,15 @@ fn main() -> Result<(), Box<dyn Error>> {
     let public = protox::compile(files.iter().filter(|path| path.starts_with("public")), ["public"])?;
     let out = PathBuf::from(env::var("OUT_DIR")?);
     fs::write(out.join("public.bin"), prost::Message::encode_to_vec(&public))?;
-    tonic_prost_build::configure()
-        .bytes(".")
-        .btree_map(".phoenixmldb.v1.Metadata")
-        .btree_map(".phoenixmldb.v1.ContainerRules")
-        .btree_map(".phoenixmldb.v1.RulesChange")
-        .btree_map(".phoenixmldb.v1.GetRulesResponse")
+    prost_build::Config::new()
+        .service_generator(Box::new(unary::Generator::new()))
+        .bytes(["."])
+        .btree_map([
+            ".phoenixmldb.v1.Metadata",
+            ".phoenixmldb.v1.ContainerRules",
+            ".phoenixmldb.v1.RulesChange",
+            ".phoenixmldb.v1.GetRulesResponse",
+        ])
         .type_attribute(".phoenixmldb.admin.v1", "#[derive(serde::Serialize, serde::Deserialize)]")
         .type_attribute(".phoenixmldb.admin.v1", "#[serde(default, rename_all = \"camelCase\")]")
         .field_attribute(".phoenixmldb.admin.v1.ShardView.resolved_timestamp", "#[serde(with = \"crate::json\")]")
