@@ -15,6 +15,7 @@ for binary in "${SHIPPED_BINARIES[@]}"; do
         exit 1
     fi
 done
+warn_about_crash_points "$binaries"
 
 # Copies the binaries to a directory. Debug information is dropped; symbols stay, so that backtraces name functions.
 copy_binaries() {

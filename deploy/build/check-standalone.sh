@@ -3,7 +3,7 @@
 # binary as `cargo install` builds it. A workspace build unifies the features of all crates, and so hides a missing one.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
-. deploy/build/setup.sh
+. deploy/build/setup.sh --dev
 # These builds do not see .cargo/config.toml. Other flags invalidate artifacts, so they have their own directory.
 export RUSTFLAGS="" CARGO_TARGET_DIR="$CARGO_TARGET_DIR/standalone"
 

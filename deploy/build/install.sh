@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Installs the release binaries: ./deploy/build/install.sh [--prefix DIR]. The default prefix is /usr/local.
-# After ./demo there is nothing left to compile.
+# Builds and installs the release binaries: ./deploy/build/install.sh [--prefix DIR]. The default prefix is /usr/local.
+# After ./demo --release there is nothing left to compile.
 set -euo pipefail
 prefix=/usr/local
 while [ $# -gt 0 ]; do
@@ -18,9 +18,10 @@ mkdir -p "$prefix/bin"
 [ -w "$prefix/bin" ] || { echo "error: $prefix/bin is not writable: run as root, or add --prefix DIR" >&2; exit 1; }
 prefix=$(cd "$prefix" && pwd)
 cd "$(dirname "$0")/../.."
-. deploy/build/setup.sh
+. deploy/build/common.sh
 profile=${PHOENIXMLDB_PROFILE:-release}
 build_binaries "$profile"
+warn_about_crash_points "$(binaries_dir "$profile")"
 for binary in "${SHIPPED_BINARIES[@]}"; do
     install -m 755 "$(binaries_dir "$profile")/$binary" "$prefix/bin/$binary"
     say installed "$prefix/bin/$binary"

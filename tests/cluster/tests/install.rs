@@ -40,6 +40,7 @@ fn the_install_command_installs_every_program() {
     let output = install.output().unwrap();
     let text = String::from_utf8_lossy(&output.stderr).into_owned();
     assert!(output.status.success(), "{text}");
+    assert!(text.contains("contains crash points"), "a development build is never installed unnoticed: {text}");
     assert!(!text.contains("Compiling"), "compiled for programs, and again for their tests: {text}");
     for program in ["phoenixmldb-server", "phoenixmldb-controller", "phoenixmldb-cluster", "phoenixmldb-admin"] {
         let output = Command::new(prefix.path().join("bin").join(program)).arg("--version").output().unwrap();
@@ -81,4 +82,29 @@ fn the_tarball_is_relocatable_and_has_a_checksum() {
     let output = Command::new("sh").args(["-c", unpack_and_run]).current_dir(dist.path()).output().unwrap();
     assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
     assert!(String::from_utf8_lossy(&output.stdout).starts_with("o1\nphoenixmldb-server 0."));
+}
+
+#[test]
+fn changed_files_select_the_innermost_crates_around_them() {
+    let checkout = tempfile::tempdir().unwrap();
+    let changed_after = |commands: &str, base: &str| {
+        let script = format!("set -e; {commands}; \"$0\" {base}");
+        let mut shell = Command::new("bash");
+        shell.args(["-c", &script]).arg(root().join("deploy/build/changed-crates.sh"));
+        let output = shell.current_dir(checkout.path()).output().unwrap();
+        output.status.success().then(|| String::from_utf8(output.stdout).unwrap().replace('\n', " "))
+    };
+    let setup = r#"git init -q
+        for crate in a a/b c; do
+            mkdir -p $crate/src
+            echo $crate >$crate/src/lib.rs
+            printf 'name = "%s"\nversion.workspace = true\n' ${crate#*/} >$crate/Cargo.toml
+        done
+        git add .
+        git -c user.name=test -c user.email=test@example.com -c commit.gpgsign=false commit -qm start"#;
+    assert_eq!(changed_after(setup, "").unwrap(), "");
+    assert_eq!(changed_after("touch 'a/b/src/é x.rs'", "").unwrap(), "b ");
+    assert_eq!(changed_after("git mv a/src/lib.rs c/moved.rs", "").unwrap(), "a b c ");
+    assert_eq!(changed_after("touch README.md Cargo.lock", "HEAD").unwrap(), "a b c phoenixmldb-tidy workspace ");
+    assert_eq!(changed_after("true", "no-such-commit"), None);
 }

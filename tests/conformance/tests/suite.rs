@@ -39,9 +39,7 @@ fn check<S: Suite>(suite: Result<PathBuf, String>, program: &str, known: &str) {
         Ok(suite) => suite,
         Err(reason) => {
             loud(&format!(
-                "\nSKIPPED: there is no {title} suite, so that the conformance of the engine is NOT tested.\n\
-                 SKIPPED: {reason}.\n\
-                 SKIPPED: set PHOENIXMLDB_{title} to the folder of its catalog.xml.\n"
+                "SKIPPED the W3C {title} suite: {reason}; set PHOENIXMLDB_{title} to the folder of its catalog.xml\n"
             ));
             return;
         }

@@ -8,7 +8,7 @@
 //! No Prometheus is needed. So the time for which a condition has to hold is not tested, nor are the two alerts that
 //! compare values over a period. Where `promtool` is installed, it checks the files too.
 
-#![allow(clippy::unwrap_used, clippy::print_stdout)] // a step that fails is a failed test; a skipped step is printed
+#![allow(clippy::unwrap_used, clippy::print_stdout)] // a step that fails is a failed test; progress is printed
 #![allow(unreachable_pub)] // a test program has no users
 
 mod files;
@@ -108,7 +108,7 @@ fn promtool_accepts_the_files_where_it_is_installed() {
     for (kind, file) in [("rules", "alerts.yml"), ("config", "prometheus.yml")] {
         match Command::new("promtool").args(["check", kind, file]).current_dir(&folder).output() {
             Ok(output) => drop(ok(&output)),
-            Err(error) => println!("SKIPPED: promtool does not run here: {error}"),
+            Err(error) => phoenixmldb_cluster_tests::skipped(&format!("promtool does not run here: {error}")),
         }
     }
 }
