@@ -20,7 +20,7 @@
 //! | `prefix` | the path prefix of a proxy |
 //! | `binary` | which uploads are binary documents; ranges |
 //! | `services`, `auto_commit` | in-process gRPC clients; transactions that last for one request |
-//! | `views`, `results`, `gzip`, `spool` | responses |
+//! | `views`, `results`, `delivery`, `gzip`, `spool` | responses |
 
 #![allow(missing_docs)] // only our own server imports this crate
 
@@ -31,6 +31,7 @@ mod body;
 mod conditions;
 mod console;
 mod context;
+mod delivery;
 mod digests;
 mod document_patch;
 mod document_text;
@@ -55,12 +56,14 @@ mod write_id;
 
 use applications::service::ApplicationRpc;
 use axum::Router;
-use axum::body::{Body, HttpBody};
+use axum::body::Body;
 use axum::extract::Request;
-use axum::http::{HeaderValue, Method, Version, header};
+use axum::http::request::Parts;
+use axum::http::{HeaderValue, Method, header};
 use axum::response::Response;
 use body::RequestBody;
 use context::Context;
+use delivery::Delivery;
 use endpoints::catalog::Catalog;
 use futures::FutureExt;
 use futures::future::BoxFuture;
@@ -92,6 +95,10 @@ pub struct HttpApi {
     catalog: Arc<Catalog>,
     budget: Arc<MemoryBudget>,
     create_file: CreateFile,
+}
+
+fn is_console(path: &str) -> bool {
+    path == "/ui" || path.starts_with("/ui/")
 }
 
 impl HttpApi {
@@ -133,27 +140,32 @@ impl HttpApi {
 
     /// Runs a request, and brings its response into the form in which it is sent.
     async fn respond(&self, request: Request) -> Result<Response, Problem> {
-        let accepts_gzip = gzip::is_accepted(request.headers());
-        let needs_length = request.version() < Version::HTTP_11 && request.method() != Method::HEAD;
-        let is_endpoint =
-            request.uri().path().starts_with("/app/") || request.extensions().get::<EndpointAtRoot>().is_some();
-        let prefix = PathPrefix::of(request.headers())?;
-        let mut response = self.dispatch(request, is_endpoint).await?;
+        let (head, body) = request.into_parts();
+        let prefix = PathPrefix::of(&head.headers)?;
+        let delivery = Delivery::new(&head, self.create_file.clone());
+        let is_endpoint = head.uri.path().starts_with("/app/") || head.extensions.get::<EndpointAtRoot>().is_some();
+        let mut response = if is_endpoint && !is_console(head.uri.path()) {
+            self.invoke(head, body, delivery).await?
+        } else {
+            let response = self.dispatch(head, body).await?;
+            delivery.finish(response).await?
+        };
         prefix.add_to(response.headers_mut());
-        // Such a response may report a write that has committed, so it must not fail for lack of disk space.
-        let is_in_memory = response.body().size_hint().exact().is_some();
-        let response = conditions::omit_unmodified(gzip::encode(response, accepts_gzip));
-        if !needs_length {
-            return Ok(response);
-        }
-        let spooled = spool::with_length(response, Some(&self.create_file).filter(|_| !is_in_memory)).await;
-        spooled.map_err(|problem| if is_endpoint { resources::app::as_endpoint_error(problem) } else { problem })
+        Ok(response)
     }
 
-    async fn dispatch(&self, request: Request, is_endpoint: bool) -> Result<Response, Problem> {
-        let (head, body) = request.into_parts();
+    /// An endpoint finishes its own response, because that step can fail with details that a visitor must not see.
+    async fn invoke(&self, head: Parts, body: Body, delivery: Delivery) -> Result<Response, Problem> {
+        let body = RequestBody::new(body, &head.headers, self.budget.reservation())?;
+        let parameters = Parameters::parse(head.uri.query().unwrap_or_default())?;
+        let services = Services::for_caller(self.guarded.clone(), &head, None);
+        let context = Context::new(head, Vec::new(), parameters, services, self.catalog.clone());
+        resources::app::invoke(context, body, delivery).boxed().await
+    }
+
+    async fn dispatch(&self, head: Parts, body: Body) -> Result<Response, Problem> {
         let path = head.uri.path();
-        if path == "/ui" || path.starts_with("/ui/") {
+        if is_console(path) {
             return Ok(match head.method {
                 Method::GET | Method::HEAD => console::serve(path, &head.headers)?,
                 _ => resources::method_not_allowed(&head.method, &["GET"]),
@@ -161,11 +173,6 @@ impl HttpApi {
         }
         let mut body = RequestBody::new(body, &head.headers, self.budget.reservation())?;
         let parameters = Parameters::parse(head.uri.query().unwrap_or_default())?;
-        if is_endpoint {
-            let services = Services::for_caller(self.guarded.clone(), &head, None);
-            let context = Context::new(head, Vec::new(), parameters, services, self.catalog.clone());
-            return resources::app::invoke(context, body).boxed().await;
-        }
         let (operation, arguments) = match self.routes.find(&head.method, path)? {
             Lookup::Found(operation, arguments) => (operation, arguments),
             Lookup::OtherMethods(allowed) => return Ok(resources::method_not_allowed(&head.method, &allowed)),

@@ -17,6 +17,7 @@ mod roles;
 mod transactions;
 mod transform;
 mod validation;
+mod visitors;
 
 use phoenixmldb_cluster_tests::http::{self, Page, Request};
 use phoenixmldb_cluster_tests::{LONG_TIMEOUTS, formed, single, single_with, turn};
@@ -119,6 +120,14 @@ async fn every_role_gets_the_same_verdict_over_http_as_over_grpc() {
     let folder = tempfile::tempdir().unwrap();
     let (node, open) = single(folder.path()).await;
     Box::pin(roles::check(&Api(node.client.clone()), &open)).await;
+}
+
+#[tokio::test]
+async fn each_visitor_gets_an_intact_response_of_their_own() {
+    let _turn = turn().await;
+    let folder = tempfile::tempdir().unwrap();
+    let (node, open) = single(folder.path()).await;
+    Box::pin(visitors::check(&Api(node.client.clone()), &open)).await;
 }
 
 #[tokio::test]

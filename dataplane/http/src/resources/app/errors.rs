@@ -16,7 +16,7 @@ use phoenixmldb_xquery::web::OUTDATED_CODE;
 use std::sync::Arc;
 
 /// The caller did not write the query, so its errors are the server's, unless it chose a status with `dbxml:http`.
-pub(crate) fn as_endpoint_error(problem: Problem) -> Problem {
+fn as_endpoint_error(problem: Problem) -> Problem {
     let chosen = problem.error.get("http_status").and_then(|status| status.parse().ok());
     let faulty = |problem: Problem| problem.with_status(StatusCode::INTERNAL_SERVER_ERROR);
     match (chosen, problem.error.code) {
@@ -62,6 +62,12 @@ pub(super) fn of_run(mut problem: Problem, endpoint: &Endpoint) -> Problem {
         }
         _ => as_endpoint_error(problem),
     }
+}
+
+/// Whether a problem describes the code, the cluster or the writes of others, rather than the request.
+fn is_confidential(problem: &Problem) -> bool {
+    let is_contention = matches!(problem.error.code, Code::TxnConflict | Code::TxnAborted);
+    (problem.status.is_server_error() || is_contention) && problem.error.get("http_status").is_none()
 }
 
 /// Keeps the status and the code, which say whether to retry.
@@ -144,9 +150,7 @@ impl Visit {
         let identity = self.context.services.for_endpoint(&audience).authenticate().await?;
         if audience.is_public && !identity.open && identity.user.is_empty() {
             let problem = failure.problem;
-            let is_own = problem.error.get("http_status").is_some();
-            failure.problem =
-                if problem.status.is_server_error() && !is_own { without_details(problem) } else { problem };
+            failure.problem = if is_confidential(&problem) { without_details(problem) } else { problem };
             failure.problem.error.metadata.retain(|key, _| key == "http_status");
         }
         let mut shown = self.show(snapshot, &failure, &codes).await;

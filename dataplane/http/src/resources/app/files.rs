@@ -60,7 +60,8 @@ impl Visit {
         allow_compression(&mut response, media_type);
         let charset =
             if media_type.starts_with("text/") && !media_type.ends_with("xml") { "; charset=utf-8" } else { "" };
-        Ok(with_header(response, header::CONTENT_TYPE, &format!("{media_type}{charset}")))
+        let response = with_header(response, header::CONTENT_TYPE, &format!("{media_type}{charset}"));
+        self.delivery.finish(response).await
     }
 
     pub(super) async fn serve_file<'a>(

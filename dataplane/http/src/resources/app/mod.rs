@@ -4,11 +4,10 @@ mod errors;
 mod files;
 mod run;
 
-pub(crate) use errors::as_endpoint_error;
-
 use super::method_not_allowed;
 use crate::body::RequestBody;
 use crate::context::Context;
+use crate::delivery::Delivery;
 use crate::endpoints::catalog::{Snapshot, TABLE_AGE_MAX};
 use crate::endpoints::input::Input;
 use crate::endpoints::routing::{Mismatch, Route, Target, route};
@@ -30,6 +29,7 @@ struct Visit {
     /// With the caller's own permissions.
     context: Context,
     body: RequestBody,
+    delivery: Delivery,
     /// The body, once it has been read.
     input: Option<Input>,
     target: Target,
@@ -92,7 +92,7 @@ impl<'a> Failure<'a> {
 }
 
 impl Visit {
-    fn new(context: Context, body: RequestBody) -> Result<Self, Problem> {
+    fn new(context: Context, body: RequestBody, delivery: Delivery) -> Result<Self, Problem> {
         let prefix = PathPrefix::of(&context.headers)?;
         let sent = context.uri.path();
         let routed = sent.strip_prefix("/app").filter(|routed| routed.starts_with('/')).unwrap_or(sent);
@@ -106,7 +106,7 @@ impl Visit {
         let root = format!("{}{}", prefix.as_str(), &sent[..sent.len() - routed.len()]);
         let path = format!("{}{sent}", prefix.as_str());
         let is_at_root = routed == sent;
-        Ok(Self { context, body, input: None, target, root, path, is_at_root, arrived: Instant::now() })
+        Ok(Self { context, body, delivery, input: None, target, root, path, is_at_root, arrived: Instant::now() })
     }
 
     async fn attempt<'a>(&mut self, snapshot: &'a Snapshot) -> Result<Response, Failure<'a>> {
@@ -170,9 +170,9 @@ impl Visit {
     }
 }
 
-pub(crate) async fn invoke(context: Context, body: RequestBody) -> Result<Response, Problem> {
+pub(crate) async fn invoke(context: Context, body: RequestBody, delivery: Delivery) -> Result<Response, Problem> {
     let prefix = PathPrefix::of(&context.headers)?;
-    let mut visit = Visit::new(context, body)?;
+    let mut visit = Visit::new(context, body, delivery)?;
     let mut response = visit.respond().await?;
     prefix.remove_from(response.headers_mut(), &visit.root);
     Ok(response)

@@ -160,7 +160,8 @@ impl Visit {
         if !definition.is_updating {
             let request = ExecuteRequest { query, variables, options, accepts_packed: true, ..Default::default() };
             let messages = context.services.queries().execute(request).await?.into_inner().boxed();
-            return output.respond(context, messages).await;
+            let response = output.respond(context, messages).await?;
+            return self.delivery.finish(response).await;
         }
         let statement =
             Statement::Execute(TransactionExecuteRequest { query, variables, options, ..Default::default() });
@@ -170,6 +171,6 @@ impl Visit {
         let messages = futures::stream::iter(committed.take_messages()).map(Ok).boxed();
         let mut response = output.respond(context, messages).await?;
         committed.describe(&mut response);
-        Ok(response)
+        self.delivery.finish(response).await
     }
 }

@@ -1,0 +1,45 @@
+//! What anonymous visitors receive from the public endpoints of a secured cluster.
+
+use super::{Api, expect, problem};
+use phoenixmldb_client::{Client, ClusterClientOptions, Credentials};
+use phoenixmldb_cluster_tests::secrets::PASSWORD;
+
+pub(super) async fn check(api: &Api, open: &Client) {
+    api.container("shop").await;
+    open.add_user("root", Some(PASSWORD), vec!["admin".into()]).await.unwrap();
+    let credentials = Some(Credentials::Password { user: "root".into(), password: PASSWORD.into() });
+    let admin =
+        Client::new(ClusterClientOptions { nodes: vec![api.0.clone()], credentials, ..Default::default() }).unwrap();
+    admin.require_login(true).await.unwrap();
+    admin.set_role("site", vec!["query,put:shop".to_owned()]).await.unwrap();
+    let site = Site { api, login: format!("Bearer {}", admin.create_key("root", None).await.unwrap().key) };
+    Box::pin(a_late_error_is_hidden_and_gets_the_error_page(&site)).await;
+}
+
+/// Stores code as an administrator.
+struct Site<'a> {
+    api: &'a Api,
+    login: String,
+}
+
+impl Site<'_> {
+    /// Stores a module with the prefix `m`, and makes all its functions public.
+    async fn publish(&self, name: &str, functions: &str) {
+        let functions = functions.replace("declare ", "declare %dbxml:public %dbxml:role('site') ");
+        let request = self.api.request(&format!("PUT /v1/modules/urn:{name}")).header("Authorization", &self.login);
+        expect(201, request.body("", format!("module namespace m = 'urn:{name}'; {functions}")).send().await);
+    }
+}
+
+async fn a_late_error_is_hidden_and_gets_the_error_page(site: &Site<'_>) {
+    let functions = "declare %rest:path('/late/{$grade}') function m:late($grade as xs:string) {
+            for $n in 1 to 3000 return <p n='{ if ($n < 3000) then $n else 1 idiv xs:integer($grade) }'>{ 1 to 300 }</p>
+        };
+        declare %rest:error('err:FOAR0001') %rest:error-param('description', '{$why}') function m:page($why) { <e>{$why}</e> };";
+    site.publish("late", functions).await;
+    let get = |grade: &str| site.api.request(&format!("GET /app/late/{grade}")).over_http_1_0().send();
+    let hidden = problem(500, "could not answer", get("secret").await).to_string();
+    assert!(!hidden.contains("secret") && !hidden.contains("urn:late"), "{hidden}");
+    assert_eq!(expect(500, get("0").await).body, "<e>the server could not answer this request</e>");
+    assert_eq!(expect(200, get("1").await).body.lines().count(), 3000);
+}
