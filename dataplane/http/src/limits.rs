@@ -88,6 +88,10 @@ pub const METADATA_HEADER_BYTES_MAX: usize = 8 << 10;
 /// Longest `Idempotency-Key`, in bytes: several UUIDs fit.
 pub const IDEMPOTENCY_KEY_BYTES_MAX: usize = 255;
 
+/// Shortest `Idempotency-Key` that counts as unguessable, in bytes. The usual random identifiers have at least this
+/// length, and counters and timestamps do not.
+pub const UNGUESSABLE_KEY_BYTES_MIN: usize = 20;
+
 /// Longest `X-Forwarded-Prefix`, in bytes: far more than any real prefix, and small beside the headers that repeat it.
 pub const PREFIX_BYTES_MAX: usize = 256;
 

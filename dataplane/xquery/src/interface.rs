@@ -4,6 +4,7 @@ use crate::compile::{build_context, types};
 use crate::context::{
     DATABASE_NAMESPACE, OUTPUT_NAMESPACE, Options, REST_NAMESPACE, Resolver, StaticContext, XQUERY_NAMESPACE,
 };
+use crate::header_reads::HeaderReads;
 use crate::query::Query;
 use crate::syntax::ast::{self, AnnotationValue, DeclarationKind, FunctionDecl, Module, ModuleKind, Name};
 use crate::syntax::{normalize_lines, parse_module};
@@ -38,6 +39,8 @@ pub struct Interface {
     pub namespaces: BTreeMap<Str, Str>,
     /// The prolog of a main module without its output declarations, from which a host can build other queries.
     pub prolog: String,
+    /// The request headers that it, or a module that it imports, can read.
+    pub header_reads: HeaderReads,
 }
 
 /// The signature of a function, which a host may call because of its annotations.
@@ -97,16 +100,16 @@ impl Interface {
         let text = normalize_lines(text);
         let module = parse_module(&text, None)?;
         let mut interface = Self::default();
-        match &module.kind {
-            ModuleKind::Main(_) => {
-                interface.is_updating = Query::compile(&text, &Options::default(), resolver)?.is_updating();
-            }
+        let query = match &module.kind {
+            ModuleKind::Main(_) => Query::compile(&text, &Options::default(), resolver)?,
             ModuleKind::Library { prefix, uri, .. } => {
-                check_library(&WithLibrary { namespace: uri, text: &text, others: resolver })?;
                 interface.library_namespace = Some(uri.clone());
                 interface.library_prefix = prefix.clone();
+                compile_library(&WithLibrary { namespace: uri, text: &text, others: resolver })?
             }
-        }
+        };
+        interface.is_updating = query.is_updating();
+        interface.header_reads = HeaderReads::of(query.program());
         interface.read_prolog(&module, &text)?;
         Ok(interface)
     }
@@ -181,10 +184,10 @@ impl AnnotatedFunction {
 }
 
 /// Compiles a library through a query that only imports it.
-fn check_library(library: &WithLibrary<'_>) -> Result<()> {
+fn compile_library(library: &WithLibrary<'_>) -> Result<Query> {
     let literal = library.namespace.replace('&', "&amp;").replace('"', "&quot;");
     let importer = format!("import module \"{literal}\"; ()");
-    Query::compile(&importer, &Options::default(), library).map(drop).map_err(|mut error| {
+    Query::compile(&importer, &Options::default(), library).map_err(|mut error| {
         if let Some(location) = &mut error.location {
             location.module.take_if(|module| *module == LIBRARY_LOCATION);
         }
@@ -231,5 +234,18 @@ mod tests {
         assert_eq!(interface.library_namespace.as_deref(), Some("urn:a&\"b"));
         let location = Interface::of(&library("$missing"), &NoResolver).unwrap_err().location.unwrap();
         assert_eq!((location.module, location.line, location.column), (None, 2, 26));
+    }
+
+    #[test]
+    fn a_library_reports_the_headers_that_it_can_read() {
+        let reads = |body: &str| {
+            let library = format!("module namespace m = 'urn:m'; declare function m:f($a) {{ {body} }};");
+            Interface::of(&library, &NoResolver).unwrap().header_reads
+        };
+        let literals = reads("request:header('X-A', 'd'), function() { 'B' => request:header() }");
+        assert!(literals.named.iter().eq(["b", "x-a"]) && !literals.is_open_ended);
+        for body in ["request:header($a)", "request:header#1", "request:header(?)", "request:header-names()"] {
+            assert!(reads(body).is_open_ended, "{body}");
+        }
     }
 }

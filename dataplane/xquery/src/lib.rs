@@ -20,6 +20,7 @@ mod foreign;
 pub mod fragment;
 pub mod fulltext;
 pub mod functions;
+pub mod header_reads;
 pub mod interface;
 pub mod limits;
 mod planned_query;

@@ -10,6 +10,7 @@ use crate::limits::ROUTES_MAX;
 use phoenixmldb_access::{EndpointCall, roles};
 use phoenixmldb_proto::problem::Problem;
 use phoenixmldb_types::{Access, Code};
+use phoenixmldb_xquery::header_reads::HeaderReads;
 use phoenixmldb_xquery::interface::Interface;
 use phoenixmldb_xquery::syntax::{locate, normalize_lines};
 use phoenixmldb_xquery::web::EndpointCode;
@@ -32,6 +33,7 @@ pub(crate) struct Endpoint {
     pub(crate) code: Arc<EndpointCode>,
     /// Its code calls functions that read the request, so it can use parameters and headers that it does not declare.
     pub(crate) reads_request: bool,
+    pub(crate) header_reads: Arc<HeaderReads>,
 }
 
 impl Endpoint {
@@ -85,6 +87,7 @@ struct Builder<'a> {
     settings: &'a Settings,
     code: Arc<EndpointCode>,
     reads_request: bool,
+    header_reads: Arc<HeaderReads>,
 }
 
 impl Builder<'_> {
@@ -108,6 +111,7 @@ impl Builder<'_> {
             call: Arc::new(EndpointCall { names, role, is_public }),
             code: self.code.clone(),
             reads_request: self.reads_request,
+            header_reads: self.header_reads.clone(),
         }
     }
 
@@ -191,7 +195,9 @@ impl Table {
             let application = owners.get(id).map(|name| name.as_str());
             let settings = application.map_or(&standalone, |name| &table.applications[name].settings);
             let code = Arc::new(unit.code(&sources));
-            let builder = Builder { id, source, application, settings, code, reads_request: unit.reads_request };
+            let header_reads = Arc::new(unit.interface.as_ref().map(|it| it.header_reads.clone()).unwrap_or_default());
+            let builder =
+                Builder { id, source, application, settings, code, reads_request: unit.reads_request, header_reads };
             table.endpoints.extend(builder.endpoints(&unit));
             table.units.insert(id.clone(), unit);
         }

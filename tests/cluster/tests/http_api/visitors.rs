@@ -14,6 +14,7 @@ pub(super) async fn check(api: &Api, open: &Client) {
     admin.set_role("site", vec!["query,put:shop".to_owned()]).await.unwrap();
     let site = Site { api, login: format!("Bearer {}", admin.create_key("root", None).await.unwrap().key) };
     Box::pin(a_late_error_is_hidden_and_gets_the_error_page(&site)).await;
+    Box::pin(a_key_replays_only_for_the_visitor_who_used_it(&site)).await;
 }
 
 /// Stores code as an administrator.
@@ -42,4 +43,35 @@ async fn a_late_error_is_hidden_and_gets_the_error_page(site: &Site<'_>) {
     assert!(!hidden.contains("secret") && !hidden.contains("urn:late"), "{hidden}");
     assert_eq!(expect(500, get("0").await).body, "<e>the server could not answer this request</e>");
     assert_eq!(expect(200, get("1").await).body.lines().count(), 3000);
+}
+
+async fn a_key_replays_only_for_the_visitor_who_used_it(site: &Site<'_>) {
+    const UUID: &str = "5e0c1f0a-7c1b-4b53-9d5e-3f6f1c2a9b47";
+    let order = "declare %updating %rest:POST %rest:path('/order') function m:order() {
+        dbxml:put('shop/' || dbxml:uuid(), <order/>), dbxml:uuid() || request:header('X-Token') };";
+    site.publish("order", order).await;
+    let cart = "declare %updating %rest:POST %rest:path('/cart') function m:cart() {
+        dbxml:put('shop/' || dbxml:uuid(), <cart/>), web:response-header((), map { 'Set-Cookie': 's=' || dbxml:uuid() }) };";
+    site.publish("cart", cart).await;
+    for (path, key, header, second, is_replayed) in [
+        ("order", "1", "X-Token", "v=a", true),
+        ("order", "2", "X-Token", "v=b", false),
+        ("order", "3", "X-Attempt", "v=a", false),
+        ("order", UUID, "X-Attempt", "v=b", true),
+        ("cart", "4", "Cookie", "v=a", false),
+        ("cart", UUID, "Cookie", "v=a", true),
+        ("cart", UUID, "Cookie", "v=b", false),
+    ] {
+        let post = |value| {
+            site.api.request(&format!("POST /app/{path}")).header("Idempotency-Key", key).header(header, value).send()
+        };
+        let first = expect(200, post("v=a").await);
+        let again = post(second).await;
+        if is_replayed {
+            assert_eq!(again.headers.get("set-cookie"), first.headers.get("set-cookie"));
+            assert_eq!(expect(200, again).body, first.body);
+        } else {
+            problem(422, "WRITE_ID_REUSED", again);
+        }
+    }
 }

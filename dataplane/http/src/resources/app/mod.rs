@@ -2,6 +2,7 @@
 
 mod errors;
 mod files;
+mod retries;
 mod run;
 
 use super::method_not_allowed;

@@ -1,5 +1,6 @@
 //! Runs the query of an endpoint with the values of a request.
 
+use super::retries::Retry;
 use super::{Failure, Visit, errors};
 use crate::auto_commit::{AutoCommit, Statement};
 use crate::endpoints::arguments::{Arguments, as_xml_text};
@@ -8,25 +9,22 @@ use crate::endpoints::input::{Field, Input, cookies};
 use crate::endpoints::output::Output;
 use crate::endpoints::routing::Match;
 use crate::endpoints::table::{Endpoint, Table};
+use crate::headers;
 use crate::media::CSV;
 use crate::services::Services;
-use crate::variables::typed;
-use crate::{headers, write_id};
 use axum::http::{HeaderValue, StatusCode, header};
 use axum::response::Response;
 use futures::StreamExt;
-use phoenixmldb_access::hexadecimal;
 use phoenixmldb_proto::problem::Problem;
 use phoenixmldb_proto::v1::{ExecuteRequest, Isolation, QueryOptions, TransactionExecuteRequest, Variable};
 use phoenixmldb_xquery::web::{Invocation, Request};
 use std::sync::Arc;
 
-/// A variable that no query declares. It makes the whole request part of what a reused idempotency key is compared with.
-const REQUEST_DIGEST: &str = "Q{urn:phoenixmldb:request}digest";
-
 /// A query with everything that it needs.
 pub(super) struct Call<'a> {
+    endpoint: &'a Endpoint,
     definition: &'a Definition,
+    invocation: Arc<Invocation>,
     services: Services,
     variables: Vec<Variable>,
     pub(super) output: Output,
@@ -62,7 +60,7 @@ impl Visit {
     /// Binds the parameters. `bindings` are the variables of the template, or the properties of an error.
     pub(super) fn prepare<'a>(
         &self,
-        endpoint: &Endpoint,
+        endpoint: &'a Endpoint,
         definition: &'a Definition,
         bindings: &[(String, String)],
         may_be_outdated: bool,
@@ -73,7 +71,7 @@ impl Visit {
         let content_type = definition.serialization.content_type();
         let is_for_browsers = content_type.contains("html") || self.weight_of("text/html") > 0.0;
         let is_strict = !is_for_browsers && !endpoint.reads_request;
-        let mut variables = Arguments { bindings, request: &request, input, is_strict }.bind(definition)?;
+        let variables = Arguments { bindings, request: &request, input, is_strict }.bind(definition)?;
         if endpoint.reads_request {
             for (name, field) in input.fields.iter().flatten() {
                 if let Field::Text(text) = field {
@@ -81,16 +79,10 @@ impl Visit {
                 }
             }
             request.parameters.iter_mut().for_each(|(_, value)| *value = as_xml_text(value));
-            if definition.is_updating {
-                let digest = write_id::digest(
-                    request.parameters.iter().chain(&request.cookies).flat_map(|(name, value)| [name, value]),
-                );
-                variables
-                    .push(Variable { name: REQUEST_DIGEST.to_owned(), values: vec![typed("", hexadecimal(&digest))] });
-            }
         }
         let imports_as_caller = !definition.is_function && endpoint.call.role.is_none() && !endpoint.call.is_public;
-        let invocation = Invocation { code: endpoint.code.clone(), may_be_outdated, imports_as_caller, request };
+        let invocation =
+            Arc::new(Invocation { code: endpoint.code.clone(), may_be_outdated, imports_as_caller, request });
         let output = Output {
             serialization: definition.serialization.clone(),
             // An endpoint that declares text/csv may build the text itself, so it is never overridden.
@@ -99,8 +91,8 @@ impl Visit {
             is_committed: definition.is_updating,
             status: None,
         };
-        let services = self.context.services.for_endpoint(&endpoint.call).with_invocation(Arc::new(invocation));
-        Ok(Call { definition, services, variables, output })
+        let services = self.context.services.for_endpoint(&endpoint.call).with_invocation(invocation.clone());
+        Ok(Call { endpoint, definition, invocation, services, variables, output })
     }
 
     /// The conditional headers that the endpoint can evaluate itself.
@@ -153,7 +145,7 @@ impl Visit {
     }
 
     pub(super) async fn execute(&mut self, call: Call<'_>) -> Result<Response, Problem> {
-        let Call { definition, services, variables, output } = call;
+        let Call { endpoint, definition, invocation, services, mut variables, output } = call;
         let context = &self.context.with_services(services);
         let query = definition.query();
         let options = output.is_csv.then(|| QueryOptions { method: "csv".to_owned(), ..QueryOptions::default() });
@@ -163,13 +155,18 @@ impl Visit {
             let response = output.respond(context, messages).await?;
             return self.delivery.finish(response).await;
         }
+        let retry = Retry::of(context, endpoint, definition, &invocation.request).await?;
+        variables.extend(retry.as_ref().and_then(|retry| retry.digest.clone()));
         let statement =
             Statement::Execute(TransactionExecuteRequest { query, variables, options, ..Default::default() });
-        let write_id = write_id::of_endpoint(context).await?;
+        let write_id = retry.as_ref().map(|retry| retry.write_id.clone());
         let transaction = AutoCommit::single(statement, Isolation::Snapshot);
         let mut committed = transaction.run_with(&context.services, write_id).await?;
         let messages = futures::stream::iter(committed.take_messages()).map(Ok).boxed();
         let mut response = output.respond(context, messages).await?;
+        if let Some(retry) = retry.filter(|_| committed.commit.replayed) {
+            retry.check_replay(&response)?;
+        }
         committed.describe(&mut response);
         self.delivery.finish(response).await
     }

@@ -1,0 +1,47 @@
+//! Finds the request headers that a program can read.
+
+use crate::compile::plan::{FunctionRef, Op, Plan, Program};
+use crate::planner::expressions::each_plan;
+use crate::web::REQUEST_NAMESPACE;
+use std::collections::BTreeSet;
+
+/// The headers that the functions of the namespace `request` can return to some part of a program.
+#[derive(Clone, Debug, Default)]
+pub struct HeaderReads {
+    /// Those that it names with literals, in lower case.
+    pub named: BTreeSet<String>,
+    /// It computes a name or loads code, and so may read any header.
+    pub is_open_ended: bool,
+}
+
+fn literal(plan: &Plan) -> Option<String> {
+    let Op::Const(value) = &plan.op else { return None };
+    Some(value.atomize().ok()?.first()?.as_text()?.to_string())
+}
+
+impl HeaderReads {
+    pub(crate) fn of(program: &Program) -> Self {
+        let mut reads = Self::default();
+        let functions = program.functions.iter().filter_map(|function| function.body.as_ref());
+        let globals = program.globals.iter().filter_map(|global| global.value.as_ref());
+        let values = globals.chain(program.context_item.iter().filter_map(|item| item.value.as_ref()));
+        for body in functions.chain(values.map(|(value, _)| value)).chain([&program.body]) {
+            each_plan(body, &mut |plan| reads.add(plan));
+        }
+        reads
+    }
+
+    fn add(&mut self, plan: &Plan) {
+        let (entry, argument) = match &plan.op {
+            Op::CallBuiltin(builtin, arguments, _) => (builtin.entry, arguments.first()),
+            Op::FunctionRef(FunctionRef::Builtin(builtin, ..)) => (builtin.entry, None),
+            _ => return,
+        };
+        if entry.namespace == REQUEST_NAMESPACE && matches!(entry.local, "header" | "header-names") {
+            let name = argument.and_then(literal);
+            self.is_open_ended |= name.is_none();
+            self.named.extend(name.map(|name| name.to_ascii_lowercase()));
+        }
+        self.is_open_ended |= matches!(entry.local, "function-lookup" | "load-xquery-module" | "transform");
+    }
+}
