@@ -1,5 +1,6 @@
 //! What a query that runs as an HTTP endpoint shares with its host: its code and its request.
 
+use phoenixmldb_xdm::{Node, NodeKind, Tree};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -68,4 +69,24 @@ pub struct Invocation {
     pub imports_as_caller: bool,
     /// What the functions of the namespace `request` return.
     pub request: Request,
+}
+
+/// Marks a tree whose root, or the last child element of whose document node, is a `rest:response` that code has
+/// constructed. Whoever stores or sends a document must not control the response, however the code copies it.
+struct OwnResponse;
+
+/// Lets a new tree control a response, if `is_own_response`.
+pub(crate) fn marked(tree: Arc<Tree>, is_own_response: bool) -> Arc<Tree> {
+    if is_own_response { tree.handle(None, Some(Arc::new(OwnResponse))) } else { tree }
+}
+
+/// Whether a node is a `rest:response` that code has constructed, or a document node around one.
+pub(crate) fn is_own_response(node: &Node) -> bool {
+    let tree = &node.tree;
+    let is_last_of_document = || {
+        tree.kind(0) == NodeKind::Document
+            && tree.parent(node.pre) == Some(0)
+            && (node.pre + tree.size(node.pre) + 1..tree.len()).all(|row| tree.kind(row) != NodeKind::Element)
+    };
+    tree.owner().is_some_and(|owner| owner.is::<OwnResponse>()) && (node.pre == 0 || is_last_of_document())
 }

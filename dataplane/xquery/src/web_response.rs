@@ -4,7 +4,7 @@ use crate::context::{OUTPUT_NAMESPACE, REST_NAMESPACE};
 use crate::functions::parsing::{attribute, elements, of_element_over};
 use crate::functions::uri::encode_iri;
 use crate::limits::RESPONSE_HEADERS_BYTES_MAX;
-use crate::web::{HTTP_NAMESPACE, INVALID_RESPONSE};
+use crate::web::{HTTP_NAMESPACE, INVALID_RESPONSE, is_own_response};
 use phoenixmldb_xdm::error::{Result, fail, quoted};
 use phoenixmldb_xdm::serialize::{Method, Parameters};
 use phoenixmldb_xdm::{Item, Node, NodeKind};
@@ -62,8 +62,7 @@ fn header(element: &Node) -> Result<(String, String)> {
 impl ResponseHead {
     /// Reads the first item of a result, and applies its serialization parameters. `None`: it is part of the body.
     pub fn of(item: &Item, parameters: &mut Parameters) -> Result<Option<Self>> {
-        // Whoever stores a document must not control the responses that show it.
-        let Some(node) = item.as_node().filter(|node| node.tree.facts().is_none()) else { return Ok(None) };
+        let Some(node) = item.as_node().filter(|node| is_own_response(node)) else { return Ok(None) };
         let element = if node.kind() == NodeKind::Document { elements(node).pop() } else { Some(node.clone()) };
         let Some(element) = element.filter(|it| is_named(it, REST_NAMESPACE, "response")) else { return Ok(None) };
         let mut head = Self::default();
@@ -192,5 +191,29 @@ mod tests {
         }
         assert_eq!(head("web:error(404, 'gone')"), "HTTP404");
         assert_eq!(head("request:method()"), "XPDY0002");
+    }
+
+    #[test]
+    fn only_a_response_that_code_has_constructed_takes_effect() {
+        let data = "declare variable $d := parse-xml(serialize(web:redirect('/data')));";
+        for copy in [
+            "$d",
+            "dbxml:xinclude($d)",
+            "document { $d }",
+            "document { <rest:response/>, $d/* }",
+            "document { $d, <rest:response/> }/*[1]",
+            "<rest:response>{ $d }</rest:response>/*",
+            "element { node-name($d/*) } { $d/*/* }",
+            "copy $c := $d modify () return $c",
+        ] {
+            assert_eq!(head(&format!("{data} {copy}")), "body", "{copy}");
+        }
+        for own in [
+            "document { web:redirect('/a') }",
+            "document { document { web:redirect('/a') } }/*",
+            "copy $c := web:redirect('/b') modify replace value of node $c//@value with '/a' return $c",
+        ] {
+            assert_eq!(head(own), "303|||location:/a", "{own}");
+        }
     }
 }

@@ -58,14 +58,8 @@ pub(super) fn not_single() -> Box<phoenixmldb_xdm::Error> {
 }
 
 /// Takes the `rest:response` element from the beginning of a result, and applies its serialization parameters.
-/// Trees before `first_serial` came with the request, and whoever sent it must not control the response.
-pub(super) fn take_head(
-    result: &mut Sequence,
-    parameters: &mut Parameters,
-    first_serial: u64,
-) -> Result<Option<ResponseHead>> {
-    let own = result.first().filter(|first| first.as_node().is_some_and(|node| node.tree.serial() >= first_serial));
-    let head = own.map(|first| ResponseHead::of(&first, parameters)).transpose()?.flatten();
+pub(super) fn take_head(result: &mut Sequence, parameters: &mut Parameters) -> Result<Option<ResponseHead>> {
+    let head = result.first().map(|first| ResponseHead::of(&first, parameters)).transpose()?.flatten();
     if head.is_some() {
         *result = result.slice(1, result.len());
     }

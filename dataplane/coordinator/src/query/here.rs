@@ -222,11 +222,10 @@ impl QueryRun<'_> {
         let evaluation = run_engine(move || {
             let query = planned.query();
             let mut parameters = style.parameters(query, &*source)?;
-            let first_serial = phoenixmldb_xdm::Tree::next_serial();
             let mut whole = (query.is_updating() || may_respond).then(|| query.update(&context)).transpose()?;
             let mut head = None;
             if let Some((sequence, _)) = whole.as_mut().filter(|_| may_respond) {
-                head = take_head(sequence, &mut parameters, first_serial)?;
+                head = take_head(sequence, &mut parameters)?;
             }
             let batch = ItemBatch::default();
             let resolver = &*source;

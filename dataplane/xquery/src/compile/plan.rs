@@ -8,7 +8,7 @@
 //! Immutable and shared. Functions are referred to by index, so that recursion makes no cycle of references.
 
 use super::operators::{Choice, Delivery, Prefetch, Scan};
-use crate::context::StaticContext;
+use crate::context::{REST_NAMESPACE, StaticContext};
 use crate::functions::signature::{Depends, FunctionEntry};
 use crate::stack::for_tree;
 use crate::syntax::ast::{InsertPosition, Span};
@@ -306,6 +306,14 @@ pub(crate) enum Construct {
     Pi(Naming, Box<Plan>),
     Namespace(Naming, Box<Plan>),
     Document(Box<Plan>),
+}
+
+impl Construct {
+    /// Whether it constructs a `rest:response` element. A computed name does not count, because it may come from data.
+    pub(crate) fn is_response(&self) -> bool {
+        matches!(self, Self::Element { name: Naming::Fixed(name), .. }
+            if name.uri == REST_NAMESPACE && name.local == "response")
+    }
 }
 
 /// The name that a constructor gives its node.

@@ -6,6 +6,7 @@
 
 use crate::compile::plan::Construct;
 use crate::context::StaticContext;
+use crate::web::is_own_response;
 use phoenixmldb_xdm::error::{Result, fail};
 use phoenixmldb_xdm::limits::{XML_ATTRIBUTES_MAX, XML_NAMESPACES_MAX};
 use phoenixmldb_xdm::names::{XML_NAMESPACE, is_xml_id};
@@ -91,6 +92,8 @@ pub(super) struct Builder<S> {
     counted_bytes: usize,
     /// Whether the last thing added was an atomic value. Another one is then separated by a space.
     pub(super) after_atomic: bool,
+    /// Whether the last outermost element is a `rest:response` that code has constructed.
+    pub(super) has_own_response: bool,
     copy_preserve: bool,
     copy_inherit: bool,
 }
@@ -111,6 +114,7 @@ impl<S: EventSink> Builder<S> {
             declared: 0,
             counted_bytes,
             after_atomic: false,
+            has_own_response: false,
             copy_preserve,
             copy_inherit,
         }
@@ -120,6 +124,11 @@ impl<S: EventSink> Builder<S> {
     pub(super) fn grown_bytes(&mut self) -> u64 {
         let now = self.sink.held_bytes();
         now.saturating_sub(std::mem::replace(&mut self.counted_bytes, now)) as u64
+    }
+
+    /// Whether the next node will have no parent element.
+    pub(super) fn is_outermost(&self) -> bool {
+        self.open.last().is_none_or(|open| open.is_document)
     }
 
     /// Returns the sink, when everything is sent.
@@ -497,6 +506,9 @@ impl<S: EventSink> Builder<S> {
         if node.kind() == NodeKind::Text {
             self.after_atomic = false;
             return self.text(node.string_value());
+        }
+        if self.is_outermost() && matches!(node.kind(), NodeKind::Element | NodeKind::Document) {
+            self.has_own_response = is_own_response(node);
         }
         self.copy(node)
     }

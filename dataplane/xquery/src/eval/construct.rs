@@ -9,6 +9,7 @@ use super::context::Env;
 use crate::compile::check_attribute_name;
 use crate::compile::plan::{Construct, Naming, Op, Plan};
 use crate::context::StaticContext;
+use crate::web::marked;
 use phoenixmldb_xdm::error::{Result, fail, quoted};
 use phoenixmldb_xdm::names::{XML_NAMESPACE, XMLNS_NAMESPACE, is_ncname};
 use phoenixmldb_xdm::update::{Attribute, Content};
@@ -114,7 +115,8 @@ impl Evaluator {
         let tree = TreeBuilder::new(None).with_base_uri(context.base_uri.clone());
         let mut builder = Builder::over(tree, context);
         self.emit(construct, context, &mut builder, env)?;
-        let tree = builder.finish().finish();
+        let is_own_response = builder.has_own_response;
+        let tree = marked(builder.finish().finish(), is_own_response);
         self.dynamic.budget.shrink_to(held);
         self.hold(tree.bytes() as u64)?;
         Ok(Sequence::from(Node::root_of(&tree)))
@@ -142,6 +144,9 @@ impl Evaluator {
     ) -> Result<()> {
         match construct {
             Construct::Element { name, namespaces, around, attributes, content, is_nested } => {
+                if builder.is_outermost() {
+                    builder.has_own_response = construct.is_response();
+                }
                 match name {
                     Naming::Fixed(name) if name.prefix.is_empty() && name.uri.is_empty() && around.is_empty() => {
                         builder.start_element(name)?;

@@ -11,6 +11,7 @@ use super::context::{Env, Focus};
 use crate::compile::plan::{Naming, Plan, Slot, Update as UpdatePlan};
 use crate::context::StaticContext;
 use crate::syntax::ast::InsertPosition;
+use crate::web::{is_own_response, marked};
 use phoenixmldb_xdm::copy::copy_node;
 use phoenixmldb_xdm::error::{Result, fail};
 use phoenixmldb_xdm::json_values::JsonValue;
@@ -212,7 +213,7 @@ impl Evaluator {
         let mut tree = None;
         let base = crate::functions::nodes::base_of(&node, context.base_uri.as_ref());
         sink(copy_node(&node, context.copy_namespaces.0, base).map(|copy| tree = Some(copy)))?;
-        Ok(tree.expect("set unless there was an error"))
+        Ok(marked(tree.expect("set unless there was an error"), is_own_response(&node)))
     }
 
     /// Evaluates `modify` and applies its updates to the copies. Errors: XUDY0014, XUDY0037, and the errors of applying
@@ -246,7 +247,8 @@ impl Evaluator {
             copies.iter().filter(|copy| pending.primitives().iter().any(|p| Arc::ptr_eq(copy, &p.target.tree)));
         self.charge(touched.map(|copy| copy.len() as usize).sum())?;
         let applied = pending.apply(context.copy_namespaces.1)?;
-        Ok(copies.iter().map(|copy| Sequence::from(Node::root_of(&applied.tree(copy)))).collect())
+        let modified = copies.iter().map(|copy| marked(applied.tree(copy), is_own_response(&Node::root_of(copy))));
+        Ok(modified.map(|tree| Sequence::from(Node::root_of(&tree))).collect())
     }
 
     fn copy_modify(

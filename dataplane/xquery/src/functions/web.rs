@@ -6,9 +6,9 @@ use super::signature::{Depends, FunctionEntry, function};
 use super::uri::encode_component;
 use crate::context::{DATABASE_NAMESPACE, OUTPUT_NAMESPACE, REST_NAMESPACE};
 use crate::eval::CallContext;
-use crate::web::{HTTP_NAMESPACE, INVALID_RESPONSE, REQUEST_NAMESPACE, Request, WEB_NAMESPACE};
+use crate::web::{HTTP_NAMESPACE, INVALID_RESPONSE, REQUEST_NAMESPACE, Request, WEB_NAMESPACE, marked};
 use phoenixmldb_xdm::error::{Error, Result, fail, quoted};
-use phoenixmldb_xdm::{Atomic, EventSink, QName, Sequence, SinkError, Str, TreeBuilder};
+use phoenixmldb_xdm::{Atomic, EventSink, Node, QName, Sequence, SinkError, Str, TreeBuilder};
 use std::collections::HashSet;
 
 type Run = fn(&mut CallContext<'_>, Vec<Sequence>) -> Result<Sequence>;
@@ -204,5 +204,7 @@ fn response(
         builder.end_element()
     };
     build().map_err(|error: SinkError| fail(INVALID_RESPONSE, error.to_string()))?;
-    ctx.new_tree(builder)
+    let tree = marked(builder.finish(), true);
+    ctx.hold(tree.bytes())?;
+    Ok(Node::root_of(&tree).into())
 }

@@ -1,8 +1,8 @@
 //! What the planner knows about the functions and variables of a program.
 
 use super::expressions::{each_plan, is_call_of};
-use crate::compile::plan::{Construct, FunctionPlan, FunctionRef, Global, Naming, Op, Plan, Program};
-use crate::context::{REST_NAMESPACE, StaticContext};
+use crate::compile::plan::{FunctionPlan, FunctionRef, Global, Op, Plan, Program};
+use crate::context::StaticContext;
 use crate::fragment::FRAGMENT_NAMESPACE;
 use crate::functions::signature::{Depends, FunctionEntry};
 use crate::web::WEB_NAMESPACE;
@@ -61,11 +61,6 @@ impl Traits {
         let Self { mentions_collections, generates_ids, generates_uuids, responds, transforms, .. } = initializer;
         Self { mentions_collections, generates_ids, generates_uuids, responds, transforms, ..Self::default() }
     }
-}
-
-fn is_response(construct: &Construct) -> bool {
-    matches!(construct, Construct::Element { name: Naming::Fixed(name), .. }
-        if name.uri == REST_NAMESPACE && name.local == "response")
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
@@ -173,7 +168,7 @@ impl Declarations {
                     Traits::of_builtin(builtin.entry)
                 }
                 Op::Update(..) => Traits { updates: true, ..Traits::default() },
-                Op::Construct(construct, _) => Traits { responds: is_response(construct), ..Traits::default() },
+                Op::Construct(construct, _) => Traits { responds: construct.is_response(), ..Traits::default() },
                 op => match Declaration::used_by(op) {
                     Some(used @ Declaration::Function(_)) => self.traits[self.place(used)],
                     Some(used @ Declaration::Variable(_)) => Traits::of_reading(self.traits[self.place(used)]),
