@@ -143,9 +143,22 @@ impl Change {
             || self.before.endpoints.iter().filter(is_alike).any(|old| self.before.runnable(old, access).is_ok())
     }
 
+    /// Error: the change breaks an endpoint whose role the caller does not hold.
+    pub(super) fn check_may_break(&self, access: &Access, caller: &Caller) -> Result<(), Problem> {
+        // A broken endpoint no longer declares a role, so the one that it had decides.
+        let broken: BTreeSet<&SourceId> = self.broken().into_iter().map(|endpoint| &endpoint.source).collect();
+        for old in self.before.endpoints.iter().filter(|old| broken.contains(&old.source) && !access.is_open()) {
+            if let Some(role) = old.call.role.as_ref().filter(|_| self.before.runnable(old, access).is_ok()) {
+                require_role(access, caller, role, &format!("the endpoint {}", old.name))?;
+            }
+        }
+        Ok(())
+    }
+
     /// Adds to each written source the approvals of the endpoints that depend on it. Error: the caller does not hold
     /// the role of an application that changes, or of an endpoint whose code does.
     pub(super) fn approve(&mut self, access: &Access, caller: &Caller) -> Result<(), Problem> {
+        self.check_may_break(access, caller)?;
         let mut approvals: BTreeMap<SourceId, BTreeSet<String>> = BTreeMap::new();
         for endpoint in self.after.endpoints.iter().filter(|endpoint| endpoint.definition.is_ok()) {
             let (Some(approval), Some(role)) = (endpoint.approval(access), &endpoint.call.role) else {
@@ -299,5 +312,14 @@ mod tests {
         assert!(!runs(&changed_by("site", stored(), module("h", Some(other))).unwrap(), &access()), "it was planted");
         // As a put of the document would store it.
         assert!(!runs(&Change::new(approved, [module("h", Some(other))].into()).after, &access()));
+    }
+
+    #[test]
+    fn breaking_an_imported_module_needs_the_role_of_the_endpoint() {
+        let approved = changed_by("site", stored(), module("m", Some(PAGE))).unwrap();
+        for helper in [None, Some("declare function h:other() { 1 };")] {
+            let refusal = |user| changed_by(user, approved.clone(), module("h", helper)).err();
+            assert_eq!([refusal("writer"), refusal("site")], [Some(Code::PermissionDenied), None], "{helper:?}");
+        }
     }
 }

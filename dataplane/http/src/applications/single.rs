@@ -59,7 +59,7 @@ impl Author {
             return Ok(Vec::new());
         }
         match self.change(id, None).await {
-            Ok(single) => Ok(single.broken(self)),
+            Ok(single) => single.change.check_may_break(&self.access, &self.caller).map(|()| single.broken(self)),
             // Deleting is the way out of too much code.
             Err(problem) if matches!(problem.error.code, Code::TooLarge | Code::Refused) => Ok(Vec::new()),
             Err(problem) => Err(problem),

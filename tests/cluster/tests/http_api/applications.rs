@@ -224,6 +224,7 @@ async fn a_visitor_reaches_the_public_site_and_nothing_else(api: &Api) {
 
     let other = "module namespace h = 'urn:helper'; declare function h:v7() { dbxml:user() };";
     problem(403, "needs the role site", send(&coder, api.request("PUT /v1/modules/urn:helper").body("", other)).await);
+    problem(403, "needs the role site", send(&coder, api.request("DELETE /v1/modules/urn:helper")).await);
     let raw = api.request("PUT /v1/containers/xquery-modules/documents/urn_3Ahelper.xqm");
     expect(200, send(&coder, raw.body("", format!("<module>{other}</module>"))).await);
     expect(500, api.send("GET /app/site/").await);
