@@ -13,6 +13,7 @@ use phoenixmldb_proto::problem::Problem;
 use phoenixmldb_proto::v1::{TypedValue, Variable};
 use phoenixmldb_xquery::web::Request;
 use serde_json::value::RawValue;
+use std::collections::{HashMap, HashSet};
 
 /// What advertising, mail and script libraries append to links, beside names that begin with `utm_`, `mtm_` or `_`.
 const TRACKING_PARAMETERS: [&str; 14] = [
@@ -121,6 +122,23 @@ fn of_bytes(parameter: &Parameter, bytes: &[u8], kind: &ContentType, is_function
     })
 }
 
+/// Files are bound as a map by name, so a second `scan.jpg` becomes `scan-2.jpg`.
+fn number_repeated_names(files: &mut [[String; 2]]) {
+    let mut taken: HashSet<String> = files.iter().map(|[name, _]| name.clone()).collect();
+    let mut numbers = HashMap::<String, usize>::new();
+    for [name, _] in files {
+        let number = numbers.entry(name.clone()).or_default();
+        *number += 1;
+        if *number > 1 {
+            let (stem, extension) = name.split_at(name.rfind('.').unwrap_or(name.len()));
+            while !taken.insert(format!("{stem}-{number}{extension}")) {
+                *number += 1;
+            }
+            *name = format!("{stem}-{number}{extension}");
+        }
+    }
+}
+
 fn of_fields<'a>(parameter: &Parameter, fields: impl Iterator<Item = &'a Field>) -> Result<Vec<TypedValue>, Problem> {
     let mut values = Vec::new();
     let mut files = Vec::new();
@@ -136,6 +154,7 @@ fn of_fields<'a>(parameter: &Parameter, fields: impl Iterator<Item = &'a Field>)
             Field::File(Upload { kind, bytes, .. }) => values.push(of_bytes(parameter, bytes, kind, true)?),
         }
     }
+    number_repeated_names(&mut files);
     values.extend((!files.is_empty()).then(|| typed("files", serde_json::json!(files).to_string())));
     Ok(values)
 }

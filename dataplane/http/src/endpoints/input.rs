@@ -1,5 +1,6 @@
 //! The body of a request to an endpoint, and the fields of forms as browsers and `fetch` send them.
 
+use super::disposition::Disposition;
 use crate::body::{RequestBody, decode_text};
 use crate::json;
 use crate::limits::{ENDPOINT_BODY_BYTES_MAX, PARSED_VALUES_MAX, REQUEST_BYTES_MAX};
@@ -58,26 +59,39 @@ fn url_encoded(body: &[u8], kind: &ContentType) -> Result<Vec<(String, Field)>, 
     Ok(fields.iter().map(|(name, value)| (name.to_owned(), Field::Text(value.to_owned()))).collect())
 }
 
+/// The name of the field that a part belongs to, and its file name.
+fn names(disposition: &[u8], encoding: &'static Encoding) -> Result<(String, Option<String>), Problem> {
+    let found = Disposition::parse(disposition, encoding).and_then(|it| Some((it.get("name")?, it.get("filename"))));
+    found.ok_or_else(|| {
+        Problem::invalid("the multipart form is malformed: a part has no valid Content-Disposition")
+            .help(r#"give each part the header Content-Disposition: form-data; name="FIELD""#)
+    })
+}
+
 async fn multipart(body: Bytes, content_type: &str) -> Result<Vec<(String, Field)>, Problem> {
     let malformed = |error: multer::Error| Problem::invalid(format!("the multipart form is malformed: {error}"));
     let boundary = multer::parse_boundary(content_type).map_err(malformed)?;
     let mut form = multer::Multipart::new(futures::stream::iter([Ok::<_, std::convert::Infallible>(body)]), boundary);
     let mut parts = Vec::new();
+    let mut label = None;
     while let Some(part) = form.next_field().await.map_err(malformed)? {
         if parts.len() == PARSED_VALUES_MAX {
             return Err(too_many_fields());
         }
-        let name = part.name().unwrap_or_default().to_owned();
-        let file_name = part.file_name().map(str::to_owned);
+        let disposition =
+            part.headers().get(header::CONTENT_DISPOSITION).map(|value| value.as_bytes().to_vec()).unwrap_or_default();
         let kind = ContentType::of(part.headers());
-        parts.push((name, file_name, kind, part.bytes().await.map_err(malformed)?));
+        let bytes = part.bytes().await.map_err(malformed)?;
+        if label.is_none() && !bytes.is_empty() && names(&disposition, UTF_8)?.0 == CHARSET_FIELD {
+            label = Some(String::from_utf8_lossy(&bytes).into_owned());
+        }
+        parts.push((disposition, kind, bytes));
         tokio::task::coop::consume_budget().await;
     }
-    let charset = parts.iter().find(|part| part.0 == CHARSET_FIELD && !part.3.is_empty());
-    let label = charset.map(|part| String::from_utf8_lossy(&part.3));
-    let charset = encoding(label.as_deref())?.name();
+    let charset = encoding(label.as_deref())?;
     let mut fields = Vec::new();
-    for (name, file_name, kind, bytes) in parts {
+    for (disposition, kind, bytes) in parts {
+        let (name, file_name) = names(&disposition, charset)?;
         let field = match file_name {
             // A browser sends this for a file input that was left empty.
             Some(file_name) if file_name.is_empty() && bytes.is_empty() => continue,
@@ -87,7 +101,7 @@ async fn multipart(body: Bytes, content_type: &str) -> Result<Vec<(String, Field
                 Field::File(Upload { name, kind, bytes })
             }
             None => {
-                let charset = Some(kind.charset.unwrap_or_else(|| charset.to_owned()));
+                let charset = Some(kind.charset.unwrap_or_else(|| charset.name().to_owned()));
                 Field::Text(decode_text(&bytes, &ContentType { charset, essence: kind.essence })?)
             }
         };

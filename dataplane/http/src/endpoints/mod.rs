@@ -8,7 +8,7 @@
 //! | `unit`, `table`, `approval` | all endpoints of one snapshot, compiled; which of them may use their role |
 //! | `routing` | which endpoint answers a request |
 //! | `catalog` | keeps the table of this node current |
-//! | `input`, `arguments` | what a request carries, and its binding to parameters |
+//! | `input`, `disposition`, `arguments` | what a request carries, and its binding to parameters |
 //! | `output`, `openapi`, `views` | responses, and descriptions of endpoints |
 
 pub(crate) mod annotations;
@@ -17,6 +17,7 @@ mod approval;
 pub(crate) mod arguments;
 pub(crate) mod catalog;
 pub(crate) mod definition;
+mod disposition;
 pub(crate) mod input;
 pub(crate) mod openapi;
 pub(crate) mod output;

@@ -353,6 +353,29 @@ async fn the_media_type_of_a_body_decides_its_type() {
 }
 
 #[tokio::test]
+async fn every_uploaded_file_is_bound_or_the_form_is_rejected() {
+    let table = function("%rest:path('/') %rest:form-param('f', '{$a}')", "$a");
+    let upload = async |dispositions: &[&str]| {
+        let part = |parameters: &&str| format!("--B\r\nContent-Disposition: form-data; {parameters}\r\n\r\n\r\n");
+        let form = dispositions.iter().map(part).collect::<String>() + "--B--\r\n";
+        bound(&table, "POST /\nContent-Type: multipart/form-data; boundary=B", form.as_bytes()).await
+    };
+    for (disposition, name) in [
+        (r#"filename="my name; name=g.txt"; name="f""#, "my name; name=g.txt"),
+        (r#"Name=f; filename="a"; filename*=utf-8''%C3%A4.txt"#, "ä.txt"),
+        ("name = f ; filename*=iso-8859-1'de'%E4", "ä"),
+        (r#"name="f"; filename="C:\dir\a \"b\".txt""#, "a \"b\".txt"),
+    ] {
+        assert_eq!(upload(&[disposition]).await, format!("files([[{name:?},\"\"]])"));
+    }
+    let alike = ["name=f; filename=1/a.b", "name=f; filename=2/a.b", "name=f; filename=a-2.b"];
+    assert_eq!(upload(&alike).await, r#"files([["a.b",""],["a-3.b",""],["a-2.b",""]])"#);
+    for malformed in ["filename=a", "name=f; filename=\"a"] {
+        assert!(upload(&[malformed]).await.contains("Content-Disposition"), "{malformed}");
+    }
+}
+
+#[tokio::test]
 async fn an_upload_binds_by_the_declared_type() {
     const REQUEST: &str = "POST /\nContent-Type: multipart/form-data; boundary=B";
     let part = |name: &str, content: &str| {
