@@ -20,7 +20,7 @@
 //! | `prefix` | the path prefix of a proxy |
 //! | `binary` | which uploads are binary documents; ranges |
 //! | `services`, `auto_commit` | in-process gRPC clients; transactions that last for one request |
-//! | `views`, `results`, `delivery`, `gzip`, `spool` | responses |
+//! | `views`, `results`, `item_joiner`, `delivery`, `gzip`, `spool` | responses |
 
 #![allow(missing_docs)] // only our own server imports this crate
 
@@ -38,6 +38,7 @@ mod document_text;
 mod endpoints;
 mod gzip;
 mod headers;
+mod item_joiner;
 mod json;
 pub mod limits;
 mod media;

@@ -4,6 +4,7 @@
 //! the error, and text is aborted before its last chunk, which clients report as an incomplete response. HTTP/1.0 has no
 //! chunks; see [`crate::spool`].
 
+use crate::item_joiner::{ItemJoiner, Joined};
 use crate::limits::HELD_BACK_BYTES;
 use crate::media::{self, CSV, CSV_LINES, JSON, NDJSON, TEXT, XML};
 use crate::spool::SelfDelimiting;
@@ -142,6 +143,8 @@ pub(crate) struct ResultWriter {
     pub(crate) text_media_type: String,
     /// In the text format, line ends only separate the items.
     pub(crate) omits_last_line_end: bool,
+    /// By default, it leaves the items of the text format as they are.
+    pub(crate) joiner: ItemJoiner,
     /// Items that are still to be skipped.
     pub(crate) offset: u64,
     /// The items are serialized by the method `auto`, so nodes are well-formed XML.
@@ -167,6 +170,7 @@ impl ResultWriter {
             format,
             text_media_type: if format == Format::Csv { CSV } else { TEXT }.to_owned(),
             omits_last_line_end: false,
+            joiner: ItemJoiner::default(),
             offset: 0,
             embeds_nodes: false,
             commit_timestamp: None,
@@ -188,7 +192,7 @@ impl ResultWriter {
             self.form =
                 Some(Box::new(Parameters { item_separator, encoding, byte_order_mark, ..Parameters::default() }));
             if let Some(header) = header.filter(|_| self.format.is_plain() || self.format.is_csv()) {
-                self.write_text(&header);
+                self.write_text(&header, false);
             }
         }
     }
@@ -205,14 +209,14 @@ impl ResultWriter {
         }
     }
 
-    fn write_text(&mut self, text: &str) {
+    fn write_text(&mut self, text: &str, is_adjacent: bool) {
         if self.form.is_none() && self.format.is_plain() && !self.omits_last_line_end {
             self.push(text);
             return self.push("\n");
         }
         let is_first = !std::mem::replace(&mut self.has_text, true);
         let declared = self.form.as_ref().and_then(|form| form.item_separator.as_deref());
-        let text = match declared.or(self.omits_last_line_end.then_some("\n")) {
+        let text = match declared.or(self.omits_last_line_end.then_some(if is_adjacent { "" } else { "\n" })) {
             None => format!("{text}\n"),
             Some(_) if is_first => text.to_owned(),
             Some(separator) => format!("{separator}{text}"),
@@ -254,7 +258,10 @@ impl ResultWriter {
                 self.push(if self.format == Format::Ndjson { "\n" } else { "" });
             }
             Format::Xml => self.write_xml(item),
-            Format::Text | Format::Csv | Format::CsvLines => self.write_text(item.text),
+            Format::Text | Format::Csv | Format::CsvLines => {
+                let Joined { text, is_adjacent } = self.joiner.join(item.kind, item.text);
+                self.write_text(&text, is_adjacent);
+            }
         }
         self.written += 1;
     }

@@ -86,6 +86,12 @@ impl ResponseHead {
         Ok(Some(head))
     }
 
+    /// The first value of a header, whose name is given in lower case.
+    #[must_use]
+    pub fn header(&self, name: &str) -> Option<&str> {
+        self.headers.iter().find(|(known, _)| known == name).map(|(_, value)| value.as_str())
+    }
+
     fn read_http(&mut self, element: &Node) -> Result<()> {
         if let Some(text) = attribute(element, "status") {
             let status = text.trim().parse().ok().filter(|status| (200..600).contains(status));

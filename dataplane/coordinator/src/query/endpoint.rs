@@ -5,9 +5,9 @@ use crate::coordinator::Coordinator;
 use crate::query::request::QueryRequest;
 use phoenixmldb_access::Call;
 use phoenixmldb_protocol::error::CoordinatorError;
-use phoenixmldb_xdm::Sequence;
 use phoenixmldb_xdm::error::{Result, fail};
-use phoenixmldb_xdm::serialize::Parameters;
+use phoenixmldb_xdm::serialize::{Method, Parameters};
+use phoenixmldb_xdm::{Item, NodeKind, Sequence};
 use phoenixmldb_xquery::web::{CodeVersion, Invocation, OUTDATED_CODE};
 use phoenixmldb_xquery::web_response::{ResponseHead, is_json_document};
 use tokio::time::Instant;
@@ -51,6 +51,19 @@ impl Coordinator {
 
 pub(super) fn is_single_json(parameters: &Parameters) -> bool {
     is_json_document(parameters.method.name(), parameters.media_type.as_deref())
+}
+
+/// Whether the parameters require a root element, so that a processing instruction cannot be serialized by itself.
+pub(super) fn needs_root(parameters: &Parameters) -> bool {
+    matches!(parameters.method, Method::Xml | Method::Xhtml)
+        && (parameters.standalone.is_some() || parameters.doctype_system.is_some())
+}
+
+/// Whether the items of a result can be serialized only together.
+pub(super) fn is_one_document(result: &Sequence, parameters: &Parameters) -> bool {
+    let is_beside_root =
+        |item: Item| item.as_node().is_some_and(|node| !matches!(node.kind(), NodeKind::Element | NodeKind::Document));
+    needs_root(parameters) && result.iter().any(is_beside_root)
 }
 
 pub(super) fn not_single() -> Box<phoenixmldb_xdm::Error> {

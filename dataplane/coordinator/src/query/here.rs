@@ -12,7 +12,7 @@
 use crate::change::{DocumentKey, Write};
 use crate::documents::read_point::ReadPoint;
 use crate::query::batch::{ItemBatch, ItemRun};
-use crate::query::endpoint::take_head;
+use crate::query::endpoint::{is_one_document, needs_root, take_head};
 use crate::query::evaluate::{CancelOnDrop, dynamic_context, run_engine};
 use crate::query::explain::profile;
 use crate::query::query_run::QueryRun;
@@ -32,7 +32,7 @@ use phoenixmldb_protocol::transport::{FragmentRequest, Output};
 use phoenixmldb_types::Feature;
 use phoenixmldb_xdm::error::fail;
 use phoenixmldb_xdm::serialize::auto;
-use phoenixmldb_xdm::serialize::{Method, Parameters};
+use phoenixmldb_xdm::serialize::{Method, Parameters, sequence_within};
 use phoenixmldb_xdm::{Item, NodeKind, size};
 use phoenixmldb_xquery::functions::parsing::has_parameter_document;
 use phoenixmldb_xquery::web_response::{RESPONSE_KIND, ResponseHead};
@@ -219,10 +219,12 @@ impl QueryRun<'_> {
         let (planned, style, source) = (compiled.planned.clone(), request.style.clone(), resolver.clone());
         let ((queue, mut batches), items_max) = (mpsc::unbounded_channel(), output.items_max);
         let may_respond = self.may_respond();
+        let is_endpoint = request.invocation.is_some();
         let evaluation = run_engine(move || {
             let query = planned.query();
             let mut parameters = style.parameters(query, &*source)?;
-            let mut whole = (query.is_updating() || may_respond).then(|| query.update(&context)).transpose()?;
+            let is_whole = query.is_updating() || may_respond || is_endpoint && needs_root(&parameters);
+            let mut whole = is_whole.then(|| query.update(&context)).transpose()?;
             let mut head = None;
             if let Some((sequence, _)) = whole.as_mut().filter(|_| may_respond) {
                 head = take_head(sequence, &mut parameters)?;
@@ -236,7 +238,12 @@ impl QueryRun<'_> {
                     true => source.reader().changes(&updates, query.static_context().copy_namespaces.1)?,
                     false => Vec::new(),
                 };
-                (sequence.iter().try_for_each(|item| writer.add(Produced::Item(&item)).map(drop)), changes)
+                if is_endpoint && is_one_document(&sequence, &parameters) {
+                    let mut text = sequence_within(&sequence, &parameters, &context.budget)?;
+                    (writer.add(Produced::Written(&mut text, None)).map(drop), changes)
+                } else {
+                    (sequence.iter().try_for_each(|item| writer.add(Produced::Item(&item)).map(drop)), changes)
+                }
             } else {
                 (query.produce(&context, &parameters, &mut |produced| writer.add(produced)), Vec::new())
             };

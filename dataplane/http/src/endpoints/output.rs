@@ -3,6 +3,7 @@
 use super::definition::{Serialization, essence};
 use crate::conditions::check_read_by_tag;
 use crate::context::Context;
+use crate::item_joiner::ItemJoiner;
 use crate::media::JSON;
 use crate::results::{Format, Messages, ResultWriter, query_problem};
 use crate::{binary, write_id};
@@ -104,7 +105,7 @@ impl Output {
         }
         // The audit log records a query as cancelled unless its stream is read to the end.
         messages.next().await.transpose()?;
-        let of_header = head.headers.iter().find(|(name, _)| name == "content-type").map(|(_, value)| value.clone());
+        let of_header = head.header("content-type").map(str::to_owned);
         let of_document = items.first().map(|item| item.document.clone()).filter(|it| MediaType::parse(it).is_ok());
         let media_type = of_header.or(self.serialization.media_type.clone()).or(of_document);
         let media_type = media_type.unwrap_or_else(|| MediaType::UNKNOWN.to_owned());
@@ -127,15 +128,22 @@ impl Output {
         Ok(response)
     }
 
-    async fn text(&self, has_head: bool, mut first: ExecuteResponse, rest: Messages) -> Result<Response, Problem> {
+    async fn text(
+        &self,
+        head: Option<&ResponseHead>,
+        mut first: ExecuteResponse,
+        rest: Messages,
+    ) -> Result<Response, Problem> {
         let mut writer = ResultWriter::new(if self.is_csv { Format::Csv } else { Format::Text });
         writer.omits_last_line_end =
             self.is_function && !self.is_csv && self.serialization.method.as_deref() != Some("csv");
         let Serialization { method, media_type } = &self.serialization;
         if !self.is_csv {
             self.serialization.content_type().clone_into(&mut writer.text_media_type);
+            let sent_type = head.and_then(|head| head.header("content-type")).unwrap_or(&writer.text_media_type);
+            writer.joiner = ItemJoiner::new(method.as_deref(), sent_type, self.is_function);
             let is_json = is_json_document(method.as_deref().unwrap_or_default(), media_type.as_deref());
-            if is_json && !has_head && first_kind(&first).is_none() {
+            if is_json && head.is_none() && first_kind(&first).is_none() {
                 first.items.push(ResultItem { text: "null".to_owned(), kind: JSON.to_owned(), ..Default::default() });
             }
         }
@@ -174,7 +182,7 @@ impl Output {
         let mut response = match first_kind(&first) {
             None if self.is_committed && !has_head => StatusCode::NO_CONTENT.into_response(),
             Some(kind) if is_binary(kind) && !writes_text => self.bytes(context, &head, first, messages).await?,
-            _ => self.text(has_head, first, messages).await?,
+            _ => self.text(has_head.then_some(&head), first, messages).await?,
         };
         let chosen = head.status.and_then(|status| StatusCode::from_u16(status).ok());
         // A range has its own status, which a head with 200 does not mean to replace.

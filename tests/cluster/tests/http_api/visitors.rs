@@ -15,6 +15,7 @@ pub(super) async fn check(api: &Api, open: &Client) {
     let site = Site { api, login: format!("Bearer {}", admin.create_key("root", None).await.unwrap().key) };
     Box::pin(a_late_error_is_hidden_and_gets_the_error_page(&site)).await;
     Box::pin(a_key_replays_only_for_the_visitor_who_used_it(&site)).await;
+    Box::pin(the_items_of_a_result_form_one_body(&site)).await;
 }
 
 /// Stores code as an administrator.
@@ -73,5 +74,34 @@ async fn a_key_replays_only_for_the_visitor_who_used_it(site: &Site<'_>) {
         } else {
             problem(422, "WRITE_ID_REUSED", again);
         }
+    }
+}
+
+async fn the_items_of_a_result_form_one_body(site: &Site<'_>) {
+    const DECLARED: &str = "%output:omit-xml-declaration('no')";
+    let cases = [
+        (DECLARED, "<?p?>, <a/>", "<?xml version=\"1.0\" encoding=\"UTF-8\"?><?p?>\n<a/>"),
+        ("%output:doctype-system('d')", "<?p?>, <a/>", "<?p?><!DOCTYPE a SYSTEM \"d\"><a/>"),
+        (
+            "%output:method('html') %output:doctype-system('d')",
+            "<p/>, <p/>",
+            "<!DOCTYPE html SYSTEM \"d\"><p></p>\n<p></p>",
+        ),
+        ("", "text { 'a' }, text { 'b' }, <c/>, <d/>", "ab<c/>\n<d/>"),
+        ("%output:item-separator('|')", "text { 'a' }, text { 'b' }", "a|b"),
+        ("%output:media-type('text/turtle') %output:method('basex')", "'<a>&amp;lt;&#13;'", "<a>&lt;\r"),
+        ("%rest:produces('application/json')", "'\"<\"'", "\"<\""),
+        ("", "web:response-header((), map { 'Content-Type': 'text/css' }), 'a > b'", "a > b"),
+        ("%output:media-type('text/html')", "'<a>'", "&lt;a&gt;"),
+        ("%output:media-type('text/plain') %output:method('xml')", "'<a>'", "&lt;a&gt;"),
+    ];
+    for (number, (annotations, result, expected)) in cases.into_iter().enumerate() {
+        let name = format!("body{number}");
+        site.publish(
+            &name,
+            &format!("declare %rest:path('/{name}') {annotations} function m:{name}() {{ {result} }};"),
+        )
+        .await;
+        assert_eq!(site.api.send(&format!("GET /app/{name}")).await.body, expected, "{annotations} {result}");
     }
 }
