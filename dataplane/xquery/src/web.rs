@@ -67,6 +67,8 @@ pub struct Invocation {
     pub may_be_outdated: bool,
     /// The caller needs the permission to import the modules.
     pub imports_as_caller: bool,
+    /// Several items are an error in a JSON response. A main module writes one per line instead.
+    pub needs_single_json: bool,
     /// What the functions of the namespace `request` return.
     pub request: Request,
 }

@@ -49,6 +49,12 @@ impl Coordinator {
     }
 }
 
+impl QueryRequest {
+    pub(super) fn needs_single_json(&self) -> bool {
+        self.invocation.as_ref().is_some_and(|invocation| invocation.needs_single_json)
+    }
+}
+
 pub(super) fn is_single_json(parameters: &Parameters) -> bool {
     is_json_document(parameters.method.name(), parameters.media_type.as_deref())
 }
@@ -71,12 +77,16 @@ pub(super) fn not_single() -> Box<phoenixmldb_xdm::Error> {
 }
 
 /// Takes the `rest:response` element from the beginning of a result, and applies its serialization parameters.
-pub(super) fn take_head(result: &mut Sequence, parameters: &mut Parameters) -> Result<Option<ResponseHead>> {
+pub(super) fn take_head(
+    result: &mut Sequence,
+    parameters: &mut Parameters,
+    needs_single_json: bool,
+) -> Result<Option<ResponseHead>> {
     let head = result.first().map(|first| ResponseHead::of(&first, parameters)).transpose()?.flatten();
     if head.is_some() {
         *result = result.slice(1, result.len());
     }
-    if result.len() > 1 && is_single_json(parameters) {
+    if needs_single_json && result.len() > 1 && is_single_json(parameters) {
         return Err(not_single());
     }
     Ok(head)

@@ -218,6 +218,7 @@ impl QueryRun<'_> {
         let _cancel = CancelOnDrop(budget);
         let (planned, style, source) = (compiled.planned.clone(), request.style.clone(), resolver.clone());
         let ((queue, mut batches), items_max) = (mpsc::unbounded_channel(), output.items_max);
+        let needs_single_json = request.needs_single_json();
         let may_respond = self.may_respond();
         let is_endpoint = request.invocation.is_some();
         let evaluation = run_engine(move || {
@@ -227,7 +228,7 @@ impl QueryRun<'_> {
             let mut whole = is_whole.then(|| query.update(&context)).transpose()?;
             let mut head = None;
             if let Some((sequence, _)) = whole.as_mut().filter(|_| may_respond) {
-                head = take_head(sequence, &mut parameters)?;
+                head = take_head(sequence, &mut parameters, needs_single_json)?;
             }
             let batch = ItemBatch::default();
             let resolver = &*source;

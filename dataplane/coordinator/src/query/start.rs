@@ -213,7 +213,7 @@ impl Coordinator {
         let summary = Summary { shards_total, restricted_by, kind: "here", ..Summary::default() };
         let items_max = if request.max_results == 0 { MAX_RESULTS_DEFAULT } else { request.max_results };
         // Without a `rest:response`, the shards may deliver the result, and only its length shows that it is not one value.
-        let is_single = request.invocation.is_some()
+        let is_single = request.needs_single_json()
             && !compiled.planned.may_respond()
             && parameters.as_ref().is_some_and(is_single_json);
         let items_max = if is_single { 1 } else { items_max };

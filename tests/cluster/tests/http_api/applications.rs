@@ -134,7 +134,10 @@ async fn resource_functions_control_their_responses(api: &Api) {
     let json_items = "declare option output:method 'json'; declare variable $n as xs:integer external; 1 to $n";
     expect(201, api.put("/v1/endpoints/items", json_items).await);
     assert_eq!(api.send("GET /app/items?n=0").await.body, "null\n");
-    problem(500, "must be a single item", api.send("GET /app/items?n=2").await);
+    assert_eq!(api.send("GET /app/items?n=2").await.body, "1\n2\n");
+    let function = "declare %rest:path('/pair/f') %output:method('json') function local:f() { 1, 2 }; ()";
+    expect(201, api.put("/v1/endpoints/pair", function).await);
+    problem(500, "must be a single item", api.send("GET /app/pair/f").await);
 }
 
 async fn redeploying_fails_no_request_and_mixes_no_versions(nodes: &[Api]) {

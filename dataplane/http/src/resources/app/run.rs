@@ -81,8 +81,13 @@ impl Visit {
             request.parameters.iter_mut().for_each(|(_, value)| *value = as_xml_text(value));
         }
         let imports_as_caller = !definition.is_function && endpoint.call.role.is_none() && !endpoint.call.is_public;
-        let invocation =
-            Arc::new(Invocation { code: endpoint.code.clone(), may_be_outdated, imports_as_caller, request });
+        let invocation = Arc::new(Invocation {
+            code: endpoint.code.clone(),
+            may_be_outdated,
+            imports_as_caller,
+            needs_single_json: definition.is_function,
+            request,
+        });
         let output = Output {
             serialization: definition.serialization.clone(),
             // An endpoint that declares text/csv may build the text itself, so it is never overridden.
