@@ -61,7 +61,8 @@ impl Statement {
                 Ok(Output::None)
             }
             Self::Execute(request) => {
-                let request = TransactionExecuteRequest { transaction_id, ..request.clone() };
+                let mut request = TransactionExecuteRequest { transaction_id, ..request.clone() };
+                request.variables = services.variables(request.variables);
                 let mut stream = results::of_transaction(client.transaction_execute(request).await?.into_inner());
                 let mut messages = Vec::new();
                 let mut bytes = 0;

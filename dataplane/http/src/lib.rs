@@ -15,7 +15,7 @@
 //! | `applications` | changes to that code, and the gRPC service for them |
 //! | `console` | the embedded files of the console |
 //! | `context`, `parameters`, `media`, `headers`, `conditions`, `write_id` | the head of a request |
-//! | `body`, `memory`, `digests`, `document_text`, `json`, `merge_patch`, `variables` | the body of a request |
+//! | `body`, `memory`, `digests`, `document_text`, `json`, `json_doubles`, `merge_patch`, `variables` | the body of a request |
 //! | `document_patch` | a merge patch as a statement of a transaction |
 //! | `prefix` | the path prefix of a proxy |
 //! | `binary` | which uploads are binary documents; ranges |
@@ -40,6 +40,7 @@ mod gzip;
 mod headers;
 mod item_joiner;
 mod json;
+mod json_doubles;
 pub mod limits;
 mod media;
 mod memory;

@@ -1,5 +1,6 @@
 //! In-process clients of the node's gRPC services.
 
+use crate::json_doubles;
 use axum::Router;
 use axum::http::request::Parts;
 use axum::http::{HeaderValue, Request, header};
@@ -15,7 +16,7 @@ use phoenixmldb_proto::v1::index_service_client::IndexServiceClient;
 use phoenixmldb_proto::v1::query_service_client::QueryServiceClient;
 use phoenixmldb_proto::v1::rule_service_client::RuleServiceClient;
 use phoenixmldb_proto::v1::transaction_service_client::TransactionServiceClient;
-use phoenixmldb_proto::v1::{CompileRequest, CompileResponse};
+use phoenixmldb_proto::v1::{CompileRequest, CompileResponse, Variable};
 use phoenixmldb_types::Connection;
 use phoenixmldb_types::idempotency::IdempotencyKey;
 use phoenixmldb_xquery::web::Invocation;
@@ -37,6 +38,7 @@ pub(crate) struct Services {
     idempotency_key: Option<IdempotencyKey>,
     endpoint: Option<Arc<EndpointCall>>,
     invocation: Option<Arc<Invocation>>,
+    has_json_doubles: bool,
 }
 
 impl Services {
@@ -65,6 +67,7 @@ impl Services {
             idempotency_key: None,
             endpoint: None,
             invocation: None,
+            has_json_doubles: false,
         }
     }
 
@@ -75,6 +78,16 @@ impl Services {
 
     pub(crate) fn with_invocation(self, invocation: Arc<Invocation>) -> Self {
         Self { invocation: Some(invocation), ..self }
+    }
+
+    /// Makes [`Self::variables`] pass JSON numbers as doubles.
+    pub(crate) fn with_json_doubles(self, has_json_doubles: bool) -> Self {
+        Self { has_json_doubles, ..self }
+    }
+
+    /// The variables as a query gets them. A retry is compared by those that the client has sent.
+    pub(crate) fn variables(&self, sent: Vec<Variable>) -> Vec<Variable> {
+        if self.has_json_doubles { json_doubles::convert(sent) } else { sent }
     }
 
     /// The timeout that the client asked for.

@@ -32,4 +32,25 @@ pub(super) async fn check(api: &Api) {
     run("update", "external; collection('cards')[map/id = $n] ! dbxml:delete(.)", ID).await;
     expect(404, api.send(&format!("GET {documents}/{ID}.json")).await);
     assert_eq!(api.send(&format!("GET {documents}/{neighbor}.json")).await.body, card(neighbor));
+    a_main_module_that_expects_doubles_gets_them(api).await;
+}
+
+async fn a_main_module_that_expects_doubles_gets_them(api: &Api) {
+    for (name, query, expected) in [
+        ("exact", "$body?price * 3", "0.3"),
+        ("product", "let $gross as xs:double := $body?price * 2 return $gross", "0.2"),
+        ("rounded", "round(sum($body?*)) treat as xs:double", "2"),
+        ("ratio", "1 div ($body?count - 2)", "INF"),
+        ("stored", "let $n as xs:double := -$body?count return (dbxml:put('cards/n.xml', <n>{$n}</n>), $n)", "-2"),
+    ] {
+        expect(
+            201,
+            api.put(&format!("/v1/endpoints/{name}"), format!("declare variable $body external; {query}")).await,
+        );
+        // The second call of the update is a replay.
+        for _ in 0..2 {
+            let request = api.request(&format!("POST /app/{name}")).header("Idempotency-Key", "1");
+            assert_eq!(request.body(JSON, r#"{"price": 0.1, "count": 2}"#).send().await.body.trim_end(), expected);
+        }
+    }
 }
