@@ -6,7 +6,7 @@ use crate::conditions::{EntityTags, set_etag};
 use crate::context::Context;
 use crate::document_patch::DocumentPatch;
 use crate::json;
-use crate::media::{ContentType, JSON, MERGE_PATCH};
+use crate::media::{ContentType, JSON, MERGE_PATCH, unsupported};
 use crate::merge_patch::MergePatch;
 use crate::write_id;
 use axum::http::StatusCode;
@@ -27,10 +27,18 @@ fn patched(warnings: &[SchemaViolation]) -> Response {
 pub(crate) async fn document(context: Context, mut body: RequestBody) -> Result<Response, Problem> {
     let kind = ContentType::of(&context.headers);
     kind.require(&context.method, &[MERGE_PATCH, JSON])?;
+    let text = body.read_text(&kind).await?;
+    // As a merge patch, the list of operations of RFC 6902 would replace the document.
+    if kind.essence != MERGE_PATCH && text.trim_start().starts_with('[') {
+        let problem = unsupported("the body is an array, but JSON Patch is not supported".to_owned());
+        return Err(problem.help(
+            "send a merge patch, which is an object with the members to change, or replace the document with PUT",
+        ));
+    }
     let patch = DocumentPatch {
         container: context.container(),
         name: context.name(),
-        patch: MergePatch::parse(&body.read_text(&kind).await?)?,
+        patch: MergePatch::parse(&text)?,
         condition: EntityTags::required(&context),
     };
     if let Some(transaction_id) = context.transaction()? {

@@ -127,6 +127,8 @@ async fn a_posted_document_is_created_once_and_patched(api: &Api) {
     let tag = expect(204, patch("1").send().await).headers["etag"].clone();
     assert_eq!(expect(204, patch("1").send().await).headers["etag"], tag);
     problem(412, "VERSION_CONFLICT", patch("2").send().await);
+    let operations = api.request(&format!("PATCH {path}")).body(JSON, r#" [{"op": "remove", "path": "/z"}]"#);
+    problem(415, "JSON Patch is not supported", operations.send().await);
     let read = api.send(&format!("GET {path}")).await;
     assert_eq!((read.body.as_str(), &read.headers["etag"]), (r#"{"z":1.50,"a":{},"n":0.10}"#, &tag));
 
