@@ -216,6 +216,26 @@ pub(crate) fn check_read_by_tag(context: &Context, response: &mut Response, tag:
     Ok(())
 }
 
+/// As [`check_read_by_tag`], for the `ETag` that an endpoint sets, which can be any text.
+pub(crate) fn check_read_by_own_tag(context: &Context, response: &mut Response, tag: &str) -> Result<(), Problem> {
+    // Proxies weaken the tags of responses that they compress. A quoted tag may contain commas.
+    let opaque = tag.trim_start_matches("W/").trim_matches('"');
+    let is_in = |line: &str| {
+        line.split('"').skip(1).step_by(2).any(|listed| listed == opaque) || ["*", opaque].contains(&line.trim())
+    };
+    let is_listed = |name: HeaderName| {
+        context.headers.get_all(name).iter().any(|line| is_in(&String::from_utf8_lossy(line.as_bytes())))
+    };
+    if context.headers.contains_key(header::IF_MATCH) && !is_listed(header::IF_MATCH) {
+        let message = format!("the resource has the entity tag {tag}, which If-Match does not list");
+        return Err(Problem::new(Code::VersionConflict, message).help("read the resource again, and retry"));
+    }
+    if is_listed(header::IF_NONE_MATCH) {
+        response.extensions_mut().insert(Unmodified);
+    }
+    Ok(())
+}
+
 /// Turns a response into 304 if [`check_read`] has found it unmodified. This comes last, because a 304 must have the
 /// `ETag` and `Vary` of the full response, which depend on its compression (RFC 9110, section 15.4.5).
 pub(crate) fn omit_unmodified(mut response: Response) -> Response {

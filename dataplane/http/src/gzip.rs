@@ -10,6 +10,10 @@ use flate2::write::GzEncoder;
 use futures::StreamExt;
 use std::io::Write;
 
+/// Marks a response whose `ETag` an endpoint has chosen. Its code compares that tag, so compression must not change it.
+#[derive(Clone, Copy)]
+pub(crate) struct OwnTag;
+
 pub(crate) fn is_accepted(headers: &HeaderMap) -> bool {
     preferences(headers, header::ACCEPT_ENCODING).iter().any(|(coding, weight)| coding == "gzip" && *weight > 0.0)
 }
@@ -29,13 +33,14 @@ pub(crate) fn encode(mut response: Response, is_accepted: bool) -> Response {
     {
         return response;
     }
+    let has_own_tag = response.extensions().get::<OwnTag>().is_some();
     let headers = response.headers_mut();
     headers.append(header::VARY, HeaderValue::from_static("Accept-Encoding"));
     if !is_accepted {
         return response;
     }
     headers.insert(header::CONTENT_ENCODING, HeaderValue::from_static("gzip"));
-    let tag = headers.get(header::ETAG).and_then(|tag| tag.to_str().ok()?.strip_suffix('"'));
+    let tag = headers.get(header::ETAG).filter(|_| !has_own_tag).and_then(|tag| tag.to_str().ok()?.strip_suffix('"'));
     if let Some(tag) = tag.and_then(|tag| HeaderValue::try_from(format!("{tag}-gzip\"")).ok()) {
         headers.insert(header::ETAG, tag);
     }

@@ -1,8 +1,9 @@
 //! Turns the result of an endpoint into its response: the head that it sets, and a body of text or bytes.
 
 use super::definition::{Serialization, essence};
-use crate::conditions::check_read_by_tag;
+use crate::conditions::{check_read_by_own_tag, check_read_by_tag};
 use crate::context::Context;
+use crate::gzip::OwnTag;
 use crate::item_joiner::ItemJoiner;
 use crate::media::JSON;
 use crate::results::{Format, Messages, ResultWriter, query_problem};
@@ -113,9 +114,15 @@ impl Output {
         let mut response = Response::default();
         let mut range = None;
         if context.method.is_safe() && self.status.is_none() && head.status.is_none_or(|status| status == 200) {
-            let tag = write_id::digest([&bytes])[..8].iter().fold(0, |tag, byte| tag << 8 | u64::from(*byte));
-            check_read_by_tag(context, &mut response, tag)?;
-            range = binary::requested_range(context).filter(|_| binary::range_applies(&context.headers, tag));
+            let range_applies = if let Some(tag) = head.header("etag") {
+                check_read_by_own_tag(context, &mut response, tag)?;
+                context.headers.get(header::IF_RANGE).is_none_or(|wanted| wanted == tag && !tag.starts_with("W/"))
+            } else {
+                let tag = write_id::digest([&bytes])[..8].iter().fold(0, |tag, byte| tag << 8 | u64::from(*byte));
+                check_read_by_tag(context, &mut response, tag)?;
+                binary::range_applies(&context.headers, tag)
+            };
+            range = binary::requested_range(context).filter(|_| range_applies);
         }
         let info = DocumentInfo { bytes: bytes.len() as u64, media_type, ..DocumentInfo::default() };
         let part = binary::describe(&mut response, &info, range);
@@ -123,7 +130,10 @@ impl Output {
         if is_inert(&info.media_type) {
             response.headers_mut().remove(header::CONTENT_SECURITY_POLICY);
         }
-        allow_compression(&mut response, &info.media_type);
+        // With one tag for both forms, a client could resume a compressed download with a range of the plain bytes.
+        if head.header("etag").is_none() {
+            allow_compression(&mut response, &info.media_type);
+        }
         *response.body_mut() = bytes.slice(part.start as usize..part.end as usize).into();
         Ok(response)
     }
@@ -190,6 +200,9 @@ impl Output {
             *response.status_mut() = status;
         }
         set_headers(&mut response, &head);
+        if head.header("etag").is_some() {
+            response.extensions_mut().insert(OwnTag);
+        }
         Ok(response)
     }
 }

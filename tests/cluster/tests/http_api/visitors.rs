@@ -16,6 +16,7 @@ pub(super) async fn check(api: &Api, open: &Client) {
     Box::pin(a_late_error_is_hidden_and_gets_the_error_page(&site)).await;
     Box::pin(a_key_replays_only_for_the_visitor_who_used_it(&site)).await;
     Box::pin(the_items_of_a_result_form_one_body(&site)).await;
+    Box::pin(an_endpoint_keeps_its_own_entity_tag(&site)).await;
 }
 
 /// Stores code as an administrator.
@@ -103,5 +104,19 @@ async fn the_items_of_a_result_form_one_body(site: &Site<'_>) {
         )
         .await;
         assert_eq!(site.api.send(&format!("GET /app/{name}")).await.body, expected, "{annotations} {result}");
+    }
+}
+
+async fn an_endpoint_keeps_its_own_entity_tag(site: &Site<'_>) {
+    let function = r#"declare %rest:path('/tagged/{$kind}') function m:tagged($kind) {
+        web:response-header((), map { 'ETag': '"v,1"' }), if ($kind = 'text') then <a>{ 1 to 2000 }</a> else xs:hexBinary('4142') };"#;
+    site.publish("tagged", function).await;
+    let (text, ..) = site.api.request("GET /app/tagged/text").header("Accept-Encoding", "gzip").send_raw().await;
+    assert_eq!((&*text.headers["etag"], &*text.headers["content-encoding"]), ("\"v,1\"", "gzip"));
+    for (header, statuses) in [("If-Match", [206, 412]), ("If-None-Match", [304, 206]), ("If-Range", [206, 200])] {
+        for (tag, status) in ["\"v,1\"", "\"v\""].into_iter().zip(statuses) {
+            let request = site.api.request("GET /app/tagged/bytes").header("Range", "bytes=1-");
+            expect(status, request.header(header, tag).send().await);
+        }
     }
 }
