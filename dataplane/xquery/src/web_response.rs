@@ -183,6 +183,18 @@ mod tests {
     }
 
     #[test]
+    fn a_cookie_option_is_honored_or_rejected() {
+        let cookie = |options: &str| {
+            head(&format!("web:response-header((), map {{ 'c': web:cookie('n', '', map {{ {options} }}) }})"))
+        };
+        let honored = cookie("'secure': 'yes', 'http-only': 0, 'max-age': 30 * 86400e0");
+        assert_eq!(honored, "|||c:n=; Path=/; Max-Age=2592000; SameSite=Lax; Secure");
+        for options in ["'secure': 'always'", "'max-age': 'NaN'", "'same-site': true()"] {
+            assert_eq!(cookie(options), INVALID_RESPONSE, "{options}");
+        }
+    }
+
+    #[test]
     fn a_response_that_cannot_be_sent_is_an_error() {
         for content in [
             "<http:response status='101'/>",

@@ -118,6 +118,24 @@ fn decode_url(_: &mut CallContext<'_>, args: Vec<Sequence>) -> Result<Sequence> 
     Ok(Sequence::string(percent_encoding::percent_decode_str(&text).decode_utf8_lossy().as_ref()))
 }
 
+fn invalid_option(option: &str, value: &str, expected: &str) -> Box<Error> {
+    fail(INVALID_RESPONSE, format!("the cookie option {option} must be {expected}, not {}", quoted(value)))
+}
+
+fn cookie_flag(option: &str, value: &str) -> Result<bool> {
+    match value.to_ascii_lowercase().as_str() {
+        "true" | "yes" | "on" | "1" => Ok(true),
+        "false" | "no" | "off" | "0" => Ok(false),
+        _ => Err(invalid_option(option, value, "true or false")),
+    }
+}
+
+/// Browsers ignore a `Max-Age` that is not an integer.
+fn max_age_s(value: &str) -> Result<i64> {
+    let seconds = value.parse::<f64>().ok().filter(|seconds| seconds.is_finite());
+    seconds.map(|seconds| seconds.ceil() as i64).ok_or_else(|| invalid_option("max-age", value, "a number of seconds"))
+}
+
 /// The value of a `Set-Cookie` header. By default, scripts cannot read the cookie and other sites cannot post with it.
 fn cookie(_: &mut CallContext<'_>, args: Vec<Sequence>) -> Result<Sequence> {
     const OPTIONS: [&str; 6] = ["path", "domain", "max-age", "same-site", "secure", "http-only"];
@@ -137,14 +155,19 @@ fn cookie(_: &mut CallContext<'_>, args: Vec<Sequence>) -> Result<Sequence> {
         }
     }
     let option = |wanted: &str| options.iter().find(|(name, _)| name == wanted).map(|(_, value)| value.as_str());
+    let flag = |name: &str, default: bool| option(name).map_or(Ok(default), |value| cookie_flag(name, value));
+    let same_site = option("same-site").unwrap_or("Lax");
+    if !["Strict", "Lax", "None"].iter().any(|known| known.eq_ignore_ascii_case(same_site)) {
+        return Err(invalid_option("same-site", same_site, "Strict, Lax or None"));
+    }
     let parts = [
         Some(format!("{name}={}", encode_component(&args.text_or_empty(1)?))),
         Some(format!("Path={}", option("path").unwrap_or("/"))),
         option("domain").map(|domain| format!("Domain={domain}")),
-        option("max-age").map(|seconds| format!("Max-Age={seconds}")),
-        Some(format!("SameSite={}", option("same-site").unwrap_or("Lax"))),
-        (option("secure") == Some("true")).then(|| "Secure".to_owned()),
-        (option("http-only") != Some("false")).then(|| "HttpOnly".to_owned()),
+        option("max-age").map(max_age_s).transpose()?.map(|seconds| format!("Max-Age={seconds}")),
+        Some(format!("SameSite={same_site}")),
+        flag("secure", false)?.then(|| "Secure".to_owned()),
+        flag("http-only", true)?.then(|| "HttpOnly".to_owned()),
     ];
     Ok(Sequence::string(parts.into_iter().flatten().collect::<Vec<_>>().join("; ")))
 }
