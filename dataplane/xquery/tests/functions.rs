@@ -52,7 +52,7 @@ const DATABASE: &str = "metadata 1 2";
 const MANAGEMENT: &str = "binary-doc 1, containers 0, copy 2 3, delete 1 2, doc-at 2, move 2 3, put 2 3, remove-metadata 2, set-metadata 2 3, validate 2, xinclude 1";
 /// Functions for HTTP endpoints.
 const ENDPOINTS: &str = "http 1, user 0";
-const REST: &str = "base-uri 0, uri 0";
+const REST: &str = "base-uri 0, build-absolute-uri 1, uri 0";
 const REQUEST: &str = "cookie 1 2, cookie-names 0, header 1 2, header-names 0, method 0, parameter 1 2, \
                        parameter-names 0, path 0, query 0";
 const WEB: &str =

@@ -1,6 +1,6 @@
 //! The functions of HTTP endpoints: `request:` and `rest:` read the request, and `web:` builds responses.
 
-use super::args::{Args, strings};
+use super::args::{Args, each_text, strings};
 use super::database::status_code;
 use super::signature::{Depends, FunctionEntry, function};
 use super::uri::encode_component;
@@ -30,6 +30,7 @@ const URL: &[&str] = &["xs:string", "map(*)", "xs:string"];
 pub(super) const TABLE: &[FunctionEntry] = &[
     of_request(DATABASE_NAMESPACE, "user", &[], "xs:string?", |ctx, _| Ok(strings(ctx.dynamic().resolver.user()))),
     of_request(REST_NAMESPACE, "base-uri", &[], "xs:anyURI", |ctx, _| Ok(any_uri(&request(ctx)?.base_path))),
+    of_request(REST_NAMESPACE, "build-absolute-uri", &["xs:anyAtomicType+"], "xs:anyURI", build_absolute_uri),
     of_request(REST_NAMESPACE, "uri", &[], "xs:anyURI", |ctx, _| Ok(any_uri(&request(ctx)?.path))),
     of_request(REQUEST_NAMESPACE, "method", &[], "xs:string", |ctx, _| Ok(strings([request(ctx)?.method.as_str()]))),
     of_request(REQUEST_NAMESPACE, "path", &[], "xs:string", |ctx, _| Ok(strings([request(ctx)?.path.as_str()]))),
@@ -68,6 +69,19 @@ fn request<'a>(ctx: &'a CallContext<'_>) -> Result<&'a Request> {
 
 fn any_uri(text: &str) -> Sequence {
     Atomic::AnyUri(text.into()).into()
+}
+
+/// Empty segments are dropped, because a path that begins with two slashes would name another host.
+fn build_absolute_uri(ctx: &mut CallContext<'_>, args: Vec<Sequence>) -> Result<Sequence> {
+    let mut segments = Vec::new();
+    each_text(&ctx.dynamic().budget, Args::new(args).get(0), |text| {
+        for segment in text.split('/').filter(|segment| !segment.is_empty()).map(encode_component) {
+            ctx.hold(size_of::<String>() + segment.len())?;
+            segments.push(segment);
+        }
+        Ok(())
+    })?;
+    Ok(any_uri(&format!("{}{}", request(ctx)?.base_path, segments.join("/"))))
 }
 
 fn values(pairs: &[(String, String)], args: Vec<Sequence>, is_same: fn(&str, &str) -> bool) -> Result<Sequence> {

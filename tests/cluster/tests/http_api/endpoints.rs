@@ -57,6 +57,8 @@ async fn parameters_are_bound_by_their_declared_types(api: &Api) {
     problem(400, "$y must be an external variable", api.put("/v1/endpoints/other", with_path("/{$y}")).await);
     expect(201, api.put("/v1/endpoints/other", with_path("/numbers/2")).await);
     assert_eq!(api.send("GET /app/numbers/2").await.body, "other\n");
+    expect(200, api.put("/v1/endpoints/other", "rest:build-absolute-uri(('/a/b c', 1))").await);
+    assert_eq!(api.send("GET /app/other").await.body, "/app/a/b%20c/1\n");
     expect(200, api.put("/v1/endpoints/other", "'replaced'").await);
     assert_eq!(api.send("GET /app/other").await.body, "replaced\n");
     assert_eq!(json(200, api.send("GET /app/numbers/2").await)[0], 4);
