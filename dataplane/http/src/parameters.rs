@@ -31,13 +31,18 @@ pub(crate) fn encode(text: &str) -> String {
 
 /// Advice for a misspelled name.
 pub(crate) fn suggest(unknown: &str, known: &[&str]) -> String {
-    let unknown: String = unknown.chars().take(QUOTED_CHARS_MAX).flat_map(char::to_lowercase).collect();
-    let similarities = known.iter().map(|name| (strsim::jaro_winkler(&unknown, &name.to_lowercase()), name));
-    match similarities.max_by(|a, b| a.0.total_cmp(&b.0)) {
-        Some((similarity, name)) if similarity > 0.8 => format!("did you mean {name:?}?"),
-        Some(_) => format!("valid names: {}", known.join(", ")),
-        None => "remove it".to_owned(),
+    match similar(unknown, known) {
+        Some(name) => format!("did you mean {name:?}?"),
+        None if known.is_empty() => "remove it".to_owned(),
+        None => format!("valid names: {}", known.join(", ")),
     }
+}
+
+/// The known name of which an unknown one is probably a misspelling.
+pub(crate) fn similar<'a>(unknown: &str, known: &[&'a str]) -> Option<&'a str> {
+    let unknown: String = unknown.chars().take(QUOTED_CHARS_MAX).flat_map(char::to_lowercase).collect();
+    let similarities = known.iter().map(|name| (strsim::jaro_winkler(&unknown, &name.to_lowercase()), *name));
+    similarities.max_by(|a, b| a.0.total_cmp(&b.0)).filter(|(similarity, _)| *similarity > 0.8).map(|(_, name)| name)
 }
 
 pub(crate) fn wrong_value(name: &str, value: &str, expected: &str) -> Problem {

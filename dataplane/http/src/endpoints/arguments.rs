@@ -4,7 +4,7 @@ use super::definition::{Definition, Origin, Parameter};
 use super::input::{Field, Input, Upload};
 use crate::body::decode_text;
 use crate::media::{ContentType, FORM};
-use crate::parameters::{quoted, suggest};
+use crate::parameters::{quoted, similar, suggest};
 use crate::variables::{UNTYPED, typed};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
@@ -204,13 +204,27 @@ impl Arguments<'_> {
                 "this endpoint does not declare $body, so it accepts only form data or a JSON object as a body";
             return Err(Problem::invalid(message));
         }
+        if !self.is_strict {
+            return Ok(());
+        }
         let parameters = definition.parameters.iter().filter(|parameter| parameter.origin == Origin::Anywhere);
         let known: Vec<&str> = parameters.map(|parameter| parameter.name.as_str()).collect();
         let is_tracking = |name: &str| {
             TRACKING_PARAMETERS.contains(&name) || ["utm_", "mtm_", "_"].iter().any(|prefix| name.starts_with(prefix))
         };
-        let mut given = self.request.parameters.iter().map(|it| &it.0).chain(self.fields().iter().map(|it| &it.0));
-        match given.find(|name| self.is_strict && !known.contains(&name.as_str()) && !is_tracking(name)) {
+        let is_omitted = |name: &&str| {
+            named(self.bindings, name).chain(named(&self.request.parameters, name)).next().is_none()
+                && named(self.fields(), name).next().is_none()
+        };
+        let omitted: Vec<&str> = known.iter().copied().filter(is_omitted).collect();
+        // A form also sends its buttons and hidden fields, so its text is a mistake only under a misspelled name.
+        let fields = self
+            .fields()
+            .iter()
+            .filter(|(name, field)| !matches!(field, Field::Text(_)) || similar(name, &omitted).is_some());
+        let in_url = self.request.parameters.iter().map(|it| &it.0).filter(|name| !name.eq_ignore_ascii_case("submit"));
+        let mut given = in_url.chain(fields.map(|it| &it.0));
+        match given.find(|name| !known.contains(&name.as_str()) && !is_tracking(name)) {
             Some(name) => {
                 Err(Problem::invalid(format!("unknown parameter {}", quoted(name))).help(suggest(name, &known)))
             }

@@ -399,6 +399,10 @@ async fn a_main_module_ignores_only_what_browsers_add() {
     let table = table_of(&[], &[("e", "declare variable $year as xs:int? external; 1")]);
     assert_eq!(bound(&table, "GET /e?year=&utm_source=a&fbclid=b&_=1", b"").await, "");
     assert_eq!(bound(&table, "GET /e?yaer=1", b"").await, "unknown parameter \"yaer\"");
+    let form = "POST /e\nContent-Type: application/x-www-form-urlencoded";
+    assert_eq!(bound(&table, form, b"year=1&go=Search&year-button=").await, "int(1)");
+    assert_eq!(bound(&table, form, b"go=Search&yaer=1").await, "unknown parameter \"yaer\"");
+    assert_eq!(bound(&table, "GET /e?year=1&submit=Search", b"").await, "int(1)");
 }
 
 #[test]
