@@ -26,6 +26,10 @@ pub trait Resources {
     fn document(&self, uri: &str) -> Result<Node>;
     /// The text at a URI.
     fn text(&self, uri: &str, encoding: Option<&str>) -> Result<String>;
+    /// The same document, parsed with its external DTD, if that is available. Only its IDs are used.
+    fn document_with_dtd(&self, _uri: &str) -> Option<Node> {
+        None
+    }
 }
 
 /// What a node inherits from its place in the result.
@@ -90,6 +94,36 @@ fn rebased(base: &Str, element: &Node) -> Str {
 fn base_of_parent(uri: &str, node: &Node) -> Str {
     let ancestors: Vec<Node> = std::iter::successors(node.parent(), Node::parent).collect();
     ancestors.iter().rev().fold(Str::from(uri), |base, ancestor| rebased(&base, ancestor))
+}
+
+/// The elements of `tree` by the IDs that they have in `typed`, which has the same elements.
+fn ids(tree: &Tree, typed: &Arc<Tree>) -> HashMap<String, u32> {
+    let rows = (0..tree.len()).filter(|row| tree.kind(*row) == NodeKind::Element);
+    let typed_rows = (0..typed.len()).filter(|row| typed.kind(*row) == NodeKind::Element);
+    let mut ids = HashMap::new();
+    for (row, pre) in rows.zip(typed_rows) {
+        let element = Node { tree: typed.clone(), pre };
+        for (id, _) in attributes(&element).filter(|(id, _)| typed.is_id(*id)) {
+            ids.entry(typed.string_value(id).to_owned()).or_insert(row);
+        }
+    }
+    ids
+}
+
+/// Splits a pointer into the scheme and the data of its first part, and the other parts (XPointer Framework, §3.1).
+fn split_part(pointer: &str) -> Option<[&str; 3]> {
+    let (scheme, rest) = pointer.split_once('(')?;
+    let mut depth = 0_usize;
+    let mut characters = rest.char_indices();
+    loop {
+        match characters.next()? {
+            (_, '^') => _ = characters.next(),
+            (_, '(') => depth += 1,
+            (end, ')') if depth == 0 => return Some([scheme.trim(), &rest[..end], &rest[end + 1..]]),
+            (_, ')') => depth -= 1,
+            _ => {}
+        }
+    }
 }
 
 fn unbuildable(error: SinkError) -> Box<Error> {
@@ -193,20 +227,32 @@ impl Expansion<'_> {
     fn with_id(&mut self, root: &Node, uri: &str, id: &str) -> Option<Node> {
         let tree = &root.tree;
         let ids = self.ids.entry_ref(uri).or_insert_with(|| {
-            // In reverse, so that the first of several elements with one ID remains.
-            let rows = (0..tree.len()).rev().filter(|row| tree.kind(*row) == NodeKind::Attribute && tree.is_id(*row));
-            rows.filter_map(|row| Some((tree.string_value(row).to_owned(), tree.parent(row)?))).collect()
+            let typed = self.resources.document_with_dtd(uri);
+            ids(tree, typed.as_ref().map_or(tree, |typed| &typed.tree))
         });
         ids.get(id).map(|pre| Node { tree: tree.clone(), pre: *pre })
     }
 
-    /// The element that a pointer selects: `intro`, `element(intro/2)` or `element(/1/2)`.
+    /// The element that a pointer selects. Of several parts, the first that selects one decides.
     fn pointed(&mut self, root: &Node, uri: &str, pointer: &str) -> Result<Node> {
-        let path = pointer.strip_prefix("element(").and_then(|rest| rest.strip_suffix(')')).unwrap_or(pointer);
-        if path.contains('(') {
-            let message = format!("the xpointer {} is not supported; use an ID, or element(/1/2)", quoted(pointer));
-            return Err(fail(UNAVAILABLE, message));
+        let shorthand = (!pointer.contains('(')).then_some(["element", pointer, ""]);
+        let parts = std::iter::successors(shorthand.or_else(|| split_part(pointer)), |part| split_part(part[2]));
+        let mut is_supported = false;
+        for [_, path, _] in parts.filter(|part| part[0] == "element") {
+            is_supported = true;
+            if let Some(element) = self.at_path(root, uri, path)? {
+                return Ok(element);
+            }
         }
+        let message = match is_supported {
+            true => format!("the xpointer {} selects no element in {uri}", quoted(pointer)),
+            false => format!("the xpointer {} is not supported; use an ID, or element(/1/2)", quoted(pointer)),
+        };
+        Err(fail(UNAVAILABLE, message))
+    }
+
+    /// The element at `intro`, `intro/2` or `/1/2`.
+    fn at_path(&mut self, root: &Node, uri: &str, path: &str) -> Result<Option<Node>> {
         let mut steps = path.split('/');
         let mut found = match steps.next().unwrap_or_default() {
             "" => Some(root.clone()),
@@ -219,8 +265,7 @@ impl Expansion<'_> {
             });
             self.budget.probe()?;
         }
-        let found = found.filter(|node| node.kind() == NodeKind::Element);
-        found.ok_or_else(|| fail(UNAVAILABLE, format!("the xpointer {} selects no element in {uri}", quoted(pointer))))
+        Ok(found.filter(|node| node.kind() == NodeKind::Element))
     }
 
     fn content(&mut self, include: &Node, href: &str, base: &str) -> Result<Content> {
@@ -384,6 +429,10 @@ mod tests {
         let with = |include: &str| expanded(&[("a.xml", &format!("<a>{include}</a>")), part]);
         assert_eq!(with("<inc href='b.xml' xpointer='element(x/2)'/>"), "<a><e/></a>");
         assert_eq!(with("<inc href='b.xml' xpointer='element(/1/1/1)'/>"), "<a><d/></a>");
+        for skipped in ["element(y) ", "xmlns(a=b)xpointer(id('^)'))", "element(/9)element(x/9)"] {
+            let include = format!("<inc href='b.xml' xpointer=\"{skipped}element(x/2) element(x)\"/>");
+            assert_eq!(with(&include), "<a><e/></a>", "{skipped}");
+        }
         assert_eq!(with("<f/><inc xpointer='element(/1/1)'/>"), "<a><f/><f/></a>");
         assert_eq!(with("<inc href='b.xml' xpointer='y'><xi:fallback>none</xi:fallback></xi:include>"), "<a>none</a>");
         assert!(with("<inc href='c.xml'/>").ends_with("no such file"));

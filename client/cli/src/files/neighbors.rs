@@ -187,6 +187,14 @@ impl Resources for Reader<'_> {
     fn text(&self, uri: &str, encoding: Option<&str>) -> phoenixmldb_xdm::error::Result<String> {
         decode_text(&self.included(uri)?, encoding)
     }
+
+    fn document_with_dtd(&self, uri: &str) -> Option<Node> {
+        let content = self.read(uri).ok().filter(|content| may_contain(content, "<!DOCTYPE"))?;
+        let mut builder = TreeBuilder::new(None);
+        parse_with_dtd(&content, &ParseOptions::default(), &mut builder, &|system| self.entity(&join(uri, system)))
+            .ok()?;
+        Some(Node::root_of(&builder.finish()))
+    }
 }
 
 impl Neighbors {
@@ -241,6 +249,8 @@ mod tests {
         for (name, text) in [
             ("in/my names.dtd", "<!ENTITY e 'J&#246;rg'><!ATTLIST a added CDATA 'yes'>"),
             ("in/docs/part.xml", "<part/>"),
+            ("in/docs/ids.dtd", "<!ATTLIST s id ID #IMPLIED added CDATA 'yes'>"),
+            ("in/docs/ids.xml", "<!DOCTYPE p SYSTEM 'ids.dtd'><p><s id='x'/><s id='y'/></p>"),
             ("in/.hidden", "secret"),
             ("outside", "secret"),
         ] {
@@ -279,6 +289,12 @@ mod tests {
             let entity = completed(&format!("<!DOCTYPE a [<!ENTITY e SYSTEM '{path}'>]><a>&e;</a>"));
             assert!(!format!("{entity:?}").contains("secret"), "{path}");
         }
+    }
+
+    #[test]
+    fn a_pointer_finds_an_id_that_an_external_dtd_declares() {
+        let text = format!("<a><include xmlns='{}' href='ids.xml' xpointer='y'/></a>", xinclude::NAMESPACE);
+        assert_eq!(completed(&text).unwrap(), "<a><s id=\"y\"/></a>");
     }
 
     #[test]
