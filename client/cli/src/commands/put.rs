@@ -6,10 +6,11 @@ use crate::error::CliError;
 use crate::exit::Exit;
 use crate::files::binary::by_extension;
 use crate::files::content::has_values;
+use crate::files::dtd_defaults::DtdDefaults;
 use crate::files::neighbors::Neighbors;
 use crate::files::read_input;
 use crate::global::Global;
-use crate::output::quoted;
+use crate::output::{quoted, report};
 use crate::values::{pair, version};
 use crate::warnings::tell_warnings;
 use phoenixmldb_client::documents::PutOptions;
@@ -46,6 +47,9 @@ pub(crate) struct Put {
     /// Replace xi:include elements with the files that they refer to, which must be in or below the file's directory
     #[arg(long, conflicts_with_all = ["binary", "media_type"])]
     xinclude: bool,
+    /// Apply the attribute defaults of an external DTD even if the document can be parsed without it
+    #[arg(long, conflicts_with_all = ["binary", "media_type"])]
+    dtd_defaults: bool,
     /// Fail if the document already exists
     #[arg(long)]
     no_overwrite: bool,
@@ -71,7 +75,12 @@ impl Put {
         }
         let mut neighbors = if file == Path::new("-") { Neighbors::default() } else { Neighbors::of_file(file) };
         neighbors.expands_inclusions = self.xinclude;
-        neighbors.complete(text).map_err(|why| {
+        neighbors.dtd_defaults = DtdDefaults::new(self.dtd_defaults).into();
+        let completed = neighbors.complete(text);
+        if let Some(warning) = neighbors.dtd_defaults.warning() {
+            report(warning);
+        }
+        completed.map_err(|why| {
             let error = PublicError::new(Code::MalformedDocument, why)
                 .help("correct the reference; the files must be in or below the directory of the document");
             ClientError::Refused { error: Box::new(error), node: String::new(), attempts: 0 }.into()
@@ -175,11 +184,10 @@ impl Command for Put {
         let file = self.input("put")?;
         let text = match Text::read(file).map_err(|error| CliError::io(&error))? {
             Text::InMemory(text) => Text::InMemory(self.completed(file, text.into())?.into()),
-            Text::File(_) | Text::Spooled(_) if self.xinclude => {
-                let error = CliError::usage(format!("put --xinclude is limited to {DOCUMENT_BYTES_MAX} bytes"));
-                return Err(
-                    error.next(format!("phoenixmldb-cluster import {} FILE --xinclude", quoted(&self.container)))
-                );
+            Text::File(_) | Text::Spooled(_) if self.xinclude || self.dtd_defaults => {
+                let flag = if self.xinclude { "--xinclude" } else { "--dtd-defaults" };
+                let error = CliError::usage(format!("put {flag} is limited to {DOCUMENT_BYTES_MAX} bytes"));
+                return Err(error.next(format!("phoenixmldb-cluster import {} FILE {flag}", quoted(&self.container))));
             }
             large @ (Text::File(_) | Text::Spooled(_)) => large,
         };

@@ -11,7 +11,7 @@
 //! | [`clashes`] | finds files that would become the same document |
 //! | [`content`] | what a file holds, by its first bytes |
 //! | [`place`], [`archive`] | files on disk, on standard input, and in zip and tar archives |
-//! | [`neighbors`] | the DTDs, entities and inclusions that documents refer to |
+//! | [`neighbors`], [`dtd_defaults`] | the DTDs, entities and inclusions that documents refer to |
 //! | [`members`] | decompresses gzip, bzip2 and zstd |
 //! | [`lines`], [`split`], [`utf8`] | files with many documents |
 //! | [`csv`] | files with a document in each row |
@@ -31,6 +31,7 @@ pub mod clashes;
 pub mod content;
 pub mod csv;
 pub mod documents;
+pub mod dtd_defaults;
 pub mod folder;
 pub mod limits;
 pub mod lines;

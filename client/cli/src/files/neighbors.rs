@@ -2,6 +2,7 @@
 //! document is made self-contained here. Only regular files below the imported folder, or in the archive, are read.
 
 use crate::files::archive::Archive;
+use crate::files::dtd_defaults::DtdDefaults;
 use crate::files::limits::{REFERENCE_BYTES, REFERENCED_BYTES_MAX};
 use crate::files::place::{Counter, Place};
 use phoenixmldb_types::escapes::unescaped;
@@ -13,7 +14,9 @@ use phoenixmldb_xdm::parse::parse_with_dtd;
 use phoenixmldb_xdm::reference::{is_absolute, join};
 use phoenixmldb_xdm::serialize::xml::{document_to_xml, to_xml};
 use phoenixmldb_xdm::xinclude::{self, INVALID, Resources, UNAVAILABLE};
-use phoenixmldb_xdm::{Node, ParseError, ParseOptions, QueryBudget, TreeBuilder, parse_into, parse_xml};
+use phoenixmldb_xdm::{
+    EventSink, Node, ParseError, ParseOptions, QName, QueryBudget, SinkError, TreeBuilder, parse_into, parse_xml,
+};
 use std::cell::{Cell, RefCell};
 use std::collections::HashMap;
 use std::io::{BufRead, ErrorKind, Read};
@@ -39,6 +42,7 @@ pub struct Neighbors {
     uri: String,
     /// Whether XInclude was requested.
     pub expands_inclusions: bool,
+    pub dtd_defaults: Arc<DtdDefaults>,
 }
 
 impl std::fmt::Debug for Neighbors {
@@ -51,9 +55,29 @@ fn check(content: &[u8]) -> Result<(), ParseError> {
     parse_into(content, &ParseOptions::default(), &mut Discard)
 }
 
-/// A self-contained document is stored unchanged, even if its external DTD declares attribute defaults.
-fn needs_other_files(content: &[u8]) -> bool {
-    may_contain(content, "<!DOCTYPE") && check(content).is_err_and(|error| error.needs_other_files)
+/// Ends a parse at the root element.
+struct PrologOnly;
+
+impl EventSink for PrologOnly {
+    fn start_element(&mut self, _: &QName) -> Result<(), SinkError> {
+        Err(SinkError::Other("the prolog has ended".to_owned()))
+    }
+
+    fn attribute(&mut self, _: &QName, _: &str, _: bool) -> Result<(), SinkError> {
+        Ok(())
+    }
+
+    fn end_element(&mut self) -> Result<(), SinkError> {
+        Ok(())
+    }
+
+    fn text(&mut self, _: &str) -> Result<(), SinkError> {
+        Ok(())
+    }
+}
+
+fn parse_alone(content: &[u8]) -> Result<Node, String> {
+    parse_xml(content, &ParseOptions::default()).map(|tree| Node::root_of(&tree)).map_err(|error| error.to_string())
 }
 
 /// Saves parsing most documents. Text in UTF-16 has zero bytes, and is not searched.
@@ -80,13 +104,18 @@ impl Unread {
 /// The reads for one document.
 struct Reader<'a> {
     root: &'a Root,
+    dtd_defaults: &'a DtdDefaults,
     bytes: Cell<usize>,
     has_read: Cell<bool>,
     /// The first rejected file and the reason, kept because the parser continues without a DTD that it cannot load.
     refusal: RefCell<Option<String>>,
 }
 
-impl Reader<'_> {
+impl<'a> Reader<'a> {
+    fn new(root: &'a Root, dtd_defaults: &'a DtdDefaults) -> Self {
+        Self { root, dtd_defaults, bytes: Cell::new(0), has_read: Cell::new(false), refusal: RefCell::new(None) }
+    }
+
     fn place(&self, uri: &str) -> Result<Place, Unread> {
         const MISSING: Unread = Unread::Absent("there is no such file among the imported ones");
         let refused = |reason: &str| Err(Unread::Refused(reason.to_owned()));
@@ -159,17 +188,52 @@ impl Reader<'_> {
             if let Unread::Refused(reason) = &unread {
                 self.refusal.borrow_mut().get_or_insert_with(|| format!("{uri:?} was not read: {reason}"));
             }
+            self.dtd_defaults.record_unread(uri, unread.reason());
             unread.reason().to_owned()
         })
     }
 
-    fn parse(&self, content: &[u8], uri: &str) -> Result<Node, String> {
-        let options = ParseOptions::default();
-        if !needs_other_files(content) {
-            return parse_xml(content, &options).map(|tree| Node::root_of(&tree)).map_err(|error| error.to_string());
+    fn needs_dtd(&self, content: &[u8]) -> bool {
+        may_contain(content, "<!DOCTYPE")
+            && (self.dtd_defaults.are_applied || check(content).is_err_and(|error| error.needs_other_files))
+    }
+
+    fn has_available_dtd(&self, content: &[u8], uri: &str) -> bool {
+        let is_available = Cell::new(false);
+        drop(parse_with_dtd(content, &ParseOptions::default(), &mut PrologOnly, &|system| {
+            is_available.set(is_available.get() || self.place(&join(uri, system)).is_ok());
+            Err(String::new())
+        }));
+        is_available.get()
+    }
+
+    /// Finds out whether a document loses anything by being stored without its DTD.
+    fn compare_with_dtd(&self, content: &[u8], uri: &str) {
+        if self.dtd_defaults.warning().is_some()
+            || !may_contain(content, "<!DOCTYPE")
+            || !self.has_available_dtd(content, uri)
+        {
+            return;
         }
+        // A separate reader, so that the comparison cannot change what is stored.
+        let reader = Self::new(self.root, self.dtd_defaults);
+        let both = reader.parse_with_files(content, uri).ok().zip(parse_alone(content).ok());
+        let differs = both.is_some_and(|(with, without)| to_xml(&with) != to_xml(&without));
+        self.dtd_defaults.record_comparison(uri, differs, reader.bytes.get());
+    }
+
+    fn parse(&self, content: &[u8], uri: &str) -> Result<Node, String> {
+        if self.needs_dtd(content) {
+            return self.parse_with_files(content, uri);
+        }
+        self.compare_with_dtd(content, uri);
+        parse_alone(content)
+    }
+
+    fn parse_with_files(&self, content: &[u8], uri: &str) -> Result<Node, String> {
         let mut builder = TreeBuilder::new(None);
-        let parsed = parse_with_dtd(content, &options, &mut builder, &|system| self.entity(&join(uri, system)));
+        let parsed =
+            parse_with_dtd(content, &ParseOptions::default(), &mut builder, &|system| self.entity(&join(uri, system)));
         match (parsed, self.refusal.borrow().clone()) {
             (Ok(()), _) => Ok(Node::root_of(&builder.finish())),
             (Err(error), Some(refusal)) if error.needs_other_files => Err(refusal),
@@ -201,7 +265,7 @@ impl Neighbors {
     /// The files around the one at `path` below a root.
     #[must_use]
     pub fn new(root: Root, path: &str) -> Self {
-        Self { root, uri: path.replace('%', "%25").replace(':', "%3A"), expands_inclusions: false }
+        Self { root, uri: path.replace('%', "%25").replace(':', "%3A"), ..Self::default() }
     }
 
     /// For a file given directly on the command line: the files in its directory and subdirectories.
@@ -218,15 +282,18 @@ impl Neighbors {
             return Ok(content);
         }
         let has_inclusions = self.expands_inclusions && may_contain(&content, xinclude::NAMESPACE);
-        if !has_inclusions && !needs_other_files(&content) {
+        let reader = Reader::new(&self.root, &self.dtd_defaults);
+        if !has_inclusions && !reader.needs_dtd(&content) {
+            reader.compare_with_dtd(&content, &self.uri);
             return Ok(content);
         }
-        let reader =
-            Reader { root: &self.root, bytes: Cell::new(0), has_read: Cell::new(false), refusal: RefCell::new(None) };
         let mut root = match reader.parse(&content, &self.uri) {
             Err(_) if !reader.has_read.get() && reader.refusal.borrow().is_none() => return Ok(content),
             parsed => parsed?,
         };
+        if !has_inclusions && !reader.has_read.get() {
+            return Ok(content);
+        }
         if has_inclusions {
             let expanded = xinclude::expand(&root, &self.uri, &reader, &QueryBudget::default());
             root = Node::root_of(&expanded.map_err(|error| error.message)?);
@@ -243,6 +310,10 @@ mod tests {
 
     /// Completes `in/docs/a.xml` of an import of `in`.
     fn completed(text: &str) -> Result<String, String> {
+        completed_with(text, Arc::default())
+    }
+
+    fn completed_with(text: &str, dtd_defaults: Arc<DtdDefaults>) -> Result<String, String> {
         let home = tempfile::tempdir().unwrap();
         let folder = home.path().join("in");
         std::fs::create_dir_all(folder.join("docs")).unwrap();
@@ -251,6 +322,8 @@ mod tests {
             ("in/docs/part.xml", "<part/>"),
             ("in/docs/ids.dtd", "<!ATTLIST s id ID #IMPLIED added CDATA 'yes'>"),
             ("in/docs/ids.xml", "<!DOCTYPE p SYSTEM 'ids.dtd'><p><s id='x'/><s id='y'/></p>"),
+            ("in/docs/fixed.dtd", "<!ATTLIST a xmlns CDATA #FIXED 'urn:a'>"),
+            ("in/docs/typed.xml", "<!DOCTYPE a SYSTEM 'fixed.dtd'><a/>"),
             ("in/.hidden", "secret"),
             ("outside", "secret"),
         ] {
@@ -260,7 +333,7 @@ mod tests {
         std::os::unix::fs::symlink(home.path(), folder.join("link")).unwrap();
         let text = text.replace("HOME", &home.path().display().to_string());
         let neighbors = Neighbors::new(Root::Folder(Arc::new(folder)), "docs/a.xml");
-        let content = Neighbors { expands_inclusions: true, ..neighbors }.complete(text.into_bytes())?;
+        let content = Neighbors { expands_inclusions: true, dtd_defaults, ..neighbors }.complete(text.into_bytes())?;
         Ok(String::from_utf8(content).unwrap())
     }
 
@@ -269,6 +342,35 @@ mod tests {
         let doctype = "<!DOCTYPE a SYSTEM '../my%20names.dtd'>";
         assert_eq!(completed(&format!("{doctype}<a>&e;</a>")), Ok(format!("{doctype}<a added=\"yes\">Jörg</a>")));
         assert_eq!(completed(&format!("{doctype}<a />")), Ok(format!("{doctype}<a />")));
+    }
+
+    #[test]
+    fn dtd_defaults_are_applied_on_request_and_otherwise_reported() {
+        let including = format!("<b><include xmlns='{}' href='typed.xml'/></b>", xinclude::NAMESPACE);
+        for (text, default) in [
+            ("<!DOCTYPE a SYSTEM '../my%20names.dtd'><a/>", "added="),
+            ("<!DOCTYPE a SYSTEM 'fixed.dtd'><a/>", "urn:a"),
+            ("<!DOCTYPE a [<!ENTITY % module SYSTEM 'fixed.dtd'>%module;]><a/>", "urn:a"),
+            (including.as_str(), "urn:a"),
+        ] {
+            for are_applied in [false, true] {
+                let defaults = Arc::new(DtdDefaults::new(are_applied));
+                assert_eq!(completed_with(text, defaults.clone()).unwrap().contains(default), are_applied, "{text}");
+                assert_eq!(defaults.warning().is_none(), are_applied, "{text}");
+            }
+        }
+    }
+
+    #[test]
+    fn a_dtd_without_effect_is_reported_only_if_it_was_requested_and_is_missing() {
+        for (dtd, are_applied) in
+            [("fixed.dtd", false), ("none.dtd", false), ("none.dtd", true), ("../../outside", true)]
+        {
+            let text = format!("<!DOCTYPE b SYSTEM '{dtd}'><b />");
+            let defaults = Arc::new(DtdDefaults::new(are_applied));
+            assert_eq!(completed_with(&text, defaults.clone()).unwrap(), text);
+            assert_eq!(defaults.warning().is_some(), are_applied, "{dtd}");
+        }
     }
 
     #[test]

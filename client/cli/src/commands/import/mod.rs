@@ -11,6 +11,7 @@ use crate::error::{CliError, needs_upgrade};
 use crate::exit::Exit;
 use crate::files::csv::CsvImport;
 use crate::files::csv::options::CsvOptions;
+use crate::files::dtd_defaults::DtdDefaults;
 use crate::files::listing::{Listing, Looking, has_rows};
 use crate::files::naming::Naming;
 use crate::files::place::Counter;
@@ -18,13 +19,14 @@ use crate::files::settings::Settings;
 use crate::files::split::path::SplitPath;
 use crate::files::template::Template;
 use crate::global::Global;
-use crate::output::{Out, quoted};
+use crate::output::{Out, quoted, report};
 use crate::rules;
 use crate::values::now;
 use numbering::Numbering;
 use phoenixmldb_client::{Client, ClientError, Code, RetryPolicy};
 use progress::Progress;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::time::Duration;
 use store::{Store, read};
 use tell::{Told, shortened};
@@ -63,6 +65,9 @@ pub(crate) struct Import {
     /// Replace xi:include elements with the files that they refer to, which must be among the imported ones
     #[arg(long, conflicts_with_all = ["csv", "split"])]
     xinclude: bool,
+    /// Apply the attribute defaults of an external DTD even if the document can be parsed without it
+    #[arg(long, conflicts_with_all = ["csv", "split"])]
+    dtd_defaults: bool,
     /// Convert file names that are not valid document names to the closest valid name
     #[arg(long)]
     rename: bool,
@@ -92,7 +97,11 @@ impl Command for Import {
             create(&out, &client, &self.container, settings).await?;
         }
         let mut found = std::mem::take(&mut listing.found);
-        found.iter_mut().for_each(|found| found.neighbors.expands_inclusions = self.xinclude);
+        let dtd_defaults = Arc::new(DtdDefaults::new(self.dtd_defaults));
+        for file in &mut found {
+            file.neighbors.expands_inclusions = self.xinclude;
+            file.neighbors.dtd_defaults = dtd_defaults.clone();
+        }
         // An import that resumes looks for its own documents under their original names.
         let is_numbered = self.name.is_none() && !self.resume;
         let numbering = match found.iter().find(|found| is_numbered && found.is_numbered_input()) {
@@ -106,6 +115,9 @@ impl Command for Import {
         let store = Store::new(&client, &self.container, self.resume, numbering.as_ref());
         let mut done = store.all(sources, std::mem::take(&mut listing.refused), &progress).await;
         progress.end();
+        if let Some(warning) = dtd_defaults.warning() {
+            report(warning);
+        }
         csv.take_notes().iter().for_each(|note| out.note(note));
         let names_csv = self.paths.iter().any(|path| has_rows(&path.to_string_lossy()));
         if names_csv && !self.csv.csv && !done.refused.is_empty() {
@@ -191,6 +203,7 @@ impl Import {
         words.extend(self.csv.arguments());
         words.extend(self.all.then(|| "--all".to_owned()));
         words.extend(self.xinclude.then(|| "--xinclude".to_owned()));
+        words.extend(self.dtd_defaults.then(|| "--dtd-defaults".to_owned()));
         words.extend(self.rename.then(|| "--rename".to_owned()));
         words.push("--resume".to_owned());
         words.iter().map(|word| quoted(word)).collect::<Vec<_>>().join(" ")
