@@ -15,15 +15,17 @@ declare function local:uri($root as xs:string, $path as xs:string) as xs:string 
   $root || string-join(tokenize($path, "/") ! encode-for-uri(.), "/")
 };
 
-let $parameters :=
+let $entries :=
   for $name at $index in $names
   let $before := ($ends[$index - 1], 0)[1]
   return map:entry(QName($namespaces[$index], $name), subsequence($values, $before + 1, $ends[$index] - $before))
+let $parameters := map:merge($entries, map { "duplicates": "combine" })
 let $principal := local:uri($output-root, $directory)
 let $results := transform(map {
   "source-node": doc(local:uri("phoenixmldb:///", $source)),
   "stylesheet-location": local:uri("phoenixmldb:///", $stylesheet),
-  "stylesheet-params": map:merge($parameters, map { "duplicates": "combine" }),
+  "stylesheet-params": $parameters,
+  "static-params": $parameters,
   "base-output-uri": $principal,
   "delivery-format": "serialized",
   "vendor-options": map { xs:QName("dbxml:details"): true() }

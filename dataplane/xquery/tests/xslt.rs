@@ -246,6 +246,23 @@ fn an_exponential_import_graph_is_rejected() {
 }
 
 #[test]
+fn only_declared_static_parameters_select_a_compiled_stylesheet() {
+    let store = Store::with(
+        "<xsl:param name='a' static='yes'/><xsl:param name='b' static='yes' use-when='$a = 2'/>
+         <xsl:template name='xsl:initial-template'>{$a}<xsl:value-of select='$b' use-when='$a = 2'/></xsl:template>",
+    );
+    let call = |a: u32, b: u32| {
+        let params = format!("map {{ xs:QName('a'): {a}, xs:QName('b'): {b} }}");
+        format!("transform(map {{ 'stylesheet-location': 'main.xsl', 'static-params': {params} }})?output")
+    };
+    let query = [call(1, 1), call(1, 2), call(2, 1), call(2, 2), call(1, 3), call(2, 1)].join(", ");
+    for _ in 0..2 {
+        assert_eq!(store.query(&query).unwrap(), "1 1 21 22 1 21");
+        assert_eq!(store.compilations.load(Ordering::Relaxed), 3);
+    }
+}
+
+#[test]
 fn a_stylesheet_is_compiled_again_only_when_a_module_changes() {
     let store = Store::with("<xsl:import href='library.xsl'/>");
     let check = |output: &str, compilations: usize| {

@@ -10,7 +10,7 @@ use crate::context::DynamicContext;
 use crate::limits::RECENT_STYLESHEETS_MAX;
 use crate::stack::for_tree;
 use phoenixmldb_xdm::error::Result;
-use phoenixmldb_xdm::{Node, Str};
+use phoenixmldb_xdm::{Node, QName, Str};
 use std::collections::VecDeque;
 use std::sync::Arc;
 
@@ -23,17 +23,26 @@ pub(super) enum Given<'a> {
 struct Entry {
     program: Arc<Program>,
     revisions: Vec<(Str, String)>,
+    static_names: Vec<QName>,
+    /// The [`static_values`] with which the program was compiled.
+    static_values: Option<String>,
     size_bytes: u64,
+}
+
+impl Entry {
+    fn suits(&self, options: &CompileOptions) -> bool {
+        self.static_values.is_some() && self.static_values == static_values(&self.static_names, options)
+    }
 }
 
 /// The stylesheets that one query has used. Its snapshot does not change, so they need no validation.
 #[derive(Default)]
 pub(crate) struct RecentStylesheets(VecDeque<(String, Arc<Entry>)>);
 
-/// `None` if a static parameter is not atomic, and so has no stable identity.
-fn key(given: &Given<'_>, options: &CompileOptions) -> Option<String> {
+/// Identifies the values that are supplied for these names. `None` if one is not atomic, and so has no stable identity.
+fn static_values(names: &[QName], options: &CompileOptions) -> Option<String> {
     let mut params = Vec::new();
-    for (name, value) in &options.static_params {
+    for (name, value) in names.iter().filter_map(|name| options.static_params.get_key_value(name)) {
         if matches!(value, phoenixmldb_xdm::Sequence::Range(..)) {
             return None;
         }
@@ -41,12 +50,16 @@ fn key(given: &Given<'_>, options: &CompileOptions) -> Option<String> {
         params.push(format!("{name}={values:?}"));
     }
     params.sort();
+    Some(format!("{params:?}"))
+}
+
+fn key(given: &Given<'_>, options: &CompileOptions) -> String {
     let source = match given {
         Given::Source(Source::Location(uri)) => format!("location {uri}"),
         Given::Source(Source::Node(node)) => format!("node {} {}", node.tree.serial(), node.pre),
         Given::Text { text, .. } => format!("text {text}"),
     };
-    Some(format!("{params:?} {:?} {:?} {source}", options.base_uri, options.collations))
+    format!("{:?} {:?} {source}", options.base_uri, options.collations)
 }
 
 fn compile_given(given: &Given<'_>, options: &CompileOptions, dynamic: &DynamicContext) -> Result<Compiled> {
@@ -56,27 +69,40 @@ fn compile_given(given: &Given<'_>, options: &CompileOptions, dynamic: &DynamicC
     })
 }
 
-fn shared(key: &str, given: &Given<'_>, options: &CompileOptions, dynamic: &DynamicContext) -> Result<Arc<Entry>> {
+fn shared(
+    mut key: String,
+    given: &Given<'_>,
+    options: &CompileOptions,
+    dynamic: &DynamicContext,
+) -> Result<Arc<Entry>> {
     let resolver = &dynamic.resolver;
-    let cached = resolver.cached_stylesheet(key).and_then(|entry| entry.downcast::<Entry>().ok());
+    let cached = |key: &str| resolver.cached_stylesheet(key).and_then(|entry| entry.downcast::<Entry>().ok());
     let is_current =
         |entry: &Arc<Entry>| entry.revisions.iter().all(|(uri, known)| resolver.revision(uri).as_ref() == Some(known));
-    if let Some(entry) = cached.filter(is_current) {
-        return Ok(entry);
+    // Only a compiled stylesheet tells which parameters are static, so the first variant leads to the keys of the others.
+    while let Some(entry) = cached(&key).filter(is_current) {
+        if entry.suits(options) {
+            return Ok(entry);
+        }
+        let Some(values) = static_values(&entry.static_names, options) else { break };
+        key.insert_str(0, &values);
     }
-    let Compiled { program, module_uris, size_bytes } = compile_given(given, options, dynamic)?;
+    let Compiled { program, module_uris, static_names, size_bytes } = compile_given(given, options, dynamic)?;
     let with_revision = |uri: Str| resolver.revision(&uri).map(|revision| (uri, revision));
     // The identity of a node ends with its query.
     let module_uris = module_uris.filter(|_| !matches!(given, Given::Source(Source::Node(_))));
     let revisions: Option<Vec<_>> = module_uris.and_then(|uris| uris.into_iter().map(with_revision).collect());
-    let is_shareable = revisions.is_some();
+    let static_values = static_values(&static_names, options);
+    let is_shareable = revisions.is_some() && static_values.is_some();
     let entry = Arc::new(Entry {
         program,
         revisions: revisions.unwrap_or_default(),
-        size_bytes: size_bytes + key.len() as u64,
+        size_bytes: size_bytes + (key.len() + static_values.as_ref().map_or(0, String::len)) as u64,
+        static_names,
+        static_values,
     });
     if is_shareable {
-        resolver.cache_stylesheet(key, entry.clone(), usize::try_from(entry.size_bytes).unwrap_or(usize::MAX));
+        resolver.cache_stylesheet(&key, entry.clone(), usize::try_from(entry.size_bytes).unwrap_or(usize::MAX));
     }
     Ok(entry)
 }
@@ -88,15 +114,15 @@ impl RecentStylesheets {
         options: &CompileOptions,
         dynamic: &DynamicContext,
     ) -> Result<Arc<Program>> {
-        let Some(key) = key(given, options) else {
-            let compiled = compile_given(given, options, dynamic)?;
-            dynamic.budget.hold(compiled.size_bytes)?;
-            return Ok(compiled.program);
-        };
-        if let Some((_, entry)) = self.0.iter().find(|(known, _)| *known == key) {
+        let key = key(given, options);
+        if let Some((_, entry)) = self.0.iter().find(|(known, entry)| *known == key && entry.suits(options)) {
             return Ok(entry.program.clone());
         }
-        let entry = shared(&key, given, options, dynamic)?;
+        let entry = shared(key.clone(), given, options, dynamic)?;
+        if entry.static_values.is_none() {
+            dynamic.budget.hold(entry.size_bytes)?;
+            return Ok(entry.program.clone());
+        }
         if self.0.len() == RECENT_STYLESHEETS_MAX
             && let Some((_, oldest)) = self.0.pop_front()
         {

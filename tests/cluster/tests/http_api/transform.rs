@@ -61,6 +61,12 @@ async fn a_response_follows_the_output_declaration(api: &Api) {
     assert_eq!(page.headers["content-security-policy"], "sandbox; default-src 'none'");
     assert!(!page.headers.contains_key("last-modified"));
 
+    let edition = format!("<xsl:param name='n' as='xs:integer' static='yes' select='0'/>{}", writing("{$n}"));
+    store(api, "styles", "static.xsl", &edition).await;
+    for (parameter, expected) in [("&var.n=1", "1"), ("", "0"), ("&var.n=2", "2")] {
+        assert_eq!(body(api, &format!("{SOURCE}?transform=styles/static.xsl{parameter}")).await, expected);
+    }
+
     let reads = "{doc('/texts/a.xml')} {count(collection('texts') | .)}";
     store(api, "styles", "reads.xsl", &writing(reads)).await;
     assert_eq!(body(api, &format!("{SOURCE}?transform=styles/reads.xsl")).await, "a 4");

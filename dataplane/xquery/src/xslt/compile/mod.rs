@@ -40,6 +40,8 @@ pub(super) struct Compiled {
     pub(super) program: Arc<Program>,
     /// The documents on which the program depends; `None` if it also depends on something else.
     pub(super) module_uris: Option<Vec<Str>>,
+    /// The static variables and parameters. Values that were supplied for other names had no effect.
+    pub(super) static_names: Vec<QName>,
     pub(super) size_bytes: u64,
 }
 
@@ -88,6 +90,7 @@ pub(super) fn compile(
     Ok(Compiled {
         program: Arc::new(program),
         module_uris: (!loader.is_volatile).then_some(loader.read_uris),
+        static_names: loader.statics.into_keys().collect(),
         size_bytes,
     })
 }
