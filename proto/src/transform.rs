@@ -11,6 +11,15 @@ pub const OUTPUT_ROOT: &str = "file:///output/";
 /// The query returns this many strings for each result.
 const ITEMS_PER_RESULT: usize = 6;
 
+/// A message has the form of a result with this output method.
+const MESSAGE_METHOD: &str = "#message";
+
+/// How the URIs begin that mean nothing outside a transformation.
+const INTERNAL_URIS: [&str; 2] = ["phoenixmldb:///", OUTPUT_ROOT];
+
+/// How much of such a URI a warning shows: enough to find it in the result.
+const SHOWN_URI_CHARACTERS_MAX: usize = 100;
+
 /// Results of one transformation. The default limit on items would be too low for a book with a file per section.
 const RESULTS_MAX: usize = 100_000;
 
@@ -102,5 +111,31 @@ pub fn results(items: Vec<ResultItem>) -> Vec<ResultDocument> {
             text: texts.next()?,
         })
     };
-    std::iter::from_fn(next).collect()
+    std::iter::from_fn(next).filter(|result| result.method != MESSAGE_METHOD).collect()
+}
+
+/// Many stylesheets make only `file:` URIs relative, and take any other for a web address.
+fn dead_link(text: &str) -> Option<String> {
+    let start = INTERNAL_URIS.into_iter().find_map(|prefix| text.find(prefix))?;
+    let uri = text[start..].chars().take_while(|it| !it.is_whitespace() && !"\"'<>)}".contains(*it));
+    let uri: String = uri.take(SHOWN_URI_CHARACTERS_MAX).collect();
+    Some(format!(
+        "the result contains {uri}, which other programs cannot open; if it is a link, set the stylesheet's base URI \
+         parameter, such as mediaobject-input-base-uri in DocBook xslTNG"
+    ))
+}
+
+/// What the caller should see besides the [`results`]: the first link that cannot work, and the stylesheet's messages.
+#[must_use]
+pub fn warnings(items: &[ResultItem]) -> Vec<String> {
+    let mut link = None;
+    let mut messages = Vec::new();
+    for [_, method, .., content] in items.as_chunks::<ITEMS_PER_RESULT>().0 {
+        if method.text == MESSAGE_METHOD {
+            messages.push(content.text.clone());
+        } else if link.is_none() {
+            link = dead_link(&content.text);
+        }
+    }
+    link.into_iter().chain(messages).collect()
 }

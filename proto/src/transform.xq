@@ -28,12 +28,15 @@ let $results := transform(map {
   "static-params": $parameters,
   "base-output-uri": $principal,
   "delivery-format": "serialized",
-  "vendor-options": map { xs:QName("dbxml:details"): true() }
+  "vendor-options": map { xs:QName("dbxml:details"): true(), xs:QName("dbxml:messages"): true() }
 })
 let $details := $results(xs:QName("dbxml:details"))
-for $uri in sort(map:keys($details))
 return (
-  if ($uri = $principal) then "" else $uri,
-  ("method", "media-type", "encoding", "byte-order-mark") ! string($details($uri)(.)),
-  if ($uri = $principal or $with-secondary) then string($results($uri)) else ""
+  for $uri in sort(map:keys($details))
+  return (
+    if ($uri = $principal) then "" else $uri,
+    ("method", "media-type", "encoding", "byte-order-mark") ! string($details($uri)(.)),
+    if ($uri = $principal or $with-secondary) then string($results($uri)) else ""
+  ),
+  $results(xs:QName("dbxml:messages")) ! ("", "#message", "", "", "", .)
 )

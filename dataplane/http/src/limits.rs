@@ -85,6 +85,12 @@ pub const CONFLICT_WAIT_MS_MAX: u64 = 250;
 /// Largest `Phoenixml-Metadata` response header, in bytes. Clients and proxies reject much larger headers.
 pub const METADATA_HEADER_BYTES_MAX: usize = 8 << 10;
 
+/// The header with the warnings of a transformation, in bytes: by default, nginx allows 4 KiB for all response headers.
+pub(crate) const WARNINGS_HEADER_BYTES_MAX: usize = 2 << 10;
+
+/// One warning in that header, in characters, so that a long one leaves room for others.
+pub(crate) const WARNING_CHARACTERS_MAX: usize = 300;
+
 /// Longest `Idempotency-Key`, in bytes: several UUIDs fit.
 pub const IDEMPOTENCY_KEY_BYTES_MAX: usize = 255;
 

@@ -175,6 +175,15 @@ pub const STYLESHEET_DEPTH_MAX: usize = 1_000;
 /// Memory charged for each element of a stylesheet besides its attributes, in bytes: about the size of an instruction.
 pub const STYLESHEET_BYTES_PER_ELEMENT: u64 = 256;
 
+/// Messages that a transformation returns, in messages: one that traces every node must not run out of memory.
+pub const LOGGED_MESSAGES_MAX: usize = 1_000;
+
+/// Length of such a message, in characters: a paragraph, but not a dump of the source document.
+pub const LOGGED_CHARACTERS_MAX: usize = 1_000;
+
+/// Messages that the error of a transformation repeats, in messages: few, because an error travels in a header.
+pub const ERROR_MESSAGES_MAX: usize = 5;
+
 /// Compiled stylesheets that one query keeps, in stylesheets: more than the steps of a pipeline.
 pub const RECENT_STYLESHEETS_MAX: usize = 16;
 

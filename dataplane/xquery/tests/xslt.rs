@@ -172,6 +172,27 @@ fn options_select_the_stylesheet_the_entry_and_the_delivery() {
 }
 
 #[test]
+fn messages_are_returned_on_request_up_to_a_limit() {
+    let messages = |body: &str| {
+        let store = Store::with(&format!(
+            "<xsl:template name='xsl:initial-template'>{body}</xsl:template>
+             <xsl:template name='inner'><xsl:message>inner</xsl:message></xsl:template>"
+        ));
+        store.query(
+            "let $key := xs:QName('dbxml:messages')
+             return transform(map { 'stylesheet-location': 'main.xsl', 'vendor-options': map { $key: true() } })($key)",
+        )
+    };
+    let inner = "{transform(map { 'stylesheet-location': 'main.xsl', 'initial-template': xs:QName('inner') })?output}";
+    assert_eq!(messages(&format!("<xsl:message>outer</xsl:message>{inner}")).unwrap(), "outer inner");
+    let many = messages("<xsl:for-each select='1 to 1002'><xsl:message select='.'/></xsl:for-each>").unwrap();
+    assert!(many.ends_with(" 1000 further messages omitted: 2"), "{many}");
+    assert_eq!(messages(&format!("<xsl:message>{}</xsl:message>", "é".repeat(1001))).unwrap(), "é".repeat(1000) + "…");
+    let error = messages("<xsl:message>why</xsl:message><xsl:message terminate='yes'>stop</xsl:message>").unwrap_err();
+    assert_eq!(error.message, "stop (earlier messages: why)");
+}
+
+#[test]
 fn a_literal_result_element_is_a_stylesheet() {
     let store = Store::with("");
     store.put("main.xsl", "<a xsl:version='1.0' xmlns:xsl='http://www.w3.org/1999/XSL/Transform' b='{//i}'/>");

@@ -16,7 +16,7 @@ use std::net::IpAddr;
 
 const EXPOSED_HEADERS: &str = "Accept-Ranges, Content-Range, ETag, Last-Modified, Link, Location, Retry-After, Phoenixml-Cluster, Phoenixml-Document, \
                                Phoenixml-Metadata, Phoenixml-Metadata-Omitted, Phoenixml-Read-Timestamp, Phoenixml-Replayed, \
-                               Phoenixml-Result-Omitted, Phoenixml-Schema-Warnings, Phoenixml-Stale-Ms";
+                               Phoenixml-Result-Omitted, Phoenixml-Schema-Warnings, Phoenixml-Stale-Ms, Phoenixml-Transform-Warnings";
 
 const ALLOWED_HEADERS: &str = "Accept, Authorization, Content-Digest, Content-Encoding, Content-Type, Idempotency-Key, If-Match, \
                                If-Modified-Since, If-Unmodified-Since, \

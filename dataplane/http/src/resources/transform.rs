@@ -5,10 +5,11 @@ use super::with_header;
 use crate::body::RequestBody;
 use crate::conditions::check_read_by_tag;
 use crate::context::Context;
+use crate::limits::{WARNING_CHARACTERS_MAX, WARNINGS_HEADER_BYTES_MAX};
 use crate::parameters::{quoted, wrong_value};
 use crate::results::{self, Messages};
-use crate::{binary, variables, views, write_id};
-use axum::http::header;
+use crate::{binary, json, variables, views, write_id};
+use axum::http::{HeaderValue, header};
 use axum::response::Response;
 use futures::{StreamExt, TryStreamExt};
 use phoenixmldb_proto::problem::Problem;
@@ -68,7 +69,23 @@ async fn start(context: &Context) -> Result<Messages, Problem> {
     Ok(results::of_transaction(context.services.transactions().transaction_execute(request).await?.into_inner()))
 }
 
-async fn run(context: &Context) -> Result<(ResultDocument, Option<ReadInfo>), Problem> {
+struct Transformed {
+    result: ResultDocument,
+    warnings: Vec<String>,
+    read: Option<ReadInfo>,
+}
+
+/// The number of warnings, and the beginnings of as many as fit.
+fn warnings_header(warnings: &[String]) -> HeaderValue {
+    let header = |shown: usize| {
+        let first: Vec<String> =
+            warnings[..shown].iter().map(|text| text.chars().take(WARNING_CHARACTERS_MAX).collect()).collect();
+        json::header_value(&serde_json::json!({ "count": warnings.len(), "first": first }))
+    };
+    header((1..=warnings.len()).take_while(|shown| header(*shown).len() <= WARNINGS_HEADER_BYTES_MAX).count())
+}
+
+async fn run(context: &Context) -> Result<Transformed, Problem> {
     let mut messages = start(context).await?;
     let (mut items, mut summary) = (Vec::new(), None);
     while let Some(message) = messages.try_next().await? {
@@ -76,11 +93,12 @@ async fn run(context: &Context) -> Result<(ResultDocument, Option<ReadInfo>), Pr
         summary = message.summary.or(summary);
     }
     let summary = summary.ok_or_else(|| Problem::new(Code::Internal, "the result of the query is incomplete"))?;
+    let warnings = transform::warnings(&items);
     let principal = transform::results(items).into_iter().find(|result| result.uri.is_none()).ok_or_else(|| {
         Problem::new(Code::QueryDynamic, "the stylesheet produced only secondary results, which a GET cannot return")
             .help("write them to files with phoenixmldb-cluster transform --output-dir, or call fn:transform")
     })?;
-    Ok((principal, summary.read))
+    Ok(Transformed { result: principal, warnings, read: summary.read })
 }
 
 /// Adapts the error of a query that the caller has not written.
@@ -118,7 +136,7 @@ pub(crate) async fn get(context: Context, _: RequestBody) -> Result<Response, Pr
 }
 
 async fn respond(context: Context) -> Result<Response, Problem> {
-    let (result, read) = match Box::pin(run(&context)).await {
+    let Transformed { result, warnings, read } = match Box::pin(run(&context)).await {
         Ok(outcome) => outcome,
         Err(problem) => return Err(explained(&context, problem).await),
     };
@@ -131,6 +149,9 @@ async fn respond(context: Context) -> Result<Response, Problem> {
     let mut response = Response::new(bytes.into());
     check_read_by_tag(&context, &mut response, tag)?;
     views::set_read_headers(&mut response, read.as_ref());
+    if !warnings.is_empty() {
+        response.headers_mut().insert("phoenixml-transform-warnings", warnings_header(&warnings));
+    }
     let response = with_header(response, header::CONTENT_SECURITY_POLICY, binary::SANDBOX);
     Ok(with_header(response, header::CONTENT_TYPE, content_type.as_str()))
 }

@@ -15,6 +15,7 @@ pub(crate) mod exslt;
 pub(crate) mod functions;
 mod invocation;
 mod lexical;
+mod message_log;
 pub(crate) mod plan;
 pub(crate) mod run;
 pub(crate) mod transform;

@@ -4,6 +4,7 @@ use super::cache::Given;
 use super::functions::system_property_value;
 use super::invocation::{CompileOptions, Delivery, Entry, InitialMode, Invocation, ResultDocument, Source};
 use super::lexical::{self, XSLT_NAMESPACE};
+use super::message_log::MessageLog;
 use super::run;
 use crate::context::{DATABASE_NAMESPACE, DynamicContext};
 use crate::eval::{CallContext, convert};
@@ -14,6 +15,11 @@ use phoenixmldb_xdm::serialize::{Method, Parameters};
 use phoenixmldb_xdm::types::{ItemType, KindTest, Occurrence, SequenceType};
 use phoenixmldb_xdm::{Atomic, AtomicType, Function, Item, Map, Node, ParseOptions, QName, Sequence, Str, parse_xml};
 use std::sync::Arc;
+
+/// Names a vendor option, and the entry that it adds to the result.
+fn vendor_key(local: &str) -> Atomic {
+    Atomic::from(QName::new("dbxml", DATABASE_NAMESPACE, local))
+}
 
 struct Request(Arc<Map>);
 
@@ -65,6 +71,11 @@ impl Request {
             )),
         };
         self.map(option)?.iter().flat_map(|map| map.iter()).map(entry).collect()
+    }
+
+    fn vendor_flag(&self, local: &str) -> Result<bool> {
+        let value = self.map("vendor-options")?.and_then(|options| options.get(&vendor_key(local)).cloned());
+        value.unwrap_or_default().effective_boolean_value()
     }
 
     fn at_most_one(&self, options: &[&str]) -> Result<()> {
@@ -187,8 +198,16 @@ pub(crate) fn transform(ctx: &mut CallContext<'_>, args: Vec<Sequence>) -> Resul
     };
     let program = ctx.evaluator.stylesheets.get(&given, &options, &dynamic)?;
     let overrides = request.map("serialization-params")?;
+    let own_log = request.vendor_flag("messages")?.then(MessageLog::default);
+    let log = own_log.clone().or_else(|| ctx.evaluator.xslt.as_ref()?.log.clone());
     let home = ctx.evaluator.add_program(dynamic, program)?;
-    let outcome = ctx.evaluator.at_home(home, |evaluator| run::transform(evaluator, &invocation, overrides));
+    let mut outcome = ctx.evaluator.at_home(home, |evaluator| {
+        evaluator.xslt.get_or_insert_default().log = log;
+        run::transform(evaluator, &invocation, overrides)
+    });
+    if let (Err(error), Some(log)) = (&mut outcome, &own_log) {
+        log.append_to(error);
+    }
     let results = outcome.map(|transformed| {
         let has_principal = transformed.secondary.is_empty() || !transformed.principal.is_empty();
         has_principal.then_some(transformed.principal).into_iter().chain(transformed.secondary).collect::<Vec<_>>()
@@ -206,7 +225,7 @@ pub(crate) fn transform(ctx: &mut CallContext<'_>, args: Vec<Sequence>) -> Resul
     if !is_needed {
         ctx.evaluator.remove_program(home);
     }
-    deliver(ctx, &request, results?, invocation.delivery)
+    deliver(ctx, &request, results?, invocation.delivery, own_log)
 }
 
 fn deliver(
@@ -214,11 +233,10 @@ fn deliver(
     request: &Request,
     results: Vec<ResultDocument>,
     delivery: Delivery,
+    log: Option<MessageLog>,
 ) -> Result<Sequence> {
     let post_process = request.item("post-process", ItemType::AnyFunction)?;
-    let details_key = Atomic::from(QName::new("dbxml", DATABASE_NAMESPACE, "details"));
-    let wants_details = request.map("vendor-options")?.and_then(|options| options.get(&details_key).cloned());
-    let mut details = wants_details.unwrap_or_default().effective_boolean_value()?.then(Map::new);
+    let mut details = request.vendor_flag("details")?.then(Map::new);
     let mut delivered = Map::new();
     for result in results {
         let key = Atomic::string(result.uri.as_deref().unwrap_or("output"));
@@ -245,7 +263,12 @@ fn deliver(
         delivered.put(key, value);
     }
     if let Some(details) = details {
-        delivered.put(details_key, Function::from(details).into());
+        delivered.put(vendor_key("details"), Function::from(details).into());
+    }
+    if let Some(log) = log {
+        let texts = log.take();
+        ctx.hold(texts.iter().map(String::len).sum())?;
+        delivered.put(vendor_key("messages"), texts.into_iter().map(Item::string).collect());
     }
     Ok(Function::from(delivered).into())
 }

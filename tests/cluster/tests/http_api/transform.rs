@@ -42,6 +42,7 @@ pub(super) async fn check(nodes: &[Api], open: &Client) {
     }
     expect(201, api.put(&format!("{texts}/more/logo?binary=true"), "GIF89a").await);
     Box::pin(a_response_follows_the_output_declaration(api)).await;
+    Box::pin(messages_and_dead_links_are_reported(api)).await;
     Box::pin(errors_name_their_cause(api)).await;
     Box::pin(each_caller_runs_the_modules_of_its_snapshot(api, &nodes[1])).await;
     Box::pin(the_command_continues_after_a_failed_document(api)).await;
@@ -70,6 +71,25 @@ async fn a_response_follows_the_output_declaration(api: &Api) {
     let reads = "{doc('/texts/a.xml')} {count(collection('texts') | .)}";
     store(api, "styles", "reads.xsl", &writing(reads)).await;
     assert_eq!(body(api, &format!("{SOURCE}?transform=styles/reads.xsl")).await, "a 4");
+}
+
+async fn messages_and_dead_links_are_reported(api: &Api) {
+    let noisy = "{base-uri()}<xsl:for-each select='1 to 500'><xsl:message>é {.}</xsl:message></xsl:for-each>";
+    store(api, "styles", "noisy.xsl", &writing(noisy)).await;
+    let page = expect(200, api.send(&format!("{SOURCE}?transform=styles/noisy.xsl")).await);
+    let header = &page.headers["phoenixml-transform-warnings"];
+    assert!(header.len() <= 2048 && header.contains("contains phoenixmldb:///texts/b.xml,"), "{header}");
+    let warnings: serde_json::Value = serde_json::from_str(header).unwrap();
+    assert_eq!((&warnings["count"], &warnings["first"][1]), (&json!(501), &json!("é 1")));
+
+    let out = tempfile::tempdir().unwrap();
+    for selection in ["b.xml", "--prefix=b"] {
+        let args =
+            ["transform", "texts", selection, "-s", "styles/noisy.xsl", "--output-dir", out.path().to_str().unwrap()];
+        let output = cli(std::slice::from_ref(&api.0), &args);
+        assert!(ok(&output).contains("1 file written"));
+        assert!(String::from_utf8_lossy(&output.stderr).contains("warning: b.xml: é 500\n"), "{output:?}");
+    }
 }
 
 async fn errors_name_their_cause(api: &Api) {

@@ -1,7 +1,7 @@
 //! Transforms all documents with a prefix, from one snapshot. A document that fails does not stop the others.
 
 use super::directory::OutputDirectory;
-use super::runner::{Runner, failure_of, folder_of, is_slow};
+use super::runner::{Runner, failure_of, folder_of, is_slow, report_warnings};
 use crate::consistency::tell_age;
 use crate::error::CliError;
 use crate::exit::Exit;
@@ -60,8 +60,14 @@ pub(super) async fn run(
         });
         let mut outcomes = calls.buffered(CONCURRENT_TRANSFORMS_MAX);
         while let Some((name, relative, outcome)) = outcomes.next().await {
+            if let Ok(transformed) = &outcome
+                && !transformed.warnings.is_empty()
+            {
+                progress = ProgressLine::new(out);
+                report_warnings(name, &transformed.warnings);
+            }
             let failure = match outcome {
-                Ok((results, _)) => match directory.write(relative, results) {
+                Ok(transformed) => match directory.write(relative, transformed.results) {
                     Err(error) if error.exit != Exit::Refused => return Err(error),
                     written => written.err(),
                 },

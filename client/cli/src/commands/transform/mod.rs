@@ -19,7 +19,7 @@ use phoenixmldb_client::transform::{self, ResultDocument};
 use phoenixmldb_client::v1::{Consistency, QueryOptions};
 use phoenixmldb_status::format::plural;
 use phoenixmldb_types::{ContainerName, DocumentName};
-use runner::{Runner, encoded};
+use runner::{Runner, Transformed, encoded, report_warnings};
 use serde_json::json;
 use std::io::IsTerminal;
 use std::path::PathBuf;
@@ -97,10 +97,11 @@ impl Command for Transform {
             return Box::pin(folder::run(&out, runner, self.prefix.as_deref().unwrap_or_default(), directory)).await;
         };
         let relative = name.rsplit('/').next().unwrap_or(name);
-        let (results, read) = match runner.transform(name, relative).await {
+        let Transformed { results, warnings, read } = match runner.transform(name, relative).await {
             Ok(outcome) => outcome,
             Err(error) => return Box::pin(runner.report(error)).await,
         };
+        report_warnings(name, &warnings);
         tell_age(&out, &read);
         let Some(mut directory) = directory else { return self.write_principal(&out, results) };
         directory.write(relative, results)?;

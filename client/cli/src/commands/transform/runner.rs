@@ -3,6 +3,7 @@
 use crate::diagnostic::Problem;
 use crate::error::CliError;
 use crate::exit::Exit;
+use crate::output::report;
 use phoenixmldb_client::documents::ReadOptions;
 use phoenixmldb_client::transform::{self, ResultDocument, Transformation};
 use phoenixmldb_client::v1::{QueryOptions, ReadInfo, Variable};
@@ -17,6 +18,19 @@ pub(super) struct Runner<'a> {
     pub(super) parameters: Vec<Variable>,
     pub(super) options: QueryOptions,
     pub(super) with_secondary: bool,
+}
+
+pub(super) struct Transformed {
+    pub(super) results: Vec<ResultDocument>,
+    pub(super) warnings: Vec<String>,
+    pub(super) read: ReadInfo,
+}
+
+/// Even with `--quiet`, because the exit status does not show them.
+pub(super) fn report_warnings(name: &str, warnings: &[String]) {
+    for warning in warnings {
+        report(&format!("warning: {name}: {}", warning.trim()));
+    }
 }
 
 /// The bytes of a result, in the encoding that the stylesheet declares.
@@ -44,11 +58,7 @@ pub(super) fn failure_of(error: ClientError) -> CliError {
 
 impl Runner<'_> {
     /// `relative` is the part of the name that is repeated below the output directory.
-    pub(super) async fn transform(
-        &self,
-        name: &str,
-        relative: &str,
-    ) -> Result<(Vec<ResultDocument>, ReadInfo), ClientError> {
+    pub(super) async fn transform(&self, name: &str, relative: &str) -> Result<Transformed, ClientError> {
         let transformation = Transformation {
             source: &format!("{}/{name}", self.container),
             stylesheet: self.stylesheet,
@@ -58,7 +68,11 @@ impl Runner<'_> {
         };
         let query = self.client.query_with(transform::QUERY, transformation.variables(), self.options.clone());
         let result = Box::pin(query).await?;
-        Ok((transform::results(result.items), result.summary.read.unwrap_or_default()))
+        Ok(Transformed {
+            warnings: transform::warnings(&result.items),
+            results: transform::results(result.items),
+            read: result.summary.read.unwrap_or_default(),
+        })
     }
 
     /// The name and the stored text of a module. Line numbers refer to that text, which can differ from the user's file.

@@ -63,6 +63,8 @@ impl Transformer<'_> {
         if self.state().results.keeps_messages {
             self.retain(None, document.tree.bytes() as u64)?;
             self.state().results.messages.push(document.clone());
+        } else if let Some(log) = self.state().log.clone() {
+            self.retain(None, log.push(document.string_value()))?;
         } else {
             self.evaluator.dynamic.resolver.trace(&|| document.string_value().to_owned());
         }
@@ -111,6 +113,8 @@ impl Transformer<'_> {
         if self.state().results.keeps_messages {
             self.retain(None, warning.len() as u64)?;
             self.state().results.warnings.push(warning);
+        } else if let Some(log) = self.state().log.clone() {
+            self.retain(None, log.push(&warning))?;
         } else {
             self.evaluator.dynamic.resolver.trace(&|| format!("warning: {warning}"));
         }

@@ -7,6 +7,7 @@ use super::grouping::KeyTable;
 use super::merging::MergeGroup;
 use super::operations::ArgumentKey;
 use super::results::Results;
+use crate::xslt::message_log::MessageLog;
 use crate::xslt::plan::ParamId;
 use hashbrown::HashMap;
 use phoenixmldb_xdm::error::Result;
@@ -113,6 +114,7 @@ pub(crate) struct State {
     pub(super) context: Context,
     pub(super) jump: Option<Jump>,
     pub(super) results: Results,
+    pub(in crate::xslt) log: Option<MessageLog>,
     /// Set by an error in a global variable, which `xsl:try` must not catch where the variable is first read.
     pub(super) has_failed: bool,
     /// The results of `document()`, by reference and base URI.
