@@ -71,6 +71,12 @@ async fn a_response_follows_the_output_declaration(api: &Api) {
     let reads = "{doc('/texts/a.xml')} {count(collection('texts') | .)}";
     store(api, "styles", "reads.xsl", &writing(reads)).await;
     assert_eq!(body(api, &format!("{SOURCE}?transform=styles/reads.xsl")).await, "a 4");
+
+    expect(201, api.put("/v1/containers/styles/documents/footer.html?binary=true", "<p>imprint</p>").await);
+    let reads =
+        "{document('footer.html') | doc('footer.html')} {('footer.html', '/texts/more/logo') ! doc-available(.)}";
+    store(api, "styles", "reads.xsl", &writing(reads)).await;
+    assert_eq!(body(api, &format!("{SOURCE}?transform=styles/reads.xsl")).await, "imprint true false");
 }
 
 async fn messages_and_dead_links_are_reported(api: &Api) {

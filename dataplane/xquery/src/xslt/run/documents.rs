@@ -6,12 +6,15 @@ use super::{Transformer, alone};
 use crate::context::{Dialect, StaticContext};
 use crate::eval::{Env, Evaluator, sorted_nodes};
 use crate::functions::nodes::base_of;
+use crate::functions::parsing::tree_bytes;
 use crate::functions::uri::is_reference;
 use crate::xslt::lexical::{self, is_blank};
 use crate::xslt::plan::{SourceDocument, SpaceRule};
 use phoenixmldb_xdm::error::{Error, Result, fail, quoted};
 use phoenixmldb_xdm::names::{XML_NAMESPACE, is_ncname};
-use phoenixmldb_xdm::{ErrorCode, EventSink, Item, Node, NodeKind, QName, Sequence, Str, Tree, TreeBuilder};
+use phoenixmldb_xdm::{
+    ErrorCode, EventSink, Item, Node, NodeKind, ParseOptions, QName, Sequence, Str, Tree, TreeBuilder, parse_xml,
+};
 use std::sync::Arc;
 
 pub(super) struct Stripped {
@@ -63,6 +66,21 @@ impl Evaluator {
         if self.program.stylesheet.is_some() { self.xslt_state().of_tree(tree).number } else { tree.serial() }
     }
 
+    /// The document at an absolute URI. Stylesheets are written for files, so they can also read XML that is stored as a
+    /// binary document, as HTML templates are.
+    pub(crate) fn read_document(&mut self, uri: &str) -> Result<Node> {
+        if let Some(known) = self.xslt.as_ref().and_then(|state| state.parsed_binaries.get(&Str::from(uri))) {
+            return Ok(known.clone());
+        }
+        match self.dynamic.resolver.document(uri) {
+            Err(error) if self.program.stylesheet.is_some() && error.is(ErrorCode("FODC0002")) => {
+                let Ok(bytes) = self.dynamic.resolver.binary(uri) else { return Err(error) };
+                Transformer::with(self, |transformer| transformer.parse_binary(uri, &bytes))
+            }
+            document => document,
+        }
+    }
+
     /// The documents that were read, as the current program sees them.
     pub(crate) fn as_source(&mut self, value: Sequence) -> Result<Sequence> {
         if self.program.stylesheet.is_none() {
@@ -73,6 +91,18 @@ impl Evaluator {
 }
 
 impl Transformer<'_> {
+    fn parse_binary(&mut self, uri: &str, bytes: &[u8]) -> Result<Node> {
+        self.evaluator.fits(tree_bytes(&String::from_utf8_lossy(bytes)))?;
+        let options = ParseOptions { document_uri: Some(uri.into()), ..ParseOptions::default() };
+        let tree = parse_xml(bytes, &options).map_err(|error| {
+            fail("FODC0002", format!("{uri} is not well-formed XML: {error}; correct it, or use unparsed-text()"))
+        })?;
+        self.retain(None, tree.bytes() as u64)?;
+        let root = Node::root_of(&tree);
+        self.state().parsed_binaries.insert(uri.into(), root.clone());
+        Ok(root)
+    }
+
     pub(super) fn strip_all(&mut self, value: Sequence) -> Result<Sequence> {
         if self.declared.space_rules.is_empty() || matches!(value, Sequence::Range(..)) {
             return Ok(value);
@@ -152,7 +182,7 @@ impl Transformer<'_> {
         let uri = lexical::absolute(reference, base.as_deref());
         let document = match self.declared.modules.get(&uri) {
             Some(module) => module.clone(),
-            None if is_reference(&uri) => self.evaluator.dynamic.resolver.document(&uri)?,
+            None if is_reference(&uri) => self.evaluator.read_document(&uri)?,
             None => return Err(fail("FODC0005", format!("{} is not a valid URI", quoted(href)))),
         };
         let mut node = self.strip(document)?.expect("a root is never stripped");

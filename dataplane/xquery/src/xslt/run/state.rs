@@ -119,6 +119,8 @@ pub(crate) struct State {
     pub(super) has_failed: bool,
     /// The results of `document()`, by reference and base URI.
     pub(super) documents: HashMap<(Str, Option<Str>), Node>,
+    /// The binary documents that were read as XML, by URI.
+    pub(super) parsed_binaries: HashMap<Str, Node>,
     pub(super) function_results: HashMap<(usize, Vec<ArgumentKey>), Sequence>,
     pub(super) prepared: HashMap<(u32, Str), Arc<Prepared>>,
     pub(super) retained: Retained,
