@@ -18,7 +18,8 @@ impl Transformer<'_> {
     pub(super) fn try_catch(&mut self, body: &Block, catches: &[Catch], env: &mut Env, out: &mut Output) -> Result<()> {
         let held = self.budget().held_bytes();
         let focus = env.focus.clone();
-        let error = match self.tentative(body, env, out.is_serialized) {
+        let attempt = self.tentative(body, env, out.is_serialized);
+        let error = match attempt.and_then(|value| out.check(&value, self.budget()).map(|()| value)) {
             Ok(value) => {
                 out.adopt(self.budget().held_bytes().saturating_sub(held));
                 return out.sequence(&value, self.budget());

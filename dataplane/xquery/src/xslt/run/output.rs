@@ -291,6 +291,19 @@ impl Output {
         Ok(())
     }
 
+    /// Raises the error that adding a value to the open element would raise, without adding any of it.
+    pub(super) fn check(&self, value: &Sequence, budget: &Arc<QueryBudget>) -> Result<()> {
+        let Some(writer) = self.writer.as_ref().filter(|writer| writer.is_in_element()) else { return Ok(()) };
+        let can_fail = |item: Item| {
+            matches!(item, Item::Function(_)) || item.as_node().is_some_and(|node| node.kind() == NodeKind::Attribute)
+        };
+        if matches!(value, Sequence::Range(..)) || !value.iter().any(can_fail) {
+            return Ok(());
+        }
+        let writer = Some(Box::new(writer.scratch_element()?));
+        Self { writer, after_atomic: self.after_atomic, ..Self::items() }.sequence(value, budget)
+    }
+
     /// Returns the items, whose memory is then held like that of any value, or the document.
     pub(super) fn finish(mut self, budget: &Arc<QueryBudget>) -> Result<Sequence> {
         self.retained = Retained::default();

@@ -96,6 +96,17 @@ impl TreeWriter {
         Ok(())
     }
 
+    /// A writer that accepts the same attributes and namespaces as the open element.
+    pub(super) fn scratch_element(&self) -> Result<Self> {
+        let mut scratch = Self::new(None);
+        let name = self.pending.clone().unwrap_or_else(|| QName::new("", "", "scratch"));
+        scratch.start_element(name, &self.namespaces, true)?;
+        if self.pending.is_none() {
+            scratch.content()?;
+        }
+        Ok(scratch)
+    }
+
     fn misplaced(&self, what: &str) -> Result<()> {
         Err(match self.is_in_element() {
             true => fail("XTDE0410", format!("{what} follows the content of its element; create it first")),
