@@ -4,6 +4,7 @@
 //! Archives come from anywhere. Their paths must not lead out of the folder that an archive stands for, and what they
 //! hold must not grow without bound: see `limits`.
 
+use crate::files::content::tar_label;
 use crate::files::limits::{
     ARCHIVE_BYTES_FREE, ARCHIVE_ENTRIES_MAX, ARCHIVE_GROWTH_MAX, ARCHIVE_PATHS_BYTES_MAX, TAR_HEADERS_BYTES_MAX,
 };
@@ -83,6 +84,12 @@ impl Read for Headers<'_> {
         if self.read_bytes.get() > TAR_HEADERS_BYTES_MAX {
             let limit = TAR_HEADERS_BYTES_MAX >> 20;
             return Err(Error::other(format!("the headers of a file exceed {limit} MiB; create the archive again")));
+        }
+        // The library rejects a header without a size.
+        if let Some(mut label) = tar_label(&into[..read]).filter(|label| label.entry_size().is_err()) {
+            label.set_size(0);
+            label.set_cksum();
+            into[..TAR_BLOCK_BYTES].copy_from_slice(label.as_bytes());
         }
         Ok(read)
     }
@@ -195,8 +202,9 @@ impl Archive {
             let entry = entry.map_err(|error| if is_at_end(&file) { truncated() } else { error })?;
             read_bytes.set(0);
             let kind = entry.header().entry_type();
-            // `git archive` records its commit in a global header, which is not a file.
-            if kind.is_dir() || kind.is_pax_global_extensions() {
+            // `git archive` records its commit in a global header, which is not a file. Neither are GNU tar's volume
+            // labels and the directories of its incremental archives.
+            if kind.is_dir() || kind.is_pax_global_extensions() || matches!(kind.as_byte(), b'V' | b'D') {
                 continue;
             }
             if entries.len() == ARCHIVE_ENTRIES_MAX {

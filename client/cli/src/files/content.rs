@@ -34,6 +34,15 @@ pub enum Content {
 const PACKED: [(&[u8], &str, &str); 2] =
     [(b"7z\xBC\xAF\x27\x1C", "7z", "7z x -so"), (b"Rar!\x1A\x07", "rar", "unrar p -inul")];
 
+/// The header that `tar --label` writes, if the bytes begin with one. GNU tar gives it neither a magic number nor a size.
+pub(super) fn tar_label(bytes: &[u8]) -> Option<tar::Header> {
+    let block = bytes.get(..size_of::<tar::Header>())?;
+    let mut header = Some(tar::Header::from_byte_slice(block)).filter(|it| it.entry_type().as_byte() == b'V')?.clone();
+    let stored = header.cksum().ok()?;
+    header.set_cksum();
+    (header.cksum().ok()? == stored).then_some(header)
+}
+
 impl Content {
     /// Tells by the first [`crate::files::limits::HEAD_BYTES`] of a file.
     #[must_use]
@@ -59,7 +68,7 @@ impl Content {
         if head.starts_with(b"\0\x05\x16\x07") {
             return Self::AppleDouble;
         }
-        if head.get(257..262) == Some(b"ustar") {
+        if head.get(257..262) == Some(b"ustar") || tar_label(head).is_some() {
             return Self::Tar;
         }
         if let Some((_, name, unpack)) = PACKED.iter().find(|(first, ..)| head.starts_with(first)) {
