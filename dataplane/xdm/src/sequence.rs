@@ -26,7 +26,7 @@ pub enum Sequence {
     Many(Items),
     /// The integers from the first number to the last, which is not smaller.
     Range(i64, i64),
-    /// Nodes of one tree, by their rows.
+    /// Nodes of one tree, by their rows, which are ascending and distinct.
     Nodes(Arc<Tree>, Arc<[u32]>),
 }
 
@@ -214,6 +214,7 @@ impl Sequence {
     /// Makes a sequence of nodes of one tree. `rows` are in document order.
     #[must_use]
     pub fn nodes(tree: &Arc<Tree>, rows: &[u32]) -> Self {
+        debug_assert!(rows.is_sorted_by(|one, next| one < next), "rows are ascending and distinct");
         match rows {
             [] => Self::Empty,
             [pre] => Self::One(Item::Node(Node { tree: tree.clone(), pre: *pre })),

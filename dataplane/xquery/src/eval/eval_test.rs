@@ -60,6 +60,24 @@ fn fails(query: &str, code: &str) {
 }
 
 #[test]
+fn a_step_ignores_the_order_and_repetition_of_its_context() {
+    check("(/shop/box, /shop/item)//name/string()", "pen ink cap");
+    let axes = "child descendant descendant-or-self attribute self parent ancestor ancestor-or-self following \
+                following-sibling preceding preceding-sibling";
+    for axis in axes.split(' ') {
+        for context in ["reverse(//*)", "(//price, //@id, //item, //price)", "(//box, <a><b/></a>, //name, //item)"] {
+            for predicate in ["", "[1]", "[not(@id)]"] {
+                let step = format!("{axis}::node(){predicate}");
+                let query = format!(
+                    "let $c := {context} return deep-equal($c/{step} ! generate-id(), ($c ! {step} | ()) ! generate-id())"
+                );
+                check(&query, "true");
+            }
+        }
+    }
+}
+
+#[test]
 fn paths_select_in_document_order_without_duplicates() {
     check("//name/string()", "pen ink cap");
     check("count(//item), count(/shop/item), count(//item/..), count(//node())", "3 2 2 17");

@@ -40,9 +40,24 @@ pub(super) fn runs(sequence: &Sequence, code: &'static str) -> Result<Vec<Run>> 
     Ok(runs)
 }
 
+/// Sorts rows and removes duplicates.
+fn sort_rows(rows: &mut Vec<u32>) {
+    if rows.windows(2).any(|pair| pair[0] >= pair[1]) {
+        rows.sort_unstable();
+        rows.dedup();
+    }
+}
+
+/// The context nodes of an axis step, with the rows of each run ascending and distinct. They can arrive in any order,
+/// which does not affect the result of the step. Error: that of [`runs`].
+pub(super) fn context_runs(sequence: &Sequence, code: &'static str) -> Result<Vec<Run>> {
+    let mut found = runs(sequence, code)?;
+    found.iter_mut().for_each(|(_, rows)| sort_rows(rows));
+    Ok(found)
+}
+
 /// Puts runs into document order and removes duplicates.
 pub(super) fn in_document_order(mut runs: Vec<Run>) -> Sequence {
-    let ascending = |rows: &[u32]| rows.windows(2).all(|pair| pair[0] < pair[1]);
     runs.sort_by(|(one, _), (other, _)| one.document_order(other));
     let mut merged: Vec<Run> = Vec::with_capacity(runs.len());
     for (tree, rows) in runs {
@@ -51,12 +66,7 @@ pub(super) fn in_document_order(mut runs: Vec<Run>) -> Sequence {
             _ => merged.push((tree, rows)),
         }
     }
-    for (_, rows) in &mut merged {
-        if !ascending(rows) {
-            rows.sort_unstable();
-            rows.dedup();
-        }
-    }
+    merged.iter_mut().for_each(|(_, rows)| sort_rows(rows));
     merged.retain(|(_, rows)| !rows.is_empty());
     match &merged[..] {
         [] => Sequence::Empty,
@@ -159,7 +169,7 @@ impl Evaluator {
         }
         let per_node = predicates.iter().any(|predicate| !is_condition(predicate));
         let mut found: Vec<Run> = Vec::new();
-        for (tree, rows) in runs(input, code)? {
+        for (tree, rows) in context_runs(input, code)? {
             if tree.namespace_parent().is_some() {
                 found.extend(runs(&self.single_step(&Node::root_of(&tree), axis, test, predicates, env)?, code)?);
                 continue;
@@ -205,10 +215,7 @@ impl Evaluator {
                 }
             }
             if !per_node && !predicates.is_empty() {
-                if result.windows(2).any(|pair| pair[0] >= pair[1]) {
-                    result.sort_unstable();
-                    result.dedup();
-                }
+                sort_rows(&mut result);
                 for predicate in predicates {
                     result = self.select_rows(&tree, result, predicate, env)?;
                 }

@@ -8,7 +8,7 @@
 
 use super::Evaluator;
 use super::context::Env;
-use super::path::{Run, bind, in_document_order, is_condition, passes, place_of, runs};
+use super::path::{Run, bind, context_runs, in_document_order, is_condition, passes, place_of, runs};
 use crate::compile::plan::{Op, Plan, Predicate, Route, Step, StepTest};
 use phoenixmldb_xdm::atomic::json_number;
 use phoenixmldb_xdm::axes::Axis;
@@ -432,7 +432,7 @@ impl Evaluator {
             _ => {}
         }
         let mut found: Vec<Run> = Vec::new();
-        for (tree, rows) in runs(input, code)? {
+        for (tree, rows) in context_runs(input, code)? {
             if self.summary(&tree).is_none() {
                 let input = Sequence::nodes(&tree, &rows);
                 found.extend(runs(&self.steps_one_by_one(&input, route, predicates, code, env)?, code)?);
