@@ -6,7 +6,8 @@
 use crate::change::{DocumentKey, Write};
 use crate::control_plane::ControlPlane;
 use crate::limits::{ELECTION_WAIT_MS_MAX, FEED_PAGES_BYTES_MAX, QUERIES_MAX, READ_QUORUM_WAIT_MS};
-use crate::query::compiled::{CompiledQuery, Mentions};
+use crate::query::compiled::CompiledQuery;
+use crate::query::namespaces::mentions::Mentions;
 use crate::query_cache::QueryCache;
 use crate::query_memory::QueryAdmission;
 use crate::restores;

@@ -141,6 +141,8 @@ pub enum Dialect {
 pub struct StaticContext {
     /// The language in which the expressions are written.
     pub dialect: Dialect,
+    /// Whether this is a library module, to which [`Options::main_namespaces`] do not apply.
+    pub is_library: bool,
     /// Namespaces by the prefix that they are bound to.
     pub namespaces: BTreeMap<Str, Str>,
     /// Default namespace of elements and types; empty for no namespace.
@@ -196,6 +198,7 @@ impl StaticContext {
         let predeclared = predeclared.map(|(prefix, uri)| (Str::from(prefix), Str::from(uri)));
         Self {
             dialect: Dialect::XQuery,
+            is_library: false,
             namespaces: predeclared.into_iter().chain(options.namespaces.iter().cloned()).collect(),
             default_element_namespace: options.default_element_namespace.clone(),
             any_namespace_names: options.any_namespace_names.clone(),
@@ -229,6 +232,15 @@ impl StaticContext {
     }
 }
 
+/// Where an expression gets stored nodes from.
+#[derive(Clone, Copy, Debug)]
+pub enum NodeSource<'a> {
+    /// The result of `fn:doc` or `dbxml:doc-at`.
+    Document(&'a Node),
+    /// The URI of a collection; `None` for the default one.
+    Collection(Option<&'a str>),
+}
+
 /// The only way from a query to its surroundings. The compiler asks for modules, evaluation for everything else.
 /// Methods may block. By default there is nothing to find.
 pub trait Resolver: Send + Sync {
@@ -250,6 +262,11 @@ pub trait Resolver: Send + Sync {
     /// The items of a collection; `None` asks for the default one. Error: FODC0002.
     fn collection(&self, uri: Option<&str>) -> Result<Sequence> {
         Err(fail("FODC0002", format!("collection not found: {}", uri.unwrap_or("the default collection"))))
+    }
+    /// Reports that an expression with this static context reads the nodes of a source. Resources that the engine reads
+    /// for itself, such as stylesheets and schemas, are not reported.
+    fn record_source(&self, source: NodeSource<'_>, context: &StaticContext) {
+        let _ = (source, context);
     }
     /// The shards that hold the collections. Without them, a planned query reads whole collections.
     fn shards(&self) -> Option<&dyn Shards> {

@@ -1,14 +1,13 @@
 //! A query as this node has compiled it.
 
 use crate::limits::QUERY_BYTES_MAX;
+use crate::query::namespaces::defaults::DefaultNamespaces;
 use crate::query::request::QueryRequest;
 use phoenixmldb_protocol::error::{CoordinatorError, engine_error};
 use phoenixmldb_types::Timestamp;
-use phoenixmldb_xdm::Str;
 use phoenixmldb_xquery::syntax::normalize_lines;
 use phoenixmldb_xquery::{Options, PlannedQuery, Resolver};
 use std::borrow::Cow;
-use std::collections::BTreeSet;
 use std::sync::Arc;
 
 /// The version of a module that a query was compiled with.
@@ -29,16 +28,7 @@ pub(crate) struct CompiledQuery {
     /// As in [`Options`]. It becomes true at the end of a rolling upgrade.
     pub(crate) shards_search: bool,
     /// The default namespaces of its containers.
-    pub(crate) namespaces: Arc<[(Str, Str)]>,
-}
-
-/// What the text of a query says about the containers whose default namespaces it needs.
-#[derive(Default, Debug)]
-pub(crate) struct Mentions {
-    pub(crate) containers: BTreeSet<String>,
-    pub(crate) may_read_default: bool,
-    /// It selects elements without a prefix, and declares no default element namespace.
-    pub(crate) has_unprefixed_steps: bool,
+    pub(crate) namespaces: Arc<DefaultNamespaces>,
 }
 
 /// Gives each line of a query a single character as its end. The parser does the same, so that places in the query are

@@ -114,6 +114,7 @@ impl QueryRun<'_> {
         let scope = ReadScope {
             query: Some(compiled.clone()),
             default_container: request.default_container.clone(),
+            namespaces: compiled.namespaces.clone(),
             read: point.read,
             deadline,
             current: utc(request.now_ms),
@@ -182,6 +183,9 @@ impl QueryRun<'_> {
             }
             if let Some(error) = reader.failure() {
                 return Err(error);
+            }
+            if !matches!(handover, Some(Handover::Aggregate { .. })) {
+                reader.check_read_namespaces()?;
             }
             match handover {
                 Some(Handover::Aggregate { target, shape }) => resolver.shards.answer(target, &shape).await,

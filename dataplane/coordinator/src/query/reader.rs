@@ -11,6 +11,7 @@ use crate::query::batch_scope::BatchScope;
 use crate::query::compiled::CompiledQuery;
 use crate::query::document_parts::LargeDocument;
 use crate::query::held_documents::{Charge, HeldDocuments, Origin, Retention};
+use crate::query::namespaces::defaults::{DefaultNamespaces, ReadContainers};
 use crate::query::statistics::QueryStatistics;
 use crate::transactions::active::ActiveTransaction;
 use crate::transactions::buffer::Reads;
@@ -45,6 +46,7 @@ pub(crate) struct ReadScope {
     pub(crate) query: Option<CompiledQuery>,
     /// The container that `collection()` stands for; empty for none.
     pub(crate) default_container: String,
+    pub(crate) namespaces: Arc<DefaultNamespaces>,
     /// At a timestamp, strong or stale.
     pub(crate) read: Read,
     pub(crate) deadline: Instant,
@@ -66,6 +68,7 @@ impl ReadScope {
         Self {
             query: None,
             default_container: String::new(),
+            namespaces: Arc::default(),
             read,
             deadline,
             current: Moment::DEFAULT,
@@ -90,6 +93,7 @@ pub(crate) struct ClusterReader {
     pub(crate) container_bytes: Mutex<HashMap<String, Option<u64>>>,
     /// What a serializable transaction has to check when it commits.
     pub(crate) reads: Mutex<Reads>,
+    pub(crate) read_containers: Mutex<ReadContainers>,
     pub(crate) statistics: Mutex<QueryStatistics>,
     /// Whether the query has got a document or a collection that it has asked for.
     pub(crate) has_fetched: AtomicBool,
@@ -128,6 +132,7 @@ impl ClusterReader {
             written: Mutex::default(),
             container_bytes: Mutex::default(),
             reads: Mutex::default(),
+            read_containers: Mutex::default(),
             statistics: Mutex::default(),
             has_fetched: AtomicBool::new(false),
             next_size_check: AtomicU64::new(0),

@@ -96,6 +96,8 @@ impl ClusterReader {
                 (!target.keys.iter().flatten().any(|key| json_number::is_valid(key))).then_some(())?;
                 continue;
             }
+            // The engine reports only the collections that it reads on this node.
+            self.scope.namespaces.suit(name, &container.rules.namespaces).then_some(())?;
             (!self.is_written(&container, "")).then_some(())?;
             self.reads.lock().containers.insert(container.id);
             bytes += self.container_bytes(name).await?;

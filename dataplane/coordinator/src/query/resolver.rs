@@ -22,6 +22,7 @@ use phoenixmldb_xdm::json::JsonWriter;
 use phoenixmldb_xdm::serialize::xml::document_to_xml;
 use phoenixmldb_xdm::update::PendingUpdates;
 use phoenixmldb_xdm::{Atomic, Item, Node, Sequence, Str, Tree};
+use phoenixmldb_xquery::context::{NodeSource, StaticContext};
 use phoenixmldb_xquery::distribute::documents_variable;
 use phoenixmldb_xquery::shards::{ShardRequest, Shards};
 use phoenixmldb_xquery::web::{Invocation, Request};
@@ -168,6 +169,10 @@ impl Resolver for ClusterResolver {
         }
         versions.insert(key, Arc::downgrade(&node.tree));
         Ok(node)
+    }
+
+    fn record_source(&self, source: NodeSource<'_>, context: &StaticContext) {
+        self.reader().record_source(source, context);
     }
 
     fn shards(&self) -> Option<&dyn Shards> {

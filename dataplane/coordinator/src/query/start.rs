@@ -93,12 +93,13 @@ impl Coordinator {
         let is_cacheable = options.optimize && options.default_collation.is_none();
         if is_cacheable
             && let Some(known) = self.compiled_queries().get(&key)
-            && *known.namespaces == *defaults.bindings
+            && known.namespaces.bindings == defaults.bindings
             && known.shards_search == shards_search
             && known.endpoint_code == endpoint_code
             && modules.are_current(&known.modules).await
         {
-            return Ok(known);
+            // Equal bindings can come from different containers.
+            return Ok(CompiledQuery { namespaces: defaults.into(), ..known });
         }
         let text = request.text.clone();
         let compile = move || {
@@ -109,7 +110,7 @@ impl Coordinator {
                 modules: modules.versions.into_inner().into(),
                 endpoint_code,
                 shards_search,
-                namespaces: defaults.bindings.into(),
+                namespaces: defaults.into(),
             })
         };
         let compiled = run_engine(compile).await??;

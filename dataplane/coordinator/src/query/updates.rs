@@ -271,6 +271,7 @@ impl ClusterReader {
             return Ok(Vec::new());
         }
         self.check_update_size(updates)?;
+        self.check_written_namespaces(updates)?;
         let applied = updates.apply(inherit)?;
         let documents = DocumentUpdates::new(self, updates, &applied.stored)?;
         let mut edited = BTreeMap::new();

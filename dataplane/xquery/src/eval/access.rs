@@ -9,6 +9,7 @@ use super::key_table::KeyTable;
 use super::keyed_aggregates::KeyBatch;
 use crate::compile::operators::{Access, BatchedLookup, Collection, Parameter, Prefetch, Remote};
 use crate::compile::plan::Plan;
+use crate::context::NodeSource;
 use crate::fragment::Fragment;
 use crate::functions::documents::collection_uri;
 use crate::limits::{
@@ -153,11 +154,17 @@ impl Evaluator {
 
     /// The argument for the resolver. Errors: those of `fn:collection` for its argument.
     pub(crate) fn collection_of(&mut self, access: &Access, env: &mut Env) -> Result<Option<String>> {
-        let Collection::Call(Some(argument), context) = &access.collection else { return Ok(None) };
-        let wanted = SequenceType::new(ItemType::Atomic(AtomicType::String), Occurrence::Optional);
-        let argument = self.eval(argument, env)?;
-        let argument = self.converted(argument, &wanted)?;
-        collection_uri(&CallContext { static_context: context, focus: None, evaluator: self }, vec![argument])
+        let Collection::Call(argument, context) = &access.collection else { return Ok(None) };
+        let mut uri = None;
+        if let Some(argument) = argument {
+            let wanted = SequenceType::new(ItemType::Atomic(AtomicType::String), Occurrence::Optional);
+            let argument = self.eval(argument, env)?;
+            let argument = self.converted(argument, &wanted)?;
+            uri =
+                collection_uri(&CallContext { static_context: context, focus: None, evaluator: self }, vec![argument])?;
+        }
+        self.dynamic.resolver.record_source(NodeSource::Collection(uri.as_deref()), context);
+        Ok(uri)
     }
 
     pub(super) fn parameters(&mut self, remote: &Remote, env: &mut Env) -> Result<Option<Vec<Sequence>>> {

@@ -3,12 +3,12 @@
 use super::args::{Args, boolean, strings};
 use super::signature::{Depends, FunctionEntry, fun, function};
 use super::uri;
-use crate::context::DATABASE_NAMESPACE;
+use crate::context::{DATABASE_NAMESPACE, NodeSource};
 use crate::eval::CallContext;
 use phoenixmldb_xdm::error::{Result, fail, quoted};
 use phoenixmldb_xdm::names::is_xml_char;
 use phoenixmldb_xdm::update::Update;
-use phoenixmldb_xdm::{Atomic, Item, NodeKind, Sequence, Str};
+use phoenixmldb_xdm::{Atomic, Item, Node, NodeKind, Sequence, Str};
 
 pub(super) const TABLE: &[FunctionEntry] = &[
     fun("doc", &["xs:string?"], "document-node()?", doc).depends(Depends::Documents),
@@ -83,6 +83,11 @@ fn doc(ctx: &mut CallContext<'_>, args: Vec<Sequence>) -> Result<Sequence> {
         ));
     }
     let document = ctx.evaluator.read_document(&uri)?;
+    source_document(ctx, document)
+}
+
+fn source_document(ctx: &mut CallContext<'_>, document: Node) -> Result<Sequence> {
+    ctx.dynamic().resolver.record_source(NodeSource::Document(&document), ctx.static_context);
     ctx.evaluator.as_source(document.into())
 }
 
@@ -90,7 +95,8 @@ fn doc_at(ctx: &mut CallContext<'_>, args: Vec<Sequence>) -> Result<Sequence> {
     let args = Args::new(args);
     let Some((text, at)) = args.text(0)?.zip(args.atomic(1)?) else { return Ok(Sequence::Empty) };
     let uri = absolute(ctx, &text, "FODC0005")?;
-    Ok(Sequence::from(ctx.dynamic().resolver.document_at(&uri, &at)?))
+    let document = ctx.dynamic().resolver.document_at(&uri, &at)?;
+    source_document(ctx, document)
 }
 
 fn binary_doc(ctx: &mut CallContext<'_>, args: Vec<Sequence>) -> Result<Sequence> {
@@ -114,6 +120,7 @@ pub(crate) fn collection_uri(ctx: &CallContext<'_>, args: Vec<Sequence>) -> Resu
 
 fn collection(ctx: &mut CallContext<'_>, args: Vec<Sequence>) -> Result<Sequence> {
     let uri = collection_uri(ctx, args)?;
+    ctx.dynamic().resolver.record_source(NodeSource::Collection(uri.as_deref()), ctx.static_context);
     let items = ctx.dynamic().resolver.collection(uri.as_deref())?;
     ctx.evaluator.as_source(items)
 }

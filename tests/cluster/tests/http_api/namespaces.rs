@@ -5,6 +5,9 @@ use phoenixmldb_client::v1::QueryOptions;
 use phoenixmldb_cluster_tests::secrets::refusal;
 use phoenixmldb_cluster_tests::{cli, ok, single, turn};
 
+const STYLESHEET: &str = "<r xsl:version='3.0' xmlns:xsl='http://www.w3.org/1999/XSL/Transform'>\
+                          <xsl:value-of select=\".[collection('b')]\"/></r>";
+
 #[tokio::test(flavor = "multi_thread")]
 async fn queries_and_indexes_use_the_namespaces_of_their_containers() {
     let _turn = turn().await;
@@ -22,7 +25,8 @@ async fn queries_and_indexes_use_the_namespaces_of_their_containers() {
         run(&format!("container create {name} {bound} --index p:n"));
         client.put_document(name, "1.xml", format!("<d xmlns='urn:{name}'><n>{name}</n></d>")).await.unwrap();
     }
-    let module = "module namespace m = 'urn:m'; declare function m:count() { count(collection('a')/d) };";
+    let module = "module namespace m = 'urn:m'; declare function m:count() { count(collection('a')/d) };
+                  declare function m:all() { collection('a') };";
     expect(201, api.put("/v1/modules/urn:m", module).await);
     for (container, query, expected) in [
         ("", "collection('a')/d[p:n = 'a']/n/string()", "a"),
@@ -39,6 +43,32 @@ async fn queries_and_indexes_use_the_namespaces_of_their_containers() {
         let error = refusal(ask("", &format!("(collection('a'), collection('b'))/{step}")).await);
         assert!(error.message.contains(reason), "{error}");
     }
+    client.put_document("b", "copy.xsl", STYLESHEET).await.unwrap();
+    for (container, query) in [
+        ("a", "let $c := 'a' return collection($c)/d/string()"),
+        ("", "let $c := 'a' return collection($c)/*:d/string()"),
+        ("", "doc('a/1.xml')/d[doc-available('b/1.xml')][unparsed-text('b/1.xml')]/string()"),
+        ("", "transform(map { 'stylesheet-location': 'b/copy.xsl', 'source-node': doc('a/1.xml')[d] })?* ! string()"),
+    ] {
+        assert_eq!(ask(container, query).await.unwrap(), "a", "{query}");
+    }
+    let delete = "let $c := 'a' return delete nodes collection($c)[not(d)]";
+    problem(400, "ambiguous", api.xquery("/v1/bulk-update", delete).await);
+    for query in [
+        delete,
+        "let $c := 'a' return collection($c)/d",
+        "let $c := 'a' return try { count(collection($c)/d) } catch * { 0 }",
+        "doc#1('a/1.xml')/element(d)",
+        "collection('a')/p:d, collection#1('b')/p:d",
+        "import module namespace m = 'urn:m'; m:all()/d",
+        "dbxml:put('a/2.xml', <d/>)",
+        "put(<d>{ count(collection('a')) }</d>, 'b/2.xml')",
+        "insert node <n>{ count(collection('a')) }</n> into doc('b/1.xml')/*",
+        "let $c := 'a' return rename node collection($c)/* as 'e'",
+    ] {
+        problem(400, "ambiguous", api.xquery("/v1/update", query).await);
+    }
+    expect(200, api.xquery("/v1/update", "dbxml:put('b/2.xml', doc('a/1.xml')/d)").await);
     expect(200, api.xquery("/v1/bulk-update", "for $d in collection('a')/p:d return insert node <m/> into $d").await);
     assert_eq!(ask("a", "count(collection()//a:m)").await.unwrap(), "1");
     run("index create a p:m");

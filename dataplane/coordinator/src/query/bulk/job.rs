@@ -6,7 +6,7 @@ use crate::limits::QUERY_BYTES_MAX;
 use crate::query::batch_scope::reads_own_container;
 use crate::query::compiled::with_line_ends;
 use crate::query::evaluate::{CancelOnDrop, dynamic_context, run_engine};
-use crate::query::namespaces::DefaultNamespaces;
+use crate::query::namespaces::defaults::DefaultNamespaces;
 use crate::query::pruning::requested_key;
 use crate::query::reader::{ClusterReader, ReadScope};
 use crate::query::request::QueryRequest;
@@ -37,6 +37,7 @@ pub struct BulkRequest {
 pub(super) struct CompiledUpdate {
     pub(super) request: QueryRequest,
     pub(super) query: Arc<BulkQuery>,
+    namespaces: Arc<DefaultNamespaces>,
 }
 
 pub(super) struct Job {
@@ -71,6 +72,7 @@ impl CompiledUpdate {
     pub(super) fn scope(&self, at: Timestamp, deadline: Instant) -> ReadScope {
         ReadScope {
             default_container: self.request.default_container.clone(),
+            namespaces: self.namespaces.clone(),
             current: utc(self.request.now_ms),
             shard_key: self.request.shard_key.clone(),
             ..ReadScope::new(Read::At(at), deadline)
@@ -96,7 +98,7 @@ impl CompiledUpdate {
         let query = self.query.clone();
         let source = resolver.clone();
         let evaluated = run_engine(move || part(&query, context, source.reader())).await?;
-        match memory.refusal().or_else(|| reader.failure()) {
+        match memory.refusal().or_else(|| reader.failure()).or_else(|| reader.check_read_namespaces().err()) {
             Some(error) => Err(error),
             None => evaluated.map_err(|error| engine_error(&error, &self.request.text)),
         }
@@ -138,7 +140,7 @@ impl Coordinator {
         let shard_key = requested_key(&request)?.unwrap_or_default();
         let defaults = self.default_namespaces(&request).await?;
         let query = Arc::new(self.compile_bulk_query(&request, &defaults, deadline).await?);
-        let update = CompiledUpdate { request, query };
+        let update = CompiledUpdate { request, query, namespaces: Arc::new(defaults) };
         let resolver = Arc::new(ClusterResolver::new(self.clone(), update.scope(at, deadline)));
         let name = update
             .evaluate(&resolver, |query, context, reader| reader.container_of(query.collection(&context)?.as_deref()))
@@ -160,7 +162,7 @@ impl Coordinator {
         fingerprint.field(shard_key).field(&start_after);
         fingerprint.field(&self.router().map()?.incarnation).number(Some(container.id.0));
         // With other namespaces, the remaining batches would run a different query.
-        for (prefix, uri) in &defaults.bindings {
+        for (prefix, uri) in &update.namespaces.bindings {
             fingerprint.field(prefix.as_str()).field(uri.as_str());
         }
         Ok(Job { update, container, start_after, fingerprint: fingerprint.finish() })

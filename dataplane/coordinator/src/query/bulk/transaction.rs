@@ -125,6 +125,7 @@ impl Batch<'_> {
         if container.id != self.job.container.id {
             return Err(CoordinatorError::ContainerDropped { container: self.job.container.id });
         }
+        reader.record_container(&container, false);
         let documents = BatchDocuments::fetch(reader, &container, self.candidates).await?;
         let text_bytes: u64 = documents.in_place.iter().map(|(_, document)| document.stored.bytes).sum();
         let names = self.candidates.iter().map(|candidate| candidate.name.clone()).collect();
