@@ -305,6 +305,10 @@ pub trait Resolver: Send + Sync {
         let _ = at;
         Err(fail("FODC0002", format!("{uri} has no history: only a database keeps earlier versions")))
     }
+    /// Whether a document node stands for a stored document, as opposed to a copy or an earlier version of one.
+    fn is_stored(&self, document: &Node) -> bool {
+        document.tree.facts().is_some()
+    }
     /// The bytes at an absolute URI, for `dbxml:binary-doc`. Error: FODC0002.
     fn binary(&self, uri: &str) -> Result<Vec<u8>> {
         Err(fail("FODC0002", format!("document {uri} does not exist")))

@@ -72,6 +72,21 @@ fn check_feed(at: &[String], since: &str, folder: &Path) {
     }
 }
 
+fn check_earlier_version_is_a_copy(at: &[String], version: &str) {
+    let old = format!("dbxml:doc-at('orders/a.xml', {version})");
+    for query in [
+        format!("generate-id({old}) = generate-id({old})"),
+        format!("{old} is dbxml:doc-at('phoenixmldb:///orders/a.xml', {version})"),
+        format!("({old} << doc('orders/a.xml')) != (doc('orders/a.xml') << {old})"),
+    ] {
+        assert_eq!(ok(&cli(at, &["query", &query])).trim(), "true", "{query}");
+    }
+    for update in ["delete(.)", "copy(., 'orders/z.xml')", "move(., 'orders/z.xml')", "set-metadata(., 'k', 1)"] {
+        let (_, error) = refused(&cli(at, &["query", &format!("{old} ! dbxml:{update}")]));
+        assert!(error.contains("FOUP0002"), "{update}: {error}");
+    }
+}
+
 async fn check_history(at: &[String], client: &Client) {
     let versions = run(at, &["history", "orders", "a.xml"]);
     assert_eq!(changes(&versions), ["delete a.xml", "put a.xml", "put a.xml"]);
@@ -85,6 +100,7 @@ async fn check_history(at: &[String], client: &Client) {
     let undeleted = run(at, &["get", "orders", "a.xml"]).remove(0);
     assert_eq!(undeleted["content"], LARGE);
     assert_eq!(undeleted["metadata"], json!({ "status": "paid" }));
+    check_earlier_version_is_a_copy(at, first);
     run(at, &["revert", "orders", "a.xml", "--to", first]);
     let original = run(at, &["get", "orders", "a.xml"]).remove(0);
     assert_eq!(original["content"], SMALL);

@@ -10,7 +10,7 @@ use parking_lot::Mutex;
 use phoenixmldb_protocol::error::CoordinatorError;
 use phoenixmldb_protocol::memory_pool::MemoryReservation;
 use phoenixmldb_store::EncodedDocument;
-use phoenixmldb_types::{ContainerId, ContainerName};
+use phoenixmldb_types::{ContainerId, ContainerName, Timestamp};
 use phoenixmldb_xdm::{Node, Tree};
 use std::collections::{HashMap, VecDeque};
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -47,12 +47,24 @@ impl Origin {
 #[derive(Default)]
 struct Trees {
     by_key: HashMap<DocumentKey, Weak<Tree>>,
+    /// Earlier versions, by the timestamp that the query has asked for.
+    versions: HashMap<(DocumentKey, Timestamp), Weak<Tree>>,
     /// The number of entries at which those of dropped trees are removed.
     sweep_at: usize,
     ranks: HashMap<ContainerId, u64>,
     /// Trees that stay although the query does not refer to them, the oldest first, and their size.
     pinned: VecDeque<Arc<Tree>>,
     pinned_bytes: u64,
+}
+
+impl Trees {
+    fn sweep(&mut self) {
+        if self.by_key.len() + self.versions.len() >= self.sweep_at {
+            self.by_key.retain(|_, tree| tree.strong_count() > 0);
+            self.versions.retain(|_, tree| tree.strong_count() > 0);
+            self.sweep_at = 2 * (self.by_key.len() + self.versions.len()) + 1_024;
+        }
+    }
 }
 
 /// How the documents of a query have to behave.
@@ -72,7 +84,8 @@ pub(crate) struct HeldDocuments {
 }
 
 fn charged_bytes(tree: &Tree) -> u64 {
-    Origin::of(tree).map_or(0, |origin| origin.charge.bytes.load(Ordering::Relaxed))
+    let charge = Origin::of(tree).map(|origin| &origin.charge).or_else(|| tree.owner()?.downcast_ref::<Charge>());
+    charge.map_or(0, |charge| charge.bytes.load(Ordering::Relaxed))
 }
 
 impl HeldDocuments {
@@ -111,15 +124,29 @@ impl HeldDocuments {
         let rank =
             self.retention.is_ordered_by_name.then(|| *trees.ranks.entry(key.container).or_insert_with(Tree::new_rank));
         let handle = tree.handle(rank, Some(Arc::new(origin)));
-        if trees.by_key.len() >= trees.sweep_at {
-            trees.by_key.retain(|_, tree| tree.strong_count() > 0);
-            trees.sweep_at = 2 * trees.by_key.len() + 1_024;
-        }
+        trees.sweep();
         trees.by_key.insert(key, Arc::downgrade(&handle));
         if self.retention.keeps_all {
             trees.pinned.push_back(handle.clone());
         }
         Node::root_of(&handle)
+    }
+
+    pub(crate) fn version(&self, key: DocumentKey, at: Timestamp) -> Option<Node> {
+        self.trees.lock().versions.get(&(key, at))?.upgrade().as_ref().map(Node::root_of)
+    }
+
+    /// Holds an earlier version as long as a result of `fn:doc`. It has no [`Origin`], so its updates are not stored.
+    pub(crate) fn add_version(&self, key: DocumentKey, at: Timestamp, tree: &Arc<Tree>, charge: Charge) -> Node {
+        let root = Node::root_of(&tree.handle(None, Some(Arc::new(charge))));
+        self.pin(&root);
+        let mut trees = self.trees.lock();
+        trees.sweep();
+        trees.versions.insert((key, at), Arc::downgrade(&root.tree));
+        if self.retention.keeps_all {
+            trees.pinned.push_back(root.tree.clone());
+        }
+        root
     }
 
     /// Keeps a document for a while, because the query is likely to ask for it again.

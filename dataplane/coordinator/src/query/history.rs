@@ -9,7 +9,6 @@ use phoenixmldb_types::{ContainerName, Timestamp};
 use phoenixmldb_xdm::atomic::AtomicType;
 use phoenixmldb_xdm::error::{Result, fail, quoted};
 use phoenixmldb_xdm::{Atomic, Node};
-use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
@@ -46,6 +45,9 @@ impl ClusterReader {
         let container = &self.find_container(&ContainerName::parse(&container)?).await?;
         let name = &self.coordinator.meant_name(container, &name, deadline).await?;
         let document = DocumentRef { container, name };
+        if let Some(known) = self.held.version(document.key(), at) {
+            return Ok(Some(known));
+        }
         self.coordinator.check_given_timestamp(at.0, ReadConsistency::Stale, Duration::ZERO).await?;
         // A query sees nothing beyond its own snapshot.
         let read = match self.scope.read {
@@ -69,6 +71,6 @@ impl ClusterReader {
         self.held.charge(&charge, info.stored.bytes, &|| uri.to_owned())?;
         let content = self.coordinator.whole(&info, content, deadline).await?;
         let tree = tree(container.name.as_str(), &info.stored, &content).map_err(unreadable)?;
-        Ok(Some(Node::root_of(&tree.handle(None, Some(Arc::new(charge))))))
+        Ok(Some(self.held.add_version(document.key(), at, &tree, charge)))
     }
 }

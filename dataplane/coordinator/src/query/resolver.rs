@@ -15,7 +15,7 @@ use phoenixmldb_access::{Permission, Permissions};
 use phoenixmldb_protocol::transport::{FragmentRequest, Output, Read, ReadConsistency};
 use phoenixmldb_protocol::uris::{document_uri, require_internal};
 use phoenixmldb_schema::QuerySchemas;
-use phoenixmldb_types::{ContainerName, MediaType, Timestamp, content_type};
+use phoenixmldb_types::{ContainerName, MediaType, content_type};
 use phoenixmldb_xdm::error::{Result, fail};
 use phoenixmldb_xdm::input::decode_text;
 use phoenixmldb_xdm::json::JsonWriter;
@@ -39,8 +39,6 @@ pub(crate) struct ClusterResolver {
     uris: Mutex<HashMap<String, Vec<Str>>>,
     /// Results of `doc()`, by the argument.
     documents: Mutex<HashMap<String, Weak<Tree>>>,
-    /// Results of `dbxml:doc-at()`, by the arguments.
-    versions: Mutex<HashMap<(String, Timestamp), Weak<Tree>>>,
     /// The result of `dbxml:containers()`, which has to be stable.
     containers: Mutex<Option<Vec<Str>>>,
     stylesheets: Stylesheets,
@@ -78,7 +76,6 @@ impl ClusterResolver {
             collections: Mutex::default(),
             uris: Mutex::default(),
             documents: Mutex::default(),
-            versions: Mutex::default(),
             containers: Mutex::default(),
             stylesheets: Stylesheets::default(),
             schemas: QuerySchemas::default(),
@@ -155,20 +152,11 @@ impl Resolver for ClusterResolver {
 
     fn document_at(&self, uri: &str, at: &Atomic) -> Result<Node> {
         require_internal(uri, "FODC0002")?;
-        let at = timestamp_of(at)?;
-        let key = (uri.to_owned(), at);
-        if let Some(known) = self.versions.lock().get(&key).and_then(Weak::upgrade) {
-            return Ok(Node::root_of(&known));
-        }
-        let node = self.reader().document_at(uri, at)?;
-        let mut versions = self.versions.lock();
-        if versions.len() == versions.capacity() {
-            versions.retain(|_, tree| tree.strong_count() > 0);
-            let alive = versions.len();
-            versions.reserve(alive);
-        }
-        versions.insert(key, Arc::downgrade(&node.tree));
-        Ok(node)
+        self.reader().document_at(uri, timestamp_of(at)?)
+    }
+
+    fn is_stored(&self, document: &Node) -> bool {
+        Origin::of(&document.tree).is_some()
     }
 
     fn record_source(&self, source: NodeSource<'_>, context: &StaticContext) {

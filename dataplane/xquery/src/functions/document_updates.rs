@@ -101,8 +101,15 @@ fn metadata_of(map: &Map) -> Result<Vec<(Str, Str)>> {
 fn uri_of(ctx: &CallContext<'_>, args: &Args, at: usize) -> Result<Str> {
     match args.get(at).first() {
         Some(Item::Node(node)) if node.kind() == NodeKind::Document => {
-            let uri = node.tree.document_uri().filter(|_| node.tree.facts().is_some()).cloned();
-            uri.ok_or_else(|| fail("FOUP0002", "the document node is not stored; pass a URI such as 'orders/o1.xml'"))
+            let uri = node.tree.document_uri().filter(|_| ctx.dynamic().resolver.is_stored(&node)).cloned();
+            let message = match node.tree.facts() {
+                Some(_) => {
+                    "the document node is a copy or an earlier version of a stored document; store it with \
+                     dbxml:put($uri, $node), or pass a URI to update the current document"
+                }
+                None => "the document node is not stored; pass a URI such as 'orders/o1.xml'",
+            };
+            uri.ok_or_else(|| fail("FOUP0002", message))
         }
         Some(Item::Function(_)) => Err(fail("XPTY0004", "expected the URI of a document, or a document node")),
         _ => Ok(Str::from(absolute(ctx, &args.text_or_empty(at)?, "FOUP0002")?)),
