@@ -18,7 +18,7 @@ use crate::distribute::pragmas::is_without_indexes;
 use crate::eval::{Env, Evaluator};
 use crate::fault::guarded;
 use crate::fragment::FRAGMENT_NAMESPACE;
-use crate::planner::declarations::{Declarations, Reached};
+use crate::planner::declarations::{Declaration, Declarations, Reached};
 use crate::planner::expressions::{each_plan, is_call_of, is_streaming};
 use crate::query::Query;
 use crate::shards::ShardRequest;
@@ -27,6 +27,7 @@ use phoenixmldb_xdm::error::Result;
 use phoenixmldb_xdm::types::Occurrence;
 use phoenixmldb_xdm::update::PendingUpdates;
 use phoenixmldb_xdm::{QName, Sequence};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 /// Why a query cannot run in batches.
@@ -36,6 +37,8 @@ pub enum Obstacle {
     NotUpdating,
     /// It may call `fn:generate-id`, whose results are unique only within one batch.
     GeneratesIds,
+    /// It calls `dbxml:uuid` outside its loop, where every batch would get another value.
+    SharesUuid,
     /// It is not one loop that handles each document of a collection on its own.
     NotPerDocument,
 }
@@ -164,17 +167,40 @@ fn other_source(plan: &Plan) -> Option<OtherSource> {
     }
 }
 
-fn other_sources(program: &Program) -> Vec<OtherSource> {
-    let declarations = Declarations::of(program);
-    let mut sources = Vec::new();
+/// Visits the body of a program and the declarations that it uses.
+fn each_reached_plan(program: &Program, declarations: &Declarations, visit: &mut dyn FnMut(&Plan)) {
     let mut reached = Reached::default();
     let mut bodies = vec![&program.body];
     while let Some(body) = bodies.pop() {
-        each_plan(body, &mut |plan| sources.extend(other_source(plan)));
+        each_plan(body, visit);
         reached = declarations.reach(body, reached);
         bodies.extend(reached.pending.drain(..).filter_map(|declaration| declarations.body(declaration)));
     }
-    sources
+}
+
+/// Whether a value that an ordinary update computes once, but each batch computes again, may contain a new UUID.
+fn shares_uuid(batch: &Program, selection: &Plan, declarations: &Declarations) -> bool {
+    let Op::Flwor(bindings, result) = &selection.op else { unreachable!("built by detach_scan") };
+    let Op::Scan(scan) = &result.op else { unreachable!("built by detach_scan") };
+    let mut globals = BTreeSet::new();
+    each_reached_plan(batch, declarations, &mut |plan| {
+        if let Op::Global(index) = plan.op {
+            globals.insert(index);
+        }
+    });
+    let mut shared =
+        Vec::from_iter(globals.into_iter().filter_map(|index| declarations.body(Declaration::Variable(index))));
+    shared.extend(batch.context_item.iter().flat_map(|item| &item.value).map(|(value, _)| value));
+    shared.extend(bindings.iter().filter_map(|it| if let Clause::Let { value, .. } = it { Some(value) } else { None }));
+    if let Collection::Call(argument, _) = &scan.access.collection {
+        shared.extend(argument.as_ref());
+    }
+    // A function item generates nothing until it is called, which another shared value may do.
+    let (functions, values): (Vec<&Plan>, Vec<&Plan>) =
+        shared.into_iter().partition(|value| matches!(value.op, Op::Closure(..) | Op::FunctionRef(_)));
+    let generates = |value: &Plan| declarations.traits(value).generates_uuids;
+    let has_generator = functions.into_iter().any(generates);
+    values.into_iter().any(|value| generates(value) || has_generator && !dependencies(value).free.is_empty())
 }
 
 impl BulkQuery {
@@ -197,9 +223,16 @@ impl BulkQuery {
                 }
                 crate::planner::plan(&mut program, declarations, is_without_indexes(text));
                 let Some(body) = detach_scan(&mut program) else { return Ok(Err(Obstacle::NotPerDocument)) };
+                let declarations = Declarations::of(&program);
+                if shares_uuid(&program, &body, &declarations) {
+                    return Ok(Err(Obstacle::SharesUuid));
+                }
                 let mut selection = program.clone();
                 selection.body = body;
-                let other_sources = other_sources(&program);
+                let mut other_sources = Vec::new();
+                each_reached_plan(&program, &declarations, &mut |plan| other_sources.extend(other_source(plan)));
+                // The optimizer rewrites only the functions that nothing else refers to.
+                drop(declarations);
                 optimize(&mut program);
                 Ok(Ok(Self { selection: Arc::new(selection), batch: Query::from_program(program), other_sources }))
             })
@@ -319,6 +352,24 @@ mod tests {
         assert_eq!(compile("count(collection('c'))").err(), Some(Obstacle::NotUpdating));
         let numbering = "for $o in collection('c')/o return replace value of node $o/@id with generate-id($o)";
         assert_eq!(compile(numbering).err(), Some(Obstacle::GeneratesIds));
+    }
+
+    #[test]
+    fn a_uuid_can_be_generated_only_inside_the_loop() {
+        for (before, value, is_shared) in [
+            ("let $run := dbxml:uuid()", "$run", true),
+            ("let $run := random-number-generator(dbxml:uuid()) return", "$run?number", true),
+            ("declare variable $run := dbxml:uuid(); declare function local:f() { $run };", "local:f()", true),
+            ("declare function local:f() { dbxml:uuid() }; let $run := local:f()", "$run", true),
+            ("declare context item := dbxml:uuid();", ".", true),
+            ("let $new := dbxml:uuid#0 let $run := $new()", "$run", true),
+            ("let $prefix := 'a'", "$prefix || dbxml:uuid()", false),
+            ("let $new := dbxml:uuid#0", "$new()", false),
+            ("declare function local:f() { dbxml:uuid() };", "local:f()", false),
+        ] {
+            let text = format!("{before} for $o in collection('c')/o return replace value of node $o/@id with {value}");
+            assert_eq!(compile(&text).err(), is_shared.then_some(Obstacle::SharesUuid), "{text}");
+        }
     }
 
     #[test]

@@ -57,6 +57,10 @@ fn obstacle_error(obstacle: Obstacle) -> CoordinatorError {
              results would be unique only within a batch",
             "call functions by name, and derive identifiers from document-uri()",
         ),
+        Obstacle::SharesUuid => (
+            "the query calls dbxml:uuid() outside its loop, so each batch would get a different value",
+            "pass one value for all documents as a variable, or call dbxml:uuid() inside the loop",
+        ),
         Obstacle::NotPerDocument => (
             "the query cannot run in batches: it must be a single loop over one collection, without positions, \
              counters, groups or aggregates that span documents",
