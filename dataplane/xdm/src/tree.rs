@@ -151,6 +151,12 @@ impl Tree {
         SERIAL.fetch_add(1, Ordering::Relaxed)
     }
 
+    /// The place in document order, for a [handle](Self::handle) that substitutes for this tree.
+    #[must_use]
+    pub const fn rank(&self) -> u64 {
+        self.rank
+    }
+
     /// What was attached to this [handle](Self::handle).
     #[must_use]
     pub fn owner(&self) -> Option<&(dyn Any + Send + Sync)> {

@@ -360,3 +360,15 @@ fn generated_ids_are_the_same_in_every_run() {
     assert_eq!(run(), run());
     assert_eq!(run().split_whitespace().collect::<std::collections::HashSet<_>>().len(), 6);
 }
+
+#[test]
+fn stripping_whitespace_preserves_the_order_of_documents() {
+    let store = Store::with(
+        "<xsl:strip-space elements='*'/><xsl:param name='all'/>\
+         <xsl:template match='/'>{(. | $all)/*/name()}</xsl:template>",
+    );
+    let query = "let $all := ('<a> </a>', '<b> </b>', '<c/>') ! parse-xml(.)
+                 return transform(map { 'stylesheet-location': 'main.xsl', 'source-node': $all[2],
+                   'stylesheet-params': map { QName('', 'all'): $all[position() != 2] } })?*";
+    assert_eq!(store.query(query).unwrap(), "a b c");
+}

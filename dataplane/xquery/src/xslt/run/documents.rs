@@ -57,7 +57,7 @@ fn without_rows(tree: &Tree, removed: &[u32]) -> Result<Arc<Tree>> {
     }
     tree.doctype().map_or(Ok(()), |doctype| sink(builder.doctype(doctype)))?;
     sink(phoenixmldb_xdm::node::send_rows_except(tree, 0, removed, &mut builder))?;
-    Ok(builder.finish())
+    Ok(builder.finish().handle(Some(tree.rank()), None))
 }
 
 impl Evaluator {
@@ -199,7 +199,7 @@ impl Transformer<'_> {
     pub(super) fn source(&mut self, href: Str, base: Option<Str>, accumulators: &[usize]) -> Result<Node> {
         let mut node = self.document(href.clone(), base)?.ok_or_else(|| bad_fragment(&href))?;
         if !self.declared.accumulators.is_empty() {
-            node.tree = node.tree.handle(None, None);
+            node.tree = node.tree.handle(Some(node.tree.rank()), None);
             self.state().of_tree(&node.tree).applicable_accumulators = Some(accumulators.to_vec());
         }
         Ok(node)
