@@ -231,8 +231,6 @@ impl BulkQuery {
                 selection.body = body;
                 let mut other_sources = Vec::new();
                 each_reached_plan(&program, &declarations, &mut |plan| other_sources.extend(other_source(plan)));
-                // The optimizer rewrites only the functions that nothing else refers to.
-                drop(declarations);
                 optimize(&mut program);
                 Ok(Ok(Self { selection: Arc::new(selection), batch: Query::from_program(program), other_sources }))
             })
