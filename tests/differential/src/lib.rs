@@ -1,11 +1,12 @@
 //! The differential test of the query planner: a generator of writes and queries, and a model that answers the queries
 //! with the engine alone. Neither does I/O. The drivers are the cluster test `generated_queries`, and this crate's
-//! test of the same name, whose shards are in memory.
+//! test of the same name, whose shards are in memory. The test `saxon` checks the engine itself against Saxon-HE.
 
 #![allow(missing_docs)] // only our own tests import this crate
 
 mod case;
 mod conditions;
+mod grammar;
 mod idioms;
 mod model;
 mod queries;
@@ -15,6 +16,7 @@ mod sharded;
 mod trees;
 
 pub use case::{Answer, Case, Tally, Variable};
+pub use grammar::Grammar;
 pub use model::Model;
 pub use queries::Generator;
 pub use schema::{CONTAINERS, Container, MODULE, MODULE_NAMESPACE, Write};

@@ -10,7 +10,9 @@ use phoenixmldb_xdm::json::{is_json, parse_json};
 use phoenixmldb_xdm::serialize::xml::to_xml;
 use phoenixmldb_xdm::serialize::{Parameters, sequence};
 use phoenixmldb_xdm::update::PendingUpdates;
-use phoenixmldb_xdm::{Atomic, AtomicType, Item, Node, NodeKind, ParseOptions, QName, Sequence, parse_xml};
+use phoenixmldb_xdm::{
+    Atomic, AtomicType, Item, Limit, Node, NodeKind, ParseOptions, QName, QueryBudget, Sequence, parse_xml,
+};
 use phoenixmldb_xquery::{DynamicContext, Options, PlannedQuery, Query, Resolver};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -71,16 +73,22 @@ impl Model {
     }
 
     /// Panics if the query does not compile, which is a fault of the generator.
-    fn run(&mut self, case: &Case) -> Result<(Sequence, PendingUpdates)> {
+    fn run(&mut self, case: &Case, budget: QueryBudget) -> Result<(Sequence, PendingUpdates)> {
         let trees = self.trees();
         // The large container needs the engine's hash join, which is still independent of the planner.
         let options = Options { optimize: case.text.contains(EVENTS), ..Options::default() };
         let query = Query::compile(&case.text, &options, &*trees).unwrap_or_else(|error| panic!("{case}\n{error}"));
-        query.update(&context_of(case, trees)?)
+        query.update(&DynamicContext { budget: Arc::new(budget), ..context_of(case, trees)? })
     }
 
     pub fn answer(&mut self, case: &Case) -> Answer {
-        serialized(self.run(case).map(|(items, _)| items))
+        serialized(self.run(case, QueryBudget::default()).map(|(items, _)| items))
+    }
+
+    /// `None` if the evaluation exceeds a limit.
+    pub fn answer_within(&mut self, case: &Case, steps_max: u64) -> Option<Answer> {
+        let items = self.run(case, QueryBudget::new(steps_max, None)).map(|(items, _)| items);
+        (!items.as_ref().is_err_and(|error| Limit::of(error).is_some())).then(|| serialized(items))
     }
 
     /// The answer of the planned query over shards in memory.
@@ -96,7 +104,9 @@ impl Model {
 
     /// Applies an updating query. Returns false, and changes nothing, if it fails.
     pub fn update(&mut self, case: &Case) -> bool {
-        let Ok(applied) = self.run(case).and_then(|(_, updates)| updates.apply(true)) else { return false };
+        let Ok(applied) = self.run(case, QueryBudget::default()).and_then(|(_, updates)| updates.apply(true)) else {
+            return false;
+        };
         let trees = self.trees();
         for (old, new) in applied.trees {
             let stored = trees.0.iter().find(|(_, root)| Arc::ptr_eq(&root.tree, &old));

@@ -2,7 +2,7 @@
 
 use phoenixmldb_differential::{Generator, Model, Tally};
 
-fn setting(name: &str, default: u64) -> u64 {
+pub(crate) fn setting(name: &str, default: u64) -> u64 {
     std::env::var(name).map_or(default, |value| value.parse().unwrap())
 }
 

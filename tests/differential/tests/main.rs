@@ -5,3 +5,4 @@
 mod generated_queries;
 mod plans;
 mod ranking;
+mod saxon;
