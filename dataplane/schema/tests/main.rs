@@ -5,6 +5,7 @@
 mod bundles;
 mod function;
 mod json_schema;
+mod lexical_forms;
 mod limits;
 mod mutations;
 mod schematron;

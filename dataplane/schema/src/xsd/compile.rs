@@ -4,6 +4,7 @@
 //! scheme, so that it resolves no path itself. Each start tag begins a line, so that a line identifies an element.
 
 use super::facets;
+use super::lexical::restrict_built_in_types;
 use super::modules::{Modules, location};
 use crate::element::{Content, Element};
 use crate::error::SchemaError;
@@ -75,6 +76,7 @@ impl Documents {
             return Err(self.error(set.locate(missing.source.as_ref()).as_ref(), "src-resolve", &missing.message));
         }
         self.compile_content_patterns(&mut set)?;
+        restrict_built_in_types(&mut set);
         Ok(set)
     }
 

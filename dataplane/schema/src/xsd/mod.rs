@@ -4,10 +4,12 @@
 //!  modules (follow imports) ─► complexity (limits) ─► compile ─► copies (one for each thread) ─► run
 //! ```
 
+mod base64;
 mod compile;
 mod complexity;
 mod copies;
 mod facets;
+mod lexical;
 mod long_patterns;
 mod modules;
 mod run;

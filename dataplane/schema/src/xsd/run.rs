@@ -1,5 +1,7 @@
 //! Feeds the events of one document to the XML Schema validator.
 
+use super::base64::{Base64, unwrapped, unwrapped_attribute};
+use super::lexical::reworded;
 use crate::error::SchemaError;
 use crate::findings::{Finding, Findings, step};
 use crate::guard::fault;
@@ -39,12 +41,12 @@ impl ValidationSink for Errors<'_> {
         };
         let path = error.instance_path().filter(|path| !path.is_empty());
         let code = if error.constraint == "validation-resource-limit" { Violation::LIMIT } else { error.constraint };
-        self.0.add(Finding {
+        self.0.add(reworded(Finding {
             path: path.map_or_else(|| "/".to_owned(), |path| path.steps().map(written).collect()),
             element: error.location.map(|location| location.line),
             code: code.to_owned(),
             reason: error.message,
-        });
+        }));
     }
 
     fn on_warning(&mut self, _: ValidationWarning) {}
@@ -61,6 +63,9 @@ struct OpenElement {
     schema_type: Option<TypeKey>,
     /// The number of digits at the end of its text so far.
     digits: usize,
+    base64: Base64,
+    /// The text so far, while it is not known whether it is Base64.
+    held_text: String,
 }
 
 pub(super) struct Run<'a> {
@@ -164,6 +169,9 @@ impl<'a> Run<'a> {
             instance("type").filter(|stated| !is_undeclared_root || !is_built_in(stated, namespaces, set));
         let info = runtime.validate_element_by_id(name, namespace, stated_type, instance("nil"), namespaces);
         (element.content, element.schema_type) = (info.content_type, info.schema_type);
+        if let (Some(ContentType::TextOnly), Some(own), false) = (info.content_type, info.schema_type, info.is_nil) {
+            element.base64 = Base64::of(own, set);
+        }
         let found = &mut runtime.sink.0.violations;
         if let Some(first) = found.get_mut(before) {
             if is_undeclared_root && first.code == "cvc-elt.1" {
@@ -178,7 +186,18 @@ impl<'a> Run<'a> {
             }
         }
         for (name, value) in attributes.drain(..) {
-            runtime.validate_attribute(&name.local, &name.uri, &values[value]);
+            // The library checks the form and the place of location hints. They are emptied rather than dropped where
+            // possible, because a schema can require them.
+            let value = match (name.uri.as_str(), name.local.as_str()) {
+                (INSTANCE_NAMESPACE, "noNamespaceSchemaLocation") if depth > 1 => continue,
+                (INSTANCE_NAMESPACE, "schemaLocation" | "noNamespaceSchemaLocation") => "",
+                _ => &values[value],
+            };
+            runtime.validate_attribute(
+                &name.local,
+                &name.uri,
+                &unwrapped_attribute(&name, value, element.schema_type, set),
+            );
         }
         values.clear();
         runtime.validate_end_of_attributes_novalue();
@@ -186,6 +205,19 @@ impl<'a> Run<'a> {
 
     fn characters(&mut self, text: &str) {
         self.end_start_tag();
+        let Some(element) = self.open.last_mut() else { return self.send_text(text) };
+        match element.base64 {
+            Base64::Never => self.send_text(text),
+            Base64::Always => text.split_ascii_whitespace().for_each(|line| self.runtime.validate_text(line)),
+            Base64::Possibly if has_long_number(text, &mut element.digits) => {
+                let name = element.name.clone();
+                self.reject_number(&name);
+            }
+            Base64::Possibly => element.held_text.push_str(text),
+        }
+    }
+
+    fn send_text(&mut self, text: &str) {
         if text.trim_ascii_start().is_empty() {
             if !text.is_empty() && !self.open.is_empty() {
                 self.runtime.validate_whitespace(text);
@@ -215,6 +247,9 @@ impl<'a> Run<'a> {
     fn close(&mut self) {
         self.end_start_tag();
         let element = self.open.pop().expect("events are balanced");
+        if let Some(own) = element.schema_type.filter(|_| !element.held_text.is_empty()) {
+            self.runtime.validate_text(&unwrapped(&element.held_text, own, self.set));
+        }
         let (before, expected) = (self.findings().violations.len(), self.runtime.get_expected_elements());
         self.runtime.validate_end_element_novalue();
         if self.findings().violations.get(before).is_some_and(|found| found.reason.contains("model is incomplete")) {
@@ -316,6 +351,8 @@ impl EventSink for Run<'_> {
                 content: None,
                 schema_type: None,
                 digits: 0,
+                base64: Base64::Never,
+                held_text: String::new(),
             });
             run.is_in_tag = true;
         });
