@@ -58,3 +58,32 @@ fn an_invalid_schema_is_rejected_with_module_line_and_code() {
         rejected(r#"{"$ref": "part"}"#, &[("part", &schema)], &format!("part, line 2: {expected}"));
     }
 }
+
+#[test]
+fn patterns_have_the_lenient_syntax_of_ecmascript() {
+    for (pattern, matching, other) in [
+        (r"^[\w-.]+$", "a-b.c", "a,b"),
+        (r"^[+-\d]+$", "+-1", ","),
+        (r"^[\\w-z]$", "x", "-"),
+        (r"^\<a\>[\<]$", "<a><", "a<"),
+        (r"^\é\_\@$", "é_@", "e"),
+        (r"^{\p{Lu}{2}}$", "{AB}", "AB"),
+    ] {
+        for draft in ["http://json-schema.org/schema#", "http://json-schema.org/draft-07/schema#"] {
+            let schema = serde_json::json!({
+                "$schema": draft,
+                "items": {"properties": {"enum": {"pattern": pattern}, "data": {"const": {"pattern": pattern}}}},
+                "patternProperties": {pattern: {"type": "null"}},
+            });
+            let validator = compile(&schema.to_string(), &[]).unwrap();
+            for (document, expected) in [
+                (serde_json::json!([{"enum": matching, "data": {"pattern": pattern}}]), ""),
+                (serde_json::json!([{"enum": other}]), "*[pattern]"),
+                (serde_json::json!({matching: 1}), "*[type]"),
+                (serde_json::json!({other: 1}), ""),
+            ] {
+                finds(&validator, document.to_string(), expected);
+            }
+        }
+    }
+}

@@ -1,5 +1,6 @@
 //! JSON Schema, through the `jsonschema` crate.
 
+mod dialect;
 mod meter;
 mod modules;
 mod schema;

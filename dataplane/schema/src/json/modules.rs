@@ -1,5 +1,6 @@
 //! Finds the documents of a JSON Schema.
 
+use super::dialect::normalize;
 use super::value::{self, all, number_of};
 use crate::error::SchemaError;
 use crate::report::Violation;
@@ -30,10 +31,11 @@ impl Module {
             parse_json_into(text.as_bytes(), &mut Discard)
                 .map_err(|error| SchemaError::new(uri, Some(error.line), SchemaError::MALFORMED, error.message))?;
         }
-        let value = value::parse(text).map_err(|found| {
+        let mut value = value::parse(text).map_err(|found| {
             let code = if found.code == Violation::LIMIT { SchemaError::LIMIT } else { SchemaError::MALFORMED };
             SchemaError::new(uri, None, code, format!("{}: {}", found.path, found.reason))
         })?;
+        normalize(&mut value);
         let lines = Lines::of(text.as_bytes(), all(&value).count());
         Ok(Arc::new(Self { uri: uri.to_owned(), alias, value, lines }))
     }
