@@ -96,6 +96,20 @@ impl Bundle {
         Ok(Self { roots, sources: sources.into_texts() })
     }
 
+    /// Rejects Schematron rules that compute the name of a document that cannot be in the bundle, and so would fail for every
+    /// document that reaches them. This is not part of compiling, because stored bundles may have such rules.
+    pub fn check_computed_references(&self) -> Result<(), SchemaError> {
+        let Some(uri) = &self.roots.schematron else { return Ok(()) };
+        let mut frozen = |uri: &str| self.read(uri);
+        let sources = &mut Sources::new(&mut frozen);
+        let translation = compiling(uri, || schematron::translate(uri, self.roots.phase.as_deref(), sources))?;
+        translation.futile_reference.map_or(Ok(()), Err)
+    }
+
+    pub(crate) fn read(&self, uri: &str) -> Result<Vec<u8>, String> {
+        self.sources.get(uri).map(|text| text.clone().into_bytes()).ok_or_else(|| "it is not in the bundle".to_owned())
+    }
+
     /// The main schema documents.
     #[must_use]
     pub fn roots(&self) -> &Roots {

@@ -75,6 +75,12 @@ pub const JSON_ERRORS_MAX: u64 = 100_000;
 /// Most elements of a Schematron schema, after inclusions and abstract rules and patterns are expanded.
 pub const SCHEMATRON_ELEMENTS_MAX: usize = 200_000;
 
+/// Most text in the stylesheet of a Schematron schema. The parameters of abstract patterns can multiply its size.
+pub const SCHEMATRON_STYLESHEET_BYTES_MAX: usize = 64 << 20;
+
+/// Most names that are looked up because a Schematron schema may compute them. Each is a separate read.
+pub const SCHEMATRON_NAMES_MAX: usize = 500;
+
 /// Most memory for each copy of a document that JSON Schema or Schematron needs. A streamed document can exceed a node's memory.
 pub const COPY_BYTES_MAX: usize = 512 << 20;
 

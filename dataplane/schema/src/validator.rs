@@ -30,13 +30,7 @@ pub struct Validator {
 impl Validator {
     /// Compiles the schemas of a bundle.
     pub fn compile(bundle: &Bundle) -> Result<Self, SchemaError> {
-        let mut frozen = |uri: &str| {
-            bundle
-                .sources()
-                .get(uri)
-                .map(|text| text.clone().into_bytes())
-                .ok_or_else(|| "it is not in the bundle".to_owned())
-        };
+        let mut frozen = |uri: &str| bundle.read(uri);
         let sources = &mut Sources::new(&mut frozen);
         let Roots { xml_schema, json_schema, schematron, phase } = bundle.roots();
         Ok(Self {

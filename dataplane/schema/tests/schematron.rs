@@ -144,3 +144,115 @@ fn an_invalid_schema_is_rejected_with_module_line_and_code() {
         rejected(&sch("xslt", content), &[], expected);
     }
 }
+
+const XSL: &str = "xmlns:xsl='http://www.w3.org/1999/XSL/Transform'";
+
+fn with_xslt(content: &str) -> String {
+    sch("xslt2", &format!("<ns prefix='f' uri='urn:f'/>{content}")).replace("queryB", &format!("{XSL} queryB"))
+}
+
+#[test]
+fn the_default_binding_agrees_with_xslt_1() {
+    for test in [
+        "@none < true()",
+        "format-number(p, '0') = '1'",
+        "name(namespace::xml/..) = 'a'",
+        "function-available('concat')",
+        "string(sum(*)) = 'NaN' and string(1 div 0) = 'Infinity' and string-length(p div 10000000) = 9",
+        "Q{http://exslt.org/regular-expressions}test(q, 'X', 'gi')",
+    ] {
+        finds(&compile(&asserting("xslt", "a", test), &[]).unwrap(), "<a><p>1</p><p>2</p><q>x</q></a>", "");
+    }
+}
+
+#[test]
+fn functions_and_messages_can_use_any_instruction() {
+    let main = with_xslt(
+        "<xsl:include href='lib/f.xsl'/>
+         <xsl:template name='unit'>numbers</xsl:template>
+         <xsl:function name='f:count' as='xsd:integer'><xsl:param name='text'/>
+           <xsl:variable name='found'><xsl:analyze-string select='$text' regex='[0-9]+'>
+             <xsl:matching-substring><xsl:element name='n'/></xsl:matching-substring>
+           </xsl:analyze-string></xsl:variable>
+           <xsl:sequence select='count($found/*)'/>
+         </xsl:function>
+         <pattern><rule context='a'><assert test='f:count(.) = f:wanted()'><xsl:choose>
+           <xsl:when test='f:count(.) > 2'><name/> has too many</xsl:when> <xsl:otherwise>too few</xsl:otherwise>
+         </xsl:choose> <xsl:call-template name='unit'/></assert></rule></pattern>",
+    );
+    let library = format!(
+        "<xsl:stylesheet version='2.0' {XSL} xmlns:g='urn:f'>
+         <xsl:function name='g:wanted'><xsl:sequence select='doc(\"n.xml\")'/></xsl:function></xsl:stylesheet>"
+    );
+    let validator = compile(&main, &[("lib/f.xsl", &library), ("lib/n.xml", "<n>2</n>")]).unwrap();
+    finds(&validator, "<a>1-2</a>", "");
+    finds(&validator, "<a>1</a>", "/a (line 1): too few numbers [assert]");
+    finds(&validator, "<a>1-2-3</a>", "/a (line 1): a has too many numbers [assert]");
+    rejected(&main, &[("lib/f.xsl", &library.replace("doc(", "none("))], "lib/f.xsl, line 2: *[XPST0017]");
+}
+
+#[test]
+fn a_document_can_choose_among_the_code_lists_that_the_schema_mentions() {
+    let others =
+        [("c-1.xml", "<c>de</c>"), ("c-2.xml", "<c>ger</c>"), ("index", "<i><f>c-1.xml</f><f>c-2.xml</f></i>")];
+    let concatenated = "concat('c-', @n, '.xml')";
+    let bundle = |variables: &str, name: &str| {
+        let main = asserting("xslt2", "a", &format!(". = document({name})"))
+            .replace("<pattern>", &format!("{variables}<pattern>"));
+        gather(Roots::default(), main.as_bytes(), &others).unwrap()
+    };
+    for (variables, name) in [
+        ("", "if (@n = 1) then 'c-1.xml' else 'c-2.xml'"),
+        ("", "doc('index')//f[number(current()/@n)]"),
+        ("<let name='f'><f n='1'>c-1.xml</f><f n='2'>c-2.xml</f></let>", "$f/*[@n = current()/@n]"),
+        ("<let name='f' value='\"c-1.xml\", \"c-2.xml\", \"c-3.xml\"'/>", concatenated),
+    ] {
+        let bundle = bundle(variables, name);
+        bundle.check_computed_references().unwrap();
+        let document = "<r><a n='1'>de</a><a n='2'>ger</a><a n='2'>de</a></r>";
+        finds(&Validator::compile(&bundle).unwrap(), document, "/r/a[3] (line 1): *is false [assert]");
+    }
+    let futile = bundle("", concatenated);
+    assert_eq!(futile.check_computed_references().unwrap_err().line, Some(2));
+    finds(&Validator::compile(&futile).unwrap(), "<b/>", "");
+}
+
+#[test]
+fn each_pattern_sees_its_own_variables() {
+    let pattern = |value: &str| {
+        format!(
+            "<pattern><let name='n' value='{value}'/><let name='twice' value='2 * $n'/>
+             <rule context='b[. = $n]'><report test='.'><value-of select='$twice'/></report></rule></pattern>"
+        )
+    };
+    let validator = compile(&sch("xslt2", &(pattern("1") + &pattern("2"))), &[]).unwrap();
+    finds(&validator, "<a><b>1</b><b>2</b></a>", "/a/b (line 1): 2 [report]\n/a/b[2] (line 1): 4 [report]");
+}
+
+#[test]
+fn the_error_of_a_variable_belongs_to_the_assertions_that_read_it() {
+    let rules = "<let name='g' value='xs:date(a)'/><pattern><rule context='a'><let name='d' value='xs:date(.)'/>\
+        <assert role='warning' test='exists($g)'/><assert role='warning' test='exists($d)'/>\
+        <assert role='warning' test='function() { exists($d) }()'/><assert test='.'/></rule></pattern>";
+    let found = report(&compile(&sch("xslt3", rules), &[]).unwrap(), "<a>unknown</a>").unwrap();
+    assert_eq!(found.violations, []);
+    assert_eq!(found.warnings.iter().filter(|warning| warning.reason.ends_with("(FORG0001)")).count(), 3);
+}
+
+#[test]
+fn stored_schemas_may_use_forms_that_xslt_rejects() {
+    let main = with_xslt(
+        "<xsl:template match='a'><xsl:value-of select='$undeclared'/></xsl:template>
+         <xsl:function name='f:same'><xsl:param name='v' select='0'/><xsl:sequence select='$v' as='item()'/></xsl:function>
+         <pattern><rule context='b/..'><xsl:param name='least' select='1'/>
+           <report test='for $b in b let $n := f:same($b) where $n > $least return $b'>found</report>
+         </rule></pattern>",
+    );
+    finds(&compile(&main, &[]).unwrap(), "<a><b>1</b><b>2</b></a>", "/a (line 1): found [report]");
+}
+
+#[test]
+fn a_context_that_is_evaluated_as_an_expression_takes_linear_time() {
+    let validator = compile(&asserting("xslt2", "c/..", "c"), &[]).unwrap();
+    finds(&validator, format!("<a>{}</a>", "<b><c/></b>".repeat(20_000)), "");
+}

@@ -143,6 +143,8 @@ pub struct StaticContext {
     pub dialect: Dialect,
     /// Whether this is a library module, to which [`Options::main_namespaces`] do not apply.
     pub is_library: bool,
+    /// Whether the expressions come from a Schematron schema.
+    pub is_schematron: bool,
     /// Namespaces by the prefix that they are bound to.
     pub namespaces: BTreeMap<Str, Str>,
     /// Default namespace of elements and types; empty for no namespace.
@@ -199,6 +201,7 @@ impl StaticContext {
         Self {
             dialect: Dialect::XQuery,
             is_library: false,
+            is_schematron: false,
             namespaces: predeclared.into_iter().chain(options.namespaces.iter().cloned()).collect(),
             default_element_namespace: options.default_element_namespace.clone(),
             any_namespace_names: options.any_namespace_names.clone(),
@@ -318,6 +321,12 @@ pub trait Resolver: Send + Sync {
     fn validate(&self, node: &Node, schema: &Item, context: &DynamicContext) -> Result<Sequence> {
         let _ = (node, schema, context);
         Err(fail("PXSC0001", "dbxml:validate() is not available in this expression; call it in a query"))
+    }
+    /// Receives a finding of a Schematron schema: the number of the assertion, its subject, the message, and the code of a
+    /// dynamic error if there was one.
+    fn report(&self, finding: &[Sequence]) -> Result<()> {
+        let _ = finding;
+        Err(fail("FOER0000", "only a Schematron schema can report a finding; use xsl:message"))
     }
     /// A text that changes whenever the document at an absolute URI does. `None` if that is unknown, or if the caller
     /// may not read the document.

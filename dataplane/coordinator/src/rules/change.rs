@@ -97,6 +97,13 @@ impl RulesChange {
         self.recognize_languages(sources)?;
         let mut roots = frozen.map(|bundle| bundle.roots().clone()).unwrap_or_default();
         let mut named = Roots::default();
+        let has_new_rules = self.schematron.is_some() && !sources.are_given();
+        let checked = |bundle: Bundle| -> Result<Option<Bundle>, SchemaError> {
+            if has_new_rules {
+                bundle.check_computed_references()?;
+            }
+            Ok(Some(bundle))
+        };
         // A phase belongs to the schema that defines it.
         let phase = self.phase.or(roots.phase.take().filter(|_| self.schematron.is_none()));
         for (given, root, named) in [
@@ -120,7 +127,7 @@ impl RulesChange {
             return Ok(None);
         }
         let Some(frozen) = frozen else {
-            return Bundle::gather(roots, &mut |uri| sources.load(uri)).map(Some).map_err(invalid_schema);
+            return Bundle::gather(roots, &mut |uri| sources.load(uri)).and_then(checked).map_err(invalid_schema);
         };
         let fresh = (named != Roots::default()).then(|| Bundle::gather(named, &mut |uri| sources.load(uri)));
         let fresh = fresh.transpose().map_err(invalid_schema)?;
@@ -128,7 +135,7 @@ impl RulesChange {
             let text = fresh.iter().chain([frozen]).find_map(|bundle| bundle.sources().get(uri));
             text.map(|text| text.clone().into_bytes()).ok_or_else(|| "it is not among the frozen schemas".to_owned())
         };
-        Bundle::gather(roots, &mut load).map(Some).map_err(invalid_schema)
+        Bundle::gather(roots, &mut load).and_then(checked).map_err(invalid_schema)
     }
 }
 

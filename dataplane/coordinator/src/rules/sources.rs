@@ -66,6 +66,11 @@ impl Sources {
         })
     }
 
+    /// Whether the caller has supplied the texts, as a restore does.
+    pub(super) fn are_given(&self) -> bool {
+        !self.given.is_empty()
+    }
+
     async fn read(&self, uri: &str) -> Result<Vec<u8>, CoordinatorError> {
         let (container, name) = address(uri)?;
         let (container, document) = (container.to_string(), name.to_string());

@@ -1,18 +1,17 @@
-//! ISO Schematron, compiled to one XQuery.
+//! ISO Schematron, compiled to one XSLT stylesheet with a mode for each pattern.
 //!
 //! ```text
-//!  outline (inclusions) ─► rules (phases, patterns, assertions) ─► query text ─► run
-//!                           ├─ xslt (functions, keys, variables)
-//!                           └─ expressions ─► tokens, xpath1
+//!  outline (inclusions) ─► rules (phases, patterns, assertions) ─► writer (stylesheet) ─► run
+//!                           ├─ contexts (the nodes to visit)        └─ documents (what is frozen)
+//!                           └─ xslt (variables, messages, embedded XSLT)
 //! ```
 
-mod expressions;
+mod contexts;
+mod documents;
 mod outline;
 mod rules;
 mod run;
-mod tokens;
 mod writer;
-mod xpath1;
 mod xslt;
 
 pub(crate) use outline::NAMESPACES;

@@ -1,14 +1,18 @@
 //! Translates the phases, patterns, rules and assertions of a schema.
 
+use super::contexts::{ALL_NODES, add_candidates};
+use super::documents::XSLT;
 use super::outline::{Outline, count, kind};
-use super::tokens::literal;
 use super::writer::{Check, Translation, Writer};
-use super::xslt::{XSLT, is_variable, name_of, unsupported};
-use crate::element::{Content, Element};
+use super::xslt::{is_variable, name_of, unsupported};
+use crate::element::Element;
 use crate::error::SchemaError;
 use crate::limits::SCHEMA_DEPTH_MAX;
 use crate::sources::Sources;
-use std::collections::{HashMap, HashSet};
+use phoenixmldb_xquery::syntax::ast::{Expr, ExprKind, Span};
+use phoenixmldb_xquery::syntax::parse_extended_xpath;
+use phoenixmldb_xquery::xslt::is_pattern;
+use std::collections::{BTreeSet, HashMap, HashSet};
 
 /// The standard leaves roles to the application. These are the customary names of findings that are not errors.
 const WARNING_ROLES: [&str; 8] =
@@ -20,18 +24,34 @@ pub(crate) fn translate(uri: &str, phase: Option<&str>, sources: &mut Sources<'_
     let patterns = active_patterns(&schema, phase)?;
     let below = |wanted| schema.children.iter().flat_map(move |child| child.all(wanted));
     let mut translator = Translator {
-        writer: Writer::new(&schema.element, sources)?,
+        writer: Writer::new(&schema, sources)?,
         abstract_patterns: by_id(schema.all("pattern").filter(|pattern| pattern.is_abstract())),
         abstract_rules: by_id(below("rule").filter(|rule| rule.is_abstract())),
         diagnostics: by_id(below("diagnostic")),
         extending: Vec::new(),
         elements: 0,
+        checks: Vec::new(),
+        globals: HashMap::new(),
+        aliases: Vec::new(),
+        generated_names: 0,
     };
-    translator.namespaces(&schema)?;
     translator.declarations(&schema, phase, &patterns)?;
-    translator.writer.line(&schema.element, "()")?;
-    patterns.into_iter().try_for_each(|pattern| translator.pattern(pattern))?;
-    Ok(translator.writer.out)
+    let modes = patterns.into_iter().map(|pattern| translator.pattern(pattern)).collect::<Result<Vec<_>, _>>()?;
+    let Translator { mut writer, checks, .. } = translator;
+    writer.open(&schema.element, "template", &[("name", "_sch:main")])?;
+    for Mode { name, candidates } in modes.into_iter().filter(|mode| !mode.candidates.is_empty()) {
+        let nodes = Vec::from_iter(candidates).join(" | ");
+        writer.leaf(&schema.element, "apply-templates", &[("mode", &name), ("select", &nodes)])?;
+    }
+    writer.close();
+    // Templates that nothing invokes are meant for another implementation, and may not compile here.
+    if writer.needs_templates {
+        writer.parameters.clear();
+        for template in schema.children.iter().filter(|child| child.element.name_in(XSLT) == "template") {
+            writer.copy(&template.element)?;
+        }
+    }
+    writer.finish(checks)
 }
 
 fn by_id<'s>(parts: impl Iterator<Item = &'s Outline>) -> HashMap<&'s str, &'s Outline> {
@@ -75,9 +95,18 @@ fn variables(parent: &Outline) -> impl Iterator<Item = &Element> {
     parent.children.iter().map(|child| &child.element).filter(|child| is_variable(child))
 }
 
-/// Turns a dynamic error into a finding, so that the other checks still run.
-fn catch(check: usize) -> String {
-    format!("catch * {{ [{check}, $_sch:current, $_err:description, local-name-from-QName($_err:code)] }}")
+/// The template rules of one pattern.
+struct Mode {
+    name: String,
+    /// Paths to the nodes that the rules are applied to.
+    candidates: BTreeSet<String>,
+}
+
+/// A variable of the current pattern whose value differs from that of the global variable of its name.
+struct Alias<'s> {
+    name: &'s str,
+    /// A reference to the global variable that has the value.
+    value: String,
 }
 
 struct Translator<'s, 'a, 'l> {
@@ -88,50 +117,109 @@ struct Translator<'s, 'a, 'l> {
     /// The rule that is being translated, and then the abstract rules through which it has come to the current assertion.
     extending: Vec<&'s Outline>,
     elements: usize,
+    checks: Vec<Check>,
+    /// The declaration that each global variable comes from.
+    globals: HashMap<&'s str, &'s Element>,
+    aliases: Vec<Alias<'s>>,
+    generated_names: usize,
 }
 
 impl<'s> Translator<'s, '_, '_> {
-    fn namespaces(&mut self, schema: &Outline) -> Result<(), SchemaError> {
-        let namespaces = &mut self.writer.out.options.namespaces;
-        // Embedded XSLT uses the declarations of XML. Those of `ns` come later, and so take precedence.
-        for part in std::iter::once(schema).chain(schema.all("")) {
-            let declared = part.element.node.tree.declarations(part.element.node.pre);
-            namespaces.extend(declared.iter().filter(|(prefix, _)| !prefix.is_empty()).cloned());
-        }
-        for ns in schema.all("ns") {
-            namespaces.push((ns.element.required("prefix")?.trim().into(), ns.element.required("uri")?.trim().into()));
-        }
-        Ok(())
-    }
-
     fn declarations(
         &mut self,
-        schema: &Outline,
-        phase: Option<&Outline>,
-        patterns: &[&Outline],
+        schema: &'s Outline,
+        phase: Option<&'s Outline>,
+        patterns: &[&'s Outline],
     ) -> Result<(), SchemaError> {
         let parameters = schema.all("param").map(|parameter| &parameter.element);
         // The reference implementation makes the variables of patterns global, and schemas rely on that.
         let scopes = phase.into_iter().chain([schema]).chain(patterns.iter().copied());
-        let mut declared = HashSet::new();
         for variable in parameters.chain(scopes.flat_map(variables)) {
-            if declared.insert(name_of(variable)?) {
-                self.writer.variable("declare variable", variable, ";")?;
+            if std::ptr::eq(*self.globals.entry(name_of(variable)?).or_insert(variable), variable) {
+                self.writer.variable(variable)?;
             }
         }
-        let mut keys = Vec::new();
         for Outline { element, .. } in &schema.children {
             match element.name_in(XSLT) {
-                "function" => self.writer.function(element)?,
-                "key" => keys.push(element),
                 "" | "variable" | "param" | "output" | "template" => {}
-                _ => return Err(unsupported(element)),
+                // Findings would refer to a stripped copy of the document.
+                "strip-space" => return Err(unsupported(element)),
+                _ => self.writer.copy(element)?,
             }
         }
-        self.writer.keys(&schema.element, &keys)
+        self.writer.regexp_test(&schema.element)
     }
 
-    fn pattern(&mut self, instance: &'s Outline) -> Result<(), SchemaError> {
+    fn new_name(&mut self) -> String {
+        self.generated_names += 1;
+        format!("_sch:n{}", self.generated_names)
+    }
+
+    fn declare_aliases(&mut self, at: &Element) -> Result<(), SchemaError> {
+        for Alias { name, value } in &self.aliases {
+            self.writer.leaf(at, "variable", &[("name", name), ("select", value)])?;
+        }
+        Ok(())
+    }
+
+    /// Starts a global variable whose content sees the variables of the current pattern. Returns a reference to it.
+    fn open_global(&mut self, at: &Element) -> Result<String, SchemaError> {
+        let name = self.new_name();
+        self.writer.open(at, "variable", &[("name", &name), ("as", "item()*")])?;
+        self.declare_aliases(at)?;
+        Ok(format!("${name}"))
+    }
+
+    fn pattern_variable(&mut self, variable: &'s Element) -> Result<(), SchemaError> {
+        let name = name_of(variable)?;
+        let is_global = self.globals.get(name).is_some_and(|global| std::ptr::eq(*global, variable));
+        if is_global && self.aliases.is_empty() && self.writer.parameters.is_empty() {
+            return Ok(());
+        }
+        let value = self.open_global(variable)?;
+        self.writer.variable(variable)?;
+        self.writer.leaf(variable, "sequence", &[("select", &format!("${name}"))])?;
+        self.writer.close();
+        self.aliases.push(Alias { name, value });
+        Ok(())
+    }
+
+    /// The match pattern for a rule. A context that XSLT cannot match is evaluated in a variable instead.
+    fn context(&mut self, rule: &Element, mode: &mut Mode) -> Result<String, SchemaError> {
+        let text = self.writer.expression(rule, "context")?;
+        let parsed = parse_extended_xpath(&text, Span::default())
+            .map_err(|error| rule.error(&error.code.local, format!("in context: {}", error.message)))?;
+        let is_alias = |expr: &Expr| {
+            let ExprKind::Variable(name) = &expr.kind else { return false };
+            let name = name.to_string();
+            self.aliases.iter().any(|alias| alias.name == name)
+        };
+        if is_pattern(&parsed) && parsed.find(is_alias).is_none() {
+            add_candidates(&parsed, &mut mode.candidates);
+            return Ok(text);
+        }
+        let is_current = |expr: &Expr| matches!(&expr.kind, ExprKind::Call { name, .. } if name.local == "current");
+        let (origins, nodes) = if parsed.find(is_current).is_some() {
+            (ALL_NODES, format!(". intersect ancestor-or-self::node()/({text})"))
+        } else if matches!(&parsed.kind, ExprKind::Path(path) if path.absolute) {
+            ("/", text)
+        } else {
+            ("/", format!("//({text})"))
+        };
+        let reference = self.open_global(rule)?;
+        self.writer.open(rule, "variable", &[("name", "_sch:nodes"), ("as", "node()*")])?;
+        self.writer.open(rule, "for-each", &[("select", origins)])?;
+        self.writer.leaf(rule, "sequence", &[("select", &nodes)])?;
+        self.writer.close();
+        self.writer.close();
+        // The engine searches the result of a path without scanning it.
+        self.writer.leaf(rule, "sequence", &[("select", "$_sch:nodes/self::node()")])?;
+        self.writer.close();
+        mode.candidates.insert(reference.clone());
+        Ok(reference)
+    }
+
+    fn pattern(&mut self, instance: &'s Outline) -> Result<Mode, SchemaError> {
         let pattern = match instance.element.attribute("is-a") {
             Some(id) => referenced(&self.abstract_patterns, "abstract pattern", id, &instance.element)?,
             None => instance,
@@ -148,36 +236,30 @@ impl<'s> Translator<'s, '_, '_> {
         }
         // Several patterns may use the same id for their own abstract rules.
         self.abstract_rules.extend(by_id(pattern.all("rule").filter(|rule| rule.is_abstract())));
-        self.writer.line(&pattern.element, ", (let $_sch:seen := ()")?;
-        variables(pattern).try_for_each(|variable| self.writer.variable("let", variable, ""))?;
-        let rules = || pattern.all("rule").filter(|rule| !rule.is_abstract()).enumerate();
-        // Within a pattern, only the first rule that matches a node applies to it.
-        for (number, Outline { element, .. }) in rules() {
-            let (name, nodes) = (format!("$_sch:nodes{number}"), self.writer.matches(element, "context")?);
-            self.writer.line(
-                element,
-                &format!("let {name} := {nodes} except $_sch:seen, $_sch:seen := $_sch:seen | {name}"),
-            )?;
+        self.aliases.clear();
+        variables(pattern).try_for_each(|variable| self.pattern_variable(variable))?;
+        let mut mode = Mode { name: self.new_name(), candidates: BTreeSet::new() };
+        for (number, rule) in pattern.all("rule").filter(|rule| !rule.is_abstract()).enumerate() {
+            let at = &rule.element;
+            let context = self.context(at, &mut mode)?;
+            // Within a pattern, only the first rule that matches a node applies to it.
+            let priority = (pattern.children.len() - number).to_string();
+            self.writer.open(at, "template", &[("match", &context), ("mode", &mode.name), ("priority", &priority)])?;
+            // The position among the candidates must not be visible.
+            self.writer.open(at, "for-each", &[("select", ".")])?;
+            self.declare_aliases(at)?;
+            self.rule(rule)?;
+            self.writer.close();
+            self.writer.close();
         }
-        self.writer.line(&pattern.element, "return (()")?;
-        for (number, rule) in rules() {
-            let check = self.check(&rule.element, false);
-            let each = format!(", for $_sch:current in $_sch:nodes{number} return try {{ $_sch:current ! (()");
-            self.writer.line(&rule.element, &each)?;
-            let scopes = self.rule(rule)?;
-            self.writer.line(&rule.element, &format!("{}) }} {}", ")".repeat(scopes), catch(check)))?;
-        }
-        self.writer.line(&pattern.element, "))")
+        // Even with `deep-skip`, the built-in rule for a document node would visit its children.
+        self.writer.leaf(&pattern.element, "template", &[("match", "/"), ("mode", &mode.name), ("priority", "0")])?;
+        self.writer.leaf(&pattern.element, "mode", &[("name", &mode.name), ("on-no-match", "deep-skip")])?;
+        Ok(mode)
     }
 
-    fn check(&mut self, element: &Element, is_warning: bool) -> usize {
-        let code = element.attribute("id").unwrap_or(kind(element)).to_owned();
-        self.writer.out.checks.push(Check { code, is_warning, element: element.clone() });
-        self.writer.out.checks.len() - 1
-    }
-
-    /// Writes the content of a rule. Returns the number of parentheses that its variables leave open.
-    fn rule(&mut self, rule: &'s Outline) -> Result<usize, SchemaError> {
+    /// Writes the content of a rule.
+    fn rule(&mut self, rule: &'s Outline) -> Result<(), SchemaError> {
         if self.extending.iter().any(|outer| std::ptr::eq(*outer, rule)) {
             return Err(rule.element.invalid("the rule extends itself"));
         }
@@ -185,29 +267,20 @@ impl<'s> Translator<'s, '_, '_> {
             return Err(rule.element.too_deep("abstract rules"));
         }
         self.extending.push(rule);
-        let mut scopes = 0;
         for Outline { element, .. } in &rule.children {
             count(&mut self.elements, element)?;
             match kind(element) {
                 "assert" | "report" => self.assertion(element)?,
                 "extends" => {
-                    scopes += self.rule(referenced(
-                        &self.abstract_rules,
-                        "abstract rule",
-                        element.required("rule")?,
-                        element,
-                    )?)?;
+                    self.rule(referenced(&self.abstract_rules, "abstract rule", element.required("rule")?, element)?)?;
                 }
-                _ if is_variable(element) => {
-                    self.writer.variable(", let", element, "return (()")?;
-                    scopes += 1;
-                }
+                _ if is_variable(element) => self.writer.variable(element)?,
                 _ if element.name().uri == XSLT => return Err(unsupported(element)),
                 _ => {}
             }
         }
         self.extending.pop();
-        Ok(scopes)
+        Ok(())
     }
 
     /// The innermost element that states a known severity decides.
@@ -221,46 +294,45 @@ impl<'s> Translator<'s, '_, '_> {
     }
 
     fn assertion(&mut self, assertion: &Element) -> Result<(), SchemaError> {
-        let check = self.check(assertion, self.is_warning(assertion));
+        let check = self.checks.len();
+        let code = assertion.attribute("id").unwrap_or(kind(assertion)).to_owned();
+        self.checks.push(Check { code, is_warning: self.is_warning(assertion), element: assertion.clone() });
         let test = self.writer.expression(assertion, "test")?;
-        let fires = if kind(assertion) == "assert" { "not" } else { "boolean" };
-        let subject = match [assertion, &self.extending[0].element]
-            .into_iter()
-            .find(|each| each.attribute("subject").is_some())
-        {
-            Some(owner) => format!("head(({}, .))", self.writer.expression(owner, "subject")?),
-            None => ".".to_owned(),
-        };
-        self.writer
-            .line(assertion, &format!(", try {{ if ({fires}({test})) then [{check}, {subject}, string-join((()"))?;
-        self.message(assertion)?;
-        for id in assertion.attribute("diagnostics").unwrap_or_default().split_whitespace() {
-            self.writer.line(assertion, ", ' '")?;
-            self.message(&referenced(&self.diagnostics, "diagnostic", id, assertion)?.element)?;
+        // A dynamic error becomes a finding, so that the other assertions still run.
+        self.writer.open(assertion, "try", &[])?;
+        self.writer.open(assertion, "choose", &[])?;
+        self.writer.open(assertion, "when", &[("test", &test)])?;
+        if kind(assertion) == "assert" {
+            self.writer.close();
+            self.writer.open(assertion, "otherwise", &[])?;
         }
-        self.writer.line(assertion, &format!("))] else () }} {}", catch(check)))
+        self.finding(assertion, check)?;
+        self.writer.close();
+        self.writer.close();
+        let failure = format!("_sch:report({check}, ., $_err:description, local-name-from-QName($_err:code))");
+        self.writer.leaf(assertion, "catch", &[("select", &failure)])?;
+        self.writer.close();
+        Ok(())
     }
 
-    fn message(&mut self, parent: &Element) -> Result<(), SchemaError> {
-        count(&mut self.elements, parent)?;
-        for content in parent.content() {
-            let part = match content {
-                Content::Text(text) => literal(&self.writer.instantiated(parent, text)?),
-                Content::Element(child) => match (kind(&child), child.name_in(XSLT)) {
-                    ("value-of", _) | (_, "value-of" | "copy-of") => self.writer.value_of(&child)?,
-                    ("name", _) if child.attribute("path").is_some() => {
-                        let path = self.writer.expression(&child, "path")?;
-                        format!("head({path}) ! (if (. instance of node()) then name() else .)")
-                    }
-                    ("name", _) => "name()".to_owned(),
-                    _ => {
-                        self.message(&child)?;
-                        continue;
-                    }
-                },
-            };
-            self.writer.line(parent, &format!(", {part}"))?;
+    fn finding(&mut self, assertion: &Element, check: usize) -> Result<(), SchemaError> {
+        let mut subject = ".";
+        let rule = &self.extending[0].element;
+        if let Some(owner) = [assertion, rule].into_iter().find(|each| each.attribute("subject").is_some()) {
+            let nodes = self.writer.expression(owner, "subject")?;
+            self.writer.leaf(owner, "variable", &[("name", "_sch:subject"), ("select", &nodes)])?;
+            subject = "($_sch:subject, .)";
         }
-        Ok(())
+        self.writer.open(assertion, "variable", &[("name", "_sch:message"), ("as", "item()*")])?;
+        self.writer.open(assertion, "value-of", &[])?;
+        self.writer.message(assertion)?;
+        for id in assertion.attribute("diagnostics").unwrap_or_default().split_whitespace() {
+            self.writer.text(assertion, " ")?;
+            self.writer.message(&referenced(&self.diagnostics, "diagnostic", id, assertion)?.element)?;
+        }
+        self.writer.close();
+        self.writer.close();
+        let report = format!("_sch:report({check}, {subject}, $_sch:message, ())");
+        self.writer.leaf(assertion, "sequence", &[("select", &report)])
     }
 }

@@ -1,80 +1,141 @@
-//! Compiles the query of a Schematron schema, and turns its results into findings.
+//! Compiles and runs the stylesheet of a Schematron schema, and turns its reports into findings.
 
+use super::documents::ADVICE;
 use super::outline::kind;
 use super::writer::{Check, Translation};
 use crate::context::Context;
 use crate::element::{child_rows, elements_before};
 use crate::error::SchemaError;
 use crate::findings::{Finding, Findings, step};
-use crate::limits::VIOLATIONS_MAX;
+use crate::limits::{STEPS_MAX, VIOLATIONS_MAX};
+use parking_lot::Mutex;
+use phoenixmldb_xdm::atomic::Moment;
 use phoenixmldb_xdm::error::{self, fail};
-use phoenixmldb_xdm::serialize::Parameters;
-use phoenixmldb_xdm::{Array, Function, Item, Node, NodeKind, Sequence, Str, Tree};
-use phoenixmldb_xquery::{DynamicContext, NoResolver, Produced, Query, Resolver};
+use phoenixmldb_xdm::{Item, Limit, Node, NodeKind, ParseOptions, QName, QueryBudget, Sequence, Str, Tree, parse_xml};
+use phoenixmldb_xquery::xslt::schematron::NAMESPACE;
+use phoenixmldb_xquery::xslt::{CompileOptions, Delivery, Entry, Invocation, Source, Stylesheet};
+use phoenixmldb_xquery::{DynamicContext, Resolver};
 use std::collections::HashMap;
 use std::sync::Arc;
 
-/// The documents of the bundle. Rules see nothing else, so that a verdict does not depend on other stored documents.
-struct Frozen(HashMap<Str, Node>);
+/// Identifies the generated module in the engine's errors.
+const STYLESHEET_URI: &str = "urn:phoenixmldb:schematron:stylesheet";
 
-impl Resolver for Frozen {
+/// The documents of the bundle. Rules see nothing else, so that a verdict does not depend on other stored documents.
+#[derive(Clone)]
+struct Frozen(Arc<HashMap<Str, Node>>);
+
+impl Frozen {
+    fn get(&self, uri: &str) -> error::Result<Node> {
+        self.0.get(uri).cloned().ok_or_else(|| fail("FODC0002", format!("{uri} is not part of the schema; {ADVICE}")))
+    }
+}
+
+/// What the engine reads while it compiles.
+struct Modules {
+    documents: Frozen,
+    texts: HashMap<Str, String>,
+}
+
+impl Resolver for Modules {
     fn document(&self, uri: &str) -> error::Result<Node> {
-        let missing = || {
-            format!(
-                "{uri} is not part of the schema; rules can only read documents that they name with a string literal"
-            )
-        };
-        self.0.get(uri).cloned().ok_or_else(|| fail("FODC0002", missing()))
+        self.documents.get(uri)
+    }
+
+    fn text(&self, uri: &str, _: Option<&str>) -> error::Result<String> {
+        self.texts.get(uri).cloned().ok_or_else(|| fail("FOUT1170", format!("{uri} is not part of the schema")))
     }
 }
 
 pub(crate) struct Schematron {
-    query: Query,
-    checks: Vec<Check>,
-    documents: Arc<Frozen>,
+    stylesheet: Stylesheet,
+    checks: Arc<[Check]>,
+    documents: Frozen,
 }
 
 impl Schematron {
     pub(crate) fn compile(translation: Translation) -> Result<Self, SchemaError> {
-        let Translation { root, text, origins, options, checks, documents } = translation;
-        let query = Query::compile(&text, &options, &NoResolver).map_err(|error| {
-            let origin = error.location.as_ref().and_then(|at| origins.get(at.line as usize - 1));
-            origin.unwrap_or(&root).error(&error.code.local, error.message.replace("_sch:", ""))
-        })?;
-        if query.is_updating() {
-            return Err(root.error("XUST0001", "a schema cannot update documents"));
-        }
-        Ok(Self { query, checks, documents: Arc::new(Frozen(documents)) })
+        let Translation { text, origins, checks, documents, module_texts: mut texts, .. } = translation;
+        let origin = |line: u32| origins.get((line as usize).saturating_sub(1)).unwrap_or(&origins[0]);
+        let parsing = ParseOptions { document_uri: Some(STYLESHEET_URI.into()), ..ParseOptions::default() };
+        let tree = parse_xml(text.as_bytes(), &parsing).map_err(|error| origin(error.line).invalid(error.message))?;
+        texts.insert(STYLESHEET_URI.into(), text);
+        let documents = Frozen(Arc::new(documents));
+        let mut dynamic =
+            DynamicContext::new(Moment::DEFAULT, Arc::new(Modules { documents: documents.clone(), texts }));
+        // Static expressions, such as `use-when`, are evaluated now.
+        dynamic.budget = Arc::new(QueryBudget::new(STEPS_MAX, None));
+        let options = CompileOptions { is_schematron: true, ..CompileOptions::default() };
+        let stylesheet =
+            Stylesheet::compile(&Source::Node(Node::root_of(&tree)), &options, &dynamic).map_err(|error| {
+                let code = if Limit::of(&error).is_some() { SchemaError::LIMIT } else { error.code.local.as_str() };
+                let message = error.message.replace("_xsl:", "xsl:");
+                let line = error.location.as_ref().map_or(1, |at| at.line);
+                match error.location.as_ref().and_then(|at| at.module.as_deref()) {
+                    None | Some(STYLESHEET_URI) => origin(line).error(code, message),
+                    Some(module) => SchemaError::new(module, Some(line), code, message),
+                }
+            })?;
+        Ok(Self { stylesheet, checks: checks.into(), documents })
     }
 
     pub(crate) fn validate(&self, tree: &Arc<Tree>, context: &Context, findings: &mut Findings) {
         findings.elements = elements_before(tree, tree.len());
+        let run = Arc::new(Run {
+            tree: tree.clone(),
+            checks: self.checks.clone(),
+            documents: self.documents.clone(),
+            findings: Mutex::new(std::mem::take(findings)),
+        });
         let dynamic = DynamicContext {
             context_item: Some(Node::root_of(tree).into()),
             variables: HashMap::new(),
             current: context.now,
-            resolver: self.documents.clone(),
+            resolver: run.clone(),
             budget: context.budget_for(tree.len().into()),
         };
+        let entry = Entry::Template(Some(QName::new("", NAMESPACE, "main")));
         let held = dynamic.budget.held_bytes();
-        let ended = self.query.produce(&dynamic, &Parameters::default(), &mut |produced| {
-            if let Produced::Item(Item::Function(Function::Array(result))) = produced {
-                self.record(tree, result, findings);
-            }
-            if findings.is_truncated { Err(fail("FOER0000", "the report is full")) } else { Ok(0) }
-        });
+        let ended = self
+            .stylesheet
+            .transform(&Invocation { entry, delivery: Delivery::Raw, ..Invocation::default() }, &dynamic);
         dynamic.budget.shrink_to(held);
+        *findings = std::mem::take(&mut *run.findings.lock());
         if let Err(mut error) = ended
             && !findings.is_truncated
         {
-            // The place is in the generated query.
+            // The place is in the generated stylesheet.
             (error.span, error.location) = (None, None);
             findings.abort(error);
         }
     }
+}
 
-    fn record(&self, tree: &Arc<Tree>, result: &Array, findings: &mut Findings) {
-        let member = |index| result.member(index).and_then(Sequence::first);
+/// The validation of one document.
+struct Run {
+    tree: Arc<Tree>,
+    checks: Arc<[Check]>,
+    documents: Frozen,
+    findings: Mutex<Findings>,
+}
+
+impl Resolver for Run {
+    fn document(&self, uri: &str) -> error::Result<Node> {
+        self.documents.get(uri)
+    }
+
+    fn report(&self, finding: &[Sequence]) -> error::Result<()> {
+        let mut findings = self.findings.lock();
+        self.record(finding, &mut findings);
+        // Unlike other errors, a limit cannot be caught, and so ends the transformation.
+        if findings.is_truncated { Err(Limit::ResultItems.exceeded("the report is full")) } else { Ok(()) }
+    }
+}
+
+impl Run {
+    fn record(&self, reported: &[Sequence], findings: &mut Findings) {
+        let tree = &self.tree;
+        let member = |index: usize| reported.get(index).and_then(Sequence::first);
         let text = |index| member(index).and_then(|item| item.string_value().ok());
         let Some(check) = text(0).and_then(|number| self.checks.get(number.parse::<usize>().ok()?)) else { return };
         if check.is_warning && findings.warnings.len() == VIOLATIONS_MAX {

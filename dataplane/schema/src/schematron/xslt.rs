@@ -1,18 +1,15 @@
-//! Variables, and the XSLT that schemas embed: keys, and functions that compute values.
+//! Copies variables, messages and embedded XSLT into the stylesheet.
 
+use super::documents::{XSLT, is_expression};
 use super::outline::kind;
-use super::tokens::{Token, literal, written};
 use super::writer::Writer;
 use crate::element::{Content, Element};
 use crate::error::SchemaError;
-use phoenixmldb_xdm::names::is_ncname;
-use phoenixmldb_xdm::serialize::xml::to_xml;
-
-pub(super) const XSLT: &str = "http://www.w3.org/1999/XSL/Transform";
 
 pub(super) fn unsupported(element: &Element) -> SchemaError {
+    let name = element.name().lexical();
     let message =
-        format!("<{}> is not supported here in a Schematron schema; use an XPath expression", element.name().lexical());
+        format!("<{name}> is not supported here in a Schematron schema; remove it, or use an XPath expression");
     element.error(SchemaError::UNSUPPORTED, message)
 }
 
@@ -20,132 +17,160 @@ pub(super) fn is_variable(element: &Element) -> bool {
     kind(element) == "let" || matches!(element.name_in(XSLT), "variable" | "param")
 }
 
-/// The name of a variable or function.
-pub(super) fn name_of(element: &Element) -> Result<&str, SchemaError> {
-    let name = element.required("name")?.trim();
-    if name.splitn(2, ':').all(is_ncname) {
-        Ok(name)
-    } else {
-        Err(element.invalid(format!("{name:?} is not a valid name")))
-    }
+pub(super) fn name_of(variable: &Element) -> Result<&str, SchemaError> {
+    variable.required("name").map(str::trim)
 }
 
 impl Writer<'_, '_> {
-    fn declared_type(&mut self, element: &Element) -> Result<String, SchemaError> {
-        element
-            .attribute("as")
-            .map_or(Ok(String::new()), |_| Ok(format!(" as {}", written(&self.tokens(element, "as")?))))
-    }
-
-    /// Writes `$name := value` between two keywords.
-    pub(super) fn variable(&mut self, before: &str, element: &Element, after: &str) -> Result<(), SchemaError> {
-        let (name, declared) = (name_of(element)?, self.declared_type(element)?);
-        // XSLT converts a value to its declared type as a function call does.
-        let conversion =
-            if declared.is_empty() { String::new() } else { format!("function($value{declared}) {{ $value }}") };
-        // The engine evaluates a global variable on first use, but a local one at once.
-        let is_local = before.ends_with("let");
-        let (attempt, catch) =
-            if is_local { ("try {", "} catch * { _sch:failure($_err:code, $_err:description) }") } else { ("", "") };
-        self.line(element, &format!("{before} ${name} := {attempt} {conversion}("))?;
-        if let Some(attribute) = ["value", "select"].into_iter().find(|each| element.attribute(each).is_some()) {
-            if let [Token::Literal(constant)] = &self.tokens(element, attribute)?[..] {
-                self.constants.insert(format!("${name}"), constant.clone());
-            }
-            let value = self.expression(element, attribute)?;
-            self.line(element, &value)?;
-        } else if !declared.is_empty() {
-            self.instructions("", element, "")?;
-        } else if element.content().next().is_some() {
-            self.instructions("document {", element, "}")?;
-        } else {
-            self.line(element, "''")?;
+    pub(super) fn variable(&mut self, element: &Element) -> Result<(), SchemaError> {
+        let name = name_of(element)?;
+        let mut attributes = vec![("name".to_owned(), name.to_owned())];
+        if let Some(declared) = element.attribute("as") {
+            attributes.push(("as".to_owned(), self.instantiated(element, declared)?));
         }
-        self.fallible.extend(is_local.then(|| format!("${name}")));
-        self.line(element, &format!(") {catch} {after}"))
-    }
-
-    pub(super) fn function(&mut self, function: &Element) -> Result<(), SchemaError> {
-        let mut parameters = Vec::new();
-        for parameter in function.children().filter(|child| child.name_in(XSLT) == "param") {
-            parameters.push(format!("${}{}", name_of(&parameter)?, self.declared_type(&parameter)?));
+        let source = ["value", "select"].into_iter().find(|each| element.attribute(each).is_some());
+        let value = source.map(|source| self.expression(element, source)).transpose()?;
+        self.documents.note_variable(name, value.as_deref().unwrap_or_default());
+        attributes.extend(value.map(|value| ("select".to_owned(), value)));
+        if element.name().uri == XSLT {
+            attributes.extend(self.declarations_of(element));
         }
-        let (name, result) = (name_of(function)?, self.declared_type(function)?);
-        self.instructions(&format!("declare function {name}({}){result} {{", parameters.join(", ")), function, "};")
-    }
-
-    /// Declares one index for all keys, from the key's name and a value to the nodes.
-    pub(super) fn keys(&mut self, root: &Element, keys: &[&Element]) -> Result<(), SchemaError> {
-        self.line(root, "declare function _sch:keys($_sch:root) { _map:merge(for $_sch:pair in (()")?;
-        for key in keys {
-            let (name, nodes, values) = (name_of(key)?, self.matches(key, "match")?, self.expression(key, "use")?);
-            let pair = format!("[concat('{name} ', .), $_sch:current]");
-            self.line(key, &format!(", for $_sch:current in {nodes} return $_sch:current ! {values} ! {pair}"))?;
+        self.start_tag(element, "_xsl:variable".to_owned(), &attributes)?;
+        if source.is_none() {
+            self.content(element)?;
         }
-        self.line(root, ") group by $key := $_sch:pair(1) return _map:entry($key, $_sch:pair?2)) };")?;
-        self.line(root, "declare variable $_sch:keys := _sch:keys($_sch:root);")
+        self.close();
+        Ok(())
     }
 
-    /// The string that a `value-of` with a `select` attribute produces.
-    pub(super) fn value_of(&mut self, element: &Element) -> Result<String, SchemaError> {
-        let value = self.expression(element, "select")?;
-        let separator = literal(element.attribute("separator").unwrap_or(" "));
-        Ok(if self.is_xpath1 { format!("_sch:string({value})") } else { format!("string-join({value}, {separator})") })
+    /// Copies an XSLT element or a literal result element.
+    pub(super) fn copy(&mut self, element: &Element) -> Result<(), SchemaError> {
+        let local = element.name_in(XSLT);
+        if local == "variable" {
+            return self.variable(element);
+        }
+        // XSLT rejects a default for the parameter of a function, and content beside `select`. Stored schemas may have both.
+        if local == "param" && element.parent().is_some_and(|parent| parent.name_in(XSLT) == "function") {
+            let declared = element.attribute("as").unwrap_or("item()*");
+            self.documents.note_variable(name_of(element)?, "");
+            return self.leaf(element, "param", &[("name", name_of(element)?), ("as", declared)]);
+        }
+        self.start_copy(element)?;
+        if !matches!(local, "sequence" | "copy-of" | "value-of") || element.attribute("select").is_none() {
+            self.content(element)?;
+        }
+        self.close();
+        Ok(())
     }
 
-    /// Writes the content of an element as a sequence.
-    fn instructions(&mut self, before: &str, parent: &Element, after: &str) -> Result<(), SchemaError> {
-        self.line(parent, &format!("{before} (()"))?;
-        let mut scopes = 1;
+    fn content(&mut self, parent: &Element) -> Result<(), SchemaError> {
         for content in parent.content() {
             match content {
-                Content::Text(text) if text.trim_ascii().is_empty() => {}
-                Content::Text(text) => self.line(parent, &format!(", text {{ {} }}", literal(text)))?,
-                Content::Element(child) if child.name_in(XSLT) == "variable" => {
-                    self.variable(", let", &child, "return (()")?;
-                    scopes += 1;
-                }
-                Content::Element(child) => self.instruction(&child)?,
+                Content::Text(text) => self.characters(text),
+                Content::Element(child) => self.copy(&child)?,
             }
         }
-        self.line(parent, &format!("{} {after}", ")".repeat(scopes)))
+        Ok(())
     }
 
-    fn instruction(&mut self, element: &Element) -> Result<(), SchemaError> {
-        let has_select = element.attribute("select").is_some();
-        let is_constant =
-            |each: Element| each.name().uri != XSLT && each.attributes().all(|(_, value)| !value.contains('{'));
-        let value = match element.name_in(XSLT) {
-            "param" => return Ok(()),
-            "message" if element.attribute("terminate").is_none_or(|value| value == "no") => return Ok(()),
-            "sequence" | "copy-of" => self.expression(element, "select")?,
-            "value-of" if has_select => format!("text {{ {} }}", self.value_of(element)?),
-            "value-of" => return self.instructions(", text { string-join(", element, ") }"),
-            "text" => format!("text {{ {} }}", literal(element.node.string_value())),
-            "if" => {
-                let test = self.expression(element, "test")?;
-                return self.instructions(&format!(", if {test} then"), element, "else ()");
-            }
-            "choose" => return self.choose(element),
-            "for-each" => {
-                let items = self.expression(element, "select")?;
-                return self.instructions(&format!(", {items} ! (let $_sch:current := . return"), element, ")");
-            }
-            _ if element.subtree().all(is_constant) => format!("parse-xml({})/*", literal(&to_xml(&element.node))),
-            _ => return Err(unsupported(element)),
-        };
-        self.line(element, &format!(", {value}"))
-    }
-
-    fn choose(&mut self, choose: &Element) -> Result<(), SchemaError> {
-        self.line(choose, ",")?;
-        for branch in choose.children() {
-            if branch.name_in(XSLT) == "otherwise" {
-                return self.instructions("", &branch, "");
-            }
-            let test = self.expression(&branch, "test")?;
-            self.instructions(&format!("if {test} then"), &branch, "else")?;
+    fn start_copy(&mut self, element: &Element) -> Result<(), SchemaError> {
+        let local = element.name_in(XSLT);
+        self.needs_templates |= matches!(local, "call-template" | "apply-templates" | "include" | "import");
+        let mut attributes = self.declarations_of(element);
+        for (name, value) in element.attributes() {
+            let name = name.lexical();
+            let value = match local {
+                "" if !value.contains('{') => value.replace('}', "}}"),
+                "include" | "import" if name == "href" => self.documents.module(element)?.to_string(),
+                _ if !local.is_empty() && is_expression(&name) => self.expression(element, &name)?,
+                _ => self.instantiated(element, value)?,
+            };
+            attributes.push((name, value));
         }
-        self.line(choose, "()")
+        self.start_tag(element, element.name().lexical(), &attributes)
+    }
+
+    /// The namespace declarations that the copy of an element needs.
+    fn declarations_of(&self, element: &Element) -> Vec<(String, String)> {
+        let names: Vec<_> = element.attributes().map(|(name, _)| name).chain([element.name()]).collect();
+        let mut declarations = vec![("xmlns".to_owned(), String::new())];
+        for (prefix, uri) in element.node.tree.namespaces_in_scope(element.node.pre) {
+            let is_new = !self.declared_prefixes.contains(&prefix) && self.namespaces.get(&prefix) != Some(&uri);
+            if prefix.is_empty() {
+                declarations[0].1 = uri.to_string();
+            } else if is_new || names.iter().any(|name| name.prefix == prefix) {
+                declarations.push((format!("xmlns:{prefix}"), uri.to_string()));
+            }
+        }
+        declarations
+    }
+
+    pub(super) fn text(&mut self, origin: &Element, text: &str) -> Result<(), SchemaError> {
+        let text = self.instantiated(origin, text)?;
+        self.open(origin, "text", &[])?;
+        self.characters(&text);
+        self.close();
+        Ok(())
+    }
+
+    /// Writes the content of an assertion or a diagnostic, without its markup.
+    pub(super) fn message(&mut self, parent: &Element) -> Result<(), SchemaError> {
+        for content in parent.content() {
+            match content {
+                Content::Text(text) if text.trim_ascii().is_empty() && parent.name().uri == XSLT => {}
+                Content::Text(text) => self.text(parent, text)?,
+                Content::Element(child) => self.message_part(&child)?,
+            }
+        }
+        Ok(())
+    }
+
+    fn message_part(&mut self, part: &Element) -> Result<(), SchemaError> {
+        match (kind(part), part.name_in(XSLT)) {
+            ("value-of", _) | (_, "copy-of") => {
+                let value = self.expression(part, "select")?;
+                let mut attributes = vec![("select", value.as_str())];
+                attributes.extend(part.attribute("separator").map(|separator| ("separator", separator)));
+                self.leaf(part, "value-of", &attributes)
+            }
+            ("name", _) if part.attribute("path").is_some() => {
+                let path = self.expression(part, "path")?;
+                self.leaf(part, "variable", &[("name", "_sch:named"), ("select", &path)])?;
+                self.leaf(
+                    part,
+                    "value-of",
+                    &[("select", "head($_sch:named) ! (if (. instance of node()) then name() else .)")],
+                )
+            }
+            ("name", _) => self.leaf(part, "value-of", &[("select", "name()")]),
+            (_, "text") => self.text(part, part.node.string_value()),
+            (_, "variable" | "value-of") => self.copy(part),
+            // Writing an element makes empty markup count towards the size limit.
+            (_, "") => self.leaf(part, "text", &[]).and_then(|()| self.message(part)),
+            _ => {
+                self.start_copy(part)?;
+                self.message(part)?;
+                self.close();
+                Ok(())
+            }
+        }
+    }
+
+    /// Declares `regexp:test` of EXSLT.
+    pub(super) fn regexp_test(&mut self, root: &Element) -> Result<(), SchemaError> {
+        for (parameters, body) in [
+            (&["text", "pattern"][..], "matches($text, $pattern)"),
+            (&["text", "pattern", "flags"][..], "matches($text, $pattern, translate($flags, 'g', ''))"),
+        ] {
+            self.open(
+                root,
+                "function",
+                &[("name", "Q{http://exslt.org/regular-expressions}test"), ("version", "1.0")],
+            )?;
+            parameters.iter().try_for_each(|name| self.leaf(root, "param", &[("name", name)]))?;
+            self.leaf(root, "sequence", &[("select", body)])?;
+            self.close();
+        }
+        Ok(())
     }
 }

@@ -15,6 +15,8 @@ pub(crate) struct Frame {
     /// The slots of the variables of each name, the innermost last.
     slots: HashMap<QName, Vec<Slot>>,
     next: Slot,
+    /// The slots that may hold a deferred error, in ascending order.
+    fallible: Vec<Slot>,
     /// For each slot, the [readers](Scopes::reader) that have referred to it.
     readers: HashMap<Slot, Vec<u32>>,
     /// Captured variables: slot in the surrounding frame, and slot here.
@@ -63,6 +65,17 @@ impl Scopes {
         let frame = self.top();
         frame.slots.entry(name.clone()).or_default().push(slot);
         frame.variables.push(name);
+    }
+
+    /// Notes that the newest slot may hold a deferred error.
+    pub(crate) fn mark_fallible(&mut self, slot: Slot) {
+        self.top().fallible.push(slot);
+    }
+
+    /// A captured variable always counts as fallible.
+    pub(crate) fn is_fallible(&mut self, slot: Slot) -> bool {
+        let frame = self.top();
+        frame.fallible.binary_search(&slot).is_ok() || frame.captures.iter().any(|(_, inner)| *inner == slot)
     }
 
     /// The number of variables in scope, to leave the scope later.

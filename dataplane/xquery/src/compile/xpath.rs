@@ -8,6 +8,7 @@ use crate::syntax::ast::{AxisStep, Expr, ExprKind};
 use crate::xslt::exslt::DYNAMIC_NAMESPACE;
 use crate::xslt::functions::operation;
 use crate::xslt::plan::{DynamicScope, Operation};
+use crate::xslt::schematron::{plain_number, summands, undeferred};
 use phoenixmldb_xdm::atomic::compare;
 use phoenixmldb_xdm::error::Result;
 use phoenixmldb_xdm::types::{ItemType, SequenceType};
@@ -90,7 +91,13 @@ impl XPathCompiler {
 impl Compiler {
     /// Adapts an operation, whose operands are already compiled, to the dialect of a stylesheet.
     pub(super) fn in_stylesheet(&mut self, mut op: Op) -> Op {
+        if self.context.is_schematron && matches!(op, Op::Local(slot) if self.scopes.is_fallible(slot)) {
+            return Op::Xslt(Operation::Apply(undeferred), vec![op.into()]);
+        }
         if self.context.dialect == Dialect::Xslt1 {
+            if self.context.is_schematron {
+                exact_numbers(&mut op);
+            }
             op = compatible(op);
         }
         let Op::CallBuiltin(builtin, args, _) = &mut op else { return op };
@@ -166,6 +173,30 @@ fn first_number(plan: &mut Plan, operation: Operation) {
     } else if !is_one(plan, AtomicType::Double) {
         only_first(plan);
         wrap(plan, operation);
+    }
+}
+
+/// Like [`first_item`], for a value that becomes a string in which a number has no exponent.
+pub(crate) fn first_plain(plan: &mut Plan) {
+    if !is_nodes(plan) && !is_one(plan, AtomicType::String) {
+        wrap(plan, Operation::Apply(plain_number));
+    }
+    first_item(plan);
+}
+
+/// Adds the conversions of numbers in which XPath 1.0 differs from the compatibility mode of later versions.
+fn exact_numbers(op: &mut Op) {
+    let Op::CallBuiltin(builtin, args, _) = op else { return };
+    for (index, arg) in args.iter_mut().enumerate() {
+        let wanted = builtin.param(index);
+        let is_string =
+            matches!(wanted.item, ItemType::Atomic(AtomicType::String)) && !wanted.occurrence.accepts_many();
+        match (builtin.entry.namespace, builtin.entry.local) {
+            (FN_NAMESPACE, "sum") if index == 0 => wrap(arg, Operation::Apply(summands)),
+            (FN_NAMESPACE, "string" | "concat") => first_plain(arg),
+            _ if is_string => first_plain(arg),
+            _ => {}
+        }
     }
 }
 

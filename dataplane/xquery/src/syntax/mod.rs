@@ -10,7 +10,7 @@ mod parse;
 
 pub use cursor::locate;
 pub(crate) use parse::{SELECT, SELECT_WITHOUT, WITH_OPTIONS, parse_enclosed_xpath, parse_selection, parse_xpath};
-pub use parse::{normalize_lines, parse_module, parse_sequence_type};
+pub use parse::{normalize_lines, parse_extended_xpath, parse_module, parse_sequence_type};
 
 #[cfg(test)]
 mod parse_test;

@@ -17,6 +17,7 @@ pub(crate) const STATIC_TABLES: &[&[FunctionEntry]] = &[
     super::exslt::TABLE,
     super::exslt::dates::TABLE,
     super::exslt::sets::TABLE,
+    super::schematron::TABLE,
     &[
         fun("system-property", &["xs:string"], "xs:string", |ctx, args| {
             Ok(Sequence::string(system_property_value(&name(ctx, &args[0], "", "XTDE1390")?)))

@@ -23,6 +23,12 @@ pub struct CompileOptions {
     pub collations: Vec<(Str, Str)>,
     /// Replaces the base URI of the principal module.
     pub base_uri: Option<Str>,
+    /// Whether the stylesheet was generated from a Schematron schema. Stored schemas rely on these differences:
+    ///
+    /// - The error of a variable is raised where the variable is read, and can be caught there.
+    /// - Version 1.0 formats and sums numbers as XPath 1.0 does, and a missing document remains an error.
+    /// - Expressions may use XQuery syntax, and unknown attributes of instructions are ignored.
+    pub is_schematron: bool,
 }
 
 /// Where a transformation starts (XSLT 3.0 §2.3).

@@ -18,9 +18,11 @@ mod lexical;
 mod message_log;
 pub(crate) mod plan;
 pub(crate) mod run;
+pub mod schematron;
 pub(crate) mod transform;
 
 pub(crate) use cache::RecentStylesheets;
+pub use compile::is_pattern;
 pub use invocation::{CompileOptions, Delivery, Entry, InitialMode, Invocation, ResultDocument, Source, Transformed};
 
 use crate::compile::plan::Program;

@@ -6,9 +6,9 @@ use crate::syntax::ast::Span;
 use hashbrown::HashMap;
 use phoenixmldb_xdm::atomic::compare;
 use phoenixmldb_xdm::axes::Axis;
-use phoenixmldb_xdm::error::Location;
+use phoenixmldb_xdm::error::{Location, Result};
 use phoenixmldb_xdm::types::{NameTest, SequenceType};
-use phoenixmldb_xdm::{Node, QName, Str};
+use phoenixmldb_xdm::{Node, QName, Sequence, Str};
 use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::Arc;
@@ -19,6 +19,8 @@ pub(super) const UNNAMED_MODE: usize = 0;
 /// Everything that the modules of a stylesheet declare. Components refer to each other by index.
 #[derive(Debug, Default)]
 pub(crate) struct Declarations {
+    /// Whether the error of a variable is raised where the variable is read.
+    pub(super) defers_errors: bool,
     pub(super) templates: Vec<Template>,
     pub(super) template_names: HashMap<QName, usize>,
     pub(super) modes: Vec<Mode>,
@@ -71,6 +73,8 @@ pub(crate) enum Operation {
     String,
     Number,
     ArithmeticOperand,
+    /// A pure function of one operand.
+    Apply(fn(Sequence) -> Result<Sequence>),
 }
 
 #[derive(Debug)]
@@ -91,6 +95,7 @@ impl Operation {
                 | Self::String
                 | Self::Number
                 | Self::ArithmeticOperand
+                | Self::Apply(_)
         )
     }
 }

@@ -187,6 +187,7 @@ pub(crate) fn transform(ctx: &mut CallContext<'_>, args: Vec<Sequence>) -> Resul
         static_params: request.params("static-params")?,
         collations: ctx.static_context.collations.clone(),
         base_uri: stylesheet_base,
+        is_schematron: false,
     };
     let source_root = request.node("source-node")?.map(|node| Item::Node(node.at(0)));
     let dynamic = DynamicContext {

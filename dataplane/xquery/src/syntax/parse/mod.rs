@@ -18,6 +18,7 @@ mod types;
 mod update;
 mod xpath;
 
+pub use xpath::parse_extended_xpath;
 pub(crate) use xpath::{parse_enclosed_xpath, parse_xpath};
 
 pub(crate) use fulltext::{SELECT, SELECT_WITHOUT, WITH_OPTIONS, parse_selection};

@@ -8,10 +8,35 @@ use phoenixmldb_xdm::error::{Result, fail};
 
 /// Parses an expression, all of whose parts get the same span.
 pub(crate) fn parse_xpath(text: &str, span: Span) -> Result<Expr> {
+    only_xpath(whole(text, span)?)
+}
+
+/// Parses XPath that may also contain the expressions of XQuery, other than updates.
+pub fn parse_extended_xpath(text: &str, span: Span) -> Result<Expr> {
+    use ExprKind as K;
+    let expr = whole(text, span)?;
+    let is_update = |part: &Expr| {
+        matches!(
+            part.kind,
+            K::Insert { .. }
+                | K::Delete(_)
+                | K::ReplaceNode { .. }
+                | K::ReplaceValue { .. }
+                | K::Rename { .. }
+                | K::InvokeUpdating { .. }
+        )
+    };
+    match expr.find(is_update) {
+        Some(_) => Err(fail("XUST0001", "the expression cannot update nodes; remove the update")),
+        None => Ok(expr),
+    }
+}
+
+fn whole(text: &str, span: Span) -> Result<Expr> {
     let mut cursor = cursor(text, span)?;
     let expr = cursor.expr()?;
     cursor.space()?;
-    if cursor.at_end() { only_xpath(expr) } else { Err(cursor.expected("the end of the expression")) }
+    if cursor.at_end() { Ok(expr) } else { Err(cursor.expected("the end of the expression")) }
 }
 
 /// Parses what follows the opening brace of a value template. Also returns the text after the closing brace.

@@ -5,7 +5,7 @@ use super::element::Element;
 use crate::compile::plan::{Op, Plan};
 use crate::compile::xpath::{first_item, only_existence};
 use crate::syntax::ast::Expr;
-use crate::syntax::{parse_enclosed_xpath, parse_xpath};
+use crate::syntax::{parse_enclosed_xpath, parse_extended_xpath, parse_xpath};
 use crate::xslt::plan::ValueTemplate;
 use phoenixmldb_xdm::Sequence;
 use phoenixmldb_xdm::error::{Error, Result, quoted};
@@ -13,6 +13,11 @@ use phoenixmldb_xdm::error::{Error, Result, quoted};
 pub(super) enum TemplatePart {
     Text(String),
     Expr(Expr),
+}
+
+pub(super) fn parsed(element: &Element, text: &str) -> Result<Expr> {
+    let parse = if element.context().is_schematron { parse_extended_xpath } else { parse_xpath };
+    parse(text, element.span)
 }
 
 /// Quotes the expression, because the location of an error only identifies its element.
@@ -58,7 +63,7 @@ impl Compiler<'_> {
     /// `adapt` sees the plan before it is optimized.
     pub(super) fn xpath_with(&mut self, element: &Element, text: &str, adapt: fn(&mut Plan)) -> Result<Plan> {
         self.budget.charge(text.len() as u64)?;
-        let plan = parse_xpath(text, element.span).and_then(|expr| self.xpath.compile(&expr, element.context()));
+        let plan = parsed(element, text).and_then(|expr| self.xpath.compile(&expr, element.context()));
         let mut plan = plan.map_err(|error| in_expression(error, element, text))?;
         adapt(&mut plan);
         self.xpath.optimize(&mut plan);

@@ -199,7 +199,7 @@ pub(super) fn check(element: &Element) -> Result<()> {
     {
         match syntax.attributes.iter().find(|known| name.local == known.name && name.uri.is_empty() == is_xslt) {
             Some(known) => known.check(element, value)?,
-            None if element.is_forwards_compatible() => {}
+            None if element.is_forwards_compatible() || element.context().is_schematron => {}
             None => {
                 let code = if is_xslt { "XTSE0090" } else { "XTSE0805" };
                 return Err(element.error(code, format!("the attribute {} is not allowed here", name.lexical())));

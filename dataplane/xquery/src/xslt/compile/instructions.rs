@@ -129,7 +129,11 @@ impl Compiler<'_> {
             }
             "variable" => {
                 let value = Box::new(self.value(element)?);
-                Kind::Variable(self.xpath.scopes().bind(element.declared_name()?), value)
+                let slot = self.xpath.scopes().bind(element.declared_name()?);
+                if element.context().is_schematron {
+                    self.xpath.scopes().mark_fallible(slot);
+                }
+                Kind::Variable(slot, value)
             }
             "where-populated" => Kind::WherePopulated(self.content(element)?),
             _ if element.is_forwards_compatible() && element.elements().any(|child| child.is("fallback")) => {

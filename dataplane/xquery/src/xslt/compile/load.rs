@@ -175,6 +175,7 @@ impl<'a> Loader<'a> {
             ..Options::default()
         });
         context.dialect = Dialect::Xslt;
+        context.is_schematron = self.options.is_schematron;
         context.namespaces.retain(|prefix, _| prefix == "xml");
         context.namespaces.extend(root.tree.namespaces_in_scope(root.pre));
         Arc::new(Scope {

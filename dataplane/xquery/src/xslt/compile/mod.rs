@@ -22,6 +22,7 @@ mod templates;
 mod variables;
 
 pub(super) use grammar::is_element;
+pub use patterns::is_pattern;
 
 use super::invocation::{CompileOptions, Source};
 use super::plan::{Declarations, Framed, Mode, ParamId};
@@ -80,6 +81,7 @@ pub(super) fn compile(
         error.location = error.span.and_then(|(index, _)| loader.locations.get(index as usize).cloned());
         error
     })?;
+    declared.defers_errors = options.is_schematron;
     declared.locations = loader.locations;
     // New handles, so that a cached stylesheet does not keep what the query has attached to its documents.
     let detached = |(uri, node): (Str, phoenixmldb_xdm::Node)| {

@@ -2,13 +2,12 @@
 
 use super::Compiler;
 use super::element::Element;
-use super::expressions::in_expression;
+use super::expressions::{in_expression, parsed};
 use crate::compile::plan::{Op, Plan, Predicate, Step, StepTest};
 use crate::compile::{dependencies, types};
 use crate::context::FN_NAMESPACE;
 use crate::limits::STYLESHEET_DEPTH_MAX;
 use crate::syntax::ast::{self, Argument, AxisStep, BinaryOp, Expr, ExprKind, PathExpr};
-use crate::syntax::parse_xpath;
 use crate::xslt::lexical::recoded;
 use crate::xslt::plan::{Matcher, Operation, Pattern, PatternStep, RelativePath};
 use phoenixmldb_xdm::axes::Axis;
@@ -44,7 +43,9 @@ fn is_root(expr: &Expr) -> bool {
     }
 }
 
-fn is_pattern(expr: &Expr) -> bool {
+/// Whether an expression has the syntax of a pattern that selects nodes.
+#[must_use]
+pub fn is_pattern(expr: &Expr) -> bool {
     use ast::Axis::{Attribute, Child, Descendant, DescendantOrSelf, Namespace, SelfAxis};
     match &without_filters(expr).kind {
         ExprKind::Step(step) => {
@@ -79,7 +80,7 @@ impl Compiler<'_> {
     }
 
     fn pattern_of(&mut self, element: &Element, text: &str) -> Result<Pattern> {
-        let expr = parse_xpath(text, element.span).map_err(|error| recoded(error, "XTSE0340"))?;
+        let expr = parsed(element, text).map_err(|error| recoded(error, "XTSE0340"))?;
         for (local, code) in FORBIDDEN_CALLS {
             let is_it = |name: &ast::Name| {
                 name.local == local

@@ -144,6 +144,7 @@ impl Transformer<'_> {
             let href = item.string_value()?;
             let base = match base_node.or(item.as_node()) {
                 Some(node) => match base_of(node, None) {
+                    None if context.is_schematron => context.base_uri.clone(),
                     None if !href.contains(':') => {
                         return Err(fail(
                             "XTDE1162",
@@ -159,7 +160,11 @@ impl Transformer<'_> {
             };
             match self.document(href, base) {
                 // XSLT 1.0 has no other way to test whether a document exists.
-                Err(error) if context.dialect == Dialect::Xslt1 && error.is(ErrorCode("FODC0002")) => {
+                Err(error)
+                    if context.dialect == Dialect::Xslt1
+                        && !context.is_schematron
+                        && error.is(ErrorCode("FODC0002")) =>
+                {
                     self.warn(error.message)?
                 }
                 document => found.extend(document?.map(Item::Node)),

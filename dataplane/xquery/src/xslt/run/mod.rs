@@ -224,8 +224,9 @@ impl Transformer<'_> {
                 }
                 (Kind::Choose { branches, otherwise }, []) => self.branch(branches, otherwise, env)?,
                 (Kind::Variable(slot, value), _) => {
-                    env.slots[*slot] =
-                        self.on_stack(|this| this.value(value, env)).map_err(|error| error.at(span.start, span.end))?;
+                    env.slots[*slot] = self
+                        .on_stack(|this| this.variable(value, env))
+                        .map_err(|error| error.at(span.start, span.end))?;
                     rest
                 }
                 _ => return self.build(block, env, Output::items()),
@@ -248,6 +249,20 @@ impl Transformer<'_> {
             content => self.temporary(content, env),
         };
         if value.check.is_none() { items } else { checked(items?, value.check.as_ref(), self.budget()) }
+    }
+
+    fn variable(&mut self, value: &Value, env: &mut Env) -> Result<Sequence> {
+        if !self.declared.defers_errors {
+            return self.value(value, env);
+        }
+        let focus = env.focus.clone();
+        match self.value(value, env) {
+            Err(error) if self.is_recoverable(&error) => {
+                env.focus = focus;
+                Ok(super::schematron::deferred(&error))
+            }
+            result => result,
+        }
     }
 
     /// Adds a computed value to the output, which takes over its memory.
@@ -326,7 +341,7 @@ impl Transformer<'_> {
         match kind {
             Kind::Text(text) => out.text(text),
             Kind::ValueOf(content) => out.text(&self.simple_content(content, env)?),
-            Kind::Variable(slot, value) => self.value(value, env).map(|value| env.slots[*slot] = value),
+            Kind::Variable(slot, value) => self.variable(value, env).map(|value| env.slots[*slot] = value),
             Kind::Choose { branches, otherwise } => {
                 self.branch(branches, otherwise, env).and_then(|block| self.run(block, env, out))
             }

@@ -69,6 +69,7 @@ impl Evaluator {
             Operation::String => compatibility::string(self.eval(&operands[0], env)?),
             Operation::Number => compatibility::number(self.eval(&operands[0], env)?),
             Operation::ArithmeticOperand => compatibility::arithmetic_operand(self.eval(&operands[0], env)?),
+            Operation::Apply(function) => function(self.eval(&operands[0], env)?),
             Operation::Function(index) => Transformer::with(self, |transformer| transformer.function(*index, env)),
             Operation::Global(index) => Transformer::with(self, |transformer| transformer.global(*index, env)),
             Operation::Evaluate(scope) => {
@@ -195,7 +196,7 @@ impl Transformer<'_> {
                 .map_err(|error| recoded(error, "XTTE0590")),
             None => self.isolated(|this| this.value(&global.value, env)),
         };
-        let value = value.inspect_err(|_| self.state().has_failed = true)?;
+        let value = value.inspect_err(|_| self.state().has_failed = !self.declared.defers_errors)?;
         let bytes = self.budget().held_bytes().saturating_sub(held);
         self.budget().shrink_to(held);
         self.retain(None, bytes)?;
