@@ -254,3 +254,36 @@ async fn typed_indexes_change_no_result_and_no_error() {
     let (code, error) = refused(&cli(&endpoints, &["index", "create", "with", "price as money"]));
     assert!(code == 2 && error.contains("string, number, date, dateTime, boolean, text"), "{code} {error}");
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_index_finds_metadata_that_a_document_has_inherited() {
+    let _turn = turn().await;
+    let folder = tempfile::tempdir().unwrap();
+    let (node, client) = single(folder.path()).await;
+    let keyed = ContainerOptions { shard_key_path: "/o/@key".to_owned(), ..ContainerOptions::default() };
+    client.create_container("c", keyed, false).await.unwrap();
+    let endpoints = [node.client.clone()];
+    drop(ok(&cli(&endpoints, &["index", "create", "c", "metadata(case)"])));
+    let case = |value: &str| PutOptions {
+        metadata: Some([("case".to_owned(), value.to_owned())].into()),
+        ..PutOptions::default()
+    };
+    for number in 0..8 {
+        let name = format!("moved-{number}.xml");
+        client.put_document_with("c", &name, "<o key='first'/>", case("moved")).await.unwrap();
+        client.put_document("c", &name, format!("<o key='{number}'/>")).await.unwrap();
+    }
+    let txn = client.begin(Default::default()).await.unwrap();
+    for name in ["put.xml", "updated.xml"] {
+        txn.put_with("c", name, "<o key='first'/>", case("rewritten")).await.unwrap();
+    }
+    txn.put("c", "put.xml", "<o key='first'>again</o>").await.unwrap();
+    txn.execute("insert node <note/> into doc('c/updated.xml')/o").await.unwrap();
+    txn.commit().await.unwrap();
+    for (value, expected) in [("moved", "8"), ("rewritten", "2")] {
+        let query = format!("count(collection('c')/o[dbxml:metadata('case') = '{value}'])");
+        let result = client.query(&query).await.unwrap();
+        assert_eq!(result.items[0].text, expected, "{value}");
+        assert!(result.summary.shards.iter().any(|shard| shard.found_by.contains("the index")), "{value}");
+    }
+}

@@ -4,11 +4,12 @@ use crate::change::{DocumentKey, Write, Writes};
 use crate::limits::TRANSACTION_AUTOMATIC_POSTING_BYTES_MAX;
 use crate::transactions::calls::Calls;
 use phoenixmldb_protocol::error::CoordinatorError;
+use phoenixmldb_protocol::indexing::indexer::inherit_metadata;
 use phoenixmldb_protocol::memory_pool::{MemoryPool, MemoryReservation};
 use phoenixmldb_shard::Change;
 use phoenixmldb_shard::txn::NameRange;
 use phoenixmldb_store::posting::Posting;
-use phoenixmldb_types::{ContainerId, ContainerName, IndexKey, Metadata};
+use phoenixmldb_types::{ContainerId, ContainerName, IndexKey, MapContainer, Metadata};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
@@ -86,25 +87,25 @@ impl Buffer {
         self.automatic_bytes += (document.posting_bytes() - declared_bytes) as u64;
     }
 
-    /// Adds changes, all or none. A put without metadata keeps the document's metadata. Error: the changes would take
-    /// more than `bytes_max`, or more than the pool has.
-    pub(crate) fn add(
-        &mut self,
-        mut changes: Vec<(DocumentKey, Write)>,
-        bytes_max: u64,
-    ) -> Result<(), CoordinatorError> {
-        for (key, write) in &mut changes {
-            if let Change::Put(document) = &mut write.change
-                && document.metadata.is_none()
-            {
-                document.metadata = match self.writes.get(key).map(|known| &known.change) {
-                    Some(Change::Put(before)) => before.metadata.clone(),
-                    // The transaction has deleted the document, so this put creates a new one.
-                    Some(Change::Delete) => Some(Metadata::default()),
-                    None => None,
-                };
-            }
+    /// Gives a put without metadata the metadata that the transaction has written to its document so far.
+    pub(crate) fn keep_metadata(&self, key: &DocumentKey, change: &mut Change, container: Option<&MapContainer>) {
+        let Change::Put(document) = change else { return };
+        if document.metadata.is_some() {
+            return;
         }
+        let written = match self.writes.get(key).map(|known| &known.change) {
+            Some(Change::Put(before)) => before.metadata.clone(),
+            // The transaction has deleted the document, so this put creates a new one.
+            Some(Change::Delete) => Some(Metadata::default()),
+            None => None,
+        };
+        if let Some(metadata) = written {
+            inherit_metadata(container, document, metadata);
+        }
+    }
+
+    /// Adds changes, all or none. Error: the changes would take more than `bytes_max`, or more than the pool has.
+    pub(crate) fn add(&mut self, changes: Vec<(DocumentKey, Write)>, bytes_max: u64) -> Result<(), CoordinatorError> {
         let mut bytes = self.memory.bytes();
         for (key, write) in &changes {
             let before = self.writes.get(key).map_or(0, |known| size(key, &known.change));

@@ -4,6 +4,7 @@ use crate::change::{DocumentKey, ShardChange, Write, Writes, shard_changes};
 use crate::coordinator::Coordinator;
 use crate::transactions::buffer::Reads;
 use phoenixmldb_protocol::error::CoordinatorError;
+use phoenixmldb_protocol::indexing::indexer::inherit_metadata;
 use phoenixmldb_protocol::transport::{ContentWanted, Read, ReadRequest};
 use phoenixmldb_shard::Change;
 use phoenixmldb_shard::txn::ReadSet;
@@ -133,11 +134,11 @@ impl Coordinator {
             let (container, name, read) = (key.container, &key.name, Read::At(at));
             let request = ReadRequest { container, name, read, content: ContentWanted::Whole };
             let (found, ..) = self.read_stored(from.hash, request, deadline).await?;
-            let metadata = found.and_then(|(_, content)| content?.metadata);
-            if metadata.is_some()
+            if let Some(metadata) = found.and_then(|(_, content)| content?.metadata)
                 && let Some(Write { change: Change::Put(document), .. }) = Arc::make_mut(&mut writes).get_mut(key)
             {
-                document.metadata = metadata;
+                let map = self.router().map()?;
+                inherit_metadata(map.containers.iter().find(|known| known.id == container), document, metadata);
             }
         }
         Ok(writes)

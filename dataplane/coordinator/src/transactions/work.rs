@@ -401,6 +401,7 @@ impl Coordinator {
             let container = map.containers.iter().find(|known| known.id == key.container);
             let indexes = container.into_iter().flat_map(|known| &known.index_changes.added);
             let automatic: Vec<_> = indexes.filter(|index| index.is_automatic()).map(|index| index.key).collect();
+            guard.buffer().keep_metadata(key, &mut write.change, container);
             guard.buffer().allow_for_automatic(&mut write.change, &automatic);
         }
         guard.buffer().add(changes, self.transaction_bytes_max())?;

@@ -4,16 +4,34 @@ use crate::error::CoordinatorError;
 use crate::indexing::marks::has_marks;
 use crate::indexing::values::{ValueCollector, posted_indexes, unreadable};
 use phoenixmldb_store::cover::{self, KeptName, kept_in};
-use phoenixmldb_store::posting::Postings;
+use phoenixmldb_store::posting::{Posting, Postings};
 use phoenixmldb_store::projector::{Kept, Projector};
 use phoenixmldb_store::{DecodeError, EncodedDocument};
-use phoenixmldb_types::{DeclaredIndex, IndexPath, MapContainer};
+use phoenixmldb_types::{DeclaredIndex, IndexPath, MapContainer, Metadata};
 use phoenixmldb_xquery::distribute::index_predicates::Condition;
 
 /// Adds the postings for the indexes of the container.
 pub fn with_postings(container: &MapContainer, document: EncodedDocument) -> Result<EncodedDocument, CoordinatorError> {
     let postings = Indexer::new(container).postings(&document).map_err(unreadable)?;
     Ok(EncodedDocument { postings, ..document })
+}
+
+/// Gives metadata to a document whose postings were computed without any, and adds the postings of that metadata. The shard
+/// carries them over only for a version that arrives without metadata. `container` is `None` if it has been deleted.
+pub fn inherit_metadata(container: Option<&MapContainer>, document: &mut EncodedDocument, metadata: Metadata) {
+    if let Some(container) = container {
+        let postings = &mut document.postings;
+        // The indexes may have changed since the content was read, and all entries must belong to one index version.
+        for index in posted_indexes(container) {
+            if index.since > postings.index_version && !index.definition.is_of_metadata() {
+                postings.entries.insert(Posting::any(index.key));
+            }
+        }
+        let inherited = ValueCollector::new(container, Some(&metadata)).finish();
+        postings.entries.extend(inherited.entries);
+        postings.index_version = inherited.index_version;
+    }
+    document.metadata = Some(metadata);
 }
 
 /// The nodes that indexes read, and their parents.

@@ -473,7 +473,7 @@ impl EventSink for ValueCollector {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::indexing::indexer::Indexer;
+    use crate::indexing::indexer::{Indexer, inherit_metadata, with_postings};
     use phoenixmldb_store::EncodedDocument;
     use phoenixmldb_types::{ContainerId, ContainerName, IndexChanges, IndexDefinition, IndexKey, Metadata};
     use phoenixmldb_xdm::ParseOptions;
@@ -498,26 +498,42 @@ mod tests {
         entries_in((1..).zip(definitions).map(|(key, text)| declared(key, text)).collect(), xml)
     }
 
-    fn entries_in(added: Vec<DeclaredIndex>, xml: &str) -> BTreeSet<Posting> {
-        let container = MapContainer {
+    fn container(version: u64, added: Vec<DeclaredIndex>) -> MapContainer {
+        MapContainer {
             name: ContainerName::parse("orders").unwrap(),
             id: ContainerId(1),
             created_ms: 0,
             strip_whitespace: false,
             shard_key_path: None,
             indexes: BTreeSet::new(),
-            index_changes: IndexChanges { version: 3, added, ..IndexChanges::default() },
+            index_changes: IndexChanges { version, added, ..IndexChanges::default() },
             original_name: None,
             restored_at: None,
             retention: Default::default(),
             rules: Default::default(),
-        };
+        }
+    }
+
+    fn entries_in(added: Vec<DeclaredIndex>, xml: &str) -> BTreeSet<Posting> {
+        let container = container(3, added);
         let document = EncodedDocument::from_xml(xml.as_bytes(), &ParseOptions::default()).unwrap();
         let metadata = Some(Metadata::new([("n".to_owned(), "5".to_owned())]).unwrap());
         let document = EncodedDocument { metadata, ..document };
         let postings = Indexer::new(&container).postings(&document).unwrap();
         assert_eq!(postings.index_version, 3);
         postings.entries
+    }
+
+    #[test]
+    fn inherited_metadata_is_posted_even_if_the_indexes_have_changed() {
+        let before = container(1, vec![declared(1, "a as string")]);
+        let later = |key: u32, definition: &str| DeclaredIndex { since: 2, ..declared(key, definition) };
+        let after = container(2, vec![declared(1, "a as string"), later(2, "metadata(n) as string"), later(3, "b")]);
+        let document = EncodedDocument::from_xml(b"<a>x</a>", &ParseOptions::default()).unwrap();
+        let mut document = with_postings(&before, document).unwrap();
+        inherit_metadata(Some(&after), &mut document, Metadata::new([("n".to_owned(), "5".to_owned())]).unwrap());
+        let entries = [Posting::text(IndexKey(1), "x"), Posting::text(IndexKey(2), "5"), Posting::any(IndexKey(3))];
+        assert_eq!(document.postings, Postings { entries: entries.into(), index_version: 2, cover: None });
     }
 
     #[test]
