@@ -22,6 +22,7 @@ use phoenixmldb_xquery::distribute::text_search::BoundSearch;
 use phoenixmldb_xquery::distribute::typed_values::{ANY_ELEMENT, ComparedAs};
 use phoenixmldb_xquery::distribute::value_order::ValueOrder;
 use phoenixmldb_xquery::distribute::{FragmentPlan, Needs, Reduction};
+use std::slice::from_ref;
 use std::sync::{Arc, OnceLock};
 use tokio::time::Instant;
 
@@ -76,10 +77,13 @@ pub(crate) struct IndexCondition {
 fn index_conditions(indexes: &[DeclaredIndex], conditions: &[Condition]) -> Vec<IndexCondition> {
     // Each with whether its values are all texts or all numbers. One value has a posting of either kind.
     let mut all: Vec<(IndexCondition, Option<bool>)> = Vec::new();
-    for (index, values) in indexed_conditions(indexes, conditions) {
+    for condition in conditions {
+        let Some((index, values)) = indexed_conditions(indexes, from_ref(condition)).pop() else { continue };
         let texts = values.iter().filter(|range| matches!(range, ValueRange::Texts(..))).count();
         let kind = Some(texts > 0).filter(|_| has_marks(&index) && (texts == 0 || texts == values.len()));
-        let postings = values.iter().flat_map(|range| posting::ranges(range, &[], index.key)).collect();
+        let casts_additional = texts < values.len() && (condition.is_text_node || condition.any_namespace);
+        let failing = casts_additional.then(|| Posting::additional_no_number(index.key).range(&[]));
+        let postings = values.iter().flat_map(|range| posting::ranges(range, &[], index.key)).chain(failing).collect();
         let terms = if index.is_segmented { values } else { Vec::new() };
         let new = IndexCondition { index, postings, terms, bounds: Vec::new() };
         match all

@@ -44,6 +44,32 @@ fn an_index_names_the_few_documents_with_the_first_values() {
 }
 
 #[test]
+fn an_index_hides_no_value_of_another_type_in_any_namespace() {
+    let fragments = [
+        "max($D/Q{u}o/Q{u}v)".to_owned(),
+        "max($D/Q{u}o/number(Q{u}v))".to_owned(),
+        "count($D/Q{u}o[Q{u}v > 97])".to_owned(),
+        "count($D/Q{u}o[*:v > 97])".to_owned(),
+        "count($D/Q{u}o[Q{u}v/text() > 97])".to_owned(),
+        first(3, "for $o in $D/Q{u}o", &[("number($o/Q{u}v)", "")], "string($o)"),
+    ];
+    for definition in ["v", "o/v as number", "o/Q{u}v as number", "Q{u}v"] {
+        for unusual in ["<v>1,250.00</v>", "<v xmlns='other'>many</v>", "<v>-<!---->5</v>"] {
+            let mut replica = Replica::with_indexes(&[definition], false)
+                .covering()
+                .with_documents(100, |number| format!("<o xmlns='u'><v>{number}</v></o>"));
+            assert_eq!(replica.ask(&fragments[3]).result.unwrap(), "2");
+            assert!(replica.ask(&fragments[3]).summary.found_by.contains("index"), "{definition}");
+            replica.write(50, Some(&format!("<o xmlns='u'>{unusual}</o>")));
+            for fragment in &fragments {
+                let expected = replica.answer(&without_indexes(&request(fragment, Output::Items)), replica.now);
+                assert_eq!(replica.ask(fragment).result, expected.result, "{definition}: {unusual}: {fragment}");
+            }
+        }
+    }
+}
+
+#[test]
 fn a_missing_key_is_as_good_as_an_empty_string() {
     for mut replica in [Replica::with_indexes(&INDEXES, false), Replica::new()] {
         replica.write(0, Some("<o><v>1</v></o>"));

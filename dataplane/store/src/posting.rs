@@ -7,6 +7,7 @@
 //! | 2 | a number | conditions on numbers |
 //! | 3 | the beginning of a text | conditions on text |
 //! | 4 to 6 | none: a [`Mark`] | ranges with two bounds, and sorting |
+//! | 7 | none: as 1, in a text child or in another namespace | conditions on numbers, through `text()` or `*:name` |
 //!
 //! An index has one set of entries for all versions of a document that are still stored. A search at a timestamp
 //! therefore finds every document that had the value then, but also some that had it at another time: the caller has to
@@ -158,6 +159,12 @@ impl Posting {
     #[must_use]
     pub fn no_number(index: IndexKey) -> Self {
         Self(begin(index, 1).finish())
+    }
+
+    /// As [`Self::no_number`], for a node that the definition of the index does not name. It does not count as [`unfit`].
+    #[must_use]
+    pub fn additional_no_number(index: IndexKey) -> Self {
+        Self(begin(index, 7).finish())
     }
 
     #[must_use]

@@ -10,7 +10,7 @@
 //! query sees. A text index takes the words of the text that a search sees, in which some markup ends a word.
 //!
 //! An extended index also gets *additional* values: each text child of an element with several children, and the values
-//! of nodes with the same local name in another namespace. Like entries of old versions, they only add candidates.
+//! of nodes with the same local name outside the namespace that its path specifies. They serve `a/text()` and `*:a`.
 
 use crate::error::CoordinatorError;
 use crate::indexing::marks::{Marks, OwnedNode, has_marks};
@@ -66,7 +66,7 @@ fn searched(index: &DeclaredIndex, condition: &Condition, range: &ValueRange) ->
         return None;
     }
     let all = || ValueRange::Numbers(f64::NEG_INFINITY, f64::INFINITY);
-    // A typed index has no entry for an additional value that is not of its type.
+    // The range of all values does not include additional values that are not of the index's type.
     let exists = *range == ValueRange::Texts(None, None) && !needs_extended;
     let (is_text, values) = (matches!(range, ValueRange::Texts(..)), || range.clone());
     match (index.definition.value_type(), condition.compared_as) {
@@ -261,7 +261,8 @@ impl ValueCollector {
 
     pub fn add_metadata(&mut self, metadata: Option<&Metadata>) {
         for (key, value) in metadata.iter().flat_map(|metadata| metadata.values()) {
-            let indexes = self.indexes_with(|path, _| matches!(path, IndexPath::Metadata(wanted) if wanted == key));
+            let indexes =
+                self.indexes_with(None, |path, _| matches!(path, IndexPath::Metadata(wanted) if wanted == key));
             self.add(&indexes, value);
         }
     }
@@ -309,18 +310,27 @@ impl ValueCollector {
         }
     }
 
-    /// The indexes with such a path. The second argument of `is_wanted` says whether any namespace will do.
-    fn indexes_with(&self, is_wanted: impl Fn(&IndexPath, bool) -> bool) -> Vec<Target> {
+    /// The indexes with such a path, for a node with this name or for metadata. The second argument of `is_wanted` says whether
+    /// any namespace will do.
+    fn indexes_with(&self, name: Option<&QName>, is_wanted: impl Fn(&IndexPath, bool) -> bool) -> Vec<Target> {
         let target = |(place, (index, _)): (usize, &(DeclaredIndex, BTreeSet<Posting>))| {
-            let has = |any_namespace: bool| index.definition.paths().iter().any(|path| is_wanted(path, any_namespace));
-            has(index.is_extended).then(|| Target { place, is_additional: !has(false) })
+            let mut paths =
+                index.definition.paths().iter().filter(|path| is_wanted(path, index.is_extended)).peekable();
+            paths.peek()?;
+            let is_named = paths.any(|path| match path {
+                IndexPath::Nodes { node, .. } => name.is_some_and(|name| fits(name, &node.name, index.is_extended)),
+                IndexPath::Metadata(_) => true,
+            });
+            Some(Target { place, is_additional: !is_named })
         };
         self.found.iter().enumerate().filter_map(target).collect()
     }
 
     /// The indexes of an element or attribute inside the open elements.
     fn indexes_of(&self, name: &QName, is_attribute: bool) -> Vec<Target> {
-        self.indexes_with(|path, any_namespace| is_at(path, name, is_attribute, self.names.iter().rev(), any_namespace))
+        self.indexes_with(Some(name), |path, any_namespace| {
+            is_at(path, name, is_attribute, self.names.iter().rev(), any_namespace)
+        })
     }
 
     fn add(&mut self, targets: &[Target], value: &str) {
@@ -382,7 +392,8 @@ fn add_postings(index: &DeclaredIndex, postings: &mut BTreeSet<Posting>, value: 
         let posting = match number_of(value, compared_as) {
             Some(number) if number.is_nan() => None,
             Some(number) => Some(Posting::number(key, number)),
-            None => (!is_additional).then(|| Posting::no_number(key)),
+            None if is_additional => Some(Posting::additional_no_number(key)),
+            None => Some(Posting::no_number(key)),
         };
         postings.extend(posting);
     }
@@ -670,8 +681,21 @@ mod tests {
             let expected: BTreeSet<Posting> = values.iter().map(|value| Posting::text(IndexKey(1), value)).collect();
             assert_eq!(entries_in(vec![extended("a as string")], xml), expected, "{xml}");
         }
-        let numbers = entries_in(vec![extended("a as number")], "<r><a> <b>5</b> </a><a xmlns='u'>x</a></r>");
-        assert_eq!(numbers, [Posting::number(IndexKey(1), 5.0)].into(), "additional values are never unfit");
+    }
+
+    #[test]
+    fn only_values_that_the_definition_names_count_as_unfit() {
+        for (definition, xml, is_unfit) in [
+            ("a as number", "<a xmlns='u'>x</a>", true),
+            ("a/@d as date", "<a xmlns='u' d='x'/>", true),
+            ("Q{v}a, a as number", "<a xmlns='u'>x</a>", true),
+            ("Q{v}a as number", "<a xmlns='u'>x</a>", false),
+            ("a as number", "<a> <b>5</b> </a>", false),
+        ] {
+            let found = entries_in(vec![extended(definition)], xml);
+            assert_eq!(found.contains(&Posting::no_number(IndexKey(1))), is_unfit, "{definition}: {xml}");
+            assert_eq!(found.contains(&Posting::additional_no_number(IndexKey(1))), !is_unfit, "{definition}: {xml}");
+        }
     }
 
     #[test]
