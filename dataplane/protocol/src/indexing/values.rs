@@ -618,6 +618,13 @@ mod tests {
     }
 
     #[test]
+    fn nested_text_indexes_each_have_the_words_of_their_own_node() {
+        let expected =
+            [(1, "ship"), (1, "ahoy"), (2, "sh"), (2, "ip")].map(|(key, word)| Posting::text(IndexKey(key), word));
+        assert_eq!(entries(&["p as text", "x as text"], "<p><x><y>sh</y><z>ip</z></x> ahoy</p>"), expected.into());
+    }
+
+    #[test]
     fn a_text_index_of_an_earlier_tokenizer_is_unused_and_matches_everything() {
         let old = [DeclaredIndex { words_version: 1, ..declared(1, "n as text") }];
         assert!(indexed_conditions(&old, &conditions("$D/a[n contains text 'x']")).is_empty());

@@ -4,8 +4,10 @@
 //!  <tags><_>brass</_><_>vintage</_></tags>     brass vintage     siblings in element-only content
 //!  <li>one<br/>two</li>                        one two           a block-level element
 //!  <p>har<corr>b</corr>our</p>                 harbour           inline markup
+//!  <p>a <x><y>sh</y><z>ip</z></x></p>          a ship            the descendants of inline markup
 //! ```
 //!
+//! Only markup inside the searched node counts, because indexes and projections do not see the text around it.
 //! The evaluator, indexes and caches all decide with [`Markup`], so they find the same words.
 
 use phoenixmldb_xdm::{Node, NodeKind, QName, Tree};
@@ -21,6 +23,12 @@ enum Role {
     Block,
     /// Formats running text, even where no text stands beside it.
     Formatting,
+    /// Its children are parts of one word, even where no text stands beside it.
+    Word,
+    /// Its children are alternatives or fields, which stay separate words even in running text.
+    Record,
+    /// Stays separate from its siblings in element-only content, even in running text.
+    Field,
     Unknown,
 }
 
@@ -28,13 +36,20 @@ impl Role {
     fn of(name: &QName) -> Self {
         match &*name.local {
             "p" | "para" | "simpara" | "h1" | "h2" | "h3" | "h4" | "h5" | "h6" | "title" | "head" | "l" | "li"
-            | "dd" | "dt" | "td" | "th" | "caption" | "figcaption" | "pre" => Self::Paragraph,
+            | "dd" | "dt" | "td" | "th" | "caption" | "figcaption" | "pre" | "ab" => Self::Paragraph,
             "address" | "article" | "aside" | "blockquote" | "body" | "br" | "cell" | "div" | "dl" | "entry"
             | "figure" | "fn" | "footer" | "footnote" | "header" | "hr" | "item" | "itemizedlist" | "lb" | "lg"
             | "line-break" | "list" | "listitem" | "nav" | "note" | "ol" | "orderedlist" | "row" | "sec"
             | "section" | "tab" | "table" | "tr" | "ul" => Self::Block,
             "b" | "bold" | "em" | "emph" | "emphasis" | "font" | "hi" | "i" | "italic" | "mark" | "r" | "sc"
-            | "small" | "span" | "strong" | "sub" | "sup" | "u" => Self::Formatting,
+            | "small" | "span" | "strong" | "sub" | "sup" | "u" | "supplied" | "unclear" => Self::Formatting,
+            "expan" | "w" => Self::Word,
+            "alternatives" | "app" | "biblStruct" | "choice" | "element-citation" | "indexterm" | "keycombo"
+            | "menucascade" | "menuchoice" | "person-group" | "rdgGrp" | "ruby" | "select" | "subst" => Self::Record,
+            "addName" | "author" | "country" | "firstname" | "forename" | "given-names" | "institution" | "mi"
+            | "mn" | "name" | "orgName" | "persName" | "placeName" | "roleName" | "settlement" | "surname" => {
+                Self::Field
+            }
             _ => Self::Unknown,
         }
     }
@@ -60,6 +75,8 @@ pub struct Markup {
     breaks: BTreeSet<usize>,
     /// Offsets that become breaks unless their parent turns out to have mixed content.
     between_siblings: Vec<usize>,
+    /// Breaks between siblings that go away if any ancestor, up to the nearest block, turns out to be running text.
+    provisional: BTreeSet<usize>,
 }
 
 /// The events of a tree do not say that it is JSON, but the name of its root element does.
@@ -103,7 +120,14 @@ impl Markup {
         let Some(element) = self.open.pop() else { return };
         let gaps = self.between_siblings.drain(element.first_gap..);
         self.breaks.extend(gaps.filter(|_| !element.is_mixed));
-        if matches!(element.role, Role::Paragraph | Role::Block) && offset > 0 {
+        let is_block = matches!(element.role, Role::Paragraph | Role::Block);
+        let joins_descendants = element.is_mixed || element.role == Role::Word && !self.is_json;
+        if joins_descendants || is_block {
+            while self.provisional.last().is_some_and(|at| *at > element.start) {
+                self.breaks.extend(self.provisional.pop_last().filter(|_| !joins_descendants));
+            }
+        }
+        if is_block && offset > 0 {
             self.breaks.extend([element.start, offset]);
         }
         if element.start == offset {
@@ -112,8 +136,10 @@ impl Markup {
         let Some(parent) = self.open.last_mut() else { return };
         if let Some(previous) = parent.previous_child.replace(element.role) {
             let is_running_text = !self.is_json && matches!(parent.role, Role::Paragraph | Role::Formatting);
-            if !(is_running_text && previous == Role::Formatting && element.role == Role::Formatting) {
+            if parent.role == Role::Record || previous == Role::Field || element.role == Role::Field {
                 self.between_siblings.push(element.start);
+            } else if !(is_running_text && previous == Role::Formatting && element.role == Role::Formatting) {
+                self.provisional.insert(element.start);
             }
         }
     }
@@ -122,6 +148,7 @@ impl Markup {
     pub fn clear(&mut self) {
         self.breaks.clear();
         self.between_siblings.clear();
+        self.provisional.clear();
         // Once an element starts at zero, so do all around it.
         for element in self.open.iter_mut().rev().take_while(|element| element.start > 0) {
             element.start = 0;
@@ -140,7 +167,10 @@ impl Markup {
         let is_needed = |at: &usize| {
             *at < bytes.len() && text.is_char_boundary(*at) && !bytes[at - 1..=*at].iter().any(u8::is_ascii_whitespace)
         };
-        let mut spaces: Vec<usize> = self.breaks.range(start + 1..).map(|at| at - start).filter(is_needed).collect();
+        let breaks = self.breaks.range(start + 1..).chain(self.provisional.range(start + 1..));
+        let mut spaces: Vec<usize> = breaks.map(|at| at - start).filter(is_needed).collect();
+        spaces.sort_unstable();
+        spaces.dedup();
         if spaces.is_empty() {
             return SearchedText { text, spaces };
         }
@@ -249,6 +279,17 @@ mod tests {
             ("<p>har<corr>b</corr>our</p>", "harbour"),
             ("<x><y>har</y><z>b</z>our</x>", "harbour"),
             ("<p>t<x><y>w</y></x>o</p>", "two"),
+            ("<p>the <expan><abbr>Prof</abbr><ex>essor</ex></expan> spoke</p>", "the professor spoke"),
+            ("<q><x><y><a>s</a><c>h</c></y><z>ip</z></x> ahoy</q>", "ship ahoy"),
+            (
+                "<ab><expan><abbr>D</abbr><ex>is</ex></expan> <supplied>Man</supplied><unclear>ibus</unclear></ab>",
+                "dis manibus",
+            ),
+            ("<p>a <choice><sic>shp</sic><corr><x>sh</x><y>ip</y></corr></choice></p>", "a shp ship"),
+            ("<p>by <name><surname>King</surname><given-names>Ada</given-names></name></p>", "by king ada"),
+            ("<p>a <note><x><y>b</y><z>c</z></x></note></p>", "a b c"),
+            ("<r><a>x</a><c>y</c><q>z<d>z</d></q></r>", "x y zz"),
+            (r#"{"w": {"a": "x", "c": "y"}}"#, "x y"),
             ("<p><b>t</b><i>wo</i></p>", "two"),
             ("<li>one<br/>two<ul><li>three</li></ul></li>", "one two three"),
             ("<p>har<lb break='no'/>bo<!-- -->ur</p>", "harbour"),

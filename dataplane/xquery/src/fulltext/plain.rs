@@ -11,7 +11,7 @@
 use super::box_options::BoxOptions;
 use super::phrase::Phrase;
 use super::selection::{Fuzziness, MatchOptions, Selection, Which};
-use super::words::{word_ranges, words};
+use super::words::{is_digit, word_ranges, words};
 use crate::limits::LENIENT_SEARCH_TOKENS_MAX;
 use phoenixmldb_xdm::error::{Result, fail, quoted};
 
@@ -102,9 +102,7 @@ fn first_token<'a>(text: &'a str, quotes: &[char], are_paired: bool) -> Option<(
             let end = text.find(|c: char| c.is_whitespace() || "()".contains(c) || quotes.contains(&c));
             let (word, rest) = text.split_at(end.unwrap_or(text.len()));
             let after_inch_mark = rest.strip_prefix(['"', '”']).filter(|after| {
-                !is_reserved(rest)
-                    && word.ends_with(|c: char| c.is_ascii_digit())
-                    && !after.starts_with(char::is_alphabetic)
+                !is_reserved(rest) && word.ends_with(is_digit) && !after.starts_with(char::is_alphabetic)
             });
             let token = match word {
                 "AND" => Token::And,
@@ -155,7 +153,6 @@ fn with_wildcards(term: &str) -> Option<String> {
         // After punctuation the wildcard would be a word of its own, which `C++*` is not meant to require.
         let end = if next == Some("") { word_ranges(part).last().map_or(0, |word| word.end) } else { part.len() };
         pattern += &part[..end].replace('\\', "\\\\").replace('.', "\\.");
-        let is_digit = |c: char| c.is_ascii_digit();
         match next {
             // A product.
             Some(next) if part.ends_with(is_digit) && next.starts_with(is_digit) => pattern.push('*'),

@@ -15,7 +15,7 @@ use std::ops::Range;
 use unicode_segmentation::{UWordBoundIndices, UnicodeSegmentation};
 
 /// The version of tokenization and normalization. Queries ignore an index of another version, which may lack words.
-pub const WORDS_VERSION: u32 = 3;
+pub const WORDS_VERSION: u32 = 4;
 
 /// The words of a text, in order. For a node, see [`searched_text`](super::markup::searched_text).
 pub fn words(text: &str) -> impl Iterator<Item = &str> {
@@ -70,6 +70,28 @@ fn continues_word(c: char) -> bool {
     is_letter(c) || is_ignorable(c) || is_mark()
 }
 
+/// A decimal digit of any script.
+pub(super) fn is_digit(c: char) -> bool {
+    c.is_ascii_digit()
+        || !c.is_ascii() && CodePointMapData::<GeneralCategory>::new().get(c) == GeneralCategory::DecimalNumber
+}
+
+const ARABIC_DECIMAL_SEPARATOR: char = '\u{66b}';
+const ARABIC_THOUSANDS_SEPARATOR: char = '\u{66c}';
+
+/// Whether `c`, the character at this offset, is a decimal or thousands separator between two digits.
+fn is_in_number(text: &str, at: usize, c: char) -> bool {
+    let is_between = |is_wanted: fn(char) -> bool| {
+        text[..at].ends_with(is_wanted) && text[at + c.len_utf8()..].starts_with(is_wanted)
+    };
+    match c {
+        '.' | ',' | '．' | ARABIC_DECIMAL_SEPARATOR | ARABIC_THOUSANDS_SEPARATOR => is_between(is_digit),
+        // Chinese lists ASCII numbers with this comma, and no space.
+        '，' => is_between(|digit| matches!(digit, '０'..='９')),
+        _ => false,
+    }
+}
+
 impl WordRanges<'_> {
     /// Finds the next run of word characters, and whether it is ASCII.
     fn next_run(&mut self) -> Option<(Range<usize>, bool)> {
@@ -78,16 +100,13 @@ impl WordRanges<'_> {
         let mut end = start;
         let mut is_ascii = true;
         while let Some(&byte) = bytes.get(end) {
-            let is_in_number = || {
-                matches!(byte, b'.' | b',')
-                    && bytes[end - 1].is_ascii_digit()
-                    && bytes.get(end + 1).is_some_and(u8::is_ascii_digit)
-            };
-            if byte.is_ascii_alphanumeric() || is_in_number() {
+            if byte.is_ascii_alphanumeric() {
                 end += 1;
-            } else if let Some(c) = self.text[end..].chars().next().filter(|c| !c.is_ascii() && continues_word(*c)) {
+            } else if let Some(c) = self.text[end..].chars().next()
+                && (!c.is_ascii() && continues_word(c) || is_in_number(self.text, end, c))
+            {
                 end += c.len_utf8();
-                is_ascii = false;
+                is_ascii &= c.is_ascii();
             } else {
                 break;
             }
@@ -190,15 +209,16 @@ fn without_diacritics(word: &str) -> String {
     ComposingNormalizerBorrowed::new_nfc().normalize(&plain).into_owned()
 }
 
-/// Unifies characters that differ only by keyboard layout: the Persian and Arabic kaf and yeh, and decimal digits.
+/// Unifies characters that differ only by keyboard layout: the Persian and Arabic kaf and yeh, digits and their separators.
 fn keyboard_neutral(c: char) -> char {
-    let is_digit = |c: &char| CodePointMapData::<GeneralCategory>::new().get(*c) == GeneralCategory::DecimalNumber;
     match c {
+        ARABIC_DECIMAL_SEPARATOR => '.',
+        ARABIC_THOUSANDS_SEPARATOR => ',',
         '\u{6a9}' => '\u{643}',
         '\u{6cc}' => '\u{64a}',
         // Unicode encodes the digits of every script in order, from zero to nine.
-        '\u{660}'.. if is_digit(&c) => {
-            let preceding = ('\0'..c).rev().take_while(is_digit).count();
+        '\u{660}'.. if is_digit(c) => {
+            let preceding = ('\0'..c).rev().take_while(|before| is_digit(*before)).count();
             char::from(b"0123456789"[preceding % 10])
         }
         _ => c,
@@ -282,6 +302,21 @@ mod tests {
         assert_eq!(of(" …—"), [""; 0]);
         assert_eq!(of("ガイド ｶﾞｲ 2024년에 CD를"), ["ガ", "イ", "ド", "ｶﾞ", "ｲ", "2024", "년", "에", "CD", "를"]);
         assert_eq!(of("\u{1112}\u{1161}\u{11a8}\u{1100}\u{116d}"), ["\u{1112}\u{1161}\u{11a8}", "\u{1100}\u{116d}"]);
+    }
+
+    #[test]
+    fn a_number_is_one_word_in_the_digits_of_any_script() {
+        for (text, expected) in [
+            ("１２.５", "12.5"),
+            ("約１，０００．５円", "約 1,000.5 円"),
+            ("१२.५ ๑,๒", "12.5 1,2"),
+            ("\u{661}\u{66c}\u{660}\u{66b}\u{665}", "1,0.5"),
+            ("１２．ａ ３.", "12 a 3"),
+            ("2025，2026", "2025 2026"),
+        ] {
+            let found: Vec<_> = words(text).map(|word| Form::default().of(word)).collect();
+            assert_eq!(found.join(" "), expected, "{text}");
+        }
     }
 
     #[test]
