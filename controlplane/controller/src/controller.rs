@@ -545,7 +545,9 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let controller = alone(folder.path(), Settings::default()).await;
         register(&controller, "c1", 1).await;
-        let earlier = Command::CompleteIndexes { all: Vec::new(), known_by_all: GENERATION - 1, now_ms: 2 };
+        let newest = Command::CancelSplit { by_operator: true, reason: String::new(), now_ms: 3 };
+        let held_at = newest.generation() - 1;
+        let earlier = Command::CompleteIndexes { all: Vec::new(), known_by_all: held_at, now_ms: 2 };
         controller.propose(&earlier).await.unwrap();
         let report = |command_generation| {
             let heartbeat = Heartbeat { command_generation, holds_generation: true, ..Heartbeat::default() };
@@ -555,9 +557,8 @@ mod tests {
         assert!(controller.finalize_upgrade().await.unwrap_err().message.ends_with("waiting for c1"));
         report(GENERATION);
         controller.perform_duties().await.unwrap();
-        let newest = Command::CancelSplit { by_operator: true, reason: String::new(), now_ms: 3 };
         assert!(controller.propose(&newest).await.unwrap_err().help.ends_with("phoenixmldb-cluster finalize"));
-        assert_eq!(controller.state.borrow().generation, GENERATION - 1);
+        assert_eq!(controller.state.borrow().generation, held_at);
         report(GENERATION);
         assert!(controller.finalize_upgrade().await.unwrap());
         assert!(!controller.finalize_upgrade().await.unwrap(), "nothing is left to do");

@@ -5,7 +5,7 @@ use crate::heartbeats::Health;
 use crate::upgrade::{is_held, outdated};
 use phoenixmldb_proto::PublicError;
 use phoenixmldb_state::{ClusterState, Command, GENERATION};
-use phoenixmldb_types::generation::COMPLETE_UPGRADE;
+use phoenixmldb_types::generation::{COMPLETE_UPGRADE, FIRST_PUBLISHED_GENERATION};
 use phoenixmldb_types::{Code, NodeName, RaftId, boxed};
 
 impl Controller {
@@ -14,7 +14,7 @@ impl Controller {
         let state = self.state.borrow().clone();
         let is_raise = matches!(command, Command::CompleteIndexes { .. });
         let is_new = !is_raise && command.generation() > state.generation;
-        if is_new && (command.generation() >= GENERATION || is_held(&state, &self.heartbeats.lock())) {
+        if is_new && (command.generation() > FIRST_PUBLISHED_GENERATION || is_held(&state, &self.heartbeats.lock())) {
             let message = "this change is unavailable until the upgrade is finalized";
             return Err(PublicError::new(Code::Refused, message).help(COMPLETE_UPGRADE));
         }

@@ -87,7 +87,10 @@ fn change(state: &mut ClusterState, command: &Command) -> Result<Outcome, Refusa
             let extends_first =
                 !indexes.is_empty() && state.cluster_generation() >= Feature::AutomaticIndexes.generation();
             let covers_first = extends_first && state.cluster_generation() >= Feature::CoveringIndexes.generation();
-            let index_changes = IndexChanges { extends_first, covers_first, ..IndexChanges::default() };
+            let first_are_exhaustive =
+                extends_first && state.cluster_generation() >= Feature::ExhaustiveIndexes.generation();
+            let index_changes =
+                IndexChanges { extends_first, covers_first, first_are_exhaustive, ..IndexChanges::default() };
             let container = MapContainer {
                 name: name.clone(),
                 id,

@@ -30,11 +30,18 @@ pub(crate) fn add(container: &mut MapContainer, definition: IndexDefinition, wor
 }
 
 /// After a rebuild has removed some of the `complete` indexes, keeps those in service that it only converts to a newer form.
-pub(crate) fn keep_replaced(container: &mut MapContainer, mut complete: Vec<DeclaredIndex>, words_version: u32) {
+/// `repairs` says that the successors are exhaustive; until then, the outcome has to be that of earlier releases.
+pub(crate) fn keep_replaced(
+    container: &mut MapContainer,
+    mut complete: Vec<DeclaredIndex>,
+    words_version: u32,
+    repairs: bool,
+) {
     let stored = container.stored_indexes();
     complete.retain(|old| {
         let has_usable_words = !old.definition.has_word_positions() || old.words_version == words_version;
-        old.is_outdated() && has_usable_words && stored.iter().all(|index| index.key != old.key)
+        let is_converted = old.is_outdated() || repairs && old.may_lack_unfit_values();
+        is_converted && has_usable_words && stored.iter().all(|index| index.key != old.key)
     });
     container.index_changes.replaced.extend(complete);
 }

@@ -23,6 +23,7 @@ pub(crate) fn change(
     let extends = state.cluster_generation() >= Feature::AutomaticIndexes.generation();
     let covers = state.cluster_generation() >= Feature::CoveringIndexes.generation();
     let segments = state.cluster_generation() >= Feature::TextSegments.generation();
+    let repairs = state.cluster_generation() >= Feature::ExhaustiveIndexes.generation();
     let Some(container) = state.containers.get_mut(name) else {
         return Err(Refusal::ContainerNotFound(name.to_string()));
     };
@@ -32,12 +33,13 @@ pub(crate) fn change(
     if let IndexChange::Rebuild { words_version, .. } = change
         && covers
     {
-        keep_replaced(container, complete, *words_version);
+        keep_replaced(container, complete, *words_version, repairs);
     }
     release_replaced(container);
     for index in container.index_changes.added.iter_mut().filter(|index| index.since > before.version) {
         index.is_extended |= extends;
         index.is_covering |= covers;
+        index.is_exhaustive |= repairs;
         index.is_segmented |= segments && index.definition.has_word_positions();
     }
     let changed = container.clone();
@@ -246,7 +248,7 @@ mod tests {
         let mut container = orders();
         let old = container.complete_indexes();
         assert!(done(&mut container, &IndexChange::Rebuild { name: None, words_version: 0, converts: None }));
-        keep_replaced(&mut container, old.clone(), 0);
+        keep_replaced(&mut container, old.clone(), 0, false);
         release_replaced(&mut container);
         let new = keys(container.all_indexes());
         assert_eq!(

@@ -114,6 +114,7 @@ impl Replica {
     pub(crate) fn with_indexes(definitions: &[&str], auto_index: bool) -> Self {
         let declared = |(key, text): (u32, &&str)| DeclaredIndex {
             words_version: WORDS_VERSION,
+            is_exhaustive: true,
             ..DeclaredIndex::new(IndexDefinition::parse(text).unwrap(), IndexKey(key), 0)
         };
         let added = (1..).zip(definitions).map(declared).collect();

@@ -1,5 +1,5 @@
-//! Rebuilds the indexes of earlier releases, one after the other: all text indexes, and the other indexes of containers that
-//! are large enough to need covers. Queries use the old index meanwhile, unless another tokenizer has filled it.
+//! Rebuilds the indexes of earlier releases, one after the other: text indexes, those that may lack entries, and the others in
+//! containers that are large enough to need covers. Meanwhile, queries use an old index only where it is known to be complete.
 //!
 //! Every data node checks. A request names the index by its key, so only the first one has an effect.
 
@@ -12,27 +12,21 @@ use phoenixmldb_xquery::fulltext::WORDS_VERSION;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// The newer forms of indexes that are available and worth a rebuild.
-#[derive(Clone, Copy)]
-struct Upgrades {
-    segments: bool,
-    covers: bool,
-}
-
 /// The next rebuild in a container. It waits for a running build, and does not resume one that an operator has canceled.
-fn next_rebuild(container: &MapContainer, upgrades: Upgrades) -> Option<IndexChange> {
+fn next_rebuild(container: &MapContainer, wants_covers: bool) -> Option<IndexChange> {
     if container.index_changes.is_building() || container.index_changes.is_cancelled {
         return None;
     }
     let needs_rebuild = |index: &DeclaredIndex| match index.definition.value_type() {
-        IndexType::Text { .. } => index.words_version < WORDS_VERSION || upgrades.segments && index.is_outdated(),
-        _ => upgrades.covers && index.is_outdated(),
+        // One that was created during the upgrade has no words for the documents that older nodes indexed.
+        IndexType::Text { .. } => index.words_version < WORDS_VERSION || !index.is_exhaustive,
+        _ => index.may_lack_metadata() || index.may_lack_unfit_values() || wants_covers && index.is_outdated(),
     };
-    let index = container.all_indexes().into_iter().find(needs_rebuild)?;
+    // Those that still answer some queries come last.
+    let index =
+        container.all_indexes().into_iter().filter(needs_rebuild).min_by_key(DeclaredIndex::may_lack_unfit_values)?;
     let name = Some(index.definition.name().to_owned());
-    // A controller of an earlier release would ignore the key, and its state would diverge.
-    let converts = upgrades.segments.then_some(index.key);
-    Some(IndexChange::Rebuild { name, words_version: WORDS_VERSION, converts })
+    Some(IndexChange::Rebuild { name, words_version: WORDS_VERSION, converts: Some(index.key) })
 }
 
 /// Judges by the shards that this node leads.
@@ -53,11 +47,9 @@ pub(crate) async fn run(replicas: Arc<Replicas>, control: Arc<dyn ControlPlane>)
         for at in 0..containers {
             // Read anew for each container, because other nodes make the same requests meanwhile. A node of an earlier
             // release could not fill the index.
-            let Some(map) = replicas.map().filter(|map| map.supports(Feature::WordsVersion3)) else { break };
+            let Some(map) = replicas.map().filter(|map| map.supports(Feature::ExhaustiveIndexes)) else { break };
             let Some(container) = map.containers.get(at).filter(|_| !replicas.is_disk_full()) else { break };
-            let segments = map.supports(Feature::TextSegments);
-            let covers = map.supports(Feature::CoveringIndexes) && is_worth_covering(&replicas, container);
-            let Some(change) = next_rebuild(container, Upgrades { segments, covers }) else { continue };
+            let Some(change) = next_rebuild(container, is_worth_covering(&replicas, container)) else { continue };
             let limit = Duration::from_millis(INDEX_REPORT_MS_MAX);
             let requested = tokio::time::timeout(limit, control.change_indexes(&container.name, &change, None)).await;
             if !matches!(requested, Ok(Ok(_))) {
@@ -92,32 +84,33 @@ mod tests {
 
     #[test]
     fn only_outdated_indexes_of_idle_containers_are_rebuilt() {
-        let none = Upgrades { segments: false, covers: false };
-        let all = Upgrades { segments: true, covers: true };
-        for (upgrades, converts) in [(none, None), (all, Some(IndexKey(1)))] {
-            let rebuild =
-                IndexChange::Rebuild { name: Some("notes".to_owned()), words_version: WORDS_VERSION, converts };
-            assert_eq!(next_rebuild(&container("notes: n as text", 1), upgrades), Some(rebuild));
-        }
-        for (definition, words_version, expected) in [
-            ("n as text", WORDS_VERSION, [false, true]),
-            ("n as string", 0, [false, true]),
-            ("metadata(n) as text", WORDS_VERSION, [false, false]),
+        let name = Some("notes".to_owned());
+        let rebuild = IndexChange::Rebuild { name, words_version: WORDS_VERSION, converts: Some(IndexKey(1)) };
+        assert_eq!(next_rebuild(&container("notes: n as text", 1), false), Some(rebuild));
+        for (definition, is_extended, expected) in [
+            ("n as text", true, [true, true]),
+            ("n as string", true, [false, true]),
+            ("n", false, [false, true]),
+            ("n", true, [true, true]),
+            ("n as date", true, [true, true]),
+            ("metadata(n) as string", false, [true, true]),
+            ("metadata(n) as text", false, [true, true]),
         ] {
-            let mut container = container(definition, words_version);
+            let mut container = container(definition, WORDS_VERSION);
+            container.index_changes.added[0].is_extended = is_extended;
             assert_eq!(
-                [none, all].map(|upgrades| next_rebuild(&container, upgrades).is_some()),
+                [false, true].map(|covers| next_rebuild(&container, covers).is_some()),
                 expected,
                 "{definition}"
             );
             container.index_changes.added[0].is_covering = true;
-            container.index_changes.added[0].is_segmented = true;
-            assert_eq!(next_rebuild(&container, all), None, "{definition}");
+            container.index_changes.added[0].is_exhaustive = true;
+            assert_eq!(next_rebuild(&container, true), None, "{definition}");
         }
         let mut busy = container("n as text", 1);
         busy.index_changes.is_cancelled = true;
-        assert_eq!(next_rebuild(&busy, all), None);
+        assert_eq!(next_rebuild(&busy, true), None);
         busy.index_changes = IndexChanges { is_cancelled: false, built: 0, ..busy.index_changes };
-        assert_eq!(next_rebuild(&busy, all), None);
+        assert_eq!(next_rebuild(&busy, true), None);
     }
 }

@@ -203,6 +203,7 @@ impl MapContainer {
         let first = self.indexes.iter().map(|index| DeclaredIndex {
             is_extended: self.index_changes.extends_first,
             is_covering: self.index_changes.covers_first,
+            is_exhaustive: self.index_changes.first_are_exhaustive,
             ..DeclaredIndex::new(index.clone().into(), index.first_key(), 0)
         });
         first.chain(self.index_changes.added.iter().cloned()).collect()

@@ -317,6 +317,10 @@ pub struct DeclaredIndex {
     /// Writes carry no entries for it. The leader of each shard stores the positions of its words in segments instead.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_segmented: bool,
+    /// No release before 0.5.0 has written to it. Those omitted the entries of some inherited metadata, and of the values of
+    /// the wrong type that only an extended index sees.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_exhaustive: bool,
     /// Set for an automatic index: the hours of cluster operation since a query last needed it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub idle_hours: Option<u32>,
@@ -334,6 +338,7 @@ impl DeclaredIndex {
             is_extended: false,
             is_covering: false,
             is_segmented: false,
+            is_exhaustive: false,
             idle_hours: None,
         }
     }
@@ -345,6 +350,20 @@ impl DeclaredIndex {
             true => !self.is_segmented,
             false => !self.is_covering && !self.definition.is_of_metadata(),
         }
+    }
+
+    /// Whether documents may be missing from this metadata index, so that it answers nothing.
+    #[must_use]
+    pub fn may_lack_metadata(&self) -> bool {
+        !self.is_exhaustive && self.definition.is_of_metadata()
+    }
+
+    /// Whether it may lack values of the wrong type in other namespaces and in text children. It still answers string
+    /// comparisons, and all conditions on exactly the names in its paths.
+    #[must_use]
+    pub fn may_lack_unfit_values(&self) -> bool {
+        let casts = !matches!(self.definition.value_type(), IndexType::String | IndexType::Text { .. });
+        casts && self.is_extended && !self.is_exhaustive && !self.definition.is_of_metadata()
     }
 
     /// Whether the cluster created the index, and will drop it when it is unused.
@@ -459,6 +478,9 @@ pub struct IndexChanges {
     /// They are [covering](DeclaredIndex::is_covering) as well.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub covers_first: bool,
+    /// They are [exhaustive](DeclaredIndex::is_exhaustive) as well.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub first_are_exhaustive: bool,
 }
 
 impl IndexChanges {

@@ -6,7 +6,7 @@
 //! a receiver accepts whatever it can decode. A node can hold the generation until an operator finalizes the upgrade.
 
 /// The generation of this release. A feature that ships in a later release takes the next number.
-pub const GENERATION: u32 = 12;
+pub const GENERATION: u32 = 13;
 
 /// The first generation that the cluster map publishes, and that a data directory is marked for.
 pub const FIRST_PUBLISHED_GENERATION: u32 = 11;
@@ -49,7 +49,7 @@ pub enum Feature {
     Folders,
     /// The metadata key `dbxml:version` in query fragments.
     VersionMetadata,
-    /// The third full-text tokenizer, with its search options and scores, in query fragments and index builds.
+    /// The third full-text tokenizer, with its search options and scores, in query fragments.
     WordsVersion3,
     /// Commits that store the result of their request under its write id.
     StoredResults,
@@ -75,6 +75,8 @@ pub enum Feature {
     CallGrants,
     /// The schemas and default namespaces of containers, and puts that carry a schema revision.
     ContainerRules,
+    /// [Exhaustive](crate::DeclaredIndex::is_exhaustive) indexes, and index builds with the fourth tokenizer.
+    ExhaustiveIndexes,
 }
 
 impl Feature {
@@ -99,6 +101,7 @@ impl Feature {
             Self::Changes | Self::Retention => 12,
             Self::CallGrants | Self::ContainerRules => 12,
             Self::TextSegments | Self::StoredTallies | Self::ShardSplits => 12,
+            Self::ExhaustiveIndexes => 13,
         }
     }
 
@@ -135,6 +138,7 @@ impl Feature {
             Self::Retention => "history or expiry",
             Self::CallGrants => "a call grant",
             Self::ContainerRules => "a schema or default namespace",
+            Self::ExhaustiveIndexes => "repairing the indexes of an earlier release",
         }
     }
 }

@@ -128,3 +128,24 @@ fn rules_keep_their_encoding_and_replace_only_the_preceding_revision() {
     let applied = [&of_namesake, &set, &set].map(|set| matches!(apply(&mut state, set), Outcome::Container(_, true)));
     assert_eq!(applied, [false, true, false]);
 }
+
+#[test]
+fn only_indexes_begun_after_the_upgrade_are_exhaustive() {
+    let raise = |known_by_all| Command::CompleteIndexes { all: Vec::new(), known_by_all, now_ms: 1 };
+    let rebuild = |name| change_indexes(name, IndexChange::Rebuild { name: None, words_version: 0, converts: None });
+    let create = |name| create_keyed(name, Some("/o/@key"), false);
+    let mut state = formed();
+    for command in [raise(12), create("held"), rebuild("held"), create("old"), create("repaired")] {
+        apply(&mut state, &command);
+    }
+    let stored = serde_json::to_string(&state.containers).unwrap();
+    assert!(!stored.contains("exhaustive") && !stored.contains("replaced"), "0.4.0 would diverge: {stored}");
+    for command in [raise(13), create("new"), rebuild("repaired")] {
+        apply(&mut state, &command);
+    }
+    for (name, expected) in [("held", &[false][..]), ("old", &[false]), ("new", &[true]), ("repaired", &[true, false])]
+    {
+        let indexes = state.containers[&ContainerName::parse(name).unwrap()].stored_indexes();
+        assert_eq!(Vec::from_iter(indexes.iter().map(|index| index.is_exhaustive)), expected, "{name}");
+    }
+}

@@ -14,6 +14,7 @@ use phoenixmldb_xquery::distribute::FragmentPlan;
 use phoenixmldb_xquery::distribute::index_predicates::Condition;
 use phoenixmldb_xquery::distribute::typed_values::ComparedAs;
 use phoenixmldb_xquery::distribute::value_order::ValueOrder;
+use phoenixmldb_xquery::fulltext::WORDS_VERSION;
 use std::collections::BTreeSet;
 use std::slice::from_ref;
 
@@ -30,12 +31,18 @@ pub(crate) fn describe_indexes(container: &MapContainer, plan: &FragmentPlan, co
     lines.into_iter().collect()
 }
 
+/// The indexes as they will be once those of earlier releases have been repaired.
+fn repaired_indexes(container: &MapContainer) -> Vec<DeclaredIndex> {
+    let repaired = |index: DeclaredIndex| DeclaredIndex { is_exhaustive: true, words_version: WORDS_VERSION, ..index };
+    container.all_indexes().into_iter().map(repaired).collect()
+}
+
 fn describe_order(container: &MapContainer, order: &ValueOrder) -> String {
     let definition = definition(&order.nodes);
     let how = match (ordering_index(&container.complete_indexes(), order), why_no_index(order)) {
         (Some(index), _) => format!("uses index {}", index.definition.name()),
         (None, Some(why)) => format!("cannot use an index: {why}"),
-        (None, None) if ordering_index(&container.all_indexes(), order).is_some() => {
+        (None, None) if ordering_index(&repaired_indexes(container), order).is_some() => {
             "cannot use its index, which is incomplete".to_owned()
         }
         (None, None) => {
@@ -81,11 +88,14 @@ fn describe(container: &MapContainer, condition: &Condition) -> String {
     if let Some(index) = container.complete_indexes().iter().find(answers) {
         return format!("{definition}: uses index {}", index.definition.name());
     }
-    let unfinished = container.all_indexes();
+    let unfinished = repaired_indexes(container);
     let why = match unfinished.iter().find(answers) {
         Some(index) if container.index_changes.is_cancelled => {
             let (name, container) = (index.definition.name(), &container.name);
             format!("cannot use index {name}, whose build was canceled; phoenixmldb-cluster index rebuild {container}")
+        }
+        Some(index) if index.since <= container.index_changes.built => {
+            format!("cannot use index {}, which will be rebuilt once the upgrade is finalized", index.definition.name())
         }
         Some(index) => format!("cannot use index {}, which is being built", index.definition.name()),
         None => without_index(container, &definition),

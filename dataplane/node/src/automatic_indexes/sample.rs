@@ -82,6 +82,7 @@ impl Sample {
         let index = DeclaredIndex::new(definition.clone(), IndexKey(1), 1);
         let index = DeclaredIndex {
             words_version: WORDS_VERSION,
+            is_exhaustive: true,
             is_extended: true,
             is_covering: purpose == Purpose::Cover,
             ..index

@@ -65,6 +65,10 @@ fn searched(index: &DeclaredIndex, condition: &Condition, range: &ValueRange) ->
     if needs_extended && !(index.is_extended && has_path(true)) {
         return None;
     }
+    let needs_unfit_values = needs_extended && matches!(range, ValueRange::Numbers(..));
+    if index.may_lack_metadata() || needs_unfit_values && index.may_lack_unfit_values() {
+        return None;
+    }
     let all = || ValueRange::Numbers(f64::NEG_INFINITY, f64::INFINITY);
     // The range of all values does not include additional values that are not of the index's type.
     let exists = *range == ValueRange::Texts(None, None) && !needs_extended;
@@ -501,7 +505,11 @@ mod tests {
 
     fn declared(key: u32, definition: &str) -> DeclaredIndex {
         let definition = IndexDefinition::parse(definition).unwrap();
-        DeclaredIndex { words_version: WORDS_VERSION, ..DeclaredIndex::new(definition, IndexKey(key), 1) }
+        DeclaredIndex {
+            words_version: WORDS_VERSION,
+            is_exhaustive: true,
+            ..DeclaredIndex::new(definition, IndexKey(key), 1)
+        }
     }
 
     /// The entries of a document in indexes with these definitions; the first one has the key 1.
@@ -629,6 +637,26 @@ mod tests {
         let old = [DeclaredIndex { words_version: 1, ..declared(1, "n as text") }];
         assert!(indexed_conditions(&old, &conditions("$D/a[n contains text 'x']")).is_empty());
         assert_eq!(entries_in(old.to_vec(), "<a><n>x</n></a>"), BTreeSet::from([Posting::any(IndexKey(1))]));
+    }
+
+    #[test]
+    fn an_index_of_an_earlier_release_answers_only_where_it_is_complete() {
+        for (definition, query, expected) in [
+            ("metadata(s) as string", "$D/o[dbxml:metadata('s') = 'x']", false),
+            ("v", "$D/o[Q{u}v > 1]", false),
+            ("v", "$D/o[*:v > 1]", false),
+            ("v", "$D/o[v/text() > 1]", false),
+            ("o/@d as date", "$D/Q{u}o[@d > xs:date('2026-01-01')]", false),
+            ("v", "$D/o[v > 1]", true),
+            ("v", "$D/o[Q{u}v = 'x']", true),
+            ("Q{u}v", "$D/o[Q{u}v > 1]", true),
+        ] {
+            let answers = |is_exhaustive| {
+                let index = DeclaredIndex { is_exhaustive, ..extended(definition) };
+                !indexed_conditions(&[index], &conditions(query)).is_empty()
+            };
+            assert_eq!([false, true].map(answers), [expected, true], "{definition}: {query}");
+        }
     }
 
     #[test]
