@@ -3,9 +3,7 @@
 use phoenixmldb_client::admin_v1::UpgradeView;
 use phoenixmldb_client::v1::{Consistency, ContainerOptions};
 use phoenixmldb_client::{Client, ClientError};
-use phoenixmldb_cluster_tests::{
-    LONG_TIMEOUTS, cli, formed, healthy, ok, on_two_shards, refused, skipped, turn, until,
-};
+use phoenixmldb_cluster_tests::{LONG_TIMEOUTS, cli, formed, healthy, ok, on_two_shards, skipped, turn, until};
 use phoenixmldb_drills::load::{Load, Shape, lost};
 use phoenixmldb_local::{LocalCluster, sibling};
 use std::path::PathBuf;
@@ -112,6 +110,9 @@ async fn upgrade_under_load(is_held: bool) {
     serve_rounds().await;
     let endpoints = cluster.endpoints();
     let run = |args: &[&str]| tokio::task::block_in_place(|| cli(&endpoints, args));
+    drop(ok(&run(&["index", "create", "pairs", "@n"])));
+    let index = async || client.list_indexes("pairs").await.unwrap().remove(0);
+    let released = index().await;
     let mut roll_out = async |program: PathBuf| {
         for node in &mut cluster.nodes {
             tokio::task::block_in_place(|| check_bulk_reads(&endpoints));
@@ -131,23 +132,24 @@ async fn upgrade_under_load(is_held: bool) {
     roll_out(current.clone()).await;
     if is_held {
         until_upgrade_is("held").await;
-        assert!(ok(&run(&["status"])).contains("Upgrade: held at generation 11; roll back, or run:"));
+        assert!(ok(&run(&["status"])).contains("Upgrade: held at generation 12; roll back, or run:"));
         // The previous release has to read what this one writes to the control log and to the indexes.
         drop(ok(&run(&["index", "create", "archive", "a"])));
-        for newer in [&["split-shard", "0"][..], &["history", "pairs", "old.xml"]] {
-            let (code, error) = refused(&run(newer));
-            assert!(code == 8 && error.contains("phoenixmldb-cluster finalize"), "{newer:?}: {code} {error}");
-        }
         serve_rounds().await;
 
         roll_out(previous.into()).await;
-        assert_eq!(refused(&run(&["finalize", "--yes"])).0, 8);
+        assert!(ok(&run(&["finalize", "--yes"])).starts_with("nothing to finalize"));
         roll_out(current).await;
         until_upgrade_is("held").await;
+        assert_eq!(index().await, released);
         assert!(ok(&run(&["finalize", "--yes"])).starts_with("the upgrade is finalized"));
     }
     until_upgrade_is("finalized").await;
-    until("new features work", || async { run(&["history", "pairs", "old.xml"]).status.success() }).await;
+    until("the index is rebuilt", || async {
+        let rebuilt = index().await;
+        rebuilt.version > released.version && rebuilt.state == "complete"
+    })
+    .await;
     // Features behind the generation gate become available during these rounds.
     serve_rounds().await;
 
