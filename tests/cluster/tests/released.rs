@@ -4,7 +4,8 @@
 //! of their exported documents. One node was killed. The data of 9d9188e has XML with indexes, a container with a shard key, JSON,
 //! metadata, a deleted container, and transactions that were open at the end. That of dd45701 adds typed and full-text
 //! indexes, shared blocks, a stored module, a user, and a full and an incremental backup. That of bd79c76 adds a binary
-//! document, imported CSV rows, a renamed container and a stored endpoint.
+//! document, imported CSV rows, a renamed container and a stored endpoint. That of ea7ccefd is a separate, smaller set with
+//! a split shard, history, expiry, a schema, and the incomplete indexes that [`REPAIRED`] describes.
 
 use phoenixmldb_client::Client;
 use phoenixmldb_client::v1::Consistency;
@@ -105,6 +106,66 @@ async fn data_and_backups_of_the_second_release_open_whole() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn data_and_backups_of_the_third_release_open_whole() {
     check_data_and_backups("bd79c76").await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn data_and_backups_of_the_fourth_release_open_whole() {
+    check_data_and_backups("ea7ccefd").await;
+}
+
+/// Queries that ea7ccefd answers wrongly from the indexes in its data, each with the right result.
+const REPAIRED: [(&str, &str); 5] = [
+    // These letters have changed their shard key.
+    ("count(collection('letters')/letter[dbxml:metadata('review') = 'due'])", "8"),
+    // One transaction has written this letter twice.
+    ("count(collection('letters')/letter[dbxml:metadata('review') = 'late'])", "1"),
+    // One total is `1,250.00`, and the index names no namespace.
+    ("max(collection('shop')/Q{urn:shop}order/number(Q{urn:shop}total))", "NaN"),
+    // The texts have an expanded abbreviation, and full-width digits.
+    ("count(collection('texts')/p[. contains text 'professor'])", "1"),
+    ("count(collection('texts')/p[. contains text '12.5'])", "1"),
+];
+
+/// Checks the results of [`REPAIRED`], and returns how many of the queries have used an index.
+async fn check_repaired(client: &Client) -> usize {
+    let mut indexed = 0;
+    for (query, expected) in REPAIRED {
+        let result = client.query(query).await.unwrap();
+        assert_eq!(result.items[0].text, expected, "{query}");
+        indexed += usize::from(result.summary.shards.iter().any(|shard| shard.found_by.contains("the index")));
+    }
+    indexed
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn incomplete_indexes_are_unused_until_the_upgrade_has_rebuilt_them() {
+    let _turn = turn().await;
+    let released = Path::new(env!("CARGO_MANIFEST_DIR")).join("released/ea7ccefd");
+    let folder = tempfile::tempdir().unwrap();
+    let archive = released.join("data.tar.gz");
+    drop(ok(&Command::new("tar").arg("-xzf").arg(archive).arg("-C").arg(folder.path()).output().unwrap()));
+    let mut cluster = LocalCluster::combined(folder.path(), 3, LONG_TIMEOUTS).unwrap();
+    for node in &mut cluster.nodes {
+        node.set_arg("--cluster-id", "compat");
+        node.set_variable("PHOENIXMLDB_HOLD_GENERATION", "true");
+    }
+    let client = formed(&mut cluster).await;
+    let at = cluster.endpoints();
+    assert_eq!(check_repaired(&client).await, 0);
+    let plan = ok(&cli(&at, &["query", "--explain", REPAIRED[0].0]));
+    assert!(plan.contains("will be rebuilt once the upgrade is finalized"), "{plan}");
+
+    drop(ok(&cli(&at, &["finalize", "--yes"])));
+    until("the rebuilt indexes are used", || async { check_repaired(&client).await == REPAIRED.len() }).await;
+    assert_eq!(client.list_indexes_with_counts("shop").await.unwrap()[0].unfit, Some(1));
+    until_copies_are_equal(&at).await;
+    drop(cluster);
+
+    let fresh = tempfile::tempdir().unwrap();
+    let (node, client) = single(fresh.path()).await;
+    let at = [node.client.clone()];
+    drop(ok(&cli(&at, &["restore", "--from", released.join("full.tar").to_str().unwrap()])));
+    until("the restored indexes are used", || async { check_repaired(&client).await == REPAIRED.len() }).await;
 }
 
 /// Searches `books/large.xml`, which takes dozens of blocks. Its 12,000 paragraphs read "The runner number N was running
