@@ -20,6 +20,7 @@ use crate::operators::select::select;
 use crate::operators::stream::stream;
 use crate::operators::top_n::{TopN, top_n};
 use crate::plan::{AccessPath, CandidateCount, ProjectionState, Situation, choose};
+use crate::scale::scaled;
 use crate::shard_run::ShardRun;
 use phoenixmldb_protocol::transport::TransportError;
 use phoenixmldb_types::{DeclaredIndex, DocumentName};
@@ -122,7 +123,7 @@ fn survey<'a>(run: &ShardRun<'a>, declined: &[AccessPath]) -> Result<Survey<'a>>
     };
     index_lookup::narrow(run, &view, &conditions, entries_max.min(POSTINGS_READ_MAX), candidates)?;
     *unchecked = cached_values::narrow(run, &view, entries_max, candidates)?;
-    if candidates.count().is_some_and(|count| count > SELECTED_DOCUMENTS_MIN) {
+    if candidates.count().is_some_and(|count| count > scaled(SELECTED_DOCUMENTS_MIN)) {
         situation.documents = situation.documents.or(Some(run.size()?.0));
         situation.is_large = run.is_large()?;
         situation.may_build = run.may_build()?;
@@ -234,7 +235,7 @@ fn follow<'a>(run: &ShardRun<'a>, path: AccessPath, survey: Survey<'a>, joined: 
         }
         AccessPath::IndexLookup | AccessPath::CachedValues => {
             let names = Vec::from_iter(candidates.names.into_iter().flatten());
-            if names.len() > SELECTED_DOCUMENTS_MIN && !situation.is_large {
+            if names.len() > scaled(SELECTED_DOCUMENTS_MIN) && !situation.is_large {
                 projection::postpone(run, &projection, names.len());
             }
             over_candidates(run, names, joined)?
@@ -266,7 +267,7 @@ fn follow<'a>(run: &ShardRun<'a>, path: AccessPath, survey: Survey<'a>, joined: 
 
 /// Runs the fragment over the parts of many candidates at a time, unless they are few or their trees stay cached.
 fn over_candidates(run: &ShardRun<'_>, names: Vec<DocumentName>, joined: &JoinedContainers) -> Result<Outcome> {
-    if names.len() <= SELECTED_DOCUMENTS_MIN {
+    if names.len() <= scaled(SELECTED_DOCUMENTS_MIN) {
         return Ok(Outcome::Selected(names));
     }
     run.task.turn.recruit();

@@ -17,6 +17,7 @@
 //! | `cache/` | what queries reuse: documents, counts, values, path summaries, projections, word positions, outlines |
 //! | `indexing/` | computes postings and the segments of text indexes from stored documents |
 //! | `schedule/` | threads, admission and backpressure |
+//! | `scale` | lowers thresholds and cache sizes for tests |
 //!
 //! The crate knows neither the network nor Raft, and reads through the `Kv` trait. Its caller makes a replica ready for
 //! a timestamp first.
@@ -37,6 +38,7 @@ mod metrics;
 mod operators;
 mod plan;
 mod replica;
+pub mod scale;
 mod schedule;
 mod shard_run;
 mod tuples;

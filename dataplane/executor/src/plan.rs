@@ -4,6 +4,7 @@
 //! looked at the data; the choice is then made again without it.
 
 use crate::limits::{PROJECTED_PART_MIN, SELECTED_DOCUMENTS_MIN, SELECTED_PART_MAX};
+use crate::scale::scaled;
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum AccessPath {
@@ -91,7 +92,7 @@ pub(crate) fn choose(situation: &Situation) -> AccessPath {
     if has_positions {
         return AccessPath::WordPositions;
     }
-    if has_text_index && candidates.is_none_or(|named| named.documents > SELECTED_DOCUMENTS_MIN as u64) {
+    if has_text_index && candidates.is_none_or(|named| named.documents > scaled(SELECTED_DOCUMENTS_MIN) as u64) {
         return AccessPath::TextIndex;
     }
     if summary_answers {
@@ -110,7 +111,7 @@ pub(crate) fn choose(situation: &Situation) -> AccessPath {
     match projection {
         ProjectionState::Cached if projection_is_faster => AccessPath::Projection,
         ProjectionState::Cached => lookup,
-        _ if named <= SELECTED_DOCUMENTS_MIN as u64 => lookup,
+        _ if named <= scaled(SELECTED_DOCUMENTS_MIN) as u64 => lookup,
         _ if has_ordering_index => AccessPath::IndexOrder,
         ProjectionState::Missing { .. }
             if is_large && !is_covered && documents.is_some_and(|all| named * SELECTED_PART_MAX >= all) =>

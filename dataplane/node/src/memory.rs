@@ -5,6 +5,7 @@ use crate::limits::{
     MEMORY_PER_BLOCK_CACHE_BYTES, PUT_COPIES_MAX, PUTS_BYTES_MAX, REQUEST_BODIES_BYTES_MAX,
 };
 use phoenixmldb_coordinator::limits::{BUFFERED_BYTES_MAX, FEED_PAGES_BYTES_MAX, QUERIES_BYTES_MAX};
+use phoenixmldb_executor::scale::scaled_cache_bytes;
 use phoenixmldb_raft::host::{memory_bytes, memory_share};
 
 /// The memory left for requests and query caches, after [`BASE_MEMORY_BYTES`]. `None` if the system does not report
@@ -22,7 +23,7 @@ pub(crate) fn queries_bytes_max() -> u64 {
 /// Bytes of the decoded documents that this node caches for its queries: an eighth of the spare memory.
 #[must_use]
 pub(crate) fn decoded_bytes_max() -> u64 {
-    spare_bytes().map_or(DECODED_BYTES_DEFAULT, |bytes| bytes / 8)
+    scaled_cache_bytes().unwrap_or_else(|| spare_bytes().map_or(DECODED_BYTES_DEFAULT, |bytes| bytes / 8))
 }
 
 /// Bytes of the keys that are kept for change feeds that catch up: at most a sixteenth of the spare memory.

@@ -14,6 +14,7 @@ use crate::error::Result;
 use crate::fragment::ValueCondition;
 use crate::limits::{SELECTED_DOCUMENTS_MIN, SELECTED_PART_MAX};
 use crate::replica::reader::View;
+use crate::scale::scaled;
 use crate::shard_run::ShardRun;
 use phoenixmldb_types::DocumentName;
 use std::collections::BTreeSet;
@@ -51,7 +52,7 @@ impl<'a> Unchecked<'a> {
     ) {
         self.conditions.push(condition);
         self.is_cache_full = true;
-        let most = SELECTED_DOCUMENTS_MIN.max(values.documents / SELECTED_PART_MAX as usize);
+        let most = scaled(SELECTED_DOCUMENTS_MIN).max(values.documents / SELECTED_PART_MAX as usize);
         if entries <= most && self.prefix.as_ref().is_none_or(|known| known.last < last) {
             changed.extend(values.find(&condition.accepted).cloned());
             self.prefix = Some(KnownPrefix { names: changed.into_iter().collect(), last });
@@ -93,7 +94,7 @@ pub(crate) fn narrow<'a>(
     // Unselective candidates must not stand in the way of a projection, or of learning the values of other conditions.
     let has_alternative = run.fragment.projected().is_some() || !missing.conditions.is_empty();
     let most = if has_alternative { documents / SELECTED_PART_MAX as usize } else { documents.saturating_sub(1) };
-    let most = most.max(SELECTED_DOCUMENTS_MIN);
+    let most = most.max(scaled(SELECTED_DOCUMENTS_MIN));
     let may_intersect = available.len() > 1 || candidates.names.is_some();
     for Available { condition, values, mut changed, entries } in available {
         if candidates.are_final() || entries > entries_max.min(candidates.entries_max()) {
@@ -119,7 +120,8 @@ fn find<'a>(run: &ShardRun<'_>, view: &View<'_>, condition: &'a ValueCondition) 
         changed.retain(|name| name <= last);
     }
     // After more changes than that, a scan that also evaluates the fragment is cheaper.
-    let is_few = |changed: &BTreeSet<DocumentName>| changed.len() <= SELECTED_DOCUMENTS_MIN.max(entry.value.documents);
+    let is_few =
+        |changed: &BTreeSet<DocumentName>| changed.len() <= scaled(SELECTED_DOCUMENTS_MIN).max(entry.value.documents);
     let Some(mut changed) = changed.filter(is_few) else { return Ok(None) };
     let mut values = entry.value;
     if !changed.is_empty() && !run.is_estimate() {

@@ -11,6 +11,7 @@ use crate::limits::{
 };
 use crate::replica::inline_covers::InlineCovers;
 use crate::replica::reader::View;
+use crate::scale::scaled;
 use crate::shard_run::ShardRun;
 use phoenixmldb_store::kv::Caching;
 use phoenixmldb_store::posting::{Mark, Posting};
@@ -75,7 +76,7 @@ fn narrow_by(
         }
     }
     // A short first round finds a selective condition wherever it stands, which then limits the reading of the others.
-    let first_round = (open.len() > 1).then_some(SELECTED_DOCUMENTS_MIN);
+    let first_round = (open.len() > 1).then_some(scaled(SELECTED_DOCUMENTS_MIN));
     for round_max in first_round.into_iter().chain([postings_max]) {
         for condition in std::mem::take(&mut open) {
             if candidates.are_final() {

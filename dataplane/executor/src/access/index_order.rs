@@ -16,6 +16,7 @@ use crate::cache::projection::Projection;
 use crate::cache::sorted_column::rank;
 use crate::error::{Result, failed};
 use crate::limits::{ORDERED_BATCH_DOCUMENTS_MIN, ORDERED_DOCUMENTS_MAX, ORDERED_PART_MAX, ORDERED_ROWS_MIN};
+use crate::scale::scaled;
 use crate::shard_run::ShardRun;
 use crate::tuples::{run_over, tuple};
 use phoenixmldb_protocol::indexing::order::exceptional_marks;
@@ -103,7 +104,9 @@ impl Chosen<'_> {
             }
             // A deep page is evaluated in batches. Most documents give one item or two, so these are rarely too many.
             let wanted = items.saturating_sub(looked_items) / 2;
-            if wanted >= ORDERED_BATCH_DOCUMENTS_MIN as u64 && (batch.len() as u64) < wanted && ranked.peek().is_some()
+            if wanted >= scaled(ORDERED_BATCH_DOCUMENTS_MIN) as u64
+                && (batch.len() as u64) < wanted
+                && ranked.peek().is_some()
             {
                 continue;
             }
@@ -239,7 +242,7 @@ pub(crate) fn by_index_order(run: &ShardRun<'_>) -> Result<Option<Vec<DocumentNa
             });
             all.is_some()
         };
-        match run.fragment.projected().filter(|_| names.len() >= ORDERED_BATCH_DOCUMENTS_MIN) {
+        match run.fragment.projected().filter(|_| names.len() >= scaled(ORDERED_BATCH_DOCUMENTS_MIN)) {
             Some(Projected { parts, run: Run::Tuples(query) }) => {
                 let mut runner = query.runner(&context);
                 let mut visit = |piece: &Projection| projected_keys(run, order, &mut runner, piece).map(&mut add);

@@ -13,6 +13,7 @@ use crate::error::{Result, failed};
 use crate::limits::{SELECTED_DOCUMENTS_MIN, SELECTED_PART_MAX};
 use crate::plan::ProjectionState;
 use crate::replica::reader::{Document, Selection, View};
+use crate::scale::scaled;
 use crate::shard_run::ShardRun;
 use phoenixmldb_protocol::projecting::Grafting;
 use phoenixmldb_types::DocumentName;
@@ -48,7 +49,7 @@ pub(crate) fn look_up(run: &ShardRun<'_>, view: &View<'_>, parts: &Parts) -> Res
     let Some(mut changed) = view.changes_since(cache, parts, &entry)? else { return Ok(missing(0)) };
     changed.retain(|name| projection.last.as_ref().is_none_or(|last| name <= last));
     // Reading all documents in their order is faster than looking up so many.
-    if changed.len() > SELECTED_DOCUMENTS_MIN.max(projection.documents() / SELECTED_PART_MAX as usize) {
+    if changed.len() > scaled(SELECTED_DOCUMENTS_MIN).max(projection.documents() / SELECTED_PART_MAX as usize) {
         return Ok(missing(0));
     }
     let state = if projection.last.is_none() { ProjectionState::Cached } else { missing(0).state };

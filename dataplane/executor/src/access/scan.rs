@@ -8,6 +8,7 @@ use crate::limits::{
     SCAN_PAGE_DOCUMENTS, TREE_PER_TEXT_BYTES,
 };
 use crate::replica::reader::{Content, Document, DocumentVersion, Selection};
+use crate::scale::scaled;
 use crate::shard_run::ShardRun;
 use phoenixmldb_protocol::trees;
 use phoenixmldb_types::DocumentName;
@@ -67,7 +68,7 @@ fn each_passing(
                 passing.push(document.version());
             }
             delay += usize::from(!passing.is_empty());
-            if delay >= delay_max || passing.len() >= SCAN_PAGE_DOCUMENTS {
+            if delay >= delay_max || passing.len() >= scaled(SCAN_PAGE_DOCUMENTS) {
                 last = Some(document.name.clone());
             }
             Ok(last.is_none())
@@ -129,7 +130,7 @@ impl Scan<'_> {
         self.each_document(|document, tree| {
             roots.push(root_after(&roots, &tree));
             bytes += document.info.text_bytes;
-            if roots.len() == AGGREGATED_DOCUMENTS_MAX || bytes >= AGGREGATED_BYTES_MAX {
+            if roots.len() == scaled(AGGREGATED_DOCUMENTS_MAX) || bytes >= AGGREGATED_BYTES_MAX {
                 bytes = 0;
                 visit(std::mem::take(&mut roots))?;
             }

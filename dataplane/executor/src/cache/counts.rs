@@ -8,6 +8,7 @@ use super::container::{CacheEntry, ContainerCache, HeapSize};
 use crate::limits::{COUNT_CACHE_BYTES, COUNT_CORRECTED_MAX};
 use crate::replica::recent_commits::RecentCommits;
 use crate::replica::state::InstallGuard;
+use crate::scale::scaled;
 use phoenixmldb_shard::{meta, read, safe_point};
 use phoenixmldb_store::keyspace::MetaTag;
 use phoenixmldb_store::tally::{self, Tally};
@@ -106,7 +107,7 @@ fn corrected(
     at: Timestamp,
 ) -> Result<Option<Tally>, KvError> {
     let changed = commits.listed(last_commit, (shard, container), (counted_at.min(at), counted_at.max(at)))?;
-    let Some(changed) = changed.filter(|changed| changed.len() <= COUNT_CORRECTED_MAX) else { return Ok(None) };
+    let Some(changed) = changed.filter(|changed| changed.len() <= scaled(COUNT_CORRECTED_MAX)) else { return Ok(None) };
     if safe_point::get(view, shard)? > counted_at {
         return Ok(None);
     }

@@ -6,6 +6,7 @@ use super::container::HeapSize;
 use super::value_keys::Keys;
 use crate::key_ranges::KeyRanges;
 use crate::limits::RECENT_VALUES_DOCUMENTS_MAX;
+use crate::scale::scaled;
 use phoenixmldb_types::DocumentName;
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -138,7 +139,7 @@ impl CachedValues {
         let recent = self.recent.merged(changed, new);
         let superseded = &self.superseded | changed;
         let last = self.last.clone();
-        if superseded.len() <= RECENT_VALUES_DOCUMENTS_MAX {
+        if superseded.len() <= scaled(RECENT_VALUES_DOCUMENTS_MAX) {
             return Self { base: self.base.clone(), recent, superseded, documents, last };
         }
         let base = Arc::new(self.base.merged(&superseded, recent));

@@ -15,6 +15,7 @@ use crate::cache::projection::{Projection, Segment};
 use crate::error::{Result, failed};
 use crate::limits::{DISTINCT_REMEMBERED_MAX, FIRST_TUPLES_KEPT_MIN, PROJECTED_ROWS_HELD_MAX};
 use crate::replica::reader::Selection;
+use crate::scale::scaled;
 use crate::shard_run::ShardRun;
 use crate::tuples::{last_member, run_over, tuple};
 use phoenixmldb_protocol::transport::{Output, TransportError};
@@ -127,7 +128,7 @@ impl<'a> Reducer<'a> {
             }
             Reduction::None | Reduction::Stop(_) => accumulate(self.run, &mut self.partial, &results)?,
         }
-        if self.rows.len() >= PROJECTED_ROWS_HELD_MAX { self.send_rows() } else { Ok(()) }
+        if self.rows.len() >= scaled(PROJECTED_ROWS_HELD_MAX) { self.send_rows() } else { Ok(()) }
     }
 
     fn add_groups(&mut self, segment: &Segment, groups: &Sequence) -> Result<()> {
@@ -189,7 +190,7 @@ impl<'a> Reducer<'a> {
         }
         // How keys of several kinds compare depends on all of them.
         self.has_declined = !self.kinds.are_uniform();
-        let rows_max = wanted.items.saturating_mul(2).max(FIRST_TUPLES_KEPT_MIN as u64);
+        let rows_max = wanted.items.saturating_mul(2).max(scaled(FIRST_TUPLES_KEPT_MIN) as u64);
         if !self.has_declined && self.rows.len() as u64 >= rows_max { self.drop_losers(wanted) } else { Ok(()) }
     }
 

@@ -17,6 +17,7 @@ use crate::cache::word_positions::{Hit, WordPositions};
 use crate::error::{Result, failed, query_error};
 use crate::limits::{FIRST_BYTES_KEPT_MAX, LISTED_HITS_MAX, RANKED_HITS_GROWTH_FACTOR, SELECTED_DOCUMENTS_MIN};
 use crate::replica::reader::Selection;
+use crate::scale::scaled;
 use crate::shard_run::ShardRun;
 use crate::tuples::tuple;
 use phoenixmldb_types::DocumentName;
@@ -187,7 +188,7 @@ fn each_result(
 ) -> Result<()> {
     let names = documents_of(hits);
     run.summary.borrow_mut().expected_documents = Some(names.len() as u64);
-    if names.len() > SELECTED_DOCUMENTS_MIN {
+    if names.len() > scaled(SELECTED_DOCUMENTS_MIN) {
         run.task.turn.recruit();
     }
     let mut runner = query.runner(&run.context(&[]));

@@ -4,6 +4,7 @@ use super::writer::Writer;
 use crate::access::scan::Scan;
 use crate::error::{Result, query_error};
 use crate::limits::{FIRST_BYTES_KEPT_MAX, FIRST_TUPLES_KEPT_MIN};
+use crate::scale::scaled;
 use crate::tuples::{run_over, tuple};
 use phoenixmldb_xdm::atomic::Moment;
 use phoenixmldb_xdm::{Item, Sequence, Tree, size};
@@ -85,7 +86,7 @@ struct Contenders<'a> {
 
 impl Contenders<'_> {
     fn is_full(&self) -> bool {
-        let tuples_max = self.wanted.items.saturating_mul(2).max(FIRST_TUPLES_KEPT_MIN as u64);
+        let tuples_max = self.wanted.items.saturating_mul(2).max(scaled(FIRST_TUPLES_KEPT_MIN) as u64);
         self.tuples.len() as u64 >= tuples_max || self.bytes >= FIRST_BYTES_KEPT_MAX
     }
 

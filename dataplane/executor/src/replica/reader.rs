@@ -13,6 +13,7 @@ use crate::limits::{
     SWEPT_PAGE_DOCUMENTS,
 };
 use crate::metrics::increment;
+use crate::scale::scaled;
 use phoenixmldb_protocol::cluster_access::ClusterAccess;
 use phoenixmldb_protocol::memory_pool::MemoryReservation;
 use phoenixmldb_protocol::transport::{Stored, TransportError};
@@ -236,7 +237,7 @@ impl ShardReader {
         while !remaining.is_empty() {
             let view = self.view()?;
             let mut page = Vec::new();
-            view.each_version(&mut remaining, SCAN_PAGE_DOCUMENTS, Caching::Keep, |version| {
+            view.each_version(&mut remaining, scaled(SCAN_PAGE_DOCUMENTS), Caching::Keep, |version| {
                 page.push(version);
                 Ok(true)
             })?;
@@ -258,13 +259,13 @@ impl ShardReader {
     ) -> Result<bool> {
         let families: &[Cf] = match selection {
             Selection::After(_) => &[Cf::Block, Cf::Index],
-            Selection::Named(names) if names.len() >= SWEPT_COVERS_MIN => &[Cf::Index],
+            Selection::Named(names) if names.len() >= scaled(SWEPT_COVERS_MIN) => &[Cf::Index],
             Selection::Named(_) => &[],
         };
         let (shard, container) = self.place();
         let mut remaining = Remaining::new(selection);
         // The first page also brings the indexes of the table files into the cache.
-        let mut documents_max = SWEPT_CACHED_DOCUMENTS_MAX;
+        let mut documents_max = scaled(SWEPT_CACHED_DOCUMENTS_MAX);
         let mut caching = Caching::Keep;
         while !remaining.is_empty() {
             let view = self.view()?;
@@ -273,7 +274,7 @@ impl ShardReader {
             if !view.each_version(&mut remaining, documents_max, caching, visit)? {
                 return Ok(false);
             }
-            documents_max = SWEPT_PAGE_DOCUMENTS;
+            documents_max = scaled(SWEPT_PAGE_DOCUMENTS);
             if matches!(selection, Selection::After(_)) {
                 caching = Caching::Bypass;
             }
@@ -482,7 +483,7 @@ impl Document<'_> {
         self.count_read();
         let caches = &self.reader.caches;
         let blocks = self.info.content_blocks();
-        let mut wanted = wanted.filter(|_| blocks >= OUTLINED_BLOCKS_MIN).cloned();
+        let mut wanted = wanted.filter(|_| blocks >= scaled(OUTLINED_BLOCKS_MIN)).cloned();
         (0..blocks).try_for_each(|place| {
             let Some(wanted) = &mut wanted else {
                 return visit(&self.read(|view, document| content::block(view, document, self.info, place))?);

@@ -6,6 +6,7 @@ use crate::limits::{
     EXAMPLE_RANGES_MAX, SAMPLE_PAUSE_MAX, SAMPLE_PAUSE_MS_MIN, SAMPLED_DOCUMENTS_MIN, SCAN_DOCUMENT_BYTES,
     TRACKED_CONDITION_IDLE_MS_MAX, TRACKED_CONDITIONS_MAX,
 };
+use phoenixmldb_executor::scale::scaled;
 use phoenixmldb_types::{ContainerId, IndexDefinition, KeyName, ShardId};
 use phoenixmldb_xdm::{QName, ValueRange};
 use phoenixmldb_xquery::distribute::index_predicates::Condition;
@@ -208,8 +209,8 @@ pub(super) struct Estimate {
 pub(super) fn is_worthwhile(uses: u64, estimate: &Estimate) -> bool {
     let scan_documents = estimate.documents + estimate.text_bytes / SCAN_DOCUMENT_BYTES;
     uses >= AUTOMATIC_INDEX_USES_MIN
-        && scan_documents >= AUTOMATIC_INDEX_SCAN_DOCUMENTS_MIN
-        && uses.saturating_mul(scan_documents) >= AUTOMATIC_INDEX_SAVED_DOCUMENTS_MIN
+        && scan_documents >= scaled(AUTOMATIC_INDEX_SCAN_DOCUMENTS_MIN as usize) as u64
+        && uses.saturating_mul(scan_documents) >= scaled(AUTOMATIC_INDEX_SAVED_DOCUMENTS_MIN as usize) as u64
         && estimate.sampled >= SAMPLED_DOCUMENTS_MIN
         && estimate.selected * 100 <= estimate.sampled * AUTOMATIC_INDEX_SELECTED_PERCENT_MAX
         && estimate.index_bytes <= estimate.text_bytes.max(AUTOMATIC_INDEX_SMALL_BYTES_MAX)

@@ -1,0 +1,20 @@
+//! Lets a test scale a node down, so that a hundred documents take the access paths of millions.
+//!
+//! `PHOENIXMLDB_SCALE_DOWN` sets the size of the document cache in bytes, and lowers every threshold that is read through
+//! [`scaled`]. Builds without debug assertions ignore it.
+
+use std::sync::LazyLock;
+
+/// The size of the document cache, if a test has scaled this process down.
+#[must_use]
+pub fn scaled_cache_bytes() -> Option<u64> {
+    static BYTES: LazyLock<Option<u64>> = LazyLock::new(|| std::env::var("PHOENIXMLDB_SCALE_DOWN").ok()?.parse().ok());
+    if cfg!(debug_assertions) { *BYTES } else { None }
+}
+
+/// The effective value of a threshold that decides how a query runs, but never what it returns. Scaling takes the
+/// logarithm, which brings thresholds of any magnitude within reach and keeps their order.
+#[must_use]
+pub fn scaled(threshold: usize) -> usize {
+    if scaled_cache_bytes().is_some() { threshold.max(2).ilog2() as usize } else { threshold }
+}
