@@ -58,6 +58,7 @@ mod operations;
 mod pty;
 mod queries;
 mod query_equivalence;
+mod query_model;
 mod query_profile;
 mod query_resources;
 mod quorum_loss;

@@ -1,0 +1,65 @@
+//! Counts the access paths that the shards report, so that agreement cannot come from full scans alone.
+
+use phoenixmldb_client::v1::ShardStats;
+use std::collections::{BTreeMap, BTreeSet};
+
+/// The paths that are recognized by the start of their description.
+const DESCRIBED: &[&str] = &[
+    "full scan",
+    "folder scan",
+    "document names only",
+    "path summary",
+    "cached values",
+    "partly cached values",
+    "cached projection",
+    "partly cached projection",
+    "cached word positions",
+    "the covering index",
+];
+
+// These are all described as "the index NAME".
+const INDEX_LOOKUP: &str = "index lookup";
+const INDEX_ORDER: &str = "index order";
+const METADATA_INDEX: &str = "metadata index";
+const TEXT_INDEX: &str = "text index";
+const AUTOMATIC_INDEX: &str = "automatic index";
+
+/// The number of queries that took each path on at least one shard.
+#[derive(Debug)]
+pub(super) struct AccessPaths(BTreeMap<&'static str, u64>);
+
+impl Default for AccessPaths {
+    fn default() -> Self {
+        let indexed = [INDEX_LOOKUP, INDEX_ORDER, METADATA_INDEX, TEXT_INDEX, AUTOMATIC_INDEX];
+        Self(DESCRIBED.iter().chain(&indexed).map(|path| (*path, 0)).collect())
+    }
+}
+
+impl AccessPaths {
+    pub(super) fn record(&mut self, query: &str, shards: &[ShardStats]) {
+        let described = shards.iter().filter(|shard| !shard.found_by.is_empty());
+        let paths: BTreeSet<&str> = described.map(|shard| classify(query, &shard.found_by)).collect();
+        for path in paths {
+            *self.0.entry(path).or_default() += 1;
+        }
+    }
+
+    pub(super) fn never_taken(&self) -> Vec<&'static str> {
+        self.0.iter().filter(|(_, count)| **count == 0).map(|(path, _)| *path).collect()
+    }
+}
+
+fn classify(query: &str, found_by: &str) -> &'static str {
+    match found_by.strip_prefix("the index ") {
+        // Without a predicate, there is nothing to look up.
+        Some(_) if !query.contains('[') => INDEX_ORDER,
+        Some(name) if name.starts_with("value-review") => METADATA_INDEX,
+        Some(name) if name.starts_with("text-note") => TEXT_INDEX,
+        Some(name) if name.starts_with("value-") || name.starts_with("text-") => INDEX_LOOKUP,
+        Some(_) => AUTOMATIC_INDEX,
+        None => {
+            let known = DESCRIBED.iter().copied().find(|path| found_by.starts_with(path));
+            known.unwrap_or_else(|| panic!("add the access path \"{found_by}\" to DESCRIBED"))
+        }
+    }
+}
