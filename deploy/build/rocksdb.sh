@@ -17,7 +17,7 @@ hot+='|table/(merging_iterator|block_based/(block|block_builder|block_based_tabl
 unused='^(tools/|test_util/transaction|table/(adaptive|sst_file_(dumper|reader))|env/fs_on_demand'
 unused+='|db/(experimental|repair|db_impl/db_impl_follower)'
 unused+='|utilities/(agg_merge|backup|blob_db|cache_dump|cassandra|convenience|debug|env_mirror|fault_injection|leveldb'
-unused+='|option_change|persistent_cache|secondary_index|simulator_cache|sorted_run|ttl'
+unused+='|option_change|persistent_cache|secondary_index|simulator_cache|sorted_run'
 unused+='|transactions/(lock|optimistic|pessimistic|transaction_|write_)))'
 
 # Prints the folder in which cargo keeps the sources of a crate.
