@@ -124,7 +124,11 @@ fn is_routable(axis: Axis, test: &StepTest) -> bool {
 }
 
 pub(crate) fn is_worth_routing(steps: &[Step]) -> bool {
-    steps
-        .iter()
-        .any(|step| matches!(step, Step::Axis { axis: Axis::Descendant, test: StepTest::Name(NameTest::Name(_)), .. }))
+    let searches_attributes = |pair: &[Step]| {
+        matches!(pair, [Step::Axis { axis: Axis::DescendantOrSelf, .. }, Step::Axis { axis: Axis::Attribute, .. }])
+    };
+    steps.windows(2).any(searches_attributes)
+        || steps.iter().any(|step| {
+            matches!(step, Step::Axis { axis: Axis::Descendant, test: StepTest::Name(NameTest::Name(_)), .. })
+        })
 }
