@@ -29,7 +29,13 @@ pub(crate) fn change(
     };
     let before = container.index_changes.clone();
     let complete = container.complete_indexes();
+    let listed = container.all_indexes();
     let text = change_container(container, change, now_ms)?;
+    if repairs && matches!(change, IndexChange::Rebuild { .. }) {
+        // Listings and exports show the order, so a repair must not change it.
+        let added = &mut container.index_changes.added;
+        added.sort_by_key(|index| listed.iter().position(|old| old.definition == index.definition));
+    }
     if let IndexChange::Rebuild { words_version, .. } = change
         && covers
     {

@@ -22,9 +22,10 @@ fn next_rebuild(container: &MapContainer, wants_covers: bool) -> Option<IndexCha
         IndexType::Text { .. } => index.words_version < WORDS_VERSION || !index.is_exhaustive,
         _ => index.may_lack_metadata() || index.may_lack_unfit_values() || wants_covers && index.is_outdated(),
     };
+    // Backwards, because an index that the container was created with moves behind the others of its kind.
+    let outdated = container.all_indexes().into_iter().rev().filter(needs_rebuild);
     // Those that still answer some queries come last.
-    let index =
-        container.all_indexes().into_iter().filter(needs_rebuild).min_by_key(DeclaredIndex::may_lack_unfit_values)?;
+    let index = outdated.min_by_key(DeclaredIndex::may_lack_unfit_values)?;
     let name = Some(index.definition.name().to_owned());
     Some(IndexChange::Rebuild { name, words_version: WORDS_VERSION, converts: Some(index.key) })
 }

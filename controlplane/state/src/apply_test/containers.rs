@@ -149,3 +149,24 @@ fn only_indexes_begun_after_the_upgrade_are_exhaustive() {
         assert_eq!(Vec::from_iter(indexes.iter().map(|index| index.is_exhaustive)), expected, "{name}");
     }
 }
+
+#[test]
+fn a_rebuilt_index_keeps_its_place_in_the_list() {
+    let mut state = formed();
+    apply(&mut state, &Command::CompleteIndexes { all: Vec::new(), known_by_all: 13, now_ms: 1 });
+    apply(&mut state, &create_keyed("c", Some("/o/@key"), false));
+    for definition in ["b", "a"].map(index) {
+        apply(
+            &mut state,
+            &change_indexes("c", IndexChange::Create { definition, if_not_exists: false, words_version: 0 }),
+        );
+    }
+    for name in ["b", "total"] {
+        let rebuild = IndexChange::Rebuild { name: Some(name.to_owned()), words_version: 0, converts: None };
+        let Outcome::Container(container, true) = apply(&mut state, &change_indexes("c", rebuild)) else {
+            panic!("{name} was not rebuilt")
+        };
+        let indexes = container.all_indexes();
+        assert_eq!(Vec::from_iter(indexes.iter().map(|index| index.definition.name())), ["total", "b", "a"]);
+    }
+}
