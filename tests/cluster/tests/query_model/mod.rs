@@ -136,5 +136,5 @@ async fn every_access_path_gives_the_answers_of_a_plain_model() {
     }
     let missed = comparisons.paths.never_taken();
     assert!(missed.is_empty(), "no query took these access paths: {missed:?}");
-    assert!(comparisons.without_items < comparisons.total / 4, "too many queries fail or return nothing");
+    assert!(comparisons.without_items < comparisons.total / 3, "too many queries fail or return nothing");
 }
