@@ -41,18 +41,18 @@ rocksdb_dir() {
     local version
     version=$(sed -n '/^name = "librocksdb-sys"$/{n;s/version = "\(.*\)"/\1/p}' Cargo.lock)
     [ "$1" != dev ] || version+=-dev
-    echo "$PHOENIXMLDB_CACHE/rocksdb-$version"
+    # A change to the script requires a rebuild, which Cargo notices only if the directory changes.
+    echo "$PHOENIXMLDB_CACHE/rocksdb-$version-$(cksum <deploy/build/rocksdb.sh | cut -d' ' -f1)"
 }
 
 need_rocksdb() {
     local lib
     lib=$(rocksdb_dir "$1")
-    # A change to the script, such as a new flag, requires a rebuild.
-    if [ ! -f "$lib/librocksdb.a" ] || ! cmp -s deploy/build/rocksdb.sh "$lib/built-by.sh"; then
+    if [ ! -f "$lib/librocksdb.a" ]; then
         # On other systems, cargo compiles RocksDB with the flags of the crate.
         [ "$(uname -s)" = Linux ] || return 0
         say rocksdb "compiling RocksDB for the $1 profile, once per machine"
-        deploy/build/rocksdb.sh "$lib" "$1" && cp deploy/build/rocksdb.sh "$lib/built-by.sh" || return 1
+        deploy/build/rocksdb.sh "$lib" "$1" || return 1
     fi
     # The linker searches this directory first, so the binaries do not depend on the system's libstdc++ at run time.
     local cxx_library

@@ -1,6 +1,6 @@
 //! A boxed function behaves like the `async fn` that it is written as.
 
-use phoenixmldb_macros::boxed;
+use phoenixmldb_types::boxed;
 use std::fmt::Display;
 use std::sync::Arc;
 
@@ -28,7 +28,7 @@ async fn a_mutable_borrow_ends_with_the_future() {
 
 #[tokio::test]
 async fn it_implements_a_trait_declared_with_async_trait() {
-    #[async_trait::async_trait]
+    #[tonic::async_trait]
     trait Lookup {
         type Found;
         async fn find(&self, words: &[&str], start: usize) -> Self::Found;
