@@ -43,6 +43,10 @@ const INITIAL_PUTS: usize = 200;
 
 const LONG_RUN_COMPARISONS: u64 = 50_000;
 
+/// Which paths a seed takes depends on the progress of index builds. While one is missing, further seeds run, up to this
+/// many comparisons.
+const COVERAGE_COMPARISONS_MAX: u64 = 12_000;
+
 #[derive(Clone, Copy, Debug)]
 enum Step {
     Batch,
@@ -128,7 +132,9 @@ async fn every_access_path_gives_the_answers_of_a_plain_model() {
     let mut seed = random::seed();
     let mut comparisons = Comparisons::default();
     let wanted = if is_long_run() { LONG_RUN_COMPARISONS } else { 1 };
-    while comparisons.total < wanted {
+    while comparisons.total < wanted
+        || (comparisons.total < COVERAGE_COMPARISONS_MAX && !comparisons.paths.never_taken().is_empty())
+    {
         Box::pin(run(seed, &mut comparisons)).await;
         println!("{comparisons:?}");
         assert_eq!(comparisons.differences, 0, "see DIFFERENT in the output, and repeat with PHOENIXMLDB_SEED={seed}");
