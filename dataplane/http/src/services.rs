@@ -81,8 +81,8 @@ impl Services {
     }
 
     /// Makes [`Self::variables`] pass JSON numbers as doubles.
-    pub(crate) fn with_json_doubles(self, has_json_doubles: bool) -> Self {
-        Self { has_json_doubles, ..self }
+    pub(crate) fn with_json_doubles(self) -> Self {
+        Self { has_json_doubles: true, ..self }
     }
 
     /// The variables as a query gets them. A retry is compared by those that the client has sent.

@@ -148,7 +148,7 @@ impl Visit {
         // Main modules may have been written when JSON numbers were doubles. The failed run has changed nothing.
         if may_expect_doubles && outcome.as_ref().is_err_and(json_doubles::may_cure) {
             let mut call = self.prepare(endpoint, definition, &bindings, may_be_outdated).map_err(failed)?;
-            call.services = call.services.with_json_doubles(true);
+            call.services = call.services.with_json_doubles();
             let second = Box::pin(self.execute(call)).await;
             if !second.as_ref().is_err_and(json_doubles::may_cure) {
                 outcome = second;
