@@ -132,22 +132,20 @@ fn decode_url(_: &mut CallContext<'_>, args: Vec<Sequence>) -> Result<Sequence> 
     Ok(Sequence::string(percent_encoding::percent_decode_str(&text).decode_utf8_lossy().as_ref()))
 }
 
-fn invalid_option(option: &str, value: &str, expected: &str) -> Box<Error> {
-    fail(INVALID_RESPONSE, format!("the cookie option {option} must be {expected}, not {}", quoted(value)))
-}
-
-fn cookie_flag(option: &str, value: &str) -> Result<bool> {
+fn cookie_flag(value: &str) -> Option<bool> {
     match value.to_ascii_lowercase().as_str() {
-        "true" | "yes" | "on" | "1" => Ok(true),
-        "false" | "no" | "off" | "0" => Ok(false),
-        _ => Err(invalid_option(option, value, "true or false")),
+        "true" | "yes" | "on" | "1" => Some(true),
+        "false" | "no" | "off" | "0" => Some(false),
+        _ => None,
     }
 }
 
-/// Browsers ignore a `Max-Age` that is not an integer.
-fn max_age_s(value: &str) -> Result<i64> {
-    let seconds = value.parse::<f64>().ok().filter(|seconds| seconds.is_finite());
-    seconds.map(|seconds| seconds.ceil() as i64).ok_or_else(|| invalid_option("max-age", value, "a number of seconds"))
+/// Browsers ignore a `Max-Age` that is not written as an integer.
+fn max_age_s(value: &str) -> String {
+    match value.parse::<f64>() {
+        Ok(seconds) if value.contains(['.', 'e', 'E']) => (seconds.ceil() as i64).to_string(),
+        _ => value.to_owned(),
+    }
 }
 
 /// The value of a `Set-Cookie` header. By default, scripts cannot read the cookie and other sites cannot post with it.
@@ -169,19 +167,15 @@ fn cookie(_: &mut CallContext<'_>, args: Vec<Sequence>) -> Result<Sequence> {
         }
     }
     let option = |wanted: &str| options.iter().find(|(name, _)| name == wanted).map(|(_, value)| value.as_str());
-    let flag = |name: &str, default: bool| option(name).map_or(Ok(default), |value| cookie_flag(name, value));
-    let same_site = option("same-site").unwrap_or("Lax");
-    if !["Strict", "Lax", "None"].iter().any(|known| known.eq_ignore_ascii_case(same_site)) {
-        return Err(invalid_option("same-site", same_site, "Strict, Lax or None"));
-    }
+    let flag = |name: &str| option(name).and_then(cookie_flag);
     let parts = [
         Some(format!("{name}={}", encode_component(&args.text_or_empty(1)?))),
         Some(format!("Path={}", option("path").unwrap_or("/"))),
         option("domain").map(|domain| format!("Domain={domain}")),
-        option("max-age").map(max_age_s).transpose()?.map(|seconds| format!("Max-Age={seconds}")),
-        Some(format!("SameSite={same_site}")),
-        flag("secure", false)?.then(|| "Secure".to_owned()),
-        flag("http-only", true)?.then(|| "HttpOnly".to_owned()),
+        option("max-age").map(max_age_s).map(|seconds| format!("Max-Age={seconds}")),
+        Some(format!("SameSite={}", option("same-site").unwrap_or("Lax"))),
+        flag("secure").unwrap_or(false).then(|| "Secure".to_owned()),
+        flag("http-only").unwrap_or(true).then(|| "HttpOnly".to_owned()),
     ];
     Ok(Sequence::string(parts.into_iter().flatten().collect::<Vec<_>>().join("; ")))
 }
