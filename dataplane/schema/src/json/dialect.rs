@@ -36,7 +36,7 @@ pub(super) fn normalize(schema: &mut Value) {
 }
 
 /// Replaces the lenient syntax of ECMAScript's Annex B: needless escapes, a hyphen next to a class escape, and a brace that
-/// does not begin a quantifier.
+/// is not part of a quantifier.
 fn strict_pattern(pattern: &str) -> String {
     let mut out = String::new();
     let mut rest = pattern;
@@ -53,6 +53,7 @@ fn strict_pattern(pattern: &str) -> String {
                 r"\-"
             }
             "{" if !is_in_class => r"\{",
+            "}" if !is_in_class => r"\}",
             r"\<" => r"\x3C",
             r"\>" => ">",
             _ if token.is_ascii() => token,
