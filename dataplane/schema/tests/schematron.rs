@@ -16,7 +16,7 @@ fn a_failed_assertion_reports_its_subject_and_message() {
         ("<name>Acme</name>", "", "/order/customer (line 2): customer needs o:name [assert]"),
         ("B-2", "A-1", "/order/item[2]/@sku (line 6): répété [unique]"),
         ("1.25", "20", "/order/item[2] (line 6): Too expensive. It costs 200. [limit]"),
-        ("1.25", "x", "/order/item[2] (line 6): cannot evaluate the *main, line *(FORG0001) [*]"),
+        ("1.25", "x", "/order/item[2] (line 6): cannot evaluate the *main, line *: xsl:variable price*(XTTE0570) [*]"),
     ] {
         finds(&orders, ORDER.replace(from, to), expected);
     }

@@ -146,6 +146,7 @@ impl Run {
         let reason = match text(3) {
             Some(code) => {
                 let line = check.element.line().map(|line| format!(", line {line}")).unwrap_or_default();
+                let message = message.replace("_xsl:", "xsl:");
                 format!("cannot evaluate the {name} in {}{line}: {message} ({code})", check.element.uri())
             }
             None if message.is_empty() => format!("{test} is {}", name == "report"),
