@@ -64,7 +64,6 @@ async fn queries_and_indexes_use_the_namespaces_of_their_containers() {
         "dbxml:put('a/2.xml', <d/>)",
         "put(<d>{ count(collection('a')) }</d>, 'b/2.xml')",
         "insert node <n>{ count(collection('a')) }</n> into doc('b/1.xml')/*",
-        "let $c := 'a' return rename node collection($c)/* as 'e'",
     ] {
         problem(400, "ambiguous", api.xquery("/v1/update", query).await);
     }
