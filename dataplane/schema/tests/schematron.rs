@@ -256,3 +256,12 @@ fn a_context_that_is_evaluated_as_an_expression_takes_linear_time() {
     let validator = compile(&asserting("xslt2", "c/..", "c"), &[]).unwrap();
     finds(&validator, format!("<a>{}</a>", "<b><c/></b>".repeat(20_000)), "");
 }
+
+#[test]
+fn a_key_may_match_a_path_that_is_not_a_pattern() {
+    let main = with_xslt(
+        "<xsl:key name='k' match='c/..' use='@id'/>
+         <pattern><rule context='b'><assert test='key(\"k\", @id)'>empty</assert></rule></pattern>",
+    );
+    finds(&compile(&main, &[]).unwrap(), "<a><b id='1'><c/></b><b id='2'/></a>", "/a/b[2] (line 1): empty [assert]");
+}

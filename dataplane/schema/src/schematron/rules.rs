@@ -144,10 +144,22 @@ impl<'s> Translator<'s, '_, '_> {
                 "" | "variable" | "param" | "output" | "template" => {}
                 // Findings would refer to a stripped copy of the document.
                 "strip-space" => return Err(unsupported(element)),
+                "key" => self.key(element)?,
                 _ => self.writer.copy(element)?,
             }
         }
         self.writer.regexp_test(&schema.element)
+    }
+
+    /// Like the context of a rule, the `match` of a key in a stored schema may be any path.
+    fn key(&mut self, key: &Element) -> Result<(), SchemaError> {
+        let parsed = parse_extended_xpath(key.required("match")?, Span::default());
+        if parsed.ok().is_none_or(|expr| is_pattern(&expr)) {
+            return self.writer.copy(key);
+        }
+        let pattern = self.match_pattern(key, "match", &mut BTreeSet::new())?;
+        let values = self.writer.expression(key, "use")?;
+        self.writer.leaf(key, "key", &[("name", name_of(key)?), ("match", &pattern), ("use", &values)])
     }
 
     fn new_name(&mut self) -> String {
@@ -184,18 +196,23 @@ impl<'s> Translator<'s, '_, '_> {
         Ok(())
     }
 
-    /// The match pattern for a rule. A context that XSLT cannot match is evaluated in a variable instead.
-    fn context(&mut self, rule: &Element, mode: &mut Mode) -> Result<String, SchemaError> {
-        let text = self.writer.expression(rule, "context")?;
+    /// The match pattern for a rule or key. A path that XSLT cannot match is evaluated in a variable instead.
+    fn match_pattern(
+        &mut self,
+        rule: &Element,
+        attribute: &str,
+        candidates: &mut BTreeSet<String>,
+    ) -> Result<String, SchemaError> {
+        let text = self.writer.expression(rule, attribute)?;
         let parsed = parse_extended_xpath(&text, Span::default())
-            .map_err(|error| rule.error(&error.code.local, format!("in context: {}", error.message)))?;
+            .map_err(|error| rule.error(&error.code.local, format!("in {attribute}: {}", error.message)))?;
         let is_alias = |expr: &Expr| {
             let ExprKind::Variable(name) = &expr.kind else { return false };
             let name = name.to_string();
             self.aliases.iter().any(|alias| alias.name == name)
         };
         if is_pattern(&parsed) && parsed.find(is_alias).is_none() {
-            add_candidates(&parsed, &mut mode.candidates);
+            add_candidates(&parsed, candidates);
             return Ok(text);
         }
         let is_current = |expr: &Expr| matches!(&expr.kind, ExprKind::Call { name, .. } if name.local == "current");
@@ -215,7 +232,7 @@ impl<'s> Translator<'s, '_, '_> {
         // The engine searches the result of a path without scanning it.
         self.writer.leaf(rule, "sequence", &[("select", "$_sch:nodes/self::node()")])?;
         self.writer.close();
-        mode.candidates.insert(reference.clone());
+        candidates.insert(reference.clone());
         Ok(reference)
     }
 
@@ -241,7 +258,7 @@ impl<'s> Translator<'s, '_, '_> {
         let mut mode = Mode { name: self.new_name(), candidates: BTreeSet::new() };
         for (number, rule) in pattern.all("rule").filter(|rule| !rule.is_abstract()).enumerate() {
             let at = &rule.element;
-            let context = self.context(at, &mut mode)?;
+            let context = self.match_pattern(at, "context", &mut mode.candidates)?;
             // Within a pattern, only the first rule that matches a node applies to it.
             let priority = (pattern.children.len() - number).to_string();
             self.writer.open(at, "template", &[("match", &context), ("mode", &mode.name), ("priority", &priority)])?;
