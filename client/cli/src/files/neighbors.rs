@@ -362,7 +362,7 @@ mod tests {
     }
 
     #[test]
-    fn a_dtd_without_effect_is_reported_only_if_it_was_requested_and_is_missing() {
+    fn a_dtd_without_effect_is_reported_only_if_requested_and_missing() {
         for (dtd, are_applied) in
             [("fixed.dtd", false), ("none.dtd", false), ("none.dtd", true), ("../../outside", true)]
         {

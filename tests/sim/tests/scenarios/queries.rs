@@ -119,9 +119,9 @@ fn a_text_index_answers_alone_after_writes_and_a_failover() {
             }
         };
         write(0..40, 2).await;
-        // Nodes rebuild the index if their tokenizer is newer.
+        // This must be the current version of the tokenizer, because simulated nodes do not upgrade indexes.
         let definition = IndexDefinition::parse("b as text").unwrap();
-        let create = IndexChange::Create { definition, if_not_exists: false, words_version: 3 };
+        let create = IndexChange::Create { definition, if_not_exists: false, words_version: 4 };
         here.change_indexes("c", &create, None, LIMIT).await.unwrap();
         until_the_index_answers_alone(&here, "40").await;
         write(30..50, 1).await;
