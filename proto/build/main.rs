@@ -2,6 +2,8 @@
 //!
 //! The file descriptors of the public interfaces are stored as well, for the server's reflection service.
 
+#![allow(clippy::print_stdout)] // how a build script talks to cargo
+
 mod unary;
 
 use std::{env, error::Error, ffi::OsStr, fs, path::PathBuf};

@@ -7,6 +7,8 @@
 //! | a kind of container or step | this file |
 //! | an access path | `access_paths.rs`, and pass its thresholds through the executor's `scaled` |
 
+#![allow(clippy::print_stdout)] // the steps and differences explain a failure
+
 mod access_paths;
 mod comparisons;
 mod container;
