@@ -26,6 +26,8 @@ const DOCUMENTED: &[&str] = &["client", "proto", "types", "xdm", "xquery"];
 /// Which of our crates each crate may import.
 const IMPORTS: &[(&str, &[&str])] = &[
     ("macros", &[]),
+    ("memory", &[]),
+    ("allocator", &["memory"]),
     ("types", &["macros"]),
     ("usage", &["types"]),
     ("tls", &["types"]),
@@ -36,16 +38,16 @@ const IMPORTS: &[(&str, &[&str])] = &[
     ("state", &["access", "types"]),
     ("placement", &["state", "types"]),
     ("controller", &["state", "placement", "raft", "proto", "types"]),
-    ("process", &["access", "controller", "state", "raft", "raft-rocks", "proto", "tls", "types", "usage"]),
-    ("xdm", &[]),
+    ("process", &["access", "controller", "state", "raft", "raft-rocks", "memory", "proto", "tls", "types", "usage"]),
+    ("xdm", &["memory"]),
     ("xquery", &["xdm"]),
-    ("schema", &["xquery", "xdm"]),
+    ("schema", &["xquery", "xdm", "memory"]),
     ("store", &["xdm", "types"]),
     ("engine", &["store"]),
     ("shard", &["store", "xdm", "types"]),
-    ("protocol", &["access", "shard", "store", "xquery", "xdm", "types"]),
-    ("coordinator", &["access", "protocol", "schema", "shard", "store", "xquery", "xdm", "types"]),
-    ("executor", &["protocol", "shard", "store", "xquery", "xdm", "types"]),
+    ("protocol", &["access", "shard", "store", "xquery", "xdm", "memory", "types"]),
+    ("coordinator", &["access", "protocol", "schema", "shard", "store", "xquery", "xdm", "memory", "types"]),
+    ("executor", &["protocol", "shard", "store", "xquery", "xdm", "memory", "types"]),
     (
         "node",
         &[
@@ -60,6 +62,7 @@ const IMPORTS: &[(&str, &[&str])] = &[
             "xdm",
             "raft",
             "raft-rocks",
+            "memory",
             "proto",
             "types",
         ],
@@ -69,7 +72,7 @@ const IMPORTS: &[(&str, &[&str])] = &[
     ("bucket", &[]),
     ("drills", &["client", "status", "types"]),
     ("http", &["access", "proto", "status", "types", "xdm", "xquery"]),
-    ("server", &["http", "node", "process", "proto", "types", "usage"]),
+    ("server", &["allocator", "http", "node", "process", "proto", "types", "usage"]),
     ("status", &["proto", "types"]),
     ("local", &["client", "status"]),
     ("tui", &["client", "status", "types", "usage"]),
@@ -86,6 +89,7 @@ const IMPORTS: &[(&str, &[&str])] = &[
 const BORDERS: &[(&str, &[&str])] = &[
     ("openraft", &["raft"]),
     ("rocksdb", &["raft-rocks", "engine"]),
+    ("mimalloc", &["allocator"]),
     ("ratatui", &["tui"]),
     ("crossterm", &["tui"]),
     ("rustls", &["tls", "bucket"]),
@@ -204,6 +208,17 @@ fn every_workspace_dependency_is_used() {
     for (name, _) in names.filter(|(name, _)| !name.starts_with('#')) {
         assert!(used.contains(name), "no crate uses {name}; remove it from [workspace.dependencies] in Cargo.toml");
     }
+}
+
+#[test]
+fn only_the_allocator_may_contain_unsafe_code() {
+    let metadata = cargo_metadata::MetadataCommand::new().current_dir(root()).no_deps().exec().unwrap();
+    let has_own_lints = |package: &&cargo_metadata::Package| {
+        !fs::read_to_string(&package.manifest_path).unwrap().contains("[lints]\nworkspace = true")
+    };
+    let exempt: Vec<&str> =
+        metadata.packages.iter().filter(has_own_lints).map(|package| package.name.as_str()).collect();
+    assert_eq!(exempt, ["phoenixmldb-allocator"]);
 }
 
 /// Development builds contain the planted bugs, so no server may have a way to enable one.

@@ -63,6 +63,16 @@ pub fn memory_bytes() -> Option<u64> {
     *BYTES
 }
 
+/// The resident memory of this process without mapped files, which the kernel can drop. `None` if the system does not
+/// report it.
+#[must_use]
+pub fn anonymous_bytes() -> Option<u64> {
+    let statm = read_to_string("/proc/self/statm").ok()?;
+    let mut pages = statm.split_whitespace().skip(1).map(|field| field.parse::<u64>().ok());
+    let (resident, mapped) = pages.next().flatten().zip(pages.next().flatten())?;
+    Some(resident.saturating_sub(mapped) * rustix::param::page_size() as u64)
+}
+
 /// The lowest memory limit of the cgroups listed in `/proc/self/cgroup` and of their ancestors, in cgroup v1 or v2.
 fn cgroup_bytes(mount: &Path, cgroups: &str) -> Option<u64> {
     let limit = |line: &str| {

@@ -265,3 +265,21 @@ pub const MULTIPLEXED_STREAMS_MAX: usize = STREAMS_MAX as usize / MULTIPLEXED_CA
 /// Time that a client has to close a multiplexed stream after the node has asked for it, in milliseconds: a round trip
 /// between distant sites. A client that hangs must not delay a shutdown.
 pub const MULTIPLEX_CLOSE_MS_MAX: u64 = 1_000;
+
+/// Largest piece of a response that is handed to the connection at once, in bytes: little remains there when a client stalls.
+pub const RESPONSE_PIECE_BYTES: usize = 256 << 10;
+
+/// Size or memory of a response from which its progress is watched, in bytes: a smaller one fits into the buffers of its socket.
+pub const WATCHED_RESPONSE_BYTES_MIN: u64 = 128 << 10;
+
+/// How often such a response is looked at, in milliseconds: a fraction of the shortest time for which it may stall.
+pub const STALL_POLL_MS: u64 = 250;
+
+/// How long a client may read nothing of a response, in milliseconds: the default of common proxies.
+pub const STALLED_MS_MAX: u64 = 60_000;
+
+/// The same for gRPC, and for a request with a timeout of its own, in milliseconds: the longest that a transaction may be idle.
+pub const STALLED_WITH_TIMEOUT_MS_MAX: u64 = 600_000;
+
+/// The same while the node needs the memory or the threads, in milliseconds: less than a query waits for admission.
+pub const STALLED_CONGESTED_MS_MAX: u64 = 2_000;

@@ -482,6 +482,7 @@ impl Process {
                 uptime_s: readiness.uptime_s(),
                 descriptors_max: descriptors.all(),
                 rejected_total: scraped.rejected_total() + rejections.total(),
+                stalled_total: crate::ports::responses::abandoned_total(),
                 groups: groups.iter().map(|group| (group.id(), group.status(), group.metrics())).collect(),
                 log: scraped.log_metrics(),
                 lateness: scraped.lateness(),

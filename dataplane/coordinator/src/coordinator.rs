@@ -3,13 +3,13 @@
 //! The requests of clients are further methods of [`Coordinator`], in the folders `documents`, `transactions` and
 //! `query`.
 
+use crate::admission::{QueryAdmission, Slot};
 use crate::change::{DocumentKey, Write};
 use crate::control_plane::ControlPlane;
-use crate::limits::{ELECTION_WAIT_MS_MAX, FEED_PAGES_BYTES_MAX, QUERIES_MAX, READ_QUORUM_WAIT_MS};
+use crate::limits::{ELECTION_WAIT_MS_MAX, READ_QUORUM_WAIT_MS};
 use crate::query::compiled::CompiledQuery;
 use crate::query::namespaces::mentions::Mentions;
 use crate::query_cache::QueryCache;
-use crate::query_memory::QueryAdmission;
 use crate::restores;
 use crate::running_queries::RunningQueries;
 use crate::shards::retry::{LeaderWait, RequestKind, ask_any, ask_leader};
@@ -22,7 +22,6 @@ use parking_lot::Mutex;
 use phoenixmldb_access::{Call, Permission, Permissions};
 use phoenixmldb_protocol::error::CoordinatorError;
 use phoenixmldb_protocol::kept_trees::KeptTrees;
-use phoenixmldb_protocol::memory_pool::{MemoryPool, MemoryReservation};
 use phoenixmldb_protocol::transport::{Read, ReadConsistency, ShardTransport, TransportError};
 use phoenixmldb_schema::ValidatorCache;
 use phoenixmldb_shard::{Change, Outcome, ShardCommand};
@@ -48,7 +47,6 @@ pub struct Coordinator {
     transactions: Arc<TransactionTable>,
     transaction_bytes_max: u64,
     queries: QueryAdmission,
-    feed_memory: Arc<MemoryPool>,
     spill_space: Option<Arc<SpillSpace>>,
     running_queries: Arc<RunningQueries>,
     slow_queries: Arc<SlowQueries>,
@@ -88,7 +86,6 @@ impl Coordinator {
             transactions: Arc::default(),
             transaction_bytes_max: TRANSACTION_BYTES_MAX,
             queries: QueryAdmission::default(),
-            feed_memory: MemoryPool::new("change feeds", FEED_PAGES_BYTES_MAX),
             spill_space: None,
             running_queries: Arc::default(),
             slow_queries: Arc::default(),
@@ -121,22 +118,6 @@ impl Coordinator {
     #[must_use]
     pub fn with_buffered_bytes_max(self, bytes: u64) -> Self {
         Self { transactions: Arc::new(TransactionTable::new(bytes)), ..self }
-    }
-
-    /// Sets another bound on the memory of all queries together, in bytes.
-    #[must_use]
-    pub fn with_queries_bytes_max(self, bytes: u64) -> Self {
-        Self { queries: QueryAdmission::new(QUERIES_MAX, bytes), ..self }
-    }
-
-    /// Sets another bound on the pages that consumers of change feeds have yet to receive, in bytes.
-    #[must_use]
-    pub fn with_feed_bytes_max(self, bytes: u64) -> Self {
-        Self { feed_memory: MemoryPool::new("change feeds", bytes), ..self }
-    }
-
-    pub(crate) fn feed_memory(&self) -> MemoryReservation {
-        self.feed_memory.reservation()
     }
 
     /// Lets large sorts spill to unnamed temporary files in this directory.
@@ -175,12 +156,6 @@ impl Coordinator {
 
     pub(crate) fn kept_trees(&self) -> Option<&dyn KeptTrees> {
         self.kept_trees.as_deref()
-    }
-
-    /// An empty share of the memory of all queries of this node.
-    #[must_use]
-    pub fn query_memory(&self) -> MemoryReservation {
-        self.queries.reservation()
     }
 
     pub(crate) fn probed_peers(&self) -> &Mutex<HashSet<RaftId>> {
@@ -315,8 +290,14 @@ impl Coordinator {
         self.transaction_bytes_max
     }
 
-    pub(crate) fn queries(&self) -> &QueryAdmission {
+    #[must_use]
+    pub fn admission(&self) -> &QueryAdmission {
         &self.queries
+    }
+
+    /// Waits for a place for the caller's query with this text. Error: it has waited for too much of `limit`.
+    pub(crate) async fn admit(&self, text: &str, limit: Duration) -> Result<Slot, CoordinatorError> {
+        self.queries.admit(self.user(), text, limit).await
     }
 
     /// The queries that clients asked of this node.

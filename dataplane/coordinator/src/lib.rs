@@ -18,7 +18,7 @@
 //! | `coordinator.rs` | the type [`Coordinator`]: what it holds, how it finds containers and asks shards |
 //! | `change.rs` | what a write changes, and on which shards |
 //! | `shards/` | the way to a shard: which one, who leads, how often it is asked |
-//! | `query_memory.rs`, `crash_point.rs` | admission of queries; steps at which tests kill a node |
+//! | `admission/`, `crash_point.rs` | admission of queries; steps at which tests kill a node |
 //! | `control_plane.rs`, `query_cache.rs` | what is asked of the control plane; compiled queries |
 //! | `restores.rs` | hides a container until its restore has finished |
 //! | `running_queries.rs`, `slow_queries.rs` | the queries that run on this node, and those that took long, for operators |
@@ -37,6 +37,7 @@
 // Only crates of this workspace use this one. Comments are written where a name does not say enough.
 #![allow(missing_docs)]
 
+mod admission;
 mod change;
 mod control_plane;
 mod coordinator;
@@ -48,7 +49,6 @@ mod generation;
 pub mod limits;
 mod query;
 mod query_cache;
-mod query_memory;
 mod restores;
 mod rules;
 mod running_queries;
@@ -59,6 +59,7 @@ mod stylesheet_cache;
 mod transactions;
 mod validator_threads;
 
+pub use admission::{AdmissionStatus, QueryAdmission};
 pub use control_plane::ControlPlane;
 pub use coordinator::Coordinator;
 pub use documents::list::{ListRequest, Listed};
@@ -84,3 +85,4 @@ pub use transactions::active::BeginRequest;
 pub use transactions::idempotent::{Begun, CommitAnswer};
 pub use transactions::outcome::TransactionOutcome;
 pub use transactions::work::MetadataRequest;
+pub use validator_threads::start as start_validator_threads;

@@ -10,6 +10,9 @@ pub const CSV_HEADER_BYTES_MAX: usize = 8 << 20;
 /// document. Sixteen times the text of a batch leaves room for JSON numbers, which grow about eightfold.
 pub const BATCH_ENCODED_BYTES_MAX: usize = 256 << 20;
 
+/// Memory of one request for each byte of an encoded batch, in bytes: the batch is copied into log entries and into both databases.
+pub const BATCH_COPIES_MAX: u64 = 6;
+
 /// First pause between two rounds over the replicas of a shard without a leader, in milliseconds: a fifth of the
 /// shortest default election timeout.
 pub const LEADER_POLL_MS: u64 = 25;
@@ -77,13 +80,27 @@ pub const RESULT_ITEMS_PER_PIECE: usize = 1_024;
 /// Text of the items in one such piece, in bytes: far below the longest message. A single item may be larger.
 pub const RESULT_PIECE_BYTES: usize = 128 << 10;
 
-/// Text of the documents fetched for one query that runs on the coordinator, in bytes: their trees are in memory. A
-/// result that is sorted on the coordinator has the same bound.
-pub const FETCHED_BYTES_MAX: u64 = 512 << 20;
+/// Queries that a node runs at once for each of its cores, in queries. They mostly wait for other nodes: so many keep a core busy
+/// over round trips of 30 ms.
+pub const RUNNING_QUERIES_PER_CORE_MAX: usize = 32;
 
-/// Queries open at once on the node that clients asked, in queries: more than there are threads, because most of them
-/// wait for their readers.
-pub const QUERIES_MAX: usize = 512;
+/// Queries that wait for each one that may run, in queries: what the node answers within the longest wait if they are lookups.
+pub const WAITING_PER_RUNNING_QUERY_MAX: usize = 64;
+
+/// Longest wait for admission, in milliseconds: it absorbs a burst, and a person has not given up yet.
+pub const ADMISSION_WAIT_MS_MAX: u64 = 5_000;
+
+/// Part of its timeout that a query may wait for admission, in percent: one that is admitted must have time to finish.
+pub const ADMISSION_WAIT_PERCENT: u32 = 50;
+
+/// Shortest delay that a rejected query is asked for, in milliseconds: that of any other overload.
+pub const RETRY_AFTER_MS_MIN: u64 = 100;
+
+/// Longest such delay, in milliseconds: a few retries still fit into the default timeout.
+pub const RETRY_AFTER_MS_MAX: u64 = 2_000;
+
+/// How often a query looks whether it waits for its reader, in milliseconds. If it does, it gives its place to another.
+pub const SLOW_READER_POLL_MS: u64 = 250;
 
 /// Text that is kept of a running query for operators, in bytes: enough to recognise the query.
 pub const QUERY_TEXT_KEPT_BYTES: usize = 1_000;
@@ -95,10 +112,6 @@ pub const KILLED_QUERIES_MAX: usize = 1_000;
 /// How long another node is asked about its running queries, in milliseconds. Whoever looks for a slow query must not
 /// wait for a node that hangs.
 pub const QUERIES_ANSWER_MS_MAX: u64 = 2_000;
-
-/// Memory of all queries of a node together when the size of its memory is not known, in bytes: fetched documents,
-/// values, and results to be sorted. Enough for two queries at the bounds of one.
-pub const QUERIES_BYTES_MAX: u64 = 4 << 30;
 
 /// Values of a query's external variables, in bytes of text: every shard gets a copy.
 pub const VARIABLES_BYTES_MAX: usize = 1 << 20;
@@ -228,14 +241,14 @@ pub const SORT_MEMORY_BYTES_MAX: u64 = 64 << 20;
 /// large as that memory, and few enough that each still gets a large write.
 pub const GROUP_PARTITIONS_MAX: usize = 256;
 
-/// Memory of all queries per byte of partial groups that one query keeps in memory, in bytes: the engine needs several
-/// times their size to finish them.
+/// Memory of one request per byte of partial groups or sorted rows that it keeps in memory, in bytes: the engine needs several
+/// times their size to finish them, and other queries run beside it.
 pub const QUERY_MEMORY_PER_GROUP_BYTES: u64 = 16;
 
 /// Items in one record of a spilled run, in bytes: the merge holds a record and a read buffer of this size for each run.
 pub const SPILL_RECORD_BYTES: usize = 64 << 10;
 
-/// Smallest run that is spilled because the node's query memory is exhausted, in bytes: merging smaller ones would need
+/// Smallest run that is spilled because the node is small or short of memory, in bytes: merging smaller ones would need
 /// more memory than it frees.
 pub const SPILL_RUN_BYTES_MIN: u64 = 4 << 20;
 
@@ -255,9 +268,16 @@ pub const SPILL_FREE_BYTES_MAX: u64 = 4 << 30;
 /// fits into a log entry beside it. Further documents become candidates for every condition on those indexes.
 pub const TRANSACTION_AUTOMATIC_POSTING_BYTES_MAX: u64 = 6 << 20;
 
-/// Documents from `doc()` that a query keeps although it no longer refers to them, in bytes of their text. A loop often
+/// Documents from `doc()` that a query keeps although it no longer refers to them, in bytes of their trees. A loop often
 /// asks for the same ones again.
-pub const PINNED_DOCUMENTS_BYTES_MAX: u64 = 128 << 20;
+pub const PINNED_DOCUMENTS_BYTES_MAX: u64 = 512 << 20;
+
+/// Memory of one request for each byte of those documents, in bytes: the query needs most of it for other things.
+pub const MEMORY_PER_PINNED_BYTES: u64 = 8;
+
+/// Memory of one request for each byte of a document of which it also fetches the parts that other queries have needed, in
+/// bytes: even the whole tree is then likely to fit.
+pub const MEMORY_PER_SHARED_PARTS_BYTES: u64 = 4;
 
 /// Aggregates of one query for which its evaluation is suspended and replayed, in requests. Each replay repeats the
 /// evaluation so far, so later ones block their thread instead.
@@ -335,25 +355,16 @@ pub const FEED_FILTER_ERROR_BYTES_MAX: usize = 1 << 10;
 /// Largest document whose content a change feed includes, in bytes: larger ones are better read as a stream.
 pub const FEED_CONTENT_BYTES_MAX: u64 = 16 << 20;
 
-/// Memory for the pages of all change feeds of a node, in bytes: over a hundred full pages. It is separate from that of
-/// queries, which consumers that stop reading must not starve.
-pub const FEED_PAGES_BYTES_MAX: u64 = 1 << 30;
-
-/// Page of a change feed that needs none of that memory, in bytes: about what its connection takes anyway. Consumers that
-/// keep up are thus not held back by those that do not.
-pub const FEED_UNRESERVED_BYTES_MAX: u64 = 256 << 10;
+/// Documents after which such a page ends while the node is short of memory, in bytes: about what its connection takes anyway.
+/// Consumers that keep up are thus not held back by those that do not.
+pub const FEED_SHORTENED_PAGE_BYTES: u64 = 256 << 10;
 
 /// How often a bundle of schemas is stored, in documents. Their names hash independently, so the loss of one shard is
 /// unlikely to stop the writes to all others.
 pub const STORED_BUNDLE_DOCUMENTS: u32 = 3;
 
-/// Size from which the validation of a document counts against the memory of queries, in bytes. A smaller one stays
-/// within the validator's own limits, and must not fail because queries are busy. A larger one also gets its own thread.
-pub const ACCOUNTED_VALIDATION_BYTES_MIN: usize = 1 << 20;
-
-/// Memory that is reserved for a validator's copy of a document, in bytes per encoded byte. It is an estimate: a tree has a
-/// row for each node.
-pub const VALIDATION_COPY_FACTOR: usize = 4;
+/// Size from which a document is validated on a thread of its own, in bytes: it would hold up the small ones.
+pub const LARGE_VALIDATION_BYTES_MIN: usize = 1 << 20;
 
 /// Most schema violations in the response to a batch, in violations. Beyond that, a document reports only its first.
 pub const BATCH_VIOLATIONS_MAX: usize = 1_000;

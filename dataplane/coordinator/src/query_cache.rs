@@ -6,7 +6,7 @@ use phoenixmldb_protocol::cache::Cache;
 /// Compiled forms `T` by query text.
 pub(crate) struct QueryCache<T>(Cache<String, T>);
 
-impl<T: Clone> Default for QueryCache<T> {
+impl<T: Clone + Send + Sync + 'static> Default for QueryCache<T> {
     fn default() -> Self {
         Self(Cache::new(QUERY_CACHE_BYTES, COMPILED_BYTES_MIN as u64))
     }

@@ -30,13 +30,19 @@ static QUEUE: LazyLock<mpsc::Sender<Job>> = LazyLock::new(|| {
     sender
 });
 
+/// Starts the threads now. Started by long work, they would inherit its low priority.
+pub fn start() {
+    LazyLock::force(&QUEUE);
+}
+
 /// Dropping the future cancels work that has not begun.
 pub(crate) async fn run<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> Result<T, CoordinatorError> {
     let (sender, receiver) = oneshot::channel();
+    let account = phoenixmldb_memory::current().unwrap_or_default();
     // Without a thread the job is dropped, which the receiver reports.
     drop(QUEUE.send(Box::new(move || {
         if !sender.is_closed() {
-            drop(sender.send(catch_panic(VALIDATING, work)));
+            drop(sender.send(account.enter(|| catch_panic(VALIDATING, work))));
         }
     })));
     receiver

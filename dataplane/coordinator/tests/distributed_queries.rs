@@ -2,8 +2,9 @@
 
 #![allow(clippy::unwrap_used)] // a step that fails is a failed test
 
+use phoenixmldb_memory::Account;
+use phoenixmldb_allocator::TrackingAllocator;
 use futures::{StreamExt, TryStreamExt};
-use phoenixmldb_coordinator::limits::{FETCHED_BYTES_MAX, QUERIES_MAX};
 use phoenixmldb_coordinator::{
     ControlPlane, Coordinator, CoordinatorError, OpenTransaction, QueryRequest, Read, ReadConsistency, ResultPart,
     Router, ShardTransport, TransportError,
@@ -30,6 +31,11 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use tokio::sync::watch;
 
+#[global_allocator]
+static ALLOCATOR: TrackingAllocator = TrackingAllocator;
+
+const MIB: usize = 1 << 20;
+
 /// How the shards behave. Each shard has one document, `<a><b>100</b></a>`, unless `large_bytes` is set.
 #[derive(Default)]
 struct Script {
@@ -39,8 +45,10 @@ struct Script {
     panics: Option<ShardId>,
     /// Aggregates have no partial results.
     finds_nothing: bool,
-    /// Each shard has a thousand documents, which claim to have so many bytes.
-    large_bytes: Option<u64>,
+    /// Each shard has a thousand documents, with so many further bytes of text.
+    large_bytes: Option<usize>,
+    /// Every read of a single document adds a mebibyte here, which nobody charges to the query.
+    hoard: Option<Mutex<Vec<Vec<u8>>>>,
     /// Number of documents read.
     scanned: AtomicU64,
     /// The fragments that the shards were asked to run.
@@ -76,6 +84,10 @@ impl ShardTransport for Shards {
         request: ReadRequest<'_>,
         _: Duration,
     ) -> Result<(Option<(Stored, Option<EncodedDocument>)>, Served), TransportError> {
+        if let Some(hoard) = &self.0.hoard {
+            hoard.lock().unwrap().push(vec![1; MIB]);
+            return Ok((None, Served::default()));
+        }
         if !self.0.is_previous_release {
             return gone();
         }
@@ -218,9 +230,9 @@ impl ShardTransport for Shards {
         _: Duration,
     ) -> Result<DocumentStream, TransportError> {
         assert!(Some(shard) != self.0.panics, "nobody has foreseen this");
-        let document = EncodedDocument::from_xml(b"<a><b>100</b></a>", &ParseOptions::default()).unwrap();
-        let (text_bytes, count) = self.0.large_bytes.map_or((document.text_bytes, 1), |bytes| (bytes, 1_000));
-        let document = EncodedDocument { text_bytes, ..document };
+        let text = format!("<a><b>100</b>{}</a>", "x".repeat(self.0.large_bytes.unwrap_or(0)));
+        let document = EncodedDocument::from_xml(text.as_bytes(), &ParseOptions::default()).unwrap();
+        let (text_bytes, count) = (document.text_bytes, if self.0.large_bytes.is_some() { 1_000 } else { 1 });
         let script = self.0.clone();
         let documents = futures::stream::iter(0..count).map(move |number| {
             script.scanned.fetch_add(1, Ordering::Relaxed);
@@ -414,7 +426,10 @@ fn coordinator(script: &Arc<Script>) -> Coordinator {
 
 /// Runs a query. Returns the texts of its items, and the number of shards that took part.
 async fn ask(script: &Arc<Script>, text: &str) -> Result<(Vec<String>, u32), CoordinatorError> {
-    let coordinator = coordinator(script);
+    ask_of(&coordinator(script), text).await
+}
+
+async fn ask_of(coordinator: &Coordinator, text: &str) -> Result<(Vec<String>, u32), CoordinatorError> {
     let request = QueryRequest {
         text: text.to_owned(),
         default_container: "bank".to_owned(),
@@ -489,12 +504,37 @@ async fn a_name_that_the_previous_release_cannot_store_is_missing() {
 }
 
 #[tokio::test]
-async fn a_query_fetches_no_more_than_its_bound() {
-    let script = Arc::new(Script { large_bytes: Some(FETCHED_BYTES_MAX / 10), ..Script::default() });
-    let refused = ask(&script, "reverse(collection('bank'))").await.unwrap_err();
-    assert!(matches!(&refused, CoordinatorError::QueryLimit { what } if what.contains("\"bank\"")), "{refused}");
+async fn a_query_fetches_no_more_than_its_memory_holds() {
+    let script = Arc::new(Script { large_bytes: Some(MIB), ..Script::default() });
+    let query = ask(&script, "reverse(collection('bank'))");
+    let refused = Account::with_limit(32 << 20).scope(query).await.unwrap_err();
+    assert!(refused.code() == Code::QueryLimit && refused.to_string().contains("limit of 32 MiB"), "{refused}");
     let scanned = script.scanned.load(Ordering::Relaxed);
-    assert!(scanned < 20, "{scanned} documents were read, of which ten are the bound");
+    assert!(scanned < 40, "{scanned} documents of a mebibyte were read");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_function_that_allocates_without_charging_ends_only_its_query() {
+    let script = Arc::new(Script { hoard: Some(Mutex::default()), ..Script::default() });
+    let coordinator = coordinator(&script);
+    let greedy = "try { count((1 to 100000)[doc-available('bank/' || . || '.xml')]) } catch * { 0 }";
+    let refused = Account::with_limit(32 << 20).scope(ask_of(&coordinator, greedy)).await.unwrap_err();
+    assert!(refused.code() == Code::QueryLimit && refused.to_string().contains("limit of 32 MiB"), "{refused}");
+    let calls = script.hoard.as_ref().unwrap().lock().unwrap().len();
+    assert!((28..=33).contains(&calls), "{calls} calls");
+    let next = Account::with_limit(32 << 20).scope(ask_of(&coordinator, "sum(collection('bank')/a/b)")).await;
+    assert_eq!(next.unwrap().0, ["400"]);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_query_that_is_canceled_for_the_node_can_be_retried() {
+    let account = Account::default();
+    let endless = QueryRequest { text: "sum((1 to 10000000000) ! (. mod 7))".to_owned(), ..QueryRequest::default() };
+    let coordinator = coordinator(&Arc::default());
+    let mut parts = account.clone().scope(coordinator.query(endless, Duration::from_secs(600))).await.unwrap();
+    account.cancel();
+    let Some(Err(refused)) = parts.recv().await else { panic!("the query was not canceled") };
+    assert!(refused.code() == Code::Overloaded && refused.to_string().contains("short of memory"), "{refused}");
 }
 
 #[tokio::test]
@@ -522,8 +562,8 @@ async fn an_aggregate_without_documents_is_what_the_query_says() {
     }
 }
 
-#[tokio::test]
-async fn too_many_queries_are_refused_until_others_end() {
+#[tokio::test(start_paused = true)]
+async fn queries_whose_results_nobody_reads_keep_out_no_other() {
     let coordinator = coordinator(&Arc::default());
     // The result is longer than what is buffered for a slow reader, so the query stays open.
     let query = || {
@@ -531,15 +571,11 @@ async fn too_many_queries_are_refused_until_others_end() {
         coordinator.query(request, Duration::from_secs(600))
     };
     let mut open = Vec::new();
-    for _ in 0..QUERIES_MAX {
+    while coordinator.admission().status().waited_total.is_zero() {
         open.push(query().await.unwrap());
     }
-    let refused = query().await.unwrap_err();
-    assert_eq!((refused.code(), refused.help().as_str()), (Code::Overloaded, "retry shortly"));
-    drop(open);
-    while query().await.is_err() {
-        tokio::task::yield_now().await;
-    }
+    assert_eq!(coordinator.own_queries().len(), open.len());
+    assert!(coordinator.admission().status().running < open.len());
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

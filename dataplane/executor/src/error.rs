@@ -1,6 +1,8 @@
 //! The errors of a fragment, as the coordinator receives them.
 
+use phoenixmldb_memory::Shortage;
 use phoenixmldb_protocol::transport::TransportError;
+use phoenixmldb_xdm::Limit;
 
 pub(crate) type Result<T> = std::result::Result<T, TransportError>;
 
@@ -14,8 +16,21 @@ pub(crate) fn canceled() -> TransportError {
     TransportError::Unreachable("the deadline was exceeded".to_owned())
 }
 
+pub(crate) fn out_of_memory(shortage: Shortage) -> TransportError {
+    query_error(phoenixmldb_xdm::budget::out_of_memory(shortage))
+}
+
+/// Whether a fragment has failed for lack of memory, now or in any case.
+pub(crate) fn lacks_memory(error: &TransportError) -> bool {
+    matches!(error, TransportError::Overloaded(_))
+        || matches!(error, TransportError::Query { code, .. } if code == Limit::Memory.code())
+}
+
 #[allow(clippy::boxed_local, reason = "the engine boxes its errors")]
 pub(crate) fn query_error(error: Box<phoenixmldb_xdm::Error>) -> TransportError {
+    if Limit::of(&error) == Some(Limit::NodeMemory) {
+        return TransportError::Overloaded(error.message);
+    }
     let code = if error.code.uri == phoenixmldb_xdm::error::ERROR_NAMESPACE {
         error.code.local.to_string()
     } else {

@@ -10,6 +10,7 @@ use crate::access::word_positions::{self, PositionsLookup};
 use crate::access::{cached_values, index_lookup, index_order, path_summary};
 use crate::cache::word_positions::PositionsEntry;
 use crate::error::Result;
+use crate::error::lacks_memory;
 use crate::fragment::{Access, AccessObserver, IndexCondition};
 use crate::limits::{POSTINGS_READ_MAX, PROJECTED_PART_MIN, SELECTED_DOCUMENTS_MIN};
 use crate::operators::aggregate::{aggregate, distinct, partial_groups};
@@ -22,7 +23,6 @@ use crate::operators::top_n::{TopN, top_n};
 use crate::plan::{AccessPath, CandidateCount, ProjectionState, Situation, choose};
 use crate::scale::scaled;
 use crate::shard_run::ShardRun;
-use phoenixmldb_protocol::transport::TransportError;
 use phoenixmldb_types::{DeclaredIndex, DocumentName};
 use phoenixmldb_xdm::Atomic;
 use phoenixmldb_xquery::distribute::index_predicates::Condition;
@@ -227,7 +227,7 @@ fn follow<'a>(run: &ShardRun<'a>, path: AccessPath, survey: Survey<'a>, joined: 
             let mut reducer = Reducer::new(run, projected, &joined.sides(run)?.containers);
             match projection::of_all(run, &projected.parts, projection, learner, &mut |piece| reducer.add(piece)) {
                 // The candidates may not include the large document for which memory is lacking.
-                Err(TransportError::Overloaded(_)) if candidates.names.is_some() && !reducer.has_sent() => {
+                Err(error) if lacks_memory(&error) && candidates.names.is_some() && !reducer.has_sent() => {
                     Outcome::Declined
                 }
                 read => read.and_then(|()| reducer.finish())?,

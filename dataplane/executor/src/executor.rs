@@ -1,7 +1,7 @@
 //! Starts fragments and scans.
 //!
-//! They run on blocking threads, because evaluating a query would hold up an async runtime. A slow reader slows down
-//! the thread, and the thread ends soon after the deadline has passed or the reader is gone.
+//! They run on threads for CPU work, and are never rejected: their query has been admitted by its coordinator. A slow reader
+//! slows down the thread, and the thread ends soon after the deadline has passed or the reader is gone.
 
 use crate::cache::Caches;
 use crate::error::{Result, failed};
@@ -13,7 +13,6 @@ use crate::operators::join::{Fetches, JoinedContainers};
 use crate::replica::inline_covers::InlineCovers;
 use crate::replica::reader::{ReadyReplica, Selection, ShardReader};
 use crate::schedule::byte_channel::{self, Sender};
-use crate::schedule::slots::Slots;
 use crate::schedule::task::{IsCanceled, Task};
 use crate::schedule::workers::{Turn, Workers};
 use crate::shard_run::{PartSender, ShardRun};
@@ -32,7 +31,8 @@ use tokio::time::Instant;
 /// What all fragments and scans of a node share.
 pub struct Executor {
     caches: Arc<Caches>,
-    slots: Slots,
+    /// Each fragment and scan holds a clone until it ends.
+    open: Arc<()>,
     fetches: Fetches,
     observer: OnceLock<Arc<dyn AccessObserver>>,
     cores: usize,
@@ -68,7 +68,7 @@ impl Executor {
     pub fn new(decoded_bytes: u64, auto_index: bool) -> Arc<Self> {
         Arc::new(Self {
             caches: Arc::new(Caches::new(decoded_bytes, auto_index)),
-            slots: Slots::default(),
+            open: Arc::default(),
             fetches: Fetches::default(),
             observer: OnceLock::new(),
             cores: std::thread::available_parallelism().map_or(1, usize::from),
@@ -104,8 +104,8 @@ impl Executor {
         Execution { request: Arc::new(request), workers: Workers::new(self.cores) }
     }
 
-    /// Starts a scan of all documents, or of those with these sorted names. Error: too many scans are open.
-    pub fn scan(self: &Arc<Self>, reader: ShardReader, names: Option<Vec<DocumentName>>) -> Result<DocumentStream> {
+    /// Starts a scan of all documents, or of those with these sorted names.
+    pub fn scan(self: &Arc<Self>, reader: ShardReader, names: Option<Vec<DocumentName>>) -> DocumentStream {
         let workers = Workers::new(1);
         workers.start();
         self.submit(&workers, Schedule { deadline: None, is_streaming: true }, move |task, sender| {
@@ -125,8 +125,8 @@ impl Executor {
         workers: &Arc<Workers>,
         schedule: Schedule,
         work: impl FnOnce(&Task<'_>, &Sender<Result<T>>) -> Result<T> + Send + 'static,
-    ) -> Result<BoxStream<'static, Result<T>>> {
-        let slot = self.slots.open()?;
+    ) -> BoxStream<'static, Result<T>> {
+        let open = self.open.clone();
         increment(&self.caches.counters.fragments);
         let (sender, receiver) = byte_channel::channel(FRAGMENT_BYTES_BUFFERED);
         let executor = self.clone();
@@ -134,16 +134,16 @@ impl Executor {
             let probe = sender.clone();
             let is_canceled: IsCanceled =
                 Arc::new(move |now| schedule.deadline.is_some_and(|deadline| now >= deadline) || probe.is_closed());
-            let task = Task::new(&executor.slots, turn, is_canceled, schedule.is_streaming);
+            let task = Task::new(turn, is_canceled, schedule.is_streaming);
             // Without an error, the coordinator would take the replica for lost and send the same fragment to the next.
             let last = catch_panic("scanning documents", || work(&task, &sender));
             if (task.is_canceled)(Instant::now()) {
                 increment(&executor.caches.counters.fragments_cut_short);
             }
-            drop(slot);
+            drop(open);
             sender.send_last(last.unwrap_or_else(|error| Err(failed(error))));
         }));
-        Ok(receiver.boxed())
+        receiver.boxed()
     }
 
     /// The corrupt or missing blocks that reads have found since the start.
@@ -167,7 +167,7 @@ impl Executor {
             gauge(
                 "phoenixmldb_fragments_running",
                 "Query fragments and scans currently open on this node.",
-                self.slots.open_count() as u64,
+                Arc::strong_count(&self.open) as u64 - 1,
             ),
             counter(
                 "phoenixmldb_fragments_cut_short_total",
@@ -221,8 +221,8 @@ impl Executor {
 }
 
 impl Execution {
-    /// Queues the fragment for one shard. Error: too many fragments are open on this node.
-    pub fn add(&self, replica: ReadyReplica) -> Result<FragmentStream> {
+    /// Queues the fragment for one shard.
+    pub fn add(&self, replica: ReadyReplica) -> FragmentStream {
         let shared = self.request.clone();
         shared.shards.fetch_add(1, Ordering::Relaxed);
         let Invocation { request, deadline, .. } = &shared.invocation;

@@ -1,12 +1,5 @@
 //! Bounds of the executor, each with its unit and reason.
 
-/// Fragments and scans that use a processor at the same time on a node, in threads; the others wait.
-pub const FRAGMENTS_RUNNING_MAX: usize = 16;
-
-/// Open fragments and scans on a node, in threads; more are refused. Most of them wait for their readers. The runtime
-/// has 512 threads for blocking work, and other work needs some of them.
-pub const FRAGMENTS_OPEN_MAX: usize = 384;
-
 /// Unsent results of one fragment, or unsent documents of one scan, in bytes; beyond it the thread waits. Multiplied by
 /// the shards of a query, this is the memory that a slow reader occupies. One item may be larger.
 pub const FRAGMENT_BYTES_BUFFERED: usize = 1 << 20;
@@ -56,8 +49,9 @@ pub const FILTERED_DOCUMENTS_MAX: usize = 8_192;
 /// Values of a fragment for which covering indexes are proposed, in names: each needs an index of its own.
 pub const COVERED_VALUES_MAX: usize = 4;
 
-/// Memory that a query reserves for a document too large for one message, in bytes for each byte of its text: the blocks, and the tree.
-pub const RESERVED_PER_TEXT_BYTES: u64 = 3;
+/// Memory that is announced for a document too large for one message, in bytes for each byte of its text: the blocks, and the tree.
+/// Decoding cannot be interrupted.
+pub const ANNOUNCED_PER_TEXT_BYTES: u64 = 3;
 
 /// Postings read to select documents, in postings: beyond it, evaluating all documents costs little more.
 pub const POSTINGS_READ_MAX: usize = 50_000;

@@ -4,7 +4,7 @@
 
 use crate::automatic_indexes::AutomaticIndexes;
 use crate::limits::{GENERATION_PROBE_INTERVAL_MS, MESSAGE_BYTES_MAX, RECENT_COMMITS_BYTES_MAX};
-use crate::memory::{block_cache_bytes, buffered_bytes_max, feed_pages_bytes_max, queries_bytes_max, write_bytes_max};
+use crate::memory::{block_cache_bytes, buffered_bytes_max, write_bytes_max};
 use crate::metrics::counters::NodeCounters;
 use crate::metrics::document_counts::DocumentCounts;
 use crate::metrics::export::NodeMetrics;
@@ -12,15 +12,15 @@ use crate::oracle_search::OracleSearch;
 use crate::reclaim::{DiskReclaimer, sweep_caches};
 use crate::replicas::{Replicas, ReplicasConfig};
 use crate::rpc::{
-    Admission, ChangeRpc, ContainerRpc, DocumentRpc, ForwardedRpc, ForwardingRpc, HeldResponses, IndexRpc, QueryRpc,
-    RestoreRpc, RuleRpc, SeedRpc, ShardRpc, TransactionRpc,
+    Admission, ChangeRpc, ContainerRpc, DocumentRpc, ForwardedRpc, ForwardingRpc, IndexRpc, QueryRpc, RestoreRpc,
+    RuleRpc, SeedRpc, ShardRpc, TransactionRpc,
 };
 use crate::scrub::comparison::{Comparer, ComparisonLog};
 use crate::scrub::driver::Scrubber;
 use crate::scrub::restore::ReplicaRestorer;
 use crate::timestamps::Timestamps;
 use crate::transport::{ClockGroup, Forwarder, NodeTransport, Peers, ScrubPeers};
-use phoenixmldb_coordinator::{ControlPlane, Coordinator, Router, SpillSpace};
+use phoenixmldb_coordinator::{ControlPlane, Coordinator, Router, SpillSpace, start_validator_threads};
 use phoenixmldb_engine::{EngineLimits, RocksEngine};
 use phoenixmldb_proto::internal::forward_service_server::ForwardServiceServer;
 use phoenixmldb_proto::internal::seed_service_server::SeedServiceServer;
@@ -71,6 +71,8 @@ pub struct DataNodeConfig {
     pub auto_index: bool,
     /// The query timeout and result limit of the configuration file.
     pub query_limits: crate::rpc::QueryLimits,
+    /// Makes the allocator return freed memory to the system.
+    pub release_freed_memory: fn(),
     /// Called once, when a replica has failed for good. The process has to end.
     pub on_fatal: Arc<dyn Fn(String) + Send + Sync>,
 }
@@ -131,8 +133,6 @@ impl DataNode {
         let restorer = Arc::new(ReplicaRestorer::new(replicas.clone(), comparer(), on_fatal.clone()));
         let scrubber = Scrubber::new(replicas.clone(), engine.clone(), comparer(), clock.clone(), &config.data);
         let scrub_task = tokio::spawn(scrubber.run(on_fatal.clone()));
-        let metrics =
-            Arc::new(NodeMetrics::new(counters.clone(), document_counts, replicas.clone(), engine, clock.clone()));
         let members = ClockGroup::new(name.clone(), cluster_id.to_string(), replicas.clone(), peers.clone());
         let source = OracleSearch::new(name.clone(), replicas.clone(), Box::new(members));
         let timestamps = Timestamps::start(source, &groups.config().runtime);
@@ -148,11 +148,16 @@ impl DataNode {
             .with_spill_directory(config.data.clone())
             .with_transaction_bytes_max(transaction_bytes_max.min(write_bytes_max()))
             .with_buffered_bytes_max(buffered_bytes_max())
-            .with_feed_bytes_max(feed_pages_bytes_max())
             .with_slow_queries_from(config.slow_query)
-            .with_kept_trees(replicas.kept_trees())
-            .with_queries_bytes_max(queries_bytes_max());
+            .with_kept_trees(replicas.kept_trees());
         replicas.set_coordinator(coordinator.clone());
+        let admission = coordinator.admission().clone();
+        crate::governor::start(admission.clone(), config.release_freed_memory)
+            .map_err(|error| StateFault::new("starting the memory governor", error))?;
+        start_validator_threads();
+        let metrics =
+            NodeMetrics::new(counters.clone(), document_counts, replicas.clone(), engine, clock.clone(), admission);
+        let metrics = Arc::new(metrics);
         let replicas_task = tokio::spawn({
             let (replicas, timestamps) = (replicas.clone(), timestamps.clone());
             async move {
@@ -233,11 +238,11 @@ impl DataNode {
             self.coordinator.clone(),
             self.counters.clone(),
         )));
-        routes.add_service(HeldResponses(ChangeServiceServer::new(ChangeRpc {
+        routes.add_service(ChangeServiceServer::new(ChangeRpc {
             coordinator: self.coordinator.clone(),
             clock: self.clock.clone(),
             counters: self.counters.clone(),
-        })));
+        }));
         let rules = RuleRpc { coordinator: self.coordinator.clone(), counters: self.counters.clone() };
         routes.add_service(RuleServiceServer::new(rules).max_decoding_message_size(MESSAGE_BYTES_MAX));
         routes.add_service(RestoreServiceServer::new(RestoreRpc::new(

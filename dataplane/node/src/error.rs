@@ -6,6 +6,7 @@
 //!  CoordinatorError ─► Status     what a client sees
 //! ```
 
+use crate::limits::CANCELED_BYTES_MIN;
 use phoenixmldb_coordinator::CoordinatorError;
 use phoenixmldb_proto::{ErrorClass, PublicError, violations};
 use phoenixmldb_protocol::transport::TransportError;
@@ -29,6 +30,15 @@ pub(crate) fn failed(error: &dyn std::fmt::Display) -> TransportError {
 /// An error as the gRPC status that clients get.
 pub(crate) fn status(error: CoordinatorError) -> Status {
     public_error(&error).into()
+}
+
+/// Rejects a request for documents of this size if they are large and the node is short of memory.
+pub(crate) fn check_memory(bytes: u64) -> Result<(), Status> {
+    if bytes >= CANCELED_BYTES_MIN && phoenixmldb_memory::ledger::is_short() {
+        let what = "this node is short of memory, and serves only small documents at the moment".to_owned();
+        return Err(status(CoordinatorError::Overloaded { what }));
+    }
+    Ok(())
 }
 
 /// The status that an error code made by `dbxml:http` stands for.
@@ -107,6 +117,7 @@ pub(crate) fn public_error(error: &CoordinatorError) -> PublicError {
         | CoordinatorError::TransactionAborted { txn, .. } => public.with("transaction", txn),
         CoordinatorError::WrongEpoch { shard, epoch } => public.with("shard", shard).with("epoch", epoch),
         CoordinatorError::ShardSplit { shard, .. } => public.with("shard", shard),
+        CoordinatorError::NotAdmitted { retry_after_ms, .. } => public.with("retry_after_ms", retry_after_ms),
         CoordinatorError::Denied(denied) => public.with("needs", denied.grant()),
         // The message says everything.
         CoordinatorError::Name(_)

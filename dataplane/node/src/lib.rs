@@ -27,6 +27,7 @@
 //! | [`oracle_search`] | finds a way to the leader of the clock group |
 //! | [`metrics`] | counters, the metrics page, and the load that heartbeats carry |
 //! | `error` | turns the error of one layer into that of the next |
+//! | `governor` | keeps the memory of the process below its limit |
 //! | [`limits`], `memory` | bounds with their reasons; how memory is divided |
 //!
 //! A driver has the name of the pure file whose decisions it carries out: `shard/src/txn/recovery.rs` decides,
@@ -38,6 +39,7 @@
 mod automatic_indexes;
 pub mod data_node;
 mod error;
+mod governor;
 mod index_upgrade;
 pub mod limits;
 pub mod machine;

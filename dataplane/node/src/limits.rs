@@ -1,6 +1,5 @@
 //! Bounds of a data node, each with its unit and reason.
 
-use phoenixmldb_executor::limits::FRAGMENTS_OPEN_MAX;
 pub use phoenixmldb_executor::limits::RECENT_COMMITS_BYTES_MAX;
 
 /// Attempts of one write whose timestamp was overtaken, in attempts. The latch makes even a second attempt rare.
@@ -65,7 +64,7 @@ pub const KEEP_ALIVE_TIMEOUT_MS: u64 = phoenixmldb_raft::limits::KEEP_ALIVE_TIME
 pub const FORWARD_PING_MS: u64 = 1_000;
 
 /// Connections to another node for fragments and scans, in connections. Older releases accept 200 calls on each
-/// connection, and up to `FRAGMENTS_OPEN_MAX` calls may be open there.
+/// connection, and some hundred may be open there.
 pub const QUERY_CONNECTIONS_MAX: usize = 4;
 
 /// Unread bytes that another node may send of one answer, in bytes: a few parts of a fragment's result.
@@ -80,7 +79,6 @@ pub const PART_OVERHEAD_BYTES: u64 = 256;
 /// Unread bytes of all answers on one connection, in bytes: room for every fragment that may be open there. With less,
 /// answers that wait to be merged would keep out the one answer that the merge needs next.
 pub const CONNECTION_WINDOW_BYTES: u32 = 512 * STREAM_WINDOW_BYTES;
-const _: () = assert!(CONNECTION_WINDOW_BYTES as usize / STREAM_WINDOW_BYTES as usize > FRAGMENTS_OPEN_MAX);
 
 /// Largest message on either port, in bytes: the largest document, encoded, and its frame.
 pub const MESSAGE_BYTES_MAX: usize = phoenixmldb_types::limits::DOCUMENT_BYTES_MAX + (16 << 20);
@@ -108,6 +106,49 @@ pub const ADMITTED_MESSAGE_BYTES_MIN: u64 = 2 << 20;
 /// Memory that is set aside before requests and query caches get their shares, in bytes: the program, its connections,
 /// and the buffers of both databases on a small node.
 pub const BASE_MEMORY_BYTES: u64 = 256 << 20;
+
+/// Part of the spare memory that one request may allocate, in percent: the rest is for caches and for small requests.
+pub const REQUEST_MEMORY_PERCENT: u64 = 75;
+
+/// Most memory of one request on a large node, in bytes: room for the tree of the largest document and a query over it.
+pub const REQUEST_BYTES_MAX: u64 = 8 << 30;
+
+/// Use of the memory limit from which caches shrink, in percent: above what a node with full caches needs at rest.
+pub const SHRINK_MEMORY_PERCENT: u64 = 70;
+
+/// Use from which no query is admitted, in percent: the running ones can still grow a little.
+pub const PAUSE_MEMORY_PERCENT: u64 = 78;
+
+/// Use from which the largest requests are canceled, in percent. The rest is for replication, the program's code, the kernel's
+/// buffers, and what requests allocate until they stop.
+pub const CANCEL_MEMORY_PERCENT: u64 = 85;
+
+/// Part of the memory limit that requests must hold together to be held back, in percent: with less, that frees nothing.
+pub const SIGNIFICANT_REQUESTS_PERCENT: u64 = 3;
+
+/// Growth of the requests that wakes the governor, in percent of the memory limit: a small part of the reserve.
+pub const GOVERNOR_STEP_PERCENT: u64 = 1;
+
+/// Pause of the governor while requests hold much memory, in milliseconds: a core touches about 20 MB of new memory in that time.
+pub const GOVERNOR_BUSY_MS: u64 = 20;
+
+/// Its pause otherwise, in milliseconds: an idle node should stay idle.
+pub const GOVERNOR_IDLE_MS: u64 = 1_000;
+
+/// Time of moderate use after which shrunken caches double, in milliseconds: longer than the gaps of a steady load.
+pub const CACHE_REGROWTH_MS: u64 = 5_000;
+
+/// Smallest request that is canceled for its memory, in bytes: gets and puts of ordinary documents are never affected.
+pub const CANCELED_BYTES_MIN: u64 = 512 << 10;
+
+/// Time that canceled requests get to free their memory before others are canceled, in milliseconds: several checkpoints.
+pub const CANCELED_MS_MAX: u64 = 200;
+
+/// Busy threads from which responses that nobody reads are given up, in threads: a quarter of all that there can be.
+pub const CONGESTED_THREADS_MIN: usize = 512;
+
+/// Time between two warnings about memory, in milliseconds: a shortage comes and goes many times a second.
+pub const MEMORY_WARNING_INTERVAL_MS: u64 = 60_000;
 
 /// Largest block cache of the document database, in bytes: the page cache of the kernel holds the rest.
 pub const BLOCK_CACHE_BYTES_MAX: u64 = 256 << 20;

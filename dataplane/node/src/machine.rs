@@ -159,6 +159,7 @@ impl ReplicatedState for ShardMachine {
                     participant::is_large(&overlay, self.shard, step).map_err(&broken)?
                 }
                 ShardCommand::Split(SplitCommand::Import(import)) => !import.is_urgent,
+                ShardCommand::IndexDocuments(_) | ShardCommand::UpdateSegments(_) => true,
                 _ => false,
             };
             has_large_step |= is_large;

@@ -2,9 +2,10 @@
 
 use crate::limits::{
     BASE_MEMORY_BYTES, BLOCK_CACHE_BYTES_MAX, DECODED_BYTES_DEFAULT, FEED_WINDOWS_BYTES_MAX,
-    MEMORY_PER_BLOCK_CACHE_BYTES, PUT_COPIES_MAX, PUTS_BYTES_MAX, REQUEST_BODIES_BYTES_MAX,
+    MEMORY_PER_BLOCK_CACHE_BYTES, PUT_COPIES_MAX, PUTS_BYTES_MAX, REQUEST_BODIES_BYTES_MAX, REQUEST_BYTES_MAX,
+    REQUEST_MEMORY_PERCENT,
 };
-use phoenixmldb_coordinator::limits::{BUFFERED_BYTES_MAX, FEED_PAGES_BYTES_MAX, QUERIES_BYTES_MAX};
+use phoenixmldb_coordinator::limits::BUFFERED_BYTES_MAX;
 use phoenixmldb_executor::scale::scaled_cache_bytes;
 use phoenixmldb_raft::host::{memory_bytes, memory_share};
 
@@ -14,10 +15,10 @@ fn spare_bytes() -> Option<u64> {
     memory_bytes().map(|bytes| bytes.saturating_sub(BASE_MEMORY_BYTES).max(bytes / 4))
 }
 
-/// Bytes that all queries of this node may hold together: half of the spare memory.
+/// Bytes that one request may have allocated at one time.
 #[must_use]
-pub(crate) fn queries_bytes_max() -> u64 {
-    spare_bytes().map_or(QUERIES_BYTES_MAX, |bytes| bytes / 2)
+pub(crate) fn request_bytes_max() -> u64 {
+    spare_bytes().map_or(REQUEST_BYTES_MAX, |bytes| REQUEST_BYTES_MAX.min(bytes * REQUEST_MEMORY_PERCENT / 100))
 }
 
 /// Bytes of the decoded documents that this node caches for its queries: an eighth of the spare memory.
@@ -30,12 +31,6 @@ pub(crate) fn decoded_bytes_max() -> u64 {
 #[must_use]
 pub(crate) fn feed_windows_bytes_max() -> usize {
     spare_bytes().map_or(FEED_WINDOWS_BYTES_MAX, |bytes| FEED_WINDOWS_BYTES_MAX.min(bytes / 16)) as usize
-}
-
-/// Bytes of the pages that consumers of change feeds have yet to receive: at most a quarter of the spare memory.
-#[must_use]
-pub(crate) fn feed_pages_bytes_max() -> u64 {
-    spare_bytes().map_or(FEED_PAGES_BYTES_MAX, |bytes| FEED_PAGES_BYTES_MAX.min(bytes / 4))
 }
 
 /// Bytes that all puts in progress may hold together: at most half of the spare memory.

@@ -17,7 +17,7 @@ pub fn run_at_process_priority<T>(work: impl FnOnce() -> T) -> T {
     let _restored = {
         use rustix::process::{getpid, getpriority_process};
         let priorities = getpriority_process(None).ok().zip(getpriority_process(Some(getpid())).ok());
-        priorities.filter(|(thread, process)| thread != process).map(|(thread, process)| {
+        priorities.filter(|(thread, process)| thread < process).map(|(thread, process)| {
             set_priority(process);
             Restored(thread)
         })
@@ -44,12 +44,25 @@ fn set_priority(nice: i32) {
     }
 }
 
+/// Gives this thread the priority of the process, less so many steps of `nice`. Without privileges, it can only be lowered.
+pub(crate) fn set_priority_below_process(steps: i32) {
+    #[cfg(target_os = "linux")]
+    if let Ok(process) = rustix::process::getpriority_process(Some(rustix::process::getpid())) {
+        set_priority(process + steps);
+    }
+    #[cfg(not(target_os = "linux"))]
+    let _would_change_the_whole_process = steps;
+}
+
+/// The simulation has a runtime with a single thread, which has no other thread to move tasks to.
+pub(crate) fn is_multi_threaded() -> bool {
+    Handle::try_current().is_ok_and(|handle| handle.runtime_flavor() == RuntimeFlavor::MultiThread)
+}
+
 /// Runs CPU work on `bytes` of input. If that is much, the runtime first moves this thread's other tasks to another
 /// thread.
 pub fn run_blocking<T>(bytes: usize, work: impl FnOnce() -> T) -> T {
-    let runtime = Handle::try_current().map(|handle| handle.runtime_flavor());
-    // The simulation has a runtime with a single thread, which has no other thread to move tasks to.
-    if bytes >= BLOCKING_BYTES_MIN && matches!(runtime, Ok(RuntimeFlavor::MultiThread)) {
+    if bytes >= BLOCKING_BYTES_MIN && is_multi_threaded() {
         return tokio::task::block_in_place(|| run_at_process_priority(work));
     }
     work()
@@ -98,13 +111,11 @@ mod tests {
         let nice = || rustix::process::getpriority_process(None).unwrap();
         let process = nice();
         std::thread::spawn(move || {
-            // Every user may lower a priority. Raising it back needs a right that tests may lack.
+            // Raising a priority needs a right that tests may lack.
+            let raised = rustix::process::setpriority_process(None, process - 1).map_or(process, |()| process - 1);
+            assert_eq!((run_at_process_priority(nice), nice()), (process, raised));
             set_priority(process + 1);
-            let may_raise = rustix::process::setpriority_process(None, process).is_ok();
-            set_priority(process + 1);
-            let within = run_at_process_priority(nice);
-            assert_eq!(within, if may_raise { process } else { process + 1 });
-            assert_eq!(nice(), process + 1);
+            assert_eq!(run_at_process_priority(nice), nice(), "long work keeps its low priority");
         })
         .join()
         .unwrap();

@@ -2,22 +2,61 @@
 //!
 //! It is bounded by bytes and resists scans: `quick_cache` admits a new entry to the protected part of the cache only
 //! while there is room, or when the entry is requested again. It knows nothing about versions; its users check those.
+//!
+//! All caches of the process shrink together when it is short of memory.
 
+use parking_lot::Mutex;
+use phoenixmldb_memory::Exemption;
 use quick_cache::sync::DefaultLifecycle;
 use quick_cache::{OptionsBuilder, Weighter};
 use std::hash::{Hash, RandomState};
+use std::sync::{Arc, Weak};
 
 pub use quick_cache::Equivalent;
 
+type Entries<K, V> = quick_cache::sync::Cache<K, Weighted<V>, ByBytes, RandomState>;
+
 pub struct Cache<K, V> {
-    entries: quick_cache::sync::Cache<K, Weighted<V>, ByBytes, RandomState>,
+    entries: Arc<Entries<K, V>>,
     bytes_max: u64,
+}
+
+trait Resize: Send + Sync {
+    fn resize(&self, bytes_max: u64);
+}
+
+impl<K: Eq + Hash + Send + Sync, V: Clone + Send + Sync> Resize for Entries<K, V> {
+    fn resize(&self, bytes_max: u64) {
+        self.set_capacity(bytes_max);
+    }
+}
+
+struct Registration {
+    entries: Weak<dyn Resize>,
+    bytes_max: u64,
+}
+
+impl Registration {
+    fn resize(&self, percent: u64) {
+        self.entries
+            .upgrade()
+            .inspect(|entries| entries.resize(self.bytes_max - self.bytes_max / 100 * (100 - percent)));
+    }
+}
+
+static CACHES: Mutex<Vec<Registration>> = Mutex::new(Vec::new());
+
+/// Limits every cache to a part of its size, and evicts what exceeds it.
+pub fn resize_caches(percent: u64) {
+    CACHES.lock().iter().for_each(|cache| cache.resize(percent.min(100)));
 }
 
 #[derive(Clone)]
 struct Weighted<V> {
     value: V,
     bytes: u64,
+    /// The request that has made the value does not pay for it while it is cached.
+    _exemption: Option<Arc<Exemption>>,
 }
 
 #[derive(Clone)]
@@ -29,7 +68,7 @@ impl<K, V> Weighter<K, Weighted<V>> for ByBytes {
     }
 }
 
-impl<K: Eq + Hash, V: Clone> Cache<K, V> {
+impl<K: Eq + Hash + Send + Sync + 'static, V: Clone + Send + Sync + 'static> Cache<K, V> {
     /// `typical_bytes` is the expected size of an entry, which decides how many evicted keys are remembered.
     #[must_use]
     pub fn new(bytes_max: u64, typical_bytes: u64) -> Self {
@@ -44,10 +83,15 @@ impl<K: Eq + Hash, V: Clone> Cache<K, V> {
             .build()
             .expect("both capacities are set");
         let entries =
-            quick_cache::sync::Cache::with_options(options, ByBytes, RandomState::new(), DefaultLifecycle::default());
+            Arc::new(Entries::with_options(options, ByBytes, RandomState::new(), DefaultLifecycle::default()));
+        let mut caches = CACHES.lock();
+        caches.retain(|cache| cache.entries.strong_count() > 0);
+        caches.push(Registration { entries: Arc::<Entries<K, V>>::downgrade(&entries), bytes_max });
         Self { entries, bytes_max }
     }
+}
 
+impl<K: Eq + Hash, V: Clone> Cache<K, V> {
     pub fn get<Q: Hash + Equivalent<K> + ?Sized>(&self, key: &Q) -> Option<V> {
         self.entries.get(key).map(|entry| entry.value)
     }
@@ -60,7 +104,8 @@ impl<K: Eq + Hash, V: Clone> Cache<K, V> {
     /// Adds or replaces an entry. `heap_bytes` is the memory that the key and the value refer to.
     pub fn insert(&self, key: K, value: V, heap_bytes: usize) {
         let bytes = (heap_bytes + size_of::<(K, Weighted<V>)>()) as u64;
-        self.entries.insert(key, Weighted { value, bytes });
+        let _exemption = phoenixmldb_memory::current().map(|account| Arc::new(account.exempt(bytes)));
+        self.entries.insert(key, Weighted { value, bytes, _exemption });
     }
 
     pub fn remove<Q: Hash + Equivalent<K> + ?Sized>(&self, key: &Q) {
@@ -91,7 +136,7 @@ mod tests {
 
     /// A cache with room for about a hundred entries.
     fn cache() -> Cache<usize, ()> {
-        Cache::new(100 * (ENTRY_BYTES as u64 + 16), ENTRY_BYTES as u64)
+        Cache::new(100 * (ENTRY_BYTES as u64 + 24), ENTRY_BYTES as u64)
     }
 
     /// Requests keys as a query does, and returns the number of hits.
@@ -134,6 +179,19 @@ mod tests {
             scan(&cache, 500..590);
         }
         assert_eq!(scan(&cache, 500..590), 90);
+    }
+
+    #[test]
+    fn a_cache_shrinks_and_grows_back() {
+        let cache = cache();
+        let registration =
+            Registration { entries: Arc::<Entries<_, _>>::downgrade(&cache.entries), bytes_max: cache.bytes_max };
+        scan(&cache, 0..90);
+        registration.resize(10);
+        assert!((1..=cache.bytes_max() / 10).contains(&cache.bytes()), "{}", cache.bytes());
+        registration.resize(100);
+        scan(&cache, 0..90);
+        assert_eq!(scan(&cache, 0..90), 90);
     }
 
     #[test]

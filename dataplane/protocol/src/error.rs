@@ -3,11 +3,12 @@
 use crate::time::utc;
 use crate::uris::document_uri;
 use phoenixmldb_access::Denied;
+use phoenixmldb_memory::Shortage;
 use phoenixmldb_types::xquery_module::{MODULES_CONTAINER, namespace_of};
 use phoenixmldb_types::{Code, ContainerId, Epoch, KeyPathError, NameError, ShardId, Timestamp, TxnHandle, Violation};
-use phoenixmldb_xdm::ParseError;
 use phoenixmldb_xdm::atomic::{Atomic, AtomicType};
 use phoenixmldb_xdm::error::Location;
+use phoenixmldb_xdm::{Limit, ParseError};
 use phoenixmldb_xquery::syntax::locate;
 use std::time::Duration;
 
@@ -264,6 +265,9 @@ pub enum CoordinatorError {
     /// A bound on requests or memory is reached.
     #[error("overloaded: {what}")]
     Overloaded { what: String },
+    /// A query has found no place among the running ones.
+    #[error("overloaded: {what}")]
+    NotAdmitted { what: String, retry_after_ms: u64 },
     /// The node is draining its transactions before it exits.
     #[error("this node is shutting down and accepts no new transactions")]
     ShuttingDown,
@@ -283,6 +287,15 @@ pub enum CoordinatorError {
         what: &'static str,
         reason: String,
     },
+}
+
+impl From<Shortage> for CoordinatorError {
+    fn from(shortage: Shortage) -> Self {
+        match shortage {
+            Shortage::TooLarge { .. } => Self::QueryLimit { what: shortage.to_string() },
+            Shortage::Crowded { .. } => Self::Overloaded { what: shortage.to_string() },
+        }
+    }
 }
 
 fn violations_text(violations: &[Violation], is_truncated: bool) -> String {
@@ -325,6 +338,9 @@ pub fn byte_offset(text: &str, (line, column): (u32, u32)) -> u32 {
 
 /// An error of the query engine, with its place in the text of the query.
 pub fn engine_error(error: &phoenixmldb_xdm::Error, query: &str) -> CoordinatorError {
+    if Limit::of(error) == Some(Limit::NodeMemory) {
+        return CoordinatorError::Overloaded { what: error.message.clone() };
+    }
     let (place, module) = match &error.location {
         Some(Location { module: Some(uri), line, column }) => {
             let document = uri.strip_prefix(&document_uri(MODULES_CONTAINER, ""));
@@ -410,7 +426,7 @@ impl CoordinatorError {
                 Code::Refused
             }
             Self::TransactionUnknown { .. } => Code::OutcomeUnknown,
-            Self::Overloaded { .. } => Code::Overloaded,
+            Self::Overloaded { .. } | Self::NotAdmitted { .. } => Code::Overloaded,
             Self::ShuttingDown => Code::ShuttingDown,
             Self::ReadOnly { .. } => Code::ReadOnly,
             Self::Control { code, .. } | Self::Cursor { code, .. } => *code,
@@ -488,6 +504,9 @@ impl CoordinatorError {
             Self::ClockUnavailable { .. } => "read with --consistency stale; phoenixmldb-cluster status",
             Self::ShardSplit { .. } => "send the request again",
             Self::WrongEpoch { .. } | Self::Overloaded { .. } => "retry shortly",
+            Self::NotAdmitted { retry_after_ms, .. } => {
+                return format!("retry in {retry_after_ms} ms; to see the load: phoenixmldb-cluster queries --top");
+            }
             Self::ReadOnly { .. } => "free up space on the disk, or enlarge it: phoenixmldb-cluster status",
             Self::Deadline { .. } => "increase --timeout or the deadline of the call",
             Self::ShuttingDown => "begin the transaction on another node, or after this one has restarted",

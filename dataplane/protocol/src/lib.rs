@@ -6,7 +6,8 @@
 //! | [`cluster_access`], [`kept_trees`] | what an executor needs from the coordinator of its node, and the reverse |
 //! | [`indexing`] | the index entries of documents; which conditions and orders an index answers |
 //! | [`trees`], [`uris`], [`projecting`] | stored documents as the query engine sees them, whole or in parts |
-//! | [`cache`], [`memory_pool`], [`blocking`] | the one cache type; memory that requests share; CPU work and panics |
+//! | [`cache`], [`memory_pool`] | the one cache type; memory that writes reserve |
+//! | [`threads`], [`blocking`] | threads for CPU work; CPU work within a task, and panics |
 //! | [`error`], [`limits`], [`item_size`], [`time`] | why requests fail; bounds with their reasons; dates |
 
 // Only crates of this workspace use this one. Comments are written where a name does not say enough.
@@ -24,6 +25,7 @@ pub mod limits;
 pub mod memory_pool;
 pub mod projecting;
 pub mod query_info;
+pub mod threads;
 pub mod time;
 pub mod transport;
 pub mod trees;

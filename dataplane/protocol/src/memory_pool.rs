@@ -1,10 +1,8 @@
-//! Memory that the requests of one node may hold together. Each request has bounds of its own, but many requests at
-//! once would fill the memory all the same.
+//! Memory that writes reserve in advance, because it is not allocated on their own accounts: replication makes the copies of a
+//! put, and the changes of a transaction outlive its requests.
 //!
 //! | holder | what it holds | refused |
 //! |---|---|---|
-//! | a query that runs on this node | one of the node's query slots | when it begins |
-//! | the same query | bytes of fetched documents, of values, of results to be sorted | when it asks for more |
 //! | an open transaction | bytes of its buffered changes | the write that asks for more |
 //! | a put | bytes of its document, until the put is answered | before the document is parsed |
 //!
@@ -18,7 +16,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 /// A number of bytes that many requests share.
 #[derive(Debug)]
 pub struct MemoryPool {
-    /// What the requests are called in error messages, such as "queries".
+    /// What the requests are called in error messages, such as "puts".
     holders: &'static str,
     bytes_max: u64,
     bytes: AtomicU64,
@@ -54,11 +52,6 @@ impl MemoryReservation {
     #[must_use]
     pub fn bytes(&self) -> u64 {
         self.bytes.load(Ordering::Relaxed)
-    }
-
-    /// The size of the pool, in bytes.
-    pub fn pool_bytes_max(&self) -> u64 {
-        self.pool.bytes_max
     }
 
     /// Grows or shrinks the reservation to `bytes`. Must not be called by two threads at once.
@@ -99,11 +92,11 @@ mod tests {
 
     #[test]
     fn reservations_are_bounded_together_and_given_back() {
-        let pool = MemoryPool::new("queries", 100);
+        let pool = MemoryPool::new("puts", 100);
         let (first, second) = (pool.reservation(), pool.reservation());
         first.resize(70).unwrap();
         let refused = second.resize(31).unwrap_err();
-        assert!(refused.to_string().contains("the queries on this node would use 101 bytes"), "{refused}");
+        assert!(refused.to_string().contains("the puts on this node would use 101 bytes"), "{refused}");
         assert_eq!(refused.help(), "retry shortly");
         assert_eq!((second.bytes(), pool.bytes()), (0, 70), "a refused reservation changes nothing");
         second.resize(30).unwrap();

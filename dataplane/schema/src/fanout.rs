@@ -22,11 +22,10 @@ impl Fanout<'_> {
         event: impl Fn(&mut dyn EventSink) -> Result<(), SinkError>,
     ) -> Result<(), SinkError> {
         self.copied_bytes = self.copied_bytes.map(|before| before + bytes);
-        if self.held_bytes() > COPY_BYTES_MAX {
-            return Err(SinkError::TooLarge {
-                what: "the memory for validating the document, in bytes,",
-                max: COPY_BYTES_MAX,
-            });
+        let is_short = self.copied_bytes.is_some() && phoenixmldb_memory::check().is_err();
+        if is_short || self.held_bytes() > COPY_BYTES_MAX {
+            let max = phoenixmldb_memory::request_bytes_max().min(COPY_BYTES_MAX as u64) as usize;
+            return Err(SinkError::TooLarge { what: "the memory for validating the document, in bytes,", max });
         }
         event(self.first)?;
         self.second.as_mut().map_or(Ok(()), |second| event(*second))

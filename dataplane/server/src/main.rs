@@ -8,6 +8,7 @@ mod http_api;
 
 use args::{Configured, Program, Verb};
 use clap::{CommandFactory, FromArgMatches};
+use phoenixmldb_allocator::{TrackingAllocator, release_freed_memory};
 use phoenixmldb_node::{DataNode, DataNodeConfig, ScrubReport, raise_priority};
 use phoenixmldb_process::process::DataRole;
 use phoenixmldb_process::program::{check_processor, end_on_fatal, finish, parse_args, print_error, start_log};
@@ -17,9 +18,9 @@ use phoenixmldb_process::{Process, StartError, config, standalone};
 use std::process::ExitCode;
 use std::sync::Arc;
 
-/// Raft and gRPC make many small, short-lived allocations that move between threads, which this allocator is good at.
+/// Raft and gRPC make many small, short-lived allocations that move between threads, which mimalloc is good at.
 #[global_allocator]
-static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+static ALLOCATOR: TrackingAllocator = TrackingAllocator;
 
 const PROGRAM: &str = "phoenixmldb-server";
 
@@ -122,6 +123,7 @@ async fn run(config: Configured, mut signals: Signals) -> Result<(), StartError>
         slow_query: config.slow_query,
         auto_index: config.auto_index,
         query_limits: config.query_limits,
+        release_freed_memory,
         on_fatal,
     })
     .map_err(|fault| StartError::Storage(fault.to_string()))?;

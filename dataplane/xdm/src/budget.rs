@@ -4,10 +4,13 @@
 //! Memory is what the values of the query hold now, not everything that it ever allocated. Code that makes a value
 //! takes bytes with [`QueryBudget::hold`]. Code that runs an expression calls [`QueryBudget::shrink_to`] afterwards
 //! with what was held before plus the size of the result, because everything else that the expression made has been
-//! dropped.
+//! dropped. These figures stop a query before it makes a value that is too large, and are the same on every machine.
+//!
+//! On a server, a budget also observes what its request has really allocated, whether or not any code has charged it.
 
 use crate::error::{Error, Result, fail};
 use crate::{Atomic, Str, limits, size};
+use phoenixmldb_memory::{Meter, Shortage};
 use std::fmt;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -32,12 +35,22 @@ pub enum Limit {
     ResultItems,
     /// Bytes of the serialized result.
     ResultBytes,
+    /// The memory of the node, which other requests are using.
+    NodeMemory,
 }
 
 impl Limit {
     /// All variants, to look codes up.
-    pub const ALL: [Self; 7] =
-        [Self::Fuel, Self::Deadline, Self::Cancelled, Self::Memory, Self::Stack, Self::ResultItems, Self::ResultBytes];
+    pub const ALL: [Self; 8] = [
+        Self::Fuel,
+        Self::Deadline,
+        Self::Cancelled,
+        Self::Memory,
+        Self::Stack,
+        Self::ResultItems,
+        Self::ResultBytes,
+        Self::NodeMemory,
+    ];
 
     /// The local name of the error's code.
     #[must_use]
@@ -50,6 +63,7 @@ impl Limit {
             Self::Stack => "PXLM0005",
             Self::ResultItems => "PXLM0006",
             Self::ResultBytes => "PXLM0007",
+            Self::NodeMemory => "PXLM0008",
         }
     }
 
@@ -67,6 +81,17 @@ impl Limit {
     pub fn exceeded(self, message: impl Into<String>) -> Box<Error> {
         fail(self.code(), message)
     }
+}
+
+/// The error of a query whose request cannot have more memory.
+#[cold]
+#[must_use]
+pub fn out_of_memory(shortage: Shortage) -> Box<Error> {
+    let limit = match shortage {
+        Shortage::TooLarge { .. } => Limit::Memory,
+        Shortage::Crowded { .. } => Limit::NodeMemory,
+    };
+    limit.exceeded(shortage.to_string())
 }
 
 /// Writes a number of bytes for people, in the largest unit that fits: bytes, KiB or MiB.
@@ -94,6 +119,8 @@ pub struct QueryBudget {
     peak_bytes: AtomicU64,
     cancelled: AtomicBool,
     deadline_passed: Option<Box<dyn Fn() -> bool + Send + Sync>>,
+    /// The request for which the budget was made.
+    request: Option<Meter>,
 }
 
 impl fmt::Debug for QueryBudget {
@@ -114,13 +141,16 @@ impl Default for QueryBudget {
 impl QueryBudget {
     /// A budget of `fuel_max` steps. `deadline_passed` is called regularly and ends the query when it returns true.
     /// Memory and stack are bounded by [`limits::QUERY_MEMORY_BYTES_DEFAULT`] and
-    /// [`limits::QUERY_STACK_BYTES_DEFAULT`].
+    /// [`limits::QUERY_STACK_BYTES_DEFAULT`], and by the limit of the current request.
     #[must_use]
     pub fn new(fuel_max: u64, deadline_passed: Option<Box<dyn Fn() -> bool + Send + Sync>>) -> Self {
+        let request_bytes_max = phoenixmldb_memory::request_bytes_max();
         Self {
             fuel_max,
-            memory_bytes_max: limits::QUERY_MEMORY_BYTES_DEFAULT,
-            stack_bytes_max: limits::QUERY_STACK_BYTES_DEFAULT,
+            memory_bytes_max: limits::QUERY_MEMORY_BYTES_DEFAULT.min(request_bytes_max),
+            // An endless recursion should end with an error that says so.
+            stack_bytes_max: limits::QUERY_STACK_BYTES_DEFAULT.min(request_bytes_max / 2),
+            request: phoenixmldb_memory::current().map(|account| Meter::clone(&account)),
             spent: 0.into(),
             held_bytes: 0.into(),
             retained_bytes: 0.into(),
@@ -165,18 +195,23 @@ impl QueryBudget {
         self.stack_bytes_max
     }
 
-    /// Records the stack that is in use. It has a bound of its own, but is part of [`Self::used_bytes`].
+    /// Records the stack that is in use. It has a bound of its own, and counts as memory of the request.
     pub fn set_stack_bytes(&self, bytes: u64) {
-        self.stack_bytes.store(bytes, Ordering::Relaxed);
+        let growth = bytes.wrapping_sub(self.stack_bytes.swap(bytes, Ordering::Relaxed)).cast_signed();
+        if let Some(request) = &self.request {
+            request.add(growth);
+            // The next check reports a refusal.
+            let _has_room = request.check_room(growth.try_into().unwrap_or(0));
+        }
     }
 
-    /// All memory that the query occupies now: held values, retained data and stack.
-    #[must_use]
-    pub fn used_bytes(&self) -> u64 {
-        self.held_bytes().saturating_add(self.retained_bytes()).saturating_add(self.stack_bytes.load(Ordering::Relaxed))
+    /// Fails if the request has to end, or if the node has no room for `more_bytes`.
+    #[inline]
+    fn check_request(&self, more_bytes: u64) -> Result<()> {
+        self.request.as_ref().map_or(Ok(()), |request| request.check_room(more_bytes).map_err(out_of_memory))
     }
 
-    /// Charges steps of work. Errors: [`Limit::Fuel`], [`Limit::Cancelled`], [`Limit::Deadline`].
+    /// Charges steps of work. Errors: [`Limit::Fuel`], and those of [`Self::probe`].
     pub fn charge(&self, steps: u64) -> Result<()> {
         let before = self.spent.load(Ordering::Relaxed);
         let after = before.saturating_add(steps);
@@ -184,7 +219,8 @@ impl QueryBudget {
         if after > self.fuel_max {
             return Err(Limit::Fuel.exceeded(format!("the query exceeded the limit of {} steps", self.fuel_max)));
         }
-        if before / STEPS_PER_PROBE_DEFAULT != after / STEPS_PER_PROBE_DEFAULT { self.probe() } else { Ok(()) }
+        let is_due = before / STEPS_PER_PROBE_DEFAULT != after / STEPS_PER_PROBE_DEFAULT;
+        if is_due || self.request.as_ref().is_some_and(Meter::is_alarmed) { self.probe() } else { Ok(()) }
     }
 
     /// Charges for work on a number. Only long numbers cost anything. Errors: those of [`Self::charge`].
@@ -208,8 +244,8 @@ impl QueryBudget {
         Ok(())
     }
 
-    /// Checks the cancel flag and the deadline now. Called by work whose single steps take long. Errors:
-    /// [`Limit::Cancelled`], [`Limit::Deadline`].
+    /// Checks the cancel flag, the deadline and the request's memory now. Called by work whose single steps take long.
+    /// Errors: [`Limit::Cancelled`], [`Limit::Deadline`], [`Limit::Memory`], [`Limit::NodeMemory`].
     pub fn probe(&self) -> Result<()> {
         if self.cancelled.load(Ordering::Relaxed) {
             return Err(Limit::Cancelled.exceeded("the query was cancelled"));
@@ -217,7 +253,7 @@ impl QueryBudget {
         if self.deadline_passed.as_ref().is_some_and(|passed| passed()) {
             return Err(Limit::Deadline.exceeded("the query exceeded its deadline"));
         }
-        Ok(())
+        self.check_request(0)
     }
 
     /// Bytes that values hold now.
@@ -231,6 +267,7 @@ impl QueryBudget {
     pub fn hold(&self, bytes: u64) -> Result<()> {
         let held = self.held_bytes().saturating_add(bytes);
         self.fits(held.saturating_add(self.retained_bytes()))?;
+        self.check_request(bytes)?;
         self.held_bytes.store(held, Ordering::Relaxed);
         Ok(())
     }
@@ -246,6 +283,7 @@ impl QueryBudget {
     pub fn retain(&self, bytes: u64) -> Result<()> {
         let retained = self.retained_bytes().saturating_add(bytes);
         self.fits(retained.saturating_add(self.held_bytes()))?;
+        self.check_request(0)?;
         self.retained_bytes.fetch_add(bytes, Ordering::Relaxed);
         Ok(())
     }

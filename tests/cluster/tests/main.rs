@@ -78,6 +78,7 @@ mod server_process;
 mod shard_keys;
 mod sign_in;
 mod single_node;
+mod small_nodes;
 mod splits;
 mod startup;
 mod status;

@@ -14,6 +14,8 @@ pub struct ProcessView<'a> {
     pub descriptors_max: u64,
     /// Refused messages: they came from another cluster, or were meant for another identity.
     pub rejected_total: u64,
+    /// Responses that were given up because their clients had stopped reading.
+    pub stalled_total: u64,
     /// The Raft groups of this process.
     pub groups: Vec<(GroupId, GroupStatus, GroupMetrics)>,
     /// The log that all groups share.
@@ -53,6 +55,11 @@ pub fn families(view: &ProcessView<'_>) -> Vec<Family> {
             "Raft messages rejected because they were addressed to another cluster or node identity.",
         )
         .with(&[], view.rejected_total),
+        Family::counter(
+            "phoenixmldb_stalled_responses_total",
+            "Responses given up because the client stopped reading.",
+        )
+        .with(&[], view.stalled_total),
     ];
     families.extend(per_group(view));
     families.extend(over_groups(view));
@@ -246,6 +253,7 @@ mod tests {
             uptime_s: 1,
             descriptors_max: 1_024,
             rejected_total: 2,
+            stalled_total: 0,
             groups: vec![group(GroupId::CONTROL), group(GroupId::CLOCK)],
             log: LogMetrics::default(),
             lateness: Latencies::default(),

@@ -8,6 +8,7 @@ use super::cluster_header::{self, CLUSTER_HEADER};
 use super::encryption::{Encryption, Users};
 use super::http::is_api_path;
 use super::proxies::TrustedProxies;
+use super::responses::{Patience, ResponseBody};
 use crate::limits::{
     ACCEPT_PAUSE_MS, CONNECTION_WINDOW_BYTES, CUT_AFTER_MS, FIRST_BYTES_MS_MAX, HEADERS_BYTES_MAX, IDLE_MS_MAX,
     LOGGED_AGAIN_AFTER_MS, MULTIPLEXED_STREAMS_MAX, PING_ANSWER_MS_MAX, PING_INTERVAL_MS, RESETS_PENDING_MAX,
@@ -20,6 +21,7 @@ use hyper::body::{Frame, Incoming, SizeHint};
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 use hyper_util::server::conn::auto;
+use phoenixmldb_memory::Account;
 use phoenixmldb_raft::drill_faults::Direction;
 use phoenixmldb_raft::peer_connection::PeerStream;
 use phoenixmldb_types::Connection;
@@ -229,6 +231,7 @@ impl Server {
         &self,
         mut request: Request<Incoming>,
         connection: &Connection,
+        hang_up: &Arc<Notify>,
     ) -> impl Future<Output = Result<Response<Answer>, Infallible>> + use<> {
         let connection = &self.proxies.borrow().resolve(connection, request.headers_mut());
         // Services ask for it with `remote_addr()`.
@@ -240,10 +243,17 @@ impl Server {
         let call = ends_by_itself(request.uri().path()).then(|| Call::begin(&self.calls));
         let router = self.router.borrow().clone();
         let draining = (request.version() < Version::HTTP_2).then(|| self.draining.clone());
+        // What other nodes send is replication, or part of a request that has been admitted.
+        let patience = (self.users != Users::Nodes).then(|| Patience::of(&request, hang_up));
         async move {
-            let mut answer = match refused {
-                Some(refused) => refused,
-                None => router.oneshot(request).await?,
+            let mut answer = match (refused, patience) {
+                (Some(refused), _) => refused,
+                (None, None) => router.oneshot(request).await?,
+                (None, Some(patience)) => {
+                    let account = Account::default();
+                    let answer = account.clone().scope(router.oneshot(request)).await?;
+                    answer.map(|body| Body::new(ResponseBody::new(body, account, patience)))
+                }
             };
             if let Some(incarnation) = incarnation {
                 answer.headers_mut().insert(CLUSTER_HEADER, incarnation);
@@ -294,16 +304,19 @@ impl Server {
         let multiplexing = Multiplexing { closing, streams: Arc::new(Semaphore::new(MULTIPLEXED_STREAMS_MAX)) };
         let is_http2 = Arc::new(AtomicBool::new(false));
         let has_seen_http2 = is_http2.clone();
+        let hang_up = Arc::new(Notify::new());
+        let is_stalled = hang_up.clone();
         let service = service_fn(move |mut request: Request<Incoming>| {
             has_seen_http2.store(request.version() == Version::HTTP_2, Ordering::Relaxed);
             if request.uri().path() == phoenixmldb_proto::multiplex::PATH {
                 request.extensions_mut().insert(multiplexing.clone());
             }
-            server.answer(request, &came_by)
+            server.answer(request, &came_by, &hang_up)
         });
         let mut connection = pin!(self.http.serve_connection(TokioIo::new(stream), service));
         let ended = tokio::select! {
             ended = connection.as_mut() => ended,
+            () = is_stalled.notified() => Ok(()),
             () = self.until_closing(&is_http2) => {
                 close.send_replace(true);
                 connection.as_mut().graceful_shutdown();

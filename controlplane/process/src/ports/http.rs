@@ -114,7 +114,7 @@ fn scraped(scraped: Scraped) -> Response {
     response
 }
 
-pub(crate) fn is_grpc(request: &Request) -> bool {
+pub(crate) fn is_grpc<B>(request: &Request<B>) -> bool {
     let kind = request.headers().get(header::CONTENT_TYPE);
     kind.is_some_and(|kind| kind.as_bytes().starts_with(b"application/grpc"))
 }

@@ -12,3 +12,4 @@ pub(crate) mod multiplex;
 pub(crate) mod oversized;
 pub mod port;
 pub(crate) mod proxies;
+pub(crate) mod responses;

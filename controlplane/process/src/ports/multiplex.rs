@@ -13,6 +13,7 @@ use axum::http::{HeaderMap, HeaderValue, Method, Uri, header};
 use futures::stream::BoxStream;
 use futures::{FutureExt, Stream, StreamExt};
 use http_body_util::BodyExt;
+use phoenixmldb_memory::Account;
 use phoenixmldb_proto::PublicError;
 use phoenixmldb_proto::multiplex::{MESSAGE_BYTES_MAX, PREFIX_BYTES, with_prefix, without_prefix};
 use phoenixmldb_proto::v1::multiplex_response::Result as Outcome;
@@ -136,7 +137,7 @@ impl Caller {
     }
 
     async fn respond(self: Arc<Self>, AdmittedCall { call, place: _place }: AdmittedCall, responses: Responses) {
-        let outcome = AssertUnwindSafe(self.call(&call)).catch_unwind().await;
+        let outcome = AssertUnwindSafe(Account::default().scope(self.call(&call))).catch_unwind().await;
         let outcome = outcome.unwrap_or_else(|_| Err(Status::internal("the call failed; see the log of the node")));
         let result = Some(outcome.unwrap_or_else(|status| failure(&status)));
         // Fails if the client has gone.

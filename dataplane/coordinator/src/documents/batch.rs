@@ -7,10 +7,12 @@ use crate::documents::request::{DocumentInfo, DocumentRef};
 use crate::documents::validation::Admitted;
 use crate::documents::write::SingleWrite;
 use crate::fingerprint::Fingerprint;
-use crate::limits::{BATCH_ENCODED_BYTES_MAX, BATCH_VIOLATIONS_MAX};
+use crate::limits::{BATCH_COPIES_MAX, BATCH_ENCODED_BYTES_MAX, BATCH_VIOLATIONS_MAX};
 use crate::shards::splits::Doubt;
 use futures::future::try_join_all;
 use phoenixmldb_protocol::error::CoordinatorError;
+use phoenixmldb_protocol::limits::BLOCKING_BYTES_MIN;
+use phoenixmldb_protocol::threads::{checkpoint, run_in_background};
 use phoenixmldb_protocol::transport::Stored;
 use phoenixmldb_protocol::transport::{ContentWanted, Read, ReadRequest};
 use phoenixmldb_shard::Written;
@@ -20,6 +22,7 @@ use phoenixmldb_types::limits::{BATCH_BYTES_MAX, BATCH_DOCUMENTS_MAX, TRANSACTIO
 use phoenixmldb_types::{
     ContainerName, DocumentName, MapContainer, MediaType, Metadata, ShardId, Timestamp, Violation, boxed,
 };
+use phoenixmldb_xdm::ParseOptions;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use tokio::time::Instant;
@@ -57,6 +60,35 @@ fn fingerprint(container: &str, documents: &[NewDocument<'_>]) -> u64 {
         }
     }
     fingerprint.finish()
+}
+
+/// Encodes each document, or says why not. Error: together they are too large, or the node lacks memory.
+fn encode_batch<'a>(
+    container: &MapContainer,
+    documents: impl Iterator<Item = (&'a DocumentName, &'a NewDocument<'a>)>,
+    options: &ParseOptions,
+) -> Result<Vec<Result<EncodedDocument, CoordinatorError>>, CoordinatorError> {
+    let max = if container.is_keyed() { TRANSACTION_BYTES_MAX as usize } else { BATCH_ENCODED_BYTES_MAX };
+    let max = (phoenixmldb_memory::request_bytes_max() / BATCH_COPIES_MAX).min(max as u64) as usize;
+    let mut all = Vec::new();
+    let mut bytes = 0;
+    for (name, document) in documents {
+        checkpoint();
+        phoenixmldb_memory::check()?;
+        let placed = DocumentRef { container, name };
+        let encoded = match &document.media_type {
+            Some(media_type) => encode_binary(placed, document.content, media_type, document.metadata.as_ref()),
+            None => encode_document_with(placed, document.content, document.metadata.as_ref(), options),
+        };
+        bytes += encoded.as_ref().map_or(0, EncodedDocument::encoded_bytes);
+        if bytes > max {
+            return Err(CoordinatorError::TooLarge { what: "the encoded batch", bytes, max });
+        }
+        all.push(encoded);
+    }
+    // Nothing can stop a write once it has been proposed.
+    phoenixmldb_memory::expect(bytes as u64 * (BATCH_COPIES_MAX - 2))?;
+    Ok(all)
 }
 
 impl Coordinator {
@@ -120,9 +152,7 @@ impl Coordinator {
         let mut results: Vec<Option<PutResult>> = vec![None; documents.len()];
         let mut seen = BTreeSet::new();
         let mut prepared = Vec::with_capacity(documents.len());
-        let bytes_max = if container.is_keyed() { TRANSACTION_BYTES_MAX as usize } else { BATCH_ENCODED_BYTES_MAX };
-        let mut encoded_bytes = 0;
-        let (mut names, mut contents) = (Vec::new(), Vec::new());
+        let mut named = Vec::new();
         for (place, (document, result)) in documents.iter().zip(&mut results).enumerate() {
             let name = match self.meant_name(container, document.name, deadline).await {
                 Ok(name) if seen.insert(name.clone()) => name,
@@ -136,22 +166,19 @@ impl Coordinator {
                     continue;
                 }
             };
-            let placed = DocumentRef { container, name: &name };
-            let encoded = match &document.media_type {
-                Some(media_type) => encode_binary(placed, document.content, media_type, document.metadata.as_ref()),
-                None => encode_document_with(placed, document.content, document.metadata.as_ref(), &options),
-            };
+            named.push((place, name));
+        }
+        let encode = || encode_batch(container, named.iter().map(|(place, name)| (name, &documents[*place])), &options);
+        let is_large = documents.iter().map(|document| document.content.len()).sum::<usize>() >= BLOCKING_BYTES_MIN;
+        let encoded = if is_large { run_in_background(encode) } else { encode() }?;
+        let (mut names, mut contents) = (Vec::new(), Vec::new());
+        for ((place, name), encoded) in named.into_iter().zip(encoded) {
             match encoded {
                 Ok(encoded) => {
-                    encoded_bytes += encoded.encoded_bytes();
-                    if encoded_bytes > bytes_max {
-                        let what = "the encoded batch";
-                        return Err(CoordinatorError::TooLarge { what, bytes: encoded_bytes, max: bytes_max });
-                    }
                     names.push((place, name));
-                    contents.push((encoded, Some(document.content)));
+                    contents.push((encoded, Some(documents[place].content)));
                 }
-                Err(error) => *result = Some(Err(error)),
+                Err(error) => results[place] = Some(Err(error)),
             }
         }
         let validation = self.validation(container, deadline).await?;

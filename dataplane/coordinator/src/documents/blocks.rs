@@ -75,6 +75,7 @@ impl Coordinator {
     ) -> Result<EncodedDocument, CoordinatorError> {
         let mut from = 0;
         while let Some(missing) = document.blocks[from..].iter().position(Vec::is_empty) {
+            phoenixmldb_memory::check()?;
             from += missing;
             for block in self.blocks_from(info, &document, from, deadline).await? {
                 document.blocks[from] = block;

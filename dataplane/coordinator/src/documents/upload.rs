@@ -17,9 +17,10 @@ use crate::limits::{UPLOAD_CANCEL_MS_MAX, UPLOAD_ENTRY_BYTES};
 use futures::stream::BoxStream;
 use futures::{StreamExt, TryStreamExt};
 use parking_lot::Mutex;
-use phoenixmldb_protocol::blocking::{catch_panic, run_at_process_priority};
+use phoenixmldb_protocol::blocking::catch_panic;
 use phoenixmldb_protocol::error::CoordinatorError;
 use phoenixmldb_protocol::indexing::values::{ValueCollector, unreadable};
+use phoenixmldb_protocol::threads::{self, Runtime};
 use phoenixmldb_schema::Report;
 use phoenixmldb_shard::uploads::UploadCommand;
 use phoenixmldb_shard::{Outcome, Refusal, ShardCommand};
@@ -33,7 +34,6 @@ use std::cell::OnceCell;
 use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::runtime::Handle;
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
 
@@ -73,15 +73,13 @@ impl Coordinator {
             }
         });
         let pieces = pieces.boxed();
-        let (this, runtime, owned) = (self.clone(), Handle::current(), (container.clone(), name.clone()));
+        let (this, runtime, owned) = (self.clone(), Runtime::current(), (container.clone(), name.clone()));
         // The parser asks for the next piece when it needs one, so it has a thread of its own. That thread also cleans up, because
         // the caller may be gone by then.
-        let encoded = tokio::task::spawn_blocking(move || {
+        let encoded = threads::run(move || {
             let document = DocumentRef { container: &owned.0, name: &owned.1 };
             let mut upload = Upload::new(&this, &runtime, document, metadata.as_ref(), deadline);
-            let encoded =
-                run_at_process_priority(|| catch_panic(UPLOADING, || upload.encode(pieces, media_type, metadata)))
-                    .flatten();
+            let encoded = catch_panic(UPLOADING, || upload.encode(pieces, media_type, metadata)).flatten();
             if let (Err(_), Some(begun)) = (&encoded, upload.begun) {
                 runtime.block_on(this.cancel_upload(begun));
             }
@@ -132,7 +130,7 @@ fn internal(reason: impl std::fmt::Display) -> CoordinatorError {
 /// The blocks of one document on their way. Its methods block the thread.
 struct Upload<'a> {
     coordinator: &'a Coordinator,
-    runtime: &'a Handle,
+    runtime: &'a Runtime,
     document: DocumentRef<'a>,
     deadline: Instant,
     /// `None` once the document is complete.
@@ -152,7 +150,7 @@ struct Upload<'a> {
 impl<'a> Upload<'a> {
     fn new(
         coordinator: &'a Coordinator,
-        runtime: &'a Handle,
+        runtime: &'a Runtime,
         document: DocumentRef<'a>,
         metadata: Option<&Metadata>,
         deadline: Instant,
@@ -244,6 +242,9 @@ impl<'a> Upload<'a> {
     }
 
     fn take(&mut self, block: Vec<u8>) -> Result<(), CoordinatorError> {
+        threads::checkpoint();
+        // Its own limit is left to the validator, for which a document that is too large is a finding.
+        phoenixmldb_memory::current().and_then(|account| account.cancellation()).map_or(Ok(()), Err)?;
         self.encoded_bytes += block.len();
         bounded("the encoded document", self.encoded_bytes, STREAMED_DOCUMENT_BYTES_MAX)?;
         bounded("a single value in the document", block.len(), DOCUMENT_BYTES_MAX)?;
@@ -293,8 +294,9 @@ impl<'a> Upload<'a> {
         self.sent += u32::try_from(blocks.len()).map_err(internal)?;
         let command = ShardCommand::Upload(UploadCommand::Add { begun, container, name, first, blocks });
         let (coordinator, deadline) = (self.coordinator.clone(), self.deadline);
-        self.in_flight =
-            Some(self.runtime.spawn(async move { coordinator.send_idempotent(shard, &command, deadline).await }));
+        self.in_flight = Some(
+            self.runtime.handle().spawn(async move { coordinator.send_idempotent(shard, &command, deadline).await }),
+        );
         Ok(())
     }
 

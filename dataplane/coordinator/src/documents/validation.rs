@@ -6,10 +6,11 @@
 use crate::coordinator::Coordinator;
 use crate::documents::bounded_validator::{BlockSink, BoundedValidator};
 use crate::documents::request::DocumentRef;
-use crate::limits::ACCOUNTED_VALIDATION_BYTES_MIN;
+use crate::limits::LARGE_VALIDATION_BYTES_MIN;
 use crate::validator_threads;
 use phoenixmldb_protocol::blocking::{catch_panic, run_blocking};
 use phoenixmldb_protocol::error::CoordinatorError;
+use phoenixmldb_protocol::threads::run_in_background;
 use phoenixmldb_schema::{Report, SchemaError, Validator};
 use phoenixmldb_store::EncodedDocument;
 use phoenixmldb_types::limits::WARNINGS_MAX;
@@ -62,9 +63,7 @@ impl Coordinator {
             Some(schemas) => Some(Arc::new(BoundedValidator {
                 limit: deadline.saturating_duration_since(Instant::now()),
                 validator: self.validator(container, schemas, deadline).await?,
-                has_schematron: schemas.schematron.is_some(),
                 parse_options: self.parse_options(container),
-                queries: self.queries().clone(),
                 now_ms: self.wall_ms(),
                 deadline,
             })),
@@ -120,10 +119,8 @@ impl Validation<'_> {
         let (deadline, limit) = (validator.deadline, validator.limit);
         let validate =
             move |encoded, text: Option<&[u8]>| validator.document(&encoded, text).map(|report| (encoded, report));
-        if all.iter().any(|(encoded, _)| encoded.encoded_bytes() >= ACCOUNTED_VALIDATION_BYTES_MIN) {
-            return run_blocking(usize::MAX, || {
-                all.into_iter().map(|(encoded, text)| validate(encoded, text)).collect()
-            });
+        if all.iter().any(|(encoded, _)| encoded.encoded_bytes() >= LARGE_VALIDATION_BYTES_MIN) {
+            return run_in_background(|| all.into_iter().map(|(encoded, text)| validate(encoded, text)).collect());
         }
         let owned: Vec<_> = all.into_iter().map(|(encoded, text)| (encoded, text.map(<[u8]>::to_vec))).collect();
         let job = move || owned.into_iter().map(|(encoded, text)| validate(encoded, text.as_deref())).collect();

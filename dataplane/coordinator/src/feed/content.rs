@@ -6,13 +6,12 @@ use crate::coordinator::Coordinator;
 use crate::documents::request::DocumentRef;
 use crate::limits::{
     FAN_OUT_MAX, FEED_CONTENT_BYTES_MAX, FEED_FILTER_ERROR_BYTES_MAX, FEED_PAGE_BYTES, FEED_POLL_MS,
-    FEED_UNRESERVED_BYTES_MAX, QUERY_BYTES_MAX,
+    FEED_SHORTENED_PAGE_BYTES, QUERY_BYTES_MAX,
 };
-use crate::query::evaluate::run_engine;
-use crate::query_memory::EvaluationMemory;
+use crate::query::evaluate::{run_engine, yielding_budget};
 use futures::StreamExt;
+use phoenixmldb_memory::ledger;
 use phoenixmldb_protocol::error::{CoordinatorError, engine_error};
-use phoenixmldb_protocol::memory_pool::MemoryReservation;
 use phoenixmldb_protocol::time::utc;
 use phoenixmldb_protocol::transport::{ContentWanted, Read, Stored, Version};
 use phoenixmldb_protocol::trees::{tree, unreadable};
@@ -26,12 +25,6 @@ use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
 type Result<T> = std::result::Result<T, CoordinatorError>;
-
-/// How often a document is in memory on its way to a consumer: as blocks, as text, in a message and in JSON.
-const COPIES: u64 = 4;
-
-/// One copy of an event without its content and its name, in bytes.
-const EVENT_BYTES: usize = 128;
 
 /// What a consumer wants of the documents.
 pub(super) struct Selection {
@@ -96,16 +89,17 @@ fn is_delivered(filter: &Query, container: &str, event: &mut FeedEvent, budget: 
     Ok(matches.unwrap_or(true))
 }
 
-/// Waits for other consumers to receive their pages. One that exceeds the whole pool has to be the only one.
-async fn reserve(memory: &MemoryReservation, bytes: u64, deadline: Instant) -> Result<()> {
-    let bytes = if bytes <= FEED_UNRESERVED_BYTES_MAX { 0 } else { bytes.min(memory.pool_bytes_max()) };
+/// Waits until the node can read a large document again. Error: that takes more than half of the request's time.
+async fn wait_for_memory(deadline: Instant) -> Result<()> {
     let until = deadline - deadline.saturating_duration_since(Instant::now()) / 2;
-    loop {
-        match memory.resize(bytes) {
-            Err(_) if Instant::now() < until => sleep(Duration::from_millis(FEED_POLL_MS)).await,
-            reserved => return reserved,
+    while ledger::is_short() {
+        if Instant::now() >= until {
+            let what = "this node is short of memory, and the next event has a large document".to_owned();
+            return Err(CoordinatorError::Overloaded { what });
         }
+        sleep(Duration::from_millis(FEED_POLL_MS)).await;
     }
+    Ok(())
 }
 
 impl Coordinator {
@@ -115,20 +109,19 @@ impl Coordinator {
         container: &MapContainer,
         page: &mut Gathered,
         selection: &Selection,
-        memory: &MemoryReservation,
         deadline: Instant,
     ) -> Result<Vec<FeedEvent>> {
+        let page_bytes = if ledger::is_short() { FEED_SHORTENED_PAGE_BYTES } else { FEED_PAGE_BYTES };
         let mut bytes = 0;
         let fitting = page.versions.iter().take_while(|version| {
-            let has_room = bytes < FEED_PAGE_BYTES;
+            let has_room = bytes < page_bytes;
             bytes += selection.needs(version).filter(|_| has_room).map_or(0, |stored| stored.bytes);
             has_room
         });
         page.truncate(fitting.count());
-        // The cursor of an event repeats its name.
-        let event_bytes: usize =
-            page.versions.iter().map(|version| EVENT_BYTES + 2 * version.name().as_str().len()).sum();
-        reserve(memory, (bytes + event_bytes as u64) * COPIES, deadline).await?;
+        if bytes > 2 * FEED_SHORTENED_PAGE_BYTES {
+            wait_for_memory(deadline).await?;
+        }
         let contents = if selection.with_content || selection.filter.is_some() {
             self.read_contents(container, &page.versions, selection, deadline).await?
         } else {
@@ -203,8 +196,7 @@ impl Coordinator {
         events: Vec<FeedEvent>,
         deadline: Instant,
     ) -> Result<Vec<Option<FeedEvent>>> {
-        let slot = self.queries().admit()?;
-        let queries = self.queries().clone();
+        let slot = self.admit("watch --filter", deadline.saturating_duration_since(Instant::now())).await?;
         // Clients retry after an exceeded deadline, so the error has to reach them before it.
         let until = deadline - deadline.saturating_duration_since(Instant::now()) / 4;
         let (_waiting, abandoned) = tokio::sync::watch::channel(());
@@ -213,8 +205,7 @@ impl Coordinator {
             let _slot = slot;
             let mut verdicts = Vec::new();
             for mut event in events {
-                let (budget, memory) = EvaluationMemory::budget(queries.reservation(), is_over.clone());
-                let is_wanted = is_delivered(&filter, &container, &mut event, budget)?;
+                let is_wanted = is_delivered(&filter, &container, &mut event, yielding_budget(is_over.clone()))?;
                 if is_over() {
                     if !verdicts.is_empty() {
                         break;
@@ -226,7 +217,7 @@ impl Coordinator {
                     });
                 }
                 verdicts.push(is_wanted.then_some(event));
-                memory.refusal().map_or(Ok(()), Err)?;
+                phoenixmldb_memory::check()?;
             }
             Ok(verdicts)
         })

@@ -17,7 +17,6 @@ use content::Selection;
 use cursor::{Cursor, FeedId};
 use phoenixmldb_access::{Permission, Permissions};
 use phoenixmldb_protocol::error::{CoordinatorError, utc_text};
-use phoenixmldb_protocol::memory_pool::MemoryReservation;
 use phoenixmldb_protocol::transport::{Position, ReadConsistency, ShardChangesRequest, Version};
 use phoenixmldb_store::EncodedDocument;
 use phoenixmldb_types::limits::DOCUMENT_NAME_BYTES_MAX;
@@ -71,8 +70,6 @@ pub struct FeedPage {
     pub more: bool,
     /// The part of the request's duration in which there was nothing to deliver.
     pub waited: Duration,
-    /// Hold it until the consumer has received the page.
-    pub memory: MemoryReservation,
 }
 
 fn invalid_cursor(reason: &str) -> CoordinatorError {
@@ -151,8 +148,7 @@ impl Coordinator {
             }
             let waited = begun.elapsed();
             let mut page = self.gather_changes(&wanted, deadline).await?;
-            let memory = self.feed_memory();
-            let mut events = self.select_events(&container, &mut page, &selection, &memory, deadline).await?;
+            let mut events = self.select_events(&container, &mut page, &selection, deadline).await?;
             let complete = page.end.complete_ts();
             let more = complete < page.resolved;
             wanted.after = page.end;
@@ -165,9 +161,8 @@ impl Coordinator {
                 };
                 let end = Cursor { feed, position: wanted.after };
                 add_cursors(&mut events, &end);
-                return Ok(FeedPage { events, cursor: end.text(), complete, more, waited, memory });
+                return Ok(FeedPage { events, cursor: end.text(), complete, more, waited });
             }
-            drop(memory);
             if !more {
                 self.wait_for_progress(page.slowest, &wanted, wait_until).await;
             }

@@ -84,8 +84,6 @@ impl ClusterReader {
         let Some((info, Some(content))) = found.filter(|(info, _)| info.stored.media_type.is_some()) else {
             return Ok(None);
         };
-        let charge = self.held.new_charge();
-        self.held.charge(&charge, info.stored.bytes, &|| format!("{}/{name}", container.name))?;
         self.coordinator.whole(&info, content, deadline).await.map(Some)
     }
 

@@ -3,11 +3,11 @@
 use crate::coordinator::Coordinator;
 use crate::query::reader::{Fetched, ReadScope};
 use crate::query::resolver::ClusterResolver;
-use phoenixmldb_protocol::cluster_access::{ClusterAccess, JoinedDocuments};
+use phoenixmldb_protocol::cluster_access::ClusterAccess;
 use phoenixmldb_protocol::error::engine_error;
-use phoenixmldb_protocol::memory_pool::MemoryReservation;
 use phoenixmldb_protocol::transport::{BlocksRequest, Read};
 use phoenixmldb_types::{ClusterMap, ShardId};
+use phoenixmldb_xdm::Sequence;
 use phoenixmldb_xdm::error::Result;
 use phoenixmldb_xquery::Resolver;
 use phoenixmldb_xquery::distribute::FragmentPlan;
@@ -20,20 +20,14 @@ impl ClusterAccess for Coordinator {
         self.router().map().ok()
     }
 
-    fn reservation(&self) -> MemoryReservation {
-        self.query_memory()
-    }
-
     fn plan(&self, fragment: &str) -> Result<Arc<FragmentPlan>> {
         self.fragment_plan(fragment)
     }
 
-    fn joined_documents(&self, container: &str, read: Read, deadline: Instant) -> Fetched<JoinedDocuments> {
+    fn joined_documents(&self, container: &str, read: Read, deadline: Instant) -> Fetched<Sequence> {
         let resolver = ClusterResolver::new(self.clone(), ReadScope::new(read, deadline));
-        match resolver.collection(Some(container)) {
-            Ok(documents) => Ok(JoinedDocuments { documents, memory: Box::new(resolver) }),
-            Err(error) => Err(resolver.reader().failure().unwrap_or_else(|| engine_error(&error, ""))),
-        }
+        let documents = resolver.collection(Some(container));
+        documents.map_err(|error| resolver.reader().failure().unwrap_or_else(|| engine_error(&error, "")))
     }
 
     async fn intact_block(&self, shard: ShardId, request: &BlocksRequest) -> std::result::Result<Vec<u8>, String> {

@@ -28,20 +28,19 @@ pub(crate) struct LargeDocument<'a> {
 }
 
 impl Coordinator {
-    /// The tree with these parts. `count` is told by how many bytes it has grown, at most the size of the text in all, and may refuse.
+    /// The tree with these parts.
     /// `None`: a replica has a release that gives out no blocks. Decodes on the thread of the caller.
     pub(crate) async fn fetch_parts(
         &self,
         LargeDocument { container, info, beginning }: LargeDocument<'_>,
         parts: &Parts,
-        count: impl Fn(u64) -> Result<(), CoordinatorError>,
         deadline: Instant,
     ) -> Result<Option<Arc<Tree>>, CoordinatorError> {
         let (stored, names) = (&info.stored, wanted_names(parts));
         let mut tree = builder(info.container.as_str(), stored, beginning).map_err(unreadable)?;
         tree.start_document().map_err(unreadable)?;
         let mut projector = Projector::new(|name| kept_of(parts, name)).with_namespaces();
-        let (mut next, mut counted) = (0, 0);
+        let mut next = 0;
         while next < beginning.blocks.len() {
             let places = (0..).take(beginning.blocks.len()).skip(next).take(OUTLINED_BLOCKS_PER_REQUEST_MAX).collect();
             let wanted = Some(WantedNames { inside: projector.inside(), ..names.clone() });
@@ -53,8 +52,7 @@ impl Coordinator {
             };
             next += blocks.len();
             blocks.iter().try_for_each(|block| projector.block(block, &mut Grafting(&mut tree))).map_err(unreadable)?;
-            let held = stored.bytes.min(tree.held_bytes() as u64).max(counted);
-            count(held - std::mem::replace(&mut counted, held))?;
+            phoenixmldb_memory::check()?;
         }
         tree.end_document().map_err(unreadable)?;
         Ok(Some(tree.finish()))

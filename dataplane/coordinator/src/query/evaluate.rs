@@ -1,8 +1,9 @@
 //! The engine's work on this node: it may take long, fail, or panic, and none of that must harm other requests.
 
 use crate::query::request::QueryRequest;
-use phoenixmldb_protocol::blocking::{catch_panic, run_at_process_priority};
+use phoenixmldb_protocol::blocking::catch_panic;
 use phoenixmldb_protocol::error::CoordinatorError;
+use phoenixmldb_protocol::threads;
 use phoenixmldb_protocol::time::utc;
 use phoenixmldb_xdm::atomic::Atomic;
 use phoenixmldb_xdm::{Item, QueryBudget, Sequence};
@@ -16,8 +17,17 @@ pub(crate) const RUNNING: &str = "running a query";
 pub(crate) async fn run_engine<T: Send + 'static>(
     work: impl FnOnce() -> T + Send + 'static,
 ) -> Result<T, CoordinatorError> {
-    let done = tokio::task::spawn_blocking(|| run_at_process_priority(|| catch_panic(RUNNING, work))).await;
+    let done = threads::run(|| catch_panic(RUNNING, work)).await;
     done.unwrap_or_else(|error| Err(CoordinatorError::Internal { what: RUNNING, reason: error.to_string() }))
+}
+
+/// A budget that lets other work go first, and ends its evaluation when `is_over` says so.
+pub(crate) fn yielding_budget(is_over: impl Fn() -> bool + Send + Sync + 'static) -> Arc<QueryBudget> {
+    let is_over = move || {
+        threads::checkpoint();
+        is_over()
+    };
+    Arc::new(QueryBudget::new(u64::MAX, Some(Box::new(is_over))))
 }
 
 /// The dynamic context of a request, with its external variables.

@@ -3,8 +3,8 @@
 //! Equal keys have equal hashes however they are spelled, so no group spans two partitions, and the query can finish one
 //! partition before it loads the next.
 
-use crate::limits::{FETCHED_BYTES_MAX, GROUP_PARTITIONS_MAX};
-use crate::query::partial_groups::{Partial, PartialColumn, check_size, folded};
+use crate::limits::{GROUP_PARTITIONS_MAX, SORT_MEMORY_BYTES_MAX};
+use crate::query::partial_groups::{Partial, PartialColumn, folded};
 use crate::query::spill::{damaged, read_keys, write_keys};
 use crate::spill_space::SpillFile;
 use phoenixmldb_protocol::error::CoordinatorError;
@@ -61,6 +61,7 @@ impl SpilledGroups {
     pub(super) fn load(&self, partition: usize) -> Result<Vec<SortKeys>, CoordinatorError> {
         let mut partials = Vec::new();
         let mut held_bytes = 0;
+        let mut fold_at_bytes = SORT_MEMORY_BYTES_MAX.min(phoenixmldb_memory::request_bytes_max() / 4);
         for extent in &self.extents[partition] {
             let mut bytes = vec![0; (extent.end - extent.start) as usize];
             self.file.read(extent.start, &mut bytes)?;
@@ -70,11 +71,12 @@ impl SpilledGroups {
                 held_bytes += partial.bytes();
                 partials.push(partial);
             }
-            if held_bytes > FETCHED_BYTES_MAX {
+            if held_bytes > fold_at_bytes {
                 partials = folded(partials, &self.columns, self.current);
                 held_bytes = partials.iter().map(Partial::bytes).sum();
-                check_size("groups", held_bytes)?;
+                fold_at_bytes = fold_at_bytes.max(2 * held_bytes);
             }
+            phoenixmldb_memory::check()?;
         }
         Ok(folded(partials, &self.columns, self.current).into_iter().map(|partial| partial.columns).collect())
     }

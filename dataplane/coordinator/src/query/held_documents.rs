@@ -1,32 +1,17 @@
 //! The documents that a query holds on this node.
 //!
 //! A document has one tree for as long as any value of the query refers to it, however the query has asked for it, so that
-//! node identity holds and all updates of a document change the same tree. When the last reference goes, so does its
-//! share of the query's memory, which lets a scan stream a container of any size.
+//! node identity holds and all updates of a document change the same tree. When the last reference goes, so does the
+//! tree, which lets a scan stream a container of any size.
 
 use crate::change::DocumentKey;
-use crate::limits::{FETCHED_BYTES_MAX, PINNED_DOCUMENTS_BYTES_MAX};
+use crate::limits::{MEMORY_PER_PINNED_BYTES, PINNED_DOCUMENTS_BYTES_MAX};
 use parking_lot::Mutex;
-use phoenixmldb_protocol::error::CoordinatorError;
-use phoenixmldb_protocol::memory_pool::MemoryReservation;
 use phoenixmldb_store::EncodedDocument;
 use phoenixmldb_types::{ContainerId, ContainerName, Timestamp};
 use phoenixmldb_xdm::{Node, Tree};
 use std::collections::{HashMap, VecDeque};
-use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Weak};
-
-/// Bytes that count against the query until this is dropped.
-pub(crate) struct Charge {
-    total: Arc<AtomicU64>,
-    bytes: AtomicU64,
-}
-
-impl Drop for Charge {
-    fn drop(&mut self) {
-        self.total.fetch_sub(*self.bytes.get_mut(), Ordering::Relaxed);
-    }
-}
 
 /// The stored document that a tree stands for.
 pub(crate) struct Origin {
@@ -34,7 +19,6 @@ pub(crate) struct Origin {
     pub(crate) container: ContainerName,
     /// The blocks of a long document, for an update that leaves most of them as they are.
     pub(crate) content: Option<EncodedDocument>,
-    pub(crate) charge: Charge,
 }
 
 impl Origin {
@@ -79,38 +63,11 @@ pub(crate) struct Retention {
 pub(crate) struct HeldDocuments {
     retention: Retention,
     trees: Mutex<Trees>,
-    total: Arc<AtomicU64>,
-    memory: MemoryReservation,
-}
-
-fn charged_bytes(tree: &Tree) -> u64 {
-    let charge = Origin::of(tree).map(|origin| &origin.charge).or_else(|| tree.owner()?.downcast_ref::<Charge>());
-    charge.map_or(0, |charge| charge.bytes.load(Ordering::Relaxed))
 }
 
 impl HeldDocuments {
-    pub(crate) fn new(retention: Retention, memory: MemoryReservation) -> Self {
-        Self { retention, trees: Mutex::default(), total: Arc::default(), memory }
-    }
-
-    pub(crate) fn new_charge(&self) -> Charge {
-        Charge { total: self.total.clone(), bytes: AtomicU64::new(0) }
-    }
-
-    /// Adds to a charge. Error: the query holds too much; `source` names what it is reading.
-    pub(crate) fn charge(
-        &self,
-        charge: &Charge,
-        bytes: u64,
-        source: &dyn Fn() -> String,
-    ) -> Result<(), CoordinatorError> {
-        charge.bytes.fetch_add(bytes, Ordering::Relaxed);
-        let total = self.total.fetch_add(bytes, Ordering::Relaxed) + bytes;
-        if total <= FETCHED_BYTES_MAX {
-            return self.memory.resize(total);
-        }
-        let what = format!("fetching {} exceeds the limit of {FETCHED_BYTES_MAX} bytes per query", source());
-        Err(CoordinatorError::QueryLimit { what })
+    pub(crate) fn new(retention: Retention) -> Self {
+        Self { retention, trees: Mutex::default() }
     }
 
     pub(crate) fn get(&self, key: &DocumentKey) -> Option<Node> {
@@ -137,8 +94,8 @@ impl HeldDocuments {
     }
 
     /// Holds an earlier version as long as a result of `fn:doc`. It has no [`Origin`], so its updates are not stored.
-    pub(crate) fn add_version(&self, key: DocumentKey, at: Timestamp, tree: &Arc<Tree>, charge: Charge) -> Node {
-        let root = Node::root_of(&tree.handle(None, Some(Arc::new(charge))));
+    pub(crate) fn add_version(&self, key: DocumentKey, at: Timestamp, tree: &Arc<Tree>) -> Node {
+        let root = Node::root_of(&tree.handle(None, None));
         self.pin(&root);
         let mut trees = self.trees.lock();
         trees.sweep();
@@ -154,13 +111,15 @@ impl HeldDocuments {
         if self.retention.keeps_all {
             return;
         }
+        let bytes_max =
+            PINNED_DOCUMENTS_BYTES_MAX.min(phoenixmldb_memory::request_bytes_max() / MEMORY_PER_PINNED_BYTES);
         let mut trees = self.trees.lock();
-        while trees.pinned_bytes > PINNED_DOCUMENTS_BYTES_MAX
+        while trees.pinned_bytes > bytes_max
             && let Some(oldest) = trees.pinned.pop_front()
         {
-            trees.pinned_bytes -= charged_bytes(&oldest);
+            trees.pinned_bytes -= oldest.bytes() as u64;
         }
-        trees.pinned_bytes += charged_bytes(&root.tree);
+        trees.pinned_bytes += root.tree.bytes() as u64;
         trees.pinned.push_back(root.tree.clone());
     }
 }
@@ -168,30 +127,24 @@ impl HeldDocuments {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use phoenixmldb_protocol::memory_pool::MemoryPool;
     use phoenixmldb_protocol::trees::without_content;
     use phoenixmldb_types::DocumentName;
 
-    fn add(held: &HeldDocuments, name: &str, bytes: u64) -> Result<(DocumentKey, Node), CoordinatorError> {
+    fn add(held: &HeldDocuments, name: &str) -> (DocumentKey, Node) {
         let name = DocumentName::parse(name).unwrap();
         let key = DocumentKey { container: ContainerId(1), name: name.clone() };
-        let charge = held.new_charge();
-        held.charge(&charge, bytes, &|| name.to_string())?;
-        let origin = Origin { key: key.clone(), container: ContainerName::parse("c").unwrap(), content: None, charge };
-        Ok((key, held.add(&without_content("c", &name), origin)))
+        let origin = Origin { key: key.clone(), container: ContainerName::parse("c").unwrap(), content: None };
+        (key, held.add(&without_content("c", &name), origin))
     }
 
     #[test]
-    fn a_document_counts_and_keeps_its_identity_while_it_is_used() {
-        let retention = Retention { is_ordered_by_name: true, keeps_all: false };
-        let held = HeldDocuments::new(retention, MemoryPool::new("queries", u64::MAX).reservation());
-        let (key, second) = add(&held, "b.xml", FETCHED_BYTES_MAX - 1).unwrap();
-        let (_, first) = add(&held, "a.xml", 1).unwrap();
+    fn a_document_keeps_its_identity_while_it_is_used() {
+        let held = HeldDocuments::new(Retention { is_ordered_by_name: true, keeps_all: false });
+        let (key, second) = add(&held, "b.xml");
+        let (_, first) = add(&held, "a.xml");
         assert!(first.document_order(&second).is_lt());
         assert_eq!(held.get(&key), Some(second.clone()));
-        assert!(add(&held, "c.xml", 1).is_err());
         drop(second);
         assert_eq!(held.get(&key), None);
-        assert!(add(&held, "c.xml", FETCHED_BYTES_MAX - 1).is_ok());
     }
 }

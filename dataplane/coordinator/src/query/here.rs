@@ -13,7 +13,7 @@ use crate::change::{DocumentKey, Write};
 use crate::documents::read_point::ReadPoint;
 use crate::query::batch::{ItemBatch, ItemRun};
 use crate::query::endpoint::{is_one_document, needs_root, take_head};
-use crate::query::evaluate::{CancelOnDrop, dynamic_context, run_engine};
+use crate::query::evaluate::{CancelOnDrop, dynamic_context, run_engine, yielding_budget};
 use crate::query::explain::profile;
 use crate::query::query_run::QueryRun;
 use crate::query::reader::{ClusterReader, ReadScope};
@@ -23,13 +23,13 @@ use crate::query::resolver::ClusterResolver;
 use crate::query::results::{Merge, ResultSender};
 use crate::query::shards::Handover;
 use crate::query::statistics::Work;
-use crate::query_memory::EvaluationMemory;
 use crate::transactions::active::{TransactionGuard, TransactionState};
 use phoenixmldb_protocol::error::{CoordinatorError, USE_BATCHES, engine_error};
 use phoenixmldb_protocol::items::{ItemKind, OutputForm, ResultItem, Style, serialize};
 use phoenixmldb_protocol::time::utc;
 use phoenixmldb_protocol::transport::{FragmentRequest, Output};
 use phoenixmldb_types::Feature;
+use phoenixmldb_xdm::budget::out_of_memory;
 use phoenixmldb_xdm::error::fail;
 use phoenixmldb_xdm::serialize::auto;
 use phoenixmldb_xdm::serialize::{Method, Parameters, sequence_within};
@@ -71,6 +71,7 @@ impl BatchWriter<'_> {
             (None, Produced::Item(whole)) => self.push(&mut serialize(whole, self.parameters)?.text, kind, item),
         };
         self.items += 1;
+        phoenixmldb_memory::check().map_err(out_of_memory)?;
         if self.batch.is_full() {
             // Nobody takes it if the query has been given up.
             drop(self.queue.send(std::mem::take(&mut self.batch)));
@@ -214,8 +215,7 @@ impl QueryRun<'_> {
         output: &mut ResultSender,
     ) -> Result<Evaluation, CoordinatorError> {
         let Self { coordinator, request, compiled, deadline, .. } = *self;
-        let reservation = coordinator.queries().reservation();
-        let (budget, memory) = EvaluationMemory::budget(reservation, move || Instant::now() >= deadline);
+        let budget = yielding_budget(move || Instant::now() >= deadline);
         let mut context = dynamic_context(request, resolver.clone());
         context.budget = budget.clone();
         // If the caller drops this future, nobody wants the result any more.
@@ -284,9 +284,6 @@ impl QueryRun<'_> {
                 send(output, waiting.drain(..)).await?;
             }
         };
-        if let Some(error) = memory.refusal() {
-            return Err(error);
-        }
         waiting.extend(std::iter::from_fn(|| batches.try_recv().ok()));
         // What a client receives before a late error must not depend on how far the engine was ahead of this task.
         if evaluated.is_err() && may_stream() {

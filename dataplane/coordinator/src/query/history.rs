@@ -67,10 +67,9 @@ impl ClusterReader {
             return Ok(None);
         }
         refuse_binary(&info)?;
-        let charge = self.held.new_charge();
-        self.held.charge(&charge, info.stored.bytes, &|| uri.to_owned())?;
         let content = self.coordinator.whole(&info, content, deadline).await?;
+        phoenixmldb_memory::expect(info.stored.bytes)?;
         let tree = tree(container.name.as_str(), &info.stored, &content).map_err(unreadable)?;
-        Ok(Some(self.held.add_version(document.key(), at, &tree, charge)))
+        Ok(Some(self.held.add_version(document.key(), at, &tree)))
     }
 }

@@ -18,7 +18,7 @@ impl Coordinator {
         if text.len() > QUERY_BYTES_MAX {
             return Err(CoordinatorError::TooLarge { what: "the module", bytes: text.len(), max: QUERY_BYTES_MAX });
         }
-        let slot = self.queries().admit()?;
+        let slot = self.admit(&text, limit).await?;
         let request = with_line_ends(QueryRequest { text, ..QueryRequest::default() });
         let modules = self.modules(&request, Instant::now() + limit);
         run_engine(move || {

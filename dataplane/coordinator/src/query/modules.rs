@@ -5,6 +5,7 @@ use crate::query::compiled::ModuleVersion;
 use parking_lot::Mutex;
 use phoenixmldb_access::{Denied, Permission, Permissions};
 use phoenixmldb_protocol::error::CoordinatorError;
+use phoenixmldb_protocol::threads::Runtime;
 use phoenixmldb_protocol::transport::ReadConsistency;
 use phoenixmldb_protocol::uris::document_uri;
 use phoenixmldb_types::xquery_module::{MODULES_CONTAINER, document_of};
@@ -13,7 +14,6 @@ use phoenixmldb_xdm::error::{Result, fail};
 use phoenixmldb_xquery::Resolver;
 use phoenixmldb_xquery::web::EndpointCode;
 use std::sync::Arc;
-use tokio::runtime::Handle;
 use tokio::time::Instant;
 
 /// Finds the modules that a query imports. Blocks the query's thread, which is not a thread of the runtime.
@@ -23,7 +23,7 @@ pub(crate) struct StoredModules {
     /// The timestamp at which the query reads, if it is given.
     pub(crate) at: Option<u64>,
     pub(crate) deadline: Instant,
-    pub(crate) runtime: Handle,
+    pub(crate) runtime: Runtime,
     /// The modules that the compiler has read.
     pub(crate) versions: Mutex<Vec<ModuleVersion>>,
     /// The modules of an endpoint, which take the place of the stored ones.

@@ -7,10 +7,7 @@
 //!
 //! Keys that are equal but spelled differently stay apart. The query groups them afterwards.
 
-use crate::limits::FETCHED_BYTES_MAX;
-use phoenixmldb_protocol::error::CoordinatorError;
 use phoenixmldb_xdm::atomic::{Identity, Moment};
-use phoenixmldb_xdm::budget::bytes_text;
 use phoenixmldb_xdm::{Atomic, size};
 use phoenixmldb_xquery::distribute::{Combine, SortKeys};
 use std::collections::HashMap;
@@ -52,15 +49,6 @@ impl Partial {
     pub(super) fn bytes(&self) -> u64 {
         size_of_tuple(&self.columns) + self.document.len() as u64
     }
-}
-
-/// Error: these bytes exceed the memory of one query.
-pub(super) fn check_size(what: &str, bytes: u64) -> Result<(), CoordinatorError> {
-    if bytes <= FETCHED_BYTES_MAX {
-        return Ok(());
-    }
-    let what = format!("the {what} of the query exceed the memory limit of {}", bytes_text(FETCHED_BYTES_MAX));
-    Err(CoordinatorError::QueryLimit { what })
 }
 
 pub(super) fn sort_by_document(partials: &mut [Partial]) {

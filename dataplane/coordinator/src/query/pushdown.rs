@@ -11,7 +11,6 @@ use crate::shards::splits::ask_successors;
 use futures::{StreamExt, TryStreamExt};
 use phoenixmldb_protocol::transport::{DocumentContent, FragmentPart, FragmentRequest, Output, SelectedDocument};
 use phoenixmldb_types::{DocumentName, MapContainer, ShardId};
-use phoenixmldb_xdm::size;
 use phoenixmldb_xquery::distribute::Combine;
 use phoenixmldb_xquery::distribute::Reduction;
 use phoenixmldb_xquery::shards::{Column, RankedTuple, Shape};
@@ -55,6 +54,7 @@ impl ClusterReader {
                     stream.next().await.ok_or_else(|| cut_off(shard))?.map_err(|error| errors(shard, error))?;
                 let last = part.summary.take();
                 visit(shard, part)?;
+                phoenixmldb_memory::check()?;
                 if let Some(last) = last {
                     summary.shards.push((shard, last));
                     break;
@@ -80,13 +80,12 @@ impl ClusterReader {
             let columns = if let Shape::Columns(columns) = shape { &columns[..] } else { &[Column::Listed] };
             let request = FragmentRequest { sort_keys: columns.len(), names_in_tuples: true, ..request };
             let merge = Merge::new(self.start(target, request).await?, self.error_mapper(&target.request));
-            let memory = self.coordinator.queries().reservation();
             let columns: Vec<PartialColumn> = columns.iter().copied().map(partial_column).collect();
             let grouping =
                 Grouping { columns: &columns, current: self.scope.current, space: self.coordinator.spill_space() };
             match shape {
-                Shape::Distinct => Partials::InMemory(merge.distinct_values(&memory, &mut summary).await?),
-                _ => merge.partial_groups(grouping, &memory, &mut summary).await?,
+                Shape::Distinct => Partials::InMemory(merge.distinct_values(&mut summary).await?),
+                _ => merge.partial_groups(grouping, &mut summary).await?,
             }
         };
         let items = match &partials {
@@ -100,19 +99,8 @@ impl ClusterReader {
     /// The tuples of a fragment in document order, with their keys and the number of their items.
     pub(crate) async fn ranked_tuples(&self, target: &Target, request: FragmentRequest) -> Fetched<Vec<RankedTuple>> {
         let begun = Instant::now();
-        let charge = self.held.new_charge();
         let mut tuples = Vec::new();
         let add = |shard: ShardId, part: FragmentPart| {
-            let key_bytes = part
-                .tuples
-                .iter()
-                .flat_map(|tuple| &tuple.keys)
-                .flatten()
-                .map(|key| size::ITEM_BYTES + size::of_atomic(key));
-            let tuple_bytes = part.tuples.iter().map(|tuple| (size_of::<RankedTuple>() + tuple.document.len()) as u64);
-            self.held.charge(&charge, key_bytes.chain(tuple_bytes).sum(), &|| {
-                format!("the keys of {}", target.container.name)
-            })?;
             let ranked = part.tuples.into_iter().map(|tuple| RankedTuple {
                 keys: tuple.keys,
                 items: tuple.items,
@@ -166,7 +154,7 @@ impl ClusterReader {
         for tuple in tuples {
             names.entry(ShardId(tuple.shard)).or_default().insert(DocumentName::parse(&tuple.document)?);
         }
-        let (read, transport, charge) = (self.scope.read, self.coordinator.transport(), &self.held.new_charge());
+        let (read, transport) = (self.scope.read, self.coordinator.transport());
         let by_shard = futures::stream::iter(names).map(|(shard, names)| async move {
             let names = &names;
             let listed = &Vec::from_iter(names.iter().cloned());
@@ -182,7 +170,7 @@ impl ClusterReader {
                 {
                     // A node of an early release sends all documents.
                     if names.contains(&stored.name) {
-                        self.held.charge(charge, stored.bytes, &|| format!("a page of {}", container.name))?;
+                        phoenixmldb_memory::check()?;
                         found.push((shard, SelectedDocument { stored, content: DocumentContent::Encoded(content) }));
                     }
                 }

@@ -6,11 +6,11 @@
 use crate::change::{DocumentKey, Writes};
 use crate::coordinator::Coordinator;
 use crate::documents::request::{DocumentInfo, DocumentRef};
-use crate::limits::{FETCHED_BYTES_MAX, KEPT_TREE_BYTES_MIN};
+use crate::limits::{KEPT_TREE_BYTES_MIN, MEMORY_PER_SHARED_PARTS_BYTES};
 use crate::query::batch_scope::BatchScope;
 use crate::query::compiled::CompiledQuery;
 use crate::query::document_parts::LargeDocument;
-use crate::query::held_documents::{Charge, HeldDocuments, Origin, Retention};
+use crate::query::held_documents::{HeldDocuments, Origin, Retention};
 use crate::query::namespaces::defaults::{DefaultNamespaces, ReadContainers};
 use crate::query::statistics::QueryStatistics;
 use crate::transactions::active::ActiveTransaction;
@@ -18,6 +18,7 @@ use crate::transactions::buffer::Reads;
 use parking_lot::Mutex;
 use phoenixmldb_protocol::error::{CoordinatorError, byte_offset};
 use phoenixmldb_protocol::kept_trees::{KeptTree, KeptTrees};
+use phoenixmldb_protocol::threads::Runtime;
 use phoenixmldb_protocol::transport::{ContentWanted, Read, Stored};
 use phoenixmldb_protocol::trees::{is_of_container, tree, unreadable};
 use phoenixmldb_protocol::uris::{is_absolute, path_of, require_internal};
@@ -34,7 +35,6 @@ use phoenixmldb_xquery::fragment::error_with_code;
 use std::collections::HashMap;
 use std::sync::atomic::{AtomicBool, AtomicU64};
 use std::sync::{Arc, OnceLock};
-use tokio::runtime::Handle;
 use tokio::time::Instant;
 
 /// The result of work on the cluster, beside [`Result`], which is the engine's.
@@ -87,7 +87,7 @@ pub(crate) type WrittenDocuments = Arc<[(DocumentName, Node)]>;
 pub(crate) struct ClusterReader {
     pub(crate) coordinator: Coordinator,
     pub(crate) scope: ReadScope,
-    pub(crate) runtime: Handle,
+    pub(crate) runtime: Runtime,
     pub(crate) held: HeldDocuments,
     pub(crate) written: Mutex<HashMap<NameRange, WrittenDocuments>>,
     pub(crate) container_bytes: Mutex<HashMap<String, Option<u64>>>,
@@ -125,10 +125,10 @@ impl ClusterReader {
             keeps_all: planned.is_some_and(|planned| planned.generates_ids()),
         };
         Self {
-            held: HeldDocuments::new(retention, coordinator.queries().reservation()),
+            held: HeldDocuments::new(retention),
             coordinator,
             scope,
-            runtime: Handle::current(),
+            runtime: Runtime::current(),
             written: Mutex::default(),
             container_bytes: Mutex::default(),
             reads: Mutex::default(),
@@ -260,7 +260,7 @@ impl ClusterReader {
             written.metadata = self.coordinator.stored_metadata(document, self.scope.read, self.scope.deadline).await?;
         }
         let written = self.coordinator.whole(&info, written, self.scope.deadline).await?;
-        self.decoded(document.container, &info.stored, written, self.held.new_charge()).map(Some)
+        self.decoded(document.container, &info.stored, written).map(Some)
     }
 
     /// The root of a stored document: of the tree that the node keeps, or of a new one. That of a large document has only the parts that
@@ -277,8 +277,6 @@ impl ClusterReader {
         let mut parts =
             self.scope.query.as_ref().and_then(|query| query.planned.document_parts()).map(|needed| (**needed).clone());
         let mut usable = kept.clone().filter(|kept| kept.has(parts.as_ref()));
-        let charge = self.held.new_charge();
-        let count = |bytes| self.held.charge(&charge, bytes, &|| format!("{}/{name}", container.name));
         let (stored, root) = loop {
             let wanted = match (&usable, &parts) {
                 (Some(_), _) => ContentWanted::Nothing,
@@ -295,29 +293,29 @@ impl ClusterReader {
             let text_bytes = info.stored.bytes;
             let Some(content) = content else {
                 let Some(kept) = usable.take().filter(|kept| kept.version == info.stored.version) else { continue };
-                count(if kept.parts.is_some() { text_bytes.min(kept.tree.bytes() as u64) } else { text_bytes })?;
-                return Ok(Some(self.register(container, key, &kept.tree, charge)));
+                return Ok(Some(self.register(container, key, &kept.tree)));
             };
             let Some(mut needed) = parts.take().filter(|_| !content.is_whole()) else {
-                count(text_bytes)?;
                 let content = self.coordinator.whole(&info, content, deadline).await?;
-                let root = self.decoded(container, &info.stored, content, charge)?;
+                let root = self.decoded(container, &info.stored, content)?;
                 break (info.stored, root);
             };
             // So that one tree serves all queries of an application, as long as it cannot become too large for this one.
-            if let Some(known) =
-                kept.as_ref().and_then(|kept| kept.parts.as_ref()).filter(|_| text_bytes <= FETCHED_BYTES_MAX)
+            if let Some(known) = kept
+                .as_ref()
+                .and_then(|kept| kept.parts.as_ref())
+                .filter(|_| text_bytes <= phoenixmldb_memory::request_bytes_max() / MEMORY_PER_SHARED_PARTS_BYTES)
             {
                 needed = needed.with(known);
             }
             let large = LargeDocument { container: container.id, info: &info, beginning: &content };
-            if let Some(tree) = Box::pin(self.coordinator.fetch_parts(large, &needed, &count, deadline)).await? {
+            if let Some(tree) = Box::pin(self.coordinator.fetch_parts(large, &needed, deadline)).await? {
                 parts = Some(needed);
-                break (info.stored, self.register(container, key, &tree, charge));
+                break (info.stored, self.register(container, key, &tree));
             }
         };
         if let Some(trees) = self.kept_trees().filter(|_| stored.bytes >= KEPT_TREE_BYTES_MIN) {
-            // A handle of its own does not keep this query's charge alive.
+            // A handle of its own does not keep this query's origin alive.
             let tree = root.tree.handle(None, None);
             trees.put(container.id, name, KeptTree { version: stored.version, tree, parts: parts.map(Arc::new) });
         }
@@ -330,14 +328,9 @@ impl ClusterReader {
     }
 
     /// Makes the tree of a document, and returns its root.
-    pub(crate) fn decoded(
-        &self,
-        container: &MapContainer,
-        stored: &Stored,
-        content: EncodedDocument,
-        charge: Charge,
-    ) -> Fetched<Node> {
+    pub(crate) fn decoded(&self, container: &MapContainer, stored: &Stored, content: EncodedDocument) -> Fetched<Node> {
         let key = DocumentKey { container: container.id, name: stored.name.clone() };
+        phoenixmldb_memory::expect(stored.bytes)?;
         let tree = tree(container.name.as_str(), stored, &content).map_err(unreadable)?;
         let content =
             Some(content).filter(|content| self.scope.is_updating && content.blocks.len() >= UNCHANGED_BLOCKS_MIN);
@@ -346,18 +339,12 @@ impl ClusterReader {
             Timestamp::ZERO => content,
             version => content.referring_to(version),
         });
-        Ok(self.held.add(&tree, Origin { key, container: container.name.clone(), content, charge }))
+        Ok(self.held.add(&tree, Origin { key, container: container.name.clone(), content }))
     }
 
     /// Makes a tree that may be shared the one of a document, and returns its root.
-    pub(crate) fn register(
-        &self,
-        container: &MapContainer,
-        key: DocumentKey,
-        tree: &Arc<Tree>,
-        charge: Charge,
-    ) -> Node {
-        self.held.add(tree, Origin { key, container: container.name.clone(), content: None, charge })
+    pub(crate) fn register(&self, container: &MapContainer, key: DocumentKey, tree: &Arc<Tree>) -> Node {
+        self.held.add(tree, Origin { key, container: container.name.clone(), content: None })
     }
 
     /// Container and name of the document that a query means by a URI.

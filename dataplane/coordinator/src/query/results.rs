@@ -10,24 +10,22 @@
 //! exceeds its share of memory spills to disk.
 
 use crate::coordinator::Coordinator;
-use crate::limits::{
-    FETCHED_BYTES_MAX, QUERY_MEMORY_PER_GROUP_BYTES, SORT_MEMORY_BYTES_MAX, SPILL_RECORD_BYTES, SPILL_RUN_BYTES_MIN,
-};
+use crate::limits::{QUERY_MEMORY_PER_GROUP_BYTES, SORT_MEMORY_BYTES_MAX, SPILL_RECORD_BYTES, SPILL_RUN_BYTES_MIN};
 use crate::query::batch::ItemBatch;
 use crate::query::csv::{CsvRows, has_rows};
 use crate::query::evaluate::run_engine;
 use crate::query::group_spill::SpilledGroups;
 pub(crate) use crate::query::partial_groups::PartialColumn;
-use crate::query::partial_groups::{Partial, check_size, folded, size_of_tuple, sort_by_document};
+use crate::query::partial_groups::{Partial, folded, size_of_tuple, sort_by_document};
 use crate::query::request::{ResultPart, Summary};
 use crate::query::spill::{Order, Row, SpilledRows};
 use crate::running_queries::Sent;
 use crate::spill_space::SpillSpace;
 use futures::StreamExt;
+use phoenixmldb_memory::ledger;
 use phoenixmldb_protocol::error::CoordinatorError;
 use phoenixmldb_protocol::item_size;
 use phoenixmldb_protocol::items::{OutputForm, ResultItem};
-use phoenixmldb_protocol::memory_pool::MemoryReservation;
 use phoenixmldb_protocol::transport::{FragmentPart, FragmentStream, TransportError, Tuple};
 use phoenixmldb_types::ShardId;
 use phoenixmldb_xdm::Atomic;
@@ -174,8 +172,10 @@ impl Merge {
         Self { shards: streams.into_iter().map(result).collect(), errors }
     }
 
-    /// The next part; `None` after the last one. Adds the summaries of the shards to `summary`.
+    /// The next part; `None` after the last one. Adds the summaries of the shards to `summary`. Also fails if the
+    /// request lacks memory.
     pub(crate) async fn next(&mut self, summary: &mut Summary) -> Result<Option<FragmentPart>, CoordinatorError> {
+        phoenixmldb_memory::check()?;
         let mut index = 0;
         while let Some(result) = self.shards.get_mut(index) {
             while result.next.is_none() {
@@ -198,17 +198,11 @@ impl Merge {
         Ok(least.and_then(|result| result.next.take()))
     }
 
-    /// The first of each value, in the order of the documents. Error: the values exceed the memory of one query, or what
-    /// is left of the memory of all queries.
-    pub(crate) async fn distinct_values(
-        mut self,
-        memory: &MemoryReservation,
-        summary: &mut Summary,
-    ) -> Result<Vec<SortKeys>, CoordinatorError> {
+    /// The first of each value, in the order of the documents.
+    pub(crate) async fn distinct_values(mut self, summary: &mut Summary) -> Result<Vec<SortKeys>, CoordinatorError> {
         let mut found: Vec<Partial> = Vec::new();
         // Only identical values are merged. The query finds the other duplicates.
         let mut places: HashMap<Vec<Identity>, usize> = HashMap::new();
-        let mut bytes: u64 = 0;
         let mut number: u64 = 0;
         while let Some(part) = self.next(summary).await? {
             for partial in partials_of(part, &mut number) {
@@ -216,7 +210,6 @@ impl Merge {
                 match places.entry(values) {
                     Entry::Vacant(place) => {
                         place.insert(found.len());
-                        bytes += partial.bytes();
                         found.push(partial);
                     }
                     Entry::Occupied(place) if partial.document < found[*place.get()].document => {
@@ -225,8 +218,6 @@ impl Merge {
                     Entry::Occupied(_) => {}
                 }
             }
-            check_size("distinct values", bytes)?;
-            memory.resize(bytes)?;
         }
         Ok(in_document_order(found))
     }
@@ -236,12 +227,10 @@ impl Merge {
     pub(crate) async fn partial_groups(
         mut self,
         grouping: Grouping<'_>,
-        memory: &MemoryReservation,
         summary: &mut Summary,
     ) -> Result<Partials, CoordinatorError> {
         let Grouping { columns, current, space } = grouping;
         let space = space.filter(|_| columns.contains(&PartialColumn::Key));
-        let share = SORT_MEMORY_BYTES_MAX.min(memory.pool_bytes_max() / QUERY_MEMORY_PER_GROUP_BYTES);
         let mut found: Vec<Partial> = Vec::new();
         let mut spilled: Option<SpilledGroups> = None;
         let mut bytes: u64 = 0;
@@ -252,13 +241,9 @@ impl Merge {
                 bytes += partial.bytes();
                 found.push(partial);
             }
-            let is_short = bytes > FETCHED_BYTES_MAX || memory.resize(bytes).is_err();
+            let share = kept_bytes_max();
             // Folding only after some growth keeps its total cost linear.
-            let is_due = match is_short {
-                true => bytes > folded_bytes + folded_bytes / 8,
-                false => bytes > share.max(2 * folded_bytes),
-            };
-            if is_due {
+            if bytes > share.max(2 * folded_bytes) {
                 let columns = columns.to_vec();
                 found = run_engine(move || folded(found, &columns, current)).await?;
                 bytes = found.iter().map(Partial::bytes).sum();
@@ -272,8 +257,6 @@ impl Merge {
                 }
                 folded_bytes = bytes;
             }
-            check_size("groups", bytes)?;
-            memory.resize(bytes)?;
         }
         Ok(match spilled {
             Some(groups) => Partials::Spilled(Box::new(spill_groups(groups, found).await?)),
@@ -294,14 +277,13 @@ impl Merge {
         let order: Order = Arc::new(move |keys| {
             sorting.order(keys, current).map_err(|error| phoenixmldb_protocol::error::engine_error(&error, ""))
         });
-        self.sort(order, coordinator.spill_space(), &coordinator.query_memory(), output).await
+        self.sort(order, coordinator.spill_space(), output).await
     }
 
     async fn sort(
         mut self,
         order: Order,
         space: Option<&Arc<SpillSpace>>,
-        memory: &MemoryReservation,
         output: &mut ResultSender,
     ) -> Result<(), CoordinatorError> {
         let mut pending = PendingRows::default();
@@ -313,13 +295,8 @@ impl Merge {
                 return Err(CoordinatorError::TooManyResults { max: output.items_max });
             }
             pending.add(part)?;
-            let reserved = memory.resize(pending.bytes);
-            let share = if reserved.is_ok() { SORT_MEMORY_BYTES_MAX } else { SPILL_RUN_BYTES_MIN };
-            let Some(space) = space.filter(|_| pending.bytes >= share).cloned() else {
-                reserved?;
-                check_size("sorted items", pending.bytes)?;
-                continue;
-            };
+            let share = kept_bytes_max().max(SPILL_RUN_BYTES_MIN);
+            let Some(space) = space.filter(|_| pending.bytes >= share).cloned() else { continue };
             let rows = pending.take();
             let order = order.clone();
             let spill = move || -> Result<SpilledRows, CoordinatorError> {
@@ -333,7 +310,7 @@ impl Merge {
             spilled = Some(run_engine(spill).await??);
         }
         match spilled {
-            Some(spilled) => send_spilled(spilled, pending.rows, memory, output).await,
+            Some(spilled) => send_spilled(spilled, pending.rows, output).await,
             None => {
                 let (keys, mut results): (Vec<SortKeys>, Vec<Vec<ResultItem>>) =
                     pending.rows.into_iter().map(|row| (row.keys, row.items)).unzip();
@@ -342,6 +319,12 @@ impl Merge {
             }
         }
     }
+}
+
+/// The size of partial groups or sorted rows from which a query spills them.
+fn kept_bytes_max() -> u64 {
+    let bytes_max = SORT_MEMORY_BYTES_MAX.min(phoenixmldb_memory::request_bytes_max() / QUERY_MEMORY_PER_GROUP_BYTES);
+    if ledger::is_short() { bytes_max.min(SPILL_RUN_BYTES_MIN) } else { bytes_max }
 }
 
 /// How partial groups are folded, and where they can spill.
@@ -431,7 +414,6 @@ async fn step<T: Send + 'static>(
 async fn send_spilled(
     mut spilled: SpilledRows,
     last_run: Vec<Row>,
-    memory: &MemoryReservation,
     output: &mut ResultSender,
 ) -> Result<(), CoordinatorError> {
     (spilled, ()) = step(spilled, |spilled| spilled.add_run(last_run)).await?;
@@ -441,7 +423,7 @@ async fn send_spilled(
     }
     let mut batch = ItemBatch::default();
     loop {
-        memory.resize(spilled.merge_bytes())?;
+        phoenixmldb_memory::check()?;
         let items;
         (spilled, items) = step(spilled, |spilled| spilled.next_items(16 * SPILL_RECORD_BYTES)).await?;
         let Some(items) = items else { return output.send(batch).await.map(drop) };
@@ -457,7 +439,7 @@ async fn send_spilled(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use phoenixmldb_protocol::memory_pool::MemoryPool;
+    use phoenixmldb_memory::Account;
     use phoenixmldb_protocol::time::utc;
     use phoenixmldb_xquery::distribute::Combine;
 
@@ -496,11 +478,18 @@ mod tests {
             sent: Arc::default(),
         };
         let space = Arc::new(SpillSpace::new(std::env::temp_dir(), u64::MAX));
-        let memory = MemoryPool::new("queries", 10 << 20).reservation();
-        let parts = || merge((0..15).map(part).collect());
-        let in_memory = parts().sort(order.clone(), None, &memory, &mut output).await;
-        assert!(matches!(in_memory, Err(CoordinatorError::Overloaded { .. })));
-        parts().sort(order, Some(&space), &memory, &mut output).await.unwrap();
+        let sort = |space, output| merge((0..15).map(part).collect()).sort(order.clone(), Some(space), output);
+        let full = Arc::new(SpillSpace::new(std::env::temp_dir(), 1));
+        let mut unused = ResultSender {
+            sender: output.sender.clone(),
+            form: None,
+            csv: None,
+            summary: Summary::default(),
+            sent: Arc::default(),
+            ..output
+        };
+        assert!(Account::with_limit(10 << 20).scope(sort(&full, &mut unused)).await.is_err(), "it needs the disk");
+        Account::with_limit(10 << 20).scope(sort(&space, &mut output)).await.unwrap();
         let mut numbers: Vec<usize> = Vec::new();
         while let Ok(Ok(ResultPart::Items(batch))) = receiver.try_recv() {
             numbers.extend(batch.lengths.iter().map(|length| length - (1 << 20)));
@@ -512,9 +501,8 @@ mod tests {
     async fn a_json_number_and_a_string_with_its_text_are_distinct_values() {
         let values = [Atomic::Untyped("1.0".into()), Atomic::JsonNumber("1.0".into()), Atomic::Untyped("1.0".into())];
         let tuples = values.map(|value| Tuple { keys: vec![vec![value]], ..Tuple::default() }).into();
-        let memory = MemoryPool::new("queries", 20_000).reservation();
         let merge = merge(vec![FragmentPart { tuples, ..FragmentPart::default() }]);
-        assert_eq!(merge.distinct_values(&memory, &mut Summary::default()).await.unwrap().len(), 2);
+        assert_eq!(merge.distinct_values(&mut Summary::default()).await.unwrap().len(), 2);
     }
 
     const COUNTED: [PartialColumn; 2] = [PartialColumn::Key, PartialColumn::Combined(Combine::Sum)];
@@ -527,9 +515,11 @@ mod tests {
         };
         let part =
             |at: i64| FragmentPart { tuples: (10 * at..10 * at + 10).map(group).collect(), ..Default::default() };
-        let memory = MemoryPool::new("queries", 20_000).reservation();
         let grouping = Grouping { columns: &COUNTED, current: utc(0), space };
-        merge((0..500).map(part).collect()).partial_groups(grouping, &memory, &mut Summary::default()).await
+        let mut summary = Summary::default();
+        Account::with_limit(200_000)
+            .scope(merge((0..500).map(part).collect()).partial_groups(grouping, &mut summary))
+            .await
     }
 
     #[tokio::test]
@@ -541,7 +531,6 @@ mod tests {
 
     #[tokio::test]
     async fn groups_that_exceed_the_query_memory_are_partitioned_on_disk() {
-        assert!(matches!(groups(2_500, None).await, Err(CoordinatorError::Overloaded { .. })));
         let space = Arc::new(SpillSpace::new(std::env::temp_dir(), u64::MAX));
         let Ok(Partials::Spilled(spilled)) = groups(2_500, Some(&space)).await else { panic!("nothing was spilled") };
         let groups = (0..crate::limits::GROUP_PARTITIONS_MAX).flat_map(|partition| spilled.load(partition).unwrap());

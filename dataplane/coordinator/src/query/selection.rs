@@ -8,6 +8,7 @@ use crate::query::requests::Target;
 use crate::query::results::cut_off;
 use futures::{StreamExt, TryStreamExt};
 use phoenixmldb_protocol::error::CoordinatorError;
+use phoenixmldb_protocol::threads;
 use phoenixmldb_protocol::transport::{DocumentContent, FragmentStream, Output, SelectedDocument};
 use phoenixmldb_shard::Change;
 use phoenixmldb_shard::txn::NameRange;
@@ -143,10 +144,10 @@ impl ClusterReader {
         if let Some(known) = self.held.get(&key) {
             return Ok(known);
         }
-        let charge = self.held.new_charge();
-        self.held.charge(&charge, stored.bytes, &|| format!("collection({:?})", container.name.as_str()))?;
+        threads::checkpoint();
+        phoenixmldb_memory::check()?;
         match content {
-            DocumentContent::Tree(tree) => Ok(self.register(container, key, &tree, charge)),
+            DocumentContent::Tree(tree) => Ok(self.register(container, key, &tree)),
             DocumentContent::Encoded(content) => {
                 let info = DocumentInfo {
                     container: container.name.clone(),
@@ -156,7 +157,7 @@ impl ClusterReader {
                     warnings: Vec::new(),
                 };
                 let content = self.runtime.block_on(self.coordinator.whole(&info, content, self.scope.deadline))?;
-                self.decoded(container, &info.stored, content, charge)
+                self.decoded(container, &info.stored, content)
             }
         }
     }

@@ -264,11 +264,6 @@ impl SpilledRows {
         }
         Ok(Some(items))
     }
-
-    /// Estimate of the memory of the merge, in bytes: a buffer and a decoded row for each run.
-    pub(super) fn merge_bytes(&self) -> u64 {
-        self.runs.iter().map(|run| 2 * run.buffer.len() as u64).sum()
-    }
 }
 
 #[cfg(test)]

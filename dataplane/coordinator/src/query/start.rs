@@ -3,8 +3,9 @@
 //! In a transaction a query reads at the transaction's start timestamp, and sees the transaction's own writes. It keeps the
 //! lock on the transaction while its plan is evaluated.
 
+use crate::admission::Slot;
 use crate::coordinator::Coordinator;
-use crate::limits::{MAX_RESULTS_DEFAULT, RESULT_PIECES_BUFFERED};
+use crate::limits::{MAX_RESULTS_DEFAULT, RESULT_PIECES_BUFFERED, SLOW_READER_POLL_MS};
 use crate::query::compiled::{CompiledQuery, plan, with_line_ends};
 use crate::query::endpoint::{is_single_json, not_single};
 use crate::query::evaluate::{RUNNING, run_engine};
@@ -20,6 +21,7 @@ use crate::transactions::active::TransactionGuard;
 use phoenixmldb_protocol::blocking::catch_panic_async;
 use phoenixmldb_protocol::error::{CoordinatorError, engine_error};
 use phoenixmldb_protocol::items::OutputForm;
+use phoenixmldb_protocol::threads::Runtime;
 use phoenixmldb_protocol::transport::ReadConsistency;
 use phoenixmldb_shard::SessionStamp;
 use phoenixmldb_types::limits::REQUEST_DEADLINE_MS_DEFAULT;
@@ -27,9 +29,9 @@ use phoenixmldb_types::{Feature, TxnHandle, boxed};
 use phoenixmldb_xquery::NoResolver;
 use phoenixmldb_xquery::Options;
 use phoenixmldb_xquery::functions::parsing::has_parameter_document;
+use std::convert::Infallible;
 use std::time::Duration;
-use tokio::runtime::Handle;
-use tokio::sync::{OwnedSemaphorePermit, mpsc};
+use tokio::sync::mpsc;
 use tokio::time::Instant;
 
 /// The error of an updating query outside a transaction. A call whose answer is lost is repeated, and would update
@@ -45,27 +47,46 @@ fn needs_transaction() -> CoordinatorError {
 
 /// A query that this node works on: its place among the queries of the node, and its entry in the list of operators.
 struct AdmittedQuery {
-    slot: OwnedSemaphorePermit,
+    slot: Slot,
     running: RunningQuery,
+    /// Before it waited for its place.
+    started: Instant,
+}
+
+/// Holds a query's place until the query is found waiting for its reader, so that slow readers keep out nobody. Never returns.
+async fn hold_while_working<T>(slot: Slot, result: &mpsc::Sender<T>) -> Infallible {
+    loop {
+        tokio::time::sleep(Duration::from_millis(SLOW_READER_POLL_MS)).await;
+        if result.capacity() == 0 {
+            drop(slot);
+            return std::future::pending().await;
+        }
+    }
+}
+
+/// Functions and validators may wrap the error of a canceled request in one of their own, which clients would not retry.
+fn with_cancellation(error: CoordinatorError) -> CoordinatorError {
+    phoenixmldb_memory::current().and_then(|account| account.cancellation()).map_or(error, CoordinatorError::from)
 }
 
 impl Coordinator {
-    /// Error: too many queries are open.
-    fn admit(
+    /// Error: the query has waited too long for a place.
+    async fn admit_query(
         &self,
         request: &QueryRequest,
         transaction: Option<TxnHandle>,
         limit: Duration,
     ) -> Result<AdmittedQuery, CoordinatorError> {
-        let slot = self.queries().admit()?;
+        let started = Instant::now();
+        let slot = self.admit(&request.text, limit).await?;
         let QueryRequest { text, peer_address, now_ms, .. } = request;
         let begins = Beginning { text, peer_address, transaction, now_ms: *now_ms, limit };
-        Ok(AdmittedQuery { slot, running: self.running_queries().begin(&begins) })
+        Ok(AdmittedQuery { slot, running: self.running_queries().begin(&begins), started })
     }
 
     /// The modules that a query can import. Must be called on the runtime.
     pub(super) fn modules(&self, request: &QueryRequest, deadline: Instant) -> StoredModules {
-        let (coordinator, runtime) = (self.clone(), Handle::current());
+        let (coordinator, runtime) = (self.clone(), Runtime::current());
         let (consistency, at) = (request.consistency, request.at);
         let endpoint_code = request.invocation.as_ref().map(|invocation| invocation.code.clone());
         let versions = parking_lot::Mutex::default();
@@ -142,7 +163,7 @@ impl Coordinator {
             let this = self.for_reads(request.consistency);
             request.consistency = this.check_given_timestamp(at, request.consistency, limit).await?;
         }
-        let admitted = self.admit(&request, None, limit)?;
+        let admitted = self.admit_query(&request, None, limit).await?;
         self.start_query(request, limit, None, admitted).await
     }
 
@@ -172,7 +193,7 @@ impl Coordinator {
             return Err(CoordinatorError::OutcomeForgotten);
         }
         // Before the call is marked as done: a query that is not admitted has not run.
-        let admitted = self.admit(&request, Some(handle), limit)?;
+        let admitted = self.admit_query(&request, Some(handle), limit).await?;
         calls.mark_done(stamp);
         self.start_query(request, limit, Some(guard), admitted).await
     }
@@ -183,9 +204,8 @@ impl Coordinator {
         request: QueryRequest,
         limit: Duration,
         guard: Option<TransactionGuard>,
-        AdmittedQuery { slot, running }: AdmittedQuery,
+        AdmittedQuery { slot, running, started }: AdmittedQuery,
     ) -> Result<mpsc::Receiver<Result<ResultPart, CoordinatorError>>, CoordinatorError> {
-        let started = Instant::now();
         let request = with_line_ends(request);
         let deadline = started + limit;
         let shards_total = self.router().shards()?.len() as u32;
@@ -222,8 +242,9 @@ impl Coordinator {
         let sent = running.sent().clone();
         let mut output = ResultSender { sender: sender.clone(), items_max, truncate, form, csv: None, summary, sent };
         let this = self.for_reads(request.consistency);
-        tokio::spawn(async move {
-            let _slot = slot;
+        // A query that another node has forwarded has no account yet.
+        let account = phoenixmldb_memory::current().unwrap_or_default();
+        tokio::spawn(account.scope(async move {
             let run = QueryRun {
                 coordinator: &this,
                 request: &request,
@@ -235,7 +256,7 @@ impl Coordinator {
             // After a panic the reader has to get an error as the last piece, or an incomplete result would look
             // complete.
             let work = async {
-                catch_panic_async(RUNNING, run.run(&mut output)).await.flatten()?;
+                catch_panic_async(RUNNING, run.run(&mut output)).await.flatten().map_err(with_cancellation)?;
                 output.end().await
             };
             let ended = tokio::select! {
@@ -246,6 +267,7 @@ impl Coordinator {
                 }
                 // The reader has gone. Dropping the work stops it on all shards.
                 () = sender.closed() => return this.log_if_slow(&request, started, &output.summary, "disconnected"),
+                never = hold_while_working(slot, &sender) => match never {},
             };
             let end = match &ended {
                 Ok(Ok(())) => "answered",
@@ -271,7 +293,7 @@ impl Coordinator {
             drop(running);
             // Fails if the reader has gone.
             drop(sender.send(last).await);
-        });
+        }));
         Ok(receiver)
     }
 

@@ -10,7 +10,7 @@ use crate::documents::shard_key::with_placement;
 use crate::documents::validation::add_warnings;
 use crate::query::addresses::Address;
 use crate::query::document_updates::{DocumentUpdates, MetadataChange, Source};
-use crate::query::held_documents::{Charge, Origin};
+use crate::query::held_documents::Origin;
 use crate::query::reader::{ClusterReader, Fetched};
 use crate::transactions::work::check_version;
 use phoenixmldb_protocol::error::CoordinatorError;
@@ -47,7 +47,6 @@ struct ChangeSet<'a> {
     changes: BTreeMap<Address, Change>,
     /// The size of `changes`, so that a query fails before it has fetched more than its transaction can hold.
     bytes: u64,
-    charge: Charge,
 }
 
 impl ChangeSet<'_> {
@@ -99,7 +98,7 @@ impl ChangeSet<'_> {
             if self.bytes > max {
                 return self.fetched(Err(CoordinatorError::TransactionTooLarge { bytes: self.bytes, max }));
             }
-            self.fetched(self.reader.held.charge(&self.charge, bytes, &|| address.to_string()))?;
+            self.fetched(phoenixmldb_memory::check().map_err(CoordinatorError::from))?;
         }
         self.changes.insert(address.clone(), change);
         Ok(())
@@ -293,7 +292,6 @@ impl ClusterReader {
             deleted: roots.filter_map(|root| Address::of(&root.tree)).collect(),
             changes: BTreeMap::new(),
             bytes: 0,
-            charge: self.held.new_charge(),
         };
         set.check_conditions().map_err(|error| self.query_error(error))?;
         set.add_deletions().map_err(|error| self.query_error(error))?;

@@ -229,7 +229,8 @@ impl Coordinator {
         frozen: Option<Bundle>,
         mut sources: Sources,
     ) -> Result<Option<Bundle>, CoordinatorError> {
-        let (this, slot) = (self.clone(), self.queries().admit()?);
+        let slot = self.admit("container set", sources.time_left()).await?;
+        let this = self.clone();
         run_engine(move || {
             let _slot = slot;
             let gathered = change.gather(frozen.as_ref(), &mut sources);

@@ -11,13 +11,13 @@ use crate::documents::{BatchEntry, GetManyRequest};
 use crate::limits::{BATCH_VIOLATIONS_MAX, VALIDATION_PAGE_DOCUMENTS, VALIDATION_PAGE_MS};
 use crate::query::evaluate::run_engine;
 use phoenixmldb_protocol::error::CoordinatorError;
+use phoenixmldb_protocol::threads::Runtime;
 use phoenixmldb_protocol::transport::{ContentWanted, Read, ReadConsistency};
 use phoenixmldb_protocol::trees::unreadable;
 use phoenixmldb_schema::Report;
 use phoenixmldb_store::EncodedDocument;
 use phoenixmldb_types::{Code, ContainerName, DocumentName, MapContainer, Timestamp, Violation, boxed};
 use std::time::Duration;
-use tokio::runtime::Handle;
 use tokio::time::Instant;
 
 #[derive(Debug)]
@@ -39,7 +39,7 @@ pub struct ValidationPage {
 /// Its methods block the thread.
 struct Scan {
     coordinator: Coordinator,
-    runtime: Handle,
+    runtime: Runtime,
     container: MapContainer,
     at: Timestamp,
     deadline: Instant,
@@ -127,7 +127,7 @@ impl Coordinator {
                 help: format!("set one first: phoenixmldb-cluster container set {name} --schema DOCUMENT --warn"),
             });
         }
-        let slot = self.queries().admit()?;
+        let slot = self.admit("container validate", limit).await?;
         let now = self.now(limit).await?;
         let token = &if after.is_empty() { String::new() } else { token_after(now, container.id, after) };
         let (consistency, at, count) = (ReadConsistency::Strong, Some(now.0), VALIDATION_PAGE_DOCUMENTS);
@@ -138,7 +138,7 @@ impl Coordinator {
         let names: &Vec<String> = &listed.documents.iter().map(|info| info.stored.name.to_string()).collect();
         let (entries, _) =
             self.get_documents(GetManyRequest { container: name, names, consistency, at }, limit).await?;
-        let scan = Scan { coordinator: self.clone(), runtime: Handle::current(), container, at: now, deadline };
+        let scan = Scan { coordinator: self.clone(), runtime: Runtime::current(), container, at: now, deadline };
         run_engine(move || {
             let _slot = slot;
             scan.page(listed.documents.into_iter().zip(entries), next_after)

@@ -3,13 +3,13 @@
 use crate::coordinator::Coordinator;
 use phoenixmldb_access::{Permission, Permissions};
 use phoenixmldb_protocol::error::CoordinatorError;
+use phoenixmldb_protocol::threads::Runtime;
 use phoenixmldb_protocol::transport::ReadConsistency;
 use phoenixmldb_protocol::trees::unreadable;
 use phoenixmldb_protocol::uris::{document_uri, path_of};
 use phoenixmldb_schema::limits::BUNDLE_BYTES_MAX;
 use phoenixmldb_types::{Code, ContainerName, DocumentName, Timestamp};
 use std::collections::BTreeMap;
-use tokio::runtime::Handle;
 use tokio::time::Instant;
 
 fn address(given: &str) -> Result<(ContainerName, DocumentName), CoordinatorError> {
@@ -29,7 +29,7 @@ pub(super) fn canonical_uri(given: &str) -> Result<String, CoordinatorError> {
 /// Its methods block the thread.
 pub(super) struct Sources {
     coordinator: Coordinator,
-    runtime: Handle,
+    runtime: Runtime,
     given: BTreeMap<String, String>,
     at: Timestamp,
     deadline: Instant,
@@ -47,7 +47,11 @@ impl Sources {
     ) -> Self {
         let given = given.into_iter().map(|(uri, text)| (canonical_uri(&uri).unwrap_or(uri), text)).collect();
         let coordinator = coordinator.needing(Permissions::of(&[Permission::Get]));
-        Self { coordinator, runtime: Handle::current(), given, at, deadline, failure: None }
+        Self { coordinator, runtime: Runtime::current(), given, at, deadline, failure: None }
+    }
+
+    pub(super) fn time_left(&self) -> std::time::Duration {
+        self.deadline.saturating_duration_since(Instant::now())
     }
 
     pub(super) fn load(&mut self, uri: &str) -> Result<Vec<u8>, String> {

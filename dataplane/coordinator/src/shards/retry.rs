@@ -4,7 +4,7 @@
 //!  no replica leads ─┬─ a majority of the replicas answers: an election is under way ─► ask again, until the deadline
 //!                    └─ a majority is silent: no leader can be elected ─► ask again for LEADER_WAIT_MS, then refuse
 //!  no answer for a while ─┬─ another replica leads by now ─► ask that one
-//!                         ├─ the node and a majority ignore pings: this one is cut off ─► as with a silent majority
+//!                         ├─ heartbeats are missing, and the node and a majority ignore pings ─► as with a silent majority
 //!                         └─ otherwise the node is only slow ─► keep waiting, and send nothing again
 //! ```
 //!
@@ -319,16 +319,21 @@ async fn reason_to_leave(
     prober: &dyn Prober,
 ) -> Departure {
     let mut pause = Duration::from_millis(SILENT_LEADER_MS);
+    let mut was_silent = false;
     loop {
         tokio::time::sleep(pause).await;
         pause = Duration::from_millis(LEADER_POLL_MS_MAX);
         let replaced = async { find_leader(router, shard, prober).await.filter(|leader| leader != asked) };
         let cut_off = async {
-            // What must not be sent again waits for its answer, unless the local replicas confirm the partition.
-            if asked == router.own() || (kind == RequestKind::PlainWrite && prober.lost_contact(shard).is_none()) {
+            // A busy node can be late for a ping, so heartbeats have to confirm the partition.
+            let is_in_contact = prober.lost_contact(shard).is_none();
+            if asked == router.own() || is_in_contact && (kind == RequestKind::PlainWrite || router.hosts(shard)) {
                 return None;
             }
-            silent_majority(router, shard, prober, false).await.filter(|silent| silent.contains(asked))
+            let silent = silent_majority(router, shard, prober, false).await.filter(|silent| silent.contains(asked));
+            // Without a replica of the shard, this node gets no heartbeats for it, and a second round of pings has to do.
+            let is_repeated = std::mem::replace(&mut was_silent, silent.is_some());
+            silent.filter(|_| is_repeated || !is_in_contact)
         };
         tokio::select! {
             biased;
@@ -443,13 +448,15 @@ mod tests {
         /// The nodes are too busy to say in time whether they lead.
         are_busy: bool,
         lost_contact: Option<LostContact>,
+        /// Until then, heartbeats arrive.
+        in_contact_until: Option<Instant>,
         probes: AtomicUsize,
     }
 
     #[async_trait::async_trait]
     impl Prober for Nodes<'_> {
         fn lost_contact(&self, _: ShardId) -> Option<LostContact> {
-            self.lost_contact
+            self.lost_contact.filter(|_| self.in_contact_until.is_none_or(|until| Instant::now() >= until))
         }
 
         async fn ping(&self, node: &MapNode, limit: Duration) -> bool {
@@ -569,11 +576,14 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn a_node_that_is_cut_off_does_not_wait_for_its_open_connections() {
         // Nobody answers, and no connection breaks. The replica here follows a leader that it no longer hears.
-        let nodes = Nodes { silent: &["node2", "node3"], ..Nodes::default() };
-        for (kind, most_ms) in
-            [(RequestKind::IdempotentWrite, 1_500), (RequestKind::Read, 1_500), (RequestKind::PlainWrite, 9_500)]
-        {
+        for kind in [RequestKind::IdempotentWrite, RequestKind::Read, RequestKind::PlainWrite] {
             let (router, started) = (router(3), Instant::now());
+            let nodes = Nodes {
+                silent: &["node2", "node3"],
+                lost_contact: Some(LostContact { since_ms: 1, is_cut_off: false }),
+                in_contact_until: Some(started + Duration::from_millis(100)),
+                ..Nodes::default()
+            };
             router.set_leader(ShardId(0), NodeName::parse("node2").ok());
             let ask = |node: MapNode, _| async move {
                 if node.name.as_str() == "node1" {
@@ -586,10 +596,22 @@ mod tests {
             let answer = ask_leader(&router, ShardId(0), started + MINUTE, kind, WRITE, &nodes, ask).await;
             let (refused, took_ms) = (answer.unwrap_err().to_string(), started.elapsed().as_millis());
             assert_eq!(refused.ends_with("the write may still be applied"), kind != RequestKind::Read, "{refused}");
-            assert!(
-                took_ms < most_ms && (took_ms >= 6_000) == (kind == RequestKind::PlainWrite),
-                "{kind:?}: {took_ms} ms"
-            );
+            assert!(took_ms < 1_500, "{kind:?}: {took_ms} ms");
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn nodes_that_are_late_for_pings_are_awaited_while_heartbeats_arrive() {
+        let nodes = Nodes { silent: &["node2", "node3"], ..Nodes::default() };
+        for kind in [RequestKind::IdempotentWrite, RequestKind::Read, RequestKind::PlainWrite] {
+            let router = router(3);
+            router.set_leader(ShardId(0), NodeName::parse("node2").ok());
+            let ask = |node: MapNode, _| async move {
+                tokio::time::sleep(Duration::from_secs(6)).await;
+                Ok(node.name.to_string())
+            };
+            let answer = ask_leader(&router, ShardId(0), Instant::now() + MINUTE, kind, WRITE, &nodes, ask).await;
+            assert_eq!(answer.unwrap(), "node2");
         }
     }
 

@@ -114,6 +114,11 @@ impl Router {
         }
     }
 
+    /// Whether this node has a replica of the shard.
+    pub(crate) fn hosts(&self, shard: ShardId) -> bool {
+        self.candidates(shard).iter().any(|node| node.name == *self.own())
+    }
+
     pub(crate) fn is_retired(&self, shard: ShardId) -> bool {
         self.map().is_ok_and(|map| map.shards.retired.contains_key(&shard))
     }

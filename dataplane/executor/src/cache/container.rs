@@ -81,7 +81,11 @@ impl Drop for Allowance<'_> {
 }
 
 impl<K: Clone + Eq + Hash + HeapSize, T: HeapSize> ContainerCache<K, T> {
-    pub(crate) fn new(bytes_max: u64) -> Self {
+    pub(crate) fn new(bytes_max: u64) -> Self
+    where
+        K: Send + Sync + 'static,
+        T: Send + Sync + 'static,
+    {
         Self { entries: Cache::new(bytes_max, CONTAINER_ENTRY_BYTES), building_bytes: AtomicUsize::new(0) }
     }
 

@@ -6,9 +6,9 @@ use crate::error::Result;
 use crate::replica::reader::Selection;
 use crate::shard_run::ShardRun;
 use parking_lot::Mutex;
-use phoenixmldb_protocol::cluster_access::JoinedDocuments;
 use phoenixmldb_protocol::error::CoordinatorError;
 use phoenixmldb_protocol::limits::JOINED_BYTES_MAX;
+use phoenixmldb_protocol::threads;
 use phoenixmldb_protocol::transport::{Read, TransportError};
 use phoenixmldb_types::DocumentName;
 use phoenixmldb_xdm::json_values::JsonValue;
@@ -19,7 +19,7 @@ use std::sync::{Arc, OnceLock, Weak};
 struct Fetch {
     container: String,
     read: Read,
-    documents: OnceLock<std::result::Result<JoinedDocuments, CoordinatorError>>,
+    documents: OnceLock<std::result::Result<Sequence, CoordinatorError>>,
 }
 
 /// The containers that running requests have fetched. An earlier release sends one request per shard, and they all
@@ -116,8 +116,7 @@ fn fetched(run: &ShardRun<'_>, Fetch { container, read, documents }: &Fetch) -> 
         run.reader.replica.coordinator.as_ref().filter(|_| matches!(read, Read::At(_) | Read::StaleAt(_)));
     let coordinator = coordinator.ok_or_else(|| not_joined(format!("{container} cannot be fetched on this node")))?;
     let fetch = || coordinator.joined_documents(container, *read, run.invocation.deadline);
-    let fetched = run.task.without_processor(|| documents.get_or_init(fetch));
-    Ok(fetched.as_ref().map_err(|error| not_joined(error.to_string()))?.documents.clone())
+    threads::waiting(|| documents.get_or_init(fetch)).clone().map_err(|error| not_joined(error.to_string()))
 }
 
 fn read_own(run: &ShardRun<'_>, trees: &mut HashMap<DocumentName, Arc<Tree>>) -> Result<Sequence> {

@@ -7,16 +7,17 @@ use crate::cache::Caches;
 use crate::cache::container::{CacheEntry, ContainerCache, HeapSize};
 use crate::cache::counts::DocumentsAndBytes;
 use crate::cache::documents::{CachedDocument, DocumentRef};
+use crate::error::out_of_memory;
 use crate::error::{Result, failed};
+use crate::limits::TREE_PER_TEXT_BYTES;
 use crate::limits::{
-    OUTLINED_BLOCKS_MIN, RESERVED_PER_TEXT_BYTES, SCAN_PAGE_DOCUMENTS, SWEPT_CACHED_DOCUMENTS_MAX, SWEPT_COVERS_MIN,
+    ANNOUNCED_PER_TEXT_BYTES, OUTLINED_BLOCKS_MIN, SCAN_PAGE_DOCUMENTS, SWEPT_CACHED_DOCUMENTS_MAX, SWEPT_COVERS_MIN,
     SWEPT_PAGE_DOCUMENTS,
 };
 use crate::metrics::increment;
 use crate::scale::scaled;
 use phoenixmldb_protocol::cluster_access::ClusterAccess;
-use phoenixmldb_protocol::memory_pool::MemoryReservation;
-use phoenixmldb_protocol::transport::{Stored, TransportError};
+use phoenixmldb_protocol::transport::Stored;
 use phoenixmldb_protocol::trees;
 use phoenixmldb_shard::{meta, read};
 use phoenixmldb_store::content::{self, DamagedBlock};
@@ -37,6 +38,7 @@ use std::collections::BTreeSet;
 use std::hash::Hash;
 use std::ops::Deref;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 
 #[must_use]
 pub fn stored(name: DocumentName, info: &VersionInfo) -> Stored {
@@ -70,8 +72,8 @@ pub struct ShardReader {
     /// The reader sees only the names with this prefix.
     folder: String,
     pub(crate) caches: Arc<Caches>,
-    /// Covers the largest document that has been read.
-    memory: Option<MemoryReservation>,
+    /// For the largest document that has been read.
+    announced_bytes: AtomicU64,
 }
 
 /// A view of the database that has every version the reader may see. Drop it soon: it keeps old files on the disk.
@@ -141,8 +143,7 @@ pub(crate) enum Content {
 impl ShardReader {
     #[must_use]
     pub fn new(replica: ReadyReplica, container: ContainerId, caches: Arc<Caches>) -> Self {
-        let memory = replica.coordinator.as_deref().map(ClusterAccess::reservation);
-        Self { replica, container, folder: String::new(), caches, memory }
+        Self { replica, container, folder: String::new(), caches, announced_bytes: AtomicU64::new(0) }
     }
 
     /// Restricts the reader to the names with a prefix.
@@ -220,9 +221,9 @@ impl ShardReader {
         Ok(stored.or_else(|| self.caches.counts.latest(&self.replica.guard, self.place())).map(|tally| tally.parsed))
     }
 
-    /// The memory that is reserved for the largest document so far.
+    /// The memory that has been announced for the largest document so far.
     pub(crate) fn reserved_bytes(&self) -> usize {
-        self.memory.as_ref().map_or(0, |memory| usize::try_from(memory.bytes()).unwrap_or(usize::MAX))
+        usize::try_from(self.announced_bytes.load(Ordering::Relaxed)).unwrap_or(usize::MAX)
     }
 
     /// Calls `visit` with the selected documents until it returns false, and returns whether all were visited. `visit` may
@@ -496,18 +497,15 @@ impl Document<'_> {
         })
     }
 
-    /// Reserves memory for a large document or its parts, and returns the number of bytes. Error: the node's queries
-    /// do not have that much left.
-    pub(crate) fn reserve_memory(&self) -> Result<u64> {
+    /// Announces the memory for a large document or its parts. Error: the request or the node does not have that much left.
+    pub(crate) fn reserve_memory(&self) -> Result<()> {
         if self.info.text_bytes <= DOCUMENT_BYTES_MAX as u64 {
-            return Ok(0);
+            return Ok(());
         }
-        let bytes = self.info.text_bytes * RESERVED_PER_TEXT_BYTES;
-        if let Some(memory) = &self.reader.memory {
-            let refused = |error| TransportError::Overloaded(format!("while reading {}: {error}", self.name));
-            memory.resize(bytes.max(memory.bytes())).map_err(refused)?;
-        }
-        Ok(bytes)
+        let bytes = self.info.text_bytes * ANNOUNCED_PER_TEXT_BYTES;
+        phoenixmldb_memory::expect(bytes).map_err(out_of_memory)?;
+        self.reader.announced_bytes.fetch_max(bytes, Ordering::Relaxed);
+        Ok(())
     }
 
     fn cache_key(&self) -> DocumentRef<'_> {
@@ -526,6 +524,7 @@ impl Document<'_> {
             return Ok(Content::Tree(cached.tree));
         }
         self.reserve_memory()?;
+        phoenixmldb_memory::expect(self.info.text_bytes * TREE_PER_TEXT_BYTES).map_err(out_of_memory)?;
         self.encoded(usize::MAX).map(Content::Blocks)
     }
 
@@ -548,7 +547,7 @@ impl Document<'_> {
     pub(crate) fn uncached_tree(&self, container_name: &str, content: Content) -> Result<Arc<Tree>> {
         let blocks = match content {
             Content::Tree(tree) if trees::is_of_container(&tree, container_name) => return Ok(tree),
-            Content::Tree(_) => self.reserve_memory().and_then(|_| self.encoded(usize::MAX))?,
+            Content::Tree(_) => self.reserve_memory().and_then(|()| self.encoded(usize::MAX))?,
             Content::Blocks(blocks) => blocks,
         };
         increment(&self.reader.caches.counters.decoded_misses);

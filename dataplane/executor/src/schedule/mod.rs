@@ -2,12 +2,10 @@
 //!
 //! | file | what |
 //! |---|---|
-//! | `slots` | limits how many fragments are open on a node, and how many use a processor |
 //! | `workers` | runs the shards of one request on as few threads as possible |
 //! | `task` | the work on one shard, which has to yield, stop in time and wait for its reader |
 //! | `byte_channel` | carries results from a thread to a stream |
 
 pub(crate) mod byte_channel;
-pub(crate) mod slots;
 pub(crate) mod task;
 pub(crate) mod workers;

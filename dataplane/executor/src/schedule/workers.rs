@@ -1,10 +1,11 @@
-//! Runs the shards of one request on as few blocking threads as possible.
+//! Runs the shards of one request on as few threads as possible.
 //!
 //! One thread takes the shards in turn, which is fastest for a lookup. A shard with much work recruits more threads, up
 //! to the number of cores. Each request has its own workers, so a long query holds up no other.
 
 use parking_lot::Mutex;
-use phoenixmldb_protocol::blocking::run_at_process_priority;
+use phoenixmldb_memory::Account;
+use phoenixmldb_protocol::threads;
 use std::cell::Cell;
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -14,6 +15,8 @@ pub(crate) type Job = Box<dyn FnOnce(&Turn) + Send>;
 
 pub(crate) struct Workers {
     threads_max: usize,
+    /// That of the query if this node coordinates it.
+    account: Account,
     queue: Mutex<Queue>,
 }
 
@@ -35,7 +38,11 @@ pub(crate) struct Turn {
 impl Workers {
     /// Jobs only queue until [`Self::start`], so that a quick worker does not run out of them and end.
     pub(crate) fn new(threads_max: usize) -> Arc<Self> {
-        Arc::new(Self { threads_max, queue: Mutex::default() })
+        Arc::new(Self {
+            threads_max,
+            account: phoenixmldb_memory::current().unwrap_or_default(),
+            queue: Mutex::default(),
+        })
     }
 
     pub(crate) fn submit(self: &Arc<Self>, job: Job) {
@@ -56,15 +63,13 @@ impl Workers {
         queue.threads += 1;
         drop(queue);
         let workers = self.clone();
-        tokio::task::spawn_blocking(move || {
+        let take_jobs = move || {
             let turn = Turn { workers, is_held: Cell::new(true), started: Instant::now() };
-            // Once for all jobs: changing the priority takes as long as a short one.
-            run_at_process_priority(|| {
-                while let Some(job) = turn.next_job() {
-                    job(&turn);
-                }
-            });
-        });
+            while let Some(job) = turn.next_job() {
+                job(&turn);
+            }
+        };
+        self.account.enter(|| threads::spawn(take_jobs));
     }
 }
 

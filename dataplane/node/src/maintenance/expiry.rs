@@ -10,9 +10,8 @@ use crate::limits::{
 };
 use crate::replicas::Replicas;
 use futures::future::join_all;
-use phoenixmldb_protocol::blocking::run_at_process_priority;
+use phoenixmldb_protocol::threads::run_in_background;
 use phoenixmldb_protocol::transport::TransportError;
-use phoenixmldb_raft::blocking;
 use phoenixmldb_shard::age::Ages;
 use phoenixmldb_shard::retention;
 use phoenixmldb_store::kv::Caching;
@@ -93,7 +92,7 @@ impl Sweep {
         }
         let guard = replicas.state_changes(shard).guard();
         let find = || self.next_batch(&*replicas.kv().snapshot(), shard, container.id, cutoff);
-        let expired = blocking(|| run_at_process_priority(find)).map_err(|error| failed(&error))?;
+        let expired = run_in_background(find).map_err(|error| failed(&error))?;
         guard.check()?;
         if expired.is_empty() {
             return Ok(());

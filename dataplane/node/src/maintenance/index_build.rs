@@ -13,8 +13,9 @@ use crate::replicas::serving::served_outcome;
 use bytes::Bytes;
 use phoenixmldb_executor::{IndexingError, SegmentSource, SegmentStep, postings_of};
 use phoenixmldb_proto::internal::IndexBuildReport;
-use phoenixmldb_protocol::blocking::{catch_panic_async, run_at_process_priority};
+use phoenixmldb_protocol::blocking::catch_panic_async;
 use phoenixmldb_protocol::indexing::indexer::Indexer;
+use phoenixmldb_protocol::threads::run_in_background;
 use phoenixmldb_protocol::transport::TransportError;
 use phoenixmldb_raft::{LeaderToken, RaftGroup, blocking};
 use phoenixmldb_shard::ShardCommand;
@@ -197,7 +198,7 @@ impl Replicas {
             let guard = self.state_changes(shard).guard();
             let may_add = self.map().is_some_and(|map| map.supports(Feature::CoveringIndexes));
             let read = || next_command(&*self.kv().snapshot(), shard, &container, may_add, &mut resting);
-            let command = blocking(|| run_at_process_priority(read));
+            let command = run_in_background(read);
             guard.check().map_err(BuildError::Interrupted)?;
             let command = match command {
                 Ok(Some(command)) => command,

@@ -3,7 +3,7 @@
 //! The node that a client asked counts the request, once. The node that works on a shard counts that work. A counter
 //! without labels is one row of the table in this file.
 
-use crate::error::status;
+use crate::error::{check_memory, status};
 use crate::limits::PUT_COPIES_MAX;
 use crate::memory::{puts_bytes_max, write_bytes_max};
 use parking_lot::{Mutex, RwLock};
@@ -194,6 +194,7 @@ impl NodeCounters {
             let what = "the write is too large for the memory of this node: its content";
             return Err(status(CoordinatorError::TooLarge { what, bytes, max }));
         }
+        check_memory(bytes as u64)?;
         self.reserve_put_memory(bytes as u64 * PUT_COPIES_MAX)
     }
 

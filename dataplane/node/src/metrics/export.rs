@@ -3,10 +3,12 @@
 use crate::limits::LOAD_WINDOW_MS;
 use crate::metrics::counters::{Method, NodeCounters, QUERY_KINDS, SHARD_BOUNDS, Sample};
 use crate::metrics::document_counts::DocumentCounts;
+use crate::metrics::pressure;
 use crate::metrics::sliding_window::SlidingWindow;
 use crate::replicas::Replicas;
 use crate::scrub::state::ScrubReport;
 use parking_lot::Mutex;
+use phoenixmldb_coordinator::{AdmissionStatus, QueryAdmission};
 use phoenixmldb_engine::RocksEngine;
 use phoenixmldb_executor::Executor;
 use phoenixmldb_proto::admin::NodeLoad;
@@ -28,6 +30,7 @@ pub struct NodeMetrics {
     replicas: Arc<Replicas>,
     engine: Arc<RocksEngine>,
     clock: Arc<dyn Clock>,
+    admission: QueryAdmission,
     samples: Mutex<SlidingWindow<Sample>>,
 }
 
@@ -40,6 +43,7 @@ struct Gauges {
     writes_in_flight: u64,
     data_bytes: u64,
     automatic_indexes: u64,
+    admission: AdmissionStatus,
     /// For each copy here, how far it is behind its leader in time.
     lag_ms: BTreeMap<ShardId, u64>,
 }
@@ -72,9 +76,10 @@ impl NodeMetrics {
         replicas: Arc<Replicas>,
         engine: Arc<RocksEngine>,
         clock: Arc<dyn Clock>,
+        admission: QueryAdmission,
     ) -> Self {
         let samples = Mutex::new(SlidingWindow::new(Duration::from_millis(LOAD_WINDOW_MS)));
-        Self { counters, document_counts, replicas, engine, clock, samples }
+        Self { counters, document_counts, replicas, engine, clock, admission, samples }
     }
 
     /// Load of the node over the last [`LOAD_WINDOW_MS`], and of each shard here. Called once per heartbeat. The caller
@@ -154,6 +159,7 @@ impl NodeMetrics {
             automatic_indexes: indexes.filter(|index| index.is_automatic()).count() as u64,
             transactions_prepared: prepared.len() as u64,
             transactions_in_doubt: prepared.iter().filter(|part| is_in_doubt(part.deadline)).count() as u64,
+            admission: self.admission.status(),
             latches_waiting,
             writes_in_flight,
             data_bytes: self.engine.bytes(),
@@ -181,6 +187,7 @@ fn families(counters: &NodeCounters, executor: &Executor, gauges: &Gauges) -> Ve
     let mut families = labelled(counters);
     families.extend(counters.table());
     families.extend(executor.metrics());
+    families.extend(pressure::families(gauges.admission));
     let mut lag = Family::gauge(
         "phoenixmldb_replica_lag_seconds",
         "Time by which the replica on this node lags behind its leader.",

@@ -10,4 +10,5 @@
 pub mod counters;
 pub mod document_counts;
 pub mod export;
+mod pressure;
 pub mod sliding_window;

@@ -323,7 +323,7 @@ impl Replicas {
             let folder = folder.clone();
             let mut start = async move {
                 let ready = replicas.prepare_read(shard, read, LockScope::Names(container, &folder)).await?;
-                execution.add(replicas.ready_replica(shard, ready))
+                Ok(execution.add(replicas.ready_replica(shard, ready)))
             }
             .boxed();
             // Replicas that need not wait are queued together, so that one thread can serve them all.
@@ -343,7 +343,7 @@ impl Replicas {
         read: Read,
     ) -> Result<DocumentStream, TransportError> {
         let ready = self.prepare_read(shard, read, LockScope::Names(container, "")).await?;
-        self.executor.scan(self.executor.reader(self.ready_replica(shard, ready), container), names)
+        Ok(self.executor.scan(self.executor.reader(self.ready_replica(shard, ready), container), names))
     }
 
     fn ready_replica(&self, shard: ShardId, ready: PreparedRead) -> ReadyReplica {

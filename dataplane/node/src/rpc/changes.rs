@@ -88,17 +88,14 @@ impl ChangeRpc {
             count: request.limit,
             wait: Duration::from_millis(request.wait_ms.into()),
         };
-        let FeedPage { events, cursor, complete, more, waited, memory } =
+        let FeedPage { events, cursor, complete, more, waited } =
             coordinator.list_changes(request, limit).await.map_err(status)?;
         let bytes = events.iter().filter_map(|event| Some(event.content.as_ref()?.encoded_bytes())).sum();
         let events = run_blocking(bytes, || events_to_wire(events))?;
         self.counters.change_events.fetch_add(events.len() as u64, Ordering::Relaxed);
         self.counters.record_answered(Method::Changes, begun.elapsed().saturating_sub(waited));
         let lag_ms = self.clock.wall_ms().saturating_sub(complete.ms());
-        let mut response =
-            Response::new(ListChangesResponse { events, cursor, complete_timestamp: complete.0, lag_ms, more });
-        response.extensions_mut().insert(Arc::new(memory));
-        Ok(response)
+        Ok(Response::new(ListChangesResponse { events, cursor, complete_timestamp: complete.0, lag_ms, more }))
     }
 
     async fn versions(&self, request: Request<ListVersionsRequest>) -> Result<Response<ListVersionsResponse>, Status> {

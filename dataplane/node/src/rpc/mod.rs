@@ -8,7 +8,6 @@
 //! | `document_streams` | the pieces of its streams | |
 //! | `page_token` | tokens of its lists | |
 //! | `admission` | memory for large requests, before they are received | client |
-//! | `held_responses` | memory for large responses, until they are sent | client |
 //! | `containers` | `ContainerService` | client |
 //! | `rules` | `RuleService` | client |
 //! | `changes` | `ChangeService` | client |
@@ -31,7 +30,6 @@ mod document_streams;
 mod documents;
 mod forwarded;
 mod forwarding;
-mod held_responses;
 mod indexes;
 mod page_token;
 mod query;
@@ -50,7 +48,6 @@ pub use containers::ContainerRpc;
 pub use documents::DocumentRpc;
 pub(crate) use forwarded::ForwardedRpc;
 pub(crate) use forwarding::ForwardingRpc;
-pub(crate) use held_responses::HeldResponses;
 pub use indexes::IndexRpc;
 pub use query::QueryRpc;
 pub use query_limits::QueryLimits;

@@ -26,8 +26,8 @@ use phoenixmldb_protocol::items::Style;
 use phoenixmldb_protocol::query_info::QueryInfo;
 use phoenixmldb_types::Code;
 use phoenixmldb_types::clock::Clock;
-use phoenixmldb_xdm::QName;
 use phoenixmldb_xdm::types::Occurrence;
+use phoenixmldb_xdm::{Limit, QName};
 use phoenixmldb_xquery::interface::{self, Interface};
 use phoenixmldb_xquery::web::Invocation;
 use prost::Message;
@@ -157,7 +157,12 @@ fn bind_variable(request: &mut QueryRequest, variable: &Variable) -> Result<(), 
         variable.values.iter().map(|value| Value { type_name: &value.r#type, text: &value.value }).collect();
     request.bind(name, &values).map_err(|error| {
         let message = format!("variable ${}: {}", variable.name, error.message);
-        PublicError::new(Code::InvalidArgument, message).with("xquery_code", &error.code.local).into()
+        let code = match Limit::of(&error) {
+            Some(Limit::Memory) => Code::TooLarge,
+            Some(Limit::NodeMemory) => Code::Overloaded,
+            _ => Code::InvalidArgument,
+        };
+        PublicError::new(code, message).with("xquery_code", &error.code.local).into()
     })
 }
 

@@ -1,5 +1,6 @@
 //! Conversions between messages and types that several services share.
 
+use crate::error::check_memory;
 use crate::error::status;
 use phoenixmldb_access::Call;
 use phoenixmldb_coordinator::documents::DocumentInfo;
@@ -141,6 +142,7 @@ pub(super) fn text_as(document: &EncodedDocument, name: &str, format: DocumentFo
         let help = "read it outside a transaction, as a stream: GetDocumentStream";
         return Err(PublicError::new(Code::TooLarge, message).help(help).into());
     }
+    check_memory(document.text_bytes)?;
     let write = || match format {
         DocumentFormat::Binary => document.to_binary().map_err(DecodeError::from),
         DocumentFormat::Json => document.to_text().map(String::into_bytes),

@@ -2,6 +2,7 @@
 
 use crate::limits::{SCRUB_KEY_BYTES_MIN, SCRUB_SLICE_BYTES};
 use parking_lot::Mutex;
+use phoenixmldb_protocol::threads;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -37,9 +38,12 @@ impl Pace {
     pub(crate) fn after_entry(&mut self, bytes: usize) -> bool {
         let Some(rest) = self.count(bytes) else { return false };
         if !rest.is_zero() {
-            let _turn = self.turn.lock();
-            std::thread::sleep(rest);
+            threads::waiting(|| {
+                let _turn = self.turn.lock();
+                std::thread::sleep(rest);
+            });
         }
+        threads::checkpoint();
         true
     }
 }

@@ -3,7 +3,8 @@
 use super::pace::{Pace, Throttle};
 use crate::limits::SCRUB_STEP_MS_MAX;
 use phoenixmldb_engine::{RocksEngine, TableError};
-use phoenixmldb_raft::{blocking, lower_priority};
+use phoenixmldb_protocol::threads::as_background;
+use phoenixmldb_raft::blocking;
 use phoenixmldb_store::Cf;
 use std::sync::Arc;
 use std::time::Duration;
@@ -21,10 +22,9 @@ pub(super) async fn verify_step(
     let engine = engine.clone();
     let (reply, verified) = oneshot::channel();
     let verify = move || {
-        lower_priority();
         let deadline = Instant::now() + Duration::from_millis(SCRUB_STEP_MS_MAX);
         let mut proceeds = |bytes| !pace.after_entry(bytes) || (Instant::now() < deadline && !reply.is_closed());
-        let next = engine.verify_tables(family, &from, &mut proceeds);
+        let next = as_background(|| engine.verify_tables(family, &from, &mut proceeds));
         drop(reply.send(next));
     };
     let started = std::thread::Builder::new().name("scrub".to_owned()).spawn(verify);

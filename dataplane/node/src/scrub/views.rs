@@ -7,7 +7,7 @@ use super::pace::Pace;
 use super::verdict::Digest;
 use crate::limits::{SCRUB_VIEW_HELD_MS, SCRUB_VIEWS_MAX};
 use parking_lot::Mutex;
-use phoenixmldb_raft::lower_priority;
+use phoenixmldb_protocol::threads::as_background;
 use phoenixmldb_store::keyspace::{self, MetaTag};
 use phoenixmldb_store::kv::Caching;
 use phoenixmldb_store::{Cf, Kv, KvError, Snapshot};
@@ -38,13 +38,13 @@ impl HeldViews {
             if taken.send(()).is_err() {
                 return;
             }
-            // Only now, because the log is not applied any further until the view exists.
-            lower_priority();
             let Ok(Request { mut pace, reply }) = requests.recv_timeout(Duration::from_millis(SCRUB_VIEW_HELD_MS))
             else {
                 return;
             };
-            let found = digest(&*view, shard, &mut |bytes| !pace.after_entry(bytes) || !reply.is_closed());
+            // Only now, because the log is not applied any further until the view exists.
+            let found =
+                as_background(|| digest(&*view, shard, &mut |bytes| !pace.after_entry(bytes) || !reply.is_closed()));
             if let Some(found) = found.transpose() {
                 drop(reply.send(found));
             }

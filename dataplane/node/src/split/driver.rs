@@ -13,9 +13,8 @@ use crate::limits::{
 use crate::replicas::{Leading, Replicas};
 use futures::future::try_join_all;
 use phoenixmldb_coordinator::crash_point::reach;
-use phoenixmldb_protocol::blocking::run_at_process_priority;
+use phoenixmldb_protocol::threads::run_in_background;
 use phoenixmldb_protocol::transport::TransportError;
-use phoenixmldb_raft::blocking;
 use phoenixmldb_shard::split::{
     self, ExportError, Fence, Import, Item, Page, Pass, Progress, SplitCommand, SplitState,
 };
@@ -243,7 +242,7 @@ impl Driver<'_> {
             let map = self.replicas.map().ok_or(TransportError::NoReplica)?;
             let guard = self.replicas.state_changes(parent).guard();
             let read = || pass.next_page(&*self.replicas.kv().snapshot(), &map, self.split);
-            let page = blocking(|| run_at_process_priority(read));
+            let page = run_in_background(read);
             guard.check()?;
             let obstacle = match page {
                 Ok(page) => return Ok(page),

@@ -107,7 +107,7 @@ where
     }
     drop(requests.send(FragmentsRequest { kind: Some(Kind::Start(start)) }));
     let call = call(UnboundedReceiverStream::new(outgoing));
-    tokio::spawn(async move {
+    tokio::spawn(phoenixmldb_memory::inherit(async move {
         let delivered = async {
             let mut responses = call.await?;
             while let Some(FragmentsResponse { shard, event }) = responses.next().await.transpose()? {
@@ -118,7 +118,7 @@ where
         if let Err(status) = delivered.await {
             inboxes.values().for_each(|inbox| drop(inbox.send(Err(error_from_wire(&status)))));
         }
-    });
+    }));
     starts
 }
 

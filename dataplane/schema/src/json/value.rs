@@ -18,6 +18,7 @@ pub(super) fn parse(text: &str) -> Result<Value, Finding> {
             let reason = format!("the document needs more than {} MiB of memory", COPY_BYTES_MAX >> 20);
             return Err(finding(&[], Violation::LIMIT, reason));
         }
+        phoenixmldb_memory::check().map_err(|shortage| finding(&[], Violation::LIMIT, shortage.to_string()))?;
         let value = match event.map_err(|error| finding(&open, Violation::FORMAT, error.to_string()))? {
             JsonEvent::StartObject | JsonEvent::StartArray if open.len() == JSON_DEPTH_MAX => {
                 return Err(finding(

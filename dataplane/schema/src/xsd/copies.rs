@@ -11,7 +11,10 @@ use super::run::Run;
 use crate::error::SchemaError;
 use crate::findings::Findings;
 use crate::guard::compiling;
-use crate::limits::{INTERNED_BYTES_MAX, SPARE_SCHEMAS_MAX, THREAD_SCHEMAS_BYTES_MAX, THREAD_SCHEMAS_MAX};
+use crate::limits::{
+    INTERNED_BYTES_MAX, REQUEST_MEMORY_PER_SCHEMA_BYTES, SPARE_SCHEMAS_MAX, THREAD_SCHEMAS_BYTES_MAX,
+    THREAD_SCHEMAS_MAX,
+};
 use parking_lot::Mutex;
 use phoenixmldb_xdm::events::Discard;
 use phoenixmldb_xdm::{EventSink, QueryBudget};
@@ -63,6 +66,8 @@ impl Drop for ThreadCopy {
 pub(crate) struct XmlSchema {
     documents: Documents,
     spares: Arc<Mutex<Vec<SchemaSet>>>,
+    /// Held while a copy is made. That cannot be interrupted, so a crowd must not make many at once.
+    copying: Mutex<()>,
     /// Estimated memory of one copy.
     bytes: usize,
     /// Memory of the schema's own names.
@@ -80,7 +85,8 @@ impl XmlSchema {
             return Err(documents.error(at.as_ref(), SchemaError::LIMIT, reason));
         }
         let names_bytes = set.name_table.heap_bytes();
-        Ok(Self { documents, spares: Arc::new(Mutex::new(vec![prepared.into_owner()])), bytes, names_bytes })
+        let spares = Arc::new(Mutex::new(vec![prepared.into_owner()]));
+        Ok(Self { documents, spares, copying: Mutex::default(), bytes, names_bytes })
     }
 
     /// Validates the events that `send` produces.
@@ -122,6 +128,7 @@ impl XmlSchema {
         if let Some(copy) = kept {
             return Ok(copy);
         }
+        let _turn = self.copying.lock();
         let spare = self.spares.lock().pop();
         let prepared =
             compiling(self.documents.uri(), || spare.map_or_else(|| self.documents.compile(), Ok).map(prepare))?;
@@ -131,10 +138,12 @@ impl XmlSchema {
 }
 
 fn keep(copy: ThreadCopy) {
+    let share = phoenixmldb_memory::request_bytes_max() / REQUEST_MEMORY_PER_SCHEMA_BYTES;
+    let bytes_max = share.min(THREAD_SCHEMAS_BYTES_MAX as u64) as usize;
     COPIES.with_borrow_mut(|copies| {
         copies.push(copy);
         while copies.len() > THREAD_SCHEMAS_MAX
-            || (!copies.is_empty() && COPIES_BYTES.load(Ordering::Relaxed) > THREAD_SCHEMAS_BYTES_MAX)
+            || (!copies.is_empty() && COPIES_BYTES.load(Ordering::Relaxed) > bytes_max)
         {
             copies.remove(0);
         }

@@ -4,7 +4,6 @@ use crate::limits::BULK_NAMES_PAGE_BYTES;
 use crate::spill_space::{SpillFile, SpillSpace};
 use phoenixmldb_protocol::blocking::run_blocking;
 use phoenixmldb_protocol::error::CoordinatorError;
-use phoenixmldb_protocol::memory_pool::MemoryReservation;
 use phoenixmldb_store::KvError;
 use phoenixmldb_store::codec::{Reader, Writer};
 use phoenixmldb_types::{DocumentName, ShardId};
@@ -31,8 +30,6 @@ pub(super) struct Candidates {
     count: u64,
     space: Option<Arc<SpillSpace>>,
     file: Option<SpillFile>,
-    /// For the pages in memory.
-    memory: MemoryReservation,
 }
 
 fn unreadable(error: KvError) -> CoordinatorError {
@@ -40,9 +37,9 @@ fn unreadable(error: KvError) -> CoordinatorError {
 }
 
 impl Candidates {
-    pub(super) fn new(space: Option<Arc<SpillSpace>>, memory: MemoryReservation) -> Self {
+    pub(super) fn new(space: Option<Arc<SpillSpace>>) -> Self {
         let back = Writer::new();
-        Self { front: VecDeque::new(), pages: VecDeque::new(), back, count: 0, space, file: None, memory }
+        Self { front: VecDeque::new(), pages: VecDeque::new(), back, count: 0, space, file: None }
     }
 
     pub(super) const fn count(&self) -> u64 {
@@ -61,7 +58,7 @@ impl Candidates {
         if let Some(offset) = run_blocking(page.len(), || self.spill(&page)) {
             self.pages.push_back(Page::Spilled { offset, bytes: page.len() });
         } else {
-            self.memory.resize(self.memory.bytes() + page.len() as u64)?;
+            phoenixmldb_memory::check()?;
             self.pages.push_back(Page::InMemory(page));
         }
         Ok(())
@@ -78,10 +75,7 @@ impl Candidates {
     fn load_page(&mut self) -> Result<bool, CoordinatorError> {
         let page = match self.pages.pop_front() {
             None => self.back.split_off(0),
-            Some(Page::InMemory(page)) => {
-                self.memory.resize(self.memory.bytes() - page.len() as u64)?;
-                page
-            }
+            Some(Page::InMemory(page)) => page,
             Some(Page::Spilled { offset, bytes }) => {
                 let file = self.file.as_ref().expect("a page was spilled to it");
                 let mut page = vec![0; bytes];
@@ -114,7 +108,6 @@ impl Candidates {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use phoenixmldb_protocol::memory_pool::MemoryPool;
 
     #[test]
     fn names_come_back_in_order_from_a_file_or_from_memory() {
@@ -126,15 +119,14 @@ mod tests {
         // The last space is full after one page.
         for disk_bytes in [None, Some(u64::MAX), Some(BULK_NAMES_PAGE_BYTES as u64 * 3 / 2)] {
             let space = disk_bytes.map(|bytes| Arc::new(SpillSpace::new(directory.path().to_owned(), bytes)));
-            let pool = MemoryPool::new("queries", u64::MAX);
-            let mut candidates = Candidates::new(space, pool.reservation());
+            let mut candidates = Candidates::new(space);
             (0..5_000).for_each(|number| candidates.push(&candidate(number)).unwrap());
             assert_eq!(candidates.after("", 2).unwrap(), [0, 1].map(candidate));
             assert_eq!(candidates.after("", 1).unwrap(), [candidate(0)], "a batch can be repeated");
             let middle = candidates.after(candidate(1_999).name.as_str(), 2_000).unwrap();
             assert!(middle.into_iter().eq((2_000..4_000).map(candidate)));
             assert_eq!(candidates.after(candidate(4_998).name.as_str(), 10).unwrap(), [candidate(4_999)]);
-            assert_eq!((candidates.count(), pool.bytes()), (1, 0));
+            assert_eq!(candidates.count(), 1);
         }
     }
 }

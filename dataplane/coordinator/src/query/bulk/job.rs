@@ -5,13 +5,12 @@ use crate::fingerprint::Fingerprint;
 use crate::limits::QUERY_BYTES_MAX;
 use crate::query::batch_scope::reads_own_container;
 use crate::query::compiled::with_line_ends;
-use crate::query::evaluate::{CancelOnDrop, dynamic_context, run_engine};
+use crate::query::evaluate::{CancelOnDrop, dynamic_context, run_engine, yielding_budget};
 use crate::query::namespaces::defaults::DefaultNamespaces;
 use crate::query::pruning::requested_key;
 use crate::query::reader::{ClusterReader, ReadScope};
 use crate::query::request::QueryRequest;
 use crate::query::resolver::ClusterResolver;
-use crate::query_memory::EvaluationMemory;
 use phoenixmldb_protocol::error::{CoordinatorError, engine_error};
 use phoenixmldb_protocol::time::utc;
 use phoenixmldb_protocol::transport::{Read, ReadConsistency};
@@ -94,15 +93,14 @@ impl CompiledUpdate {
         reader.has_fetched.store(true, Ordering::Relaxed);
         resolver.shards.may_deliver.store(false, Ordering::Relaxed);
         let deadline = reader.scope.deadline;
-        let reservation = reader.coordinator.queries().reservation();
-        let (budget, memory) = EvaluationMemory::budget(reservation, move || Instant::now() >= deadline);
+        let budget = yielding_budget(move || Instant::now() >= deadline);
         let mut context = dynamic_context(&self.request, resolver.clone());
         context.budget = budget.clone();
         let _cancel = CancelOnDrop(budget);
         let query = self.query.clone();
         let source = resolver.clone();
         let evaluated = run_engine(move || part(&query, context, source.reader())).await?;
-        match memory.refusal().or_else(|| reader.failure()).or_else(|| reader.check_read_namespaces().err()) {
+        match reader.failure().or_else(|| reader.check_read_namespaces().err()) {
             Some(error) => Err(error),
             None => evaluated.map_err(|error| engine_error(&error, &self.request.text)),
         }

@@ -122,6 +122,8 @@ impl Run<'_> {
                 position = later;
                 continue;
             }
+            // A canceled request stays canceled. Its client resumes the update with a new one.
+            phoenixmldb_memory::check()?;
             match error.code() {
                 Code::TooLarge | Code::QueryLimit | Code::DeadlineExceeded | Code::TxnTimeout => {
                     if !size.halve(next.len()) {

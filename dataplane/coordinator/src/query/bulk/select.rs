@@ -97,7 +97,7 @@ impl NameSelection<'_> {
             firsts.extend(names.next().await?.map(|first| Reverse((first, index))));
             shards.push(names);
         }
-        let mut candidates = Candidates::new(self.coordinator.spill_space().cloned(), self.coordinator.query_memory());
+        let mut candidates = Candidates::new(self.coordinator.spill_space().cloned());
         while let Some(Reverse((candidate, index))) = firsts.pop() {
             if let Some(next) = shards[index].next().await? {
                 // The position of an update is a name, so another order would skip documents or repeat them.

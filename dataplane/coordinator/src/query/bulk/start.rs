@@ -45,7 +45,7 @@ impl Coordinator {
         limit: Duration,
     ) -> Result<PreparedBulkUpdate, CoordinatorError> {
         let deadline = Instant::now() + limit;
-        let _slot = self.queries().admit()?;
+        let _slot = self.admit(&request.query.text, limit).await?;
         let now_ms = request.query.now_ms;
         let prepared = self.strong_point(None, limit).await?.served.read_ts;
         let job = self.bulk_job(request, prepared, deadline).await?;
@@ -75,7 +75,7 @@ impl Coordinator {
         }
         let token = Token::parse(&token)?;
         let deadline = Instant::now() + limits.batch;
-        let slot = self.queries().admit()?;
+        let slot = self.admit(&request.query.text, limits.batch).await?;
         let now = self.strong_point(None, limits.batch).await?.served.read_ts;
         let now_ms = std::mem::replace(&mut request.query.now_ms, token.now_ms);
         let job = self.bulk_job(request, now, deadline).await?;
@@ -91,7 +91,7 @@ impl Coordinator {
         });
         let (sender, receiver) = mpsc::channel(RESULT_PIECES_BUFFERED);
         let coordinator = self.clone();
-        tokio::spawn(async move {
+        tokio::spawn(phoenixmldb_memory::inherit(async move {
             let progress = Mutex::default();
             let run = Run { coordinator: &coordinator, job: &job, token, limits, progress: &progress, sender: &sender };
             let last = tokio::select! {
@@ -104,7 +104,7 @@ impl Coordinator {
             drop((running, slot));
             // Fails if the client has gone.
             drop(sender.send(last).await);
-        });
+        }));
         Ok(receiver)
     }
 }

@@ -1,0 +1,216 @@
+//! Decides which query runs next.
+//!
+//! A free place goes to the user with the fewest running queries, then to that user's shape with the fewest, then to the query
+//! that came first. Long queries can occupy all places for a long time, so there are further ones that only a shape or a user
+//! with few running queries may take. A crowd of scans therefore shuts out neither lookups nor other users.
+
+use crate::limits::WAITING_PER_RUNNING_QUERY_MAX;
+use std::collections::{BTreeMap, HashMap};
+use std::hash::Hash;
+
+/// The queries of one user that have one shape.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
+pub(super) struct Flow {
+    pub(super) user: u64,
+    pub(super) shape: u64,
+}
+
+#[derive(PartialEq, Eq, Debug)]
+pub(super) enum Arrival {
+    Runs,
+    /// With this ticket.
+    Waits(u64),
+    Rejected,
+}
+
+/// Counts by key, without entries for zero.
+struct Counts<K>(HashMap<K, usize>);
+
+impl<K: Copy + Eq + Hash> Counts<K> {
+    fn get(&self, key: K) -> usize {
+        self.0.get(&key).copied().unwrap_or(0)
+    }
+
+    fn increment(&mut self, key: K) {
+        *self.0.entry(key).or_default() += 1;
+    }
+
+    fn decrement(&mut self, key: K) {
+        match self.get(key) {
+            0 | 1 => self.0.remove(&key),
+            count => self.0.insert(key, count - 1),
+        };
+    }
+}
+
+pub(super) struct FairQueue<W> {
+    places: usize,
+    /// The running queries below which a shape or a user may take a further place.
+    share: usize,
+    is_paused: bool,
+    running: usize,
+    running_by_user: Counts<u64>,
+    running_by_flow: Counts<Flow>,
+    waiting: usize,
+    waiting_by_user: Counts<u64>,
+    /// By flow and ticket. No flow is empty.
+    waiters: BTreeMap<Flow, BTreeMap<u64, W>>,
+    tickets: u64,
+}
+
+impl<W> FairQueue<W> {
+    pub(super) fn new(places: usize, share: usize) -> Self {
+        Self {
+            places,
+            share,
+            is_paused: false,
+            running: 0,
+            running_by_user: Counts(HashMap::new()),
+            running_by_flow: Counts(HashMap::new()),
+            waiting: 0,
+            waiting_by_user: Counts(HashMap::new()),
+            waiters: BTreeMap::new(),
+            tickets: 0,
+        }
+    }
+
+    pub(super) const fn running(&self) -> usize {
+        self.running
+    }
+
+    pub(super) const fn waiting(&self) -> usize {
+        self.waiting
+    }
+
+    pub(super) const fn is_paused(&self) -> bool {
+        self.is_paused
+    }
+
+    pub(super) const fn set_paused(&mut self, is_paused: bool) {
+        self.is_paused = is_paused;
+    }
+
+    pub(super) fn oldest(&self) -> Option<&W> {
+        let firsts = self.waiters.values().filter_map(BTreeMap::first_key_value);
+        firsts.min_by_key(|(ticket, _)| **ticket).map(|(_, waiter)| waiter)
+    }
+
+    fn may_run(&self, flow: Flow) -> bool {
+        let places = if self.running_by_user.get(flow.user) < self.share {
+            2 * self.places
+        } else if self.running_by_flow.get(flow) < self.share {
+            self.places + self.places / 2
+        } else {
+            self.places
+        };
+        !self.is_paused && self.running < places
+    }
+
+    fn start(&mut self, flow: Flow) {
+        self.running += 1;
+        self.running_by_user.increment(flow.user);
+        self.running_by_flow.increment(flow);
+    }
+
+    /// The caller takes [`Self::next`] whenever a place may have become free, so a query that may run passes nobody who may.
+    pub(super) fn arrive(&mut self, flow: Flow, waiter: W) -> Arrival {
+        if self.may_run(flow) {
+            self.start(flow);
+            return Arrival::Runs;
+        }
+        // One user cannot fill the queue for all.
+        let waiting_max = self.places * WAITING_PER_RUNNING_QUERY_MAX;
+        let has_few = self.waiting_by_user.get(flow.user) < self.places;
+        if self.waiting >= if has_few { 2 * waiting_max } else { waiting_max } {
+            return Arrival::Rejected;
+        }
+        self.tickets += 1;
+        self.waiting += 1;
+        self.waiting_by_user.increment(flow.user);
+        self.waiters.entry(flow).or_default().insert(self.tickets, waiter);
+        Arrival::Waits(self.tickets)
+    }
+
+    fn remove(&mut self, flow: Flow, ticket: u64) -> Option<W> {
+        let waiters = self.waiters.get_mut(&flow)?;
+        let waiter = waiters.remove(&ticket)?;
+        if waiters.is_empty() {
+            self.waiters.remove(&flow);
+        }
+        self.waiting -= 1;
+        self.waiting_by_user.decrement(flow.user);
+        Some(waiter)
+    }
+
+    /// Returns false if the query has been admitted meanwhile.
+    pub(super) fn withdraw(&mut self, flow: Flow, ticket: u64) -> bool {
+        self.remove(flow, ticket).is_some()
+    }
+
+    pub(super) fn finish(&mut self, flow: Flow) {
+        self.running -= 1;
+        self.running_by_user.decrement(flow.user);
+        self.running_by_flow.decrement(flow);
+    }
+
+    /// Admits the next waiting query, if there is a place for one.
+    pub(super) fn next(&mut self) -> Option<W> {
+        let eligible = self.waiters.iter().filter(|(flow, _)| self.may_run(**flow));
+        let firsts = eligible.filter_map(|(flow, waiters)| Some((*flow, *waiters.keys().next()?)));
+        let rank = |&(flow, ticket): &(Flow, u64)| {
+            (self.running_by_user.get(flow.user), self.running_by_flow.get(flow), ticket)
+        };
+        let (flow, ticket) = firsts.min_by_key(rank)?;
+        self.start(flow);
+        self.remove(flow, ticket)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const SCAN: Flow = Flow { user: 1, shape: 1 };
+    const LOOKUP: Flow = Flow { user: 1, shape: 2 };
+    const OTHER_USER: Flow = Flow { user: 2, shape: 1 };
+
+    /// The number of these queries that run at once.
+    fn send(queue: &mut FairQueue<Flow>, flows: impl IntoIterator<Item = Flow>) -> usize {
+        flows.into_iter().filter(|flow| queue.arrive(*flow, *flow) == Arrival::Runs).count()
+    }
+
+    #[test]
+    fn a_crowd_shuts_out_neither_other_shapes_nor_other_users() {
+        let mut queue = FairQueue::new(8, 2);
+        assert_eq!(send(&mut queue, [SCAN; 100]), 8);
+        assert_eq!(send(&mut queue, [LOOKUP; 100]), 2);
+        assert_eq!(send(&mut queue, (10..100).map(|shape| Flow { user: 1, shape })), 2);
+        assert_eq!(send(&mut queue, [OTHER_USER; 100]), 2);
+        assert_eq!(send(&mut queue, (10..100).map(|user| Flow { user, shape: 1 })), 2);
+        assert_eq!(queue.running(), 16);
+    }
+
+    #[test]
+    fn users_who_both_wait_come_to_have_equal_shares() {
+        let mut queue = FairQueue::new(8, 2);
+        let mut running = std::collections::VecDeque::from([SCAN; 8]);
+        send(&mut queue, [SCAN; 200]);
+        running.extend(std::iter::repeat_n(OTHER_USER, send(&mut queue, [OTHER_USER; 50])));
+        for _ in 0..20 {
+            queue.finish(running.pop_front().unwrap());
+            running.extend(std::iter::from_fn(|| queue.next()));
+        }
+        assert_eq!((running.len(), running.iter().filter(|flow| **flow == SCAN).count()), (8, 4));
+    }
+
+    #[test]
+    fn the_queue_is_bounded_and_one_user_cannot_fill_it_for_all() {
+        let mut queue = FairQueue::new(2, 1);
+        queue.set_paused(true);
+        send(&mut queue, [SCAN; 1_000]);
+        assert_eq!(queue.waiting(), 2 * WAITING_PER_RUNNING_QUERY_MAX);
+        assert!(matches!(queue.arrive(OTHER_USER, OTHER_USER), Arrival::Waits(_)));
+        send(&mut queue, (10..1_000).map(|user| Flow { user, shape: 1 }));
+        assert_eq!(queue.waiting(), 4 * WAITING_PER_RUNNING_QUERY_MAX);
+    }
+}

@@ -1,0 +1,125 @@
+//! Watches the real memory use of the process against its limit, and carries out the decisions of [`policy`].
+//!
+//! It has a thread of its own, which the allocator wakes whenever requests have grown by a step.
+
+mod policy;
+
+use crate::limits::{
+    BASE_MEMORY_BYTES, CANCELED_BYTES_MIN, CANCELED_MS_MAX, CONGESTED_THREADS_MIN, GOVERNOR_BUSY_MS, GOVERNOR_IDLE_MS,
+    MEMORY_WARNING_INTERVAL_MS,
+};
+use crate::memory::request_bytes_max;
+use phoenixmldb_coordinator::QueryAdmission;
+use phoenixmldb_memory::ledger::{self, Outlook};
+use phoenixmldb_memory::samples::largest_requests;
+use phoenixmldb_protocol::cache::resize_caches;
+use phoenixmldb_protocol::threads::busy_threads;
+use phoenixmldb_raft::host::{anonymous_bytes, memory_bytes};
+use phoenixmldb_raft::raise_priority;
+use policy::{Candidate, Policy, Reading, victims};
+use std::time::Duration;
+use tokio::time::Instant;
+
+struct Governor {
+    limit_bytes: u64,
+    policy: Policy,
+    admission: QueryAdmission,
+    release_freed_memory: fn(),
+    cache_percent: u64,
+    released_at: Instant,
+    canceled_at: Option<Instant>,
+    warned_at: Option<Instant>,
+}
+
+fn read() -> Reading {
+    let requests_bytes = ledger::requests_bytes();
+    Reading { used_bytes: anonymous_bytes().unwrap_or(BASE_MEMORY_BYTES + requests_bytes), requests_bytes }
+}
+
+/// Starts the governor, which runs until the process ends. `release_freed_memory` makes the allocator return memory to the system.
+pub(crate) fn start(admission: QueryAdmission, release_freed_memory: fn()) -> std::io::Result<()> {
+    let now = Instant::now();
+    let limit_bytes = memory_bytes().unwrap_or(BASE_MEMORY_BYTES + 2 * request_bytes_max());
+    let mut governor = Governor {
+        limit_bytes,
+        policy: Policy::new(limit_bytes, now),
+        admission,
+        release_freed_memory,
+        cache_percent: 100,
+        released_at: now,
+        canceled_at: None,
+        warned_at: None,
+    };
+    let thread = std::thread::Builder::new().name("memory-governor".to_owned()).spawn(move || {
+        raise_priority();
+        loop {
+            std::thread::park_timeout(governor.step());
+        }
+    })?;
+    ledger::govern(request_bytes_max(), thread.thread().clone());
+    Ok(())
+}
+
+impl Governor {
+    /// Returns the time until the next step.
+    fn step(&mut self) -> Duration {
+        let now = Instant::now();
+        let mut reading = read();
+        let is_busy = self.policy.is_busy(reading);
+        let pause = Duration::from_millis(if is_busy { GOVERNOR_BUSY_MS } else { GOVERNOR_IDLE_MS });
+        // Memory that has been freed, but not returned, is no reason to refuse anything.
+        if self.policy.is_high(reading) && now >= self.released_at + pause {
+            (self.release_freed_memory)();
+            self.released_at = now;
+            reading = read();
+        }
+        let decision = self.policy.decide(reading, now);
+        ledger::publish(Outlook {
+            requests_bytes_max: decision.requests_bytes_max,
+            wake_at_bytes: decision.wake_at_bytes,
+            is_short: decision.is_short,
+            is_congested: decision.is_short || busy_threads() >= CONGESTED_THREADS_MIN,
+        });
+        self.admission.set_paused(decision.is_short);
+        if decision.excess_bytes > 0 {
+            self.cancel(decision.excess_bytes, now);
+        }
+        if std::mem::replace(&mut self.cache_percent, decision.cache_percent) != decision.cache_percent {
+            resize_caches(decision.cache_percent);
+        }
+        if decision.is_short {
+            self.warn(reading, now);
+        }
+        pause
+    }
+
+    fn cancel(&mut self, excess_bytes: u64, now: Instant) {
+        // A request that cannot stop, such as a write that is being replicated, must not shield the others for long.
+        let is_patient = self.canceled_at.is_some_and(|at| now < at + Duration::from_millis(CANCELED_MS_MAX));
+        let mut requests = largest_requests(CANCELED_BYTES_MIN);
+        requests.retain(|request| is_patient || request.cancellation().is_none());
+        let candidates: Vec<Candidate> = requests
+            .iter()
+            .map(|request| Candidate { bytes: request.bytes(), is_ending: request.cancellation().is_some() })
+            .collect();
+        for position in victims(&candidates, excess_bytes) {
+            requests[position].cancel();
+            self.canceled_at = Some(now);
+        }
+    }
+
+    fn warn(&mut self, reading: Reading, now: Instant) {
+        if self.warned_at.is_some_and(|at| now < at + Duration::from_millis(MEMORY_WARNING_INTERVAL_MS)) {
+            return;
+        }
+        self.warned_at = Some(now);
+        tracing::warn!(
+            used_mib = reading.used_bytes >> 20,
+            limit_mib = self.limit_bytes >> 20,
+            requests_mib = reading.requests_bytes >> 20,
+            canceled_total = ledger::canceled_requests(),
+            "this node is short of memory: new queries wait, and the largest may be canceled; to find them, run \
+             phoenixmldb-cluster queries --top"
+        );
+    }
+}

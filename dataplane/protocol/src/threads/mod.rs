@@ -1,0 +1,157 @@
+//! The threads for CPU work, on which short work goes first.
+//!
+//! ```text
+//!  spawn ─► queue ─► short lane ── has used SHORT_WORK_MS ─► long lane: low priority, one turn at a time ─► end
+//!                                  run_in_background ────────┘
+//! ```
+//!
+//! Each lane lets only about as many threads run as there are cores, so that replication always finds a core. Long work also
+//! lowers its priority, which needs no privilege, and still has the whole machine when nothing else runs.
+//!
+//! The right to run is a lease. Work that blocks without saying so, or never reaches a [`checkpoint`], therefore delays others
+//! only briefly, and cannot deadlock.
+//!
+//! | file | what |
+//! |---|---|
+//! | `lanes` | who may run next |
+//! | `pool` | the threads, and their leases |
+//! | `turn` | what one thread does at a checkpoint and around a wait |
+
+mod lanes;
+mod pool;
+mod turn;
+
+use crate::blocking::is_multi_threaded;
+use phoenixmldb_memory::Account;
+use pool::{Job, POOL};
+use std::pin::pin;
+use tokio::runtime::Handle;
+use tokio::sync::oneshot;
+use turn::Turn;
+
+pub use turn::{checkpoint, waiting};
+
+/// Runs work for the current request, or for an account of its own. Must be called within the runtime.
+pub fn spawn(work: impl FnOnce() + Send + 'static) {
+    let account = phoenixmldb_memory::current().unwrap_or_default();
+    // The clock of the simulation stands still only for the runtime's own threads.
+    if !is_multi_threaded() {
+        return drop(tokio::task::spawn_blocking(move || account.enter(work)));
+    }
+    let runtime = Handle::current();
+    let work = Box::new(move || {
+        let _runtime = runtime.enter();
+        account.enter(work);
+    });
+    POOL.submit(Job { work, is_long: turn::is_long() }, turn::serve);
+}
+
+/// As [`spawn`], with a result. The work starts at once, and continues if the future is dropped. Error: it has panicked.
+pub fn run<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> oneshot::Receiver<T> {
+    let (done, result) = oneshot::channel();
+    spawn(move || drop(done.send(work())));
+    result
+}
+
+/// Does one step of work that no client waits for, or that is known to be long, in the long lane.
+pub fn run_in_background<T: Send>(work: impl FnOnce() -> T + Send) -> T {
+    if !is_multi_threaded() {
+        return work();
+    }
+    let runtime = Handle::current();
+    let account: Option<Account> = phoenixmldb_memory::current();
+    let lowered = move || {
+        let _runtime = runtime.enter();
+        as_background(|| match account {
+            Some(account) => account.enter(work),
+            None => work(),
+        })
+    };
+    // A new thread, because an unprivileged one cannot get its priority back.
+    let done = tokio::task::block_in_place(|| waiting(|| std::thread::scope(|scope| scope.spawn(lowered).join())));
+    done.unwrap_or_else(|panic| std::panic::resume_unwind(panic))
+}
+
+/// Moves a thread that was started for this work into the long lane. Its priority stays low afterwards.
+pub fn as_background<T>(work: impl FnOnce() -> T) -> T {
+    let _turn = Turn::begin(POOL.new_lease(), true);
+    work()
+}
+
+/// The threads that have a job, including those that wait for a reader or for another node.
+#[must_use]
+pub fn busy_threads() -> usize {
+    POOL.busy_threads()
+}
+
+/// The runtime, for a thread that blocks on it. Other work may run while the thread waits.
+#[derive(Clone)]
+pub struct Runtime(Handle);
+
+impl Runtime {
+    /// Must be called within the runtime.
+    #[must_use]
+    pub fn current() -> Self {
+        Self(Handle::current())
+    }
+
+    #[must_use]
+    pub const fn handle(&self) -> &Handle {
+        &self.0
+    }
+
+    pub fn block_on<F: Future>(&self, future: F) -> F::Output {
+        let mut future = pin!(future);
+        self.0.block_on(std::future::poll_fn(|context| {
+            turn::resume();
+            let polled = future.as_mut().poll(context);
+            if polled.is_pending() {
+                turn::pause();
+            }
+            polled
+        }))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::sync::atomic::{AtomicBool, Ordering};
+    use std::sync::{Arc, Barrier, mpsc};
+
+    #[tokio::test(flavor = "multi_thread")]
+    async fn jobs_that_block_without_saying_so_do_not_deadlock() {
+        let jobs = 4 * std::thread::available_parallelism().unwrap().get();
+        let all_run = Arc::new(Barrier::new(jobs));
+        let (done, ended) = mpsc::channel();
+        for _ in 0..jobs {
+            let (all_run, done) = (all_run.clone(), done.clone());
+            spawn(move || done.send(all_run.wait().is_leader()).unwrap());
+        }
+        assert_eq!(ended.iter().take(jobs).filter(|is_leader| *is_leader).count(), 1);
+    }
+
+    #[cfg(target_os = "linux")]
+    #[tokio::test(flavor = "multi_thread")]
+    async fn long_work_has_a_low_priority_and_later_short_work_has_not() {
+        let nice = || rustix::process::getpriority_process(None).unwrap();
+        let lowered = (nice() + crate::limits::LONG_NICE_STEPS_MAX).min(19);
+        let (seen, received) = mpsc::channel();
+        let is_over = Arc::new(AtomicBool::new(false));
+        let (long, over) = (seen.clone(), is_over.clone());
+        spawn(move || {
+            while !turn::is_long() {
+                checkpoint();
+            }
+            long.send(nice()).unwrap();
+            while !over.load(Ordering::Relaxed) {
+                checkpoint();
+            }
+        });
+        assert_eq!(received.recv().unwrap(), lowered);
+        assert_eq!(run_in_background(nice), lowered);
+        is_over.store(true, Ordering::Relaxed);
+        spawn(move || seen.send(nice()).unwrap());
+        assert_eq!(received.recv().unwrap(), nice());
+    }
+}

@@ -1,0 +1,202 @@
+//! The threads of the process for CPU work, and their leases.
+//!
+//! They are not the runtime's blocking threads, because a thread that has lowered its priority must never get short work again.
+
+use super::lanes::{LeaseId, Leases, LongLane, Next, Ticket};
+use crate::blocking::set_priority_below_process;
+use crate::limits::{
+    CANCELLATION_POLL_MS, LONG_TURN_MS, SHORT_JOBS_PER_CORE_MAX, SHORT_WORK_MS, THREAD_IDLE_MS_MAX, THREADS_MAX,
+};
+use parking_lot::{Condvar, Mutex, MutexGuard};
+use std::collections::{BTreeMap, VecDeque};
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{LazyLock, Once, mpsc};
+use std::thread::{self, Thread, ThreadId};
+use std::time::Duration;
+use tokio::time::Instant;
+
+pub(super) static POOL: LazyLock<Pool> = LazyLock::new(Pool::new);
+
+pub(super) struct Job {
+    pub(super) work: Box<dyn FnOnce() + Send>,
+    /// It is part of work that has already proved to be long.
+    pub(super) is_long: bool,
+}
+
+/// A job with its lease of the short lane.
+pub(super) struct Started {
+    pub(super) job: Job,
+    pub(super) lease: LeaseId,
+}
+
+struct IdleThread {
+    id: ThreadId,
+    inbox: mpsc::Sender<Started>,
+}
+
+struct State {
+    /// Admission control bounds it.
+    queue: VecDeque<Job>,
+    short: Leases,
+    /// The thread that became idle last has the warmest caches, and is at the end.
+    idle: Vec<IdleThread>,
+    threads: usize,
+    /// The supervisor wakes up by itself when a lease expires.
+    is_supervised: bool,
+}
+
+pub(super) struct Pool {
+    state: Mutex<State>,
+    long: Mutex<LongLane<Thread>>,
+    supervisor: Condvar,
+    leases: AtomicU64,
+}
+
+/// Runs a job, and returns whether its thread may run another.
+pub(super) type Serve = fn(Started) -> bool;
+
+impl Pool {
+    fn new() -> Self {
+        let cores = thread::available_parallelism().map_or(1, usize::from);
+        let short = Leases::new(cores * SHORT_JOBS_PER_CORE_MAX, Duration::from_millis(SHORT_WORK_MS));
+        let long =
+            LongLane { leases: Leases::new(cores, Duration::from_millis(LONG_TURN_MS)), waiting: BTreeMap::new() };
+        let state = State { queue: VecDeque::new(), short, idle: Vec::new(), threads: 0, is_supervised: false };
+        Self { state: Mutex::new(state), long: Mutex::new(long), supervisor: Condvar::new(), leases: AtomicU64::new(0) }
+    }
+
+    pub(super) fn new_lease(&self) -> LeaseId {
+        LeaseId(self.leases.fetch_add(1, Ordering::Relaxed))
+    }
+
+    pub(super) fn busy_threads(&self) -> usize {
+        let state = self.state.lock();
+        state.threads - state.idle.len()
+    }
+
+    pub(super) fn submit(&'static self, job: Job, serve: Serve) {
+        static SUPERVISOR: Once = Once::new();
+        SUPERVISOR.call_once(|| {
+            let started = thread::Builder::new().name("cpu-supervisor".to_owned()).spawn(move || self.supervise(serve));
+            started.expect("a process that serves requests can start a thread");
+        });
+        let mut state = self.state.lock();
+        state.queue.push_back(job);
+        self.dispatch(&mut state);
+    }
+
+    fn next_job(&self, state: &mut State) -> Option<Started> {
+        state.queue.front()?;
+        let now = Instant::now();
+        let job = state.queue.pop_front_if(|_| state.short.busy_until(now).is_none())?;
+        let lease = self.new_lease();
+        state.short.take(lease, now);
+        Some(Started { job, lease })
+    }
+
+    /// Hands jobs to idle threads, and leaves the rest to the supervisor.
+    fn dispatch(&self, state: &mut State) {
+        while !state.idle.is_empty()
+            && let Some(started) = self.next_job(state)
+        {
+            // An idle thread keeps its inbox until it has left the list.
+            state.idle.pop().inspect(|idle| drop(idle.inbox.send(started)));
+        }
+        if !state.queue.is_empty() && (!state.is_supervised || state.short.busy_until(Instant::now()).is_none()) {
+            self.supervisor.notify_one();
+        }
+    }
+
+    /// Starts all threads, since they inherit the priority of their creator, and the jobs for which a lease has expired.
+    fn supervise(&'static self, serve: Serve) {
+        set_priority_below_process(0);
+        let mut state = self.state.lock();
+        loop {
+            self.dispatch(&mut state);
+            if state.idle.is_empty() && state.threads < THREADS_MAX && self.has_startable_job(&mut state) {
+                state.threads += 1;
+                let thread = thread::Builder::new().name("cpu".to_owned());
+                let (ready, is_ready) = mpsc::channel();
+                let started = MutexGuard::unlocked(&mut state, || {
+                    // One at a time, or each round would start another thread for the same job.
+                    thread.spawn(move || self.work(serve, ready)).map(|_| is_ready.recv())
+                });
+                let Err(error) = started else { continue };
+                state.threads -= 1;
+                tracing::debug!(%error, "failed to start a thread; jobs wait for the existing ones");
+            }
+            state.is_supervised = !state.queue.is_empty();
+            if state.is_supervised {
+                self.supervisor.wait_for(&mut state, Duration::from_millis(SHORT_WORK_MS) / 4);
+            } else {
+                self.supervisor.wait(&mut state);
+            }
+        }
+    }
+
+    fn has_startable_job(&self, state: &mut State) -> bool {
+        !state.queue.is_empty() && state.short.busy_until(Instant::now()).is_none()
+    }
+
+    /// The life of a thread. `ready` is dropped when it has taken a job or has become idle.
+    fn work(&self, serve: Serve, ready: mpsc::Sender<()>) {
+        let id = thread::current().id();
+        let (inbox, jobs) = mpsc::channel();
+        let mut ready = Some(ready);
+        let mut state = self.state.lock();
+        loop {
+            let mut next = self.next_job(&mut state);
+            drop(ready.take());
+            if next.is_none() {
+                state.idle.push(IdleThread { id, inbox: inbox.clone() });
+                let idle_max = Duration::from_millis(THREAD_IDLE_MS_MAX);
+                next = match MutexGuard::unlocked(&mut state, || jobs.recv_timeout(idle_max)) {
+                    Ok(started) => Some(started),
+                    Err(_) => jobs.try_recv().ok(),
+                };
+            }
+            let Some(started) = next else { break };
+            let lease = started.lease;
+            let may_continue = MutexGuard::unlocked(&mut state, || serve(started));
+            state.short.release(lease);
+            if !may_continue {
+                break;
+            }
+        }
+        state.idle.retain(|idle| idle.id != id);
+        state.threads -= 1;
+    }
+
+    pub(super) fn release_short(&self, lease: LeaseId) {
+        let mut state = self.state.lock();
+        state.short.release(lease);
+        self.dispatch(&mut state);
+    }
+
+    pub(super) fn release_long(&self, lease: LeaseId) {
+        let mut lane = self.long.lock();
+        lane.leases.release(lease);
+        lane.first().inspect(|first| first.unpark());
+    }
+
+    /// Gives up the thread's lease of the long lane, and blocks until it has the next, or its request has run out of memory.
+    pub(super) fn renew_long(&self, lease: LeaseId, served: Duration) {
+        let ticket = Ticket::new(lease, served, Instant::now());
+        let mut lane = self.long.lock();
+        lane.leases.release(lease);
+        lane.first().inspect(|first| first.unpark());
+        lane.waiting.insert(ticket, thread::current());
+        let poll = Duration::from_millis(CANCELLATION_POLL_MS);
+        while phoenixmldb_memory::check().is_ok() {
+            let now = Instant::now();
+            let pause = match lane.next(ticket, now) {
+                Next::Run => break,
+                Next::WaitUntil(until) => until - now,
+                Next::Wait => poll,
+            };
+            MutexGuard::unlocked(&mut lane, || thread::park_timeout(pause));
+        }
+        lane.waiting.remove(&ticket);
+        lane.first().inspect(|first| first.unpark());
+    }
+}
