@@ -2,13 +2,13 @@
 
 #![allow(clippy::unwrap_used)] // a step that fails is a failed test
 
-use phoenixmldb_memory::Account;
-use phoenixmldb_allocator::TrackingAllocator;
 use futures::{StreamExt, TryStreamExt};
+use phoenixmldb_allocator::TrackingAllocator;
 use phoenixmldb_coordinator::{
     ControlPlane, Coordinator, CoordinatorError, OpenTransaction, QueryRequest, Read, ReadConsistency, ResultPart,
     Router, ShardTransport, TransportError,
 };
+use phoenixmldb_memory::Account;
 use phoenixmldb_protocol::items::ResultItem;
 use phoenixmldb_protocol::query_info::QueryInfo;
 use phoenixmldb_protocol::transport::{

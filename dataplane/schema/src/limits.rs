@@ -55,10 +55,8 @@ pub const PATTERN_BACKTRACKS_MAX: usize = 100_000;
 pub const THREAD_SCHEMAS_MAX: usize = 32;
 
 /// Most memory, as estimated, of the XML Schemas that all threads together keep ready. A server has hundreds of threads.
+/// A small node keeps no more than one request may use.
 pub const THREAD_SCHEMAS_BYTES_MAX: usize = 512 << 20;
-
-/// Memory of one request for each byte of those schemas. On a small node, they get 48 MiB.
-pub const REQUEST_MEMORY_PER_SCHEMA_BYTES: u64 = 4;
 
 /// Most copies of one XML Schema that wait for a thread.
 pub const SPARE_SCHEMAS_MAX: usize = 4;

@@ -26,7 +26,8 @@ async fn small_node(folder: &Path) -> Option<(LocalNode, Client)> {
     std::fs::write(&meminfo, format!("MemTotal: {} kB\n", MEMORY_MIB << 10)).unwrap();
     let server = sibling("phoenixmldb-server").unwrap();
     let mount = r#"mount --bind "$0" /proc/meminfo && exec "$@""#;
-    std::fs::write(&launcher, format!("#!/bin/sh\nexec unshare -m sh -c '{mount}' {meminfo:?} {server:?} \"$@\"\n")).unwrap();
+    std::fs::write(&launcher, format!("#!/bin/sh\nexec unshare -m sh -c '{mount}' {meminfo:?} {server:?} \"$@\"\n"))
+        .unwrap();
     std::fs::set_permissions(&launcher, PermissionsExt::from_mode(0o755)).unwrap();
     let mut node = LocalNode::single(folder, free_ports(1).unwrap()[0]).unwrap();
     node.set_program(launcher);

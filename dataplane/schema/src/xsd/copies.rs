@@ -11,10 +11,7 @@ use super::run::Run;
 use crate::error::SchemaError;
 use crate::findings::Findings;
 use crate::guard::compiling;
-use crate::limits::{
-    INTERNED_BYTES_MAX, REQUEST_MEMORY_PER_SCHEMA_BYTES, SPARE_SCHEMAS_MAX, THREAD_SCHEMAS_BYTES_MAX,
-    THREAD_SCHEMAS_MAX,
-};
+use crate::limits::{INTERNED_BYTES_MAX, SPARE_SCHEMAS_MAX, THREAD_SCHEMAS_BYTES_MAX, THREAD_SCHEMAS_MAX};
 use parking_lot::Mutex;
 use phoenixmldb_xdm::events::Discard;
 use phoenixmldb_xdm::{EventSink, QueryBudget};
@@ -96,7 +93,17 @@ impl XmlSchema {
         findings: &mut Findings,
         send: impl FnOnce(&mut dyn EventSink) -> T,
     ) -> T {
-        let mut copy = match self.take() {
+        let kept = self.take_kept();
+        let turn = kept.is_none().then(|| self.copying.lock());
+        // The request may have run out of time or memory while it waited.
+        if let Some(Err(error)) = budget.filter(|_| turn.is_some()).map(QueryBudget::probe) {
+            drop(turn);
+            findings.abort(error);
+            return send(&mut Discard);
+        }
+        let copy = kept.map_or_else(|| self.make_copy(), Ok);
+        drop(turn);
+        let mut copy = match copy {
             Ok(copy) => copy,
             Err(error) => {
                 findings.reject(&error.code, &error);
@@ -119,16 +126,15 @@ impl XmlSchema {
         sent
     }
 
-    fn take(&self) -> Result<ThreadCopy, SchemaError> {
-        let kept = COPIES.with_borrow_mut(|copies| {
+    fn take_kept(&self) -> Option<ThreadCopy> {
+        COPIES.with_borrow_mut(|copies| {
             copies.retain(|copy| copy.spares.strong_count() > 0);
             let at = copies.iter().position(|copy| copy.spares.as_ptr() == Arc::as_ptr(&self.spares))?;
             Some(copies.remove(at))
-        });
-        if let Some(copy) = kept {
-            return Ok(copy);
-        }
-        let _turn = self.copying.lock();
+        })
+    }
+
+    fn make_copy(&self) -> Result<ThreadCopy, SchemaError> {
         let spare = self.spares.lock().pop();
         let prepared =
             compiling(self.documents.uri(), || spare.map_or_else(|| self.documents.compile(), Ok).map(prepare))?;
@@ -138,8 +144,7 @@ impl XmlSchema {
 }
 
 fn keep(copy: ThreadCopy) {
-    let share = phoenixmldb_memory::request_bytes_max() / REQUEST_MEMORY_PER_SCHEMA_BYTES;
-    let bytes_max = share.min(THREAD_SCHEMAS_BYTES_MAX as u64) as usize;
+    let bytes_max = phoenixmldb_memory::request_bytes_max().min(THREAD_SCHEMAS_BYTES_MAX as u64) as usize;
     COPIES.with_borrow_mut(|copies| {
         copies.push(copy);
         while copies.len() > THREAD_SCHEMAS_MAX
