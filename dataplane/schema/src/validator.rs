@@ -39,7 +39,10 @@ impl Validator {
                 JsonSchema::compile(&json::Modules::load(uri, sources)?)
             })?,
             schematron: optional(schematron.as_deref(), |uri| {
-                Schematron::compile(schematron::translate(uri, phase.as_deref(), sources)?)
+                Schematron::compile(schematron::translate(uri, phase.as_deref(), sources)?).or_else(|error| {
+                    let lenient = schematron::translate_leniently(uri, phase.as_deref(), sources);
+                    lenient.and_then(Schematron::compile).map_err(|_| error)
+                })
             })?,
         })
     }

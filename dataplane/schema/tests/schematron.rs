@@ -252,6 +252,29 @@ fn stored_schemas_may_use_forms_that_xslt_rejects() {
 }
 
 #[test]
+fn invalid_xslt_is_skipped_where_it_does_not_affect_a_value() {
+    let same = "<xsl:param name='v'/><xsl:sequence select='$v'/>";
+    for (function, message) in [
+        ("<xsl:variable name='n' select='1'/><xsl:param name='v'/><xsl:sequence select='$v'/>", "found"),
+        ("<xsl:param name='v'/><xsl:if test='$v'><xsl:param name='w'/>x</xsl:if>", "found"),
+        (
+            "<xsl:param name='v'/><xsl:message select='$undeclared'/><xsl:copy-of select='$v' validation='strict'/>",
+            "found",
+        ),
+        ("<xsl:param name='v'/><xsl:choose>x<xsl:otherwise>x</xsl:otherwise><xsl:when/></xsl:choose>", "found"),
+        ("<xsl:param name='v'/><xsl:text disable-output-escaping='maybe'><b>x</b></xsl:text>", "found"),
+        (same, "found<xsl:call-template name='undeclared'/>"),
+        (same, "<xsl:when test='$undeclared'>found</xsl:when>"),
+    ] {
+        let main = with_xslt(&format!(
+            "<xsl:function name='f:f'>{function}</xsl:function><xsl:key name='k' match='a' use='1'>x</xsl:key>
+             <pattern><rule context='a'><report test='f:f(.) and key(\"k\", 1)'>{message}</report></rule></pattern>"
+        ));
+        finds(&compile(&main, &[]).unwrap(), "<a/>", "/a (line 1): found [report]");
+    }
+}
+
+#[test]
 fn a_context_that_is_evaluated_as_an_expression_takes_linear_time() {
     let validator = compile(&asserting("xslt2", "c/..", "c"), &[]).unwrap();
     finds(&validator, format!("<a>{}</a>", "<b><c/></b>".repeat(20_000)), "");

@@ -3,11 +3,12 @@
 //! ```text
 //!  outline (inclusions) ─► rules (phases, patterns, assertions) ─► writer (stylesheet) ─► run
 //!                           ├─ contexts (the nodes to visit)        └─ documents (what is frozen)
-//!                           └─ xslt (variables, messages, embedded XSLT)
+//!                           └─ xslt (variables, messages, embedded XSLT) ─► lenient (invalid XSLT)
 //! ```
 
 mod contexts;
 mod documents;
+mod lenient;
 mod outline;
 mod rules;
 mod run;
@@ -15,5 +16,5 @@ mod writer;
 mod xslt;
 
 pub(crate) use outline::NAMESPACES;
-pub(crate) use rules::translate;
+pub(crate) use rules::{translate, translate_leniently};
 pub(crate) use run::Schematron;

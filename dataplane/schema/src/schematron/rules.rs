@@ -19,6 +19,24 @@ const WARNING_ROLES: [&str; 8] =
     ["warning", "warn", "nonfatal", "caution", "info", "information", "informational", "hint"];
 
 pub(crate) fn translate(uri: &str, phase: Option<&str>, sources: &mut Sources<'_>) -> Result<Translation, SchemaError> {
+    translation(uri, phase, sources, false)
+}
+
+/// For a schema whose [translation](translate) does not compile.
+pub(crate) fn translate_leniently(
+    uri: &str,
+    phase: Option<&str>,
+    sources: &mut Sources<'_>,
+) -> Result<Translation, SchemaError> {
+    translation(uri, phase, sources, true)
+}
+
+fn translation(
+    uri: &str,
+    phase: Option<&str>,
+    sources: &mut Sources<'_>,
+    is_lenient: bool,
+) -> Result<Translation, SchemaError> {
     let schema = Outline::load(uri, sources)?;
     let phase = find_phase(&schema, phase)?;
     let patterns = active_patterns(&schema, phase)?;
@@ -35,6 +53,7 @@ pub(crate) fn translate(uri: &str, phase: Option<&str>, sources: &mut Sources<'_
         aliases: Vec::new(),
         generated_names: 0,
     };
+    translator.writer.is_lenient = is_lenient;
     translator.declarations(&schema, phase, &patterns)?;
     let modes = patterns.into_iter().map(|pattern| translator.pattern(pattern)).collect::<Result<Vec<_>, _>>()?;
     let Translator { mut writer, checks, .. } = translator;

@@ -48,6 +48,8 @@ pub(super) struct Writer<'a, 'l> {
     pub(super) parameters: HashMap<String, String>,
     /// Whether embedded XSLT may invoke templates.
     pub(super) needs_templates: bool,
+    /// Whether embedded XSLT is reduced to what [`super::lenient`] understands.
+    pub(super) is_lenient: bool,
 }
 
 fn check_size(text: &str, at: &Element) -> Result<(), SchemaError> {
@@ -103,6 +105,7 @@ impl<'a, 'l> Writer<'a, 'l> {
             declared_prefixes: prefixes.map(|prefix| Str::from(prefix.trim())).collect(),
             parameters: HashMap::new(),
             needs_templates: false,
+            is_lenient: false,
         };
         let own =
             [("version", xslt_version(root)?), ("exclude-result-prefixes", "#all"), ("xml:base", root.uri().as_str())];

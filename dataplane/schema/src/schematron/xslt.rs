@@ -49,13 +49,14 @@ impl Writer<'_, '_> {
         if local == "variable" {
             return self.variable(element);
         }
-        // XSLT rejects a default for the parameter of a function, and content beside `select`. Stored schemas may have both.
+        if self.is_lenient && !local.is_empty() {
+            return self.copy_leniently(element);
+        }
         if local == "param" && element.parent().is_some_and(|parent| parent.name_in(XSLT) == "function") {
-            let declared = element.attribute("as").unwrap_or("item()*");
-            self.documents.note_variable(name_of(element)?, "");
-            return self.leaf(element, "param", &[("name", name_of(element)?), ("as", declared)]);
+            return self.function_parameter(element);
         }
         self.start_copy(element)?;
+        // XSLT rejects content beside `select`, which stored schemas may have.
         if !matches!(local, "sequence" | "copy-of" | "value-of") || element.attribute("select").is_none() {
             self.content(element)?;
         }
@@ -63,7 +64,14 @@ impl Writer<'_, '_> {
         Ok(())
     }
 
-    fn content(&mut self, parent: &Element) -> Result<(), SchemaError> {
+    /// Leaves out any default, which XSLT rejects and stored schemas may have.
+    pub(super) fn function_parameter(&mut self, parameter: &Element) -> Result<(), SchemaError> {
+        let declared = parameter.attribute("as").unwrap_or("item()*");
+        self.documents.note_variable(name_of(parameter)?, "");
+        self.leaf(parameter, "param", &[("name", name_of(parameter)?), ("as", declared)])
+    }
+
+    pub(super) fn content(&mut self, parent: &Element) -> Result<(), SchemaError> {
         for content in parent.content() {
             match content {
                 Content::Text(text) => self.characters(text),
@@ -74,12 +82,22 @@ impl Writer<'_, '_> {
     }
 
     fn start_copy(&mut self, element: &Element) -> Result<(), SchemaError> {
+        self.start_copy_as(element, element.name().lexical(), |_| true)
+    }
+
+    pub(super) fn start_copy_as(
+        &mut self,
+        element: &Element,
+        tag: String,
+        is_kept: impl Fn(&str) -> bool,
+    ) -> Result<(), SchemaError> {
         let local = element.name_in(XSLT);
         self.needs_templates |= matches!(local, "call-template" | "apply-templates" | "include" | "import");
         let mut attributes = self.declarations_of(element);
         for (name, value) in element.attributes() {
             let name = name.lexical();
             let value = match local {
+                _ if !is_kept(&name) => continue,
                 "" if !value.contains('{') => value.replace('}', "}}"),
                 "include" | "import" if name == "href" => self.documents.module(element)?.to_string(),
                 _ if !local.is_empty() && is_expression(&name) => self.expression(element, &name)?,
@@ -87,7 +105,7 @@ impl Writer<'_, '_> {
             };
             attributes.push((name, value));
         }
-        self.start_tag(element, element.name().lexical(), &attributes)
+        self.start_tag(element, tag, &attributes)
     }
 
     /// The namespace declarations that the copy of an element needs.
@@ -144,7 +162,9 @@ impl Writer<'_, '_> {
             }
             ("name", _) => self.leaf(part, "value-of", &[("select", "name()")]),
             (_, "text") => self.text(part, part.node.string_value()),
-            (_, "variable" | "value-of") => self.copy(part),
+            (_, "value-of") => self.copy(part),
+            _ if self.is_lenient => self.leaf(part, "text", &[]).and_then(|()| self.message(part)),
+            (_, "variable") => self.copy(part),
             // Writing an element makes empty markup count towards the size limit.
             (_, "") => self.leaf(part, "text", &[]).and_then(|()| self.message(part)),
             _ => {
