@@ -7,7 +7,6 @@
 export PHOENIXMLDB_CACHE="${PHOENIXMLDB_CACHE:-$HOME/.cache/phoenixmldb}"
 export CARGO_TARGET_DIR="${CARGO_TARGET_DIR:-$PHOENIXMLDB_CACHE/target}"
 export PATH="$PATH:$PHOENIXMLDB_CACHE/tools/bin"
-TEST_REPORTS=(target/nextest/{default,background}/junit.xml)
 # The packages that tests are built from. Only ./check --long compiles the benchmarks.
 TESTED_PACKAGES=(--workspace --exclude phoenixmldb-bench --exclude phoenixmldb-bench-xquery)
 . deploy/build/shipped.sh
@@ -61,9 +60,12 @@ need_rocksdb() {
     export ROCKSDB_LIB_DIR="$lib" ROCKSDB_STATIC=1
 }
 
-prepare_build() { need_tools && need_rocksdb "$1"; }
+prepare_build() { [ "${prepared_profile:-}" = "$1" ] || { need_tools && need_rocksdb "$1" && prepared_profile=$1; }; }
 
 has_nextest() { command -v cargo-nextest >/dev/null; }
+
+# Where nextest writes the results of a profile.
+test_report() { echo "target/nextest/$1/junit.xml"; }
 
 # Unpacks the program of a Debian package into the tools directory. Installing the package would start a system service.
 unpack_server() {
@@ -111,17 +113,17 @@ need_test_tools() {
 }
 
 # Builds targets in the dev profile. Selecting a test makes cargo enable the features of development dependencies, so
-# that binaries and tests share one build of every dependency.
-build_dev() { prepare_build dev && cargo build "${TESTED_PACKAGES[@]}" --test tidy "$@" >&2; }
+# that binaries and tests share one build of every dependency. Needs `prepare_build dev`.
+build_dev() { cargo build "${TESTED_PACKAGES[@]}" --test tidy "$@" >&2; }
 
 # Builds the shipped binaries, and nothing else, in this profile.
 build_binaries() {
     local targets=("${SHIPPED_BINARIES[@]/#/--bin=}")
+    prepare_build "$1" || return
     if [ "$1" = dev ]; then
         build_dev "${targets[@]}"
         return
     fi
-    prepare_build "$1" || return
     cargo build --locked --profile "$1" "${SHIPPED_PACKAGES[@]/#/--package=}" "${targets[@]}" >&2 || return
     if has_crash_points "$(binaries_dir "$1")"; then
         echo "error: the $1 build contains crash points; turn off debug assertions in RUSTFLAGS and Cargo's settings" >&2

@@ -3,7 +3,8 @@
 # Receives the output of all tests.
 test_log=$(mktemp)
 
-record() { "$@" 2>&1 | tee -a "$test_log"; }
+# Runs a command, and copies both of its output streams to the log without merging them. Needs `pipefail`.
+record() { { "$@" 2>&1 >&3 3>&- | tee -a "$test_log" >&2 3>&-; } 3>&1 | tee -a "$test_log"; }
 
 skip() { echo "SKIPPED $1" >>"$test_log"; }
 
