@@ -254,10 +254,7 @@ impl Resources for Reader<'_> {
 
     fn document_with_dtd(&self, uri: &str) -> Option<Node> {
         let content = self.read(uri).ok().filter(|content| may_contain(content, "<!DOCTYPE"))?;
-        let mut builder = TreeBuilder::new(None);
-        parse_with_dtd(&content, &ParseOptions::default(), &mut builder, &|system| self.entity(&join(uri, system)))
-            .ok()?;
-        Some(Node::root_of(&builder.finish()))
+        self.parse_with_files(&content, uri).ok()
     }
 }
 

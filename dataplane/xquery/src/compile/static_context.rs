@@ -18,7 +18,7 @@ fn is_library(module: &Module) -> bool {
 /// modules that the prolog imports.
 pub(crate) fn build_context(module: &Module, options: &Options) -> Result<(StaticContext, Vec<Str>)> {
     let mut context = StaticContext::new(options);
-    context.is_library = module.body().is_none();
+    context.is_library = is_library(module);
     let mut imports: Vec<Str> = Vec::new();
     let mut prefixes: HashSet<Str> = HashSet::new();
     if let ModuleKind::Library { prefix, uri, .. } = &module.kind {
