@@ -53,6 +53,11 @@ impl Query {
         self.program.updating
     }
 
+    /// The texts of the main module and of the libraries that it imports.
+    pub fn module_texts(&self) -> impl Iterator<Item = &str> {
+        self.program.modules.iter().map(|(_, text)| text.as_str())
+    }
+
     /// Runs a query that makes no updates.
     ///
     /// Errors: dynamic errors and type errors, with the line and column of the innermost expression; XUST0001 for an

@@ -47,6 +47,9 @@ async fn queries_and_indexes_use_the_namespaces_of_their_containers() {
     for (container, query) in [
         ("a", "let $c := 'a' return collection($c)/d/string()"),
         ("", "let $c := 'a' return collection($c)/*:d/string()"),
+        ("", "let $c := 'a' return string(<r>{ collection($c) }</r>)"),
+        ("", "let $c := 'a' return collection($c)[doc('b/1.xml')/d]/string()"),
+        ("", "import module namespace m = 'urn:m'; m:all()[doc('b/1.xml')/d/n]/string()"),
         ("", "doc('a/1.xml')/d[doc-available('b/1.xml')][unparsed-text('b/1.xml')]/string()"),
         ("", "transform(map { 'stylesheet-location': 'b/copy.xsl', 'source-node': doc('a/1.xml')[d] })?* ! string()"),
     ] {

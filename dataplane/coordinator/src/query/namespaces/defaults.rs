@@ -1,9 +1,11 @@
 //! The bindings with which a query is compiled, and whether they suit the containers that it reads and writes.
 
+use crate::query::namespaces::flow::{Reader, exposed_prefixes};
 use crate::query::namespaces::mentions::Mentions;
 use phoenixmldb_protocol::error::CoordinatorError;
 use phoenixmldb_types::Namespaces;
 use phoenixmldb_xdm::{QName, Str};
+use phoenixmldb_xquery::syntax::parse_module;
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -104,20 +106,25 @@ impl DefaultNamespaces {
         }))
     }
 
-    /// Error: XPST0081 if the query would mean something else had it named these containers with literals.
-    pub(super) fn check_reads(&self, read: &ReadContainers) -> Result<(), CoordinatorError> {
-        // Containers that disagree leave constructed elements in no namespace.
-        let all = || self.containers.values().chain(read.by_main_module.values());
-        let changed = |prefix: &&Str| common_uri(all(), prefix).unwrap_or_default() != self.uri(prefix);
-        for prefix in self.mentions.tested.iter().chain(self.mentions.constructed.iter().filter(changed)) {
+    /// Error: XPST0081 if the query tests the nodes of one of these containers with a prefix that it binds differently.
+    /// `modules` are the texts of the query and its libraries, if known.
+    pub(super) fn check_reads(&self, read: &ReadContainers, modules: Option<&[&str]>) -> Result<(), CoordinatorError> {
+        for prefix in &self.mentions.exposed {
             read.by_main_module.iter().try_for_each(|(name, bound)| self.check_prefix(prefix, name, bound))?;
         }
-        // A library may return the nodes that it reads. It may still look up values in containers without bindings.
-        for (name, bound) in &read.by_libraries {
-            let mut tested = bound.keys().filter(|prefix| self.mentions.tested.contains(prefix.as_str()));
-            tested.try_for_each(|prefix| self.check_prefix(prefix, name, bound))?;
-        }
-        Ok(())
+        // Libraries may look up values in containers without bindings.
+        let check_libraries = |prefixes: &BTreeSet<Str>| {
+            read.by_libraries.iter().try_for_each(|(name, bound)| {
+                let mut tested = bound.keys().filter(|prefix| prefixes.contains(prefix.as_str()));
+                tested.try_for_each(|prefix| self.check_prefix(prefix, name, bound))
+            })
+        };
+        // The libraries are parsed again only for the few queries that would otherwise fail.
+        check_libraries(&self.mentions.tested).or_else(|error| {
+            let parse = |text: &&str| parse_module(text, None).ok();
+            let parsed: Vec<_> = modules.and_then(|texts| texts.iter().map(parse).collect()).ok_or(error)?;
+            check_libraries(&self.mentions.undeclared(exposed_prefixes(&parsed, Reader::Libraries)))
+        })
     }
 
     /// Whether the name of a new or renamed element may have got its namespace from these bindings.
@@ -128,7 +135,7 @@ impl DefaultNamespaces {
 
     /// Whether reading a container cannot make [`Self::check_reads`] fail.
     pub(crate) fn suit(&self, container: &str, bound: &Namespaces) -> bool {
-        let mut used = self.mentions.tested.iter().chain(&self.mentions.constructed);
+        let mut used = self.mentions.tested.iter().chain(&self.mentions.exposed);
         self.containers.contains_key(container)
             || used.all(|prefix| self.check_prefix(prefix, container, bound).is_ok())
     }
@@ -183,24 +190,23 @@ mod tests {
     }
 
     #[test]
-    fn a_computed_container_name_never_changes_what_a_query_means() {
-        for (named, computed, query, is_accepted) in [
+    fn a_computed_container_name_never_changes_what_a_query_selects() {
+        for (named, computed, step, is_accepted) in [
             ("", "a", "x", false),
             ("a", "n", "x", false),
             ("a", "c", "x, p:x, <x/>", true),
             ("a", "b", "@p:*", false),
-            ("a", "b", "declare namespace p = 'urn:p'; p:x", true),
+            ("a", "b", "<x xmlns:p='urn:p'>{ p:x }</x>", true),
             ("a", "n", "p:x", true),
-            ("", "a", "typeswitch (.) case element(x) return 1 default return 2", false),
             ("", "a", "node-name() = xs:QName('x')", false),
             ("", "a", "*:x/@y, Q{}x, xs:QName('dbxml:x'), <x xmlns=''>{ x }</x>, element { node-name() } {}", true),
-            ("", "a", "declare default element namespace ''; x, <x/>", true),
-            ("", "a", "<x/>", false),
-            ("a", "n", "element x {}", false),
-            ("", "an", "<x/>", true),
+            ("", "a", "<x/>", true),
+            ("a", "n", "element x {}", true),
         ] {
+            let query = &format!("collection($c) ! ({step})");
             let read = ReadContainers { by_main_module: containers(computed), ..ReadContainers::default() };
-            assert_eq!(merge(named, query).unwrap().check_reads(&read).is_ok(), is_accepted, "{computed}: {query}");
+            let checked = merge(named, query).unwrap().check_reads(&read, None);
+            assert_eq!(checked.is_ok(), is_accepted, "{computed}: {query}");
         }
     }
 }

@@ -1,5 +1,6 @@
 //! What the text of a main module says about its containers, and about the namespaces that it leaves to them.
 
+use crate::query::namespaces::flow::{Reader, exposed_prefixes};
 use phoenixmldb_protocol::uris::path_of;
 use phoenixmldb_xdm::Str;
 use phoenixmldb_xquery::syntax::ast::{
@@ -15,6 +16,8 @@ pub(crate) struct Mentions {
     pub(super) may_read_default: bool,
     /// The undeclared prefixes in node tests. Here and below, the empty prefix is that of unprefixed element names.
     pub(super) tested: BTreeSet<Str>,
+    /// The undeclared prefixes with which it may test the nodes that it reads through a computed name.
+    pub(super) exposed: BTreeSet<Str>,
     /// The undeclared prefixes of the nodes and QNames that it may construct.
     pub(super) constructed: BTreeSet<Str>,
     /// The undeclared prefixes of the names that it may give to existing nodes.
@@ -30,6 +33,14 @@ fn leading_literal(uri: &Expr) -> Option<(&str, bool)> {
         _ => return None,
     };
     if let ExprKind::String(text) = &first.kind { Some((text, false)) } else { None }
+}
+
+/// The container that the literal start of a URI names.
+pub(super) fn named_container(uri: &Expr, is_collection: bool) -> Option<String> {
+    let (text, is_whole) = leading_literal(uri)?;
+    let path = path_of(text)?;
+    let container = path.split_once('/').map(|(container, _)| container);
+    container.or((is_collection && is_whole).then_some(&path)).map(str::to_owned)
 }
 
 /// The prefix that determines the namespace of a name.
@@ -69,7 +80,7 @@ fn type_prefix(tested: &SequenceType) -> Option<Str> {
 }
 
 /// Type declarations are ignored, because a node in another namespace makes them raise an error.
-fn tested_prefixes(expr: &Expr) -> Vec<Str> {
+pub(super) fn tested_prefixes(expr: &Expr) -> Vec<Str> {
     match &expr.kind {
         ExprKind::Step(AxisStep { axis, test, .. }) => Vec::from_iter(match test {
             NodeTest::Name(NameTest::Name(name)) => prefix_of(name, *axis != Axis::Attribute),
@@ -85,7 +96,7 @@ fn tested_prefixes(expr: &Expr) -> Vec<Str> {
     }
 }
 
-fn constructed_prefix(expr: &Expr) -> Option<Str> {
+pub(super) fn constructed_prefix(expr: &Expr) -> Option<Str> {
     let is_qname = |name: &Name| name.local == "QName" && name.prefix().is_some_and(|prefix| prefix.as_str() == "xs");
     match &expr.kind {
         ExprKind::DirectElement(element) => prefix_of(&element.name, true),
@@ -140,7 +151,14 @@ impl Mentions {
             pending.extend(expr.operands().into_iter().map(|operand| (operand, declared.order.len())));
         }
         found.may_read_default |= found.containers.is_empty();
+        found.exposed = found.undeclared(exposed_prefixes(&[module], Reader::MainModule));
         Ok(found)
+    }
+
+    /// Those of some prefixes that the query uses without declaring them.
+    pub(super) fn undeclared(&self, mut prefixes: BTreeSet<Str>) -> BTreeSet<Str> {
+        prefixes.retain(|prefix| self.tested.contains(prefix) || self.constructed.contains(prefix));
+        prefixes
     }
 
     /// Whether the meaning of the query depends on any binding that it does not declare.
@@ -154,11 +172,7 @@ impl Mentions {
             ("fn", "doc") | ("dbxml", "doc-at") => false,
             _ => return,
         };
-        let named = uri.and_then(leading_literal).and_then(|(text, is_whole)| {
-            let path = path_of(text)?;
-            let container = path.split_once('/').map(|(container, _)| container);
-            container.or((is_collection && is_whole).then_some(&path)).map(str::to_owned)
-        });
+        let named = uri.and_then(|uri| named_container(uri, is_collection));
         self.may_read_default |= named.is_none();
         self.containers.extend(named);
     }

@@ -5,6 +5,7 @@
 //! depends on the difference. Fragments declare their namespaces, so shards need no map.
 
 pub(crate) mod defaults;
+mod flow;
 mod lookup;
 pub(crate) mod mentions;
 mod usage;

@@ -63,7 +63,8 @@ impl ClusterReader {
 
     /// Runs after the evaluation, when all containers are known and the query cannot catch the error.
     pub(crate) fn check_read_namespaces(&self) -> Fetched<()> {
-        self.scope.namespaces.check_reads(&self.read_containers.lock())
+        let modules = self.scope.query.as_ref().map(|compiled| Vec::from_iter(compiled.planned.query().module_texts()));
+        self.scope.namespaces.check_reads(&self.read_containers.lock(), modules.as_deref())
     }
 
     /// Blocks the thread. Error: an element would be stored where the name that it was given means something else.
