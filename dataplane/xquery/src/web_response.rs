@@ -229,8 +229,40 @@ mod tests {
             "document { web:redirect('/a') }",
             "document { document { web:redirect('/a') } }/*",
             "copy $c := web:redirect('/b') modify replace value of node $c//@value with '/a' return $c",
+            "element { 'rest:response' } { web:redirect('/a')/* }",
+            "element { QName('http://exquery.org/ns/restxq', 'response') } { web:redirect('/a')/* }",
+            "declare variable $n := xs:QName('rest:response'); element { $n } { web:redirect('/a')/* }",
         ] {
             assert_eq!(head(own), "303|||location:/a", "{own}");
+        }
+    }
+
+    #[test]
+    fn a_stylesheet_can_construct_a_response_but_not_copy_one_from_data() {
+        let own = "web:redirect('/a')";
+        let data = "parse-xml(serialize(web:redirect('/a')))/*";
+        let redirect = "303|||location:/a";
+        for (source, content, expected) in [
+            (data, "<rest:response><xsl:copy-of select='*'/></rest:response>", redirect),
+            (data, "<xsl:element name='rest:response'><xsl:copy-of select='*'/></xsl:element>", redirect),
+            (data, "<xsl:variable name='v'><rest:response/></xsl:variable><xsl:copy-of select='$v'/>", "||"),
+            (own, "<xsl:copy-of select='.'/>", redirect),
+            (own, "<xsl:copy><xsl:copy-of select='*'/></xsl:copy>", redirect),
+            (data, "<xsl:copy-of select='.'/>", "body"),
+            (data, "<xsl:copy><rest:response/></xsl:copy>", "body"),
+            (data, "<xsl:element name='{{name()}}'/>", "body"),
+            (data, "<xsl:document><rest:response/><xsl:copy-of select='.'/></xsl:document>", "body"),
+            (data, "<xsl:document><rest:response/><xsl:copy/></xsl:document>", "body"),
+        ] {
+            for delivery in ["document", "raw"] {
+                let query = format!(
+                    "transform(map {{ 'source-node': {source}, 'delivery-format': '{delivery}', 'stylesheet-node':
+                     <xsl:stylesheet version='3.0' xmlns:xsl='http://www.w3.org/1999/XSL/Transform'
+                       xmlns:rest='{REST_NAMESPACE}'><xsl:template match='*'>{content}</xsl:template></xsl:stylesheet>
+                     }})?output"
+                );
+                assert_eq!(head(&query), expected, "{delivery}: {content}");
+            }
         }
     }
 }

@@ -8,10 +8,11 @@
 //! Immutable and shared. Functions are referred to by index, so that recursion makes no cycle of references.
 
 use super::operators::{Choice, Delivery, Prefetch, Scan};
-use crate::context::{REST_NAMESPACE, StaticContext};
+use crate::context::StaticContext;
 use crate::functions::signature::{Depends, FunctionEntry};
 use crate::stack::for_tree;
 use crate::syntax::ast::{InsertPosition, Span};
+use crate::web::is_response_name;
 use crate::xslt::plan::{Declarations, Operation};
 use phoenixmldb_xdm::atomic::{arithmetic, compare};
 use phoenixmldb_xdm::axes::Axis;
@@ -309,10 +310,9 @@ pub(crate) enum Construct {
 }
 
 impl Construct {
-    /// Whether it constructs a `rest:response` element. A computed name does not count, because it may come from data.
+    /// Whether it constructs an element with the literal name `rest:response`.
     pub(crate) fn is_response(&self) -> bool {
-        matches!(self, Self::Element { name: Naming::Fixed(name), .. }
-            if name.uri == REST_NAMESPACE && name.local == "response")
+        matches!(self, Self::Element { name: Naming::Fixed(name), .. } if is_response_name(name))
     }
 }
 

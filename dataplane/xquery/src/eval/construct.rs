@@ -9,7 +9,7 @@ use super::context::Env;
 use crate::compile::check_attribute_name;
 use crate::compile::plan::{Construct, Naming, Op, Plan};
 use crate::context::StaticContext;
-use crate::web::marked;
+use crate::web::{is_response_name, marked, spells_response};
 use phoenixmldb_xdm::error::{Result, fail, quoted};
 use phoenixmldb_xdm::names::{XML_NAMESPACE, XMLNS_NAMESPACE, is_ncname};
 use phoenixmldb_xdm::update::{Attribute, Content};
@@ -151,8 +151,14 @@ impl Evaluator {
                     Naming::Fixed(name) if name.prefix.is_empty() && name.uri.is_empty() && around.is_empty() => {
                         builder.start_element(name)?;
                     }
-                    name => {
-                        let name = self.element_name(name, context, env)?;
+                    naming => {
+                        let name = self.element_name(naming, context, env)?;
+                        if let Naming::Computed(plan) = naming
+                            && builder.is_outermost()
+                            && is_response_name(&name)
+                        {
+                            builder.has_own_response = spells_response(plan, &self.program);
+                        }
                         let names_may_change = !name.uri.is_empty() || !around.is_empty();
                         if names_may_change && content.iter().any(may_give_namespaces) {
                             builder.hold_element(name)?;

@@ -7,6 +7,7 @@ use crate::compile::plan::Plan;
 use crate::eval::Env;
 use crate::functions::nodes::base_of;
 use crate::functions::parsing::attribute;
+use crate::web::{is_own_response, is_response_name};
 use crate::xslt::lexical;
 use crate::xslt::plan::{Block, DeepCopy, Element, Name, ShallowCopy, SimpleContent, ValueTemplate};
 use phoenixmldb_xdm::axes::{Axis, walk};
@@ -106,6 +107,10 @@ impl Transformer<'_> {
     pub(super) fn element(&mut self, element: &Element, env: &mut Env, out: &mut Output) -> Result<()> {
         let name = self.node_name(&element.name, true, env)?;
         out.start_element(name, &element.namespaces, element.inherits_namespaces, || element.base_uri.clone())?;
+        // A computed name may come from data.
+        if matches!(&element.name, Name::Fixed(name) if is_response_name(name)) {
+            out.tree()?.mark_response();
+        }
         self.run(&element.content, env, out)?;
         out.end_element(self.budget())
     }
@@ -189,6 +194,9 @@ impl Transformer<'_> {
                 out.start_element(name.clone(), &namespaces, copy.is_none_or(|copy| copy.inherits_namespaces), || {
                     base_of(node, None)
                 })?;
+                if is_own_response(node) {
+                    out.tree()?.mark_response();
+                }
                 content(self, out)?;
                 out.end_element(self.budget())
             }

@@ -3,6 +3,7 @@
 use super::state::Retained;
 use super::tree_writer::{TreeWriter, sink};
 use crate::limits::OUTPUT_UNCHARGED_BYTES_MAX;
+use crate::web::{is_own_response, marked};
 use phoenixmldb_xdm::builder::{namespace_tree, text_document, text_tree};
 use phoenixmldb_xdm::error::{Result, fail};
 use phoenixmldb_xdm::names::is_xml_id;
@@ -49,13 +50,14 @@ pub(super) struct Output {
 
 /// Charges for a new tree for as long as any of its nodes is in use.
 pub(super) fn tracked(node: &Node, budget: &Arc<QueryBudget>) -> Result<Node> {
-    if node.tree.owner().is_some() {
+    let is_response = is_own_response(node);
+    if node.tree.owner().is_some() && !is_response {
         return Ok(node.clone());
     }
     let mut retained = Retained::default();
     retained.grow(budget, node.tree.bytes() as u64)?;
     budget.charge(retained.bytes() / crate::limits::WRITTEN_BYTES_PER_STEP)?;
-    Ok(Node { tree: node.tree.handle(None, Some(Arc::new(retained))), pre: node.pre })
+    Ok(Node { tree: marked(node.tree.handle(None, Some(Arc::new(retained))), is_response), pre: node.pre })
 }
 
 impl Output {

@@ -1,6 +1,7 @@
 //! Builds one tree by the rules of XSLT 3.0 §5.7: a later attribute replaces an earlier one, and namespaces are fixed
 //! up when a start tag is complete.
 
+use crate::web::{is_own_response, marked};
 use phoenixmldb_xdm::error::{Result, fail};
 use phoenixmldb_xdm::limits::{XML_ATTRIBUTES_MAX, XML_NAMESPACES_MAX};
 use phoenixmldb_xdm::names::is_xml_id;
@@ -36,6 +37,8 @@ pub(super) struct TreeWriter {
     values: String,
     /// What the builder stores without counting it.
     declared_bytes: usize,
+    /// Whether the last outermost element is a `rest:response` that code has constructed.
+    has_own_response: bool,
 }
 
 fn bound<'a>(bindings: &'a [(Str, Str)], prefix: &str) -> Option<&'a Str> {
@@ -83,10 +86,16 @@ impl TreeWriter {
         passes_namespaces_on: bool,
     ) -> Result<()> {
         self.content()?;
+        self.has_own_response &= self.is_in_element();
         self.open.push(Open { outer_bindings: self.scope.len(), passes_namespaces_on });
         self.pending = Some(name);
         self.namespaces.extend_from_slice(namespaces);
         Ok(())
+    }
+
+    /// Lets the element that has just been started control a response, unless it has a parent element.
+    pub(super) fn mark_response(&mut self) {
+        self.has_own_response |= self.open.len() == 1;
     }
 
     pub(super) fn end_element(&mut self) -> Result<()> {
@@ -200,6 +209,8 @@ impl TreeWriter {
 
     /// Copies a node with its descendants. A document is replaced by its children.
     pub(super) fn copy(&mut self, node: &Node, copies_namespaces: bool) -> Result<()> {
+        let is_outermost = !self.is_in_element() && matches!(node.kind(), NodeKind::Element | NodeKind::Document);
+        let is_response = is_outermost && is_own_response(node);
         let node = phoenixmldb_xdm::json_markup::with_escapes(node);
         let tree = &*node.tree;
         let mut ends: Vec<u32> = Vec::new();
@@ -239,11 +250,14 @@ impl TreeWriter {
                 self.end_element()?;
             }
         }
+        if is_outermost {
+            self.has_own_response = is_response;
+        }
         Ok(())
     }
 
     pub(super) fn finish(self) -> Node {
-        Node { tree: self.builder.finish(), pre: 0 }
+        Node { tree: marked(self.builder.finish(), self.has_own_response), pre: 0 }
     }
 }
 
