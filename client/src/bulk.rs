@@ -89,7 +89,7 @@ impl Client {
                 }
             };
             let Some(wait) = backoff.next_wait().filter(|_| error.is_retryable()) else { return Err(error) };
-            tokio::time::sleep(wait).await;
+            tokio::time::sleep(wait.max(error.overload_delay())).await;
         }
     }
 }

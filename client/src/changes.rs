@@ -126,7 +126,7 @@ impl ChangeFeed {
             failures += 1;
             let nodes = self.client.nodes();
             self.preferred_node = nodes.get(failures % nodes.len().max(1)).cloned();
-            tokio::time::sleep(with_jitter(Duration::from_millis(pause_ms))).await;
+            tokio::time::sleep(with_jitter(Duration::from_millis(pause_ms)).max(error.overload_delay())).await;
             pause_ms = (2 * pause_ms).min(FEED_RETRY_MS_MAX);
         }
     }

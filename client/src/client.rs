@@ -312,8 +312,11 @@ impl Client {
                 }
             }
             let wait = match (is_retryable, passes) {
-                (true, true) => backoff.wait_out().filter(|wait| Instant::now() + *wait < deadline),
-                (true, false) => backoff.next_wait(),
+                (true, true) => {
+                    let wait = backoff.wait_out().map(|wait| wait.max(retry::overload_delay(error)));
+                    wait.filter(|wait| Instant::now() + *wait < deadline)
+                }
+                (true, false) => backoff.next_wait().map(|wait| wait.max(retry::overload_delay(error))),
                 (false, _) => None,
             };
             let Some(wait) = wait else { return Err(history.into_error(failure, begun.elapsed())) };

@@ -103,6 +103,16 @@ impl ClientError {
             Self::Options(_) | Self::Custom(_) => false,
         }
     }
+
+    /// Returns how long to wait before you retry after `OVERLOADED`: the delay that the server asks for, plus jitter. It
+    /// is zero for any other error.
+    #[must_use]
+    pub fn overload_delay(&self) -> Duration {
+        match self {
+            Self::Refused { error, .. } => crate::retry::overload_delay(error),
+            Self::Options(_) | Self::Unreachable { .. } | Self::Timeout { .. } | Self::Custom(_) => Duration::ZERO,
+        }
+    }
 }
 
 /// The refusal of a write that may have been applied by one attempt, while no later attempt could tell.

@@ -5,6 +5,8 @@
 //! | a failure | according to the [`RetryPolicy`]: by default 100, 200 and 400 ms |
 //! | a leader election, a starting node or a busy cluster | until the request deadline; not counted against the policy |
 //! | a conflict with another transaction | after short delays, 20 times by default |
+//!
+//! Whatever the policy says, `OVERLOADED` is never retried sooner than the server asks.
 
 use crate::options::RetryPolicy;
 use phoenixmldb_proto::PublicError;
@@ -15,6 +17,9 @@ use std::time::Duration;
 
 /// How much a wait varies in each direction, in percent, so that clients that fail together do not return together.
 const JITTER_PERCENT: u32 = 20;
+
+/// How much longer than the server asks a wait after `OVERLOADED` can be, in percent. A whole crowd gets the same delay.
+const OVERLOAD_JITTER_PERCENT: u32 = 50;
 
 /// Shortest and longest wait while the cluster elects a leader or is busy, whatever the policy says.
 const PASSING_WAIT: Duration = Duration::from_millis(20);
@@ -171,9 +176,19 @@ pub(crate) const fn settles(code: Code) -> bool {
     )
 }
 
+/// Returns how long to wait before retrying after `OVERLOADED`: the delay that the server asks for, plus jitter. It is
+/// zero for any other error.
+#[must_use]
+pub fn overload_delay(error: &PublicError) -> Duration {
+    if error.code != Code::Overloaded {
+        return Duration::ZERO;
+    }
+    server_wait(error) * rand::rng().random_range(100..=100 + OVERLOAD_JITTER_PERCENT) / 100
+}
+
 /// The shortest wait that the server asks for.
 pub(crate) fn server_wait(error: &PublicError) -> Duration {
-    match error.code.retry() {
+    match error.retry() {
         // A full disk needs an operator, so longer waits would only delay the rejection.
         Retry::After { .. } if error.code == Code::ReadOnly => Duration::ZERO,
         Retry::After { ms } => Duration::from_millis(ms),

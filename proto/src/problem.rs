@@ -125,14 +125,14 @@ impl Problem {
         if !self.error.help.is_empty() {
             document["help"] = json!(http_help(&self.error));
         }
-        document["retry"] = json!(match code.retry() {
+        document["retry"] = json!(match self.error.retry() {
             Retry::Never => "never",
             Retry::After { .. } => "after",
             Retry::Elsewhere => "elsewhere",
             Retry::WholeTransaction => "transaction",
             Retry::AskOutcome => "ask",
         });
-        if let Retry::After { ms } = code.retry() {
+        if let Retry::After { ms } = self.error.retry() {
             document["retryAfterMs"] = json!(ms);
         }
         let mut metadata = metadata.clone();
@@ -152,7 +152,7 @@ impl Problem {
         if self.status == StatusCode::UNAUTHORIZED {
             headers.insert(header::WWW_AUTHENTICATE, HeaderValue::from_static("Basic realm=\"phoenixmldb\""));
         }
-        match self.error.code.retry() {
+        match self.error.retry() {
             Retry::After { ms } => drop(headers.insert(header::RETRY_AFTER, ms.div_ceil(1_000).into())),
             Retry::Elsewhere => drop(headers.insert(header::RETRY_AFTER, 1.into())),
             Retry::Never | Retry::WholeTransaction | Retry::AskOutcome => {}
@@ -189,5 +189,8 @@ mod tests {
         assert_eq!(problem.to_json()["retryAfterMs"], 100);
         let response = problem.into_response();
         assert_eq!((response.status().as_u16(), &response.headers()[header::RETRY_AFTER]), (429, &1.into()));
+        let later = Problem::new(Code::Overloaded, "busy").with("retry_after_ms", 2_001);
+        assert_eq!(later.to_json()["retryAfterMs"], 2_001);
+        assert_eq!(later.into_response().headers()[header::RETRY_AFTER], "3");
     }
 }

@@ -7,7 +7,7 @@
 //! | [`Code`]: what kind of error | programs | canonical gRPC code, and `reason` of `google.rpc.ErrorInfo` |
 //! | `metadata`: the values in the message | programs | `metadata` of `google.rpc.ErrorInfo` |
 //! | `help`: what to do next | people | `help` in that metadata |
-//! | when to try again | programs | `google.rpc.RetryInfo` |
+//! | when to try again | programs | `google.rpc.RetryInfo`, from the code or from `retry_after_ms` in the metadata |
 //!
 //! A status is sent in headers. If they are too long, the client closes the connection, and all calls on it fail. Users
 //! can make an error as long as they like, for example with `fn:error` in a query, so long texts are cut here.
@@ -24,6 +24,7 @@ use tonic_types::{ErrorDetails, StatusExt};
 pub const DOMAIN: &str = "phoenixmldb";
 const HELP_KEY: &str = "help";
 const CLASS_KEY: &str = "error_class";
+const RETRY_AFTER_KEY: &str = "retry_after_ms";
 pub(crate) const VIOLATIONS_KEY: &str = "violations";
 
 /// Longest message, in bytes. It is sent twice, and one of the two is percent-encoded, which can make three bytes of
@@ -38,6 +39,9 @@ const FIELDS_BYTES_MAX: usize = 2_048;
 
 /// Longest list of schema violations, in bytes. To make room, the rest of such an error gets a third of its limits.
 pub(crate) const VIOLATIONS_BYTES_MAX: usize = 3_700;
+
+/// Longest delay that an error can ask for, in milliseconds. Change feeds have no deadline, and must not stall on a wrong one.
+const RETRY_AFTER_MS_MAX: u64 = 60_000;
 
 /// The end of a text that was cut.
 const CUT: &str = "… (cut)";
@@ -108,6 +112,15 @@ impl PublicError {
     #[must_use]
     pub fn class(&self) -> Option<ErrorClass> {
         ErrorClass::ALL.into_iter().find(|class| self.get(CLASS_KEY) == Some(class.name()))
+    }
+
+    /// What the caller may do: [`Code::retry`], with the error's own delay if its metadata has `retry_after_ms`.
+    #[must_use]
+    pub fn retry(&self) -> Retry {
+        match (self.code.retry(), self.get(RETRY_AFTER_KEY).and_then(|ms| ms.parse::<u64>().ok())) {
+            (Retry::After { .. }, Some(ms)) => Retry::After { ms: ms.min(RETRY_AFTER_MS_MAX) },
+            (advice, _) => advice,
+        }
     }
 
     /// A field of the metadata.
@@ -196,6 +209,7 @@ fn cut_fields(fields: BTreeMap<String, String>, mut left: usize) -> HashMap<Stri
 
 impl From<PublicError> for Status {
     fn from(mut error: PublicError) -> Self {
+        let retry = error.retry();
         if !error.help.is_empty() {
             error.metadata.insert(HELP_KEY.to_owned(), error.help);
         }
@@ -205,7 +219,7 @@ impl From<PublicError> for Status {
         let mut metadata = cut_fields(error.metadata, FIELDS_BYTES_MAX / divisor);
         metadata.extend(violations.map(|(key, list)| (key, cut(list, VIOLATIONS_BYTES_MAX))));
         let mut details = ErrorDetails::with_error_info(error.code.name(), DOMAIN, metadata);
-        if let Retry::After { ms } = error.code.retry() {
+        if let Retry::After { ms } = retry {
             details.set_retry_info(Some(Duration::from_millis(ms)));
         }
         Status::with_error_details(grpc(error.code), message, details)
@@ -269,6 +283,23 @@ mod tests {
                 let info = status.get_details_retry_info().expect("advice travels");
                 assert_eq!(info.retry_delay, Some(Duration::from_millis(ms)));
             }
+        }
+    }
+
+    #[test]
+    fn an_error_can_carry_its_own_retry_delay() {
+        for (code, given, expected_ms) in [
+            (Code::Overloaded, "2500", Some(2_500)),
+            (Code::Overloaded, "18446744073709551615", Some(RETRY_AFTER_MS_MAX)),
+            (Code::Overloaded, "-1", Some(100)),
+            (Code::Overloaded, "soon", Some(100)),
+            (Code::QueryLimit, "2500", None),
+        ] {
+            let error = PublicError::new(code, "busy").with(RETRY_AFTER_KEY, given);
+            let status = Status::from(error.clone());
+            let delay = status.get_details_retry_info().and_then(|info| info.retry_delay);
+            assert_eq!(delay, expected_ms.map(Duration::from_millis), "{given}");
+            assert_eq!(PublicError::from(&status).retry(), error.retry());
         }
     }
 

@@ -113,6 +113,7 @@ public sealed class ChangeFeed : IAsyncEnumerable<ChangeEvent>
                     throw;
                 }
 
+                delay = backoff.RespectingOverload(delay, error.Problem);
                 await Task.Delay(delay, cancellationToken).ConfigureAwait(false);
             }
         }

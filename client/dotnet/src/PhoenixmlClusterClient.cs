@@ -219,6 +219,8 @@ public sealed partial class PhoenixmlClusterClient : DocumentOperations, IDispos
                 {
                     throw;
                 }
+
+                delay = afterFailures.RespectingOverload(delay.Value, error.Problem);
             }
             finally
             {

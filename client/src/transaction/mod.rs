@@ -192,7 +192,7 @@ impl Client {
             let again = begins_again(&error) && (self.retries_without_quorum || !lacks_quorum);
             let wait = if again { backoff.next_wait() } else { None };
             let Some(wait) = wait else { return Err(error) };
-            tokio::time::sleep(wait).await;
+            tokio::time::sleep(wait.max(error.overload_delay())).await;
         }
     }
 

@@ -2,6 +2,7 @@
 
 import json
 import threading
+import time
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
 from functools import partial
@@ -33,6 +34,7 @@ PROBLEMS = {
     "OVERLOADED": (429, "after"),
     "PERMISSION_DENIED": (403, "never"),
     "QUERY_DYNAMIC": (422, "never"),
+    "QUERY_LIMIT": (422, "never"),
     "SHARD_UNAVAILABLE": (503, "after"),
     "SHUTTING_DOWN": (503, "elsewhere"),
     "TXN_ABORTED": (409, "transaction"),
@@ -82,6 +84,7 @@ class Received:
     node: int
     route: str
     request: Request
+    arrived_s: float
 
 
 def _route(request: Request) -> str:
@@ -175,7 +178,7 @@ class ScriptedNodes:
         if node in self._stopped:
             return None
         route = _route(request)
-        answer = self._next_answer(Received(node, route, request))
+        answer = self._next_answer(Received(node, route, request, time.monotonic()))
         if answer == "freeze":
             self.frozen.add(node)
         if node in self.frozen or answer == "hang":
@@ -248,5 +251,5 @@ class ScriptedNodes:
         return (
             problem
             | {"code": code, "retry": retry, "metadata": metadata}
-            | ({"retryAfterMs": 20} if retry == "after" else {})
+            | ({"retryAfterMs": int(metadata.get("retry_after_ms", 20))} if retry == "after" else {})
         )

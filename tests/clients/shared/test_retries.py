@@ -58,6 +58,24 @@ def test_decision(driver: Driver, name: str) -> None:
         assert {received.request.body for received in nodes.received} == {b"<a/>"}
 
 
+@pytest.mark.parametrize("op", ["query", "put"])
+def test_overload_is_retried_no_sooner_than_the_server_asks(driver: Driver, op: str) -> None:
+    with ScriptedNodes({op: ["OVERLOADED retry_after_ms=800", "ok"]}) as nodes:
+        driver.call("connect", connection=f"Host={','.join(nodes.addresses)}")
+        assert outcome_of(driver, op) == "ok"
+    first, second = (received.arrived_s for received in nodes.received if received.route == op)
+    assert second - first >= 0.79
+
+
+def test_a_transaction_begins_again_no_sooner_than_the_server_asks(driver: Driver) -> None:
+    # The delay exceeds the deadline of the put, which therefore fails at once.
+    with ScriptedNodes({"put": ["OVERLOADED retry_after_ms=1500", "ok"]}) as nodes:
+        driver.call("connect", connection=f"Host={','.join(nodes.addresses)}", timeoutMs=1400)
+        assert outcome_of(driver, "transaction") == "ok"
+    first, second = (received.arrived_s for received in nodes.received if received.route == "begin")
+    assert second - first >= 1.49
+
+
 def test_a_write_that_was_never_sent_is_not_in_doubt(driver: Driver) -> None:
     (closed_port,) = free_ports(1)
     driver.call("connect", connection=f"Host=127.0.0.1:{closed_port}", maxRetries=1)

@@ -6,6 +6,9 @@ internal sealed class Backoff(int retries, TimeSpan delay, int factor, TimeSpan 
     /// <summary>Keeps clients that fail together from returning together.</summary>
     private const double Jitter = 0.2;
 
+    /// <summary>Spreads a crowd that an overloaded node has asked for the same delay.</summary>
+    private const double OverloadJitter = 0.5;
+
     private static readonly TimeSpan TransientDelayMin = TimeSpan.FromMilliseconds(20);
     private static readonly TimeSpan TransientDelayMax = TimeSpan.FromSeconds(1);
 
@@ -49,6 +52,11 @@ internal sealed class Backoff(int retries, TimeSpan delay, int factor, TimeSpan 
     /// <summary>The delay during an election or overload, or null if the policy allows only one attempt.</summary>
     public TimeSpan? NextUncounted() =>
         AllowsRetries ? WithJitter(Max(TransientDelayMin, Min(Advance(), TransientDelayMax))) : null;
+
+    /// <summary>Lengthens a delay after <c>OVERLOADED</c> to at least what the server asks for.</summary>
+    public TimeSpan RespectingOverload(TimeSpan planned, Problem problem) => problem.Code == "OVERLOADED"
+        ? Max(planned, problem.RetryAfter * (1 + (OverloadJitter * random.NextDouble())))
+        : planned;
 
     private TimeSpan Advance()
     {

@@ -47,7 +47,7 @@ internal sealed record Failure(Node Node, string Reason)
 /// <summary>Decides whether and when one call is retried, and which error ends it. It performs no I/O.</summary>
 internal sealed class RetryState(Effect effect, bool isInTransaction, Backoff backoff, TimeSpan timeout)
 {
-    /// <summary>The server's delay can lengthen that of the policy at most this much.</summary>
+    /// <summary>Except under overload, the server's delay can lengthen that of the policy at most this much.</summary>
     private const int ServerDelayFactorMax = 4;
 
     private readonly OrderedDictionary<Node, string> _reasons = [];
@@ -129,6 +129,7 @@ internal sealed class RetryState(Effect effect, bool isInTransaction, Backoff ba
         if (problem is { Code: not "READ_ONLY" })
         {
             delay = Backoff.Max(delay, Backoff.Min(problem.RetryAfter, delay * ServerDelayFactorMax));
+            delay = backoff.RespectingOverload(delay, problem);
         }
 
         _isExpired = elapsed + delay >= timeout;

@@ -11,7 +11,7 @@ from typing import Self, TypedDict
 from . import _limits as limits
 from ._connection import Connection
 from ._http import Request
-from ._retry import Backoff, is_retryable
+from ._retry import Backoff, is_retryable, overload_delay
 from .errors import PhoenixmlError
 from .models import ChangeEvent, ChangePage, parse_change_page
 
@@ -76,7 +76,8 @@ class _Source:
                 is_outage = is_retryable(error) or error.code in ("CANCELLED", "DEADLINE_EXCEEDED")
                 if not is_outage or time.monotonic() >= deadline:
                     raise
-            await self._connection.transport.sleep(backoff.uncounted(limits.RETRY_DELAY_MAX_S))
+                delay_s = max(backoff.uncounted(limits.RETRY_DELAY_MAX_S), overload_delay(error))
+            await self._connection.transport.sleep(delay_s)
 
 
 class AsyncChangeFeed:

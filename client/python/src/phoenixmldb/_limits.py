@@ -52,6 +52,9 @@ ELECTION_DELAY_MAX_S = 1.0
 # Keeps clients that fail together from retrying together.
 JITTER_PERCENT = 20
 
+# How much longer than the server asks a delay after OVERLOADED can be. A whole crowd gets the same delay.
+OVERLOAD_JITTER_PERCENT = 50
+
 # Together, the delays after conflicts outlast the 6 s after which the locks of a dead node are released.
 CONFLICT_RETRIES_DEFAULT = 20
 CONFLICT_DELAY_S = 0.01

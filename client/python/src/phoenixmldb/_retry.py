@@ -103,6 +103,13 @@ def is_retryable(error: PhoenixmlError) -> bool:
     return error.retry in ("after", "elsewhere")
 
 
+def overload_delay(error: PhoenixmlError) -> float:
+    """The shortest delay after OVERLOADED: what the server asks for, plus jitter. It is 0 for any other error."""
+    if error.code != "OVERLOADED":
+        return 0
+    return error.retry_after * (1 + _random.uniform(0, limits.OVERLOAD_JITTER_PERCENT) / 100)
+
+
 def _is_transient(error: PhoenixmlError) -> bool:
     """Whether the cause is an election, a restart or a busy cluster. With a lost quorum, most nodes are silent."""
 
@@ -236,7 +243,7 @@ class CallRetries:
         # A full disk needs an operator, so waiting longer would only delay the error.
         if delay_s is None or cause.code == "READ_ONLY":
             return delay_s
-        return max(delay_s, min(cause.retry_after, delay_s * 4))
+        return max(delay_s, min(cause.retry_after, delay_s * 4), overload_delay(cause))
 
     def _final_error(self, cause: PhoenixmlError | ConnectionFailure, is_late: bool) -> PhoenixmlError:
         reasons = "; ".join(f"{node}: {reason}" for node, reason in self._reasons.items())
@@ -271,5 +278,6 @@ class TransactionRetries:
         if isinstance(error, TransactionConflict):
             return self._conflicts.counted()
         if error.retry == "transaction" or is_retryable(error):
-            return self._failures.counted()
+            delay_s = self._failures.counted()
+            return None if delay_s is None else max(delay_s, overload_delay(error))
         return None

@@ -7,7 +7,7 @@ use crate::exit::Exit;
 use phoenixmldb_backup::repository::{Record, Totals};
 use phoenixmldb_client::documents::ListOptions;
 use phoenixmldb_client::v1::{ChangeKind, Consistency, DocumentVersion, ListChangesRequest};
-use phoenixmldb_client::{Client, ClientError, Code};
+use phoenixmldb_client::{Client, ClientError, Code, RetryPolicy};
 use phoenixmldb_types::ContainerName;
 use phoenixmldb_types::limits::BATCH_DOCUMENTS_MAX;
 use std::collections::BTreeMap;
@@ -18,6 +18,10 @@ const PAGE_EVENTS: u32 = 10_000;
 
 /// Longest wait for a page, in milliseconds. A feed is about a second behind, and does not end a wait without events.
 const WAIT_MS: u32 = 100;
+
+/// Attempts at a page that is rejected with `OVERLOADED`, in attempts. A stalled consumer can hold the memory of feeds for longer
+/// than the backup may wait, and comparing listings needs none of it.
+const OVERLOADED_ATTEMPTS: u32 = 3;
 
 /// Most changed documents, in documents: their names take up to a few hundred megabytes.
 const CHANGES_MAX: usize = 500_000;
@@ -51,6 +55,7 @@ impl From<ClientError> for Stop {
                 | Code::PermissionDenied
                 | Code::InvalidArgument
                 | Code::ContainerNotFound
+                | Code::Overloaded
                 | Code::Internal,
             ) => Self::Unknown(error.to_string()),
             _ => Self::Failed(error.into()),
@@ -98,6 +103,24 @@ pub(super) async fn collect(
     Ok(Ok(changes))
 }
 
+/// Makes single attempts with `once` while the node is overloaded, and leaves any other failure to the retries of `patiently`.
+async fn unless_overloaded<T, F, G>(once: impl Fn() -> F, patiently: impl FnOnce() -> G) -> Result<T, Stop>
+where
+    F: Future<Output = Result<T, ClientError>>,
+    G: Future<Output = Result<T, ClientError>>,
+{
+    let mut attempts = 0;
+    loop {
+        attempts += 1;
+        match once().await {
+            Ok(answer) => return Ok(answer),
+            Err(error) if error.code() != Some(Code::Overloaded) => return Ok(patiently().await?),
+            Err(error) if attempts == OVERLOADED_ATTEMPTS => return Err(error.into()),
+            Err(error) => tokio::time::sleep(error.overload_delay()).await,
+        }
+    }
+}
+
 impl Collector<'_> {
     fn add_content(&mut self, bytes: u64) -> Result<(), Stop> {
         self.content_bytes = self.content_bytes.saturating_add(bytes);
@@ -138,8 +161,13 @@ impl Collector<'_> {
         let mut last = BTreeMap::new();
         let patience = self.client.options().request_timeout;
         let mut deadline = Instant::now() + patience;
+        let impatient = self.client.with_retry_policy(RetryPolicy { max_retries: 0, ..RetryPolicy::default() });
         loop {
-            let page = self.client.list_changes(request.clone()).await?;
+            let page = unless_overloaded(
+                || impatient.list_changes(request.clone()),
+                || self.client.list_changes(request.clone()),
+            );
+            let page = Box::pin(page).await?;
             if page.cursor != request.after {
                 deadline = Instant::now() + patience;
             }
@@ -183,5 +211,36 @@ impl Collector<'_> {
             sizes.extend(listed.into_iter().filter(|info| info.name == name).map(|info| info.bytes));
         }
         Ok(sizes)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use phoenixmldb_client::PublicError;
+    use std::cell::RefCell;
+    use std::future::ready;
+
+    /// Which call has answered, or why the feed is not used, after single attempts that end with these codes.
+    async fn outcome(codes: &[Code]) -> Result<&'static str, String> {
+        let left = RefCell::new(codes.iter());
+        let refused = |code: &Code| {
+            let error = Box::new(PublicError::new(*code, "no memory for feeds").with("retry_after_ms", 1_000));
+            Err(ClientError::Refused { error, node: String::new(), attempts: 1 })
+        };
+        let once = || ready(left.borrow_mut().next().map_or(Ok("once"), refused));
+        unless_overloaded(once, || ready(Ok("patiently"))).await.map_err(|stop| match stop {
+            Stop::Unknown(why) => why,
+            Stop::Failed(error) => panic!("the backup has failed: {}", error.why),
+        })
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_feed_that_stays_overloaded_is_given_up_for_listings() {
+        let begun = Instant::now();
+        assert_eq!(outcome(&[Code::Overloaded; 3]).await, Err("no memory for feeds".to_owned()));
+        assert!((2_000..=3_002).contains(&begun.elapsed().as_millis()), "{:?}", begun.elapsed());
+        assert_eq!(outcome(&[Code::Overloaded; 2]).await, Ok("once"));
+        assert_eq!(outcome(&[Code::ShardUnavailable]).await, Ok("patiently"));
     }
 }

@@ -12,6 +12,7 @@ use crate::files::place::Counter;
 use crate::files::split::path::SplitPath;
 use futures::{Stream, StreamExt};
 use phoenixmldb_client::documents::{NewDocument, PutOptions};
+use phoenixmldb_client::retry::overload_delay;
 use phoenixmldb_client::v1::{DocumentInfo, SchemaViolation};
 use phoenixmldb_client::{Client, ClientError, Code, PublicError};
 use phoenixmldb_types::limits::WARNINGS_MAX;
@@ -155,6 +156,13 @@ fn passes(code: Code) -> bool {
     )
 }
 
+/// Even a timer of no length would delay each batch until its next tick.
+async fn wait_out(delay: std::time::Duration) {
+    if !delay.is_zero() {
+        tokio::time::sleep(delay).await;
+    }
+}
+
 impl<'a> Store<'a> {
     pub(super) fn new(
         client: &'a Client,
@@ -221,6 +229,7 @@ impl<'a> Store<'a> {
             if self.accepted.get() == before {
                 return Outcome::Late(Refusal { what, why: error.to_string() }, error.into());
             }
+            wait_out(error.overload_delay()).await;
         }
     }
 
@@ -234,11 +243,16 @@ impl<'a> Store<'a> {
             NewDocument { name, content, metadata }
         };
         match self.client.put_documents(self.container, documents.iter().map(new).collect()).await {
-            Ok(results) => Some(results),
+            Ok(results) => {
+                let refusals = results.iter().filter_map(|result| result.as_ref().err());
+                wait_out(refusals.map(overload_delay).max().unwrap_or_default()).await;
+                Some(results)
+            }
             Err(error) => {
                 if matches!(error.code(), Some(Code::InvalidArgument | Code::Unsupported)) {
                     self.one_by_one.set(true);
                 }
+                wait_out(error.overload_delay()).await;
                 None
             }
         }

@@ -186,6 +186,10 @@ async fn store_batch(
         }
         Err(error) => return Err(error.into()),
     };
+    let refusals = results.iter().filter_map(|result| result.as_ref().err());
+    if let Some(delay) = refusals.map(phoenixmldb_client::retry::overload_delay).max() {
+        tokio::time::sleep(delay).await;
+    }
     let mut stored = Vec::new();
     let mut left = Vec::new();
     for (place, document) in documents.into_iter().enumerate() {
