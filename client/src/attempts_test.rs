@@ -17,9 +17,10 @@ use phoenixmldb_proto::v1::{
     ExplainRequest, ExplainResponse, GetContainerRequest, GetContainerResponse, GetDocumentRequest,
     GetDocumentResponse, GetDocumentsRequest, GetDocumentsResponse, KillQueryRequest, KillQueryResponse,
     ListContainersRequest, ListContainersResponse, ListDocumentsRequest, ListDocumentsResponse, ListQueriesRequest,
-    ListQueriesResponse, PrepareBulkUpdateRequest, PrepareBulkUpdateResponse, PutDocumentRequest, PutDocumentResponse,
-    PutDocumentsRequest, PutDocumentsResponse, QuerySummary, RenameContainerRequest, RenameContainerResponse,
-    RunBulkUpdateRequest, UpdateContainerRequest, UpdateContainerResponse,
+    ListQueriesResponse, ListQueryStatisticsRequest, ListQueryStatisticsResponse, PrepareBulkUpdateRequest,
+    PrepareBulkUpdateResponse, PutDocumentRequest, PutDocumentResponse, PutDocumentsRequest, PutDocumentsResponse,
+    QuerySummary, RenameContainerRequest, RenameContainerResponse, RunBulkUpdateRequest, UpdateContainerRequest,
+    UpdateContainerResponse,
 };
 use std::collections::VecDeque;
 use std::io::ErrorKind;
@@ -200,6 +201,13 @@ impl QueryService for Node {
     }
 
     async fn list_queries(&self, _: Request<ListQueriesRequest>) -> Result<Response<ListQueriesResponse>, Status> {
+        unused()
+    }
+
+    async fn list_query_statistics(
+        &self,
+        _: Request<ListQueryStatisticsRequest>,
+    ) -> Result<Response<ListQueryStatisticsResponse>, Status> {
         unused()
     }
 
@@ -562,4 +570,35 @@ async fn an_election_is_waited_for_and_a_lost_quorum_is_not() {
     let (address, node) = Node::start(std::iter::repeat_with(lost).take(9)).await;
     let error = client(&[&address], LoadBalancing::RoundRobin).put_document("c", "d", "<a/>").await.unwrap_err();
     assert_eq!((error.code(), node.asked().len()), (Some(Code::NoQuorum), 4));
+}
+
+/// The error of a read whose every attempt gets this refusal, and the times between the attempts.
+async fn gaps(client: &Client, error: PublicError) -> (ClientError, Vec<Duration>) {
+    let times = Mutex::new(Vec::new());
+    let refuse = |_| {
+        times.lock().push(tokio::time::Instant::now());
+        std::future::ready(Err::<(), _>(Status::from(error.clone())))
+    };
+    let ended = client.run(None, refuse).await.unwrap_err();
+    (ended, times.into_inner().windows(2).map(|pair| pair[1] - pair[0]).collect())
+}
+
+#[tokio::test(start_paused = true)]
+async fn overload_is_retried_no_sooner_than_the_server_asks() {
+    let options = ClusterClientOptions { nodes: vec!["127.0.0.1:1".into()], no_discovery: true, ..Default::default() };
+    let client = Client::new(options).unwrap();
+    let busy = |ms: u64| refusal(Code::Overloaded).with("retry_after_ms", ms);
+
+    let begun = tokio::time::Instant::now();
+    let (error, waits) = gaps(&client, busy(2_000)).await;
+    assert!(error.code() == Some(Code::Overloaded) && begun.elapsed() < client.options().request_timeout, "{error}");
+    assert!(waits.len() >= 9 && waits.iter().all(|wait| (2_000..=3_001).contains(&wait.as_millis())), "{waits:?}");
+    assert!(waits.iter().any(|wait| *wait != waits[0]), "no jitter: {waits:?}");
+
+    let once = client.with_retry_policy(RetryPolicy { max_retries: 0, ..RetryPolicy::default() });
+    let never_fits = refusal(Code::QueryLimit).with("retry_after_ms", 100);
+    for (client, refused) in [(&once, busy(100)), (&client, busy(40_000)), (&client, never_fits)] {
+        let (error, waits) = gaps(client, refused.clone()).await;
+        assert_eq!((error.code(), waits.len()), (Some(refused.code), 0), "{refused:?}");
+    }
 }

@@ -5,6 +5,7 @@ use crate::multiplex::response_with;
 use crate::{Client, ClusterClientOptions, Code, Credentials, LoadBalancing, PublicError, RetryPolicy};
 use parking_lot::Mutex;
 use phoenixmldb_proto::admin::{GetTopologyResponse, Topology, TopologyNode};
+use phoenixmldb_proto::v1::QueryOrder;
 use prost::Message;
 use std::convert::Infallible;
 use std::sync::Arc;
@@ -32,6 +33,7 @@ impl State {
         let mut response = match request.uri().path().rsplit('/').next().unwrap() {
             _ if wanted.is_some_and(|wanted| wanted != self.incarnation) => wrong_cluster(self.incarnation).into_http(),
             "GetTopology" => self.topology(),
+            "ListQueryStatistics" if self.is_earlier_release => Status::unimplemented("").into_http(),
             method => {
                 self.deletes += u32::from(method == "DeleteContainer");
                 response_with(&[])
@@ -48,7 +50,8 @@ impl State {
             self.topology_failures -= 1;
             return Status::from(PublicError::new(Code::Overloaded, "busy")).into_http();
         }
-        let node = |address: &String| TopologyNode { client_address: address.clone(), data: true, name: String::new() };
+        let node =
+            |address: &String| TopologyNode { client_address: address.clone(), data: true, name: address.clone() };
         let nodes = self.peers.iter().map(node).collect();
         let topology =
             Topology { incarnation: self.incarnation.to_owned(), nodes, formed: true, ..Topology::default() };
@@ -172,4 +175,15 @@ async fn a_failed_discovery_is_repeated_without_further_calls() {
         }
     };
     tokio::time::timeout(Duration::from_secs(60), discovered).await.unwrap();
+}
+
+#[tokio::test]
+async fn query_statistics_come_from_any_node_whose_release_has_them() {
+    let member = Node::start("own", &[]).await;
+    let seed = Node::start("own", &[&member]).await;
+    seed.state.lock().is_earlier_release = true;
+    let missing = async || client(&[&seed]).list_query_statistics(QueryOrder::Time, 0).await.unwrap().missing_nodes;
+    assert_eq!(missing().await, [""; 0]);
+    member.state.lock().is_earlier_release = true;
+    assert_eq!(missing().await, addresses(&[&member]));
 }

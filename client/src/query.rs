@@ -6,12 +6,13 @@ use crate::error::is_transport;
 use crate::limits::MESSAGE_BYTES_MAX;
 use crate::packed_items::unpack;
 use crate::sign_in::Channel;
-use crate::{Client, ClientError};
+use crate::{Client, ClientError, Code};
 use phoenixmldb_proto::PublicError;
 use phoenixmldb_proto::v1::query_service_client::QueryServiceClient;
 use phoenixmldb_proto::v1::{
     ExecuteRequest, ExecuteResponse, ExplainRequest, KillQueryRequest, ListQueriesRequest, ListQueriesResponse,
-    QueryOptions, QuerySummary, ResultItem, Variable,
+    ListQueryStatisticsRequest, ListQueryStatisticsResponse, QueryOptions, QueryOrder, QuerySummary, ResultItem,
+    Variable,
 };
 use tonic::Streaming;
 
@@ -171,6 +172,40 @@ impl Client {
             async move { Ok(queries(channel).list_queries(request).await?.into_inner()) }
         })
         .await
+    }
+
+    /// Returns what each query shape and endpoint has cost since the nodes started, summed over all nodes. The result has
+    /// the first `limit` shapes in this order; 0 selects 20.
+    ///
+    /// Nodes that do not respond, or whose release has no statistics, are listed in `missing_nodes`.
+    pub async fn list_query_statistics(
+        &self,
+        order: QueryOrder,
+        limit: u32,
+    ) -> Result<ListQueryStatisticsResponse, ClientError> {
+        let message = ListQueryStatisticsRequest { order: order.into(), limit };
+        let call = |channel| {
+            let request = self.request(message);
+            async move { Ok(queries(channel).list_query_statistics(request).await?.into_inner()) }
+        };
+        // An older release requires the admin permission for a call that it does not know.
+        let may_be_older =
+            |error: &ClientError| matches!(error.code(), Some(Code::Unsupported | Code::PermissionDenied));
+        match self.run(None, call).await {
+            Err(error) if may_be_older(&error) => {}
+            answer => return answer,
+        }
+        // This needs the same permission in every release, so it fails for a caller who does lack it.
+        self.list_queries().await?;
+        let topology = self.get_topology().await?;
+        for address in self.nodes() {
+            match self.run(Some(&address), call).await {
+                Err(error) if may_be_older(&error) => {}
+                answer => return answer,
+            }
+        }
+        let missing_nodes = topology.nodes.into_iter().filter(|node| node.data).map(|node| node.name).collect();
+        Ok(ListQueryStatisticsResponse { missing_nodes, ..ListQueryStatisticsResponse::default() })
     }
 
     /// Cancels a running query on all shards, given its ID from [`Client::list_queries`]. The query's client receives

@@ -5,6 +5,7 @@
 use crate::format::span;
 use phoenixmldb_client::admin_v1::ClusterSnapshot;
 use phoenixmldb_status::attention::{self, Attention, Severity};
+use phoenixmldb_status::overload;
 
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Item {
@@ -25,7 +26,7 @@ impl Item {
 }
 
 /// The command for each kind of finding. All others have `status`.
-pub const COMMANDS: [(&str, &str); 8] = [
+pub const COMMANDS: [(&str, &str); 10] = [
     (attention::FORMING, "status --wait healthy"),
     (attention::CONTROL, "members"),
     (attention::NODES, "members"),
@@ -34,6 +35,8 @@ pub const COMMANDS: [(&str, &str); 8] = [
     (attention::CONTENT, "check --shards"),
     (attention::SETTINGS, "config show"),
     (attention::VOTES, "join --help"),
+    (overload::MEMORY, "queries --top --sort memory"),
+    (overload::QUEUE, "queries --top"),
 ];
 
 /// The findings, worst first. `lost`: for how many milliseconds no snapshot has come, and why.

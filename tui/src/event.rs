@@ -2,6 +2,7 @@
 //! no types of the terminal here.
 
 use phoenixmldb_client::admin_v1::ClusterSnapshot;
+use phoenixmldb_client::v1::ListQueryStatisticsResponse;
 use std::sync::Arc;
 
 /// Times are in milliseconds of one monotonic clock.
@@ -15,6 +16,8 @@ pub enum Event {
         at_ms: u64,
         cluster: Arc<ClusterSnapshot>,
     },
+    /// Query statistics have arrived, or why they have not.
+    Statistics(Result<Arc<ListQueryStatisticsResponse>, String>),
     /// No snapshots arrive any more.
     Lost {
         at_ms: u64,

@@ -17,19 +17,23 @@ pub fn hints(model: &Model) -> Vec<Hint> {
     let mut hints: Vec<Hint> = match model.screen {
         Screen::Overview => vec![("2", "shards")],
         Screen::Shards => vec![("1", "overview")],
-        Screen::Security => vec![("1", "overview"), ("2", "shards")],
+        Screen::Security | Screen::Queries => vec![("1", "overview"), ("2", "shards")],
     };
     hints.extend([("?", "help"), ("q", "quit")]);
     match model.screen {
         Screen::Overview => hints.extend([("tab", "panel"), ("arrows", "move"), ("s", "sort")]),
         Screen::Shards => hints.extend([("arrows", "cell"), ("h", "heat"), ("z", "dense")]),
         Screen::Security => {}
+        Screen::Queries => hints.extend([("arrows", "move"), ("s", "sort")]),
     }
     hints.extend([("/", "filter"), ("F", "faults")]);
     hints.push(if model.stopped_at.is_some() { ("p", "live") } else { ("p", "pause") });
     hints.extend([("< >", "scrub"), ("y", "copy command")]);
     if model.screen != Screen::Security {
         hints.push(("3", "security"));
+    }
+    if model.screen != Screen::Queries {
+        hints.push(("4", "queries"));
     }
     if model.colors {
         hints.push(("C", "palette"));
@@ -40,7 +44,7 @@ pub fn hints(model: &Model) -> Vec<Hint> {
 /// The help about the current screen.
 #[must_use]
 pub fn help(model: &Model) -> Vec<Hint> {
-    let mut lines = vec![("Screens", "1 overview   2 shards   3 security   q quit")];
+    let mut lines = vec![("Screens", "1 overview   2 shards   3 security   4 queries   q quit")];
     lines.extend(match model.screen {
         Screen::Overview => [
             ("Move", "arrows, tab next panel"),
@@ -52,6 +56,9 @@ pub fn help(model: &Model) -> Vec<Hint> {
         ],
         Screen::Security => {
             [("Shown", "activity in the last hour"), ("View", "/ filter (regex, ! inverse)   F faults only")]
+        }
+        Screen::Queries => {
+            [("Move", "arrows"), ("View", "s sort   / filter shapes (regex, ! inverse)   F faults only")]
         }
     });
     lines.extend([
@@ -73,6 +80,10 @@ pub fn help(model: &Model) -> Vec<Hint> {
             ("skew", "how far the maximum exceeds the mean"),
         ]),
         Screen::Security => lines.push(("Clients", "clients that a stricter security level would reject")),
+        Screen::Queries => lines.extend([
+            ("WAIT", "how long the node's oldest queued query has waited"),
+            ("Shapes", "totals since the nodes started; < > do not rewind them"),
+        ]),
     }
     lines
 }

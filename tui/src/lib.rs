@@ -1,5 +1,5 @@
-//! The terminal dashboard: the health, load, balance and security of a cluster on three screens, and the same as text, JSON and
-//! SVG.
+//! The terminal dashboard: the health, load, balance, security and queries of a cluster on four screens, and the same as text,
+//! JSON and SVG.
 //!
 //! | file | what |
 //! |---|---|
@@ -8,6 +8,7 @@
 //! | [`attention`], [`history`] | problems with the command to type; the last 15 minutes |
 //! | `format`, [`theme`] | numbers and texts that fit; colours by meaning |
 //! | [`feed`], [`record`] | events from a cluster, or from a recording |
+//! | [`statistics`] | query statistics, while their screen is open |
 //! | [`terminal`] | draws frames and reads keys; restores the terminal on every exit |
 //! | [`options`], [`limits`], [`error`] | the command line, bounds, and errors |
 //!
@@ -27,6 +28,7 @@ pub mod limits;
 pub mod model;
 pub mod options;
 pub mod record;
+pub mod statistics;
 pub mod terminal;
 pub mod theme;
 pub mod update;
@@ -44,7 +46,7 @@ use record::Record;
 use std::io::Write;
 use std::sync::Arc;
 use theme::Palette;
-use tokio::sync::mpsc;
+use tokio::sync::{mpsc, watch};
 
 pub use error::TuiError;
 pub use options::{Options, Surroundings};
@@ -101,6 +103,11 @@ impl Start {
         Ok(records)
     }
 
+    /// `None` while a recording is shown.
+    fn live_client(&self) -> Option<&Client> {
+        self.options.replay.is_none().then_some(&self.client)
+    }
+
     fn recording(&self) -> Result<Option<fs_err::File>, TuiError> {
         self.options.record.as_ref().map(|path| fs_err::File::create(path).map_err(TuiError::File)).transpose()
     }
@@ -121,9 +128,13 @@ async fn interactive(start: Start) -> Result<(), TuiError> {
     if let Some(file) = &start.options.replay {
         record::read(file)?;
     }
+    let (want, wanted) = watch::channel(None);
+    let fetch = |order| statistics::fetch(start.live_client(), order);
+    let polling = Box::pin(statistics::poll(fetch, start.options.interval.0, wanted, events.clone()));
     tokio::select! {
         fed = start.feed(events) => fed,
-        driven = terminal::drive(start.model(), feed, &*start.clock) => driven,
+        driven = terminal::drive(start.model(), feed, &want, &*start.clock) => driven,
+        () = polling => Ok(()),
     }
 }
 
@@ -150,6 +161,9 @@ async fn print_frame(start: Start, out: &mut (dyn Write + Send)) -> Result<(), T
     }
     if start.options.replay.is_some() {
         update::update(&mut model, Event::Ended);
+    }
+    if let Some(order) = model.wanted_statistics() {
+        update::update(&mut model, Box::pin(statistics::fetch(start.live_client(), order)).await);
     }
     if let Some(file) = &start.options.svg {
         // A picture has colours and Unicode, whatever the terminal here can show.
@@ -178,7 +192,7 @@ async fn print_all(start: Start, out: &mut (dyn Write + Send)) -> Result<(), Tui
                 Event::Seen { cluster, .. } => Record::ClusterSnapshot(cluster),
                 Event::Lost { reason, .. } => Record::ClusterLost(record::Lost { taken_ms: clock.wall_ms(), reason }),
                 Event::Ended => break,
-                Event::Key(_) | Event::Resized | Event::Tick { .. } => continue,
+                Event::Key(_) | Event::Resized | Event::Statistics(_) | Event::Tick { .. } => continue,
             };
             print(out, &(record.line() + "\n"))?;
         }

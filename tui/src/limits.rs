@@ -55,3 +55,12 @@ pub const FILTER_COMPILED_BYTES_MAX: usize = 1 << 20;
 
 /// Time before the end of a certificate from which it is marked, in milliseconds: 20 days, as in the logs of the nodes.
 pub const CERTIFICATE_WARN_MS: u64 = 20 * 24 * 60 * 60 * 1_000;
+
+/// Shortest time between two requests for query statistics, in milliseconds: for each, every node sends its whole table.
+pub const STATISTICS_INTERVAL_MS_MIN: u32 = 2_000;
+
+/// Query shapes that are fetched, in rows: more than a screen shows, so that a filter has something to choose from.
+pub const SHAPES_MAX: u32 = 100;
+
+/// Contended documents on screen, in rows: the shapes need the room.
+pub const CONTENDED_DOCUMENTS_MAX: usize = 3;

@@ -6,10 +6,13 @@ use crate::limits::{FILTER_COMPILED_BYTES_MAX, STALE_INTERVALS_MAX};
 use crate::theme::Palette;
 use phoenixmldb_client::admin_v1::{ClusterSnapshot, Event, NodeView, ShardView};
 use phoenixmldb_client::states::ShardStatus;
+use phoenixmldb_client::v1::{ListQueryStatisticsResponse, QueryOrder, ShapeStatistics};
 use phoenixmldb_status::facts::{self, Heat};
+use phoenixmldb_status::query_statistics::ORDERS;
 use phoenixmldb_status::{Health, headline, health};
 use regex::{Regex, RegexBuilder};
 use std::cmp::Reverse;
+use std::sync::Arc;
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default, clap::ValueEnum)]
 pub enum Screen {
@@ -20,6 +23,8 @@ pub enum Screen {
     Shards,
     /// Certificates, and clients that are or would be rejected.
     Security,
+    /// Queues and memory of the nodes, and the most expensive query shapes.
+    Queries,
 }
 
 impl Screen {
@@ -29,6 +34,7 @@ impl Screen {
             Self::Overview => "Overview",
             Self::Shards => "Shards",
             Self::Security => "Security",
+            Self::Queries => "Queries",
         }
     }
 }
@@ -40,6 +46,7 @@ pub enum Panel {
     Nodes,
     Events,
     Map,
+    Shapes,
 }
 
 /// The order of the nodes. Except for names, the highest value comes first.
@@ -135,6 +142,11 @@ pub struct Model {
     pub node_at: usize,
     pub event_at: usize,
     pub shard_at: usize,
+    pub shape_at: usize,
+    /// The order of the query shapes, as an index into [`ORDERS`].
+    pub order_at: usize,
+    /// The latest query statistics, or why there are none. They have no history.
+    pub statistics: Result<Arc<ListQueryStatisticsResponse>, String>,
     pub sort: Sort,
     pub reversed: bool,
     pub filter: Filter,
@@ -178,6 +190,9 @@ impl Model {
             node_at: 0,
             event_at: 0,
             shard_at: 0,
+            shape_at: 0,
+            order_at: 0,
+            statistics: Err("waiting for the first response".to_owned()),
             sort: Sort::default(),
             reversed: false,
             filter: Filter::default(),
@@ -205,6 +220,7 @@ impl Model {
         self.panel = match screen {
             Screen::Overview | Screen::Security => Panel::Nodes,
             Screen::Shards => Panel::Map,
+            Screen::Queries => Panel::Shapes,
         };
     }
 
@@ -215,6 +231,7 @@ impl Model {
             Screen::Overview => &[Panel::Attention, Panel::Nodes, Panel::Events],
             Screen::Shards => &[Panel::Map],
             Screen::Security => &[Panel::Nodes],
+            Screen::Queries => &[Panel::Shapes],
         }
     }
 
@@ -325,6 +342,22 @@ impl Model {
         shards.get(self.shard_at.min(shards.len().saturating_sub(1))).copied()
     }
 
+    /// The order in which query statistics are needed. `None`: they are not on screen, or the screen is paused.
+    #[must_use]
+    pub fn wanted_statistics(&self) -> Option<QueryOrder> {
+        (self.screen == Screen::Queries && self.stopped_at.is_none()).then_some(ORDERS[self.order_at].1)
+    }
+
+    /// The query shapes on screen, in the order in which they have arrived.
+    #[must_use]
+    pub fn shapes(&self) -> Vec<&ShapeStatistics> {
+        let shapes = self.statistics.iter().flat_map(|statistics| &statistics.shapes);
+        shapes
+            .filter(|shape| !self.faults_only || shape.errors > 0 || shape.overloaded > 0 || shape.conflicts > 0)
+            .filter(|shape| self.filter.shows(&[&shape.endpoint, &shape.shape]))
+            .collect()
+    }
+
     /// A figure of the last `count` moments up to the one on screen, oldest first.
     #[must_use]
     pub fn series(&self, count: usize, figure: impl Fn(&ClusterSnapshot) -> Option<f64>) -> Vec<Option<f64>> {
@@ -338,6 +371,7 @@ impl Model {
         match self.screen {
             Screen::Shards => self.shard().map_or_else(|| "shards".to_owned(), |shard| format!("shards {}", shard.id)),
             Screen::Security => "secure".to_owned(),
+            Screen::Queries => format!("queries --top --sort {}", ORDERS[self.order_at].0),
             Screen::Overview if self.panel == Panel::Events => "events".to_owned(),
             Screen::Overview => {
                 let items = self.attention();

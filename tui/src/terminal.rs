@@ -13,11 +13,13 @@ use crate::view::view;
 use crossterm::clipboard::CopyToClipboard;
 use crossterm::event::{Event as Input, EventStream, KeyCode, KeyEvent, KeyEventKind, KeyModifiers};
 use futures::StreamExt;
+use phoenixmldb_client::v1::QueryOrder;
 use phoenixmldb_types::clock::Clock;
 use ratatui::DefaultTerminal;
 use std::time::Duration;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::mpsc::Receiver;
+use tokio::sync::watch;
 use tokio::time::{Instant, MissedTickBehavior};
 
 /// The terminal in raw mode, on its alternate screen.
@@ -47,8 +49,15 @@ impl Drop for Screen {
     }
 }
 
-/// Runs until the operator quits, or until a signal ends the program. Error: the terminal cannot be used.
-pub async fn drive(mut model: Model, mut feed: Receiver<Event>, clock: &dyn Clock) -> Result<(), TuiError> {
+/// Runs until the operator quits, or until a signal ends the program. `want` says which query statistics the screen needs.
+///
+/// Error: the terminal cannot be used.
+pub async fn drive(
+    mut model: Model,
+    mut feed: Receiver<Event>,
+    want: &watch::Sender<Option<QueryOrder>>,
+    clock: &dyn Clock,
+) -> Result<(), TuiError> {
     let redraw = Duration::from_millis(REDRAW_MS_MIN);
     let mut terminated = signal(SignalKind::terminate()).map_err(TuiError::Terminal)?;
     let mut hung_up = signal(SignalKind::hangup()).map_err(TuiError::Terminal)?;
@@ -59,6 +68,8 @@ pub async fn drive(mut model: Model, mut feed: Receiver<Event>, clock: &dyn Cloc
     let mut due = Some(Instant::now());
     let mut drawn = Instant::now();
     loop {
+        let order = model.wanted_statistics();
+        want.send_if_modified(|wanted| std::mem::replace(wanted, order) != order);
         let event = tokio::select! {
             read = input.next() => match read {
                 Some(Ok(input)) => translate(&input),

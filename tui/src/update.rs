@@ -3,6 +3,7 @@
 use crate::event::{Event, Key, Request};
 use crate::limits::FILTER_BYTES_MAX;
 use crate::model::{Feed, Filter, Model, Panel, Screen};
+use phoenixmldb_status::query_statistics::ORDERS;
 
 /// Applies an event. Returns what the driver has to do.
 pub fn update(model: &mut Model, event: Event) -> Option<Request> {
@@ -25,6 +26,10 @@ pub fn update(model: &mut Model, event: Event) -> Option<Request> {
             };
             model.now_ms = model.now_ms.max(at_ms);
             model.feed = Feed::Lost { since_ms, reason };
+        }
+        Event::Statistics(statistics) => {
+            model.statistics = statistics;
+            clamp(model);
         }
         Event::Ended => model.feed = Feed::Ended,
     }
@@ -49,6 +54,7 @@ fn press(model: &mut Model, key: Key) -> Option<Request> {
         Key::Char('1') => model.open(Screen::Overview),
         Key::Char('2') => model.open(Screen::Shards),
         Key::Char('3') => model.open(Screen::Security),
+        Key::Char('4') => model.open(Screen::Queries),
         Key::Char('?') => model.help = true,
         Key::Char('/') => model.typing = Some(model.filter.text.clone()),
         Key::Char('F') => model.faults_only = !model.faults_only,
@@ -67,6 +73,10 @@ fn press(model: &mut Model, key: Key) -> Option<Request> {
             return Some(Request::Copy(command));
         }
         Key::Char('s') if model.screen == Screen::Overview => model.sort = model.sort.next(),
+        Key::Char('s') if model.wanted_statistics().is_some() => {
+            model.order_at = (model.order_at + 1) % ORDERS.len();
+            model.shape_at = 0;
+        }
         Key::Char('S') if model.screen == Screen::Overview => model.reversed = !model.reversed,
         Key::Char('h') if model.screen == Screen::Shards => model.heat = model.heat.next(),
         Key::Char('z') if model.screen == Screen::Shards => model.dense = !model.dense,
@@ -123,6 +133,7 @@ fn step(model: &mut Model, down: bool) {
         Panel::Attention => &mut model.attention_at,
         Panel::Nodes | Panel::Map => &mut model.node_at,
         Panel::Events => &mut model.event_at,
+        Panel::Shapes => &mut model.shape_at,
     };
     *at = if down { *at + 1 } else { at.saturating_sub(1) };
 }
@@ -133,6 +144,7 @@ fn clamp(model: &mut Model) {
     model.node_at = model.node_at.min(model.nodes().len().saturating_sub(1));
     model.event_at = model.event_at.min(model.events().len().saturating_sub(1));
     model.shard_at = model.shard_at.min(model.shards().len().saturating_sub(1));
+    model.shape_at = model.shape_at.min(model.shapes().len().saturating_sub(1));
 }
 
 #[cfg(test)]

@@ -92,7 +92,7 @@ pub const COMMANDS: &[Row] = &[
     row::<transfer::Mv>("mv", &["ListDocuments", "BeginTransaction", "TransactionExecute", "CommitTransaction"]),
     row::<query::Query>("query", &["Execute", "Explain", "PrepareBulkUpdate", "RunBulkUpdate"]),
     row::<transform::Transform>("transform", &["Execute", "ListDocuments"]),
-    row::<queries::Queries>("queries", &["ListQueries"]),
+    row::<queries::Queries>("queries", &["ListQueries", "ListQueryStatistics"]),
     row::<kill::Kill>("kill", &["KillQuery"]),
     row::<module::Module>("module", &["PutModule", "ListDocuments", "GetDocument", "DeleteModule"]),
     row::<deploy::Deploy>("deploy", &["Deploy"]),

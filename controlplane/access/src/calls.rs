@@ -93,6 +93,7 @@ pub const CALLS: &[(&str, &[(&str, Need)])] = &[
             // On the container of stored modules, if the text imports any.
             ("Compile", container(&[Query])),
             ("ListQueries", cluster(Monitor)),
+            ("ListQueryStatistics", cluster(Monitor)),
             ("KillQuery", cluster(Operate)),
             ("PrepareBulkUpdate", container(&[Query])),
             // `put` and `delete` are checked for each document that a batch changes.

@@ -4,6 +4,7 @@ use crate::advice::{Advice, after_identity_loss, even_control_group, is_corrupt,
 use crate::facts::{announced, ignored_settings, is_single, missing_data_nodes};
 use crate::format::{plural, span};
 use crate::health::{is_cut_off, shards_state};
+use crate::overload::notices;
 use phoenixmldb_proto::admin::{ClusterSnapshot, NodeView};
 use phoenixmldb_proto::states::{NodeStatus, ShardStatus};
 use serde::Serialize;
@@ -75,6 +76,7 @@ pub fn attention(cluster: &ClusterSnapshot) -> Vec<Attention<'_>> {
     if let Some(Advice { what, next }) = even_control_group(cluster) {
         found.push(Attention::new(VOTES, Severity::Warning, what, &next));
     }
+    found.extend(notices(cluster).into_iter().map(|it| Attention::new(it.kind, Severity::Warning, it.what, it.next)));
     found.sort_by_key(|finding| std::cmp::Reverse(finding.severity));
     found
 }

@@ -8,6 +8,7 @@ use super::node_page::NodePage;
 use super::survival::Survival;
 use crate::facts::is_single;
 use crate::format::{plural, span};
+use crate::overload::{MEMORY, QUEUE};
 use crate::quorum::{controllers, members};
 use phoenixmldb_proto::admin::{ClusterSnapshot, NodeView};
 use phoenixmldb_proto::states::{BalanceStatus, NodeStatus};
@@ -282,6 +283,8 @@ fn unasked(known: &Known<'_>) -> Vec<Found> {
 
 /// Problems that only a later release knows.
 fn other(known: &Known<'_>) -> Vec<Found> {
-    let new = attention(known.cluster).into_iter().filter(|one| !KINDS.contains(&one.kind));
+    // Any finding changes the exit status of `doctor`, which therefore lists overload separately.
+    let is_new = |kind: &str| !KINDS.contains(&kind) && ![MEMORY, QUEUE].contains(&kind);
+    let new = attention(known.cluster).into_iter().filter(|one| is_new(one.kind));
     new.map(|one| (one.what, one.next)).collect()
 }

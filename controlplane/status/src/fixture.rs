@@ -3,6 +3,7 @@
 use phoenixmldb_proto::admin::{
     ClusterSnapshot, Event, MoveView, NodeLoad, NodeView, ReplicaView, SettingsView, ShardView,
 };
+use phoenixmldb_proto::v1::{ContendedDocument, ListQueryStatisticsResponse, ShapeStatistics};
 
 const NOW_MS: u64 = 1_793_307_850_000;
 
@@ -204,4 +205,60 @@ pub fn large() -> ClusterSnapshot {
 
 pub fn all() -> [ClusterSnapshot; 6] {
     [healthy(), degraded(), forming(), single(), alone(), large()]
+}
+
+/// A healthy cluster in which node1 has a long queue, node2 is short of memory, and node3 runs an older release.
+#[must_use]
+pub fn overloaded() -> ClusterSnapshot {
+    let mut cluster = healthy();
+    let mut loads = cluster.nodes.iter_mut().filter_map(|node| node.load.as_mut());
+    if let Some(load) = loads.next() {
+        (load.queries_running, load.queries_waiting, load.queue_wait_ms) = (8, 212, 1_400);
+        (load.memory_bytes, load.memory_limit_bytes, load.request_memory_bytes) = (210 << 20, 512 << 20, 24 << 20);
+    }
+    if let Some(load) = loads.next() {
+        (load.queries_running, load.memory_pressure) = (3, true);
+        (load.memory_bytes, load.memory_limit_bytes, load.request_memory_bytes) = (480 << 20, 512 << 20, 301 << 20);
+    }
+    cluster
+}
+
+/// Statistics of an endpoint, of an update with conflicts, and of a query that has only been rejected.
+#[must_use]
+pub fn query_statistics() -> ListQueryStatisticsResponse {
+    let shape =
+        |id: &str, text: &str| ShapeStatistics { id: id.into(), shape: text.into(), ..ShapeStatistics::default() };
+    let shapes = vec![
+        ShapeStatistics {
+            endpoint: "portal.search".into(),
+            calls: 1_204,
+            total_time_us: 312_000_000,
+            max_time_us: 2_900_000,
+            documents_read: 9_800_000,
+            peak_memory_bytes: 301 << 20,
+            errors: 3,
+            overloaded: 87,
+            idle_ms: 40,
+            ..shape("5f0c1a2b3d4e6f70", "import module ?; Q{urn:portal}search($q)")
+        },
+        ShapeStatistics {
+            calls: 5_310,
+            total_time_us: 9_400_000,
+            max_time_us: 41_000,
+            peak_memory_bytes: 64 << 10,
+            conflicts: 412,
+            idle_ms: 102_000,
+            ..shape("09a8b7c6d5e4f321", "replace value of node doc(?)/stock/@count with doc(?)/stock/@count - ?")
+        },
+        // A terminal would clear its screen, and the list would have one row too many.
+        ShapeStatistics { overloaded: 2, ..shape("c3d2e1f001234567", "Q{\u{1b}[2J\n}f(?)") },
+    ];
+    let document = ContendedDocument { container: "stock".into(), name: "widget\u{1b}[2J.xml".into(), conflicts: 412 };
+    ListQueryStatisticsResponse {
+        shapes,
+        contended_documents: vec![document],
+        missing_nodes: vec!["node3".into()],
+        total_shapes: 41,
+        evicted_shapes: 0,
+    }
 }

@@ -7,6 +7,7 @@
 //! | `health` | one word for all, and whether shards are spread evenly |
 //! | [`attention`] | what needs an operator |
 //! | `advice` | what to do about a node that is not healthy |
+//! | [`overload`], `limits` | nodes that are short of memory or have a long queue |
 //! | [`waiting`] | the conditions of `status --wait` |
 //! | [`rebalancing`] | the duration and progress of a rebalance |
 //! | [`quorum`], `survival` | which nodes the cluster can do without; whether it survives the loss of a node or a zone |
@@ -16,6 +17,7 @@
 //! | [`facts`] | totals and skew, as the dashboard shows them |
 //! | [`operations`] | background operations as text |
 //! | [`bulk_update`] | the progress of a bulk update as JSON |
+//! | [`query_statistics`] | the costs of query shapes as JSON and as table cells |
 //! | [`mod@format`] | numbers, sizes and durations as text |
 
 #![allow(missing_docs)] // only our own binaries and tests import this crate
@@ -31,8 +33,11 @@ mod findings_test;
 pub mod fixture;
 pub mod format;
 mod health;
+mod limits;
 mod node_page;
 pub mod operations;
+pub mod overload;
+pub mod query_statistics;
 pub mod quorum;
 pub mod rebalancing;
 #[cfg(test)]

@@ -12,6 +12,7 @@ use crate::query_cache::QueryCache;
 use crate::query_memory::QueryAdmission;
 use crate::restores;
 use crate::running_queries::RunningQueries;
+use crate::shape_statistics::ShapeStatistics;
 use crate::shards::retry::{LeaderWait, RequestKind, ask_any, ask_leader};
 use crate::shards::router::Router;
 use crate::slow_queries::SlowQueries;
@@ -52,6 +53,7 @@ pub struct Coordinator {
     spill_space: Option<Arc<SpillSpace>>,
     running_queries: Arc<RunningQueries>,
     slow_queries: Arc<SlowQueries>,
+    shape_statistics: Arc<ShapeStatistics>,
     compiled_queries: Arc<QueryCache<CompiledQuery>>,
     stylesheet_cache: Arc<StylesheetCache>,
     fragment_plans: Arc<QueryCache<Arc<FragmentPlan>>>,
@@ -92,6 +94,7 @@ impl Coordinator {
             spill_space: None,
             running_queries: Arc::default(),
             slow_queries: Arc::default(),
+            shape_statistics: Arc::default(),
             compiled_queries: Arc::default(),
             stylesheet_cache: Arc::default(),
             fragment_plans: Arc::default(),
@@ -228,6 +231,10 @@ impl Coordinator {
 
     pub(crate) fn slow_queries(&self) -> &SlowQueries {
         &self.slow_queries
+    }
+
+    pub(crate) fn shape_statistics(&self) -> &Arc<ShapeStatistics> {
+        &self.shape_statistics
     }
 
     /// A clone for one read. If the read has a stale fallback, it does not wait for a leader until its deadline.

@@ -22,6 +22,7 @@
 //! | `control_plane.rs`, `query_cache.rs` | what is asked of the control plane; compiled queries |
 //! | `restores.rs` | hides a container until its restore has finished |
 //! | `running_queries.rs`, `slow_queries.rs` | the queries that run on this node, and those that took long, for operators |
+//! | `shape_statistics.rs`, `query_shape.rs` | what queries have cost, by their text without its values |
 //! | `validator_threads.rs` | keeps validation off the threads of the runtime |
 //! | `fingerprint.rs` | distinguishes a retry from a different write with the same write id |
 //! | `limits.rs` | every bound with its reason |
@@ -49,9 +50,11 @@ pub mod limits;
 mod query;
 mod query_cache;
 mod query_memory;
+mod query_shape;
 mod restores;
 mod rules;
 mod running_queries;
+mod shape_statistics;
 mod shards;
 mod slow_queries;
 mod spill_space;

@@ -1,7 +1,8 @@
 //! Tells of queries that take long, by their shape: their text without its values. A program sends one shape with ever new values,
 //! and operators want one line for it, without what documents hold.
 
-use crate::limits::{SHAPE_BYTES_MAX, SLOW_QUERY_MS_DEFAULT, SLOW_SHAPE_REPEATED_AFTER_MS, SLOW_SHAPES_MAX};
+use crate::limits::{SLOW_QUERY_MS_DEFAULT, SLOW_SHAPE_REPEATED_AFTER_MS, SLOW_SHAPES_MAX};
+use crate::query_shape::QueryShape;
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -42,7 +43,7 @@ impl SlowQueries {
     /// Takes a query that has ended. Returns what the log is to say now, if anything.
     pub(crate) fn ended(&self, text: &str, took: Duration, now: Instant) -> Option<Slow> {
         self.threshold.filter(|threshold| took >= *threshold)?;
-        let (shape, mut shapes) = (shape(text), self.shapes.lock());
+        let (shape, mut shapes) = (QueryShape::of(text).text.to_string(), self.shapes.lock());
         let is_due =
             |untold: &Untold| now.duration_since(untold.told_at) >= Duration::from_millis(SLOW_SHAPE_REPEATED_AFTER_MS);
         let (times, longest) = match shapes.get_mut(&shape) {
@@ -62,79 +63,9 @@ impl SlowQueries {
     }
 }
 
-/// The length of the comment with which a text begins. Comments nest.
-fn comment_bytes(text: &str) -> usize {
-    let (mut depth, mut at) = (0_usize, 0);
-    while let Some(pair) = text.as_bytes().get(at..at + 2) {
-        match pair {
-            b"(:" => (depth, at) = (depth + 1, at + 2),
-            b":)" if depth == 1 => return at + 2,
-            b":)" => (depth, at) = (depth - 1, at + 2),
-            _ => at += 1,
-        }
-    }
-    text.len()
-}
-
-/// The length of the string literal with which a text begins. A quote that stands twice belongs to it.
-fn literal_bytes(text: &str, quote: char) -> usize {
-    let mut at = 0;
-    while text[at..].starts_with(quote) {
-        at = text[at + 1..].find(quote).map_or(text.len(), |end| at + end + 2);
-    }
-    at
-}
-
-/// A query in one line, without comments, and with `?` for each string and number but the names of collections. It goes by the
-/// characters, because a query that does not compile can be slow too: words in the content of a constructed element stay.
-fn shape(text: &str) -> String {
-    let is_in_name = |c: char| c.is_alphanumeric() || matches!(c, '_' | '-' | '.');
-    let (mut shape, mut rest) = (String::new(), text);
-    while let Some(first) = rest.chars().next().filter(|_| shape.len() < SHAPE_BYTES_MAX) {
-        let until = |ends: &dyn Fn(char) -> bool| rest.find(ends).unwrap_or(rest.len());
-        let (bytes, shown) = match first {
-            '(' if rest.starts_with("(:") => (comment_bytes(rest), Some(" ")),
-            '"' | '\'' => {
-                let is_collection =
-                    shape.trim_end().strip_suffix('(').is_some_and(|call| call.trim_end().ends_with("collection"));
-                (literal_bytes(rest, first), (!is_collection).then_some("?"))
-            }
-            '0'..='9' => (until(&|c| !c.is_ascii_alphanumeric() && c != '.'), Some("?")),
-            _ if first.is_whitespace() => (first.len_utf8(), Some(" ")),
-            _ if first.is_alphabetic() || first == '_' => (until(&|c| !is_in_name(c)), None),
-            _ => (first.len_utf8(), None),
-        };
-        match shown {
-            Some(" ") if shape.is_empty() || shape.ends_with(' ') => {}
-            shown => shape.push_str(shown.unwrap_or(&rest[..bytes])),
-        }
-        rest = &rest[bytes..];
-    }
-    shape.truncate(shape.floor_char_boundary(SHAPE_BYTES_MAX));
-    shape.trim_end().to_owned()
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn a_shape_is_the_query_without_its_values() {
-        for (query, expected) in [
-            (
-                "collection('orders')//order[total > 1.5e3][@id = \"o\"\"7\"]",
-                "collection('orders')//order[total > ?][@id = ?]",
-            ),
-            (" for $n2 in (: a (: nested :) 'x :) 1 to 10\r\n\treturn $n2-b ", "for $n2 in ? to ? return $n2-b"),
-            ("doc('orders/anna.xml')//straße[. = 'it''s']", "doc(?)//straße[. = ?]"),
-            ("1 + 'never closed", "? + ?"),
-            ("1 (: never closed", "?"),
-            ("'", "?"),
-        ] {
-            assert_eq!(shape(query), expected);
-        }
-        assert_eq!(shape(&"ä".repeat(SHAPE_BYTES_MAX)).len(), SHAPE_BYTES_MAX);
-    }
 
     #[test]
     fn a_slow_shape_is_told_at_once_and_then_summed_up() {

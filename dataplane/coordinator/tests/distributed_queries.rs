@@ -10,6 +10,7 @@ use phoenixmldb_coordinator::{
 };
 use phoenixmldb_protocol::items::ResultItem;
 use phoenixmldb_protocol::query_info::QueryInfo;
+use phoenixmldb_protocol::query_totals::QueryTotals;
 use phoenixmldb_protocol::transport::{
     BlocksRequest, DocumentContent, DocumentStream, FragmentPart, FragmentRequest, FragmentStream, FragmentSummary,
     Output, PageRequest, ReadRequest, SelectedDocument, Served, ShardChanges, ShardChangesRequest, ShardPage,
@@ -278,6 +279,10 @@ impl ShardTransport for Shards {
         gone()
     }
 
+    async fn query_totals(&self, _: &MapNode, _: Duration) -> Result<QueryTotals, TransportError> {
+        gone()
+    }
+
     async fn kill_query(&self, _: &MapNode, _: u64, _: Duration) -> Result<bool, TransportError> {
         gone()
     }
@@ -536,6 +541,9 @@ async fn too_many_queries_are_refused_until_others_end() {
     }
     let refused = query().await.unwrap_err();
     assert_eq!((refused.code(), refused.help().as_str()), (Code::Overloaded, "retry shortly"));
+    let shapes = coordinator.own_query_totals().shapes;
+    let rejected = shapes.values().map(|it| (it.shape.as_str(), it.costs.overloaded, it.costs.calls, it.costs.errors));
+    assert_eq!(Vec::from_iter(rejected), [("? to ?", 1, 0, 0)]);
     drop(open);
     while query().await.is_err() {
         tokio::task::yield_now().await;

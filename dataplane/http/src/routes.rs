@@ -5,7 +5,7 @@ use crate::context::Context;
 use crate::parameters::{Parameters, decode, quoted};
 use crate::resources::{
     applications, batch, bulk_update, changes, cluster, containers, documents, indexes, metadata, patch, queries,
-    rules, sources, transactions, transform,
+    query_statistics, rules, sources, transactions, transform,
 };
 use axum::http::{Method, StatusCode};
 use axum::response::Response;
@@ -52,6 +52,7 @@ const HANDLERS: &[(&str, Handler)] = handlers! {
     "prepareBulkUpdate" => bulk_update::prepare,
     "explain" => queries::explain,
     "listQueries" => queries::list,
+    "listQueryStatistics" => query_statistics::list,
     "killQuery" => queries::kill,
     "batch" => batch::apply,
     "listTransactions" => transactions::list,

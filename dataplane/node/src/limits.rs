@@ -166,6 +166,12 @@ pub const CUT_OFF_POLL_MS: u64 = 50;
 /// as well.
 pub const STALE_WAIT_MS: u64 = 600;
 
+/// Rows of query statistics unless the caller asks for another number, in rows: they fit on a screen.
+pub const STATISTICS_ROWS_DEFAULT: usize = 20;
+
+/// Most rows of query statistics in one response, in rows: with the longest shapes they fit into one message.
+pub const STATISTICS_ROWS_MAX: usize = 10_000;
+
 /// Chunks of a snapshot that are read ahead of the connection, in chunks of a MiB each.
 pub const SNAPSHOT_CHUNKS_BUFFERED_MAX: usize = 1;
 

@@ -3,6 +3,7 @@
 //! | file | what |
 //! |---|---|
 //! | [`transport`], [`items`], [`query_info`] | what shards can be asked and what they answer; values and items as they travel |
+//! | [`query_totals`] | what queries have cost, by shape |
 //! | [`cluster_access`], [`kept_trees`] | what an executor needs from the coordinator of its node, and the reverse |
 //! | [`indexing`] | the index entries of documents; which conditions and orders an index answers |
 //! | [`trees`], [`uris`], [`projecting`] | stored documents as the query engine sees them, whole or in parts |
@@ -24,6 +25,7 @@ pub mod limits;
 pub mod memory_pool;
 pub mod projecting;
 pub mod query_info;
+pub mod query_totals;
 pub mod time;
 pub mod transport;
 pub mod trees;

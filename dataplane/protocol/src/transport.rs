@@ -5,6 +5,7 @@ use crate::error::CoordinatorError;
 use crate::items::{ResultItem, Style};
 use crate::limits::PROJECTED_DOCUMENT_BYTES_MIN;
 use crate::query_info::QueryInfo;
+use crate::query_totals::QueryTotals;
 use async_trait::async_trait;
 use futures::FutureExt;
 use futures::future::BoxFuture;
@@ -686,6 +687,9 @@ pub trait ShardTransport: Send + Sync + 'static {
 
     /// The running queries that another node coordinates.
     async fn queries(&self, node: &MapNode, limit: Duration) -> Result<Vec<QueryInfo>, TransportError>;
+
+    /// What the queries that another node has coordinated have cost.
+    async fn query_totals(&self, node: &MapNode, limit: Duration) -> Result<QueryTotals, TransportError>;
 
     /// Ends a query that another node coordinates. False: it does not run.
     async fn kill_query(&self, node: &MapNode, number: u64, limit: Duration) -> Result<bool, TransportError>;

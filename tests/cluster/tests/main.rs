@@ -61,6 +61,7 @@ mod query_equivalence;
 mod query_model;
 mod query_profile;
 mod query_resources;
+mod query_statistics;
 mod quorum_loss;
 mod raft_port;
 mod ranking;

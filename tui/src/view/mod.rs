@@ -7,6 +7,7 @@
 //! | [`round_trips`] | the round-trip times between nodes, on the overview |
 //! | [`shards`] | the shard map, balance, moves, the shard under the cursor |
 //! | [`security`] | certificates, callers without encryption or login, refusals |
+//! | [`queries`] | each node's queue and memory, the most expensive query shapes, contended documents |
 //! | [`panel`], [`layout`] | a box with a title; classes of width |
 //! | [`plain`] | a drawn frame as text, and in ASCII |
 //! | [`svg`] | a drawn frame as a picture |
@@ -15,6 +16,7 @@ pub mod layout;
 pub mod overview;
 pub mod panel;
 pub mod plain;
+pub mod queries;
 pub mod round_trips;
 pub mod security;
 pub mod shards;
@@ -51,6 +53,7 @@ pub fn draw(model: &Model, area: Rect, buffer: &mut Buffer) {
             (Some(cluster), Screen::Overview) => overview::draw(model, cluster, body, buffer),
             (Some(cluster), Screen::Shards) => shards::draw(model, cluster, body, buffer),
             (Some(cluster), Screen::Security) => security::draw(model, cluster, body, buffer),
+            (Some(cluster), Screen::Queries) => queries::draw(model, cluster, body, buffer),
         }
         if model.stale_ms().is_some() {
             buffer.set_style(body, Style::new().add_modifier(Modifier::DIM));
@@ -75,6 +78,7 @@ pub fn lines_wanted(model: &Model, columns: u16) -> u16 {
         (Some(cluster), Screen::Overview) => overview::lines_wanted(model, cluster, columns),
         (Some(cluster), Screen::Shards) => shards::lines_wanted(model, cluster, columns),
         (Some(cluster), Screen::Security) => security::lines_wanted(model, cluster),
+        (Some(cluster), Screen::Queries) => queries::lines_wanted(model, cluster),
     };
     (body + 1 + u16::from(model.interactive)).clamp(LINES_MIN, PLAIN_LINES_MAX)
 }

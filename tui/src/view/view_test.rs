@@ -132,6 +132,26 @@ fn the_screen_about_security() {
 }
 
 #[test]
+fn the_screen_about_queries() {
+    let mut model = model(Screen::Queries, &fixture::overloaded());
+    update(&mut model, Event::Statistics(Ok(Arc::new(fixture::query_statistics()))));
+    update(&mut model, Event::Key(Key::Down));
+    for (columns, lines) in [(160, 20), (80, 24), (60, 12)] {
+        let text = plain::text(&drawn(&model, columns, lines));
+        assert!(!text.chars().any(is_obeyed), "{text:?}");
+        insta::assert_snapshot!(format!("queries_{columns}x{lines}"), text);
+    }
+    for key in "ssss/stock".chars().map(Key::Char).chain([Key::Enter]) {
+        update(&mut model, Event::Key(key));
+    }
+    assert_eq!(model.command(), "queries --top --sort conflicts");
+    let text = plain::text(&drawn(&model, 80, 24));
+    assert!(text.contains("CONFLICTS") && text.contains("replace") && !text.contains("portal"), "{text}");
+    update(&mut model, Event::Statistics(Err("no node \u{1b}reachable".into())));
+    assert!(plain::text(&drawn(&model, 80, 24)).contains("~ no node reachable"));
+}
+
+#[test]
 fn the_overview() {
     screens(Screen::Overview, "overview");
 }
@@ -335,7 +355,7 @@ proptest! {
         cluster in any_cluster(),
         (columns, lines) in (1_u16..=200, 1_u16..=60),
         keys in prop::collection::vec(prop_oneof![
-            prop::sample::select("123sSFhzC?/p<>ynode!".chars().map(Key::Char).collect::<Vec<_>>()),
+            prop::sample::select("1234sSFhzC?/p<>ynode!".chars().map(Key::Char).collect::<Vec<_>>()),
             prop::sample::select(vec![Key::Tab, Key::Up, Key::Down, Key::Left, Key::Right, Key::Enter, Key::Esc]),
         ], 0..12),
         ascii: bool,
@@ -344,6 +364,7 @@ proptest! {
         let mut model = Model::new(1_000, 0);
         (model.ascii, model.interactive) = (ascii, interactive);
         update(&mut model, Event::Seen { at_ms: 0, cluster: Arc::new(cluster.clone()) });
+        update(&mut model, Event::Statistics(Ok(Arc::new(fixture::query_statistics()))));
         for key in keys {
             update(&mut model, Event::Key(key));
         }

@@ -13,6 +13,7 @@ use futures::future::join_all;
 use phoenixmldb_client::admin_v1::{ClusterSnapshot, NodeView};
 use phoenixmldb_client::states::NodeStatus;
 use phoenixmldb_client::{Client, Code};
+use phoenixmldb_status::overload::{Notice, notices};
 use phoenixmldb_status::{Finding, Known, NodePage, Survival, findings};
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -136,11 +137,12 @@ async fn metrics_over_http(address: &str) -> Result<String, String> {
 }
 
 fn show(out: &Out, cluster: &ClusterSnapshot, found: &[Finding]) -> Result<(), CliError> {
+    let notices = notices(cluster);
     if out.json() {
         let survives = cluster.formed.then(|| Survival::of(cluster));
         return out.value(
             "Diagnosis",
-            &serde_json::json!({ "cluster": cluster.cluster_id, "well": found.is_empty(), "survives": survives, "findings": found }),
+            &serde_json::json!({ "cluster": cluster.cluster_id, "well": found.is_empty(), "survives": survives, "findings": found, "notices": notices }),
         );
     }
     let mut lines = vec![format!("Cluster: {}", cluster.cluster_id)];
@@ -150,6 +152,12 @@ fn show(out: &Out, cluster: &ClusterSnapshot, found: &[Finding]) -> Result<(), C
     lines.push(format!("Findings: {}", if found.is_empty() { "none".to_owned() } else { found.len().to_string() }));
     for Finding { check, what, cost, next } in found {
         lines.extend([format!("  {check}: {what}"), format!("    risk: {cost}"), format!("    next: {next}")]);
+    }
+    if !notices.is_empty() {
+        lines.push(format!("Notices: {}", notices.len()));
+    }
+    for Notice { kind, what, next } in notices {
+        lines.extend([format!("  {kind}: {what}"), format!("    next: {next}")]);
     }
     out.text(&(lines.join("\n") + "\n"))
 }

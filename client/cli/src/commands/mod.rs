@@ -56,6 +56,7 @@ pub(crate) mod split_shard;
 pub(crate) mod status;
 pub(crate) mod support_bundle;
 pub(crate) mod token;
+mod top_queries;
 pub(crate) mod transfer;
 pub(crate) mod transfer_leadership;
 pub(crate) mod transform;

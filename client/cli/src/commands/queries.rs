@@ -1,34 +1,54 @@
-//! `queries`: what runs now, on all nodes.
+//! `queries`: what runs now, on all nodes. `top_queries.rs` has `--top`.
 
+use super::top_queries;
 use crate::command::Command;
 use crate::error::CliError;
 use crate::exit::Exit;
 use crate::global::Global;
 use crate::output::{Out, shown};
 use crate::table::table;
+use clap::builder::PossibleValuesParser;
 use phoenixmldb_client::v1::RunningQuery;
+use phoenixmldb_status::query_statistics::{ORDERS, order_named};
 use phoenixmldb_tui::format::{cut, span};
 use serde_json::{Value, json};
 
 /// Columns of a query's text, unless all of it is asked for.
 const TEXT_COLUMNS: usize = 60;
 
-/// List running queries, longest-running first
+/// List running queries, or the most expensive query shapes
 #[derive(clap::Parser)]
 #[command(after_help = "\
 Examples:
   phoenixmldb-cluster queries
   phoenixmldb-cluster queries -o wide
-  phoenixmldb-cluster queries --json")]
-pub(crate) struct Queries;
+  phoenixmldb-cluster queries --json
+  phoenixmldb-cluster queries --top
+  phoenixmldb-cluster queries --top --sort memory --limit 5")]
+pub(crate) struct Queries {
+    /// List what each query shape and endpoint has cost since the nodes started
+    #[arg(long)]
+    top: bool,
+    /// With --top, the figure to sort by, highest first
+    #[arg(long, value_name = "FIGURE", requires = "top", default_value = "time", value_parser = PossibleValuesParser::new(ORDERS.map(|(name, _)| name)))]
+    sort: String,
+    /// With --top, the maximum number of rows
+    #[arg(long, value_name = "ROWS", requires = "top", default_value_t = 20, value_parser = clap::value_parser!(u32).range(1..=10_000))]
+    limit: u32,
+}
 
 impl Command for Queries {
     fn aim(&self) -> String {
-        "list running queries".to_owned()
+        if self.top { "list query statistics" } else { "list running queries" }.to_owned()
     }
 
     async fn run(self, global: Global) -> Result<Exit, CliError> {
         let (out, client) = (global.out()?, global.client()?);
+        if self.top {
+            let order = order_named(&self.sort).unwrap_or_default();
+            top_queries::show(&out, &client.list_query_statistics(order, self.limit).await?)?;
+            return Ok(Exit::Ok);
+        }
         let running = client.list_queries().await?;
         if out.json() {
             let items: Vec<Value> = running.queries.iter().map(value).collect();

@@ -59,6 +59,19 @@ impl QueryService for RunningQueries {
         Ok(Response::new(ListQueriesResponse { queries, missing_nodes: vec!["node2".to_owned()] }))
     }
 
+    async fn list_query_statistics(
+        &self,
+        request: Request<ListQueryStatisticsRequest>,
+    ) -> Result<Response<ListQueryStatisticsResponse>, Status> {
+        let request = request.into_inner();
+        let mut statistics = phoenixmldb_status::fixture::query_statistics();
+        if request.order() == QueryOrder::Calls {
+            statistics.shapes.sort_by_key(|shape| std::cmp::Reverse(shape.calls));
+        }
+        statistics.shapes.truncate(request.limit as usize);
+        Ok(Response::new(statistics))
+    }
+
     async fn prepare_bulk_update(
         &self,
         _: Request<PrepareBulkUpdateRequest>,

@@ -3,6 +3,7 @@
 use crate::limits::QUERY_BYTES_MAX;
 use crate::query::namespaces::defaults::DefaultNamespaces;
 use crate::query::request::QueryRequest;
+use crate::query_shape::QueryShape;
 use phoenixmldb_protocol::error::{CoordinatorError, engine_error};
 use phoenixmldb_types::Timestamp;
 use phoenixmldb_xquery::syntax::normalize_lines;
@@ -21,6 +22,7 @@ pub(crate) struct ModuleVersion {
 #[derive(Clone)]
 pub(crate) struct CompiledQuery {
     pub(crate) text: Arc<str>,
+    pub(crate) shape: QueryShape,
     pub(crate) planned: Arc<PlannedQuery>,
     pub(crate) modules: Arc<[ModuleVersion]>,
     /// The digest of the modules of an endpoint, which did not come from their container.

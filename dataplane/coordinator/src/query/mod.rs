@@ -28,7 +28,8 @@
 //! | `interface` | compiles a module without running it |
 //! | `variables` | values of external variables |
 //! | `request`, `batch` | what clients ask, and what they get |
-//! | `running` | operators list and end the queries of all nodes |
+//! | `running` | operators list and end the queries of all nodes, and read their statistics |
+//! | `recording` | adds each query to the statistics of its shape |
 
 mod addresses;
 pub(crate) mod batch;
@@ -59,6 +60,7 @@ mod pruning;
 mod pushdown;
 mod query_run;
 mod reader;
+mod recording;
 pub(crate) mod request;
 mod requests;
 pub(crate) mod resolver;

@@ -1,6 +1,7 @@
 //! What clients ask of a query, and what they get.
 
 use crate::query::batch::ItemBatch;
+use phoenixmldb_access::EndpointCall;
 use phoenixmldb_protocol::items::Style;
 use phoenixmldb_protocol::transport::{FragmentSummary, ReadConsistency, Served};
 use phoenixmldb_types::{ShardId, Violation};
@@ -43,6 +44,8 @@ pub struct QueryRequest {
     pub peer_address: String,
     /// Set if the query runs as an HTTP endpoint.
     pub invocation: Option<Arc<Invocation>>,
+    /// The HTTP endpoint under which statistics count the query.
+    pub endpoint: Option<Arc<EndpointCall>>,
 }
 
 /// How a query ran.

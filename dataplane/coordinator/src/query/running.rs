@@ -1,13 +1,16 @@
-//! What operators do with running queries: list those of all nodes, and end one.
+//! What operators do with running queries: list those of all nodes, end one, and read what past ones have cost.
 
 use crate::coordinator::Coordinator;
 use crate::limits::{FAN_OUT_MAX, QUERIES_ANSWER_MS_MAX};
 use futures::StreamExt;
+use phoenixmldb_access::Permission;
 use phoenixmldb_protocol::error::CoordinatorError;
 use phoenixmldb_protocol::query_info::{QueryId, QueryInfo};
+use phoenixmldb_protocol::query_totals::QueryTotals;
 use phoenixmldb_types::{MapNode, NodeName, boxed};
 use std::cmp::Reverse;
 use std::time::Duration;
+use tokio::time::Instant;
 
 /// Another node is asked for that long at most.
 fn answer_limit(limit: Duration) -> Duration {
@@ -44,6 +47,39 @@ impl Coordinator {
         queries.sort_by_key(|query: &QueryInfo| (Reverse(query.age), query.id.number));
         silent.sort();
         Ok((queries, silent))
+    }
+
+    /// What the queries that this node has coordinated have cost.
+    #[must_use]
+    pub fn own_query_totals(&self) -> QueryTotals {
+        self.shape_statistics().totals(Instant::now())
+    }
+
+    /// What the queries of all nodes have cost, and the nodes that do not answer or do not know the call.
+    #[boxed]
+    pub async fn all_query_totals(&self, limit: Duration) -> Result<(QueryTotals, Vec<NodeName>), CoordinatorError> {
+        let map = self.router().map()?;
+        let others: Vec<MapNode> =
+            map.nodes.iter().filter(|node| node.data && node.name != *self.router().own()).cloned().collect();
+        let asked = futures::stream::iter(others).map(|node| async move {
+            let answer = self.transport().query_totals(&node, answer_limit(limit)).await;
+            (node.name, answer)
+        });
+        let mut answers = asked.buffer_unordered(FAN_OUT_MAX);
+        let mut totals = self.own_query_totals();
+        let mut missing = Vec::new();
+        while let Some((node, answer)) = answers.next().await {
+            match answer {
+                Ok(other) => totals.merge(other),
+                Err(_) => missing.push(node),
+            }
+        }
+        missing.sort();
+        // The name of a document is data, which `monitor` alone does not reveal.
+        if !self.may(Permission::Query) {
+            totals.hide_document_names();
+        }
+        Ok((totals, missing))
     }
 
     /// Ends a query that this node coordinates, on all shards. Its caller gets [`CoordinatorError::QueryKilled`]. Returns

@@ -14,6 +14,7 @@ use crate::query::pruning::requested_key;
 use crate::query::query_run::QueryRun;
 use crate::query::request::{QueryRequest, ResultPart, Summary};
 use crate::query::results::ResultSender;
+use crate::query_shape::QueryShape;
 use crate::running_queries::{Beginning, RunningQuery};
 use crate::slow_queries::Slow;
 use crate::transactions::active::TransactionGuard;
@@ -23,7 +24,7 @@ use phoenixmldb_protocol::items::OutputForm;
 use phoenixmldb_protocol::transport::ReadConsistency;
 use phoenixmldb_shard::SessionStamp;
 use phoenixmldb_types::limits::REQUEST_DEADLINE_MS_DEFAULT;
-use phoenixmldb_types::{Feature, TxnHandle, boxed};
+use phoenixmldb_types::{Code, Feature, TxnHandle, boxed};
 use phoenixmldb_xquery::NoResolver;
 use phoenixmldb_xquery::Options;
 use phoenixmldb_xquery::functions::parsing::has_parameter_document;
@@ -57,7 +58,7 @@ impl Coordinator {
         transaction: Option<TxnHandle>,
         limit: Duration,
     ) -> Result<AdmittedQuery, CoordinatorError> {
-        let slot = self.queries().admit()?;
+        let slot = self.queries().admit().inspect_err(|error| self.record_rejection(request, error))?;
         let QueryRequest { text, peer_address, now_ms, .. } = request;
         let begins = Beginning { text, peer_address, transaction, now_ms: *now_ms, limit };
         Ok(AdmittedQuery { slot, running: self.running_queries().begin(&begins) })
@@ -105,6 +106,7 @@ impl Coordinator {
         let compile = move || {
             let planned = plan(&text, &options, &modules).map_err(|error| defaults.explain(modules.explain(error)))?;
             Ok::<_, CoordinatorError>(CompiledQuery {
+                shape: QueryShape::of(&text),
                 text: text.into(),
                 planned,
                 modules: modules.versions.into_inner().into(),
@@ -194,7 +196,9 @@ impl Coordinator {
         let compiled = tokio::select! {
             // Without this, each poll draws a random number, and a simulated history depends on when other threads end.
             biased;
-            compiled = self.compiled(&request, deadline) => compiled?,
+            compiled = self.compiled(&request, deadline) => {
+                compiled.inspect_err(|error| self.record_rejection(&request, error))?
+            }
             // Fetching a module that the query imports can take long.
             () = running.killed() => return Err(CoordinatorError::QueryKilled { documents_changed: 0 }),
         };
@@ -245,13 +249,20 @@ impl Coordinator {
                     Ok(Err(CoordinatorError::QueryKilled { documents_changed: output.summary.documents_changed }))
                 }
                 // The reader has gone. Dropping the work stops it on all shards.
-                () = sender.closed() => return this.log_if_slow(&request, started, &output.summary, "disconnected"),
+                () = sender.closed() => {
+                    run.record(started, &output.summary, None, 0);
+                    return this.log_if_slow(&request, started, &output.summary, "disconnected");
+                }
             };
             let end = match &ended {
                 Ok(Ok(())) => "answered",
                 Ok(Err(error)) => error.code().name(),
                 Err(_) => "timed out",
             };
+            let error = ended
+                .as_ref()
+                .map_or(Some(Code::DeadlineExceeded), |ended| ended.as_ref().err().map(CoordinatorError::code));
+            run.record(started, &output.summary, error, 0);
             this.log_if_slow(&request, started, &output.summary, end);
             let last = match ended {
                 Ok(Ok(())) => {

@@ -8,7 +8,7 @@ use phoenixmldb_protocol::memory_pool::MemoryPool;
 use phoenixmldb_protocol::transport::{Isolation, OpenTransaction};
 use phoenixmldb_shard::{Committed, SessionStamp};
 use phoenixmldb_types::{NodeName, ShardId, Timestamp, TxnHandle};
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
@@ -49,6 +49,8 @@ pub(crate) struct ActiveTransaction {
     pub(crate) result: Mutex<Vec<u8>>,
     pub(crate) begun: Instant,
     pub(crate) containers: Containers,
+    /// How many queries of each shape it has run, for the statistics of a conflict.
+    pub(crate) calls_by_shape: Mutex<BTreeMap<u64, u64>>,
     state: Arc<tokio::sync::Mutex<TransactionState>>,
     written: Mutex<WriteSummary>,
     /// The commit has begun.
@@ -102,6 +104,7 @@ impl ActiveTransaction {
             result: Mutex::default(),
             begun: Instant::now(),
             containers,
+            calls_by_shape: Mutex::default(),
             state: Arc::new(tokio::sync::Mutex::new(state)),
             written: Mutex::default(),
             committing: AtomicBool::new(false),

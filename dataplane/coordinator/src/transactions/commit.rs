@@ -75,7 +75,12 @@ impl Coordinator {
         transaction.committing.store(true, Ordering::Relaxed);
         let (sender, receiver) = oneshot::channel();
         let (documents, shards) = (driver.plan.writes.len() as u64, driver.plan.changes.keys().copied().collect());
+        let statistics = self.shape_statistics().clone();
         let answer = move |result: Result<Timestamp, CoordinatorError>| {
+            if let Err(CoordinatorError::TransactionConflict { container, document, .. }) = &result {
+                statistics.record_lost_calls(&transaction.calls_by_shape.lock());
+                statistics.record_contention(container, document);
+            }
             let result = result.map_err(|error| match error {
                 CoordinatorError::SchemaChanged => {
                     let reason = "the schemas of a container changed after its writes were validated".to_owned();

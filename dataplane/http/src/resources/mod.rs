@@ -13,6 +13,7 @@ pub(crate) mod indexes;
 pub(crate) mod metadata;
 pub(crate) mod patch;
 pub(crate) mod queries;
+pub(crate) mod query_statistics;
 pub(crate) mod rules;
 pub(crate) mod sources;
 pub(crate) mod transactions;

@@ -15,6 +15,7 @@
 //! | `indexes` | `IndexService` | client |
 //! | `query` | `QueryService` | client |
 //! | `query_limits` | the configured timeout and result limit | |
+//! | `query_statistics` | its ranking of query shapes | |
 //! | `forwarding` | `TransactionService`: serves each call here or forwards it | client |
 //! | `forwarded` | `ForwardService`: its calls from other nodes | peer |
 //! | `transactions` | the calls themselves | |
@@ -36,6 +37,7 @@ mod indexes;
 mod page_token;
 mod query;
 mod query_limits;
+mod query_statistics;
 mod restore;
 mod rules;
 mod seed;

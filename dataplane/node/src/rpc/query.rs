@@ -2,6 +2,7 @@
 //! queries of all nodes.
 
 use super::query_limits::QueryLimits;
+use super::query_statistics;
 use super::wire::{consistency_from_wire, for_caller, invalid, note_query, peer_address, read_info};
 use crate::error::status;
 use crate::metrics::counters::{Method, NodeCounters};
@@ -17,9 +18,9 @@ use phoenixmldb_proto::v1::query_service_server::QueryService;
 use phoenixmldb_proto::v1::{
     BulkUpdate, BulkUpdateProgress, BulkUpdateState, CompileRequest, CompileResponse, ExecuteRequest, ExecuteResponse,
     ExplainRequest, ExplainResponse, ExternalVariable, ItemRun, KillQueryRequest, KillQueryResponse,
-    ListQueriesRequest, ListQueriesResponse, OutputForm, PackedItems, PrepareBulkUpdateRequest,
-    PrepareBulkUpdateResponse, QueryOptions, QuerySummary, ResultItem, RunBulkUpdateRequest, RunningQuery, ShardStats,
-    Variable,
+    ListQueriesRequest, ListQueriesResponse, ListQueryStatisticsRequest, ListQueryStatisticsResponse, OutputForm,
+    PackedItems, PrepareBulkUpdateRequest, PrepareBulkUpdateResponse, QueryOptions, QuerySummary, ResultItem,
+    RunBulkUpdateRequest, RunningQuery, ShardStats, Variable,
 };
 use phoenixmldb_proto::violations;
 use phoenixmldb_protocol::items::Style;
@@ -65,9 +66,10 @@ impl QueryRpc {
         note_query(&request, &request.get_ref().query);
         let coordinator = for_caller(&self.coordinator, &request)?;
         let invocation = request.extensions().get().cloned();
+        let endpoint = request.extensions().get().cloned();
         let ExecuteRequest { query, variables, options, accepts_packed: is_packed, profile } = request.into_inner();
         let query = query_from_wire(query, variables, options, invocation, self.clock.wall_ms())?;
-        let query = limits.apply(QueryRequest { peer_address, profile, ..query });
+        let query = limits.apply(QueryRequest { peer_address, endpoint, profile, ..query });
         let parts = coordinator.query(query, limit).await.map_err(|error| limits.status(error))?;
         let (counters, clock) = (self.counters.clone(), self.clock.clone());
         let messages = ReceiverStream::new(parts).map(move |part| match part {
@@ -124,6 +126,7 @@ pub(super) fn query_from_wire(
         structured_variables: Vec::new(),
         default_container: options.default_container,
         profile: false,
+        endpoint: None,
         max_results: options.max_results,
         truncate: options.truncate,
         at: options.at_timestamp,
@@ -342,6 +345,13 @@ impl QueryService for QueryRpc {
             }))
         };
         self.counters.observe(Method::RunningQueries, listed).await
+    }
+
+    async fn list_query_statistics(
+        &self,
+        request: Request<ListQueryStatisticsRequest>,
+    ) -> Result<Response<ListQueryStatisticsResponse>, Status> {
+        self.counters.observe(Method::RunningQueries, query_statistics::list(&self.coordinator, request)).await
     }
 
     async fn kill_query(&self, request: Request<KillQueryRequest>) -> Result<Response<KillQueryResponse>, Status> {

@@ -21,11 +21,11 @@ use phoenixmldb_proto::internal::shard_service_server::{ShardService, ShardServi
 use phoenixmldb_proto::internal::{
     ChangeMembersRequest, ChangeMembersResponse, FragmentRequest, FragmentResponse, FragmentsRequest,
     FragmentsResponse, GrantRequest, GrantResponse, IndexCounts, KillQueryRequest, KillQueryResponse, QueriesRequest,
-    QueriesResponse, RequestContext, ScanRequest, ScanResponse, ScrubRequest, ScrubResponse, ShardBlocksRequest,
-    ShardBlocksResponse, ShardChangesRequest, ShardChangesResponse, ShardCountRequest, ShardCountResponse,
-    ShardGetManyRequest, ShardGetManyResponse, ShardGetRequest, ShardGetResponse, ShardHashRequest, ShardHashResponse,
-    ShardIndexCountsRequest, ShardIndexCountsResponse, ShardListRequest, ShardListResponse, ShardRefreshRequest,
-    ShardRefreshResponse, ShardResolvedRequest, ShardResolvedResponse, ShardStatisticsResponse,
+    QueriesResponse, QueryTotalsResponse, RequestContext, ScanRequest, ScanResponse, ScrubRequest, ScrubResponse,
+    ShardBlocksRequest, ShardBlocksResponse, ShardChangesRequest, ShardChangesResponse, ShardCountRequest,
+    ShardCountResponse, ShardGetManyRequest, ShardGetManyResponse, ShardGetRequest, ShardGetResponse, ShardHashRequest,
+    ShardHashResponse, ShardIndexCountsRequest, ShardIndexCountsResponse, ShardListRequest, ShardListResponse,
+    ShardRefreshRequest, ShardRefreshResponse, ShardResolvedRequest, ShardResolvedResponse, ShardStatisticsResponse,
     ShardTransactionRequest, ShardTransactionResponse, ShardVersionsRequest, ShardVersionsResponse, ShardWriteRequest,
     ShardWriteResponse, TransactionsRequest, TransactionsResponse, Voter,
 };
@@ -427,6 +427,11 @@ impl ShardService for ShardRpc {
             Ok(QueriesResponse { queries: queries.into_iter().map(running_query_to_wire).collect() })
         })
         .await
+    }
+
+    async fn query_totals(&self, request: Request<QueriesRequest>) -> Result<Response<QueryTotalsResponse>, Status> {
+        let totals = async { Ok(crate::transport::totals_wire::to_wire(self.coordinator.own_query_totals())) };
+        self.serve(request.into_inner().context, totals).await
     }
 
     async fn kill_query(&self, request: Request<KillQueryRequest>) -> Result<Response<KillQueryResponse>, Status> {

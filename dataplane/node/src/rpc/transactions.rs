@@ -273,12 +273,13 @@ impl TransactionRpc {
         note_query(&request, &request.get_ref().query);
         let coordinator = for_caller(&self.coordinator, &request)?;
         let invocation = request.extensions().get().cloned();
+        let endpoint = request.extensions().get().cloned();
         let request = request.into_inner();
         let txn = self.own_transaction(&request.transaction_id)?;
         let stamp = session_stamp(request.write_id)?;
         let query =
             query_from_wire(request.query, request.variables, request.options, invocation, self.clock.wall_ms())?;
-        let query = limits.apply(QueryRequest { peer_address, ..query });
+        let query = limits.apply(QueryRequest { peer_address, endpoint, ..query });
         let parts = coordinator.query_in(txn, query, stamp, limit).await.map_err(|error| limits.status(error))?;
         let clock = self.clock.clone();
         let messages = ReceiverStream::new(parts).map(move |part| match part {

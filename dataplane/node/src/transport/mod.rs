@@ -4,7 +4,7 @@
 //! |---|---|
 //! | `peers` | connections to other nodes |
 //! | `forward` | forwards the calls of a transaction to its coordinator |
-//! | `wire`, `fragment_wire`, `changes_wire` | turn requests, answers and errors into messages and back |
+//! | `wire`, `fragment_wire`, `changes_wire`, `totals_wire` | turn requests, answers and errors into messages and back |
 //! | `multiplex` | carries the fragments of several shards over one call |
 //! | `clock_group` | asks a member of the clock group for timestamps |
 //!
@@ -17,6 +17,7 @@ pub(crate) mod fragment_wire;
 pub(crate) mod multiplex;
 mod peers;
 mod scrub;
+pub(crate) mod totals_wire;
 mod wire;
 
 pub use clock_group::ClockGroup;
@@ -42,6 +43,7 @@ use phoenixmldb_proto::internal::{
     ShardRefreshRequest, ShardResolvedRequest, ShardTransactionRequest, ShardWriteRequest, TransactionsRequest,
 };
 use phoenixmldb_protocol::query_info::QueryInfo;
+use phoenixmldb_protocol::query_totals::QueryTotals;
 use phoenixmldb_protocol::transport::{
     BatchRead, BatchReadRequest, BlocksRequest, ContentWanted, DocumentStream, FragmentRequest, FragmentStart,
     FragmentStream, LostContact, PageRequest, Read, ReadRequest, Served, ShardChanges, ShardChangesRequest, ShardPage,
@@ -592,6 +594,16 @@ impl ShardTransport for NodeTransport {
         with_limit(limit, async move {
             let answer = client.queries(request).await.map_err(|status| error_from_wire(&status))?.into_inner();
             Ok(answer.queries.into_iter().map(|query| running_query_from_wire(query, &node.name)).collect())
+        })
+        .await
+    }
+
+    async fn query_totals(&self, node: &MapNode, limit: Duration) -> Result<QueryTotals, TransportError> {
+        let request = QueriesRequest { context: self.context(limit) };
+        let mut client = self.peers.client(&node.peer_address)?;
+        with_limit(limit, async move {
+            let answer = client.query_totals(request).await.map_err(|status| error_from_wire(&status))?;
+            Ok(totals_wire::from_wire(answer.into_inner()))
         })
         .await
     }

@@ -12,6 +12,7 @@ use phoenixmldb_node::oracle_search::{OracleMembers, OracleSearch};
 use phoenixmldb_node::replicas::{Reader, Replicas};
 use phoenixmldb_node::timestamps::{ClockSource, Timestamps};
 use phoenixmldb_protocol::query_info::QueryInfo;
+use phoenixmldb_protocol::query_totals::QueryTotals;
 use phoenixmldb_protocol::transport::{
     BatchRead, BatchReadRequest, BlocksRequest, DocumentStream, FragmentRequest, FragmentStream, PageRequest,
     ReadRequest, Served, ShardChanges, ShardChangesRequest, ShardPage, ShardVersions, ShardVersionsRequest, Stored,
@@ -347,6 +348,10 @@ impl ShardTransport for Links {
 
     async fn queries(&self, node: &MapNode, _: Duration) -> Result<Vec<QueryInfo>, TransportError> {
         Ok(self.there(&node.name)?.coordinator.own_queries())
+    }
+
+    async fn query_totals(&self, node: &MapNode, _: Duration) -> Result<QueryTotals, TransportError> {
+        Ok(self.there(&node.name)?.coordinator.own_query_totals())
     }
 
     async fn kill_query(&self, node: &MapNode, number: u64, _: Duration) -> Result<bool, TransportError> {

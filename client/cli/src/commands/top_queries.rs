@@ -1,0 +1,52 @@
+//! The output of `queries --top`: what each query shape and endpoint has cost.
+
+use crate::error::CliError;
+use crate::output::Out;
+use crate::table::table;
+use phoenixmldb_client::v1::{ListQueryStatisticsResponse, ShapeStatistics};
+use phoenixmldb_status::query_statistics::{HEADINGS, document_label, figures, incompleteness, label, to_json};
+use phoenixmldb_tui::format::cut;
+
+/// Columns of a shape, unless all of it is asked for.
+const SHAPE_COLUMNS: usize = 60;
+
+pub(super) fn show(out: &Out, statistics: &ListQueryStatisticsResponse) -> Result<(), CliError> {
+    if out.json() {
+        out.value("QueryStatistics", &to_json(statistics))?;
+    } else {
+        out.text(&(shapes(out, &statistics.shapes) + &contended_documents(statistics)))?;
+        if (statistics.shapes.len() as u64) < statistics.total_shapes {
+            out.note(&format!(
+                "{} of {} shapes; see --limit and --sort",
+                statistics.shapes.len(),
+                statistics.total_shapes
+            ));
+        }
+        if statistics.evicted_shapes > 0 {
+            out.note(&format!("little-used shapes evicted to make room: {}", statistics.evicted_shapes));
+        }
+    }
+    if let Some(note) = incompleteness(statistics) {
+        out.note(&note);
+    }
+    Ok(())
+}
+
+fn shapes(out: &Out, shapes: &[ShapeStatistics]) -> String {
+    let head = out.wide().then_some("ID").into_iter().chain(HEADINGS).chain(["QUERY"]);
+    let mut rows = vec![head.map(str::to_owned).collect::<Vec<_>>()];
+    for shape in shapes {
+        let text = if out.wide() { label(shape) } else { cut(&label(shape), SHAPE_COLUMNS) };
+        rows.push(out.wide().then(|| shape.id.clone()).into_iter().chain(figures(shape)).chain([text]).collect());
+    }
+    table(&rows)
+}
+
+fn contended_documents(statistics: &ListQueryStatisticsResponse) -> String {
+    if statistics.contended_documents.is_empty() {
+        return String::new();
+    }
+    let mut rows = vec![vec!["CONFLICTS".to_owned(), "DOCUMENT".to_owned()]];
+    rows.extend(statistics.contended_documents.iter().map(|it| vec![it.conflicts.to_string(), document_label(it)]));
+    format!("\n{}", table(&rows))
+}

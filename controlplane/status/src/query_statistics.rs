@@ -1,0 +1,110 @@
+//! Query statistics as JSON and as the cells of a table, for the command line, the dashboard and the HTTP API.
+
+use crate::format::{UNKNOWN, bytes, is_obeyed, latency, short, span};
+use phoenixmldb_proto::v1::{ContendedDocument, ListQueryStatisticsResponse, QueryOrder, ShapeStatistics};
+use serde_json::{Value, json};
+
+/// The names by which users choose an order. The first is the default.
+pub const ORDERS: [(&str, QueryOrder); 7] = [
+    ("time", QueryOrder::Time),
+    ("calls", QueryOrder::Calls),
+    ("documents", QueryOrder::Documents),
+    ("memory", QueryOrder::Memory),
+    ("conflicts", QueryOrder::Conflicts),
+    ("errors", QueryOrder::Errors),
+    ("overloaded", QueryOrder::Overloaded),
+];
+
+/// The headings of [`figures`].
+pub const HEADINGS: [&str; 10] =
+    ["CALLS", "TIME", "MEAN", "MAX", "DOCS", "MEMORY", "CONFLICTS", "ERRORS", "OVERLOADED", "IDLE"];
+
+#[must_use]
+pub fn order_named(name: &str) -> Option<QueryOrder> {
+    ORDERS.into_iter().find(|(known, _)| *known == name).map(|(_, order)| order)
+}
+
+fn time(us: u64) -> String {
+    match us {
+        1..100 => "<0.1ms".to_owned(),
+        60_000_000.. => span(us / 1_000),
+        _ => latency(us as f64 / 1_000.0),
+    }
+}
+
+#[must_use]
+pub fn figures(shape: &ShapeStatistics) -> [String; 10] {
+    [
+        short(shape.calls),
+        time(shape.total_time_us),
+        time(shape.total_time_us.checked_div(shape.calls).unwrap_or(0)),
+        time(shape.max_time_us),
+        short(shape.documents_read),
+        if shape.peak_memory_bytes == 0 { UNKNOWN.to_owned() } else { bytes(shape.peak_memory_bytes) },
+        short(shape.conflicts),
+        short(shape.errors),
+        short(shape.overloaded),
+        span(shape.idle_ms),
+    ]
+}
+
+/// Users choose these texts, which must neither control a terminal nor look like another row.
+fn one_line(text: &str) -> String {
+    let mut line = String::with_capacity(text.len());
+    for character in text.chars() {
+        if character.is_control() || is_obeyed(character) {
+            line.extend(character.escape_unicode());
+        } else {
+            line.push(character);
+        }
+    }
+    line
+}
+
+/// An endpoint is shown by its name, because its query is generated or begins with a long prolog.
+#[must_use]
+pub fn label(shape: &ShapeStatistics) -> String {
+    if shape.endpoint.is_empty() { one_line(&shape.shape) } else { format!("endpoint {}", one_line(&shape.endpoint)) }
+}
+
+#[must_use]
+pub fn document_label(document: &ContendedDocument) -> String {
+    let name = if document.name.is_empty() { "?" } else { &document.name };
+    one_line(&format!("{}/{name}", document.container))
+}
+
+/// Says whose queries are not counted, if there are any.
+#[must_use]
+pub fn incompleteness(statistics: &ListQueryStatisticsResponse) -> Option<String> {
+    let nodes = statistics.missing_nodes.join(", ");
+    (!nodes.is_empty()).then(|| format!("no statistics from {nodes} (not responding, or an older release)"))
+}
+
+#[must_use]
+pub fn to_json(statistics: &ListQueryStatisticsResponse) -> Value {
+    let shape = |shape: &ShapeStatistics| {
+        json!({
+            "id": shape.id,
+            "endpoint": shape.endpoint,
+            "shape": shape.shape,
+            "calls": shape.calls,
+            "totalTimeUs": shape.total_time_us,
+            "maxTimeUs": shape.max_time_us,
+            "documentsRead": shape.documents_read,
+            "peakMemoryBytes": shape.peak_memory_bytes,
+            "conflicts": shape.conflicts,
+            "errors": shape.errors,
+            "overloaded": shape.overloaded,
+            "idleMs": shape.idle_ms,
+        })
+    };
+    let document =
+        |it: &ContendedDocument| json!({ "container": it.container, "name": it.name, "conflicts": it.conflicts });
+    json!({
+        "shapes": statistics.shapes.iter().map(shape).collect::<Value>(),
+        "totalShapes": statistics.total_shapes,
+        "evictedShapes": statistics.evicted_shapes,
+        "contendedDocuments": statistics.contended_documents.iter().map(document).collect::<Value>(),
+        "missingNodes": statistics.missing_nodes,
+    })
+}
