@@ -6,6 +6,7 @@ use crate::error::DrillError;
 use crate::guest::Guest;
 use crate::limits::{HOLD_MS, SLOW_WRITE_MS, WITHOUT_CONTROLLERS_MS};
 use crate::minority;
+use crate::overload;
 use crate::safety::trouble;
 use crate::stage::{Stage, Undo, ms};
 use phoenixmldb_client::admin_v1::{ClusterSnapshot, SplitShardRequest};
@@ -50,6 +51,7 @@ pub(crate) async fn act(stage: &Stage<'_>) -> Result<(), DrillError> {
         }
         Drill::AddNode => add_node(stage).await.map(drop),
         Drill::Split => split(stage).await,
+        Drill::Overload => Box::pin(overload::act(stage)).await,
         Drill::RemoveNode => {
             let name = add_node(stage).await?;
             // What counts is the removal.

@@ -17,6 +17,7 @@ pub enum Drill {
     Partition,
     SlowDisk,
     Split,
+    Overload,
 }
 
 /// A drill as `drill ls` lists it.
@@ -44,6 +45,7 @@ pub const DRILLS: &[Row] = &[
     row(Drill::Partition, "partition", "the node leading the most shards is partitioned from the others"),
     row(Drill::SlowDisk, "slow-disk", "the node leading the most shards gets 2 s of extra disk latency"),
     row(Drill::Split, "split", "the smallest shard is split in two, permanently; not included in all"),
+    row(Drill::Overload, "overload", "a crowd of queries saturates every node for 15 s; not included in all"),
 ];
 
 impl Drill {
@@ -57,10 +59,11 @@ impl Drill {
         self.row().name
     }
 
-    /// False for a drill whose effect stays, and which therefore runs only when it is named.
+    /// False for a drill that runs only when it is named: a split is permanent, and overload delays the cluster's own
+    /// clients, which a schedule of `drill run all` does not expect.
     #[must_use]
-    pub fn is_reversible(self) -> bool {
-        self != Self::Split
+    pub fn is_part_of_all(self) -> bool {
+        !matches!(self, Self::Split | Self::Overload)
     }
 
     #[must_use]
@@ -75,7 +78,7 @@ mod tests {
 
     #[test]
     fn every_drill_has_a_row_with_the_name_that_reports_have() {
-        let last = Drill::Split as usize;
+        let last = Drill::Overload as usize;
         assert_eq!(DRILLS.iter().map(|row| row.drill as usize).collect::<Vec<_>>(), (0..=last).collect::<Vec<_>>());
         for row in DRILLS {
             assert_eq!(serde_json::to_value(row.drill).unwrap(), row.name);

@@ -11,6 +11,7 @@
 //! | [`mod@run`] | one drill, from the first write to the report |
 //! | `acts`, `compare` | what each drill breaks, step by step |
 //! | `minority` | checks what a partitioned node does with writes and reads |
+//! | `overload` | runs a crowd of queries, and checks that the cluster only rejects some |
 //! | `stage`, `mending` | what the steps share; how everything is undone |
 //! | `watcher` | looks at the cluster meanwhile |
 //! | [`load`] | writers and readers; also for `demo` and for tests |
@@ -33,6 +34,7 @@ pub mod limits;
 pub mod load;
 mod mending;
 mod minority;
+mod overload;
 pub mod plan;
 pub mod program;
 pub mod report;

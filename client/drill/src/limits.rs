@@ -65,3 +65,17 @@ pub const SLOW_WRITE_MS: u64 = 2_000;
 /// Time after which a server ends the faults that a drill has asked it for, in milliseconds, if the drill does not: no server takes
 /// more than a minute.
 pub const FAULTS_MS: u64 = 55_000;
+
+/// Duration of the crowd of the drill `overload`, in milliseconds: many election timeouts, and half of the time for which clients
+/// retry, so that none of the cluster's own clients has to fail.
+pub const CROWD_MS: u64 = 15_000;
+
+/// Size of that crowd for each data node, in clients: several times as many as a node has cores.
+pub const CROWD_CLIENTS_PER_NODE_MAX: usize = 128;
+
+/// Size of the whole crowd, in clients: the machine of the drill must not become the bottleneck.
+pub const CROWD_CLIENTS_MAX: usize = 1_024;
+
+/// How far the start time of a process may seem to move without a restart, in milliseconds: uptimes are whole seconds, and are not
+/// measured together with the time of day.
+pub const START_TIME_TOLERANCE_MS: u64 = 3_000;

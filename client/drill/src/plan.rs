@@ -4,7 +4,7 @@
 //! decided in [`crate::safety`].
 
 use crate::catalogue::Drill;
-use crate::limits::ROOM_PERCENT;
+use crate::limits::{CROWD_CLIENTS_MAX, CROWD_CLIENTS_PER_NODE_MAX, CROWD_MS, ROOM_PERCENT};
 use crate::safety::trouble;
 use phoenixmldb_client::admin_v1::{ClusterSnapshot, NodeView};
 use phoenixmldb_status::quorum::{controllers, lost_without, members, uncontrolled_without};
@@ -37,7 +37,8 @@ impl Plan {
             | Drill::Restore
             | Drill::AddNode
             | Drill::RemoveNode
-            | Drill::Split => &[],
+            | Drill::Split
+            | Drill::Overload => &[],
         }
     }
 }
@@ -102,6 +103,14 @@ pub fn plan(drill: Drill, cluster: &ClusterSnapshot, reachable: &BTreeSet<String
             let does = format!("splits shard {shard} in two, which cannot be undone");
             return Ok(Plan { drill, nodes: Vec::new(), shard: Some(shard), does });
         }
+        Drill::Overload => {
+            let clients = crowd_size(cluster);
+            let does = format!(
+                "overloads the cluster with queries from {clients} clients for {} s, which delays or rejects other queries",
+                CROWD_MS / 1_000
+            );
+            (Vec::new(), does)
+        }
         Drill::SlowDisk => {
             let victim = busiest(cluster, reachable)?;
             let does = format!("delays every disk write on {}, {}", victim.name, leading(victim, cluster));
@@ -120,6 +129,11 @@ pub fn plan(drill: Drill, cluster: &ClusterSnapshot, reachable: &BTreeSet<String
         Some(why) => Err(why),
         None => Ok(plan),
     }
+}
+
+/// The number of clients with which the drill `overload` queries this cluster.
+pub(crate) fn crowd_size(cluster: &ClusterSnapshot) -> usize {
+    (data_nodes(cluster).count().max(1) * CROWD_CLIENTS_PER_NODE_MAX).min(CROWD_CLIENTS_MAX)
 }
 
 /// The oldest of the smallest shards, because it is copied soonest.
@@ -218,7 +232,7 @@ mod tests {
     fn without_processes_drills_work_by_leadership_alone() {
         let can_run = |row: &&crate::catalogue::Row| plan(row.drill, &cluster(), &BTreeSet::new()).is_ok();
         let names: Vec<&str> = DRILLS.iter().filter(can_run).map(|row| row.name).collect();
-        assert_eq!(names, ["leadership", "rebalance", "restore", "split"]);
+        assert_eq!(names, ["leadership", "rebalance", "restore", "split", "overload"]);
     }
 
     #[test]

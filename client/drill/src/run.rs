@@ -102,7 +102,8 @@ pub async fn run(
     let late = || format!("timed out after {} s", limit.as_secs());
     let mut end = tokio::select! {
         done = Box::pin(breaking) => end_of(done),
-        why = watcher.alarm() => End::Aborted(why),
+        // That drill stops no node, and tests that none goes down.
+        why = watcher.alarm() => if plan.drill == Drill::Overload { End::Failed(why) } else { End::Aborted(why) },
         why = errors(&load) => End::Aborted(why),
         () = sleep(limit) => End::Aborted(late()),
         () = &mut interrupted => End::Interrupted,

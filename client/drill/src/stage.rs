@@ -75,12 +75,17 @@ impl Stage<'_> {
 
     /// Lets balancing move all leaderships again.
     pub(crate) async fn unpin(&self) -> Result<(), DrillError> {
+        self.pin_for(ms(1)).await
+    }
+
+    /// Keeps balancing from moving any leadership for this time.
+    pub(crate) async fn pin_for(&self, time: Duration) -> Result<(), DrillError> {
         let cluster = self.watcher.cluster();
         let leaders: BTreeSet<&String> = cluster.shards.iter().map(|shard| &shard.leader).collect();
         for leader in leaders.into_iter().filter(|leader| !leader.is_empty()) {
             let led = cluster.shards.iter().filter(|shard| shard.leader == *leader).map(|shard| shard.id).collect();
             // The node leads them already, so only the end of the pin is new.
-            self.client.transfer_shards_for(leader, led, ms(1)).await?;
+            self.client.transfer_shards_for(leader, led, time).await?;
         }
         Ok(())
     }

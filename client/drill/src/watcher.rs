@@ -53,7 +53,8 @@ impl Observer {
         self.known.extend(names(NodeStatus::Healthy).cloned());
         let mut lost =
             names(NodeStatus::Down).filter(|name| self.known.contains(*name) && !self.victims.contains(name));
-        lost.next().map(|name| format!("{name} is also down"))
+        let also = if self.victims.is_empty() { "" } else { " also" };
+        lost.next().map(|name| format!("{name} is{also} down"))
     }
 }
 

@@ -93,6 +93,20 @@ async fn a_scheduled_drill_kills_a_node_and_loses_nothing() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_crowd_of_queries_causes_no_restart_election_or_loss() {
+    let _alone = alone().await;
+    let demo = Demo::start();
+    let ended = demo.run(&["drill", "run", "overload", "--yes", "--reports", "reports"]);
+    let steps = String::from_utf8_lossy(&ended.stderr);
+    println!("{steps}{}", String::from_utf8_lossy(&ended.stdout));
+    assert!(ok(&ended).contains("Drill overload on demo: passed\n"));
+    assert!(steps.contains("overload: queries are served normally again"), "{steps}");
+    let report = demo.last_report("reports");
+    assert_eq!((&report["lostWrites"], &report["clientErrors"]), (&0.into(), &0.into()), "{report}");
+    assert!(report["acknowledgedWrites"].as_u64().unwrap() > 100, "{report}");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn every_drill_passes_on_the_demo() {
     if !is_long_run() {
         return;
@@ -108,6 +122,7 @@ async fn every_drill_passes_on_the_demo() {
     {
         assert!(text.contains(&format!("Drill {drill} on demo: passed\n")), "{drill}");
     }
+    assert!(!text.contains("Drill overload") && !text.contains("Drill split"), "they run only by name");
 }
 
 /// A scheduler sees by the code what has happened, and nothing else begins.

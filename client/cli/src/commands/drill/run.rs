@@ -41,7 +41,7 @@ pub(super) async fn run(
     let servers = reach.servers(&cluster)?;
     let (mut drills, mut does) = (Vec::new(), String::new());
     let mut why = None;
-    for row in DRILLS.iter().filter(|row| name == ALL && row.drill.is_reversible() || name == row.name) {
+    for row in DRILLS.iter().filter(|row| name == ALL && row.drill.is_part_of_all() || name == row.name) {
         match ready(row.drill, &cluster, &servers) {
             Ok(plan) => {
                 drills.push(row.drill);
