@@ -184,6 +184,27 @@ groups:
           summary: 'the disk on {{ $labels.instance }} is slow'
           description: 'The p99 sync latency is {{ $value | humanizeDuration }}, which delays writes. Run `phoenixmldb-cluster status --verbose` to see the load, and check for other processes using the disk.'
 
+      # Clients retry a rejected request, so a burst is harmless. One rejection in ten seconds, for longer than a burst
+      # stays in the rate, means that the node lacks capacity.
+      - alert: PhoenixmlDbOverloaded
+        expr: rate(phoenixmldb_admission_rejected_total[2m]) > 0.1
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: '{{ $labels.instance }} is overloaded'
+          description: 'It rejects {{ $value | humanize }} requests per second with OVERLOADED. Run `phoenixmldb-cluster queries --top` to find the most expensive queries, then tune them or add nodes.'
+
+      # One large query causes pressure for seconds. Five minutes means that the workload does not fit.
+      - alert: PhoenixmlDbMemoryPressure
+        expr: phoenixmldb_memory_pressure > 0
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: '{{ $labels.instance }} is short of memory'
+          description: 'The node holds back new work, and may cancel its largest requests. Run `phoenixmldb-cluster queries --top --sort=memory` to find them, or give the node more memory.'
+
       # 26 hours allows for a nightly backup of varying duration.
       - alert: PhoenixmlDbBackupOld
         expr: min by (cluster) (phoenixmldb_time_without_backup_seconds) > 93600

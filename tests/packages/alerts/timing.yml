@@ -53,3 +53,13 @@ tests:
       - expr: *slow
         eval_time: 12m
         exp_samples: [{labels: '{instance="slow"}', value: 1}]
+
+  - name: a burst of rejections is not overload
+    interval: 1m
+    input_series:
+      - {series: 'phoenixmldb_admission_rejected_total{cluster="c", instance="burst"}', values: 0 0 9000+0x20}
+      - {series: 'phoenixmldb_admission_rejected_total{cluster="c", instance="busy"}', values: 0+60x20}
+    promql_expr_test:
+      - expr: count by (instance) (ALERTS{alertname="PhoenixmlDbOverloaded", alertstate="firing"})
+        eval_time: 7m
+        exp_samples: [{labels: '{instance="busy"}', value: 1}]

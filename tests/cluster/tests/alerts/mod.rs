@@ -5,7 +5,7 @@
 //! | `files` | reads the alerts, the dashboard and the documented metrics |
 //! | `promql` | reads and evaluates expressions |
 //!
-//! No Prometheus is needed. So the time for which a condition has to hold is not tested, nor are the two alerts that
+//! No Prometheus is needed. So the time for which a condition has to hold is not tested, nor are the alerts that
 //! compare values over a period. Where `promtool` is installed, it checks the files too.
 
 #![allow(clippy::unwrap_used, clippy::print_stdout)] // a step that fails is a failed test; progress is printed
@@ -30,7 +30,7 @@ use std::sync::Mutex;
 const TARGET_LABELS: [&str; 3] = ["cluster", "instance", "job"];
 
 /// Alerts that compare values over a period.
-const OVER_A_PERIOD: [&str; 2] = ["PhoenixmlDbDiskSlow", "PhoenixmlDbLeadersUnstable"];
+const OVER_A_PERIOD: [&str; 3] = ["PhoenixmlDbDiskSlow", "PhoenixmlDbLeadersUnstable", "PhoenixmlDbOverloaded"];
 
 /// Size of the disk that is filled up, in bytes. It is in memory.
 const DISK_BYTES: u64 = 512 << 20;
@@ -97,7 +97,8 @@ fn every_alert_gives_a_reason_and_a_command_that_exists() {
         for command in commands {
             let (flags, words): (Vec<&str>, Vec<&str>) = command.split(' ').partition(|word| word.starts_with("--"));
             let help = ok(&cli(&[], &[&words[..], &["--help"]].concat()));
-            assert!(flags.iter().all(|flag| help.contains(flag)), "{}: {command}\n{help}", alert.name);
+            let mut parts = flags.iter().flat_map(|flag| flag.split('='));
+            assert!(parts.all(|part| help.contains(part)), "{}: {command}\n{help}", alert.name);
         }
     }
 }
@@ -207,6 +208,7 @@ async fn alerts_hold_in_their_state_and_never_in_a_healthy_cluster() {
         ("phoenixmldb_problems", ("kind", "timestamps"), 1.0, "PhoenixmlDbNeedsAttention"),
         ("phoenixmldb_shards", ("state", "inconsistent"), 1.0, "PhoenixmlDbShardsInconsistent"),
         ("phoenixmldb_txn_in_doubt", ("instance", nodes[1].as_str()), 1.0, "PhoenixmlDbTransactionsInDoubt"),
+        ("phoenixmldb_memory_pressure", ("instance", nodes[1].as_str()), 1.0, "PhoenixmlDbMemoryPressure"),
     ] {
         let mut page = page.clone();
         let is_meant = |(known, labels, _): &&mut Sample| known == metric && labels[label.0] == label.1;
