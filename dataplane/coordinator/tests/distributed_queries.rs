@@ -11,6 +11,7 @@ use phoenixmldb_coordinator::{
 use phoenixmldb_memory::Account;
 use phoenixmldb_protocol::items::ResultItem;
 use phoenixmldb_protocol::query_info::QueryInfo;
+use phoenixmldb_protocol::query_totals::QueryTotals;
 use phoenixmldb_protocol::transport::{
     BlocksRequest, DocumentContent, DocumentStream, FragmentPart, FragmentRequest, FragmentStream, FragmentSummary,
     Output, PageRequest, ReadRequest, SelectedDocument, Served, ShardChanges, ShardChangesRequest, ShardPage,
@@ -287,6 +288,10 @@ impl ShardTransport for Shards {
     }
 
     async fn queries(&self, _: &MapNode, _: Duration) -> Result<Vec<QueryInfo>, TransportError> {
+        gone()
+    }
+
+    async fn query_totals(&self, _: &MapNode, _: Duration) -> Result<QueryTotals, TransportError> {
         gone()
     }
 
@@ -576,6 +581,17 @@ async fn queries_whose_results_nobody_reads_keep_out_no_other() {
     }
     assert_eq!(coordinator.own_queries().len(), open.len());
     assert!(coordinator.admission().status().running < open.len());
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_query_that_is_not_admitted_is_counted_for_its_shape() {
+    let coordinator = coordinator(&Arc::default());
+    coordinator.admission().set_paused(true);
+    let refused = ask_of(&coordinator, "1 to 10").await.unwrap_err();
+    assert!(refused.code() == Code::Overloaded && refused.help().starts_with("retry in 1250 ms"), "{refused}");
+    let shapes = coordinator.own_query_totals().shapes;
+    let rejected = shapes.values().map(|it| (it.shape.as_str(), it.costs.overloaded, it.costs.calls, it.costs.errors));
+    assert_eq!(Vec::from_iter(rejected), [("? to ?", 1, 0, 0)]);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -89,6 +89,7 @@ impl NodeMetrics {
         let mut samples = self.samples.lock();
         samples.push(self.clock.monotonic(), self.counters.sample());
         let mut load = NodeLoad { data_bytes: self.engine.bytes(), ..NodeLoad::default() };
+        pressure::fill(&mut load, self.admission.status());
         let mut rates: BTreeMap<ShardId, f64> = BTreeMap::new();
         if let Some(span) = samples.span() {
             let rate = |methods: &[Method]| span.per_second(|sample| sample.latencies(methods).count());

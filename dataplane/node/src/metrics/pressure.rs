@@ -2,8 +2,19 @@
 
 use phoenixmldb_coordinator::AdmissionStatus;
 use phoenixmldb_memory::ledger;
+use phoenixmldb_proto::admin::NodeLoad;
 use phoenixmldb_raft::host::{anonymous_bytes, memory_bytes};
 use phoenixmldb_types::exposition::Family;
+
+/// Adds the figures to the load that a heartbeat carries.
+pub(super) fn fill(load: &mut NodeLoad, queue: AdmissionStatus) {
+    load.queries_running = queue.running as _;
+    load.queries_waiting = queue.waiting as _;
+    load.queue_wait_ms = queue.longest_wait.as_millis() as _;
+    load.memory_limit_bytes = memory_bytes().unwrap_or(0);
+    load.request_memory_bytes = ledger::requests_bytes();
+    load.memory_pressure = ledger::is_short();
+}
 
 pub(super) fn families(queue: AdmissionStatus) -> Vec<Family> {
     let gauge = |name, help, value: u64| Family::gauge(name, help).with(&[], value);
