@@ -11,7 +11,6 @@ pub const QUEUE: &str = "queue";
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize)]
 pub struct Notice {
-    /// [`MEMORY`] or [`QUEUE`].
     pub kind: &'static str,
     pub what: String,
     pub next: &'static str,

@@ -22,9 +22,8 @@ const TEXT_COLUMNS: usize = 60;
 Examples:
   phoenixmldb-cluster queries
   phoenixmldb-cluster queries -o wide
-  phoenixmldb-cluster queries --json
   phoenixmldb-cluster queries --top
-  phoenixmldb-cluster queries --top --sort memory --limit 5")]
+  phoenixmldb-cluster queries --top --sort memory --limit 5 --json")]
 pub(crate) struct Queries {
     /// List what each query shape and endpoint has cost since the nodes started
     #[arg(long)]
