@@ -197,7 +197,7 @@ groups:
 
       # One large query causes pressure for seconds. Five minutes means that the workload does not fit.
       - alert: PhoenixmlDbMemoryPressure
-        expr: phoenixmldb_memory_pressure > 0
+        expr: phoenixmldb_memory_pressure > 0 or rate(phoenixmldb_memory_canceled_total[2m]) > 0
         for: 5m
         labels:
           severity: warning
