@@ -93,6 +93,8 @@ fn nested_expressions_give_the_same_result_as_in_saxon() {
     let Tally { queries, errors, empty, .. } = plain;
     println!("{queries} expressions: {errors} fail in Saxon, {empty} are empty; {too_costly} more were too costly");
     println!("{} differ without the planner, and {} with it", plain.differences.len(), planned.differences.len());
+    // A failure of the first assertion must not hide the planner's differences.
+    planned.differences.iter().for_each(|difference| println!("with the planner, {difference}"));
     plain.assert_agreement();
     planned.assert_agreement();
 }
