@@ -30,6 +30,9 @@ const DOCUMENTS: [&str; 31] = [
     "xliff", "xsd", "xsl", "xslt",
 ];
 
+/// Extensions of DTDs and external entities, which can begin with `<?xml` without being documents.
+const DTD_PARTS: [&str; 3] = ["dtd", "ent", "mod"];
+
 /// Endings of files in which every line is a document.
 const VALUES: [&str; 2] = ["ndjson", "jsonl"];
 
@@ -174,7 +177,7 @@ fn kind_of(place: &Place, path: &str, looking: Looking<'_>) -> Result<Kind, Stri
     let splits = looking.splits;
     // What cannot be read is reported when its turn comes.
     let Ok(head) = place.head() else { return Ok(Kind::Whole) };
-    let is_meant = ends_in(path, &DOCUMENTS) || declares_xml(&head);
+    let is_meant = ends_in(path, &DOCUMENTS) || declares_xml(&head) && !ends_in(path, &DTD_PARTS);
     let has_several = || place.read(&Counter::default(), has_values).flatten().is_ok_and(|(_, has)| has);
     match Content::of(&head) {
         Content::Empty => Err(EMPTY.to_owned()),

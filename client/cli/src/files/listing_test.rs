@@ -80,7 +80,8 @@ fn folders_become_prefixes_and_json_lines_become_documents() {
 fn every_file_is_a_document_or_has_a_reason() {
     let home = tempfile::tempdir().unwrap();
     let utf16: Vec<u8> = "\u{FEFF}<a/>".encode_utf16().flat_map(u16::to_le_bytes).collect();
-    let files: [(&str, &[u8]); 14] = [
+    let files: [(&str, &[u8]); 15] = [
+        ("topic.dtd", b"<?xml version='1.0' encoding='UTF-8'?><!ELEMENT topic ANY>"),
         ("drawing.svg", b"<svg/>"),
         ("o1", b" \n{\"a\":1}"),
         ("old.mei", &utf16),
@@ -106,6 +107,7 @@ fn every_file_is_a_document_or_has_a_reason() {
         "old.zip: an archive or compressed file, which is imported only when named explicitly",
         "page.html: not well-formed: ",
         "setup.ini: not well-formed: ",
+        "topic.dtd: not well-formed: ",
     ];
     let passed = reasons(home.path(), &listing.passed_over);
     assert!(passed.iter().zip(expected).all(|(file, expected)| file.starts_with(expected)), "{passed:#?}");
