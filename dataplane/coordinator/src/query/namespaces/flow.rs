@@ -57,6 +57,8 @@ struct Graph<'a> {
     tests: Vec<Test<'a>>,
     /// The arity of each declared function; the largest if there are several.
     functions: HashMap<&'a str, usize>,
+    /// Their names as written, because `local:get` must not hide `map:get`.
+    function_names: HashSet<String>,
     /// The local names of element constructors.
     constructed: HashSet<&'a str>,
     /// The prefixes in casts to `xs:QName`, and the arguments of `node-name` that they may be compared with.
@@ -153,9 +155,10 @@ impl<'a> Walk<'_, 'a> {
             _ => {}
         }
         let is_standard = name.prefix().is_none_or(|prefix| matches!(prefix.as_str(), "fn" | "xs"));
-        if !is_standard || self.graph.functions.contains_key(local) || PASS_NODES_ON.split(' ').any(|it| it == local) {
+        let is_declared = self.graph.function_names.contains(&name.to_string());
+        if is_declared || !is_standard || PASS_NODES_ON.split(' ').any(|it| it == local) {
             self.gather(given.iter().copied(), Holder::Arguments);
-            if !self.graph.functions.contains_key(local) || is_standard {
+            if !is_declared {
                 self.gather(given.iter().copied(), own);
             }
         }
@@ -253,10 +256,11 @@ fn roots(module: &Module) -> impl Iterator<Item = (&Expr, &[Param], Holder<'_>)>
 /// The prefixes with which the main module, which is among `modules`, may test the nodes that `reader` gets.
 pub(super) fn exposed_prefixes(modules: &[Module], reader: Reader) -> BTreeSet<Str> {
     let mut graph = Graph::default();
-    for (_, parameters, holder) in modules.iter().flat_map(roots) {
-        if let Holder::Result(name) = holder {
-            let arity = graph.functions.entry(name).or_default();
-            *arity = parameters.len().max(*arity);
+    for declaration in modules.iter().flat_map(|module| &module.prolog) {
+        if let DeclarationKind::Function(function) = &declaration.kind {
+            let arity = graph.functions.entry(&function.name.local).or_default();
+            *arity = function.params.len().max(*arity);
+            graph.function_names.insert(function.name.to_string());
         }
     }
     for module in modules {
@@ -305,7 +309,7 @@ mod tests {
         for query in [
             "collection($c)[not(x)]",
             "doc($c)/*[/x]",
-            "$c => collection() => head() => root() ! x",
+            "($c => collection() => head() => root()) ! x",
             "for $d at $n in collection($c) let $e := $d/* group by $k := 1 return $e//x",
             "for tumbling window $w in collection($c) start $s when $s/x return 1",
             "some $d in (if (1) then collection($c) else ()) satisfies $d/x",
@@ -325,6 +329,7 @@ mod tests {
             "declare function local:f($n, $d) { $d/x }; local:f(1, doc($c))",
             "declare function local:f($n, $d) { $d/x }; for-each(doc($c), local:f(1, ?))",
             "declare function local:f($d) { $d }; local:f(doc($c))/x",
+            "declare function local:get() { 1 }; map:get(map { 1: doc($c) }, 1)/x",
             "declare context item := doc($c); x",
             "declare base-uri 'phoenixmldb:///b/'; doc('a/1.xml')/x",
             "m:first(collection($c))/x",
