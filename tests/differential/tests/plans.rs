@@ -75,6 +75,14 @@ fn assert_costs(queries: &[&str], is_cheap: impl Fn(&Cost) -> bool) {
 }
 
 #[test]
+fn groups_on_disk_can_drive_a_lookup() {
+    // The simulated shards spill an odd number of partial groups.
+    let groups = "for $o in O[total < 3] group by $k := string($o/@customer) order by $k return";
+    let lookups = ["C[@id = $k]/c:login/string()", "count(C[@id = $k])"].map(|lookup| format!("{groups} {lookup}"));
+    assert_costs(&lookups.each_ref().map(String::as_str), |cost| cost.documents <= 10);
+}
+
+#[test]
 fn a_lookup_uses_an_index_in_every_spelling() {
     let queries = [
         "O[@id = $v]",

@@ -5,7 +5,7 @@
 
 use super::Evaluator;
 use super::context::Env;
-use crate::compile::plan::{Clause, Op, Plan, Slot};
+use crate::compile::plan::{Clause, Op, Slot};
 use crate::shards::{Partitions, Row};
 use phoenixmldb_xdm::error::{Result, fail};
 use phoenixmldb_xdm::function::{Array, Callable, Signature};
@@ -46,7 +46,10 @@ pub(super) fn partitions_value(partitions: Partitions) -> Sequence {
 
 /// The partitions over which the clauses before a `group by` loop, and the slot that refers to them.
 pub(super) fn partitions_of(before: &[Clause], env: &Env) -> Option<(Slot, Partitions)> {
-    let [Clause::For { input: Plan { op: Op::Local(slot), .. }, .. }] = before else { return None };
+    let [Clause::For { input, .. }] = before else { return None };
+    // A prefetch yields its input unchanged, and then runs once for each partition.
+    let input = if let Op::Prefetch(prefetch) = &input.op { &prefetch.input } else { input };
+    let Op::Local(slot) = &input.op else { return None };
     let Sequence::One(Item::Function(Function::Callable(item))) = &env.slots[*slot] else { return None };
     item.as_any().downcast_ref::<PartitionsItem>().map(|item| (*slot, item.0.clone()))
 }
