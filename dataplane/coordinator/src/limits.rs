@@ -255,6 +255,24 @@ pub const SPILL_FREE_BYTES_MAX: u64 = 4 << 30;
 /// fits into a log entry beside it. Further documents become candidates for every condition on those indexes.
 pub const TRANSACTION_AUTOMATIC_POSTING_BYTES_MAX: u64 = 6 << 20;
 
+/// The memory of all queries divided by the text that one operator holds, as a ratio. A tree takes up to seven times its
+/// text, so the operators of several queries fit side by side.
+pub const OPERATORS_PER_QUERIES_MEMORY: u64 = 64;
+
+/// The memory of all queries divided by the text that is broadcast for one join, as a ratio. It is more than an operator
+/// holds, because all shards of a node share it.
+pub const BROADCASTS_PER_QUERIES_MEMORY: u64 = 16;
+
+/// Smallest document that is projected for the coordinator, in nodes: a smaller one would hardly shrink.
+pub const PROJECTED_NODES_MIN: u64 = 64;
+
+/// Largest document that is projected for the coordinator, in bytes of its text: a larger one is faster to query through
+/// the path summary of its cached tree.
+pub const PROJECTED_BYTES_MAX: u64 = 256 << 10;
+
+/// Released documents that are read again with one request to each shard, in documents: they arrive unprojected.
+pub const RELOADED_DOCUMENTS_MAX: usize = 256;
+
 /// Documents from `doc()` that a query keeps although it no longer refers to them, in bytes of their text. A loop often
 /// asks for the same ones again.
 pub const PINNED_DOCUMENTS_BYTES_MAX: u64 = 128 << 20;

@@ -210,6 +210,10 @@ pub const FRAGMENT_PART_ITEMS: usize = 256;
 /// Selected documents in the first part of a response, in documents: a page of results.
 pub const SELECTED_PART_DOCUMENTS_MIN: usize = 16;
 
+/// Size of a part whose documents go to a coordinator on the same node, in bytes of their rows and text. Such a part needs
+/// no message, and each shard has up to four in memory, with a name table for each tree.
+pub const SELECTED_TREES_PART_BYTES: usize = 32 << 10;
+
 /// Documents without a match after which selected ones are sent although their part is not full, in documents: some
 /// milliseconds of work.
 pub const SELECTED_PART_DELAY_DOCUMENTS: usize = 4_096;

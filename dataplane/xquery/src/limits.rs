@@ -128,13 +128,33 @@ pub const FEW_DOCUMENTS_MAX: usize = 1_000;
 /// Largest input whose keys filter the other side of a join, in documents: looking up more keys is no faster than a scan.
 pub const SEMI_JOIN_DOCUMENTS_MAX: usize = 10_000;
 
-/// Documents that one operator keeps for reuse, in bytes of their text: a quarter of what a query may hold.
+/// Documents that one operator keeps for reuse, in bytes of their text, however much memory the host has: reading more
+/// only to find that they do not fit would take seconds.
 pub const HELD_DOCUMENTS_BYTES_MAX: u64 = 128 << 20;
+
+/// Documents that an operator keeps although the host prefers less, in documents: so few exceed its share only if they are
+/// large, and reading those for each use would take far longer.
+pub const HELD_DOCUMENTS_MIN: usize = 16;
+
+/// Batches that fit into what one operator may hold, in batches. The lookups of a batch then usually fit as well.
+pub const HELD_BATCHES: u64 = 2;
+
+/// Times that a sort or a join reads a document again before it holds it, in reads. Most documents have fewer tuples.
+pub const RELOADS_MAX: u8 = 8;
+
+/// Documents that are read again for the first sorted tuples, in documents: about a page.
+pub const RELOADED_DOCUMENTS_MIN: usize = 32;
+
+/// Smallest document that is too costly to read again for each lookup, in bytes of its text: it takes a millisecond.
+pub const LARGE_DOCUMENT_BYTES_MIN: u64 = 64 << 10;
+
+/// Name tables that the projected documents of one query share, in tables: each new document is compared with them.
+pub const PROJECTED_NAME_TABLES_MAX: usize = 128;
 
 /// Documents that a scan evaluates together, in documents. Their join keys are looked up in one request.
 pub const BATCH_DOCUMENTS_MAX: usize = 2_048;
 
-/// Documents that a scan evaluates together, in bytes of their text. They are in memory at the same time.
+/// Documents that a scan evaluates together, in bytes of their text, however much memory the host has.
 pub const BATCH_BYTES_MAX: u64 = 8 << 20;
 
 /// Operations that the compiler copies for the score variables of one query, in operations: thousands of ordinary

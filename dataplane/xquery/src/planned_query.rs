@@ -7,7 +7,7 @@ use crate::compile::{Scope, children, clause_children, compile_program, dependen
 use crate::context::{DynamicContext, Options, Resolver};
 use crate::distribute::Sorting;
 use crate::distribute::pragmas::is_without_indexes;
-use crate::distribute::projection::{Parts, document_parts};
+use crate::distribute::projection::{Parts, collection_parts, document_parts};
 use crate::eval::{Env, Evaluator};
 use crate::fault::guarded;
 use crate::functions::placeholders;
@@ -40,6 +40,7 @@ pub struct PlannedQuery {
     sortings: HashMap<usize, Sorting>,
     sources: Sources,
     document_parts: Option<Arc<Parts>>,
+    collection_parts: Option<Arc<Parts>>,
     traits: Traits,
 }
 
@@ -108,13 +109,22 @@ impl PlannedQuery {
                 let document_parts = if without_indexes { None } else { document_parts(&program).map(Arc::new) };
                 let sources = sources(&program, &declarations);
                 let traits = declarations.traits(&program.body);
+                let is_projected = traits.mentions_collections && !without_indexes;
+                let collection_parts = is_projected.then(|| collection_parts(&program)).flatten().map(Arc::new);
                 let mut orders = HashMap::new();
                 if options.optimize {
                     orders = crate::planner::plan(&mut program, declarations, without_indexes);
                     optimize(&mut program);
                 }
                 let sortings = orders.into_iter().map(|(operator, keys)| (operator, Sorting::new(&keys))).collect();
-                Ok(Self { query: Query::from_program(program), sortings, sources, document_parts, traits })
+                Ok(Self {
+                    query: Query::from_program(program),
+                    sortings,
+                    sources,
+                    document_parts,
+                    collection_parts,
+                    traits,
+                })
             })
         })
     }
@@ -141,6 +151,12 @@ impl PlannedQuery {
     #[must_use]
     pub const fn document_parts(&self) -> Option<&Arc<Parts>> {
         self.document_parts.as_ref()
+    }
+
+    /// What the query needs of the documents that it gets from `fn:collection`; `None`: perhaps all.
+    #[must_use]
+    pub const fn collection_parts(&self) -> Option<&Arc<Parts>> {
+        self.collection_parts.as_ref()
     }
 
     /// Whether the query could tell that a document which it no longer holds has been loaded a second time.

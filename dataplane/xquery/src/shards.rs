@@ -5,7 +5,7 @@
 
 use crate::fragment::{Fragment, KeyPath};
 use phoenixmldb_xdm::error::Result;
-use phoenixmldb_xdm::{Atomic, Node, QName};
+use phoenixmldb_xdm::{Atomic, Node, QName, Str, Tree};
 use std::sync::Arc;
 
 /// A fragment to run over a collection.
@@ -81,6 +81,15 @@ pub struct RankedTuple {
     pub shard: u32,
 }
 
+/// Identifies a document that the query has read, so that it can be read again.
+#[derive(Clone, PartialEq, Eq, Hash, Debug)]
+pub struct DocumentAddress {
+    /// The host's number for its container.
+    pub container: u64,
+    /// Its name in that container.
+    pub name: Str,
+}
+
 /// Documents in the order of their collection. Dropping the stream stops the work on the shards.
 pub trait DocumentStream {
     /// The next document, or `None` after the last one.
@@ -109,4 +118,13 @@ pub trait Shards {
 
     /// The size of a collection in bytes, if it is known.
     fn size_bytes(&self, collection: &str) -> Option<u64>;
+
+    /// The documents that one operator should hold, in bytes of their text.
+    fn held_bytes_max(&self) -> u64;
+
+    /// `None` unless [`Self::reload`] gives a tree with the same rows, and the query cannot tell it from this one.
+    fn address_of(&self, tree: &Tree) -> Option<DocumentAddress>;
+
+    /// The roots of these documents, in the same order.
+    fn reload(&self, addresses: &[&DocumentAddress]) -> Result<Vec<Node>>;
 }

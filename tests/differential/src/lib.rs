@@ -6,6 +6,7 @@
 
 mod case;
 mod conditions;
+mod fetched;
 mod grammar;
 mod idioms;
 mod model;

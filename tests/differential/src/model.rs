@@ -93,9 +93,18 @@ impl Model {
 
     /// The answer of the planned query over shards in memory.
     pub fn planned_answer(&mut self, case: &Case) -> (Answer, Cost) {
-        let shards = Arc::new(Sharded::new(self.trees()));
+        self.planned_answer_within(case, u64::MAX)
+    }
+
+    /// The same on a node where an operator should hold only so many bytes of documents.
+    pub fn planned_answer_within(&mut self, case: &Case, held_bytes_max: u64) -> (Answer, Cost) {
+        let trees = self.trees();
+        let planned = match PlannedQuery::compile(&case.text, &Options::default(), &*trees) {
+            Ok(planned) => planned,
+            Err(error) => return (Err(error.to_string()), Cost::default()),
+        };
+        let shards = Arc::new(Sharded::new(trees, &planned, held_bytes_max));
         let run = || {
-            let planned = PlannedQuery::compile(&case.text, &Options::default(), &*shards)?;
             let (items, _) = planned.query().update(&context_of(case, shards.clone())?)?;
             Ok(shards.delivered(&planned)?.unwrap_or(items))
         };

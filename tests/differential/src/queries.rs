@@ -123,7 +123,7 @@ impl Draft<'_> {
 
     fn body(&mut self) -> String {
         let entity = entity(self.random);
-        match self.random.below(22) {
+        match self.random.below(24) {
             0 | 1 => format!("{} ! {}", self.some(entity), self.output(".", entity)),
             2 => self.list(entity),
             3..=5 => {
@@ -140,6 +140,7 @@ impl Draft<'_> {
             12 | 13 => self.across(entity),
             14 | 15 => self.facet(entity),
             16 => self.references(),
+            17 | 18 => self.sorted(entity),
             _ => self.join(),
         }
     }
@@ -287,16 +288,64 @@ impl Draft<'_> {
     fn shared(&mut self, entity: &Entity) -> String {
         let (hits, node) = (self.name("$v"), self.name("$v"));
         let bound = format!("let {hits} := {}", self.some(entity));
-        let second = match self.random.below(4) {
+        let second = match self.random.below(5) {
             0 => format!("count({hits} intersect {})", self.some(entity)),
             1 => format!("{hits}[1] << head({})", self.some(entity)),
             2 => format!("{hits}[{}] ! {}", self.condition(".", entity), self.output(".", entity)),
+            3 => {
+                let field = self.random.pick(entity.fields);
+                format!("shop:facet({})", self.nodes(&hits, field))
+            }
             _ => {
                 let key = self.key(&node, entity);
                 self.grouped(&format!("for {node} in {hits}"), &node, entity, &key)
             }
         };
         format!("{bound} return ({}, {second})", self.aggregate(&hits, entity))
+    }
+
+    /// Uses of sorted root elements, directly or through a variable.
+    fn sorted(&mut self, entity: &Entity) -> String {
+        let node = self.name("$v");
+        let roots = self.some(entity);
+        let keys = match self.random.below(6) {
+            0 => {
+                let field = self.random.pick(entity.fields);
+                Some(self.nodes(&node, field))
+            }
+            1 => Some(format!("string({}), count({node}/*)", self.key(&node, entity))),
+            2 => Some(self.key(&node, entity)),
+            _ => None,
+        };
+        let sorted = match keys {
+            Some(keys) => format!("sort({roots}, (), function({node}) {{ {keys} }})"),
+            None => format!("(for {node} in {roots}{} return {node})", self.order_by(&node, entity)),
+        };
+        if self.random.one_in(2) {
+            return self.use_of_sorted(&sorted, entity);
+        }
+        let hits = self.name("$v");
+        let first = self.use_of_sorted(&hits, entity);
+        format!("let {hits} := {sorted} return (({first}), ({}))", self.use_of_sorted(&hits, entity))
+    }
+
+    fn use_of_sorted(&mut self, sorted: &str, entity: &Entity) -> String {
+        let node = self.name("$v");
+        let field = self.random.pick(entity.fields);
+        let items = match self.random.below(8) {
+            0 => return format!("shop:facet({})", self.nodes(sorted, field)),
+            1 => return self.aggregate(sorted, entity),
+            2 => {
+                let key = self.key(&node, entity);
+                return self.grouped(&format!("for {node} in {sorted}"), &node, entity, &key);
+            }
+            3 => format!("for {node} at $position in {sorted} return ($position, {})", self.output(&node, entity)),
+            4 => format!("{sorted}[{}] ! {}", self.condition(".", entity), self.output(".", entity)),
+            5 => format!("for {node} in {sorted} return {}", self.output(&node, entity)),
+            6 => return format!("({}) ! {}", self.page(sorted), self.output(".", entity)),
+            _ => format!("{sorted} ! {}", self.output(".", entity)),
+        };
+        if self.random.one_in(2) { self.page(&items) } else { items }
     }
 
     /// A link, in either direction, that starts at a given container if there is one.

@@ -46,6 +46,9 @@ declare function shop:customer($id as xs:string*) { $shop:customers[@id = $id] }
 declare function shop:product($sku) { for $p in shop:products() where $p/@sku = $sku return $p };
 declare function shop:page($items, $from as xs:integer, $size as xs:integer) { subsequence($items, $from, $size) };
 declare function shop:depth($node) { if ($node/*) then 1 + max($node/* ! shop:depth(.)) else 0 };
+declare function shop:facet($values as item()*) as element(Q{}facet) { element Q{}facet { subsequence(
+  for $value in $values group by $key := string($value) stable order by count($value) descending
+  return <value count='{ count($value) }'>{ $key }</value>, 1, 5) } };
 declare function shop:label($node as element()) { <label>{ string($node/(@id, @sku)) }</label> };";
 
 /// A put or, without a text, a deletion.

@@ -2,14 +2,16 @@
 //!
 //! They have no indexes and leave nothing out, so a difference from plain evaluation is a fault of the planner.
 
+use crate::fetched::{self, Fetched};
+use crate::schema::CONTAINERS;
 use crate::trees::Trees;
 use phoenixmldb_xdm::atomic::Moment;
 use phoenixmldb_xdm::atomic::compare::{Comparison, grouping_key};
 use phoenixmldb_xdm::error::Result;
-use phoenixmldb_xdm::{Function, Item, Node, Sequence, Str};
+use phoenixmldb_xdm::{Function, Item, Node, Sequence, Str, Tree};
 use phoenixmldb_xquery::distribute::{FragmentPlan, Reduction, Runner, joined_variable};
 use phoenixmldb_xquery::shards::{
-    Column, DocumentStream, PartialResults, RankedTuple, Row, Shape, ShardRequest, Shards,
+    Column, DocumentAddress, DocumentStream, PartialResults, RankedTuple, Row, Shape, ShardRequest, Shards,
 };
 use phoenixmldb_xquery::{DynamicContext, NoResolver, PlannedQuery, Resolver};
 use std::collections::HashMap;
@@ -22,6 +24,10 @@ const SHARDS: usize = 3;
 pub struct Cost {
     /// Documents that were sent to the coordinator.
     pub documents: usize,
+    /// The most documents that it has held at one time.
+    pub held: usize,
+    /// The most nodes in one of them.
+    pub nodes: u32,
     pub requests: usize,
     /// Requests that no index could have answered.
     pub scans: usize,
@@ -33,6 +39,8 @@ pub struct Cost {
 
 pub(crate) struct Sharded {
     trees: Arc<Trees>,
+    held_bytes_max: u64,
+    fetched: Mutex<Fetched>,
     cost: Mutex<Cost>,
     delivered: Mutex<Option<(ShardRequest, usize)>>,
     partitions: Mutex<Vec<Vec<Row>>>,
@@ -41,7 +49,6 @@ pub(crate) struct Sharded {
 /// The result of a fragment for one document.
 struct Found {
     name: String,
-    root: Node,
     items: Result<Sequence>,
 }
 
@@ -57,8 +64,25 @@ fn atomized(members: &[Sequence]) -> Result<Row> {
 }
 
 impl Sharded {
-    pub(crate) fn new(trees: Arc<Trees>) -> Self {
-        Self { trees, cost: Mutex::default(), delivered: Mutex::default(), partitions: Mutex::default() }
+    pub(crate) fn new(trees: Arc<Trees>, planned: &PlannedQuery, held_bytes_max: u64) -> Self {
+        Self {
+            trees,
+            held_bytes_max,
+            fetched: Mutex::new(Fetched::new(planned)),
+            cost: Mutex::default(),
+            delivered: Mutex::default(),
+            partitions: Mutex::default(),
+        }
+    }
+
+    /// Sends a document to the coordinator.
+    fn fetch(&self, collection: Option<&str>, name: &str) -> Node {
+        let known = CONTAINERS.iter().position(|container| Some(container.name) == collection);
+        let container = known.expect("its documents have been found");
+        let stored = &self.trees.0[&(CONTAINERS[container].name, name.to_owned())];
+        self.spend(|cost| cost.documents += 1);
+        let address = DocumentAddress { container: container as u64, name: name.into() };
+        self.fetched.lock().expect("no panic is caught").root(address, stored)
     }
 
     /// Gives each group its own partition, which preserves their order.
@@ -78,7 +102,12 @@ impl Sharded {
     }
 
     pub(crate) fn cost(&self) -> Cost {
-        self.cost.lock().expect("no panic is caught").clone()
+        let fetched = self.fetched.lock().expect("no panic is caught");
+        Cost {
+            held: fetched.held_max,
+            nodes: fetched.nodes_max,
+            ..self.cost.lock().expect("no panic is caught").clone()
+        }
     }
 
     fn spend(&self, add: impl FnOnce(&mut Cost)) {
@@ -115,15 +144,16 @@ impl Sharded {
         let run = |(name, root): (&str, &Node)| {
             let document = Sequence::One(Item::Node(root.clone()));
             let items = runner.as_mut().map_or(Ok(document.clone()), |runner| runner.run(document));
-            Found { name: name.to_owned(), root: root.clone(), items }
+            Found { name: name.to_owned(), items }
         };
         Ok(self.trees.documents(request.collection.as_deref())?.map(run).collect())
     }
 
     /// No container has a shard key here, so a container cannot be joined with itself in place.
-    fn accepts(request: &ShardRequest) -> bool {
-        let joined = request.fragment.iter().flat_map(|fragment| fragment.joined());
-        joined.into_iter().all(|container| Some(container) != request.collection.as_ref())
+    /// With little memory, nothing is broadcast either.
+    fn accepts(&self, request: &ShardRequest) -> bool {
+        let mut joined = request.fragment.iter().flat_map(|fragment| fragment.joined());
+        joined.all(|container| self.held_bytes_max == u64::MAX && Some(container) != request.collection.as_ref())
     }
 
     /// The result that the query has left to the shards, if it has.
@@ -143,12 +173,13 @@ impl Sharded {
 
 struct Selected<'a> {
     shards: &'a Sharded,
-    roots: std::vec::IntoIter<Node>,
+    collection: Option<String>,
+    names: std::vec::IntoIter<String>,
 }
 
 impl DocumentStream for Selected<'_> {
     fn next(&mut self) -> Result<Option<Node>> {
-        Ok(self.roots.next().inspect(|_| self.shards.spend(|cost| cost.documents += 1)))
+        Ok(self.names.next().map(|name| self.shards.fetch(self.collection.as_deref(), &name)))
     }
 }
 
@@ -156,12 +187,12 @@ impl Shards for Sharded {
     fn select(&self, request: &ShardRequest) -> Result<Box<dyn DocumentStream + '_>> {
         let found = self.each_document(request)?.into_iter();
         let selected = found.filter(|found| !found.items.as_ref().is_ok_and(Sequence::is_empty));
-        let roots: Vec<Node> = selected.map(|found| found.root).collect();
-        Ok(Box::new(Selected { shards: self, roots: roots.into_iter() }))
+        let names = Vec::from_iter(selected.map(|found| found.name)).into_iter();
+        Ok(Box::new(Selected { shards: self, collection: request.collection.clone(), names }))
     }
 
     fn partial_results(&self, request: &ShardRequest, shape: &Shape, _: u64) -> Result<Option<PartialResults>> {
-        if !Self::accepts(request) {
+        if !self.accepts(request) {
             return Ok(None);
         }
         let mut runner = self.runner(request)?.expect("partial results come from a fragment");
@@ -198,11 +229,11 @@ impl Shards for Sharded {
     }
 
     fn first_tuples(&self, request: &ShardRequest, sort_keys: usize, _: u64) -> Result<Option<Vec<RankedTuple>>> {
-        if !Self::accepts(request) {
+        if !self.accepts(request) {
             return Ok(None);
         }
         let mut tuples = Vec::new();
-        for Found { name, items, .. } in self.each_document(request)? {
+        for Found { name, items } in self.each_document(request)? {
             let items = items?;
             let ranked =
                 |keys: Row, items: usize| RankedTuple { keys, items: items as u64, document: name.clone(), shard: 0 };
@@ -220,19 +251,32 @@ impl Shards for Sharded {
     fn documents_of(&self, request: &ShardRequest, tuples: &[&RankedTuple]) -> Result<Vec<Node>> {
         let documents = self.trees.documents(request.collection.as_deref())?;
         let named = documents.filter(|(name, _)| tuples.iter().any(|tuple| tuple.document == *name));
-        let roots: Vec<Node> = named.map(|(_, root)| root.clone()).collect();
-        self.spend(|cost| cost.documents += roots.len());
-        Ok(roots)
+        Ok(named.map(|(name, _)| self.fetch(request.collection.as_deref(), name)).collect())
     }
 
     fn deliver(&self, request: &ShardRequest, sort_keys: usize) -> Result<bool> {
-        let delivered = Self::accepts(request).then(|| (request.clone(), sort_keys));
+        let delivered = self.accepts(request).then(|| (request.clone(), sort_keys));
         *self.delivered.lock().expect("no panic is caught") = delivered;
-        Ok(Self::accepts(request))
+        Ok(self.accepts(request))
     }
 
     fn size_bytes(&self, collection: &str) -> Option<u64> {
         self.trees.documents(Some(collection)).ok().map(|documents| documents.count() as u64)
+    }
+
+    fn held_bytes_max(&self) -> u64 {
+        self.held_bytes_max
+    }
+
+    fn address_of(&self, tree: &Tree) -> Option<DocumentAddress> {
+        fetched::address_of(tree)
+    }
+
+    fn reload(&self, addresses: &[&DocumentAddress]) -> Result<Vec<Node>> {
+        self.spend(|cost| cost.requests += 1);
+        let fetch =
+            |address: &&DocumentAddress| self.fetch(Some(CONTAINERS[address.container as usize].name), &address.name);
+        Ok(addresses.iter().map(fetch).collect())
     }
 }
 
@@ -242,11 +286,10 @@ impl Resolver for Sharded {
     }
 
     fn collection(&self, uri: Option<&str>) -> Result<Sequence> {
-        let documents = self.trees.collection(uri)?;
+        let documents = self.trees.documents(uri)?.map(|(name, _)| Item::Node(self.fetch(uri, name))).collect();
         self.spend(|cost| {
             cost.requests += 1;
             cost.scans += 1;
-            cost.documents += documents.len();
         });
         Ok(documents)
     }

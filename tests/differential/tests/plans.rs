@@ -51,6 +51,15 @@ fn shop() -> Model {
 
 /// Runs each query with and without the planner, and fails with those whose result differs or whose cost is too high.
 fn assert_costs(queries: &[&str], is_cheap: impl Fn(&Cost) -> bool) {
+    assert_costs_within(u64::MAX, queries, is_cheap);
+}
+
+/// The same on a node where an operator holds only 10 to 20 orders.
+fn assert_costs_on_small_node(queries: &[&str], is_cheap: impl Fn(&Cost) -> bool) {
+    assert_costs_within(5_000, queries, is_cheap);
+}
+
+fn assert_costs_within(held_bytes_max: u64, queries: &[&str], is_cheap: impl Fn(&Cost) -> bool) {
     let mut model = shop();
     let mut failures = Vec::new();
     for query in queries {
@@ -64,7 +73,7 @@ fn assert_costs(queries: &[&str], is_cheap: impl Fn(&Cost) -> bool) {
         };
         let expected = model.answer(&case);
         assert!(expected.as_ref().is_ok_and(|items| !items.is_empty()), "{query}: {expected:?}");
-        let (found, cost) = model.planned_answer(&case);
+        let (found, cost) = model.planned_answer_within(&case, held_bytes_max);
         if found != expected {
             failures.push(format!("{query}\n  expected {expected:?}\n  found {found:?}"));
         } else if !is_cheap(&cost) {
@@ -281,4 +290,81 @@ fn a_join_of_whole_containers_takes_few_requests() {
         "count(C[not(@id = O[total < 10]/@customer)])",
     ];
     assert_costs(&queries, |cost| cost.requests <= 10);
+}
+
+#[test]
+fn facets_and_pages_of_many_hits_fetch_only_the_page() {
+    let queries = [
+        "let $hits := O[total > 5] return (count($hits), shop:facet($hits/@status), shop:facet($hits//line/@sku))",
+        "declare function local:facet($values) { <f>{ for $v in $values group by $k := string($v) return count($v) }</f> };
+         let $hits := O[total > 5] let $lines := $hits/line return (local:facet($hits/@status), local:facet($lines/@sku))",
+        "let $hits := O[total > 5] return (count($hits), for $k in distinct-values($hits/@customer) return count($hits[@customer = $k]))",
+        "let $hits := for $o in O order by $o/@status, $o/@id return $o
+         return (count($hits), subsequence($hits, 11, 5) ! shop:label(.), shop:facet($hits/@customer))",
+        "let $facet := function($values) { <f>{ for $v in $values group by $k := string($v) return count($v) }</f> }
+         let $hits := O[total > 5] return ($facet($hits/@status), $facet($hits/@customer))",
+        "let $hits := O[shop:depth(.) > 0] return (count($hits), shop:facet($hits/@status))",
+        "subsequence((for $o in O order by $o/@status return $o)[total > 5] ! shop:label(.), 11, 5)",
+        "subsequence(sort(O, (), function($o) { string($o/@status), number($o/total) }), 11, 5)",
+        "declare function local:key($o) as xs:string { $o/note }; head(sort(O, (), local:key#1))",
+    ];
+    // Finding out that the hits are many takes some of them.
+    assert_costs_on_small_node(&queries, |cost| cost.documents <= 60);
+}
+
+#[test]
+fn sorts_and_groups_on_the_coordinator_hold_few_documents() {
+    let queries = [
+        "<r>{ for $o in O order by $o/@status, $o/note return shop:label($o) }</r>",
+        "<r>{ for $o in O order by $o/@status return $o }</r>",
+        "<r>{ O ! <copy>{ . }</copy> }</r>",
+        "<r>{ sort(O, (), function($o) { $o/(@status, note) }) ! shop:label(.) }</r>",
+        "subsequence(sort(O, (), function($o) { $o/(@status, note) }), 391, 5)",
+        "for $o at $n in (for $o in O order by $o/note return $o) return $n || $o/@id",
+        "for $o in O group by $k := $o/@customer return <g>{ $o[1] }</g>",
+        "for $o in O group by $k := $o/@customer order by $k descending return string-join($o/note)",
+        "subsequence(for $o in O order by $o/note return (copy $c := $o modify () return $c), 391, 5)",
+        "for $o in O order by string(copy $c := $o/note modify () return $c) count $n where $n le 5 return ($n, $o)",
+    ];
+    assert_costs_on_small_node(&queries, |cost| cost.held <= 70 && cost.documents <= 3 * 400);
+}
+
+#[test]
+fn a_join_holds_few_documents_of_either_side() {
+    let queries = [
+        "shop:facet(for $o in O where empty(C[@id = $o/@customer][c:city = 't1']) return $o/@status)",
+        "shop:facet(for $c in C, $o in O where $o/@customer = $c/@id return $o/@status)",
+        "for $a in O, $b in O where $a/@refs = $b/@refs group by $k := $b/@status return count($a)",
+        "for $c in C, $o in O where $o/@status = 's' || string-length($c/@id) and $o/total < 99 return string($o/@id)",
+        "<r>{ for $a in O order by $a/note return O[@id = $a/@id]/total }</r>",
+        "subsequence(for $o in O, $c in C where $o/@customer = $c/@id order by $c/c:login, $o/@id return $o, 201, 5)",
+        "count(C[@id = O/@customer])",
+    ];
+    assert_costs_on_small_node(&queries, |cost| cost.held <= 120);
+}
+
+#[test]
+fn a_document_that_is_read_again_is_the_same_node() {
+    let queries = [
+        "let $last := (O)[400] for $o in O order by $o/note return $o is $last",
+        "count((for $a in O, $n in 1 to 2 order by $n, $a/note return $a) | ())",
+        "(for $o in O order by $o/note descending return ($o/total, $o/note)) / self::note/string()",
+    ];
+    assert_costs_on_small_node(&queries, |_| true);
+}
+
+#[test]
+fn a_document_with_many_tuples_is_not_read_for_each_of_them() {
+    let queries = ["<r>{ for $o in O, $n in 1 to 40 order by $n, $o/note return $o/total }</r>"];
+    assert_costs_on_small_node(&queries, |cost| cost.documents <= 10 * 400);
+}
+
+#[test]
+fn held_documents_have_only_the_parts_that_the_query_reads() {
+    let queries = [
+        "reverse(O)[1]/note",
+        "declare variable $hits := O[@status != 's1']; count($hits), $hits[last()]/note",
+        "map:get(map:merge(O ! map { string(@id): . }), $v)/total",
+    ];
+    assert_costs(&queries, |cost| (1..=5).contains(&cost.nodes));
 }

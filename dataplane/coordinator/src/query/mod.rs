@@ -17,6 +17,7 @@
 //! | `binary` | reads and lists binary documents |
 //! | `requests`, `pruning`, `fan_out`, `previous_release` | starts a fragment on the shards that it concerns |
 //! | `selection`, `pushdown` | receives selected documents, and results that the shards have computed |
+//! | `reloading` | limits what an operator holds, and reads released documents again |
 //! | `deep_pages` | asks each shard for only its share of a page |
 //! | `document_parts` | fetches and keeps only what a query needs of a large document |
 //! | `results`, `spill`, `partial_groups`, `group_spill` | merges and sorts the results of the shards, and hands them to the reader |
@@ -59,6 +60,7 @@ mod pruning;
 mod pushdown;
 mod query_run;
 mod reader;
+mod reloading;
 pub(crate) mod request;
 mod requests;
 pub(crate) mod resolver;

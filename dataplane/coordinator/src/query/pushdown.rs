@@ -166,6 +166,15 @@ impl ClusterReader {
         for tuple in tuples {
             names.entry(ShardId(tuple.shard)).or_default().insert(DocumentName::parse(&tuple.document)?);
         }
+        self.documents_by_shard(container, names).await
+    }
+
+    /// Those of the named documents that their shards have, in name order.
+    pub(crate) async fn documents_by_shard(
+        &self,
+        container: &MapContainer,
+        names: BTreeMap<ShardId, BTreeSet<DocumentName>>,
+    ) -> Fetched<Vec<(ShardId, SelectedDocument)>> {
         let (read, transport, charge) = (self.scope.read, self.coordinator.transport(), &self.held.new_charge());
         let by_shard = futures::stream::iter(names).map(|(shard, names)| async move {
             let names = &names;

@@ -30,6 +30,7 @@ use phoenixmldb_types::{ContainerName, DocumentName, MapContainer, ShardId, Time
 use phoenixmldb_xdm::atomic::Moment;
 use phoenixmldb_xdm::error::{Error, Location, Result, fail};
 use phoenixmldb_xdm::{Node, Tree};
+use phoenixmldb_xquery::distribute::projection::TreeProjector;
 use phoenixmldb_xquery::fragment::error_with_code;
 use std::collections::HashMap;
 use std::sync::atomic::{AtomicBool, AtomicU64};
@@ -89,6 +90,8 @@ pub(crate) struct ClusterReader {
     pub(crate) scope: ReadScope,
     pub(crate) runtime: Handle,
     pub(crate) held: HeldDocuments,
+    /// Set if the query reads only known parts of the documents in its collections.
+    pub(crate) projector: Option<Mutex<TreeProjector>>,
     pub(crate) written: Mutex<HashMap<NameRange, WrittenDocuments>>,
     pub(crate) container_bytes: Mutex<HashMap<String, Option<u64>>>,
     /// What a serializable transaction has to check when it commits.
@@ -124,7 +127,9 @@ impl ClusterReader {
             is_ordered_by_name: planned.is_none_or(|planned| planned.mentions_collections()),
             keeps_all: planned.is_some_and(|planned| planned.generates_ids()),
         };
+        let parts = planned.and_then(|planned| planned.collection_parts().cloned());
         Self {
+            projector: parts.map(|parts| Mutex::new(TreeProjector::new(parts))),
             held: HeldDocuments::new(retention, coordinator.queries().reservation()),
             coordinator,
             scope,

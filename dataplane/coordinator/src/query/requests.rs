@@ -86,6 +86,7 @@ impl ClusterReader {
         if self.scope.shard_key.is_some() || self.scope.allow_partial || !matches!(self.scope.read, Read::At(_)) {
             return None;
         }
+        let bytes_max = self.joined_bytes_max();
         let mut bytes = 0;
         for name in joined {
             let container = self.find_container(&ContainerName::parse(name).ok()?).await.ok()?;
@@ -94,6 +95,11 @@ impl ClusterReader {
                 target.request.self_join_paths.contains(&key_path(&container)?).then_some(())?;
                 // A shard declines if it has an unusual spelling of a JSON number, so none may be left out for a number.
                 (!target.keys.iter().flatten().any(|key| json_number::is_valid(key))).then_some(())?;
+                // A shard itself declines only at the limit of the largest nodes.
+                if bytes_max < JOINED_BYTES_MAX {
+                    let shards = self.coordinator.router().shards().ok()?.len() as u64;
+                    (self.container_bytes(name).await? <= bytes_max * shards).then_some(())?;
+                }
                 continue;
             }
             // The engine reports only the collections that it reads on this node.
@@ -104,9 +110,9 @@ impl ClusterReader {
         }
         // The size of a folder is not known, and counting its container would make the query depend on that size.
         if !target.folder.is_empty() {
-            return (bytes <= JOINED_BYTES_MAX).then_some(());
+            return (bytes <= bytes_max).then_some(());
         }
-        (bytes == 0 || bytes <= JOINED_BYTES_MAX.min(self.container_bytes(target.container.name.as_str()).await?))
+        (bytes == 0 || bytes <= bytes_max.min(self.container_bytes(target.container.name.as_str()).await?))
             .then_some(())
     }
 

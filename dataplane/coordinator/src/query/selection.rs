@@ -9,6 +9,7 @@ use crate::query::results::cut_off;
 use futures::{StreamExt, TryStreamExt};
 use phoenixmldb_protocol::error::CoordinatorError;
 use phoenixmldb_protocol::transport::{DocumentContent, FragmentStream, Output, SelectedDocument};
+use phoenixmldb_protocol::trees;
 use phoenixmldb_shard::Change;
 use phoenixmldb_shard::txn::NameRange;
 use phoenixmldb_types::{DocumentName, MapContainer, ShardId};
@@ -143,10 +144,14 @@ impl ClusterReader {
         if let Some(known) = self.held.get(&key) {
             return Ok(known);
         }
+        let projector = self.projector_for(&stored);
         let charge = self.held.new_charge();
-        self.held.charge(&charge, stored.bytes, &|| format!("collection({:?})", container.name.as_str()))?;
-        match content {
-            DocumentContent::Tree(tree) => Ok(self.register(container, key, &tree, charge)),
+        let count = |bytes| self.held.charge(&charge, bytes, &|| format!("collection({:?})", container.name.as_str()));
+        if projector.is_none() {
+            count(stored.bytes)?;
+        }
+        let mut tree = match content {
+            DocumentContent::Tree(tree) => tree,
             DocumentContent::Encoded(content) => {
                 let info = DocumentInfo {
                     container: container.name.clone(),
@@ -156,9 +161,17 @@ impl ClusterReader {
                     warnings: Vec::new(),
                 };
                 let content = self.runtime.block_on(self.coordinator.whole(&info, content, self.scope.deadline))?;
-                self.decoded(container, &info.stored, content, charge)
+                if projector.is_none() {
+                    return self.decoded(container, &info.stored, content, charge);
+                }
+                trees::tree(container.name.as_str(), &info.stored, &content).map_err(trees::unreadable)?
             }
+        };
+        if let Some(projector) = projector {
+            tree = projector.lock().project(&tree);
+            count(tree.bytes() as u64)?;
         }
+        Ok(self.register(container, key, &tree, charge))
     }
 
     /// The documents that the transaction has put into a container or folder, in name order.

@@ -15,9 +15,11 @@ use crate::query::statistics::Work;
 use parking_lot::Mutex;
 use phoenixmldb_protocol::error::CoordinatorError;
 use phoenixmldb_xdm::error::Result;
-use phoenixmldb_xdm::{Atomic, Limit, Node};
+use phoenixmldb_xdm::{Atomic, Limit, Node, Tree};
 use phoenixmldb_xquery::Sources;
-use phoenixmldb_xquery::shards::{DocumentStream, PartialResults, RankedTuple, Row, Shape, ShardRequest, Shards};
+use phoenixmldb_xquery::shards::{
+    DocumentAddress, DocumentStream, PartialResults, RankedTuple, Row, Shape, ShardRequest, Shards,
+};
 use std::sync::atomic::{AtomicBool, Ordering};
 
 /// What the engine has left to the query's task.
@@ -174,5 +176,17 @@ impl Shards for ClusterShards {
 
     fn size_bytes(&self, collection: &str) -> Option<u64> {
         self.reader.runtime.block_on(self.reader.container_bytes(collection))
+    }
+
+    fn held_bytes_max(&self) -> u64 {
+        self.reader.held_bytes_max()
+    }
+
+    fn address_of(&self, tree: &Tree) -> Option<DocumentAddress> {
+        self.reader.address_of(tree)
+    }
+
+    fn reload(&self, addresses: &[&DocumentAddress]) -> Result<Vec<Node>> {
+        self.reader.reload(addresses).map_err(|error| self.reader.query_error(error))
     }
 }

@@ -4,7 +4,7 @@ use crate::access::scan::Scan;
 use crate::error::Result;
 use crate::limits::{
     FRAGMENT_BYTES_BUFFERED, FRAGMENT_PART_BYTES, FRAGMENT_PART_ITEMS, SELECTED_PART_DELAY_DOCUMENTS,
-    SELECTED_PART_DOCUMENTS_MIN,
+    SELECTED_PART_DOCUMENTS_MIN, SELECTED_TREES_PART_BYTES,
 };
 use crate::replica::reader::{Document, Selection};
 use crate::shard_run::ShardRun;
@@ -64,17 +64,14 @@ impl Batch<'_> {
             Some(tree) => DocumentContent::Tree(tree),
             None => DocumentContent::Tree(document.tree(&request.container_name, document.open()?)?),
         };
-        self.bytes += match &content {
-            DocumentContent::Tree(tree) => tree.bytes(),
-            DocumentContent::Encoded(encoded) => encoded.encoded_bytes(),
+        let (bytes, bytes_max) = match &content {
+            DocumentContent::Tree(tree) => (tree.bytes(), SELECTED_TREES_PART_BYTES),
+            DocumentContent::Encoded(encoded) => (encoded.encoded_bytes(), FRAGMENT_PART_BYTES),
         };
+        self.bytes += bytes;
         self.run.count_items(1);
         self.documents.push(SelectedDocument { stored: document.stored(), content });
-        if self.documents.len() >= self.documents_max || self.bytes >= FRAGMENT_PART_BYTES {
-            self.flush()
-        } else {
-            Ok(())
-        }
+        if self.documents.len() >= self.documents_max || self.bytes >= bytes_max { self.flush() } else { Ok(()) }
     }
 
     /// Notes a document that does not match, so that a rare match does not wait for the end of a long scan.

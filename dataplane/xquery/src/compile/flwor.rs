@@ -131,6 +131,7 @@ impl Compiler {
                         empty_greatest,
                         collation_uri: collation.as_ref().map(|_| self.collation_uri(spec.collation.as_ref())),
                         collation,
+                        is_list: false,
                     });
                 }
                 Clause::OrderBy { keys, bound: bound.iter().map(|(_, slot)| *slot).collect() }

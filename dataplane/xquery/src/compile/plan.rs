@@ -415,6 +415,8 @@ pub(crate) struct SortKey {
     pub(crate) collation: Option<Arc<dyn compare::Collation>>,
     /// The URI of `collation`, if there is one.
     pub(crate) collation_uri: Option<Str>,
+    /// Whether the key may have several values, and is compared as by `fn:sort`. It is then the only key, and ascending.
+    pub(crate) is_list: bool,
 }
 
 /// A key of `group by`.

@@ -92,6 +92,7 @@ impl Sorting {
             empty_greatest: key.empty_greatest,
             collation: key.collation.clone(),
             collation_uri: key.collation_uri.clone(),
+            is_list: key.is_list,
         };
         Self { keys: keys.iter().map(modifiers).collect() }
     }

@@ -30,6 +30,7 @@ pub mod leading_path;
 mod needs;
 mod nodes;
 pub mod pragmas;
+mod projected_trees;
 pub mod projection;
 mod reduction;
 mod requirements;

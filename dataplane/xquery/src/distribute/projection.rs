@@ -7,7 +7,8 @@
 //!
 //! A shard can keep these parts of all documents side by side in one tree, a projection, and run the fragment on that
 //! tree instead of on each document (Marian and Siméon, "Projecting XML Documents", VLDB 2003). A query that calls
-//! `doc()` has parts in the same way, so that a large document need not be read whole.
+//! `doc()` has parts in the same way, so that a large document need not be read whole. One that calls `collection()`
+//! has them so that it can hold many documents.
 //!
 //! Soundness: the query reads only these parts (`usage.rs`). A fragment also gives only values, and never tells one
 //! document node from another, because all documents of a projection share one root.
@@ -16,6 +17,7 @@ use super::combine::Combine;
 use super::document_query::{Compiled, DocumentQuery};
 use super::nodes::{Conversion, Scope, standard_call};
 use super::pragmas::is_without_indexes;
+pub use super::projected_trees::TreeProjector;
 use super::reduction::Reduction;
 pub use super::usage::Parts;
 use super::usage::{Reading, Usage};
@@ -111,6 +113,17 @@ pub(crate) fn document_parts(program: &Program) -> Option<Parts> {
     let mut usage = Usage::new(program, Reading::Doc);
     for_tree(|| usage.read(&program.body))?;
     (!usage.parts.is_empty()).then(|| usage.parts.in_order())
+}
+
+/// What a main module reads of the documents that it gets from `collection()`. The program must not be optimized. `None`:
+/// it may need all of them, or reads documents in another way too.
+pub(crate) fn collection_parts(program: &Program) -> Option<Parts> {
+    if program.context_item.is_some() || program.updating {
+        return None;
+    }
+    let mut usage = Usage::new(program, Reading::Collections);
+    for_tree(|| usage.read(&program.body))?;
+    Some(usage.parts.in_order())
 }
 
 #[cfg(test)]
@@ -216,6 +229,33 @@ mod tests {
             let options = Options { optimize: false, ..Options::default() };
             let parts = document_parts(&compile_program(query, &options, &NoResolver).unwrap());
             assert_eq!(parts.as_ref().map(shown).as_deref(), expected, "{query}");
+        }
+    }
+
+    #[test]
+    fn a_query_names_what_it_needs_of_its_collections() {
+        for (query, expected) in [
+            ("reverse(C/r[@k = 1])/name", Some("r; name; k")),
+            ("C//a/ancestor::r/string(@k)", Some("a r; ; k")),
+            ("sort(C/r, (), function($r) { $r/key })[last()]/name", Some("r; key name; ")),
+            ("count(sort(C/r/key, 'urn:collation'))", Some("r; key; ")),
+            ("let $k := C/r/key return for-each(C/r, function($r) { $r[@k = $k]/name })", Some("r; key name; k")),
+            ("declare function local:f($r) { exists($r/a) }; filter(C/r, local:f#1)/name", Some("a r; name; ")),
+            ("map:get(map:merge(C/r ! map:entry(@k, .)), 'x')/name", Some("r; name; k")),
+            ("try { C/r/name } catch * { C/r/other }", Some("r; name other; ")),
+            ("C/r ! document-uri(/)", None),
+            ("C ! document-uri(.)", Some("; ; ")),
+            ("C", None),
+            ("C//a/..", None),
+            ("C/r/name, doc('c/a')/r/name", None),
+            ("C/r/name, function-lookup(xs:QName('fn:collection'), 1)", None),
+            ("C/r/name, for-each('c', collection#1)", None),
+            ("fold-left(C/r, 0, function($n, $r) { $n + $r/.. })", None),
+            ("delete node C/r/name", None),
+        ] {
+            let options = Options { optimize: false, ..Options::default() };
+            let program = compile_program(&query.replace('C', "collection('c')"), &options, &NoResolver).unwrap();
+            assert_eq!(collection_parts(&program).as_ref().map(shown).as_deref(), expected, "{query}");
         }
     }
 

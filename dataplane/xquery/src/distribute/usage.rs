@@ -7,8 +7,10 @@
 
 use super::nodes::{expanded, function_conversion, name_test, reads_focus};
 use crate::compile::children;
-use crate::compile::plan::{Builtin, Clause, Key, Op, Plan, Predicate, Program, Slot, Step, StepTest};
-use crate::context::{FN_NAMESPACE, FULL_TEXT_NAMESPACE};
+use crate::compile::plan::{
+    Builtin, Clause, FunctionPlan, FunctionRef, Key, Op, Plan, Predicate, Program, Slot, Step, StepTest,
+};
+use crate::context::{FN_NAMESPACE, FULL_TEXT_NAMESPACE, MAP_NAMESPACE};
 use crate::functions::signature::Depends;
 use crate::limits::PROJECTION_CALLS_MAX;
 use crate::stack::for_tree;
@@ -73,6 +75,14 @@ pub(super) enum Reading {
     Fragment(Slot),
     /// Calls of `doc()`.
     Doc,
+    /// Calls of `collection()`.
+    Collections,
+}
+
+impl Reading {
+    const fn is_fragment(self) -> bool {
+        matches!(self, Self::Fragment(_))
+    }
 }
 
 /// The stored nodes that a value may contain, also inside arrays and maps.
@@ -194,7 +204,7 @@ impl<'p> Usage<'p> {
     /// Walks an expression whose items are only counted or passed on.
     pub(super) fn walk(&mut self, plan: &Plan) -> Option<Stored> {
         let op = &plan.op;
-        let is_fragment = self.reading != Reading::Doc;
+        let is_fragment = self.reading.is_fragment();
         let nothing = Stored::default;
         if let Some((operand, ..)) = function_conversion(plan) {
             return self.read(operand).map(|()| nothing());
@@ -243,6 +253,7 @@ impl<'p> Usage<'p> {
             Op::Sequence(_) | Op::Set(..) | Op::SquareArray(_) | Op::CurlyArray(_) | Op::Lookup(_, Key::Wildcard) => {
                 self.walk_operands(op)
             }
+            Op::Try(..) if self.reading == Reading::Collections => self.walk_operands(op),
             Op::Or(_)
             | Op::And(_)
             | Op::Not(_)
@@ -375,7 +386,7 @@ impl<'p> Usage<'p> {
         let outer = std::mem::replace(&mut self.frame, frame);
         // The slots of another frame have nothing to do with that of the documents.
         let reading = self.reading;
-        if reading != Reading::Doc {
+        if reading.is_fragment() {
             self.reading = Reading::Fragment(Slot::MAX);
         }
         let found = for_tree(|| self.walk(body));
@@ -405,30 +416,69 @@ impl<'p> Usage<'p> {
     }
 
     fn function(&mut self, index: usize, args: &[Plan]) -> Option<Stored> {
-        let function = &self.program.functions[index];
+        let program = self.program;
+        let given = args.iter().map(|arg| self.walk(arg)).collect::<Option<_>>()?;
+        self.call(&program.functions[index], Frame::default(), given)
+    }
+
+    /// Walks the calls that a built-in function makes of a named or inline function, with one of `items` each.
+    fn callback(&mut self, function: &Plan, items: Stored) -> Option<Stored> {
+        let program = self.program;
         let mut frame = Frame::default();
-        for (slot, (arg, wanted)) in args.iter().zip(&function.params).enumerate() {
-            let stored = self.walk(arg)?;
+        let function = match &function.op {
+            Op::FunctionRef(FunctionRef::User(index)) => &program.functions[*index],
+            Op::Closure(function, captures) => {
+                let captured = |(outer, inner): &(Slot, Slot)| Some((*inner, self.frame.slots.get(outer)?.clone()));
+                frame.slots.extend(captures.iter().filter_map(captured));
+                function
+            }
+            _ => return None,
+        };
+        self.call(function, frame, vec![items])
+    }
+
+    fn call(&mut self, function: &FunctionPlan, mut frame: Frame, given: Vec<Stored>) -> Option<Stored> {
+        for (slot, (stored, wanted)) in given.into_iter().zip(&function.params).enumerate() {
             frame.slots.insert(slot, self.converted(stored, wanted.as_ref())?);
         }
-        if self.reading != Reading::Doc && frame.slots.values().all(Stored::is_nothing) {
+        if self.reading.is_fragment() && frame.slots.values().all(Stored::is_nothing) {
             return Some(Stored::default());
         }
         let result = self.enter(frame, function.body.as_ref()?)?;
         self.converted(result, function.result.as_ref())
     }
 
+    /// Walks a call of `sort`, `filter` or `for-each`.
+    fn higher_order(&mut self, name: &str, args: &[Plan]) -> Option<Stored> {
+        let items = self.walk(args.first()?)?;
+        let (collation, function) = if name == "sort" { (args.get(1), args.get(2)) } else { (None, args.get(1)) };
+        collation.into_iter().try_for_each(|collation| self.read(collation))?;
+        let results = match function {
+            Some(function) => self.callback(function, items.clone())?,
+            None => items.clone(),
+        };
+        if name == "for-each" { Some(results) } else { self.keep_content(&results).map(|()| items) }
+    }
+
     fn builtin(&mut self, builtin: &Builtin, args: &[Plan]) -> Option<Stored> {
         let entry = builtin.entry;
-        let mut given = args.iter().map(|arg| self.walk(arg)).collect::<Option<Vec<_>>>()?;
         let is_doc = self.reading == Reading::Doc;
+        let is_collections = self.reading == Reading::Collections;
         let standard = if entry.namespace == FN_NAMESPACE { entry.local } else { "" };
-        if is_doc && standard == "doc" {
-            return self.keep_content(&given[0]).map(|()| Stored::documents());
+        if is_collections && matches!(standard, "sort" | "filter" | "for-each") {
+            return self.higher_order(standard, args);
         }
-        if is_doc && [Depends::Documents, Depends::Call].iter().any(|on| entry.depends_on(*on)) {
+        let mut given = args.iter().map(|arg| self.walk(arg)).collect::<Option<Vec<_>>>()?;
+        if is_doc && standard == "doc" || is_collections && standard == "collection" {
+            return given.iter().try_for_each(|uri| self.keep_content(uri)).map(|()| Stored::documents());
+        }
+        let is_full_text = entry.namespace == FULL_TEXT_NAMESPACE;
+        // Highlighting makes new nodes, but only from the content of its arguments.
+        let may_call = entry.depends_on(Depends::Call) && !(is_collections && is_full_text);
+        if !self.reading.is_fragment() && (may_call || entry.depends_on(Depends::Documents)) {
             return None;
         }
+        let of_map = if is_collections && entry.namespace == MAP_NAMESPACE { entry.local } else { "" };
         if reads_focus(builtin, args.len()) && !self.frame.focus.is_nothing() {
             // The functions below that take the context item do so in place of their only argument.
             given = args.is_empty().then(|| vec![self.frame.focus.clone()])?;
@@ -442,7 +492,14 @@ impl<'p> Usage<'p> {
                 ("local-name" | "namespace-uri", _) if !stored.documents => {}
                 ("name" | "node-name", _) if !stored.documents && !stored.ancestors && stored.enclosing.is_empty() => {}
                 ("string" | "data", _) => self.keep_content(&stored)?,
-                _ if entry.namespace == FULL_TEXT_NAMESPACE => self.keep_content(&stored)?,
+                _ if matches!((of_map, at), ("merge" | "get", 0) | ("entry", 1)) => result = stored,
+                _ if matches!((of_map, at), ("contains" | "keys" | "size", 0)) => {}
+                _ if is_full_text => {
+                    self.keep_content(&stored)?;
+                    if is_collections && !matches!(builtin.result.item, ItemType::Atomic(_)) {
+                        result = Stored::complete();
+                    }
+                }
                 _ if !args.is_empty() || matches!(standard, "number" | "string-length" | "normalize-space") => {
                     matches!(builtin.param(at).item, ItemType::Atomic(_)).then(|| self.keep_content(&stored))??;
                 }

@@ -1,10 +1,12 @@
 //! Finds the documents of an [`Access`]: among those that it holds already, or by a request to the shards.
 //!
 //! Plans are chosen by observed rather than estimated selectivity. To learn whether a filter is selective, the access
-//! starts reading and gives up at a limit. If it reaches the end, it has its documents and has lost nothing.
+//! starts reading and gives up at a limit. If it reaches the end, it has its documents and has lost nothing. The table of a
+//! join may outgrow its memory, and then keeps only the keys and addresses of further documents.
 
 use super::Evaluator;
 use super::context::{CallContext, Env};
+use super::document_table::DocumentTable;
 use super::key_table::KeyTable;
 use super::keyed_aggregates::KeyBatch;
 use crate::compile::operators::{Access, BatchedLookup, Collection, Parameter, Prefetch, Remote};
@@ -13,15 +15,15 @@ use crate::context::NodeSource;
 use crate::fragment::Fragment;
 use crate::functions::documents::collection_uri;
 use crate::limits::{
-    FEW_DOCUMENTS_MAX, HELD_DOCUMENTS_BYTES_MAX, PARAMETER_BYTES_MAX, PARAMETER_VALUES_MAX, PUSHED_LOOP_ITEMS_MAX,
-    REQUEST_COST_DOCUMENTS, SEMI_JOIN_DOCUMENTS_MAX,
+    BATCH_BYTES_MAX, FEW_DOCUMENTS_MAX, HELD_BATCHES, HELD_DOCUMENTS_BYTES_MAX, HELD_DOCUMENTS_MIN,
+    PARAMETER_BYTES_MAX, PARAMETER_VALUES_MAX, PUSHED_LOOP_ITEMS_MAX, REQUEST_COST_DOCUMENTS, SEMI_JOIN_DOCUMENTS_MAX,
 };
-use crate::shards::ShardRequest;
+use crate::shards::{ShardRequest, Shards};
 use hashbrown::{HashMap, HashSet};
 use phoenixmldb_xdm::atomic::Identity;
 use phoenixmldb_xdm::error::Result;
 use phoenixmldb_xdm::types::{ItemType, Occurrence, SequenceType};
-use phoenixmldb_xdm::{Atomic, AtomicType, Item, Limit, Node, QName, Sequence, size};
+use phoenixmldb_xdm::{Atomic, AtomicType, Item, Limit, Node, QName, Sequence, Tree, size};
 use std::sync::Arc;
 
 /// The state of all accesses of a query.
@@ -38,6 +40,8 @@ pub(super) struct AccessState {
     /// The keys for which an aggregate is computed with one request.
     pub(super) key_batch: Option<KeyBatch>,
     held: Option<Arc<HeldDocuments>>,
+    /// Has the documents of `held` in place of [`HeldDocuments::documents`], if they are too many for memory.
+    released: Option<DocumentTable>,
     /// What the requests of a correlated access have cost so far, in documents.
     cost: usize,
     /// The largest number of documents that the invariant filter is known to exceed.
@@ -102,9 +106,26 @@ pub(super) fn is_same_value(one: &Sequence, other: &Sequence) -> bool {
     one.is_same(other) || one.len() == other.len() && one.iter().zip(other.iter()).all(is_same_item)
 }
 
-/// The size of a document's text.
-pub(super) fn text_bytes(document: &Node) -> u64 {
-    document.tree.facts().map_or(document.tree.bytes() as u64, |facts| facts.bytes)
+/// The size of a document's text, or of its projection if that is smaller.
+pub(super) fn size_bytes(tree: &Tree) -> u64 {
+    tree.facts().map_or(u64::MAX, |facts| facts.bytes).min(tree.bytes() as u64)
+}
+
+/// The size of the documents that are evaluated together.
+pub(super) fn batch_bytes_max(shards: &dyn Shards) -> u64 {
+    (shards.held_bytes_max() / HELD_BATCHES).clamp(1, BATCH_BYTES_MAX)
+}
+
+fn held_bytes_max(shards: &dyn Shards) -> u64 {
+    shards.held_bytes_max().min(HELD_DOCUMENTS_BYTES_MAX)
+}
+
+/// What [`Evaluator::fetch`] does about documents that exceed its memory.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Overflow {
+    GiveUp,
+    /// Keeps their keys and addresses, if the access has keys.
+    Release,
 }
 
 /// The external variables of a fragment. `None`: a value cannot be sent.
@@ -132,6 +153,19 @@ pub(super) fn variables(
         return None;
     }
     Some(fragment.parameters.iter().map(|name| QName::local(name.clone())).zip(columns).collect())
+}
+
+impl HeldDocuments {
+    /// The positions of the documents that these probes may find. `None`: all of them.
+    fn candidates(&self, probes: &[Vec<Atomic>]) -> Option<Vec<usize>> {
+        self.tables.iter().zip(probes).filter_map(|(table, key)| table.find(key)).min_by_key(Vec::len)
+    }
+}
+
+/// The roots of documents that a table holds or has loaded.
+fn roots(table: &DocumentTable, positions: impl IntoIterator<Item = usize>) -> Sequence {
+    let root = |position| Item::Node(Node::root_of(table.tree(position).expect("the document has been loaded")));
+    positions.into_iter().map(root).collect()
 }
 
 impl Evaluator {
@@ -262,50 +296,80 @@ impl Evaluator {
     }
 
     /// Reads and holds the documents of a selection. Returns false, having given up, if there are too many.
-    fn fetch(&mut self, access: &Access, selection: &Selection, documents_max: usize, env: &mut Env) -> Result<bool> {
+    fn fetch(
+        &mut self,
+        access: &Access,
+        selection: &Selection,
+        documents_max: usize,
+        overflow: Overflow,
+        env: &mut Env,
+    ) -> Result<bool> {
         let resolver = self.dynamic.resolver.clone();
         let Some(shards) = resolver.shards() else { return Ok(false) };
+        let may_release = overflow == Overflow::Release && !access.keys.is_empty();
+        let bytes_max = held_bytes_max(shards);
         let mut stream = shards.select(&selection.request)?;
-        let mut documents = Vec::new();
-        let mut bytes = 0;
+        let mut table = DocumentTable::new(bytes_max, bytes_max);
+        let mut tables: Vec<KeyTable> = access.keys.iter().map(|_| KeyTable::default()).collect();
         while let Some(document) = stream.next()? {
-            bytes += text_bytes(&document);
-            if documents.len() >= documents_max || bytes > HELD_DOCUMENTS_BYTES_MAX {
+            let position = table.add(&document.tree, may_release.then(|| shards.address_of(&document.tree)).flatten());
+            // Holding a few large documents, or those that cannot be read again, still beats a request for each use.
+            let is_exempt = may_release || position < HELD_DOCUMENTS_MIN;
+            let is_too_large = table.held_bytes() > if is_exempt { HELD_DOCUMENTS_BYTES_MAX } else { bytes_max };
+            if position >= documents_max || is_too_large {
                 return Ok(false);
             }
             self.charge(1)?;
-            documents.push(Item::Node(document));
+            self.add_keys(access, &mut tables, position, Item::Node(document), env)?;
         }
         let fetched =
             |probes: &Vec<Vec<Atomic>>| probes.iter().map(|key| key.iter().map(Atomic::identity).collect()).collect();
-        let documents = Sequence::from(documents);
         let held = HeldDocuments {
             collection: selection.request.collection.clone(),
             filter: selection.filter,
             values: selection.values.clone(),
             probes: selection.probes.as_ref().map(fetched),
-            tables: self.tables(access, &documents, env)?,
-            documents,
+            documents: if table.has_released() { Sequence::Empty } else { roots(&table, 0..table.len()) },
+            tables,
         };
-        self.state(access).held = Some(Arc::new(held));
+        let state = self.state(access);
+        state.held = Some(Arc::new(held));
+        state.released = table.has_released().then_some(table);
         Ok(true)
     }
 
-    fn tables(&mut self, access: &Access, documents: &Sequence, env: &mut Env) -> Result<Vec<KeyTable>> {
-        let mut tables = Vec::with_capacity(access.keys.len());
-        for key in &access.keys {
-            let mut table = KeyTable::default();
-            for (position, document) in documents.iter().enumerate() {
-                let held = self.dynamic.budget.held_bytes();
-                env.slots[access.slot] = Sequence::One(document);
-                let keys = self.speculate(&key.key, env)?.and_then(|keys| keys.atomize().ok());
-                table.add(position, keys.as_deref());
-                self.dynamic.budget.shrink_to(held);
-            }
-            tables.push(table);
+    /// Adds a document to the table of each key.
+    fn add_keys(
+        &mut self,
+        access: &Access,
+        tables: &mut [KeyTable],
+        position: usize,
+        document: Item,
+        env: &mut Env,
+    ) -> Result<()> {
+        let held = self.dynamic.budget.held_bytes();
+        env.slots[access.slot] = Sequence::One(document);
+        for (key, table) in access.keys.iter().zip(tables) {
+            let keys = self.speculate(&key.key, env)?.and_then(|keys| keys.atomize().ok());
+            table.add(position, keys.as_deref());
         }
         env.slots[access.slot] = Sequence::Empty;
-        Ok(tables)
+        self.dynamic.budget.shrink_to(held);
+        Ok(())
+    }
+
+    /// Reads those of some held documents that have been released. Returns false if they are too many for memory.
+    fn reload(&mut self, access: &Access, positions: &[usize]) -> Result<bool> {
+        let resolver = self.dynamic.resolver.clone();
+        let (Some(table), Some(shards)) = (&mut self.state(access).released, resolver.shards()) else {
+            return Ok(true);
+        };
+        let bytes: u64 = positions.iter().filter_map(|position| table.released_bytes(*position)).sum();
+        let fits = positions.len() == 1 || bytes <= held_bytes_max(shards);
+        if fits {
+            table.load(positions, shards)?;
+        }
+        Ok(fits)
     }
 
     /// The held documents, if they include all that the access needs for these probes.
@@ -342,10 +406,15 @@ impl Evaluator {
             held = self.state(access).held.clone();
         }
         let Some(held) = held else { return Ok(None) };
-        let candidates = held.tables.iter().zip(probes.iter().flatten()).filter_map(|(table, key)| table.find(key));
-        Ok(Some(match candidates.min_by_key(Vec::len) {
-            Some(positions) => positions.into_iter().filter_map(|position| held.documents.get(position)).collect(),
-            None => held.documents.clone(),
+        let Some(positions) = held.candidates(probes.as_deref().unwrap_or_default()) else {
+            return Ok(self.state(access).released.is_none().then(|| held.documents.clone()));
+        };
+        if !self.reload(access, &positions)? {
+            return Ok(None);
+        }
+        Ok(Some(match &self.state(access).released {
+            Some(table) => roots(table, positions),
+            None => positions.into_iter().filter_map(|position| held.documents.get(position)).collect(),
         }))
     }
 
@@ -360,7 +429,7 @@ impl Evaluator {
             return Ok(false);
         }
         let selection = self.selection(access, Filter::Invariant, None, env)?;
-        let is_held = self.fetch(access, &selection, documents_max, env)?;
+        let is_held = self.fetch(access, &selection, documents_max, Overflow::Release, env)?;
         // Also after a success, so that documents that cannot be reused are not fetched again at once.
         self.state(access).invariant_exceeds = documents_max;
         Ok(is_held)
@@ -374,7 +443,7 @@ impl Evaluator {
         let probes = self.probes(access, env)?;
         let selection = self.selection(access, filter, probes, env)?;
         let is_new = !self.state(access).not_few.contains(&selection.filter);
-        let is_few = is_new && self.fetch(access, &selection, FEW_DOCUMENTS_MAX, env)?;
+        let is_few = is_new && self.fetch(access, &selection, FEW_DOCUMENTS_MAX, Overflow::GiveUp, env)?;
         if !is_few {
             self.state(access).not_few.extend([filter, selection.filter]);
         }
@@ -393,7 +462,10 @@ impl Evaluator {
     pub(super) fn documents(&mut self, access: &Access, env: &mut Env) -> Result<Documents> {
         if let (Collection::Variable(variable), None) = (&access.collection, &self.state(access).held) {
             let documents = self.eval(variable, env)?;
-            let tables = self.tables(access, &documents, env)?;
+            let mut tables: Vec<KeyTable> = access.keys.iter().map(|_| KeyTable::default()).collect();
+            for (position, document) in documents.iter().enumerate() {
+                self.add_keys(access, &mut tables, position, document, env)?;
+            }
             let held = HeldDocuments {
                 collection: None,
                 filter: Filter::None,
@@ -419,7 +491,8 @@ impl Evaluator {
             let selection = self.selection(access, Filter::SemiJoin, probes, env)?;
             if access.repeats && !access.is_correlated && !self.state(access).is_too_large {
                 let documents_left = self.accesses.documents_left;
-                is_held = self.fetch(access, &selection, documents_left.unwrap_or(usize::MAX), env)?;
+                is_held =
+                    self.fetch(access, &selection, documents_left.unwrap_or(usize::MAX), Overflow::GiveUp, env)?;
                 self.state(access).is_too_large = !is_held && documents_left.is_none();
             }
             if !is_held {
@@ -436,8 +509,9 @@ impl Evaluator {
             return Ok(input);
         }
         for BatchedLookup { access, is_aggregated, is_keyed } in &prefetch.lookups {
-            let holds_all = self.state(access).held.as_ref().is_some_and(|held| held.probes.is_none());
-            if holds_all {
+            let state = self.state(access);
+            let all = state.held.clone().filter(|held| held.probes.is_none());
+            if all.is_some() && state.released.is_none() {
                 continue;
             }
             let mut probes: Vec<Vec<Atomic>> = vec![Vec::new(); access.keys.len()];
@@ -454,8 +528,14 @@ impl Evaluator {
                 }
             }
             env.slots[prefetch.slot] = Sequence::Empty;
+            // The shards aggregate the documents of all keys faster than they send them.
+            if let Some(all) = all.filter(|_| !*is_keyed) {
+                self.reload(access, &all.candidates(&probes).unwrap_or_default())?;
+                continue;
+            }
             let is_worthwhile = seen.len() > if *is_aggregated { PUSHED_LOOP_ITEMS_MAX } else { 0 };
-            if !is_worthwhile || self.covering(access, Some(&probes), env)?.is_some() {
+            let is_released = self.state(access).released.is_some();
+            if !is_worthwhile || !(*is_keyed && is_released) && self.covering(access, Some(&probes), env)?.is_some() {
                 continue;
             }
             match probes.pop_if(|_| *is_keyed) {
@@ -468,12 +548,15 @@ impl Evaluator {
 
     /// Fetches and holds the documents for the probes of all passes of a loop.
     pub(super) fn fetch_probes(&mut self, access: &Access, probes: Vec<Vec<Atomic>>, env: &mut Env) -> Result<()> {
-        self.state(access).held = None;
+        let state = self.state(access);
+        state.held = None;
+        state.released = None;
         if !self.widen(access, probes.iter().map(Vec::len).sum(), env)? {
             let selection = self.selection(access, Filter::Full, Some(probes), env)?;
-            if selection.probes.is_some() && self.fetch(access, &selection, usize::MAX, env)? {
+            if selection.probes.is_some() && self.fetch(access, &selection, usize::MAX, Overflow::Release, env)? {
                 let state = self.state(access);
                 state.cost += state.held.as_ref().map_or(0, |held| held.documents.len());
+                state.cost += state.released.as_ref().map_or(0, DocumentTable::len);
             }
         }
         Ok(())

@@ -7,6 +7,7 @@ use super::Evaluator;
 use super::builder::{Builder, Open, Reason, collapse, sink};
 use super::context::Env;
 use crate::compile::check_attribute_name;
+use crate::compile::operators::Mode;
 use crate::compile::plan::{Construct, Naming, Op, Plan};
 use crate::context::StaticContext;
 use crate::web::marked;
@@ -274,6 +275,10 @@ impl Evaluator {
                     self.content(part, builder, env)?;
                 }
                 Ok(())
+            }
+            Op::Scan(scan) if matches!(scan.mode, Mode::Items) && builder.keeps_namespaces() => {
+                let mut add = |this: &mut Self, env: &mut Env| this.content(&scan.body, builder, env).map(|()| true);
+                self.each_batch(scan, usize::MAX, env, &mut add).map(drop).map_err(|error| super::at_plan(error, part))
             }
             Op::Flwor(clauses, result) if builder.keeps_namespaces() => {
                 let outer = std::mem::take(&mut self.kept_bytes);

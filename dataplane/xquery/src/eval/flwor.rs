@@ -1,16 +1,16 @@
 //! FLWOR and quantified expressions (XQuery 3.1 §3.12, §3.16).
 //!
 //! A tuple is the state of the frame. Each clause sets its slots and passes control to the next clause. `order by` and
-//! `group by` collect tuples as copies of the slots that are bound so far, and continue with those.
+//! `group by` collect tuples as copies of the slots that are bound so far (`tuple_store.rs`), and continue with those.
 
 use super::Evaluator;
 use super::context::Env;
 use super::convert::mismatch;
 use super::group_partitions::partitions_of;
 use super::operators::small;
-use super::sorting;
-use crate::compile::operators::Mode;
-use crate::compile::plan::{Clause, GroupKey, Op, Plan, Slot, SortKey, Window, WindowCondition};
+use super::scan::is_streamed;
+use super::tuple_store::{StoredValue, TupleStore};
+use crate::compile::plan::{Clause, GroupKey, Op, Plan, Slot, Window, WindowCondition};
 use hashbrown::HashMap;
 use phoenixmldb_xdm::atomic::{MapKey, compare};
 use phoenixmldb_xdm::error::{Error, Result};
@@ -18,7 +18,7 @@ use phoenixmldb_xdm::types::{Occurrence, SequenceType};
 use phoenixmldb_xdm::{Atomic, AtomicType, Item, Sequence, size};
 
 /// Receives each tuple after the last clause. Returning `false` ends the expression.
-type Sink<'s> = &'s mut dyn FnMut(&mut Evaluator, &mut Env) -> Result<bool>;
+pub(super) type Sink<'s> = &'s mut dyn FnMut(&mut Evaluator, &mut Env) -> Result<bool>;
 
 impl Evaluator {
     pub(super) fn flwor(&mut self, clauses: &[Clause], result: &Plan, env: &mut Env) -> Result<Sequence> {
@@ -112,24 +112,14 @@ impl Evaluator {
             return self.clauses(clauses, &mut vec![0; clauses.len()], env, sink);
         };
         let (before, after) = (&clauses[..at], &clauses[at + 1..]);
-        let mut counts = vec![0; after.len()];
         match &clauses[at] {
             Clause::OrderBy { keys, bound } => {
-                let (order, mut values) = self.ordered(before, keys, bound, env)?;
-                for tuple in order {
-                    let (held, kept) = (self.dynamic.budget.held_bytes(), self.kept_bytes);
-                    let values = &mut values[tuple * bound.len()..(tuple + 1) * bound.len()];
-                    for (slot, value) in bound.iter().zip(values) {
-                        env.slots[*slot] = std::mem::take(value);
-                    }
-                    if !self.clauses(after, &mut counts, env, sink)? {
-                        return Ok(false);
-                    }
-                    self.end_tuple(held, kept);
-                }
+                let mut tuples = self.unsorted_tuples(keys, bound);
+                self.add_tuples(&mut tuples, before, env)?;
+                return self.each_sorted(tuples, after, env, sink);
             }
             Clause::GroupBy { keys, others } => {
-                let mut grouping = Grouping { before, keys, others, after, counts };
+                let mut grouping = Grouping { before, keys, others, after, counts: vec![0; after.len()] };
                 let Some((slot, partitions)) = partitions_of(before, env) else {
                     let groups = self.grouped(before, keys, others, env)?;
                     return self.each_group(&mut grouping, groups, env, sink);
@@ -148,14 +138,17 @@ impl Evaluator {
     fn each_group(
         &mut self,
         grouping: &mut Grouping<'_>,
-        groups: Vec<Group>,
+        Groups { groups, mut store }: Groups,
         env: &mut Env,
         sink: Sink<'_>,
     ) -> Result<bool> {
-        for group in groups {
+        let mut groups = groups.into_iter();
+        while let Some(group) = groups.next() {
             let (held, kept) = (self.dynamic.budget.held_bytes(), self.kept_bytes);
+            let remaining = std::iter::once(&group).chain(groups.as_slice());
+            store.advance(remaining.map(|group| group.others.iter().flatten()))?;
             for (slot, parts) in grouping.others.iter().zip(group.others) {
-                env.slots[*slot] = self.concat(parts)?;
+                env.slots[*slot] = self.concat(parts.into_iter().map(|part| store.restore(part)).collect())?;
             }
             for (key, value) in grouping.keys.iter().zip(group.keys) {
                 env.slots[key.slot] = value;
@@ -182,7 +175,7 @@ impl Evaluator {
         env.slots[slot] = self.load_partition(partition)?;
         let groups = self.grouped(grouping.before, grouping.keys, grouping.others, env)?;
         env.slots[slot] = Sequence::Empty;
-        let all = groups.len() as u64;
+        let all = groups.groups.len() as u64;
         let group_bytes = budget.held_bytes().saturating_sub(held) / all.max(1);
         let mut passed: u64 = 0;
         let goes_on = self.each_group(grouping, groups, env, &mut |this, env| {
@@ -198,14 +191,14 @@ impl Evaluator {
     }
 
     /// Gives back the memory of a tuple, except for the part that is in the result.
-    fn end_tuple(&self, held: u64, kept: u64) {
+    pub(super) fn end_tuple(&self, held: u64, kept: u64) {
         if self.kept_bytes != u64::MAX {
             self.dynamic.budget.shrink_to(held.saturating_add(self.kept_bytes - kept));
         }
     }
 
     /// Collects tuples. They keep all their values.
-    fn collect(&mut self, before: &[Clause], env: &mut Env, sink: Sink<'_>) -> Result<()> {
+    pub(super) fn collect(&mut self, before: &[Clause], env: &mut Env, sink: Sink<'_>) -> Result<()> {
         let kept = std::mem::replace(&mut self.kept_bytes, u64::MAX);
         let done = self.on_stack(|this| this.tuples(before, env, sink));
         self.kept_bytes = kept;
@@ -214,7 +207,13 @@ impl Evaluator {
 
     /// Sends every tuple that the clauses make of the current one to the sink. `counts` has the state of `count`
     /// clauses.
-    fn clauses(&mut self, clauses: &[Clause], counts: &mut [i64], env: &mut Env, sink: Sink<'_>) -> Result<bool> {
+    pub(super) fn clauses(
+        &mut self,
+        clauses: &[Clause],
+        counts: &mut [i64],
+        env: &mut Env,
+        sink: Sink<'_>,
+    ) -> Result<bool> {
         if clauses.is_empty() {
             return sink(self, env);
         }
@@ -245,17 +244,11 @@ impl Evaluator {
                     }
                     Result::Ok(true)
                 };
-                if let Op::Scan(scan) = &input.op
-                    && matches!(scan.mode, Mode::Items)
-                    && !*allowing_empty
-                {
+                if is_streamed(input) && !*allowing_empty {
                     let mut before = 0;
-                    return self.each_batch(scan, usize::MAX, env, &mut |this, env| {
-                        let (held, kept) = (this.dynamic.budget.held_bytes(), this.kept_bytes);
-                        let input = this.eval(&scan.body, env)?;
-                        let goes_on = bind_each(this, env, &input, before)?;
-                        before += input.len();
-                        this.end_tuple(held, kept);
+                    return self.each_part(input, env, &mut |this, env, part| {
+                        let goes_on = bind_each(this, env, &part, before)?;
+                        before += part.len();
                         Ok(goes_on)
                     });
                 }
@@ -360,49 +353,20 @@ struct Grouping<'p> {
 struct Group {
     keys: Vec<Sequence>,
     /// For each slot the values of all tuples.
-    others: Vec<Vec<Sequence>>,
+    others: Vec<Vec<StoredValue>>,
     /// Index of another group whose keys have the same hash key.
     alike: Option<usize>,
 }
 
+struct Groups {
+    groups: Vec<Group>,
+    store: TupleStore,
+}
+
 impl Evaluator {
-    /// Sorts the tuples of the clauses. Returns their order, and the values of all bound slots, tuple after tuple.
-    fn ordered(
-        &mut self,
-        before: &[Clause],
-        keys: &[SortKey],
-        bound: &[Slot],
-        env: &mut Env,
-    ) -> Result<(Vec<usize>, Vec<Sequence>)> {
-        let mut columns: Vec<Vec<Option<Atomic>>> = vec![Vec::new(); keys.len()];
-        let mut values: Vec<Sequence> = Vec::new();
-        self.collect(before, env, &mut |this, env| {
-            for (key, column) in keys.iter().zip(&mut columns) {
-                column.push(this.sort_key(&key.key, env)?);
-            }
-            this.hold(size::places(2 + keys.len() + bound.len()))?;
-            values.extend(bound.iter().map(|slot| env.slots[*slot].clone()));
-            Ok(true)
-        })?;
-        let order = sorting::sorted_order(columns, keys, self.dynamic.implicit_zone(), &|steps| self.charge(steps))?;
-        Ok((order, values))
-    }
-
-    /// Evaluates a sort key. Untyped values become strings. Error: XPTY0004 for several values.
-    fn sort_key(&mut self, plan: &Plan, env: &mut Env) -> Result<Option<Atomic>> {
-        if let Some(node) = self.only_node(plan, env)
-            && node.tree.json_value(node.pre).is_none()
-        {
-            return Ok(Some(Atomic::string(self.text_of(&node))));
-        }
-        Ok(match self.optional_atomic(plan, env)? {
-            Some(Atomic::Untyped(text)) => Some(Atomic::string(text)),
-            value => value,
-        })
-    }
-
     /// Groups the tuples of the clauses. Groups are in the order in which their keys first appear.
-    fn grouped(&mut self, before: &[Clause], keys: &[GroupKey], others: &[Slot], env: &mut Env) -> Result<Vec<Group>> {
+    fn grouped(&mut self, before: &[Clause], keys: &[GroupKey], others: &[Slot], env: &mut Env) -> Result<Groups> {
+        let mut store = self.tuple_store();
         let mut groups: Vec<Group> = Vec::new();
         let mut index: HashMap<Vec<Option<MapKey>>, usize> = HashMap::new();
         let how: Vec<compare::Comparison> = keys.iter().map(|key| self.comparison(&key.collation)).collect();
@@ -443,11 +407,11 @@ impl Evaluator {
             });
             this.hold(grown + size::places(others.len()))?;
             for (parts, slot) in groups[at].others.iter_mut().zip(others) {
-                parts.push(env.slots[*slot].clone());
+                parts.push(store.store(*slot, &env.slots[*slot]));
             }
             Ok(true)
         })?;
-        Ok(groups)
+        Ok(Groups { groups, store })
     }
 }
 

@@ -6,6 +6,7 @@
 //!                                          ├─ function.rs (calls, closures)     convert.rs (function conversion, casts)
 //!                                          ├─ update.rs (pending updates)       modules.rs (modules loaded while running)
 //!                                          ├─ for the planner's operators: scan.rs  pushdown.rs  access.rs  key_table.rs
+//!                                          ├─ sorting and grouping: order_by.rs  tuple_store.rs  document_table.rs
 //!                                          └─ for what compile/rewrite made faster: path_summary.rs  shortcuts.rs
 //!                                             joins.rs  join_index.rs  loop_invariants.rs
 //! ```
@@ -18,6 +19,7 @@ mod builder;
 mod construct;
 mod context;
 mod convert;
+mod document_table;
 mod errors;
 mod flwor;
 mod function;
@@ -31,6 +33,7 @@ mod maps_and_arrays;
 mod merge_sort;
 mod modules;
 mod operators;
+mod order_by;
 mod path;
 mod path_summary;
 mod positions;
@@ -43,6 +46,7 @@ pub(crate) mod sorting;
 mod stream;
 mod text;
 mod text_sets;
+mod tuple_store;
 mod update;
 mod variables;
 

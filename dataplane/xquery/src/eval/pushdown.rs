@@ -5,7 +5,7 @@ use super::context::Env;
 use super::group_partitions::{partitions_value, rows_as_arrays};
 use super::sorting::sorted_order;
 use crate::compile::operators::{Access, Delivery, Last, Page, Remote, Scan};
-use crate::compile::plan::Plan;
+use crate::compile::plan::{Clause, Op, Plan};
 use crate::functions::placeholders::placeholder;
 use crate::shards::{Column, PartialResults, RankedTuple, Row, Shape, ShardRequest};
 use hashbrown::{HashMap, HashSet};
@@ -160,6 +160,9 @@ impl Evaluator {
                 missing == 0
             });
         }
+        if let Some(items) = self.sorted_page(scan, positions.unwrap_or(0..u64::MAX), env)? {
+            return Ok(items);
+        }
         let mut batches = Vec::new();
         self.each_batch(scan, usize::MAX, env, &mut |_, env| {
             batches.push(env.slots[scan.slot].clone());
@@ -167,6 +170,40 @@ impl Evaluator {
         })?;
         let documents = self.concat(batches)?;
         self.over_documents(scan, documents, env)
+    }
+
+    /// Sorts the tuples of one batch after the other on this node. `None`: the body sorts or groups more than once.
+    fn sorted_page(&mut self, scan: &Scan, positions: Positions, env: &mut Env) -> Result<Option<Sequence>> {
+        let Op::Flwor(clauses, result) = &scan.body.op else { return Ok(None) };
+        let blocks = |clause: &Clause| matches!(clause, Clause::OrderBy { .. } | Clause::GroupBy { .. });
+        let Some(at) = clauses.iter().position(blocks) else { return Ok(None) };
+        let after = &clauses[at + 1..];
+        let Clause::OrderBy { keys, bound } = &clauses[at] else { return Ok(None) };
+        if after.iter().any(blocks) {
+            return Ok(None);
+        }
+        let mut tuples = self.unsorted_tuples(keys, bound);
+        self.each_batch(scan, usize::MAX, env, &mut |this, env| {
+            this.add_tuples(&mut tuples, &clauses[..at], env).map(|()| true)
+        })?;
+        // The positions of a `count` clause are those of its tuples.
+        let counts_tuples = matches!(after.first(), Some(Clause::Count(_)));
+        if counts_tuples {
+            tuples.keep_first(positions.end);
+        }
+        let mut items = Vec::new();
+        // The items of the page outlive their tuples.
+        let kept = std::mem::replace(&mut self.kept_bytes, u64::MAX);
+        let done = self.each_sorted(tuples, after, env, &mut |this, env| {
+            let found = this.eval(result, env)?;
+            this.hold(size::places(found.len()))?;
+            for item in &found {
+                items.push(if (items.len() as u64) < positions.start { placeholder() } else { item });
+            }
+            Ok(counts_tuples || (items.len() as u64) < positions.end)
+        });
+        self.kept_bytes = kept;
+        done.map(|_| Some(Sequence::from(items)))
     }
 
     /// Ranks the tuples on the shards, and evaluates the body over the documents of the page alone.

@@ -1,11 +1,11 @@
 //! Evaluates scans on the coordinator, with one batch of documents in memory at a time.
 
 use super::Evaluator;
-use super::access::{Documents, text_bytes};
+use super::access::{Documents, batch_bytes_max, size_bytes};
 use super::context::Env;
 use crate::compile::operators::{Choice, Mode, Scan, Test};
-use crate::compile::plan::Plan;
-use crate::limits::{BATCH_BYTES_MAX, BATCH_DOCUMENTS_MAX};
+use crate::compile::plan::{Clause, Op, Plan};
+use crate::limits::BATCH_DOCUMENTS_MAX;
 use crate::shards::Shape;
 use phoenixmldb_xdm::error::Result;
 use phoenixmldb_xdm::{Atomic, Item, Sequence, size};
@@ -13,7 +13,54 @@ use phoenixmldb_xdm::{Atomic, Item, Sequence, size};
 /// Is called with each batch in the scan's slot. Returning `false` ends the scan.
 type BatchSink<'s> = &'s mut dyn FnMut(&mut Evaluator, &mut Env) -> Result<bool>;
 
+/// Is called with consecutive parts of a sequence. Returning `false` ends its evaluation.
+type PartSink<'s> = &'s mut dyn FnMut(&mut Evaluator, &mut Env, Sequence) -> Result<bool>;
+
+/// Whether the items of an expression come from scans, so that a loop should take them as they arrive.
+pub(super) fn is_streamed(mut plan: &Plan) -> bool {
+    loop {
+        plan = match &plan.op {
+            Op::Scan(scan) => return matches!(scan.mode, Mode::Items),
+            Op::Flwor(clauses, _) => match clauses.first() {
+                Some(Clause::For { input, .. }) => input,
+                _ => return false,
+            },
+            Op::Sequence(parts) => return parts.iter().any(|part| matches!(part.op, Op::Scan(_))),
+            _ => return false,
+        };
+    }
+}
+
 impl Evaluator {
+    /// Evaluates an expression in as many parts as its scans allow. Returns whether the sink has seen all of them.
+    pub(super) fn each_part(&mut self, plan: &Plan, env: &mut Env, sink: PartSink<'_>) -> Result<bool> {
+        let mut pass_on = |this: &mut Self, env: &mut Env, part: &Plan| {
+            let held = this.dynamic.budget.held_bytes();
+            let kept = this.kept_bytes;
+            let items = this.eval(part, env)?;
+            let goes_on = sink(this, env, items)?;
+            this.end_tuple(held, kept);
+            Ok(goes_on)
+        };
+        match &plan.op {
+            Op::Scan(scan) if matches!(scan.mode, Mode::Items) => {
+                self.each_batch(scan, usize::MAX, env, &mut |this, env| pass_on(this, env, &scan.body))
+            }
+            Op::Flwor(clauses, result) => self
+                .tuples(clauses, env, &mut |this, env| pass_on(this, env, result))
+                .map_err(|error| super::at_plan(error, plan)),
+            Op::Sequence(parts) => {
+                for part in parts {
+                    if !self.on_stack(|this| this.each_part(part, env, sink))? {
+                        return Ok(false);
+                    }
+                }
+                Ok(true)
+            }
+            _ => pass_on(self, env, plan),
+        }
+    }
+
     pub(super) fn scan(&mut self, scan: &Scan, env: &mut Env) -> Result<Sequence> {
         match &scan.mode {
             Mode::Items => self.scan_until(scan, usize::MAX, env, &mut |_| false),
@@ -72,16 +119,18 @@ impl Evaluator {
             Documents::Requested(request) => request,
         };
         let resolver = self.dynamic.resolver.clone();
-        let mut stream = resolver.shards().expect("only shards get requests").select(&request)?;
+        let shards = resolver.shards().expect("only shards get requests");
+        let bytes_max = batch_bytes_max(shards);
+        let mut stream = shards.select(&request)?;
         let mut batch_documents = first_batch_documents.clamp(1, BATCH_DOCUMENTS_MAX);
         let mut is_complete = false;
         while !is_complete {
             let mut batch = Vec::new();
             let mut bytes = 0;
-            while batch.len() < batch_documents && bytes < BATCH_BYTES_MAX && !is_complete {
+            while batch.len() < batch_documents && bytes < bytes_max && !is_complete {
                 match stream.next()? {
                     Some(document) => {
-                        bytes += text_bytes(&document);
+                        bytes += size_bytes(&document.tree);
                         batch.push(Item::Node(document));
                     }
                     None => is_complete = true,

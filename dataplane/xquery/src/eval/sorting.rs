@@ -169,7 +169,14 @@ mod tests {
             column.push(None);
             for (descending, empty_greatest) in [(false, false), (false, true), (true, false), (true, true)] {
                 let plan = Plan::from(Op::Const(Sequence::Empty));
-                let key = SortKey { key: plan, descending, empty_greatest, collation: None, collation_uri: None };
+                let key = SortKey {
+                    key: plan,
+                    descending,
+                    empty_greatest,
+                    collation: None,
+                    collation_uri: None,
+                    is_list: false,
+                };
                 let ranks = ranks(&column, &key).unwrap();
                 for (a, left) in column.iter().enumerate() {
                     for (b, right) in column.iter().enumerate() {
@@ -187,6 +194,7 @@ mod tests {
             empty_greatest: false,
             collation: None,
             collation_uri: None,
+            is_list: false,
         };
         assert!(ranks(&mixed, &key).is_none());
     }

@@ -137,7 +137,7 @@ pub(super) fn sorted(
     Ok(order.into_iter().map(|index| std::mem::take(&mut members[index])).collect())
 }
 
-fn compare_keys(a: &[Atomic], b: &[Atomic], how: &Comparison) -> Result<Ordering> {
+pub(crate) fn compare_keys(a: &[Atomic], b: &[Atomic], how: &Comparison) -> Result<Ordering> {
     for (a, b) in a.iter().zip(b) {
         let order = compare::sort_compare(a, b, how)?;
         if order.is_ne() {

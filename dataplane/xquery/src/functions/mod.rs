@@ -19,7 +19,7 @@ mod errors;
 mod focus;
 pub(crate) mod format;
 pub(crate) mod fulltext;
-mod higher_order;
+pub(crate) mod higher_order;
 mod highlight;
 mod json;
 pub mod limits;

@@ -3,7 +3,7 @@
 //! Soundness: the expression distributes over its collection, so merging the results of the shards by document name
 //! gives its result. A final `order by` is applied to the merged tuples, and is stable.
 
-use super::expressions::{first_access, flwor, take};
+use super::expressions::{first_scan, flwor, take};
 use super::scans::Detached;
 use super::shipment::Shipment;
 use super::state::Planner;
@@ -54,7 +54,7 @@ impl Planner {
                 .unwrap_or_default(),
         };
         self.scans(plan, false);
-        let Some(mut access) = first_access(plan).and_then(|access| self.copy_access(access)) else { return true };
+        let Some(mut access) = first_scan(plan).and_then(|scan| self.copy_access(scan.access)) else { return true };
         access.self_join_paths = self_join_paths;
         let sort_keys = order.len();
         self.delivered_orders.insert(access.id, order);

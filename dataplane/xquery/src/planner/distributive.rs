@@ -174,6 +174,17 @@ impl Planner {
         self.own_variables(&clauses[..at], &self.collection_input()).map(|_| at)
     }
 
+    /// Whether an expression yields only nodes of its collection, sorted or not. Evaluating it again gives the same nodes.
+    pub(super) fn yields_stored_nodes(&self, plan: &Plan) -> bool {
+        let input = self.collection_input();
+        match (&plan.op, self.sorting_clause(plan)) {
+            (Op::Flwor(clauses, result), Some(at)) => {
+                self.own_variables(&clauses[..at], &input).is_some_and(|own| yields_own_nodes(result, false, &own))
+            }
+            _ => self.distributes(plan, &input) == Some(Yields::OwnNodes),
+        }
+    }
+
     /// Whether an expression distributes over a collection, perhaps apart from sorting or grouping.
     pub(super) fn is_planned_sequence(&self, plan: &Plan) -> bool {
         self.is_driven(plan) || matches!(&plan.op, Op::Flwor(clauses, _) if self.blocking_clause(clauses).is_some())

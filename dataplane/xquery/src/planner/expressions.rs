@@ -1,6 +1,6 @@
 //! Small questions about plans, and small changes to them.
 
-use crate::compile::operators::{Access, Test};
+use crate::compile::operators::{Access, Scan, Test};
 use crate::compile::plan::{Clause, FunctionRef, Key, Op, Plan, Predicate, Slot, Step, Update};
 use crate::compile::{Scope, builtins, children, children_mut};
 use crate::context::{FN_NAMESPACE, StaticContext};
@@ -88,12 +88,12 @@ pub(crate) fn size(plan: &Plan) -> usize {
     count_where(plan, &|_| true)
 }
 
-/// The access of the first scan in a plan, in the order of evaluation.
-pub(super) fn first_access(plan: &Plan) -> Option<Access> {
+/// The first scan in a plan, in the order of evaluation.
+pub(super) fn first_scan(plan: &Plan) -> Option<Scan> {
     let mut found = None;
     each_plan(plan, &mut |plan| {
         if let (Op::Scan(scan), None) = (&plan.op, &found) {
-            found = Some(scan.access.clone());
+            found = Some(Scan::clone(scan));
         }
     });
     found

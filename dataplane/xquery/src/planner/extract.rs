@@ -109,7 +109,11 @@ impl Planner {
         let keyed = self.keyed_aggregate(parts, &parameters, shipment);
         for parameter in &mut parameters {
             parameter.value = self.renamed(take(&mut parameter.value));
-            self.scans(&mut parameter.value, false);
+            if parameter.atomizes {
+                self.scans_of_values(&mut parameter.value);
+            } else {
+                self.scans(&mut parameter.value, false);
+            }
         }
         Some(Remote { fragment: Arc::new(fragment), parameters, keyed })
     }

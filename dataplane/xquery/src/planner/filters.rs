@@ -337,7 +337,7 @@ impl Planner {
             probe_slots.push(probe_slot);
             batched.push(Comparison { other: local(probe_slot), ..comparison }.into_clause());
             probe = self.renamed(probe);
-            self.scans(&mut probe, false);
+            self.scans_of_values(&mut probe);
             access.keys.push(LookupKey { probe, key });
         }
         access.filter = self.filter(batched, documents, &probe_slots);

@@ -57,9 +57,11 @@ impl Planner {
         let behind = before.split_off(at + 1);
         let Clause::GroupBy { keys, others: grouped } = before.pop()? else { return None };
         let Clause::For { slot: first, .. } = before[0] else { return None };
-        if keys.iter().any(|key| key.shadowed) || !own.contains(&first) {
+        if keys.iter().any(|key| key.shadowed) {
             return None;
         }
+        // A shard orders its groups by a node of their first document.
+        let is_shipped = own.contains(&first);
         let column =
             |key: &GroupKey| (if key.collation.is_some() { Column::CollatedKey } else { Column::Key }, local(key.slot));
         let columns = keys.iter().map(column).collect();
@@ -90,7 +92,8 @@ impl Planner {
             // Tells the shard in which document the group first appears.
             members.push(call("head", vec![local(*slot)], &self.declarations.context));
         }
-        let remote = self.remote(&shipped, Shipment::computing(detached.documents, Some("merge")));
+        let shipment = Shipment::computing(detached.documents, Some("merge"));
+        let remote = if is_shipped { self.remote(&shipped, shipment) } else { None };
         let scan = self.scan(detached, Mode::Partial(Shape::Columns(shape), remote));
 
         let Op::Flwor(mut behind, mut result) = rest.op else { unreachable!("built above") };

@@ -6,7 +6,7 @@
 //! | pass | what it does |
 //! |---|---|
 //! | `inline` | replaces calls and global variables that hide a collection or a condition |
-//! | `normalize` | substitutes variables that name a collection, moves other bindings out of the way, and moves steps into `unions` |
+//! | `normalize` | substitutes variables that name a collection, moves other bindings out of the way, and moves steps into `unions` and `sorted` sequences |
 //! | `scans` | chooses an operator for each use of a collection: `delivery`, `pages`, `aggregates`, `keyed_aggregates`, `groups`, `ranking`, `sharing` |
 //! | `lookups` | batches the lookups of a loop, which turns nested loops into index nested-loop joins |
 //!
@@ -33,6 +33,7 @@ mod ranking;
 mod scans;
 mod sharing;
 mod shipment;
+mod sorted;
 mod state;
 mod static_types;
 mod unions;

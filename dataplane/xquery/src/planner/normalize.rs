@@ -183,6 +183,7 @@ impl Planner {
                     let conditions = predicates.drain(..conditions).collect();
                     **base = Plan { span: base.span, op: Op::Filter(Box::new(take(base)), conditions) };
                     self.push_into_union(base);
+                    self.push_into_sorted(base);
                 }
             }
             Op::Quantified(every, clauses, condition) => {
@@ -200,6 +201,7 @@ impl Planner {
             _ => {}
         }
         self.push_into_union(plan);
+        self.push_into_sorted(plan);
     }
 
     /// Marks the predicates that are known to be conditions now that functions are inlined.

@@ -39,6 +39,13 @@ impl Planner {
         }
     }
 
+    /// As [`Self::scans`], for an expression of which only the typed value is used.
+    pub(super) fn scans_of_values(&mut self, plan: &mut Plan) {
+        if self.declarations.traits(plan).reads_collections {
+            deeper(|| self.choose_operator(plan, false, Use::TypedValue));
+        }
+    }
+
     fn choose_operator(&mut self, plan: &mut Plan, is_result: bool, used: Use) {
         let is_planned = self.site != Site::Shard
             && (is_result && self.plan_delivery(plan)

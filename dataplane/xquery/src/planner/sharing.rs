@@ -8,11 +8,11 @@
 //! turns out at run time.
 //!
 //! Soundness: as for the substitution in `normalize`. An expression that constructs nodes is evaluated several times
-//! only if all but one of its uses just count them.
+//! only if all but one of its uses just count them, or if it yields none of them.
 
-use super::expressions::{count_where, first_access, take};
+use super::expressions::{count_where, first_scan, take};
 use super::state::Planner;
-use crate::compile::operators::{Access, Choice, Test};
+use crate::compile::operators::{Access, Choice, Mode, Test};
 use crate::compile::plan::{Op, Plan};
 use crate::compile::{dependencies, reads};
 
@@ -25,7 +25,7 @@ impl Planner {
         }
         let is_counted = |plan: &Plan| matches!(&plan.op, Op::Count(operand) | Op::Exists(operand, _) if matches!(operand.op, Op::Local(read) if read == slot));
         let (uses, is_once) = reads(body, slot);
-        if uses < 2 || !(dependencies(value).pure || is_once && uses <= count_where(body, &is_counted) + 1) {
+        if uses < 2 || !(self.is_reproducible(value) || is_once && uses <= count_where(body, &is_counted) + 1) {
             return false;
         }
         let Some(mut otherwise) = self.copy(body) else { return false };
@@ -35,19 +35,23 @@ impl Planner {
         self.plan_binding(slot, value);
         self.scans(body, is_result);
         // With an aggregate or a page in between, the documents are not what the variable holds.
-        let holds_documents = count_where(
-            value,
-            &|plan| matches!(&plan.op, Op::Scan(scan) if !matches!(scan.mode, crate::compile::operators::Mode::Items)),
-        ) == 0;
-        let Some(access) = first_access(value).filter(|_| holds_documents).and_then(|access| self.copy_access(access))
-        else {
-            return true;
-        };
+        let first = first_scan(value).filter(|scan| matches!(scan.mode, Mode::Items));
+        let Some(access) = first.and_then(|scan| self.copy_access(scan.access)) else { return true };
         self.normalize(&mut otherwise);
         self.infer_types(&otherwise);
         self.scans(&mut otherwise, is_result);
         plan.op = Op::Choose(Box::new(Choice { test: Test::Few(access), then: take(plan), otherwise }));
         true
+    }
+
+    /// Whether an expression without effects gives the same items each time.
+    fn is_reproducible(&self, value: &Plan) -> bool {
+        // The traits do not know what a function item does.
+        let is_unknown = |plan: &Plan| matches!(plan.op, Op::CallDynamic(..));
+        dependencies(value).pure
+            || self.yields_stored_nodes(value)
+                && !self.declarations.generates_ids
+                && count_where(value, &is_unknown) == 0
     }
 
     /// A copy of an access that has its own slots and shares the run-time state.

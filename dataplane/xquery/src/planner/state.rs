@@ -10,6 +10,7 @@ use crate::compile::plan::{FunctionPlan, Op, Plan, Slot, SortKey};
 use crate::limits::PLANNER_COPIED_OPERATIONS_MAX;
 use phoenixmldb_xdm::types::SequenceType;
 use std::collections::{HashMap, HashSet};
+use std::sync::Arc;
 
 /// Where the plan will run.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -30,6 +31,10 @@ pub(super) struct Frame {
     pub(super) types: HashMap<Slot, SequenceType>,
     /// The variables that have the same value throughout the query.
     pub(super) invariant: HashSet<Slot>,
+    /// The variables that are bound to a sequence from a collection.
+    pub(super) selections: HashSet<Slot>,
+    /// The variables that are bound to an inline function which captures no variable.
+    pub(super) functions: HashMap<Slot, Arc<FunctionPlan>>,
     /// The values of variables that a fragment can compute for itself.
     pub(super) definitions: HashMap<Slot, Plan>,
 }

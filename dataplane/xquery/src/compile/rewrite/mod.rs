@@ -72,6 +72,7 @@ impl Rewriter {
         self.closures(plan);
         self.fold_constants(plan);
         prune_groups(plan);
+        unused_groups::prune_sorted_variables(plan);
         self.inline_variables(plan);
         self.joins(plan);
         self.use_path_summary(plan);

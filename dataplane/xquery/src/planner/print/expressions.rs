@@ -428,6 +428,7 @@ impl Printer<'_> {
             Clause::OrderBy { keys, .. } => {
                 self.write("order by ");
                 self.separated(keys, ", ", |this, key| {
+                    (!key.is_list).then_some(())?;
                     this.postfix(&key.key, if key.descending { " descending" } else { "" })?;
                     this.write(if key.empty_greatest { " empty greatest" } else { "" });
                     this.collation(key.collation_uri.as_ref());

@@ -127,6 +127,7 @@ impl Transformer<'_> {
                 empty_greatest: false,
                 collation,
                 collation_uri: None,
+                is_list: false,
             })
         };
         let keys = sorter.keys.iter().zip(&sorter.orders).map(direction).collect::<Result<Vec<_>>>()?;
