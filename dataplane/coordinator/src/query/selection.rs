@@ -10,6 +10,7 @@ use futures::{StreamExt, TryStreamExt};
 use phoenixmldb_protocol::error::CoordinatorError;
 use phoenixmldb_protocol::threads;
 use phoenixmldb_protocol::transport::{DocumentContent, FragmentStream, Output, SelectedDocument};
+use phoenixmldb_protocol::trees;
 use phoenixmldb_shard::Change;
 use phoenixmldb_shard::txn::NameRange;
 use phoenixmldb_types::{DocumentName, MapContainer, ShardId};
@@ -146,8 +147,9 @@ impl ClusterReader {
         }
         threads::checkpoint();
         phoenixmldb_memory::check()?;
-        match content {
-            DocumentContent::Tree(tree) => Ok(self.register(container, key, &tree)),
+        let projector = self.projector_for(&stored);
+        let mut tree = match content {
+            DocumentContent::Tree(tree) => tree,
             DocumentContent::Encoded(content) => {
                 let info = DocumentInfo {
                     container: container.name.clone(),
@@ -157,9 +159,16 @@ impl ClusterReader {
                     warnings: Vec::new(),
                 };
                 let content = self.runtime.block_on(self.coordinator.whole(&info, content, self.scope.deadline))?;
-                self.decoded(container, &info.stored, content)
+                if projector.is_none() {
+                    return self.decoded(container, &info.stored, content);
+                }
+                trees::tree(container.name.as_str(), &info.stored, &content).map_err(trees::unreadable)?
             }
+        };
+        if let Some(projector) = projector {
+            tree = projector.lock().project(&tree);
         }
+        Ok(self.register(container, key, &tree))
     }
 
     /// The documents that the transaction has put into a container or folder, in name order.
