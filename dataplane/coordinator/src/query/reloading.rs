@@ -2,8 +2,7 @@
 
 use crate::change::DocumentKey;
 use crate::limits::{
-    MEMORY_PER_BROADCAST_BYTES, MEMORY_PER_HELD_BYTES, PROJECTED_BYTES_MAX, PROJECTED_NODES_MIN,
-    RELOADED_DOCUMENTS_MAX,
+    MEMORY_PER_BROADCAST_BYTES, MEMORY_PER_HELD_BYTES, PROJECTED_BYTES_MAX, PROJECTED_NODES_MIN, RELOADED_DOCUMENTS_MAX,
 };
 use crate::query::held_documents::Origin;
 use crate::query::reader::{ClusterReader, Fetched};
