@@ -235,6 +235,10 @@ impl StaticContext {
     }
 }
 
+pub(crate) fn is_response_name(name: &QName) -> bool {
+    name.local == "response" && name.uri == REST_NAMESPACE
+}
+
 /// Where an expression gets stored nodes from.
 #[derive(Clone, Copy, Debug)]
 pub enum NodeSource<'a> {

@@ -1,9 +1,6 @@
 //! What a query that runs as an HTTP endpoint shares with its host: its code and its request.
 
-use crate::compile::plan::{Op, Plan, Program};
-use crate::context::REST_NAMESPACE;
-use crate::planner::expressions::each_plan;
-use phoenixmldb_xdm::{Item, Node, NodeKind, QName, Tree};
+use phoenixmldb_xdm::{Node, NodeKind, Tree};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -81,32 +78,6 @@ pub struct Invocation {
 struct OwnResponse {
     /// The tree before it was marked, whose owner may account for its memory.
     _unmarked: Arc<Tree>,
-}
-
-pub(crate) fn is_response_name(name: &QName) -> bool {
-    name.local == "response" && name.uri == REST_NAMESPACE
-}
-
-/// Whether the expression for a computed name, or a global variable in it, spells the local name `response`. If not, that
-/// name has come from data, as in `element { node-name($stored) }`.
-pub(crate) fn spells_response(name: &Plan, program: &Program) -> bool {
-    let is_spelling = |item: Item| {
-        item.as_atomic().is_some_and(|value| value.to_str().trim().rsplit([':', '}']).next() == Some("response"))
-    };
-    let mut plans = vec![name];
-    each_plan(name, &mut |plan| {
-        if let Op::Global(index) = plan.op {
-            plans.extend(program.globals[index].value.as_ref().map(|(value, _)| value));
-        }
-    });
-    let mut is_spelled = false;
-    for plan in plans {
-        each_plan(plan, &mut |plan| {
-            is_spelled |=
-                matches!(&plan.op, Op::Const(value) if value.len() == 1 && value.first().is_some_and(is_spelling));
-        });
-    }
-    is_spelled
 }
 
 /// Lets a new tree control a response, if `is_own_response`.

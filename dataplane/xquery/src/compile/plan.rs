@@ -8,11 +8,10 @@
 //! Immutable and shared. Functions are referred to by index, so that recursion makes no cycle of references.
 
 use super::operators::{Choice, Delivery, Prefetch, Scan};
-use crate::context::StaticContext;
+use crate::context::{StaticContext, is_response_name};
 use crate::functions::signature::{Depends, FunctionEntry};
 use crate::stack::for_tree;
 use crate::syntax::ast::{InsertPosition, Span};
-use crate::web::is_response_name;
 use crate::xslt::plan::{Declarations, Operation};
 use phoenixmldb_xdm::atomic::{arithmetic, compare};
 use phoenixmldb_xdm::axes::Axis;

@@ -6,15 +6,36 @@
 use super::Evaluator;
 use super::builder::{Builder, Open, Reason, collapse, sink};
 use super::context::Env;
-use crate::compile::check_attribute_name;
-use crate::compile::plan::{Construct, Naming, Op, Plan};
-use crate::context::StaticContext;
-use crate::web::{is_response_name, marked, spells_response};
+use crate::compile::plan::{Construct, Global, Naming, Op, Plan};
+use crate::compile::{check_attribute_name, children};
+use crate::context::{StaticContext, is_response_name};
+use crate::stack::deeper;
+use crate::web::marked;
 use phoenixmldb_xdm::error::{Result, fail, quoted};
 use phoenixmldb_xdm::names::{XML_NAMESPACE, XMLNS_NAMESPACE, is_ncname};
 use phoenixmldb_xdm::update::{Attribute, Content};
 use phoenixmldb_xdm::{Atomic, EventSink, Flattened, Item, Node, NodeKind, QName, Sequence, Str, TreeBuilder};
 use std::sync::Arc;
+
+/// Whether the expression for a computed name, or one of these variables in it, spells the local name `response`. If
+/// not, that name has come from data, as in `element { node-name($stored) }`.
+fn spells_response(name: &Plan, globals: &[Global]) -> bool {
+    match &name.op {
+        Op::Const(Sequence::One(Item::Atomic(value))) => {
+            value.to_str().trim().rsplit([':', '}']).next() == Some("response")
+        }
+        // Variables can refer to each other in a cycle, so only one level counts.
+        Op::Global(index) => globals
+            .get(*index)
+            .and_then(|global| global.value.as_ref())
+            .is_some_and(|(value, _)| spells_response(value, &[])),
+        op => {
+            let mut is_spelled = false;
+            children(op, &mut |child, _| is_spelled |= deeper(|| spells_response(child, globals)));
+            is_spelled
+        }
+    }
+}
 
 /// Whether a constructor makes an element inside an enclosed expression. Its copy becomes content.
 fn is_enclosed_element(construct: &Construct) -> bool {
@@ -157,7 +178,7 @@ impl Evaluator {
                             && builder.is_outermost()
                             && is_response_name(&name)
                         {
-                            builder.has_own_response = spells_response(plan, &self.program);
+                            builder.has_own_response = spells_response(plan, &self.program.globals);
                         }
                         let names_may_change = !name.uri.is_empty() || !around.is_empty();
                         if names_may_change && content.iter().any(may_give_namespaces) {

@@ -4,7 +4,7 @@
 //! graph of where nodes can go. It tells functions and variables apart by their local names, and so errs towards
 //! finding too much.
 
-use crate::query::namespaces::mentions::{constructed_prefix, named_container, tested_prefixes};
+use crate::query::namespaces::names::{constructed_prefix, named_container, tested_prefixes};
 use phoenixmldb_xdm::Str;
 use phoenixmldb_xquery::syntax::ast::{
     ArrowTarget, AxisStep, BinaryOp, ComputedName, DeclarationKind, Expr, ExprKind, Module, Name, NameTest, NodeTest,
@@ -37,7 +37,7 @@ fn value<'a>(expr: &Expr) -> Holder<'a> {
     Holder::Value(expr)
 }
 
-/// Whose reads count.
+/// The modules whose calls of `collection` and `doc` are the source of the nodes.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Reader {
     MainModule,

@@ -8,4 +8,5 @@ pub(crate) mod defaults;
 mod flow;
 mod lookup;
 pub(crate) mod mentions;
+mod names;
 mod usage;
