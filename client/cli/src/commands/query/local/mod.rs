@@ -290,7 +290,7 @@ impl Job {
             Some(Limit::Memory) => "raise --limit-memory, or reduce the data that the query holds at once",
             Some(Limit::Stack) => "raise --limit-stack, or use tail recursion",
             Some(Limit::Deadline) => "raise --timeout",
-            Some(Limit::Fuel | Limit::Cancelled | Limit::ResultItems | Limit::ResultBytes) => "",
+            Some(Limit::Fuel | Limit::Cancelled | Limit::ResultItems | Limit::ResultBytes | Limit::NodeMemory) => "",
             None => hint(&error.code.local, &error.message),
         };
         self.problem_with(error, help)
