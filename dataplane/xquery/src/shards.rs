@@ -94,6 +94,9 @@ pub struct DocumentAddress {
 pub trait DocumentStream {
     /// The next document, or `None` after the last one.
     fn next(&mut self) -> Result<Option<Node>>;
+
+    /// After the last document: how many the shards have read to find them.
+    fn examined(&self) -> u64;
 }
 
 /// The shards of a database. A document has to be the same node in every answer, for as long as the query holds it.

@@ -175,20 +175,28 @@ struct Selected<'a> {
     shards: &'a Sharded,
     collection: Option<String>,
     names: std::vec::IntoIter<String>,
+    examined: usize,
 }
 
 impl DocumentStream for Selected<'_> {
     fn next(&mut self) -> Result<Option<Node>> {
         Ok(self.names.next().map(|name| self.shards.fetch(self.collection.as_deref(), &name)))
     }
+
+    fn examined(&self) -> u64 {
+        self.examined as u64
+    }
 }
 
 impl Shards for Sharded {
     fn select(&self, request: &ShardRequest) -> Result<Box<dyn DocumentStream + '_>> {
+        let scans = self.cost().scans;
         let found = self.each_document(request)?.into_iter();
+        let all = found.len();
         let selected = found.filter(|found| !found.items.as_ref().is_ok_and(Sequence::is_empty));
         let names = Vec::from_iter(selected.map(|found| found.name)).into_iter();
-        Ok(Box::new(Selected { shards: self, collection: request.collection.clone(), names }))
+        let examined = if self.cost().scans > scans { all } else { names.len() };
+        Ok(Box::new(Selected { shards: self, collection: request.collection.clone(), names, examined }))
     }
 
     fn partial_results(&self, request: &ShardRequest, shape: &Shape, _: u64) -> Result<Option<PartialResults>> {

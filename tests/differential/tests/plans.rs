@@ -344,6 +344,12 @@ fn a_join_holds_few_documents_of_either_side() {
 }
 
 #[test]
+fn a_join_without_an_index_does_not_scan_for_each_batch() {
+    let queries = ["for $a in O return <r>{ O[translate(@id, 'o', 'x') = $a/@xml:id]/total }</r>"];
+    assert_costs_on_small_node(&queries, |cost| cost.scans <= 5);
+}
+
+#[test]
 fn a_document_that_is_read_again_is_the_same_node() {
     let queries = [
         "let $last := (O)[400] for $o in O order by $o/note return $o is $last",

@@ -36,6 +36,8 @@ pub(crate) struct Selection<'r> {
     written: Arc<[(DocumentName, Node)]>,
     written_sent: usize,
     rows: u64,
+    /// The documents that the shards which have finished have read.
+    pub(crate) examined: u64,
 }
 
 impl Drop for Selection<'_> {
@@ -63,6 +65,7 @@ impl<'r> Selection<'r> {
                 written: written.clone(),
                 written_sent: 0,
                 rows: 0,
+                examined: 0,
             };
             match selection.receive_all().await {
                 // More documents never change a result, so a filter that a shard cannot run is left out.
@@ -94,6 +97,7 @@ impl<'r> Selection<'r> {
             cursor.arrived = part.documents.into();
             if let Some(mut summary) = part.summary {
                 cursor.stream = None;
+                self.examined += summary.documents;
                 summary.found_by += "; matches sent to the coordinator";
                 self.reader.statistics.lock().operator(self.operator).add(cursor.shard, summary);
             }

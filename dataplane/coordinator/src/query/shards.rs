@@ -51,6 +51,10 @@ impl DocumentStream for Selection<'_> {
     fn next(&mut self) -> Result<Option<Node>> {
         self.next_document().map_err(|error| self.reader.query_error(error))
     }
+
+    fn examined(&self) -> u64 {
+        self.examined
+    }
 }
 
 impl ClusterShards {

@@ -333,6 +333,10 @@ impl Evaluator {
             tables,
         };
         let state = self.state(access);
+        if selection.probes.is_some() {
+            // Without a selective index, each batch of keys costs a scan, however few documents it finds.
+            state.cost += table.len().max(usize::try_from(stream.examined()).unwrap_or(0));
+        }
         state.held = Some(Arc::new(held));
         state.released = table.has_released().then_some(table);
         Ok(true)
@@ -553,10 +557,8 @@ impl Evaluator {
         state.released = None;
         if !self.widen(access, probes.iter().map(Vec::len).sum(), env)? {
             let selection = self.selection(access, Filter::Full, Some(probes), env)?;
-            if selection.probes.is_some() && self.fetch(access, &selection, usize::MAX, Overflow::Release, env)? {
-                let state = self.state(access);
-                state.cost += state.held.as_ref().map_or(0, |held| held.documents.len());
-                state.cost += state.released.as_ref().map_or(0, DocumentTable::len);
+            if selection.probes.is_some() {
+                self.fetch(access, &selection, usize::MAX, Overflow::Release, env)?;
             }
         }
         Ok(())
