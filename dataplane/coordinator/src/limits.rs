@@ -255,13 +255,13 @@ pub const SPILL_FREE_BYTES_MAX: u64 = 4 << 30;
 /// fits into a log entry beside it. Further documents become candidates for every condition on those indexes.
 pub const TRANSACTION_AUTOMATIC_POSTING_BYTES_MAX: u64 = 6 << 20;
 
-/// The memory of all queries divided by the text that one operator holds, in operators. A tree takes up to seven times its
+/// The memory of all queries divided by the text that one operator holds, as a factor. A tree takes up to seven times its
 /// text, so the operators of several queries fit side by side.
-pub const OPERATORS_PER_QUERIES_MEMORY: u64 = 64;
+pub const OPERATOR_MEMORY_FACTOR: u64 = 64;
 
-/// The memory of all queries divided by the text that is broadcast for one join, in joins. It is more than an operator
+/// The memory of all queries divided by the text that is broadcast for one join, as a factor. It is more than an operator
 /// holds, because all shards of a node share it.
-pub const BROADCASTS_PER_QUERIES_MEMORY: u64 = 16;
+pub const BROADCAST_MEMORY_FACTOR: u64 = 16;
 
 /// Smallest document that is projected for the coordinator, in nodes: a smaller one would hardly shrink.
 pub const PROJECTED_NODES_MIN: u64 = 64;

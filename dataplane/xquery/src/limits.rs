@@ -137,7 +137,7 @@ pub const HELD_DOCUMENTS_BYTES_MAX: u64 = 128 << 20;
 pub const HELD_DOCUMENTS_MIN: usize = 16;
 
 /// Batches that fit into what one operator may hold, in batches. The lookups of a batch then usually fit as well.
-pub const HELD_BATCHES: u64 = 2;
+pub const HELD_BATCHES_MAX: u64 = 2;
 
 /// Times that a sort or a join reads a document again before it holds it, in reads. Most documents have fewer tuples.
 pub const RELOADS_MAX: u8 = 8;

@@ -2,8 +2,7 @@
 
 use crate::change::DocumentKey;
 use crate::limits::{
-    BROADCASTS_PER_QUERIES_MEMORY, OPERATORS_PER_QUERIES_MEMORY, PROJECTED_BYTES_MAX, PROJECTED_NODES_MIN,
-    RELOADED_DOCUMENTS_MAX,
+    BROADCAST_MEMORY_FACTOR, OPERATOR_MEMORY_FACTOR, PROJECTED_BYTES_MAX, PROJECTED_NODES_MIN, RELOADED_DOCUMENTS_MAX,
 };
 use crate::query::held_documents::Origin;
 use crate::query::reader::{ClusterReader, Fetched};
@@ -25,12 +24,12 @@ impl ClusterReader {
 
     /// The documents that one operator should hold, in bytes of their text.
     pub(crate) fn held_bytes_max(&self) -> u64 {
-        self.queries_bytes_max() / OPERATORS_PER_QUERIES_MEMORY
+        self.queries_bytes_max() / OPERATOR_MEMORY_FACTOR
     }
 
     /// The documents that a node should hold for the other side of a join, in bytes of their text.
     pub(crate) fn joined_bytes_max(&self) -> u64 {
-        JOINED_BYTES_MAX.min(self.queries_bytes_max() / BROADCASTS_PER_QUERIES_MEMORY)
+        JOINED_BYTES_MAX.min(self.queries_bytes_max() / BROADCAST_MEMORY_FACTOR)
     }
 
     /// `None` if the query gets the whole document. The answer must be the same each time that the document is read.

@@ -15,7 +15,7 @@ use crate::context::NodeSource;
 use crate::fragment::Fragment;
 use crate::functions::documents::collection_uri;
 use crate::limits::{
-    BATCH_BYTES_MAX, FEW_DOCUMENTS_MAX, HELD_BATCHES, HELD_DOCUMENTS_BYTES_MAX, HELD_DOCUMENTS_MIN,
+    BATCH_BYTES_MAX, FEW_DOCUMENTS_MAX, HELD_BATCHES_MAX, HELD_DOCUMENTS_BYTES_MAX, HELD_DOCUMENTS_MIN,
     PARAMETER_BYTES_MAX, PARAMETER_VALUES_MAX, PUSHED_LOOP_ITEMS_MAX, REQUEST_COST_DOCUMENTS, SEMI_JOIN_DOCUMENTS_MAX,
 };
 use crate::shards::{ShardRequest, Shards};
@@ -113,7 +113,7 @@ pub(super) fn size_bytes(tree: &Tree) -> u64 {
 
 /// The size of the documents that are evaluated together.
 pub(super) fn batch_bytes_max(shards: &dyn Shards) -> u64 {
-    (shards.held_bytes_max() / HELD_BATCHES).clamp(1, BATCH_BYTES_MAX)
+    (shards.held_bytes_max() / HELD_BATCHES_MAX).clamp(1, BATCH_BYTES_MAX)
 }
 
 fn held_bytes_max(shards: &dyn Shards) -> u64 {
