@@ -350,6 +350,13 @@ fn a_join_without_an_index_does_not_scan_for_each_batch() {
 }
 
 #[test]
+fn a_join_table_has_only_the_keys_that_the_conditions_admit() {
+    // Every order has a `line` without text.
+    let queries = ["for $a in O return <r>{ O[*[local-name() = 'note'] = ($a/note, '')]/total }</r>"];
+    assert_costs_on_small_node(&queries, |cost| cost.requests <= 200);
+}
+
+#[test]
 fn a_document_that_is_read_again_is_the_same_node() {
     let queries = [
         "let $last := (O)[400] for $o in O order by $o/note return $o is $last",

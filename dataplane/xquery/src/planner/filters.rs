@@ -329,7 +329,7 @@ impl Planner {
         let mut probe_slots = Vec::new();
         for comparison in keys {
             let LookupKey { key, mut probe } = comparison.clone().into_key();
-            let mut key = self.renamed(flwor(bindings_for(&invariant, &key), key));
+            let mut key = self.renamed(flwor(self.key_clauses(&invariant, &key), key));
             if !self.substitute(&mut key, documents, &local(access.slot)) {
                 continue;
             }
@@ -341,6 +341,19 @@ impl Planner {
             access.keys.push(LookupKey { probe, key });
         }
         access.filter = self.filter(batched, documents, &probe_slots);
+    }
+
+    /// The bindings that a key needs, with their conditions. Without those, `id[@type = 'own']` would have the values of
+    /// all `id` elements, which many documents may share.
+    fn key_clauses(&self, clauses: &[Clause], key: &Plan) -> Vec<Clause> {
+        let needed: HashSet<Slot> = bindings_for(clauses, key).iter().filter_map(slot_of).collect();
+        let is_own = |condition: &Plan| {
+            dependencies(condition).free.iter().all(|slot| needed.contains(slot))
+                && !self.declarations.traits(condition).reads_documents
+        };
+        let is_used =
+            |clause: &&Clause| slot_of(clause).map_or_else(|| is_own(value_of(clause)), |slot| needed.contains(&slot));
+        clauses.iter().filter(is_used).cloned().collect()
     }
 
     /// The fragment that finds something in each document for which the clauses have a solution.
