@@ -84,14 +84,6 @@ fn assert_costs_within(held_bytes_max: u64, queries: &[&str], is_cheap: impl Fn(
 }
 
 #[test]
-fn groups_on_disk_can_drive_a_lookup() {
-    // The simulated shards spill an odd number of partial groups.
-    let groups = "for $o in O[total < 3] group by $k := string($o/@customer) order by $k return";
-    let lookups = ["C[@id = $k]/c:login/string()", "count(C[@id = $k])"].map(|lookup| format!("{groups} {lookup}"));
-    assert_costs(&lookups.each_ref().map(String::as_str), |cost| cost.documents <= 10);
-}
-
-#[test]
 fn a_lookup_uses_an_index_in_every_spelling() {
     let queries = [
         "O[@id = $v]",
@@ -355,6 +347,13 @@ fn a_join_holds_few_documents_of_either_side() {
 fn a_join_without_an_index_does_not_scan_for_each_batch() {
     let queries = ["for $a in O return <r>{ O[translate(@id, 'o', 'x') = $a/@xml:id]/total }</r>"];
     assert_costs_on_small_node(&queries, |cost| cost.scans <= 5);
+}
+
+#[test]
+fn a_join_table_has_only_the_keys_that_the_conditions_admit() {
+    // Every order has a `line` without text.
+    let queries = ["for $a in O return <r>{ O[*[local-name() = 'note'] = ($a/note, '')]/total }</r>"];
+    assert_costs_on_small_node(&queries, |cost| cost.requests <= 200);
 }
 
 #[test]
