@@ -344,6 +344,14 @@ fn a_join_holds_few_documents_of_either_side() {
 }
 
 #[test]
+fn groups_on_disk_can_drive_a_lookup() {
+    // The simulated shards spill an odd number of partial groups.
+    let groups = "for $o in O[total < 3] group by $k := string($o/@customer) order by $k return";
+    let lookups = ["C[@id = $k]/c:login/string()", "count(C[@id = $k])"].map(|lookup| format!("{groups} {lookup}"));
+    assert_costs(&lookups.each_ref().map(String::as_str), |cost| cost.documents <= 10);
+}
+
+#[test]
 fn a_join_without_an_index_does_not_scan_for_each_batch() {
     let queries = ["for $a in O return <r>{ O[translate(@id, 'o', 'x') = $a/@xml:id]/total }</r>"];
     assert_costs_on_small_node(&queries, |cost| cost.scans <= 5);
