@@ -99,6 +99,13 @@ pub const RETRY_AFTER_MS_MIN: u64 = 100;
 /// Longest such delay, in milliseconds: a few retries still fit into the default timeout.
 pub const RETRY_AFTER_MS_MAX: u64 = 2_000;
 
+/// Time for which a shape runs only as often at once as fits into memory, after one of its queries was canceled, in
+/// milliseconds: the default timeout, within which their clients retry.
+pub const RESTRICTED_MS: u64 = 30_000;
+
+/// Most queries that such a restriction allows, in queries. Smaller ones were not what filled the memory.
+pub const RESTRICTED_QUERIES_MAX: u64 = 16;
+
 /// How often a query looks whether it waits for its reader, in milliseconds. If it does, it gives its place to another.
 pub const SLOW_READER_POLL_MS: u64 = 250;
 

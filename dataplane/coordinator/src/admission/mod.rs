@@ -5,11 +5,12 @@
 mod queue;
 
 use crate::limits::{
-    ADMISSION_WAIT_MS_MAX, ADMISSION_WAIT_PERCENT, RETRY_AFTER_MS_MAX, RETRY_AFTER_MS_MIN, RUNNING_QUERIES_PER_CORE_MAX,
+    ADMISSION_WAIT_MS_MAX, ADMISSION_WAIT_PERCENT, RESTRICTED_MS, RESTRICTED_QUERIES_MAX, RETRY_AFTER_MS_MAX, RETRY_AFTER_MS_MIN, RUNNING_QUERIES_PER_CORE_MAX,
 };
 use parking_lot::Mutex;
+use phoenixmldb_memory::Meter;
 use phoenixmldb_protocol::error::CoordinatorError;
-use queue::{Arrival, FairQueue, Flow};
+use queue::{Arrival, FairQueue, Flow, Restriction};
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::sync::Arc;
 use std::time::Duration;
@@ -48,6 +49,7 @@ pub(crate) struct Slot {
     flow: Flow,
     /// Its number in the queue, until it is known to have been admitted.
     ticket: Option<u64>,
+    request: Option<Meter>,
 }
 
 impl Default for QueryAdmission {
@@ -73,6 +75,7 @@ fn flow_of(user: Option<&str>, text: &str) -> Flow {
 
 impl State {
     fn admit_waiting(&mut self) {
+        self.queue.lift_restrictions(Instant::now());
         while let Some(waiter) = self.queue.next() {
             // If the caller has just gone, its slot gives the place back.
             let _is_received = waiter.admitted.send(());
@@ -113,15 +116,16 @@ impl QueryAdmission {
         limit: Duration,
     ) -> Result<Slot, CoordinatorError> {
         let flow = flow_of(user, text);
+        let request = phoenixmldb_memory::current().map(|account| Meter::clone(&account));
         let since = Instant::now();
         let (admitted, is_admitted) = oneshot::channel();
         let arrival = self.0.lock().queue.arrive(flow, Waiter { since, admitted });
         let ticket = match arrival {
-            Arrival::Runs => return Ok(Slot { admission: self.clone(), flow, ticket: None }),
+            Arrival::Runs => return Ok(Slot { admission: self.clone(), flow, ticket: None, request }),
             Arrival::Rejected => return Err(self.0.lock().reject(Duration::ZERO)),
             Arrival::Waits(ticket) => ticket,
         };
-        let mut slot = Slot { admission: self.clone(), flow, ticket: Some(ticket) };
+        let mut slot = Slot { admission: self.clone(), flow, ticket: Some(ticket), request };
         let patience = (limit / 100 * ADMISSION_WAIT_PERCENT).min(Duration::from_millis(ADMISSION_WAIT_MS_MAX));
         let is_late = tokio::time::timeout(patience, is_admitted).await.is_err();
         let waited = since.elapsed();
@@ -154,9 +158,20 @@ impl QueryAdmission {
     }
 }
 
+/// How many queries like one that was canceled for lack of memory may run at once. `None`: it was not, or it was small.
+fn restriction(request: &Meter) -> Option<Restriction> {
+    request.cancellation()?;
+    let fitting = request.bytes_max().checked_div(request.peak_bytes())?;
+    let until = Instant::now() + Duration::from_millis(RESTRICTED_MS);
+    (fitting <= RESTRICTED_QUERIES_MAX).then_some(Restriction { running_max: fitting.max(1) as usize, until })
+}
+
 impl Drop for Slot {
     fn drop(&mut self) {
         let mut state = self.admission.0.lock();
+        if let Some(restriction) = self.request.as_ref().and_then(restriction) {
+            state.queue.restrict(self.flow, restriction);
+        }
         if !self.ticket.is_some_and(|ticket| state.queue.withdraw(self.flow, ticket)) {
             state.queue.finish(self.flow);
             state.admit_waiting();
@@ -206,6 +221,21 @@ mod tests {
         drop((queued, admitted));
         drop((last.now_or_never().unwrap().unwrap(), running));
         assert_eq!((admission.status().running, admission.status().waiting), (0, 0));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn after_a_cancellation_only_as_many_of_its_shape_run_as_fit() {
+        let admission = QueryAdmission::new(1);
+        let account = phoenixmldb_memory::Account::with_limit(100 << 20);
+        let canceled = account.clone().scope(admission.admit(None, "large", LIMIT)).await.unwrap();
+        account.add(40 << 20);
+        account.cancel();
+        drop(canceled);
+        let admitted = |text| Vec::from_iter((0..5).filter_map(|_| admission.admit(None, text, LIMIT).now_or_never())).len();
+        assert_eq!((admitted("large"), admitted("other")), (2, 5));
+        tokio::time::advance(Duration::from_millis(RESTRICTED_MS)).await;
+        admission.set_paused(false);
+        assert_eq!(admitted("large"), 5);
     }
 
     #[tokio::test(start_paused = true)]

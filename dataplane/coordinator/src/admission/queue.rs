@@ -7,6 +7,7 @@
 use crate::limits::WAITING_PER_RUNNING_QUERY_MAX;
 use std::collections::{BTreeMap, HashMap};
 use std::hash::Hash;
+use tokio::time::Instant;
 
 /// The queries of one user that have one shape.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
@@ -21,6 +22,13 @@ pub(super) enum Arrival {
     /// With this ticket.
     Waits(u64),
     Rejected,
+}
+
+/// Limits a flow whose queries do not all fit into memory at once. Otherwise, their retries would cancel each other again.
+#[derive(Clone, Copy)]
+pub(super) struct Restriction {
+    pub(super) running_max: usize,
+    pub(super) until: Instant,
 }
 
 /// Counts by key, without entries for zero.
@@ -51,6 +59,7 @@ pub(super) struct FairQueue<W> {
     running: usize,
     running_by_user: Counts<u64>,
     running_by_flow: Counts<Flow>,
+    restrictions: BTreeMap<Flow, Restriction>,
     waiting: usize,
     waiting_by_user: Counts<u64>,
     /// By flow and ticket. No flow is empty.
@@ -67,6 +76,7 @@ impl<W> FairQueue<W> {
             running: 0,
             running_by_user: Counts(HashMap::new()),
             running_by_flow: Counts(HashMap::new()),
+            restrictions: BTreeMap::new(),
             waiting: 0,
             waiting_by_user: Counts(HashMap::new()),
             waiters: BTreeMap::new(),
@@ -103,7 +113,18 @@ impl<W> FairQueue<W> {
         } else {
             self.places
         };
-        !self.is_paused && self.running < places
+        let is_restricted = |restriction: &Restriction| self.running_by_flow.get(flow) >= restriction.running_max;
+        !self.is_paused && self.running < places && !self.restrictions.get(&flow).is_some_and(is_restricted)
+    }
+
+    /// A later restriction prolongs an earlier one, and never loosens it.
+    pub(super) fn restrict(&mut self, flow: Flow, restriction: Restriction) {
+        let known = self.restrictions.entry(flow).or_insert(restriction);
+        *known = Restriction { running_max: known.running_max.min(restriction.running_max), ..restriction };
+    }
+
+    pub(super) fn lift_restrictions(&mut self, now: Instant) {
+        self.restrictions.retain(|_, restriction| restriction.until > now);
     }
 
     fn start(&mut self, flow: Flow) {
