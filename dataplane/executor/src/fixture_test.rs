@@ -211,7 +211,7 @@ impl Replica {
             deadline: Instant::now() + self.limit,
             is_local: self.is_local,
         });
-        let streams = replicas.into_iter().map(|replica| execution.add(replica).unwrap()).collect();
+        let streams = replicas.into_iter().map(|replica| execution.add(replica)).collect();
         execution.start();
         streams
     }

@@ -5,7 +5,8 @@
 mod queue;
 
 use crate::limits::{
-    ADMISSION_WAIT_MS_MAX, ADMISSION_WAIT_PERCENT, RESTRICTED_MS, RESTRICTED_QUERIES_MAX, RETRY_AFTER_MS_MAX, RETRY_AFTER_MS_MIN, RUNNING_QUERIES_PER_CORE_MAX,
+    ADMISSION_WAIT_MS_MAX, ADMISSION_WAIT_PERCENT, RESTRICTED_MS, RESTRICTED_QUERIES_MAX, RETRY_AFTER_MS_MAX,
+    RETRY_AFTER_MS_MIN, RUNNING_QUERIES_PER_CORE_MAX,
 };
 use parking_lot::Mutex;
 use phoenixmldb_memory::Meter;
@@ -231,7 +232,8 @@ mod tests {
         account.add(40 << 20);
         account.cancel();
         drop(canceled);
-        let admitted = |text| Vec::from_iter((0..5).filter_map(|_| admission.admit(None, text, LIMIT).now_or_never())).len();
+        let admitted =
+            |text| Vec::from_iter((0..5).filter_map(|_| admission.admit(None, text, LIMIT).now_or_never())).len();
         assert_eq!((admitted("large"), admitted("other")), (2, 5));
         tokio::time::advance(Duration::from_millis(RESTRICTED_MS)).await;
         admission.set_paused(false);
