@@ -187,7 +187,7 @@ groups:
       # Clients retry a rejected request, so a burst is harmless. One rejection in ten seconds, for longer than a burst
       # stays in the rate, means that the node lacks capacity.
       - alert: PhoenixmlDbOverloaded
-        expr: rate(phoenixmldb_admission_rejected_total[2m]) > 0.1
+        expr: rate(phoenixmldb_admission_rejected_total[2m]) + rate(phoenixmldb_memory_canceled_total[2m]) > 0.1
         for: 5m
         labels:
           severity: warning
@@ -197,7 +197,7 @@ groups:
 
       # One large query causes pressure for seconds. Five minutes means that the workload does not fit.
       - alert: PhoenixmlDbMemoryPressure
-        expr: phoenixmldb_memory_pressure > 0 or rate(phoenixmldb_memory_canceled_total[2m]) > 0
+        expr: phoenixmldb_memory_pressure > 0
         for: 5m
         labels:
           severity: warning

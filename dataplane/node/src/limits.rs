@@ -173,6 +173,21 @@ pub const CACHE_SWEEP_MS: u64 = 60_000;
 /// milliseconds.
 pub const INITIALISE_AFTER_MS: u64 = 1_000;
 
+/// Time after a short request for which bulk work holds back, in milliseconds: it covers the gaps of a light load.
+pub const FOREGROUND_MS: u64 = 1_000;
+
+/// Smallest write to one shard that counts as bulk work, in documents: fewer are applied in a fraction of a millisecond.
+pub const BULK_WRITE_DOCUMENTS_MIN: usize = 8;
+
+/// Text of the bulk writes that a node replicates at once beside short requests, in bytes: some milliseconds on each replica.
+pub const BULK_WINDOW_BYTES: u32 = 192 << 10;
+
+/// Longest wait of a bulk write for its turn, in milliseconds: far below the timeout of a batch.
+pub const BULK_WAIT_MS_MAX: u64 = 3_000;
+
+/// How much smaller the entries of an index build are beside short requests, as a factor: each then takes a few milliseconds.
+pub const YIELDING_PAGE_FACTOR: usize = 8;
+
 /// Documents whose values for a new index travel in one log entry, in documents: applying them takes some milliseconds.
 pub const INDEXED_PAGE_DOCUMENTS: usize = 1_024;
 

@@ -44,14 +44,18 @@ fn set_priority(nice: i32) {
     }
 }
 
-/// Gives this thread the priority of the process, less so many steps of `nice`. Without privileges, it can only be lowered.
-pub(crate) fn set_priority_below_process(steps: i32) {
-    #[cfg(target_os = "linux")]
-    if let Ok(process) = rustix::process::getpriority_process(Some(rustix::process::getpid())) {
-        set_priority(process + steps);
-    }
-    #[cfg(not(target_os = "linux"))]
-    let _would_change_the_whole_process = steps;
+/// Gives this thread the priority of the process, less so many steps of `nice`. Returns false if that would raise it, and the
+/// process lacks the privilege.
+#[cfg(target_os = "linux")]
+pub(crate) fn set_priority_below_process(steps: i32) -> bool {
+    use rustix::process::{getpid, getpriority_process, setpriority_process};
+    getpriority_process(Some(getpid())).and_then(|process| setpriority_process(None, process + steps)).is_ok()
+}
+
+/// On other systems, the call would change the whole process.
+#[cfg(not(target_os = "linux"))]
+pub(crate) fn set_priority_below_process(_steps: i32) -> bool {
+    true
 }
 
 /// The simulation has a runtime with a single thread, which has no other thread to move tasks to.

@@ -10,7 +10,6 @@ use crate::limits::LARGE_VALIDATION_BYTES_MIN;
 use crate::validator_threads;
 use phoenixmldb_protocol::blocking::{catch_panic, run_blocking};
 use phoenixmldb_protocol::error::CoordinatorError;
-use phoenixmldb_protocol::threads::run_in_background;
 use phoenixmldb_schema::{Report, SchemaError, Validator};
 use phoenixmldb_store::EncodedDocument;
 use phoenixmldb_types::limits::WARNINGS_MAX;
@@ -120,7 +119,9 @@ impl Validation<'_> {
         let validate =
             move |encoded, text: Option<&[u8]>| validator.document(&encoded, text).map(|report| (encoded, report));
         if all.iter().any(|(encoded, _)| encoded.encoded_bytes() >= LARGE_VALIDATION_BYTES_MIN) {
-            return run_in_background(|| all.into_iter().map(|(encoded, text)| validate(encoded, text)).collect());
+            return run_blocking(usize::MAX, || {
+                all.into_iter().map(|(encoded, text)| validate(encoded, text)).collect()
+            });
         }
         let owned: Vec<_> = all.into_iter().map(|(encoded, text)| (encoded, text.map(<[u8]>::to_vec))).collect();
         let job = move || owned.into_iter().map(|(encoded, text)| validate(encoded, text.as_deref())).collect();

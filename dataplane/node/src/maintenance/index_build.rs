@@ -6,7 +6,7 @@
 //! The leader also keeps the segments of text indexes up to date with the documents that are written.
 
 use crate::error::failed;
-use crate::limits::{INDEXED_PAGE_BYTES, INDEXED_PAGE_DOCUMENTS, INDEXED_PAGE_ENTRIES};
+use crate::limits::{INDEXED_PAGE_BYTES, INDEXED_PAGE_DOCUMENTS, INDEXED_PAGE_ENTRIES, YIELDING_PAGE_FACTOR};
 use crate::replicas::Replicas;
 use crate::replicas::index_builds::{BuildFailure, IndexBuilds};
 use crate::replicas::serving::served_outcome;
@@ -28,14 +28,23 @@ use phoenixmldb_store::visible::VisibleVersions;
 use phoenixmldb_store::{Cf, Snapshot, index_state, keyspace, mvcc};
 use phoenixmldb_types::{ContainerId, DeclaredIndex, Feature, IndexKey, MapContainer, ShardId, Timestamp};
 
+#[derive(Clone, Copy)]
+struct PageOptions {
+    /// All replicas can add the entries of new indexes to those that a version has.
+    may_add: bool,
+    /// Short requests are arriving, which wait while a page is applied.
+    is_yielding: bool,
+}
+
 /// The next documents, with entries for those that lack some. `None`: nothing is left to build, or the shard does not know the
-/// indexes of the map yet. With `may_add`, all replicas can add the entries of new indexes to those that a version has.
+/// indexes of the map yet.
 fn next_page(
     view: &dyn Snapshot,
     shard: ShardId,
     container: &MapContainer,
-    may_add: bool,
+    PageOptions { may_add, is_yielding }: PageOptions,
 ) -> Result<Option<IndexPage>, IndexingError> {
+    let divisor = if is_yielding { YIELDING_PAGE_FACTOR } else { 1 };
     let version = container.index_changes.version;
     let known = index_state::get(view, shard, container.id)?;
     let Some(known) = known.filter(|known| known.version == version && known.lacks_postings()) else { return Ok(None) };
@@ -61,9 +70,9 @@ fn next_page(
     let mut bytes = 0;
     let mut entries = 0;
     while let Some((name, info)) = versions.next_document()? {
-        if page.looked_at == INDEXED_PAGE_DOCUMENTS as u64
-            || bytes >= INDEXED_PAGE_BYTES
-            || entries >= INDEXED_PAGE_ENTRIES
+        if page.looked_at == (INDEXED_PAGE_DOCUMENTS / divisor) as u64
+            || bytes >= INDEXED_PAGE_BYTES / divisor
+            || entries >= INDEXED_PAGE_ENTRIES / divisor
         {
             return Ok(Some(page));
         }
@@ -94,7 +103,7 @@ fn next_command(
     view: &dyn Snapshot,
     shard: ShardId,
     container: &MapContainer,
-    may_add: bool,
+    options: PageOptions,
     resting: &mut Vec<IndexKey>,
 ) -> Result<Option<ShardCommand>, IndexingError> {
     let may_build = !container.index_changes.is_cancelled;
@@ -112,7 +121,7 @@ fn next_command(
     }
     // A split waits with the postings of older documents; the children continue where the parent has stopped.
     let may_build = may_build && SplitState::load(view, shard)?.is_none();
-    let page = if may_build { next_page(view, shard, container, may_add)? } else { None };
+    let page = if may_build { next_page(view, shard, container, options)? } else { None };
     Ok(page.map(ShardCommand::IndexDocuments))
 }
 
@@ -197,7 +206,8 @@ impl Replicas {
             }
             let guard = self.state_changes(shard).guard();
             let may_add = self.map().is_some_and(|map| map.supports(Feature::CoveringIndexes));
-            let read = || next_command(&*self.kv().snapshot(), shard, &container, may_add, &mut resting);
+            let options = PageOptions { may_add, is_yielding: self.foreground.is_active() };
+            let read = || next_command(&*self.kv().snapshot(), shard, &container, options, &mut resting);
             let command = run_in_background(read);
             guard.check().map_err(BuildError::Interrupted)?;
             let command = match command {
@@ -307,7 +317,8 @@ mod tests {
             let (epoch, container, commit_ts) = (Epoch(0), container.id, Timestamp(number + 1));
             carry_out(&kv, &ShardCommand::Write { epoch, container, commit_ts, session: None, ops: vec![put] });
         }
-        let next = || next_page(&*kv.snapshot(), SHARD, &container, may_add).unwrap();
+        let next =
+            || next_page(&*kv.snapshot(), SHARD, &container, PageOptions { may_add, is_yielding: false }).unwrap();
         assert_eq!(next(), None, "the shard does not know the index");
         let indexes = container.all_indexes().iter().map(listed).collect();
         let list = IndexList { container: container.id, version: 1, indexes, dropped: vec![] };

@@ -10,6 +10,7 @@
 //! | `seed` | fetches the state of a new replica while a backup is staged |
 //! | `write` | gives a write its timestamp, and takes it through the shard's log |
 //! | `write_queue` | proposes the writes of all shards in rounds |
+//! | `foreground` | holds bulk writes back while short requests arrive |
 //! | `resolved` | the timestamps at which replicas serve stale reads |
 //! | `read` | makes a replica ready for a timestamp, and reads there |
 //! | `changes` | reads for change feeds and document histories |
@@ -30,6 +31,7 @@ mod contact;
 mod discard;
 mod distortion;
 mod failback;
+mod foreground;
 mod grant_frames;
 pub(crate) mod in_flight;
 pub(crate) mod index_builds;
@@ -108,6 +110,7 @@ pub struct Replicas {
     seeds: Seeds,
     in_flight: Mutex<HashMap<ShardId, Arc<InFlight>>>,
     write_queue: Arc<WriteQueue>,
+    pub(crate) foreground: foreground::Foreground,
     opened_at: Mutex<HashMap<GroupId, tokio::time::Instant>>,
     executor: Arc<Executor>,
     feed_windows: FeedWindows,
@@ -177,6 +180,7 @@ impl Replicas {
             history_ms,
             recent_commits_bytes_max,
             seeds: Seeds::new(spool.join("staged")),
+            foreground: foreground::Foreground::default(),
             in_flight: Mutex::default(),
             opened_at: Mutex::default(),
             executor: Executor::new(decoded_bytes_max(), auto_index),

@@ -105,6 +105,7 @@ impl Replicas {
             }
         };
         self.counters.record_shard_request(shard);
+        self.foreground.note_request();
         Ok(PreparedRead { at, served: self.served(&group, at, read.is_stale()), guard })
     }
 

@@ -15,7 +15,9 @@ use super::in_flight::Latch;
 use super::write_queue::{Guards, QueuedWrite, WriteFailure};
 use super::{Replicas, serving};
 use crate::error::failed;
-use crate::limits::{CUT_OFF_GRACE_MS, CUT_OFF_POLL_MS, RECALLED_WRITE_BYTES_MIN, SUPERSEDED_ATTEMPTS_MAX};
+use crate::limits::{
+    BULK_WRITE_DOCUMENTS_MIN, CUT_OFF_GRACE_MS, CUT_OFF_POLL_MS, RECALLED_WRITE_BYTES_MIN, SUPERSEDED_ATTEMPTS_MAX,
+};
 use crate::timestamps::Timestamps;
 use bytes::Bytes;
 use phoenixmldb_protocol::transport::TransportError;
@@ -46,12 +48,12 @@ fn adds_data(command: &ShardCommand) -> bool {
     )
 }
 
-fn is_large(ops: &[WriteOp]) -> bool {
+fn text_bytes(ops: &[WriteOp]) -> u64 {
     let bytes = |op: &WriteOp| match &op.change {
         Change::Put(document) => document.text_bytes,
         Change::Delete => 0,
     };
-    ops.iter().map(bytes).fold(0, u64::saturating_add) >= RECALLED_WRITE_BYTES_MIN
+    ops.iter().map(bytes).fold(0, u64::saturating_add)
 }
 
 /// A shard that is led here, as one request uses it.
@@ -147,13 +149,18 @@ impl Replicas {
         let ShardCommand::Write { container, session, ops, .. } = &command else {
             return Err(failed(&"the command writes no documents"));
         };
+        let bytes = text_bytes(ops);
+        if ops.len() == 1 {
+            self.foreground.note_request();
+        }
+        let _turn = if ops.len() >= BULK_WRITE_DOCUMENTS_MIN { self.foreground.admit_bulk(bytes).await } else { None };
         let mut documents: Vec<_> = ops.iter().map(|op| (*container, op.name.clone())).collect();
         documents.sort();
         documents.dedup();
         let mut latches = self.in_flight(shard).latch_all(&documents).await;
         // An earlier attempt of this write holds the same latches until it is decided, so its answer is stored by now.
         // Retries that pile up behind a slow attempt must not each add an entry, which would slow the shard further.
-        let is_worth_lookup = is_large(ops) || latches.iter().any(|latch| latch.was_contended);
+        let is_worth_lookup = bytes >= RECALLED_WRITE_BYTES_MIN || latches.iter().any(|latch| latch.was_contended);
         if let Some(answer) = session.filter(|_| is_worth_lookup).and_then(|stamp| self.stored_answer(shard, &stamp)) {
             return Ok(answer);
         }

@@ -13,6 +13,7 @@ use crate::limits::{
 use crate::replicas::{Leading, Replicas};
 use futures::future::try_join_all;
 use phoenixmldb_coordinator::crash_point::reach;
+use phoenixmldb_protocol::blocking::run_blocking;
 use phoenixmldb_protocol::threads::run_in_background;
 use phoenixmldb_protocol::transport::TransportError;
 use phoenixmldb_shard::split::{
@@ -242,7 +243,8 @@ impl Driver<'_> {
             let map = self.replicas.map().ok_or(TransportError::NoReplica)?;
             let guard = self.replicas.state_changes(parent).guard();
             let read = || pass.next_page(&*self.replicas.kv().snapshot(), &map, self.split);
-            let page = run_in_background(read);
+            // Once the parent is sealed, writes wait for the remaining pages.
+            let page = if self.is_sealed { run_blocking(usize::MAX, read) } else { run_in_background(read) };
             guard.check()?;
             let obstacle = match page {
                 Ok(page) => return Ok(page),

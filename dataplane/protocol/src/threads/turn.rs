@@ -18,6 +18,8 @@ struct Progress {
     lease: LeaseId,
     is_leased: bool,
     is_long: bool,
+    /// One step that could not be interrupted has been left out of its CPU time.
+    is_excused: bool,
     /// The CPU time of the thread before the job.
     earlier: Duration,
     /// When the job has to look at its CPU time, or queue for its next turn.
@@ -57,7 +59,8 @@ impl Turn {
     pub(super) fn begin(lease: LeaseId, is_long: bool) -> Self {
         let until = Instant::now() + Duration::from_millis(SHORT_WORK_MS);
         let earlier = thread_cpu_time();
-        let mut progress = Progress { lease, is_leased: true, is_long: false, earlier, until, paused_at: None };
+        let mut progress =
+            Progress { lease, is_leased: true, is_long: false, is_excused: false, earlier, until, paused_at: None };
         if is_long {
             progress.next_long_turn(Duration::ZERO);
         }
@@ -75,12 +78,12 @@ impl Drop for Turn {
     }
 }
 
-/// Runs a job of the pool, and returns whether the thread still has its priority.
+/// Runs a job of the pool, and returns whether the thread has the priority of the process afterwards.
 pub(super) fn serve(Started { job, lease }: Started) -> bool {
     let _turn = Turn::begin(lease, job.is_long);
     // A job reports its own panics. The hook has logged this one, and the pool must not lose count of the thread.
     drop(catch_unwind(AssertUnwindSafe(job.work)));
-    !is_long()
+    !is_long() || set_priority_below_process(0)
 }
 
 pub(super) fn is_long() -> bool {
@@ -95,9 +98,15 @@ pub fn checkpoint() {
         return;
     }
     let served = thread_cpu_time().saturating_sub(progress.earlier);
+    let short = Duration::from_millis(SHORT_WORK_MS);
     // On a busy machine, short work takes long too.
-    match Duration::from_millis(SHORT_WORK_MS).checked_sub(served).filter(|_| !progress.is_long) {
+    match short.checked_sub(served).filter(|_| !progress.is_long) {
         Some(left) => progress.until = now + left,
+        // Such a step often prepares what the thread keeps for later jobs, like a schema, and a lowered thread may have to end.
+        None if !progress.is_long && !progress.is_excused && served > 2 * short => {
+            progress =
+                Progress { is_excused: true, earlier: progress.earlier + served, until: now + short, ..progress };
+        }
         None => progress.next_long_turn(served),
     }
     PROGRESS.set(Some(progress));
