@@ -19,7 +19,7 @@ pub(super) struct Flow {
 #[derive(PartialEq, Eq, Debug)]
 pub(super) enum Arrival {
     Runs,
-    /// With this ticket.
+    /// The number identifies the query until it is admitted.
     Waits(u64),
     Rejected,
 }

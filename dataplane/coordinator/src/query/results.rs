@@ -450,7 +450,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_result_larger_than_the_query_memory_is_sorted_on_disk() {
+    async fn a_result_larger_than_its_share_of_memory_is_sorted_on_disk() {
         // Each tuple spans three parts, so runs end in the middle of tuples.
         let part =
             |number: usize| FragmentPart {
@@ -488,8 +488,8 @@ mod tests {
             sent: Arc::default(),
             ..output
         };
-        assert!(Account::with_limit(10 << 20).scope(sort(&full, &mut unused)).await.is_err(), "it needs the disk");
-        Account::with_limit(10 << 20).scope(sort(&space, &mut output)).await.unwrap();
+        assert!(Account::with_limit(64 << 20).scope(sort(&full, &mut unused)).await.is_err(), "it needs the disk");
+        Account::with_limit(64 << 20).scope(sort(&space, &mut output)).await.unwrap();
         let mut numbers: Vec<usize> = Vec::new();
         while let Ok(Ok(ResultPart::Items(batch))) = receiver.try_recv() {
             numbers.extend(batch.lengths.iter().map(|length| length - (1 << 20)));

@@ -11,7 +11,7 @@ use tokio::time::Instant;
 
 pub(crate) struct Foreground {
     origin: Instant,
-    /// Since `origin`.
+    /// Counted from `origin`, because an instant cannot be atomic.
     active_until_ms: AtomicU64,
     window: Semaphore,
 }
