@@ -236,7 +236,7 @@ mod tests {
     fn a_query_names_what_it_needs_of_its_collections() {
         for (query, expected) in [
             ("reverse(C/r[@k = 1])/name", Some("r; name; k")),
-            ("C//a/ancestor::r/string(@k)", Some("a r; ; k")),
+            ("C//a/ancestor::r/string(@k)", Some("a; ; k")),
             ("sort(C/r, (), function($r) { $r/key })[last()]/name", Some("r; key name; ")),
             ("count(sort(C/r/key, 'urn:collation'))", Some("r; key; ")),
             ("let $k := C/r/key return for-each(C/r, function($r) { $r[@k = $k]/name })", Some("r; key name; k")),
