@@ -57,7 +57,7 @@ impl Drop for Account {
     }
 }
 
-/// See [`Account::exempt`].
+/// Charges the request again when it is dropped; see [`Account::exempt`].
 #[derive(Debug)]
 pub struct Exemption {
     meter: Meter,

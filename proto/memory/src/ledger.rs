@@ -49,13 +49,13 @@ pub fn requests_bytes() -> u64 {
     REQUESTS_BYTES.load(Relaxed).try_into().unwrap_or(0)
 }
 
-/// See [`Outlook::is_short`].
+/// Whether the governor last decided that new work with a large need of memory has to wait.
 #[must_use]
 pub fn is_short() -> bool {
     IS_SHORT.load(Relaxed)
 }
 
-/// See [`Outlook::is_congested`].
+/// Whether the governor last decided that unread responses have to give up their memory and threads.
 #[must_use]
 pub fn is_congested() -> bool {
     IS_CONGESTED.load(Relaxed)

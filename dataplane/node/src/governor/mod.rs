@@ -13,7 +13,7 @@ use phoenixmldb_coordinator::QueryAdmission;
 use phoenixmldb_memory::ledger::{self, Outlook};
 use phoenixmldb_memory::samples::largest_requests;
 use phoenixmldb_protocol::cache::resize_caches;
-use phoenixmldb_protocol::threads::busy_threads;
+use phoenixmldb_protocol::threads::{busy_threads, end_spare_threads};
 use phoenixmldb_raft::host::{anonymous_bytes, memory_bytes};
 use phoenixmldb_raft::raise_priority;
 use policy::{Candidate, Policy, Reading, victims};
@@ -69,6 +69,7 @@ impl Governor {
         let pause = Duration::from_millis(if is_busy { GOVERNOR_BUSY_MS } else { GOVERNOR_IDLE_MS });
         // Memory that has been freed, but not returned, is no reason to refuse anything.
         if self.policy.is_high(reading) && now >= self.released_at + pause {
+            end_spare_threads();
             (self.release_freed_memory)();
             self.released_at = now;
             reading = read();

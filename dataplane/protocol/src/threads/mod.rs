@@ -84,6 +84,11 @@ pub fn busy_threads() -> usize {
     POOL.busy_threads()
 }
 
+/// Ends most idle threads, because the allocator keeps about a megabyte of free memory for each until it ends.
+pub fn end_spare_threads() {
+    POOL.end_spare_threads();
+}
+
 /// The runtime, for a thread that blocks on it. Other work may run while the thread waits.
 #[derive(Clone)]
 pub struct Runtime(Handle);

@@ -31,7 +31,8 @@ pub(super) struct Started {
 
 struct IdleThread {
     id: ThreadId,
-    inbox: mpsc::Sender<Started>,
+    /// `None` tells the thread to end.
+    inbox: mpsc::Sender<Option<Started>>,
 }
 
 struct State {
@@ -50,6 +51,7 @@ pub(super) struct Pool {
     long: Mutex<LongLane<Thread>>,
     supervisor: Condvar,
     leases: AtomicU64,
+    cores: usize,
 }
 
 /// Runs a job, and returns whether its thread may run another.
@@ -62,7 +64,13 @@ impl Pool {
         let long =
             LongLane { leases: Leases::new(cores, Duration::from_millis(LONG_TURN_MS)), waiting: BTreeMap::new() };
         let state = State { queue: VecDeque::new(), short, idle: Vec::new(), threads: 0, is_supervised: false };
-        Self { state: Mutex::new(state), long: Mutex::new(long), supervisor: Condvar::new(), leases: AtomicU64::new(0) }
+        Self {
+            state: Mutex::new(state),
+            long: Mutex::new(long),
+            supervisor: Condvar::new(),
+            leases: AtomicU64::new(0),
+            cores,
+        }
     }
 
     pub(super) fn new_lease(&self) -> LeaseId {
@@ -72,6 +80,13 @@ impl Pool {
     pub(super) fn busy_threads(&self) -> usize {
         let state = self.state.lock();
         state.threads - state.idle.len()
+    }
+
+    /// Keeps as many threads as the short lane can use.
+    pub(super) fn end_spare_threads(&self) {
+        let mut state = self.state.lock();
+        let spare = state.idle.len().saturating_sub(self.cores * SHORT_JOBS_PER_CORE_MAX);
+        state.idle.drain(..spare).for_each(|idle| drop(idle.inbox.send(None)));
     }
 
     pub(super) fn submit(&'static self, job: Job, serve: Serve) {
@@ -100,7 +115,7 @@ impl Pool {
             && let Some(started) = self.next_job(state)
         {
             // An idle thread keeps its inbox until it has left the list.
-            state.idle.pop().inspect(|idle| drop(idle.inbox.send(started)));
+            state.idle.pop().inspect(|idle| drop(idle.inbox.send(Some(started))));
         }
         if !state.queue.is_empty() && (!state.is_supervised || state.short.busy_until(Instant::now()).is_none()) {
             self.supervisor.notify_one();
@@ -151,8 +166,8 @@ impl Pool {
                 state.idle.push(IdleThread { id, inbox: inbox.clone() });
                 let idle_max = Duration::from_millis(THREAD_IDLE_MS_MAX);
                 next = match MutexGuard::unlocked(&mut state, || jobs.recv_timeout(idle_max)) {
-                    Ok(started) => Some(started),
-                    Err(_) => jobs.try_recv().ok(),
+                    Ok(started) => started,
+                    Err(_) => jobs.try_recv().ok().flatten(),
                 };
             }
             let Some(started) = next else { break };
@@ -198,5 +213,56 @@ impl Pool {
         }
         lane.waiting.remove(&ticket);
         lane.first().inspect(|first| first.unpark());
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::cell::RefCell;
+    use std::sync::{Arc, Barrier};
+
+    #[test]
+    fn spare_threads_end_on_request_and_the_others_keep_serving() {
+        thread_local! {
+            static HELD: RefCell<Option<Farewell>> = const { RefCell::new(None) };
+        }
+        struct Farewell(mpsc::Sender<()>);
+        impl Drop for Farewell {
+            fn drop(&mut self) {
+                _ = self.0.send(());
+            }
+        }
+        fn serve(started: Started) -> bool {
+            (started.job.work)();
+            true
+        }
+        let pool: &'static Pool = Box::leak(Box::new(Pool::new()));
+        let kept = pool.cores * SHORT_JOBS_PER_CORE_MAX;
+        thread::spawn(move || pool.supervise(serve));
+        let submit = |work| {
+            let mut state = pool.state.lock();
+            state.queue.push_back(Job { work, is_long: false });
+            pool.dispatch(&mut state);
+        };
+        let all_run = Arc::new(Barrier::new(kept + 4));
+        let (farewell, ended) = mpsc::channel();
+        for _ in 0..kept + 3 {
+            let (all_run, farewell) = (all_run.clone(), farewell.clone());
+            submit(Box::new(move || {
+                HELD.set(Some(Farewell(farewell)));
+                all_run.wait();
+            }));
+        }
+        all_run.wait();
+        while pool.busy_threads() > 0 {
+            thread::yield_now();
+        }
+        pool.end_spare_threads();
+        assert_eq!(ended.iter().take(3).count(), 3);
+        assert_eq!(pool.state.lock().idle.len(), kept);
+        let (done, is_done) = mpsc::channel();
+        submit(Box::new(move || done.send(()).unwrap()));
+        is_done.recv().unwrap();
     }
 }
