@@ -59,6 +59,8 @@ tests:
     input_series:
       - {series: 'phoenixmldb_admission_rejected_total{cluster="c", instance="burst"}', values: 0 0 9000+0x20}
       - {series: 'phoenixmldb_admission_rejected_total{cluster="c", instance="busy"}', values: 0+60x20}
+      - {series: 'phoenixmldb_memory_canceled_total{cluster="c", instance="burst"}', values: 0+0x20}
+      - {series: 'phoenixmldb_memory_canceled_total{cluster="c", instance="busy"}', values: 0+0x20}
     promql_expr_test:
       - expr: count by (instance) (ALERTS{alertname="PhoenixmlDbOverloaded", alertstate="firing"})
         eval_time: 7m
