@@ -18,7 +18,6 @@ use crate::pool::Pool;
 use crate::retry;
 use crate::sign_in::Channel;
 use futures::StreamExt;
-use futures::future::select;
 use futures::stream::FuturesUnordered;
 use phoenixmldb_proto::PublicError;
 use phoenixmldb_proto::call_outcome::{may_have_happened, never_sent};
@@ -30,17 +29,12 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 use tokio::time::Instant;
 use tonic::Status;
-use tonic_health::pb::HealthCheckRequest;
-use tonic_health::pb::health_client::HealthClient;
 
 /// Silence of a node after which its health is checked. Most calls are answered by then.
 const SILENCE: Duration = Duration::from_millis(100);
 
 /// Longest time between two looks at a node that works on a call.
 const SILENCE_MAX: Duration = Duration::from_millis(800);
-
-/// Longest wait for the health check: a round trip to another continent.
-const REPLY_LIMIT: Duration = Duration::from_millis(200);
 
 /// The end of an attempt.
 pub(crate) struct Answer<T> {
@@ -73,22 +67,13 @@ impl Pool {
     /// Returns when a node has fallen silent and does not answer a health check. A node may answer other calls first, and stand
     /// still after that. So it is looked at again, less and less often.
     pub(crate) async fn silence(&self, node: &Connection) {
-        let (mut health, mut pause) = (HealthClient::new(node.anonymous.clone()), SILENCE);
+        let mut pause = SILENCE;
         loop {
             let since = Instant::now();
             tokio::time::sleep(pause).await;
-            if !self.heard_since(&node.address, since) {
-                // The connection of the call may be congested, and the second one may have to be opened first.
-                let second = async {
-                    let mut health = HealthClient::new(node.probe_channel.clone());
-                    if health.check(HealthCheckRequest::default()).await.is_err_and(|status| is_transport(&status)) {
-                        std::future::pending::<()>().await;
-                    }
-                };
-                let either = select(Box::pin(health.check(HealthCheckRequest::default())), Box::pin(second));
-                if tokio::time::timeout(REPLY_LIMIT, either).await.is_err() {
-                    return;
-                }
+            let is_unheard = || !self.heard_since(&node.address, since);
+            if is_unheard() && !node.answers_probe(since).await && is_unheard() {
+                return;
             }
             pause = (2 * pause).min(SILENCE_MAX);
         }

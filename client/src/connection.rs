@@ -10,6 +10,7 @@ use crate::incarnation::{CLUSTER_HEADER, ClusterChannel, Incarnation, wrong_clus
 use crate::leader_cache::topology;
 use crate::multiplex::Multiplexed;
 use crate::options::ClusterClientOptions;
+use crate::probe::{SharedProbe, check_health};
 use crate::sign_in::{Channel, Credentials, Login};
 use futures::FutureExt;
 use futures::future::{BoxFuture, Shared};
@@ -86,9 +87,10 @@ pub(crate) struct Connection {
     pub(crate) incarnation: Incarnation,
     pub(crate) channel: Channel,
     /// The same connection without credentials.
-    pub(crate) anonymous: Multiplexed,
+    anonymous: Multiplexed,
     /// A second connection, for health checks that must not queue behind uploads. It opens at its first use.
-    pub(crate) probe_channel: Multiplexed,
+    probe_channel: Multiplexed,
+    probe: SharedProbe,
     /// The node has passed a check, and nothing has put that in doubt since.
     is_confirmed: AtomicBool,
     last_check: Mutex<Option<Check>>,
@@ -131,6 +133,7 @@ impl Connection {
             channel: login.on(anonymous.clone()),
             anonymous,
             probe_channel: connect(false),
+            probe: SharedProbe::default(),
             is_confirmed: AtomicBool::new(false),
             last_check: Mutex::new(None),
         }))
@@ -165,6 +168,11 @@ impl Connection {
         let check = Check { begun: Instant::now(), verdict: verdict.boxed().shared() };
         tokio::spawn(check.verdict.clone());
         last_check.insert(check).clone()
+    }
+
+    /// Whether the node answers a health check in time, or has done so after `since`.
+    pub(crate) async fn answers_probe(&self, since: Instant) -> bool {
+        self.probe.run(since, || check_health(self.anonymous.clone(), self.probe_channel.clone())).await
     }
 
     /// Returns when the node may be called. After an error, nothing has been sent to it.

@@ -40,6 +40,7 @@
 //! | `encryption` | TLS connections |
 //! | `packed_items` | decoding of packed result items |
 //! | `pool` | the connection pool and load balancing |
+//! | `probe` | asks a silent node whether it is still running |
 //! | `connection` | the connection to one address, and the check of who answers there |
 //! | `discovery` | learning the other nodes |
 //! | `incarnation` | the header that restricts requests to the seeds' cluster |
@@ -80,6 +81,7 @@ pub mod options;
 mod packed_items;
 pub mod peer;
 mod pool;
+mod probe;
 pub mod query;
 pub mod restore;
 pub mod retry;
