@@ -186,6 +186,12 @@ pub fn overload_delay(error: &PublicError) -> Duration {
     server_wait(error) * rand::rng().random_range(100..=100 + OVERLOAD_JITTER_PERCENT) / 100
 }
 
+/// The longest [`overload_delay`] among the results of a batch.
+#[must_use]
+pub fn batch_overload_delay<T>(results: &[Result<T, PublicError>]) -> Duration {
+    results.iter().filter_map(|result| result.as_ref().err()).map(overload_delay).max().unwrap_or_default()
+}
+
 /// The shortest wait that the server asks for.
 pub(crate) fn server_wait(error: &PublicError) -> Duration {
     match error.retry() {

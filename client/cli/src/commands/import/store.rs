@@ -12,7 +12,7 @@ use crate::files::place::Counter;
 use crate::files::split::path::SplitPath;
 use futures::{Stream, StreamExt};
 use phoenixmldb_client::documents::{NewDocument, PutOptions};
-use phoenixmldb_client::retry::overload_delay;
+use phoenixmldb_client::retry::batch_overload_delay;
 use phoenixmldb_client::v1::{DocumentInfo, SchemaViolation};
 use phoenixmldb_client::{Client, ClientError, Code, PublicError};
 use phoenixmldb_types::limits::WARNINGS_MAX;
@@ -244,8 +244,7 @@ impl<'a> Store<'a> {
         };
         match self.client.put_documents(self.container, documents.iter().map(new).collect()).await {
             Ok(results) => {
-                let refusals = results.iter().filter_map(|result| result.as_ref().err());
-                wait_out(refusals.map(overload_delay).max().unwrap_or_default()).await;
+                wait_out(batch_overload_delay(&results)).await;
                 Some(results)
             }
             Err(error) => {

@@ -186,8 +186,8 @@ async fn store_batch(
         }
         Err(error) => return Err(error.into()),
     };
-    let refusals = results.iter().filter_map(|result| result.as_ref().err());
-    if let Some(delay) = refusals.map(phoenixmldb_client::retry::overload_delay).max() {
+    let delay = phoenixmldb_client::retry::batch_overload_delay(&results);
+    if !delay.is_zero() {
         tokio::time::sleep(delay).await;
     }
     let mut stored = Vec::new();
