@@ -59,11 +59,17 @@ impl Drill {
         self.row().name
     }
 
+    /// False for a drill whose effect stays.
+    #[must_use]
+    pub fn is_reversible(self) -> bool {
+        self != Self::Split
+    }
+
     /// False for a drill that runs only when it is named: a split is permanent, and overload delays the cluster's own
     /// clients, which a schedule of `drill run all` does not expect.
     #[must_use]
     pub fn is_part_of_all(self) -> bool {
-        !matches!(self, Self::Split | Self::Overload)
+        self.is_reversible() && self != Self::Overload
     }
 
     #[must_use]

@@ -77,8 +77,8 @@ async fn keep_asking(client: Client, query: Query, text: String, until: Instant)
     while Instant::now() < until {
         let answer = tokio::select! {
             answer = client.query(&text) => answer,
-            // On a large node it would run into its deadline before it reaches a limit.
-            () = sleep_until(until), if query == Query::Oversized => break,
+            // Long work yields to the short queries. Waiting for its backlog would prolong the overload, up to its deadline.
+            () = sleep_until(until), if query != Query::Short => break,
         };
         match answer {
             Ok(_) => tally.answered += 1,

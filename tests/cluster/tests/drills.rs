@@ -2,8 +2,8 @@
 //!
 //! With `PHOENIXMLDB_LONG=1` every drill runs that can run there.
 
-use phoenixmldb_cluster_tests::{alone, is_long_run, ok, refused, signal};
-use phoenixmldb_local::sibling;
+use phoenixmldb_cluster_tests::{LONG_TIMEOUTS, alone, cli, formed, is_long_run, ok, refused, signal};
+use phoenixmldb_local::{LocalCluster, sibling};
 use std::io::{BufRead, BufReader};
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
@@ -95,13 +95,19 @@ async fn a_scheduled_drill_kills_a_node_and_loses_nothing() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_crowd_of_queries_causes_no_restart_election_or_loss() {
     let _alone = alone().await;
-    let demo = Demo::start();
-    let ended = demo.run(&["drill", "run", "overload", "--yes", "--reports", "reports"]);
+    // Not the demo: on two cores, the checked load alone saturates its seven unoptimized processes and starves the drill.
+    let folder = tempfile::tempdir().unwrap();
+    let mut cluster = LocalCluster::combined(folder.path(), 3, LONG_TIMEOUTS).unwrap();
+    cluster.nodes.iter_mut().for_each(|node| node.set_arg("--shards", "3"));
+    formed(&mut cluster).await;
+    let reports = folder.path().join("reports");
+    let drill = |args: &[&str]| cli(&cluster.endpoints(), &[args, &["--reports", reports.to_str().unwrap()]].concat());
+    let ended = drill(&["drill", "run", "overload", "--yes"]);
     let steps = String::from_utf8_lossy(&ended.stderr);
     println!("{steps}{}", String::from_utf8_lossy(&ended.stdout));
-    assert!(ok(&ended).contains("Drill overload on demo: passed\n"));
+    assert!(ok(&ended).contains(": passed\n"));
     assert!(steps.contains("overload: queries are served normally again"), "{steps}");
-    let report = demo.last_report("reports");
+    let report: serde_json::Value = serde_json::from_str(&ok(&drill(&["drill", "report", "--json"]))).unwrap();
     assert_eq!((&report["lostWrites"], &report["clientErrors"]), (&0.into(), &0.into()), "{report}");
     assert!(report["acknowledgedWrites"].as_u64().unwrap() > 100, "{report}");
 }
