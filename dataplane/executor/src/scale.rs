@@ -1,7 +1,7 @@
 //! Lets a test scale a node down, so that a hundred documents take the access paths of millions.
 //!
 //! `PHOENIXMLDB_SCALE_DOWN` sets the size of the document cache in bytes, and lowers every threshold that is read through
-//! [`scaled`]. Builds without debug assertions ignore it.
+//! [`scaled`]. Optimized builds honor it too, because it changes no result, and long runs need their speed.
 
 use std::sync::LazyLock;
 
@@ -9,7 +9,7 @@ use std::sync::LazyLock;
 #[must_use]
 pub fn scaled_cache_bytes() -> Option<u64> {
     static BYTES: LazyLock<Option<u64>> = LazyLock::new(|| std::env::var("PHOENIXMLDB_SCALE_DOWN").ok()?.parse().ok());
-    if cfg!(debug_assertions) { *BYTES } else { None }
+    *BYTES
 }
 
 /// The effective value of a threshold that decides how a query runs, but never what it returns. Scaling takes the
