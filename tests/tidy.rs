@@ -89,7 +89,8 @@ const IMPORTS: &[(&str, &[&str])] = &[
 const BORDERS: &[(&str, &[&str])] = &[
     ("openraft", &["raft"]),
     ("rocksdb", &["raft-rocks", "engine"]),
-    ("mimalloc", &["allocator"]),
+    ("tikv-jemalloc-sys", &["allocator"]),
+    ("tikv-jemallocator", &["allocator"]),
     ("ratatui", &["tui"]),
     ("crossterm", &["tui"]),
     ("rustls", &["tls", "bucket"]),

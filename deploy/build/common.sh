@@ -1,6 +1,6 @@
 # Functions that prepare a machine and build the workspace. ./demo, ./check and .ci/run source this file.
 #
-# Needs a Rust toolchain, g++ for RocksDB, and libclang for its bindings. As root on Debian, the last two are installed;
+# Needs a Rust toolchain, g++ and libclang for RocksDB, and make for jemalloc. As root on Debian, the last three are installed;
 # elsewhere the script names them. RocksDB is compiled once per machine into $PHOENIXMLDB_CACHE, and linked from there.
 # Cargo would compile it again whenever a feature of one of its build dependencies changes.
 
@@ -29,6 +29,7 @@ need_tools() {
     command -v cargo >/dev/null || { say tools "cargo is missing: install a Rust toolchain (rustup.rs)"; return 1; }
     local missing=()
     command -v g++ >/dev/null || missing+=(g++)
+    command -v make >/dev/null || missing+=(make)
     # The pattern leaves out libclang-cpp.so, which other packages install and bindgen cannot use.
     find /usr/lib \( -name 'libclang.so*' -o -name 'libclang-[0-9]*.so*' \) -print -quit 2>/dev/null | grep -q . ||
         missing+=(libclang-14-dev)

@@ -1,20 +1,33 @@
-//! The server's global allocator: mimalloc, with every allocation reported to [`phoenixmldb_memory`].
+//! The server's global allocator: jemalloc, with every allocation reported to [`phoenixmldb_memory`].
 //!
 //! This is the only crate that may contain `unsafe`. It forwards each call unchanged, and never reads or writes a block.
 
-use mimalloc::MiMalloc;
 use phoenixmldb_memory::samples::{allocated, freed};
 use std::alloc::{GlobalAlloc, Layout};
+use std::ptr::null_mut;
+use tikv_jemallocator::Jemalloc;
+
+/// jemalloc's options, which `MALLOC_CONF` can override.
+///
+/// - Without the background thread, an idle node would keep its freed memory.
+/// - The default number of arenas follows the cores of the host, which suits no small container on a large one.
+/// - Transparent huge pages nearly double the resident memory of a node that serves queries.
+#[cfg(target_os = "linux")]
+// SAFETY: jemalloc declares this symbol as a weak pointer to a C string, for programs to define.
+#[unsafe(export_name = "malloc_conf")]
+#[used]
+static OPTIONS: &u8 =
+    &c"background_thread:true,max_background_threads:1,dirty_decay_ms:2000,narenas:16,thp:never".to_bytes_with_nul()[0];
 
 /// Install it with `#[global_allocator]`. Without it, no request is charged anything.
 pub struct TrackingAllocator;
 
-// SAFETY: every method passes its arguments to mimalloc, and returns its result. The reports do not unwind.
+// SAFETY: every method passes its arguments to jemalloc, and returns its result. The reports do not unwind.
 unsafe impl GlobalAlloc for TrackingAllocator {
     #[inline]
     unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
         // SAFETY: the caller upholds the same contract.
-        let block = unsafe { MiMalloc.alloc(layout) };
+        let block = unsafe { Jemalloc.alloc(layout) };
         allocated(block.addr(), layout.size());
         block
     }
@@ -22,7 +35,7 @@ unsafe impl GlobalAlloc for TrackingAllocator {
     #[inline]
     unsafe fn alloc_zeroed(&self, layout: Layout) -> *mut u8 {
         // SAFETY: the caller upholds the same contract.
-        let block = unsafe { MiMalloc.alloc_zeroed(layout) };
+        let block = unsafe { Jemalloc.alloc_zeroed(layout) };
         allocated(block.addr(), layout.size());
         block
     }
@@ -32,25 +45,21 @@ unsafe impl GlobalAlloc for TrackingAllocator {
         // First, because another thread may get the address as soon as the block is free.
         freed(block.addr(), layout.size());
         // SAFETY: the caller upholds the same contract.
-        unsafe { MiMalloc.dealloc(block, layout) }
+        unsafe { Jemalloc.dealloc(block, layout) }
     }
 
     #[inline]
     unsafe fn realloc(&self, block: *mut u8, layout: Layout, new_size: usize) -> *mut u8 {
         freed(block.addr(), layout.size());
         // SAFETY: the caller upholds the same contract.
-        let moved = unsafe { MiMalloc.realloc(block, layout, new_size) };
+        let moved = unsafe { Jemalloc.realloc(block, layout, new_size) };
         allocated(moved.addr(), new_size);
         moved
     }
 }
 
-// SAFETY: this is the declaration in mimalloc.h, and the function has no preconditions.
-unsafe extern "C" {
-    safe fn mi_collect(force: bool);
-}
-
-/// Returns freed memory to the operating system now, instead of after mimalloc's delay.
+/// Returns freed memory to the operating system now, instead of after jemalloc's delay.
 pub fn release_freed_memory() {
-    mi_collect(true);
+    // SAFETY: the name is a C string, and this command neither reads nor writes a value. 4096 stands for all arenas.
+    unsafe { tikv_jemalloc_sys::mallctl(c"arena.4096.purge".as_ptr(), null_mut(), null_mut(), null_mut(), 0) };
 }

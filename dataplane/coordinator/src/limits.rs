@@ -99,7 +99,14 @@ pub const RETRY_AFTER_MS_MIN: u64 = 100;
 /// Longest such delay, in milliseconds: a few retries still fit into the default timeout.
 pub const RETRY_AFTER_MS_MAX: u64 = 2_000;
 
-/// Time for which a shape runs only as often at once as fits into memory, after one of its queries was canceled, in
+/// Part of its timeout after which a query on saturated cores shows that too many like it run, in percent: twice as many would
+/// all fail.
+pub const LATE_QUERY_PERCENT: u32 = 50;
+
+/// Shortest query that can keep its shape restricted for lack of CPU time, in milliseconds: no lookup takes that long.
+pub const HEAVY_QUERY_MS_MIN: u64 = 1_000;
+
+/// Time for which only a few queries of a shape run at once, after one of them has lacked memory or CPU time, in
 /// milliseconds: the default timeout, within which their clients retry.
 pub const RESTRICTED_MS: u64 = 30_000;
 
@@ -423,3 +430,7 @@ pub const VALIDATOR_THREADS_MIN: usize = 4;
 
 /// Most such threads, in threads: each holds its own copy of every XML Schema in use.
 pub const VALIDATOR_THREADS_MAX: usize = 16;
+
+/// Text from which a batch is encoded at a low priority, in bytes: an import of small documents sends as much in one call, and
+/// encoding it takes some milliseconds.
+pub const BACKGROUND_BATCH_BYTES_MIN: usize = 64 << 10;

@@ -66,6 +66,10 @@ struct Shards(Arc<Script>);
 
 #[phoenixmldb_types::boxed]
 impl ShardTransport for Shards {
+    fn hears(&self, _: &NodeName) -> bool {
+        true
+    }
+
     fn lost_contact(&self, _: ShardId) -> Option<phoenixmldb_protocol::transport::LostContact> {
         None
     }
@@ -529,6 +533,13 @@ async fn a_function_that_allocates_without_charging_ends_only_its_query() {
     assert!((28..=33).contains(&calls), "{calls} calls");
     let next = Account::with_limit(32 << 20).scope(ask_of(&coordinator, "sum(collection('bank')/a/b)")).await;
     assert_eq!(next.unwrap().0, ["400"]);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_endless_recursion_ends_at_half_of_the_memory_of_its_request() {
+    let endless = "declare function local:f($n) { 1 + local:f($n + 1) }; local:f(0)";
+    let refused = Account::with_limit(32 << 20).scope(ask(&Arc::default(), endless)).await.unwrap_err();
+    assert!(refused.code() != Code::Overloaded && refused.to_string().contains("stack limit of 16 MiB"), "{refused}");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

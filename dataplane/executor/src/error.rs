@@ -1,6 +1,5 @@
 //! The errors of a fragment, as the coordinator receives them.
 
-use phoenixmldb_memory::Shortage;
 use phoenixmldb_protocol::transport::TransportError;
 use phoenixmldb_xdm::Limit;
 
@@ -14,10 +13,6 @@ pub(crate) fn failed(error: impl std::fmt::Display) -> TransportError {
 /// The error of a fragment whose deadline has passed or whose reader is gone. The latter never sees it.
 pub(crate) fn canceled() -> TransportError {
     TransportError::Unreachable("the deadline was exceeded".to_owned())
-}
-
-pub(crate) fn out_of_memory(shortage: Shortage) -> TransportError {
-    query_error(phoenixmldb_xdm::budget::out_of_memory(shortage))
 }
 
 /// Whether a fragment has failed for lack of memory, now or in any case.

@@ -220,6 +220,9 @@ pub const RECRUIT_INTERVAL_MS: u64 = 1;
 /// reader needs the first result of each.
 pub const STREAMING_TURN_MS: u64 = 20;
 
+/// Memory of a scanning thread that the allocator does not report, in bytes: its stack, its free lists and RocksDB's read-ahead.
+pub const THREAD_OVERHEAD_BYTES: i64 = 256 << 10;
+
 /// Candidates from which further conditions are looked up, in documents: reading one document costs about as much as a lookup.
 pub const CANDIDATES_NARROWED_MIN: usize = 2;
 

@@ -10,7 +10,7 @@ use crate::schedule::byte_channel::Sender;
 use crate::schedule::task::Task;
 use phoenixmldb_protocol::threads;
 use phoenixmldb_protocol::transport::{FragmentPart, FragmentRequest, FragmentSummary, Output};
-use phoenixmldb_xdm::{QueryBudget, Sequence};
+use phoenixmldb_xdm::Sequence;
 use phoenixmldb_xquery::distribute::{Needs, joined_variable};
 use phoenixmldb_xquery::{DynamicContext, NoResolver};
 use std::cell::{OnceCell, RefCell};
@@ -103,11 +103,7 @@ impl ShardRun<'_> {
         let joined = joined.iter().enumerate().map(|(place, roots)| (joined_variable(place), roots.clone()));
         context.variables = self.fragment.variables.iter().cloned().chain(joined).collect();
         let is_canceled = self.task.is_canceled.clone();
-        let is_over = move || {
-            threads::checkpoint();
-            is_canceled(Instant::now())
-        };
-        context.budget = Arc::new(QueryBudget::new(u64::MAX, Some(Box::new(is_over))));
+        context.budget = threads::yielding_budget(u64::MAX, move || is_canceled(Instant::now()));
         context
     }
 

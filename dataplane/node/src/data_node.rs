@@ -152,7 +152,7 @@ impl DataNode {
             .with_kept_trees(replicas.kept_trees());
         replicas.set_coordinator(coordinator.clone());
         let admission = coordinator.admission().clone();
-        crate::governor::start(admission.clone(), config.release_freed_memory)
+        crate::governor::start(admission.clone(), groups.config().runtime.clone(), config.release_freed_memory)
             .map_err(|error| StateFault::new("starting the memory governor", error))?;
         start_validator_threads();
         let metrics =

@@ -126,10 +126,26 @@ pub const CANCEL_MEMORY_PERCENT: u64 = 85;
 /// Part of the memory limit that requests must hold together to be held back, in percent: with less, that frees nothing.
 pub const SIGNIFICANT_REQUESTS_PERCENT: u64 = 3;
 
+/// Queries that a node runs at once for each core however busy it is, in queries: enough to keep it busy on a local network.
+pub const RUNNING_QUERIES_PER_CORE_MIN: usize = 4;
+
+/// Time between two adjustments of that number, in milliseconds: it reaches its maximum within a third of a second.
+pub const CONCURRENCY_ROUND_MS: u64 = 10;
+
+/// Delay of the runtimes beyond which fewer queries run, in milliseconds. A request for a timestamp meets it several times, and
+/// has to be answered within [`CLOCK_HEDGE_MS`].
+pub const RUNTIME_LAG_MS_MAX: u64 = 25;
+
+/// Time after a lack of memory for which that number grows slowly, in milliseconds: the crowd that caused it is still retrying.
+pub const MEMORY_RECOVERY_MS: u64 = 10_000;
+
+/// Time between two of those slow steps, in milliseconds: about what a scan takes to fill its buffers on a busy node.
+pub const MEMORY_RECOVERY_STEP_MS: u64 = 500;
+
 /// Growth of the requests that wakes the governor, in percent of the memory limit: a small part of the reserve.
 pub const GOVERNOR_STEP_PERCENT: u64 = 1;
 
-/// Pause of the governor while requests hold much memory, in milliseconds: a core touches about 20 MB of new memory in that time.
+/// Pause of the governor while queries run or memory is high, in milliseconds: a core touches about 20 MB of new memory in that time.
 pub const GOVERNOR_BUSY_MS: u64 = 20;
 
 /// Its pause otherwise, in milliseconds: an idle node should stay idle.
@@ -187,6 +203,9 @@ pub const BULK_WAIT_MS_MAX: u64 = 3_000;
 
 /// How much smaller the entries of an index build are beside short requests, as a factor: each then takes a few milliseconds.
 pub const YIELDING_PAGE_FACTOR: usize = 8;
+
+/// Longest pause after such an entry, in milliseconds. An entry that has taken longer was waiting, and not being applied.
+pub const YIELDING_PAUSE_MS_MAX: u64 = 50;
 
 /// Documents whose values for a new index travel in one log entry, in documents: applying them takes some milliseconds.
 pub const INDEXED_PAGE_DOCUMENTS: usize = 1_024;

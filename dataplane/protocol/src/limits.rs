@@ -40,6 +40,14 @@ pub const SHORT_JOBS_PER_CORE_MAX: usize = 2;
 /// One turn of long work, in milliseconds: long enough that switching threads costs nothing.
 pub const LONG_TURN_MS: u64 = 20;
 
+/// Longest turn of a thread that waits for a core or cannot be interrupted, in milliseconds: a busy kernel runs even a thread of
+/// low priority in that time, and other long work is not held up much longer.
+pub const LONG_TURN_MS_MAX: u64 = 500;
+
+/// Time for which the cores count as saturated after long work has waited for one, in milliseconds: it bridges the gap between
+/// two scans.
+pub const SATURATED_MS: u64 = 1_000;
+
 /// Steps of `nice` by which long work is below the process. It then gets a tenth of a contested core: enough that it releases
 /// its locks soon, and finishes on a machine that is never idle.
 pub const LONG_NICE_STEPS_MAX: i32 = 10;

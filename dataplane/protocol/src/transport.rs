@@ -10,6 +10,7 @@ use async_trait::async_trait;
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use futures::stream::BoxStream;
+use phoenixmldb_memory::Shortage;
 use phoenixmldb_shard::txn::{ReadSet, TxnStatus};
 use phoenixmldb_shard::{Outcome, Refusal, ShardCommand};
 use phoenixmldb_store::EncodedDocument;
@@ -21,7 +22,7 @@ use phoenixmldb_types::{
     ContainerId, DocumentName, Epoch, IndexKey, MapNode, NodeName, ShardId, Timestamp, TxnHandle, TxnId,
 };
 use phoenixmldb_xdm::atomic::{Atomic, Moment};
-use phoenixmldb_xdm::{QName, Tree};
+use phoenixmldb_xdm::{Limit, QName, Tree};
 use phoenixmldb_xquery::distribute::SortKeys;
 use std::sync::Arc;
 use std::time::Duration;
@@ -86,6 +87,16 @@ pub enum TransportError {
         /// Where in the text of the fragment, in bytes.
         offset: Option<u32>,
     },
+}
+
+impl From<Shortage> for TransportError {
+    fn from(shortage: Shortage) -> Self {
+        let message = shortage.to_string();
+        match shortage {
+            Shortage::TooLarge { .. } => Self::Query { code: Limit::Memory.code().to_owned(), message, offset: None },
+            Shortage::Crowded { .. } => Self::Overloaded(message),
+        }
+    }
 }
 
 impl TransportError {
@@ -696,6 +707,9 @@ pub trait ShardTransport: Send + Sync + 'static {
 
     /// Local evidence that this node may be partitioned from a shard. Sends nothing.
     fn lost_contact(&self, shard: ShardId) -> Option<LostContact>;
+
+    /// Whether the heartbeats of another node arrive here, for any group. Sends nothing.
+    fn hears(&self, node: &NodeName) -> bool;
 
     /// Whether another node responds within `limit`, however busy it is with requests.
     async fn ping(&self, node: &MapNode, limit: Duration) -> bool;

@@ -18,7 +18,6 @@ use phoenixmldb_process::{Process, StartError, config, standalone};
 use std::process::ExitCode;
 use std::sync::Arc;
 
-/// Raft and gRPC make many small, short-lived allocations that move between threads, which mimalloc is good at.
 #[global_allocator]
 static ALLOCATOR: TrackingAllocator = TrackingAllocator;
 

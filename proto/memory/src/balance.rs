@@ -6,6 +6,7 @@ use crate::shortage::Shortage;
 use std::sync::atomic::Ordering::{Relaxed, SeqCst};
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, AtomicUsize};
 use std::sync::{Arc, OnceLock};
+use tokio::sync::Notify;
 
 /// The bytes of a request that has ended. Later changes leave the value far below that of any open one.
 const CLOSED: i64 = i64::MIN / 2;
@@ -18,6 +19,7 @@ pub(crate) struct Balance {
     /// Set when the request may have to end, so that the usual check reads nothing else.
     is_alarmed: AtomicBool,
     cancellation: OnceLock<Shortage>,
+    waiters: Notify,
     /// The clones of its [`Account`](crate::Account).
     pub(crate) holders: AtomicUsize,
 }
@@ -34,6 +36,7 @@ impl Meter {
             bytes_max,
             is_alarmed: AtomicBool::new(false),
             cancellation: OnceLock::new(),
+            waiters: Notify::new(),
             holders: AtomicUsize::new(1),
         }))
     }
@@ -135,6 +138,18 @@ impl Meter {
             ledger::count_cancellation();
         }
         self.0.is_alarmed.store(true, SeqCst);
+        self.0.waiters.notify_waiters();
+    }
+
+    /// Waits until the request is canceled. A request that waits for something else reaches no check, and would keep its memory.
+    pub async fn canceled(&self) -> Shortage {
+        loop {
+            let notified = self.0.waiters.notified();
+            match self.cancellation() {
+                Some(shortage) => return shortage,
+                None => notified.await,
+            }
+        }
     }
 
     /// Why the request was canceled, if it was.

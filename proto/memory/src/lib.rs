@@ -28,5 +28,5 @@ mod shortage;
 
 pub use account::{Account, Exemption};
 pub use balance::Meter;
-pub use scope::{Scoped, check, current, expect, inherit, request_bytes_max};
+pub use scope::{Scoped, cancellation, check, current, expect, inherit, request_bytes_max};
 pub use shortage::Shortage;

@@ -86,6 +86,12 @@ pub fn check() -> Result<(), Shortage> {
     with_current(|account| account.check()).unwrap_or(Ok(()))
 }
 
+/// [`Meter::cancellation`](crate::Meter::cancellation) for the current request.
+#[must_use]
+pub fn cancellation() -> Option<Shortage> {
+    with_current(|account| account.cancellation()).flatten()
+}
+
 /// [`Meter::expect`](crate::Meter::expect) for the current request.
 pub fn expect(bytes: u64) -> Result<(), Shortage> {
     with_current(|account| account.expect(bytes)).unwrap_or(Ok(()))

@@ -20,7 +20,7 @@ def test_every_listed_component_has_a_license_text(server):
     assert listed == covered
 
 
-@pytest.mark.parametrize("notice", ["The LevelDB Authors", "Yann Collet", "Microsoft Corporation", "Marijn Haverbeke"])
+@pytest.mark.parametrize("notice", ["The LevelDB Authors", "Yann Collet", "Jason Evans", "Marijn Haverbeke"])
 def test_bundled_c_and_browser_libraries_are_credited(server, notice):
     assert notice in server
 

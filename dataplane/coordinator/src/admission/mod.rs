@@ -5,17 +5,18 @@
 mod queue;
 
 use crate::limits::{
-    ADMISSION_WAIT_MS_MAX, ADMISSION_WAIT_PERCENT, RESTRICTED_MS, RESTRICTED_QUERIES_MAX, RETRY_AFTER_MS_MAX,
-    RETRY_AFTER_MS_MIN, RUNNING_QUERIES_PER_CORE_MAX,
+    ADMISSION_WAIT_MS_MAX, ADMISSION_WAIT_PERCENT, HEAVY_QUERY_MS_MIN, LATE_QUERY_PERCENT, RESTRICTED_MS,
+    RESTRICTED_QUERIES_MAX, RETRY_AFTER_MS_MAX, RETRY_AFTER_MS_MIN, RUNNING_QUERIES_PER_CORE_MAX,
 };
 use parking_lot::Mutex;
 use phoenixmldb_memory::Meter;
 use phoenixmldb_protocol::error::CoordinatorError;
+use phoenixmldb_protocol::threads;
 use queue::{Arrival, FairQueue, Flow, Restriction};
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::sync::oneshot;
+use tokio::sync::{Notify, oneshot};
 use tokio::time::Instant;
 
 /// The queue of one node. Clones share it.
@@ -24,6 +25,7 @@ pub struct QueryAdmission(Arc<Mutex<State>>);
 
 struct State {
     queue: FairQueue<Waiter>,
+    queued: Arc<Notify>,
     rejected: u64,
     waited: Duration,
 }
@@ -51,6 +53,8 @@ pub(crate) struct Slot {
     /// Its number in the queue, until it is known to have been admitted.
     ticket: Option<u64>,
     request: Option<Meter>,
+    admitted_at: Instant,
+    limit: Duration,
 }
 
 impl Default for QueryAdmission {
@@ -106,7 +110,7 @@ impl QueryAdmission {
     #[must_use]
     pub fn new(cores: usize) -> Self {
         let queue = FairQueue::new(cores * RUNNING_QUERIES_PER_CORE_MAX, cores);
-        Self(Arc::new(Mutex::new(State { queue, rejected: 0, waited: Duration::ZERO })))
+        Self(Arc::new(Mutex::new(State { queue, queued: Arc::default(), rejected: 0, waited: Duration::ZERO })))
     }
 
     /// Waits for a place for a query with this text, which has `limit` to run. Error: it has waited too long, or the queue is full.
@@ -122,11 +126,14 @@ impl QueryAdmission {
         let (admitted, is_admitted) = oneshot::channel();
         let arrival = self.0.lock().queue.arrive(flow, Waiter { since, admitted });
         let ticket = match arrival {
-            Arrival::Runs => return Ok(Slot { admission: self.clone(), flow, ticket: None, request }),
+            Arrival::Runs => {
+                return Ok(Slot { admission: self.clone(), flow, ticket: None, request, admitted_at: since, limit });
+            }
             Arrival::Rejected => return Err(self.0.lock().reject(Duration::ZERO)),
             Arrival::Waits(ticket) => ticket,
         };
-        let mut slot = Slot { admission: self.clone(), flow, ticket: Some(ticket), request };
+        self.0.lock().queued.notify_one();
+        let mut slot = Slot { admission: self.clone(), flow, ticket: Some(ticket), request, admitted_at: since, limit };
         let patience = (limit / 100 * ADMISSION_WAIT_PERCENT).min(Duration::from_millis(ADMISSION_WAIT_MS_MAX));
         let is_late = tokio::time::timeout(patience, is_admitted).await.is_err();
         let waited = since.elapsed();
@@ -136,6 +143,7 @@ impl QueryAdmission {
             return Err(rejection);
         }
         slot.ticket = None;
+        slot.admitted_at = Instant::now();
         Ok(slot)
     }
 
@@ -144,6 +152,19 @@ impl QueryAdmission {
         let mut state = self.0.lock();
         state.queue.set_paused(is_paused);
         state.admit_waiting();
+    }
+
+    /// Lets only so many queries run, apart from those of users and shapes that have few. Running queries continue.
+    pub fn set_open_places(&self, places: usize) {
+        let mut state = self.0.lock();
+        state.queue.set_open_places(places);
+        state.admit_waiting();
+    }
+
+    /// Waits until a query has had to queue since the last call.
+    pub async fn until_queued(&self) {
+        let queued = self.0.lock().queued.clone();
+        queued.notified().await;
     }
 
     #[must_use]
@@ -172,6 +193,11 @@ impl Drop for Slot {
         let mut state = self.admission.0.lock();
         if let Some(restriction) = self.request.as_ref().and_then(restriction) {
             state.queue.restrict(self.flow, restriction);
+        }
+        let elapsed = self.admitted_at.elapsed();
+        if self.ticket.is_none() && elapsed >= Duration::from_millis(HEAVY_QUERY_MS_MIN) && threads::is_saturated() {
+            let is_late = elapsed >= self.limit / 100 * LATE_QUERY_PERCENT;
+            state.queue.note_long_query(self.flow, is_late, Instant::now() + Duration::from_millis(RESTRICTED_MS));
         }
         if !self.ticket.is_some_and(|ticket| state.queue.withdraw(self.flow, ticket)) {
             state.queue.finish(self.flow);

@@ -7,6 +7,7 @@
 use crate::limits::WAITING_PER_RUNNING_QUERY_MAX;
 use std::collections::{BTreeMap, HashMap};
 use std::hash::Hash;
+use std::ops::RangeInclusive;
 use tokio::time::Instant;
 
 /// The queries of one user that have one shape.
@@ -14,6 +15,10 @@ use tokio::time::Instant;
 pub(super) struct Flow {
     pub(super) user: u64,
     pub(super) shape: u64,
+}
+
+const fn flows_of(user: u64) -> RangeInclusive<Flow> {
+    Flow { user, shape: 0 }..=Flow { user, shape: u64::MAX }
 }
 
 #[derive(PartialEq, Eq, Debug)]
@@ -53,6 +58,8 @@ impl<K: Copy + Eq + Hash> Counts<K> {
 
 pub(super) struct FairQueue<W> {
     places: usize,
+    /// Those of the places that the node can afford at the moment. The further ones do not depend on it.
+    open_places: usize,
     /// The running queries below which a shape or a user may take a further place.
     share: usize,
     is_paused: bool,
@@ -60,6 +67,9 @@ pub(super) struct FairQueue<W> {
     running_by_user: Counts<u64>,
     running_by_flow: Counts<Flow>,
     restrictions: BTreeMap<Flow, Restriction>,
+    /// Until these times, all such flows of a user run only `share` queries together. Queries divide the cores among them, so
+    /// a crowd of heavy ones would all reach their deadlines, and none its result.
+    heavy: BTreeMap<Flow, Instant>,
     waiting: usize,
     waiting_by_user: Counts<u64>,
     /// By flow and ticket. No flow is empty.
@@ -71,12 +81,14 @@ impl<W> FairQueue<W> {
     pub(super) fn new(places: usize, share: usize) -> Self {
         Self {
             places,
+            open_places: places,
             share,
             is_paused: false,
             running: 0,
             running_by_user: Counts(HashMap::new()),
             running_by_flow: Counts(HashMap::new()),
             restrictions: BTreeMap::new(),
+            heavy: BTreeMap::new(),
             waiting: 0,
             waiting_by_user: Counts(HashMap::new()),
             waiters: BTreeMap::new(),
@@ -100,21 +112,43 @@ impl<W> FairQueue<W> {
         self.is_paused = is_paused;
     }
 
+    pub(super) fn set_open_places(&mut self, places: usize) {
+        self.open_places = places.min(self.places);
+    }
+
     pub(super) fn oldest(&self) -> Option<&W> {
         let firsts = self.waiters.values().filter_map(BTreeMap::first_key_value);
         firsts.min_by_key(|(ticket, _)| **ticket).map(|(_, waiter)| waiter)
     }
 
     fn may_run(&self, flow: Flow) -> bool {
-        let places = if self.running_by_user.get(flow.user) < self.share {
-            2 * self.places
-        } else if self.running_by_flow.get(flow) < self.share {
-            self.places + self.places / 2
-        } else {
+        let further = if self.running_by_user.get(flow.user) < self.share {
             self.places
+        } else if self.running_by_flow.get(flow) < self.share {
+            self.places / 2
+        } else {
+            0
         };
+        let places = self.open_places + further;
         let is_restricted = |restriction: &Restriction| self.running_by_flow.get(flow) >= restriction.running_max;
-        !self.is_paused && self.running < places && !self.restrictions.get(&flow).is_some_and(is_restricted)
+        !self.is_paused
+            && self.running < places
+            && !self.restrictions.get(&flow).is_some_and(is_restricted)
+            && (!self.heavy.contains_key(&flow) || self.running_heavy(flow.user) < self.share)
+    }
+
+    fn running_heavy(&self, user: u64) -> usize {
+        self.heavy.range(flows_of(user)).map(|(flow, _)| self.running_by_flow.get(*flow)).sum()
+    }
+
+    /// Notes a running query that has taken long on saturated cores. Its flow becomes heavy if it `is_late` in a crowd, and stays so
+    /// while the heavy queries of its user take long.
+    pub(super) fn note_long_query(&mut self, flow: Flow, is_late: bool, until: Instant) {
+        if is_late && self.running > self.share || self.heavy.contains_key(&flow) {
+            self.heavy.insert(flow, until);
+            // The others may not have had their turn.
+            self.heavy.range_mut(flows_of(flow.user)).for_each(|(_, end)| *end = until);
+        }
     }
 
     /// A later restriction prolongs an earlier one, and never loosens it.
@@ -125,6 +159,7 @@ impl<W> FairQueue<W> {
 
     pub(super) fn lift_restrictions(&mut self, now: Instant) {
         self.restrictions.retain(|_, restriction| restriction.until > now);
+        self.heavy.retain(|_, until| *until > now);
     }
 
     fn start(&mut self, flow: Flow) {
@@ -233,5 +268,35 @@ mod tests {
         assert!(matches!(queue.arrive(OTHER_USER, OTHER_USER), Arrival::Waits(_)));
         send(&mut queue, (10..1_000).map(|user| Flow { user, shape: 1 }));
         assert_eq!(queue.waiting(), 4 * WAITING_PER_RUNNING_QUERY_MAX);
+    }
+
+    #[test]
+    fn closing_places_holds_back_a_crowd_but_not_the_others() {
+        let mut queue = FairQueue::new(16, 2);
+        queue.set_open_places(4);
+        assert_eq!([SCAN, LOOKUP, OTHER_USER].map(|flow| send(&mut queue, [flow; 100])), [4, 2, 2]);
+        queue.set_open_places(11);
+        assert_eq!(std::iter::from_fn(|| queue.next()).count(), 3);
+    }
+
+    #[test]
+    fn queries_that_were_late_in_a_crowd_take_turns() {
+        const REPORT: Flow = Flow { user: 1, shape: 3 };
+        let [first, second] = [1, 2].map(|seconds| Instant::now() + std::time::Duration::from_secs(seconds));
+        let mut queue = FairQueue::new(64, 2);
+        send(&mut queue, [LOOKUP]);
+        queue.note_long_query(LOOKUP, true, first);
+        send(&mut queue, [SCAN, REPORT]);
+        queue.note_long_query(LOOKUP, false, first);
+        queue.note_long_query(SCAN, true, first);
+        queue.note_long_query(REPORT, true, first);
+        assert_eq!([SCAN, REPORT, LOOKUP, OTHER_USER].map(|flow| send(&mut queue, [flow; 5])), [0, 0, 5, 5]);
+        queue.note_long_query(SCAN, false, second);
+        queue.finish(SCAN);
+        assert_eq!(Vec::from_iter(std::iter::from_fn(|| queue.next())), [SCAN]);
+        queue.lift_restrictions(first);
+        assert_eq!(queue.next(), None);
+        queue.lift_restrictions(second);
+        assert_eq!(std::iter::from_fn(|| queue.next()).count(), 9);
     }
 }

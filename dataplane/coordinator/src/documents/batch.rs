@@ -7,11 +7,10 @@ use crate::documents::request::{DocumentInfo, DocumentRef};
 use crate::documents::validation::Admitted;
 use crate::documents::write::SingleWrite;
 use crate::fingerprint::Fingerprint;
-use crate::limits::{BATCH_COPIES_MAX, BATCH_ENCODED_BYTES_MAX, BATCH_VIOLATIONS_MAX};
+use crate::limits::{BACKGROUND_BATCH_BYTES_MIN, BATCH_COPIES_MAX, BATCH_ENCODED_BYTES_MAX, BATCH_VIOLATIONS_MAX};
 use crate::shards::splits::Doubt;
 use futures::future::try_join_all;
 use phoenixmldb_protocol::error::CoordinatorError;
-use phoenixmldb_protocol::limits::BLOCKING_BYTES_MIN;
 use phoenixmldb_protocol::threads::{checkpoint, run_in_background};
 use phoenixmldb_protocol::transport::Stored;
 use phoenixmldb_protocol::transport::{ContentWanted, Read, ReadRequest};
@@ -169,7 +168,8 @@ impl Coordinator {
             named.push((place, name));
         }
         let encode = || encode_batch(container, named.iter().map(|(place, name)| (name, &documents[*place])), &options);
-        let is_large = documents.iter().map(|document| document.content.len()).sum::<usize>() >= BLOCKING_BYTES_MIN;
+        let is_large =
+            documents.iter().map(|document| document.content.len()).sum::<usize>() >= BACKGROUND_BATCH_BYTES_MIN;
         let encoded = if is_large { run_in_background(encode) } else { encode() }?;
         let (mut names, mut contents) = (Vec::new(), Vec::new());
         for ((place, name), encoded) in named.into_iter().zip(encoded) {

@@ -10,7 +10,7 @@ use phoenixmldb_schema::limits::{NODE_STEPS_MAX, STEPS_MAX};
 use phoenixmldb_schema::{Context, Report, Validator};
 use phoenixmldb_store::EncodedDocument;
 use phoenixmldb_store::encode::decode_block;
-use phoenixmldb_xdm::{EventSink, ParseOptions, QueryBudget};
+use phoenixmldb_xdm::{EventSink, ParseOptions};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
@@ -28,19 +28,17 @@ pub(super) struct BoundedValidator {
 impl BoundedValidator {
     fn run<T>(&self, nodes: u64, work: impl FnOnce(&Context) -> T) -> Result<T, CoordinatorError> {
         let Self { deadline, limit, .. } = *self;
-        let is_late = move || {
-            threads::checkpoint();
-            Instant::now() >= deadline
-        };
+        let is_late = move || Instant::now() >= deadline;
+        threads::checkpoint();
         if is_late() {
             return Err(CoordinatorError::Deadline { limit });
         }
         let steps_max = nodes.saturating_mul(NODE_STEPS_MAX).saturating_add(STEPS_MAX);
-        let budget = Arc::new(QueryBudget::new(steps_max, Some(Box::new(is_late))));
+        let budget = threads::yielding_budget(steps_max, is_late);
         let done = catch_panic(VALIDATING, || work(&Context { now: utc(self.now_ms), budget: Some(budget) }));
         // The validator reports a lack of time or memory as a violation. That stands only for a document that can never fit, so
         // that warning mode stores it and a scan continues after it.
-        match phoenixmldb_memory::current().and_then(|account| account.cancellation()) {
+        match phoenixmldb_memory::cancellation() {
             Some(shortage) => Err(shortage.into()),
             None if is_late() => Err(CoordinatorError::Deadline { limit }),
             None => done,

@@ -244,7 +244,7 @@ impl<'a> Upload<'a> {
     fn take(&mut self, block: Vec<u8>) -> Result<(), CoordinatorError> {
         threads::checkpoint();
         // Its own limit is left to the validator, for which a document that is too large is a finding.
-        phoenixmldb_memory::current().and_then(|account| account.cancellation()).map_or(Ok(()), Err)?;
+        phoenixmldb_memory::cancellation().map_or(Ok(()), Err)?;
         self.encoded_bytes += block.len();
         bounded("the encoded document", self.encoded_bytes, STREAMED_DOCUMENT_BYTES_MAX)?;
         bounded("a single value in the document", block.len(), DOCUMENT_BYTES_MAX)?;

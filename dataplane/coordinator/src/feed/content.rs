@@ -8,10 +8,11 @@ use crate::limits::{
     FAN_OUT_MAX, FEED_CONTENT_BYTES_MAX, FEED_FILTER_ERROR_BYTES_MAX, FEED_PAGE_BYTES, FEED_POLL_MS,
     FEED_SHORTENED_PAGE_BYTES, QUERY_BYTES_MAX,
 };
-use crate::query::evaluate::{run_engine, yielding_budget};
+use crate::query::evaluate::run_engine;
 use futures::StreamExt;
 use phoenixmldb_memory::ledger;
 use phoenixmldb_protocol::error::{CoordinatorError, engine_error};
+use phoenixmldb_protocol::threads::yielding_budget;
 use phoenixmldb_protocol::time::utc;
 use phoenixmldb_protocol::transport::{ContentWanted, Read, Stored, Version};
 use phoenixmldb_protocol::trees::{tree, unreadable};
@@ -205,7 +206,8 @@ impl Coordinator {
             let _slot = slot;
             let mut verdicts = Vec::new();
             for mut event in events {
-                let is_wanted = is_delivered(&filter, &container, &mut event, yielding_budget(is_over.clone()))?;
+                let is_wanted =
+                    is_delivered(&filter, &container, &mut event, yielding_budget(u64::MAX, is_over.clone()))?;
                 if is_over() {
                     if !verdicts.is_empty() {
                         break;

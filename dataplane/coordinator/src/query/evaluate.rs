@@ -21,15 +21,6 @@ pub(crate) async fn run_engine<T: Send + 'static>(
     done.unwrap_or_else(|error| Err(CoordinatorError::Internal { what: RUNNING, reason: error.to_string() }))
 }
 
-/// A budget that lets other work go first, and ends its evaluation when `is_over` says so.
-pub(crate) fn yielding_budget(is_over: impl Fn() -> bool + Send + Sync + 'static) -> Arc<QueryBudget> {
-    let is_over = move || {
-        threads::checkpoint();
-        is_over()
-    };
-    Arc::new(QueryBudget::new(u64::MAX, Some(Box::new(is_over))))
-}
-
 /// The dynamic context of a request, with its external variables.
 pub(crate) fn dynamic_context(request: &QueryRequest, resolver: Arc<dyn Resolver>) -> DynamicContext {
     let sequence = |values: &[Atomic]| values.iter().cloned().map(Item::Atomic).collect::<Sequence>();

@@ -5,9 +5,10 @@
 use crate::coordinator::Coordinator;
 use crate::query::previous_release;
 use crate::shards::splits::ask_successors;
-use futures::FutureExt;
 use futures::future::join_all;
+use futures::{FutureExt, StreamExt};
 use parking_lot::Mutex;
+use phoenixmldb_memory::Meter;
 use phoenixmldb_protocol::error::CoordinatorError;
 use phoenixmldb_protocol::transport::{FragmentRequest, FragmentStart, FragmentStream};
 use phoenixmldb_types::{Feature, MapNode, NodeName, ShardId};
@@ -15,6 +16,20 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
+
+/// Ends a shard's result with an error as soon as the current request is canceled, however long the shard takes for its next part.
+fn until_canceled(parts: FragmentStream) -> FragmentStream {
+    let Some(account) = phoenixmldb_memory::current() else { return parts };
+    let next = |(mut parts, request): (FragmentStream, Meter)| async move {
+        let part = tokio::select! {
+            biased;
+            part = parts.next() => part.transpose()?,
+            shortage = request.canceled() => return Err(shortage.into()),
+        };
+        Ok(part.map(|part| (part, (parts, request))))
+    };
+    futures::stream::try_unfold((parts, Meter::clone(&account)), next).fuse().boxed()
+}
 
 impl Coordinator {
     /// Returns the stream of each shard, in the order of `shards`, or the reason why no replica serves it. A shard
@@ -48,7 +63,8 @@ impl Coordinator {
                 ask_successors(self.router(), shard, start_on).await
             }
         });
-        join_all(attempts.collect::<Vec<_>>()).await.into_iter().flatten().collect()
+        let started = join_all(attempts.collect::<Vec<_>>()).await.into_iter().flatten();
+        started.map(|(shard, parts)| (shard, parts.map(until_canceled))).collect()
     }
 
     /// Groups shards by the node that [`Self::ask_reader`] asks first.
@@ -82,5 +98,23 @@ impl Coordinator {
             previous_release::start(self.clone(), node.clone(), *shard, request.clone(), limit).boxed()
         };
         shards.iter().map(start).collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use phoenixmldb_memory::Account;
+    use phoenixmldb_protocol::transport::TransportError;
+
+    #[tokio::test(start_paused = true)]
+    async fn a_canceled_query_stops_waiting_for_a_slow_shard() {
+        let account = Account::default();
+        let mut parts = account.enter(|| until_canceled(futures::stream::pending().boxed()));
+        let reader = tokio::spawn(async move { parts.next().await });
+        tokio::task::yield_now().await;
+        account.cancel();
+        let part = tokio::time::timeout(Duration::from_secs(1), reader).await.unwrap().unwrap();
+        assert!(matches!(part, Some(Err(TransportError::Overloaded(_)))));
     }
 }

@@ -13,7 +13,7 @@ use crate::change::{DocumentKey, Write};
 use crate::documents::read_point::ReadPoint;
 use crate::query::batch::{ItemBatch, ItemRun};
 use crate::query::endpoint::{is_one_document, needs_root, take_head};
-use crate::query::evaluate::{CancelOnDrop, dynamic_context, run_engine, yielding_budget};
+use crate::query::evaluate::{CancelOnDrop, dynamic_context, run_engine};
 use crate::query::explain::profile;
 use crate::query::query_run::QueryRun;
 use crate::query::reader::{ClusterReader, ReadScope};
@@ -26,6 +26,7 @@ use crate::query::statistics::Work;
 use crate::transactions::active::{TransactionGuard, TransactionState};
 use phoenixmldb_protocol::error::{CoordinatorError, USE_BATCHES, engine_error};
 use phoenixmldb_protocol::items::{ItemKind, OutputForm, ResultItem, Style, serialize};
+use phoenixmldb_protocol::threads::yielding_budget;
 use phoenixmldb_protocol::time::utc;
 use phoenixmldb_protocol::transport::{FragmentRequest, Output};
 use phoenixmldb_types::Feature;
@@ -215,7 +216,7 @@ impl QueryRun<'_> {
         output: &mut ResultSender,
     ) -> Result<Evaluation, CoordinatorError> {
         let Self { coordinator, request, compiled, deadline, .. } = *self;
-        let budget = yielding_budget(move || Instant::now() >= deadline);
+        let budget = yielding_budget(u64::MAX, move || Instant::now() >= deadline);
         let mut context = dynamic_context(request, resolver.clone());
         context.budget = budget.clone();
         // If the caller drops this future, nobody wants the result any more.

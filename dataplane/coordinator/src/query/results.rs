@@ -531,6 +531,8 @@ mod tests {
 
     #[tokio::test]
     async fn groups_that_exceed_the_query_memory_are_partitioned_on_disk() {
+        let full = Arc::new(SpillSpace::new(std::env::temp_dir(), 1));
+        assert!(matches!(groups(2_500, Some(&full)).await, Err(CoordinatorError::QueryLimit { .. })));
         let space = Arc::new(SpillSpace::new(std::env::temp_dir(), u64::MAX));
         let Ok(Partials::Spilled(spilled)) = groups(2_500, Some(&space)).await else { panic!("nothing was spilled") };
         let groups = (0..crate::limits::GROUP_PARTITIONS_MAX).flat_map(|partition| spilled.load(partition).unwrap());

@@ -67,7 +67,7 @@ async fn hold_while_working<T>(slot: Slot, result: &mpsc::Sender<T>) -> Infallib
 
 /// Functions and validators may wrap the error of a canceled request in one of their own, which clients would not retry.
 fn with_cancellation(error: CoordinatorError) -> CoordinatorError {
-    phoenixmldb_memory::current().and_then(|account| account.cancellation()).map_or(error, CoordinatorError::from)
+    phoenixmldb_memory::cancellation().map_or(error, CoordinatorError::from)
 }
 
 impl Coordinator {

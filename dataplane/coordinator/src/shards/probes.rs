@@ -18,6 +18,8 @@ use std::time::Duration;
 pub(crate) trait Prober: Sync {
     fn lost_contact(&self, shard: ShardId) -> Option<LostContact>;
 
+    fn hears(&self, node: &NodeName) -> bool;
+
     async fn ping(&self, node: &MapNode, limit: Duration) -> bool;
 
     /// Whether the node's replica confirms that it leads the shard.
@@ -28,6 +30,10 @@ pub(crate) trait Prober: Sync {
 impl Prober for Arc<dyn ShardTransport> {
     fn lost_contact(&self, shard: ShardId) -> Option<LostContact> {
         ShardTransport::lost_contact(&**self, shard)
+    }
+
+    fn hears(&self, node: &NodeName) -> bool {
+        ShardTransport::hears(&**self, node)
     }
 
     async fn ping(&self, node: &MapNode, limit: Duration) -> bool {

@@ -327,11 +327,12 @@ async fn reason_to_leave(
         let cut_off = async {
             // A busy node can be late for a ping, so heartbeats have to confirm the partition.
             let is_in_contact = prober.lost_contact(shard).is_none();
-            if asked == router.own() || is_in_contact && (kind == RequestKind::PlainWrite || router.hosts(shard)) {
+            let has_heartbeats = || router.hosts(shard) || prober.hears(asked);
+            if asked == router.own() || is_in_contact && (kind == RequestKind::PlainWrite || has_heartbeats()) {
                 return None;
             }
             let silent = silent_majority(router, shard, prober, false).await.filter(|silent| silent.contains(asked));
-            // Without a replica of the shard, this node gets no heartbeats for it, and a second round of pings has to do.
+            // If this node gets heartbeats neither for the shard nor from its leader, a second round of pings has to do.
             let is_repeated = std::mem::replace(&mut was_silent, silent.is_some());
             silent.filter(|_| is_repeated || !is_in_contact)
         };
@@ -447,6 +448,8 @@ mod tests {
         silent: &'a [&'a str],
         /// The nodes are too busy to say in time whether they lead.
         are_busy: bool,
+        /// The heartbeats of these nodes arrive for other shards.
+        heard: &'a [&'a str],
         lost_contact: Option<LostContact>,
         /// Until then, heartbeats arrive.
         in_contact_until: Option<Instant>,
@@ -457,6 +460,10 @@ mod tests {
     impl Prober for Nodes<'_> {
         fn lost_contact(&self, _: ShardId) -> Option<LostContact> {
             self.lost_contact.filter(|_| self.in_contact_until.is_none_or(|until| Instant::now() >= until))
+        }
+
+        fn hears(&self, node: &NodeName) -> bool {
+            self.heard.contains(&node.as_str())
         }
 
         async fn ping(&self, node: &MapNode, limit: Duration) -> bool {
@@ -668,6 +675,23 @@ mod tests {
         futures::future::try_join_all((0..WRITES).map(write)).await.unwrap();
         assert_eq!(sent.load(Ordering::Relaxed), WRITES);
         assert!(nodes.probes.load(Ordering::Relaxed) < WRITES, "{:?}", nodes.probes);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_node_without_a_replica_waits_for_a_leader_that_it_hears() {
+        for (heard, is_answered) in [(&["node2"][..], true), (&[], false)] {
+            let map = watch::Sender::new(router(3).map().ok());
+            let router = Router::new(NodeName::parse("node4").unwrap(), map.subscribe());
+            router.set_leader(ShardId(0), NodeName::parse("node2").ok());
+            let nodes = Nodes { silent: &["node1", "node2", "node3"], heard, ..Nodes::default() };
+            let ask = |_, _| async {
+                tokio::time::sleep(Duration::from_secs(10)).await;
+                Ok(())
+            };
+            let answer =
+                ask_leader(&router, ShardId(0), Instant::now() + MINUTE, RequestKind::Read, WRITE, &nodes, ask);
+            assert_eq!(answer.await.is_ok(), is_answered);
+        }
     }
 
     #[test]

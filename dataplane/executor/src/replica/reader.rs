@@ -7,7 +7,6 @@ use crate::cache::Caches;
 use crate::cache::container::{CacheEntry, ContainerCache, HeapSize};
 use crate::cache::counts::DocumentsAndBytes;
 use crate::cache::documents::{CachedDocument, DocumentRef};
-use crate::error::out_of_memory;
 use crate::error::{Result, failed};
 use crate::limits::TREE_PER_TEXT_BYTES;
 use crate::limits::{
@@ -503,7 +502,7 @@ impl Document<'_> {
             return Ok(());
         }
         let bytes = self.info.text_bytes * ANNOUNCED_PER_TEXT_BYTES;
-        phoenixmldb_memory::expect(bytes).map_err(out_of_memory)?;
+        phoenixmldb_memory::expect(bytes)?;
         self.reader.announced_bytes.fetch_max(bytes, Ordering::Relaxed);
         Ok(())
     }
@@ -524,7 +523,7 @@ impl Document<'_> {
             return Ok(Content::Tree(cached.tree));
         }
         self.reserve_memory()?;
-        phoenixmldb_memory::expect(self.info.text_bytes * TREE_PER_TEXT_BYTES).map_err(out_of_memory)?;
+        phoenixmldb_memory::expect(self.info.text_bytes * TREE_PER_TEXT_BYTES)?;
         self.encoded(usize::MAX).map(Content::Blocks)
     }
 

@@ -5,7 +5,7 @@
 
 use super::byte_channel::Sender;
 use super::workers::Turn;
-use crate::error::{Result, canceled, out_of_memory};
+use crate::error::{Result, canceled};
 use crate::limits::{RECRUIT_INTERVAL_MS, STREAMING_TURN_MS};
 use phoenixmldb_protocol::threads;
 use std::cell::Cell;
@@ -22,19 +22,21 @@ pub(crate) struct Task<'a> {
     recruit_at: Cell<Instant>,
     /// When a streaming task stops holding up the other shards, whose first results the reader needs as well.
     hand_over_at: Option<Instant>,
+    /// Until then, the reader waits for this shard anyway, and another thread would only take memory.
+    has_sent: Cell<bool>,
 }
 
 impl<'a> Task<'a> {
     pub(crate) fn new(turn: &'a Turn, is_canceled: IsCanceled, is_streaming: bool) -> Self {
         let recruit_at = Cell::new(turn.started + Duration::from_millis(RECRUIT_INTERVAL_MS));
         let hand_over_at = is_streaming.then(|| Instant::now() + Duration::from_millis(STREAMING_TURN_MS));
-        Self { turn, is_canceled, recruit_at, hand_over_at }
+        Self { turn, is_canceled, recruit_at, hand_over_at, has_sent: Cell::new(false) }
     }
 
     /// Lets other work proceed; call it before each document. Error: the task has been canceled, or lacks memory.
     pub(crate) fn checkpoint(&self) -> Result<()> {
         let now = Instant::now();
-        if self.hand_over_at.is_some_and(|at| now >= at) {
+        if self.has_sent.get() && self.hand_over_at.is_some_and(|at| now >= at) {
             self.turn.hand_over();
         }
         if now >= self.recruit_at.get() {
@@ -42,12 +44,13 @@ impl<'a> Task<'a> {
             self.turn.recruit();
             threads::checkpoint();
         }
-        phoenixmldb_memory::check().map_err(out_of_memory)?;
+        phoenixmldb_memory::check()?;
         if (self.is_canceled)(now) { Err(canceled()) } else { Ok(()) }
     }
 
     /// Sends a message, and waits while the channel is full. Error: the reader is gone.
     pub(crate) fn send<T>(&self, sender: &Sender<T>, message: T, bytes: usize) -> Result<()> {
+        self.has_sent.set(true);
         let is_sent = if sender.has_room(bytes) {
             sender.send(message, bytes)
         } else {

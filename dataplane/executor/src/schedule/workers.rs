@@ -3,6 +3,7 @@
 //! One thread takes the shards in turn, which is fastest for a lookup. A shard with much work recruits more threads, up
 //! to the number of cores. Each request has its own workers, so a long query holds up no other.
 
+use crate::limits::THREAD_OVERHEAD_BYTES;
 use parking_lot::Mutex;
 use phoenixmldb_memory::Account;
 use phoenixmldb_protocol::threads;
@@ -73,6 +74,14 @@ impl Workers {
     }
 }
 
+impl Drop for Turn {
+    fn drop(&mut self) {
+        if !self.is_held.get() {
+            self.workers.account.add(-THREAD_OVERHEAD_BYTES);
+        }
+    }
+}
+
 impl Turn {
     /// Starts another thread if jobs are waiting and a core is left.
     pub(crate) fn recruit(&self) {
@@ -80,8 +89,11 @@ impl Turn {
     }
 
     /// Lets another thread take the remaining jobs. This one ends with its current job.
+    ///
+    /// A request can so come to have a thread for each shard, and is therefore charged for them.
     pub(crate) fn hand_over(&self) {
         if self.is_held.replace(false) {
+            self.workers.account.add(THREAD_OVERHEAD_BYTES);
             self.workers.queue.lock().threads -= 1;
             self.recruit();
         }
@@ -130,5 +142,17 @@ mod tests {
             workers.start();
             assert_eq!(ended.recv(), Ok(Ok("the second has run")));
         }
+    }
+
+    #[test]
+    fn a_thread_that_stays_with_one_shard_is_charged_until_it_ends() {
+        let workers = Workers::new(1);
+        workers.queue.lock().threads = 1;
+        let turn = Turn { workers: workers.clone(), is_held: Cell::new(true), started: Instant::now() };
+        turn.hand_over();
+        turn.hand_over();
+        assert_eq!(workers.account.bytes(), THREAD_OVERHEAD_BYTES as u64);
+        drop(turn);
+        assert_eq!(workers.account.bytes(), 0);
     }
 }

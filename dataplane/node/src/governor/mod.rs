@@ -1,7 +1,9 @@
 //! Watches the real memory use of the process against its limit, and carries out the decisions of [`policy`].
 //!
-//! It has a thread of its own, which the allocator wakes whenever requests have grown by a step.
+//! It has a thread of its own, which the allocator wakes whenever requests have grown by a step. Beside it, [`concurrency`]
+//! decides how many queries run.
 
+mod concurrency;
 mod policy;
 
 use crate::limits::{
@@ -18,6 +20,7 @@ use phoenixmldb_raft::host::{anonymous_bytes, memory_bytes};
 use phoenixmldb_raft::raise_priority;
 use policy::{Candidate, Policy, Reading, victims};
 use std::time::Duration;
+use tokio::runtime::Handle;
 use tokio::time::Instant;
 
 struct Governor {
@@ -37,7 +40,10 @@ fn read() -> Reading {
 }
 
 /// Starts the governor, which runs until the process ends. `release_freed_memory` makes the allocator return memory to the system.
-pub(crate) fn start(admission: QueryAdmission, release_freed_memory: fn()) -> std::io::Result<()> {
+/// `peers` is the runtime that serves other nodes.
+pub(crate) fn start(admission: QueryAdmission, peers: Handle, release_freed_memory: fn()) -> std::io::Result<()> {
+    let cores = std::thread::available_parallelism().map_or(1, usize::from);
+    tokio::spawn(concurrency::regulate(admission.clone(), cores, peers));
     let now = Instant::now();
     let limit_bytes = memory_bytes().unwrap_or(BASE_MEMORY_BYTES + 2 * request_bytes_max());
     let mut governor = Governor {
@@ -65,7 +71,8 @@ impl Governor {
     fn step(&mut self) -> Duration {
         let now = Instant::now();
         let mut reading = read();
-        let is_busy = self.policy.is_busy(reading);
+        // Connections, replication and small requests grow without waking the governor.
+        let is_busy = self.policy.is_busy(reading) || self.policy.is_high(reading) || busy_threads() > 0;
         let pause = Duration::from_millis(if is_busy { GOVERNOR_BUSY_MS } else { GOVERNOR_IDLE_MS });
         // Memory that has been freed, but not returned, is no reason to refuse anything.
         if self.policy.is_high(reading) && now >= self.released_at + pause {

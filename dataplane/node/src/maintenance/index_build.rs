@@ -6,7 +6,9 @@
 //! The leader also keeps the segments of text indexes up to date with the documents that are written.
 
 use crate::error::failed;
-use crate::limits::{INDEXED_PAGE_BYTES, INDEXED_PAGE_DOCUMENTS, INDEXED_PAGE_ENTRIES, YIELDING_PAGE_FACTOR};
+use crate::limits::{
+    INDEXED_PAGE_BYTES, INDEXED_PAGE_DOCUMENTS, INDEXED_PAGE_ENTRIES, YIELDING_PAGE_FACTOR, YIELDING_PAUSE_MS_MAX,
+};
 use crate::replicas::Replicas;
 use crate::replicas::index_builds::{BuildFailure, IndexBuilds};
 use crate::replicas::serving::served_outcome;
@@ -27,6 +29,8 @@ use phoenixmldb_store::posting::Posting;
 use phoenixmldb_store::visible::VisibleVersions;
 use phoenixmldb_store::{Cf, Snapshot, index_state, keyspace, mvcc};
 use phoenixmldb_types::{ContainerId, DeclaredIndex, Feature, IndexKey, MapContainer, ShardId, Timestamp};
+use std::time::Duration;
+use tokio::time::Instant;
 
 #[derive(Clone, Copy)]
 struct PageOptions {
@@ -225,10 +229,15 @@ impl Replicas {
                     continue;
                 }
             };
+            let begun = Instant::now();
             let proposed = group.propose_as(token, Bytes::from(command.to_bytes())).await;
             let reply = proposed.map_err(|error| BuildError::Interrupted(self.group_error(group, &error)))?;
             served_outcome(&reply).map_err(BuildError::Interrupted)?;
             self.index_builds().retain_failures(shard, |other| other != container.id);
+            // Pages are applied on the threads that serve other nodes, and must leave them time for short requests.
+            if options.is_yielding {
+                tokio::time::sleep(begun.elapsed().min(Duration::from_millis(YIELDING_PAUSE_MS_MAX))).await;
+            }
         }
         Ok(())
     }

@@ -5,7 +5,7 @@ use crate::limits::CUT_OFF_POLL_MS;
 use phoenixmldb_protocol::transport::{LostContact, TransportError};
 use phoenixmldb_raft::status::DiskState;
 use phoenixmldb_raft::{Peer, RaftGroup};
-use phoenixmldb_types::{GroupId, MapNode, ShardId};
+use phoenixmldb_types::{GroupId, MapNode, NodeName, ShardId};
 use std::time::Duration;
 
 /// Fails with [`TransportError::ReadOnly`] if this leader has no majority without the voters whose disks are in this state.
@@ -42,6 +42,14 @@ impl Replicas {
         let group = lost.max_by_key(RaftGroup::silent_ms)?;
         let since_ms = self.clock.wall_ms().saturating_sub(group.silent_ms());
         Some(LostContact { since_ms, is_cut_off: group.is_cut_off() })
+    }
+
+    /// Whether a local replica follows this node, and gets its heartbeats.
+    #[must_use]
+    pub fn hears(&self, node: &NodeName) -> bool {
+        let is_led_there =
+            |group: &RaftGroup| group.leader().is_some_and(|leader| leader.name.as_str() == node.as_str());
+        self.groups.all().iter().any(|group| is_led_there(group) && !group.misses_heartbeats())
     }
 
     /// Whether another node responds on its Raft port within `limit`.

@@ -140,8 +140,10 @@ impl ShardService for ShardRpc {
                 let started = catch_panic_async("serving another node", start);
                 started.map(|started| started.unwrap_or_else(|fault| Err(failed(&fault)))).boxed()
             };
-            let starts = self.replicas.fragments(&shards, asked, limit, Reader::Remote).into_iter().map(guarded);
-            let responses = multiplex::respond(start.shards.iter().copied().zip(starts), requests);
+            let account = phoenixmldb_memory::Account::default();
+            let starts = account.enter(|| self.replicas.fragments(&shards, asked, limit, Reader::Remote));
+            let starts = start.shards.iter().copied().zip(starts.into_iter().map(guarded));
+            let responses = multiplex::respond(starts, requests, account);
             Ok(Box::pin(responses.map(Ok)) as Answers<FragmentsResponse>)
         })
         .await

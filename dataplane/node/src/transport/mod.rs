@@ -618,6 +618,10 @@ impl ShardTransport for NodeTransport {
         .await
     }
 
+    fn hears(&self, node: &NodeName) -> bool {
+        self.replicas.hears(node)
+    }
+
     fn lost_contact(&self, shard: ShardId) -> Option<LostContact> {
         self.replicas.lost_contact(shard)
     }

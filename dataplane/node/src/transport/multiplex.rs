@@ -15,6 +15,7 @@ use super::wire::{error_from_wire, error_to_wire};
 use crate::limits::{PART_OVERHEAD_BYTES, SHARD_WINDOW_BYTES};
 use futures::stream::{self, BoxStream};
 use futures::{FutureExt, Stream, StreamExt, future};
+use phoenixmldb_memory::Account;
 use phoenixmldb_proto::internal::fragments_request::Kind;
 use phoenixmldb_proto::internal::fragments_response::Event;
 use phoenixmldb_proto::internal::{
@@ -32,15 +33,19 @@ fn window_bytes(part: &FragmentResponse) -> u64 {
     part.encoded_len() as u64 + PART_OVERHEAD_BYTES
 }
 
-fn failure(status: &Status) -> Event {
+fn failure(error: TransportError) -> Event {
+    let status = Status::from(error_to_wire(error));
     let details = status.details().to_vec().into();
     Event::Failure(ShardFailure { code: status.code().into(), message: status.message().to_owned(), details })
 }
 
 /// The node's side: the responses for these shards, governed by the coordinator's further `requests`.
+///
+/// Unread results stay on `account`. If it is canceled, they are dropped and every shard fails, even if nobody is reading.
 pub(crate) fn respond(
     shards: impl Iterator<Item = (u32, FragmentStart)>,
     requests: impl Stream<Item = Result<FragmentsRequest, Status>> + Send + 'static,
+    account: Account,
 ) -> BoxStream<'static, FragmentsResponse> {
     let mut controls = HashMap::new();
     let mut responses = stream::SelectAll::new();
@@ -50,6 +55,11 @@ pub(crate) fn respond(
         controls.insert(shard, (consumed, cancel));
         responses.push(events.map(move |event| FragmentsResponse { shard, event: Some(event) }));
     }
+    let shards: Vec<u32> = controls.keys().copied().collect();
+    let canceled = async move { account.canceled().await }.shared();
+    let failures = canceled.clone().map(|shortage| {
+        stream::iter(shards).map(move |shard| FragmentsResponse { shard, event: Some(failure(shortage.into())) })
+    });
     let control = requests.take_while(|request| future::ready(request.is_ok())).for_each(move |request| {
         match request.ok().and_then(|request| request.kind) {
             Some(Kind::Consumed(ShardConsumed { shard, bytes })) => {
@@ -60,11 +70,10 @@ pub(crate) fn respond(
         }
         future::ready(())
     });
-    responses.chain(stream::pending()).take_until(control).boxed()
+    responses.take_until(canceled).chain(failures.flatten_stream()).chain(stream::pending()).take_until(control).boxed()
 }
 
 fn events(start: FragmentStart, consumed: watch::Receiver<u64>) -> BoxStream<'static, Event> {
-    let failed = |error: TransportError| failure(&error_to_wire(error).into());
     let parts = move |parts: FragmentStream| {
         stream::unfold((parts, consumed, 0), move |(mut parts, mut consumed, sent)| async move {
             consumed.wait_for(|consumed| sent < consumed.saturating_add(SHARD_WINDOW_BYTES)).await.map(drop).ok()?;
@@ -73,7 +82,7 @@ fn events(start: FragmentStart, consumed: watch::Receiver<u64>) -> BoxStream<'st
                     let sent = sent + window_bytes(&part);
                     (Event::Part(part), (parts, consumed, sent))
                 }
-                Err(error) => (failed(error), (parts, consumed, sent)),
+                Err(error) => (failure(error), (parts, consumed, sent)),
             })
         })
     };
@@ -81,7 +90,7 @@ fn events(start: FragmentStart, consumed: watch::Receiver<u64>) -> BoxStream<'st
         Ok(started) => {
             stream::iter([Event::Started(true)]).chain(parts(started)).chain(stream::iter([Event::Ended(true)])).boxed()
         }
-        Err(error) => stream::iter([failed(error)]).boxed(),
+        Err(error) => stream::iter([failure(error)]).boxed(),
     });
     events.flatten_stream().boxed()
 }
@@ -186,9 +195,9 @@ mod tests {
     const PART_BYTES: u64 = 10_000;
 
     /// Connects both sides without a network.
-    fn connected(node: Vec<FragmentStart>) -> Vec<FragmentStart> {
+    fn connected(node: Vec<FragmentStart>, account: Account) -> Vec<FragmentStart> {
         let start = FragmentsStart { shards: (0..).take(node.len()).collect(), ..FragmentsStart::default() };
-        request(start, |requests| future::ok(respond((0..).zip(node), requests.map(Ok)).map(Ok)))
+        request(start, |requests| future::ok(respond((0..).zip(node), requests.map(Ok), account).map(Ok)))
     }
 
     fn part() -> FragmentPart {
@@ -214,7 +223,10 @@ mod tests {
             future::ok(long.boxed()).boxed(),
             refused.boxed(),
         ];
-        let Ok([_never_started, unread, long, refused]) = <[_; 4]>::try_from(connected(node)) else { unreachable!() };
+        let Ok([_never_started, unread, long, refused]) = <[_; 4]>::try_from(connected(node, Account::default()))
+        else {
+            unreachable!()
+        };
         let unread = unread.await.unwrap();
         assert!(matches!(refused.await, Err(TransportError::NotLeader { leader: None })));
         assert_eq!(long.await.unwrap().try_collect::<Vec<_>>().await.unwrap().len(), 501);
@@ -230,5 +242,19 @@ mod tests {
         let mut starts = request(start, |_| future::ok(stream::iter([Ok(started), Err(Status::unknown("reset"))])));
         assert!(matches!(starts.remove(0).await.unwrap().next().await, Some(Err(TransportError::Lost(_)))));
         assert!(matches!(starts.remove(0).await, Err(TransportError::Lost(_))));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_canceled_request_frees_results_that_nobody_reads() {
+        let (is_alive, mut is_dropped) = mpsc::channel::<()>(1);
+        let endless = stream::repeat_with(move || {
+            let _ = &is_alive;
+            Ok(part())
+        });
+        let account = Account::default();
+        let unread = connected(vec![future::ok(endless.boxed()).boxed()], account.clone()).remove(0).await.unwrap();
+        account.cancel();
+        assert_eq!(tokio::time::timeout(std::time::Duration::from_secs(1), is_dropped.recv()).await, Ok(None));
+        assert!(matches!(unread.try_collect::<Vec<_>>().await, Err(TransportError::Overloaded(_))));
     }
 }

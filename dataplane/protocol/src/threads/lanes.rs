@@ -1,6 +1,6 @@
 //! Decides who may run next. Time is a parameter.
 
-use crate::limits::{LONG_WAIT_MS_MAX, LONG_WAIT_PERCENT};
+use crate::limits::{LONG_TURN_MS, LONG_TURN_MS_MAX, LONG_WAIT_MS_MAX, LONG_WAIT_PERCENT};
 use std::collections::BTreeMap;
 use std::time::Duration;
 use tokio::time::Instant;
@@ -50,9 +50,17 @@ impl Ticket {
     }
 }
 
-/// The long lane: its leases, and the threads `W` that wait for one.
+struct Holder<W> {
+    id: LeaseId,
+    thread: W,
+    since: Instant,
+    until: Instant,
+}
+
+/// The long lane: the threads `W` that have a lease, and those that wait for one.
 pub(super) struct LongLane<W> {
-    pub(super) leases: Leases,
+    places: usize,
+    holders: Vec<Holder<W>>,
     pub(super) waiting: BTreeMap<Ticket, W>,
 }
 
@@ -66,15 +74,38 @@ pub(super) enum Next {
 }
 
 impl<W> LongLane<W> {
-    pub(super) fn next(&mut self, ticket: Ticket, now: Instant) -> Next {
+    pub(super) const fn new(places: usize) -> Self {
+        Self { places, holders: Vec::new(), waiting: BTreeMap::new() }
+    }
+
+    pub(super) fn release(&mut self, id: LeaseId) {
+        self.holders.retain(|holder| holder.id != id);
+    }
+
+    /// A holder whose turn is over keeps its place while it `is_runnable`. Otherwise, the lane would start the more threads the
+    /// less CPU time they get.
+    pub(super) fn next(&mut self, ticket: Ticket, now: Instant, is_runnable: impl Fn(&W) -> bool) -> Next {
         if self.waiting.keys().next() != Some(&ticket) {
             return Next::Wait;
         }
-        if let Some(until) = self.leases.busy_until(now) {
-            return Next::WaitUntil(until);
+        let until = now + Duration::from_millis(LONG_TURN_MS);
+        if self.holders.len() >= self.places {
+            for holder in self.holders.iter_mut().filter(|holder| holder.until <= now) {
+                if now < holder.since + Duration::from_millis(LONG_TURN_MS_MAX) && is_runnable(&holder.thread) {
+                    holder.until = until;
+                }
+            }
+            self.holders.retain(|holder| holder.until > now);
         }
-        self.waiting.remove(&ticket);
-        self.leases.take(ticket.id, now);
+        if self.holders.len() >= self.places {
+            return Next::WaitUntil(self.holders.iter().map(|holder| holder.until).fold(until, Instant::min));
+        }
+        self.holders.extend(self.waiting.remove(&ticket).map(|thread| Holder {
+            id: ticket.id,
+            thread,
+            since: now,
+            until,
+        }));
         Next::Run
     }
 
@@ -106,17 +137,35 @@ mod tests {
     #[test]
     fn young_work_passes_old_work_but_does_not_starve_it() {
         let start = Instant::now();
-        let mut lane = LongLane { leases: Leases::new(1, TURN), waiting: BTreeMap::new() };
+        let mut lane = LongLane::new(1);
         let old = Ticket::new(LeaseId(0), Duration::from_secs(3_600), start);
         lane.waiting.insert(old, ());
         let passed = (1..).take_while(|&number| {
             let now = start + TURN * number;
             let young = Ticket::new(LeaseId(number.into()), TURN, now);
             lane.waiting.insert(young, ());
-            lane.next(young, now) == Next::Run
+            let next = lane.next(young, now, |()| true);
+            lane.release(young.id);
+            next == Next::Run
         });
         let waited = TURN * (passed.count() as u32 + 1);
         assert_eq!(waited, Duration::from_millis(LONG_WAIT_MS_MAX));
-        assert_eq!(lane.next(old, start + waited), Next::Run);
+        assert_eq!(lane.next(old, start + waited, |()| true), Next::Run);
+    }
+
+    #[test]
+    fn a_starved_thread_keeps_its_place_longer_than_a_blocked_one() {
+        for (is_runnable, held_ms) in [(false, LONG_TURN_MS), (true, LONG_TURN_MS_MAX)] {
+            let start = Instant::now();
+            let mut lane = LongLane::new(1);
+            let [holder, waiter] = [0, 1].map(|id| Ticket::new(LeaseId(id), Duration::ZERO, start));
+            lane.waiting.extend([(holder, ()), (waiter, ())]);
+            assert_eq!(lane.next(holder, start, |()| is_runnable), Next::Run);
+            let mut now = start;
+            while let Next::WaitUntil(until) = lane.next(waiter, now, |()| is_runnable) {
+                now = until;
+            }
+            assert_eq!(now - start, Duration::from_millis(held_ms));
+        }
     }
 }

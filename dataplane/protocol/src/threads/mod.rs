@@ -13,18 +13,22 @@
 //!
 //! | file | what |
 //! |---|---|
+//! | `handle` | wakes a thread, and tells whether it is blocked |
 //! | `lanes` | who may run next |
 //! | `pool` | the threads, and their leases |
 //! | `turn` | what one thread does at a checkpoint and around a wait |
 
+mod handle;
 mod lanes;
 mod pool;
 mod turn;
 
 use crate::blocking::is_multi_threaded;
 use phoenixmldb_memory::Account;
+use phoenixmldb_xdm::QueryBudget;
 use pool::{Job, POOL};
 use std::pin::pin;
+use std::sync::Arc;
 use tokio::runtime::Handle;
 use tokio::sync::oneshot;
 use turn::Turn;
@@ -78,13 +82,28 @@ pub fn as_background<T>(work: impl FnOnce() -> T) -> T {
     work()
 }
 
+/// A budget that lets other work go first, and ends its evaluation when `is_over` says so.
+pub fn yielding_budget(steps_max: u64, is_over: impl Fn() -> bool + Send + Sync + 'static) -> Arc<QueryBudget> {
+    let is_over = move || {
+        checkpoint();
+        is_over()
+    };
+    Arc::new(QueryBudget::new(steps_max, Some(Box::new(is_over))))
+}
+
 /// The threads that have a job, including those that wait for a reader or for another node.
 #[must_use]
 pub fn busy_threads() -> usize {
     POOL.busy_threads()
 }
 
-/// Ends most idle threads, because the allocator keeps about a megabyte of free memory for each until it ends.
+/// Whether long work has recently had to wait for a core.
+#[must_use]
+pub fn is_saturated() -> bool {
+    POOL.is_saturated()
+}
+
+/// Ends most idle threads, because each keeps its stack and the allocator's free lists.
 pub fn end_spare_threads() {
     POOL.end_spare_threads();
 }
@@ -122,7 +141,7 @@ impl Runtime {
 mod tests {
     use super::*;
     use std::sync::atomic::{AtomicBool, Ordering};
-    use std::sync::{Arc, Barrier, mpsc};
+    use std::sync::{Barrier, mpsc};
 
     #[tokio::test(flavor = "multi_thread")]
     async fn jobs_that_block_without_saying_so_do_not_deadlock() {

@@ -2,16 +2,17 @@
 //!
 //! They are not the runtime's blocking threads, because a thread that has lowered its priority must never get short work again.
 
+use super::handle::ThreadHandle;
 use super::lanes::{LeaseId, Leases, LongLane, Next, Ticket};
 use crate::blocking::set_priority_below_process;
 use crate::limits::{
-    CANCELLATION_POLL_MS, LONG_TURN_MS, SHORT_JOBS_PER_CORE_MAX, SHORT_WORK_MS, THREAD_IDLE_MS_MAX, THREADS_MAX,
+    CANCELLATION_POLL_MS, SATURATED_MS, SHORT_JOBS_PER_CORE_MAX, SHORT_WORK_MS, THREAD_IDLE_MS_MAX, THREADS_MAX,
 };
 use parking_lot::{Condvar, Mutex, MutexGuard};
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{LazyLock, Once, mpsc};
-use std::thread::{self, Thread, ThreadId};
+use std::thread::{self, ThreadId};
 use std::time::Duration;
 use tokio::time::Instant;
 
@@ -48,9 +49,11 @@ struct State {
 
 pub(super) struct Pool {
     state: Mutex<State>,
-    long: Mutex<LongLane<Thread>>,
+    long: Mutex<LongLane<ThreadHandle>>,
     supervisor: Condvar,
     leases: AtomicU64,
+    started: Instant,
+    saturated_until_ms: AtomicU64,
     cores: usize,
 }
 
@@ -61,14 +64,14 @@ impl Pool {
     fn new() -> Self {
         let cores = thread::available_parallelism().map_or(1, usize::from);
         let short = Leases::new(cores * SHORT_JOBS_PER_CORE_MAX, Duration::from_millis(SHORT_WORK_MS));
-        let long =
-            LongLane { leases: Leases::new(cores, Duration::from_millis(LONG_TURN_MS)), waiting: BTreeMap::new() };
         let state = State { queue: VecDeque::new(), short, idle: Vec::new(), threads: 0, is_supervised: false };
         Self {
             state: Mutex::new(state),
-            long: Mutex::new(long),
+            long: Mutex::new(LongLane::new(cores)),
             supervisor: Condvar::new(),
             leases: AtomicU64::new(0),
+            started: Instant::now(),
+            saturated_until_ms: AtomicU64::new(0),
             cores,
         }
     }
@@ -80,6 +83,15 @@ impl Pool {
     pub(super) fn busy_threads(&self) -> usize {
         let state = self.state.lock();
         state.threads - state.idle.len()
+    }
+
+    pub(super) fn is_saturated(&self) -> bool {
+        // Without the lane's lock, which a thread of low priority may hold.
+        self.uptime_ms() < self.saturated_until_ms.load(Ordering::Relaxed)
+    }
+
+    fn uptime_ms(&self) -> u64 {
+        self.started.elapsed().as_millis() as u64
     }
 
     /// Keeps as many threads as the short lane can use.
@@ -190,7 +202,7 @@ impl Pool {
 
     pub(super) fn release_long(&self, lease: LeaseId) {
         let mut lane = self.long.lock();
-        lane.leases.release(lease);
+        lane.release(lease);
         lane.first().inspect(|first| first.unpark());
     }
 
@@ -198,17 +210,18 @@ impl Pool {
     pub(super) fn renew_long(&self, lease: LeaseId, served: Duration) {
         let ticket = Ticket::new(lease, served, Instant::now());
         let mut lane = self.long.lock();
-        lane.leases.release(lease);
+        lane.release(lease);
         lane.first().inspect(|first| first.unpark());
-        lane.waiting.insert(ticket, thread::current());
+        lane.waiting.insert(ticket, ThreadHandle::current());
         let poll = Duration::from_millis(CANCELLATION_POLL_MS);
         while phoenixmldb_memory::check().is_ok() {
             let now = Instant::now();
-            let pause = match lane.next(ticket, now) {
+            let pause = match lane.next(ticket, now, ThreadHandle::is_runnable) {
                 Next::Run => break,
                 Next::WaitUntil(until) => until - now,
                 Next::Wait => poll,
             };
+            self.saturated_until_ms.store(self.uptime_ms() + SATURATED_MS, Ordering::Relaxed);
             MutexGuard::unlocked(&mut lane, || thread::park_timeout(pause));
         }
         lane.waiting.remove(&ticket);

@@ -20,7 +20,7 @@ use std::time::Instant;
 
 /// The allocator of the server, so that times carry over.
 #[global_allocator]
-static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+static ALLOCATOR: phoenixmldb_allocator::TrackingAllocator = phoenixmldb_allocator::TrackingAllocator;
 
 const USAGE: &str = "usage: xslt-bench STYLESHEET INPUT [--runs N] [--output FILE]";
 

@@ -358,6 +358,10 @@ impl ShardTransport for Links {
         Ok(self.there(&node.name)?.coordinator.kill_own_query(number))
     }
 
+    fn hears(&self, node: &NodeName) -> bool {
+        self.local.hears(node)
+    }
+
     fn lost_contact(&self, shard: ShardId) -> Option<phoenixmldb_protocol::transport::LostContact> {
         self.local.lost_contact(shard)
     }
