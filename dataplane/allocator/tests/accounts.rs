@@ -22,12 +22,14 @@ fn mib(meter: &Meter) -> u64 {
 
 #[test]
 fn small_blocks_of_any_size_are_charged_within_a_tenth() {
+    // A tenth of this is more than five standard errors.
+    const TOTAL_BYTES: u64 = 96 * MIB;
     for size in [8, 24, 100, 1_000, 4_096, 20_000, 40_000] {
         let account = Account::default();
-        let count = (32 * MIB) as usize / size;
+        let count = TOTAL_BYTES as usize / size;
         let mut blocks = Vec::with_capacity(count);
         account.enter(|| blocks.extend((0..count).map(|_| black_box(Vec::<u8>::with_capacity(size)))));
-        assert!(account.bytes().abs_diff(32 * MIB) < 32 * MIB / 10, "{} for blocks of {size}", account.bytes());
+        assert!(account.bytes().abs_diff(TOTAL_BYTES) < TOTAL_BYTES / 10, "{} for blocks of {size}", account.bytes());
         drop(blocks);
         assert_eq!(account.bytes(), 0);
     }

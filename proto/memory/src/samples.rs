@@ -22,10 +22,12 @@ thread_local! {
     static IS_BUSY: Cell<bool> = const { Cell::new(false) };
 }
 
-/// Fibonacci hashing spreads the evenly spaced addresses of an allocator more evenly than chance would.
+/// Two rounds of Fibonacci hashing. One alone resonates with the spacing of some size classes, and misjudges them by a tenth.
 #[inline]
 const fn hash(address: usize) -> u64 {
-    (address as u64).wrapping_mul(0x9E37_79B9_7F4A_7C15)
+    const GOLDEN_RATIO: u64 = 0x9E37_79B9_7F4A_7C15;
+    let first = (address as u64).wrapping_mul(GOLDEN_RATIO);
+    (first ^ (first >> 32)).wrapping_mul(GOLDEN_RATIO)
 }
 
 #[inline]
