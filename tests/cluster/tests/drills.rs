@@ -105,7 +105,7 @@ async fn a_crowd_of_queries_causes_no_restart_election_or_loss() {
     let ended = drill(&["drill", "run", "overload", "--yes"]);
     let steps = String::from_utf8_lossy(&ended.stderr);
     println!("{steps}{}", String::from_utf8_lossy(&ended.stdout));
-    assert!(ok(&ended).contains(": passed\n"));
+    assert!(ok(&ended).contains("Drill overload on my-cluster: passed\n"));
     assert!(steps.contains("overload: queries are served normally again"), "{steps}");
     let report: serde_json::Value = serde_json::from_str(&ok(&drill(&["drill", "report", "--json"]))).unwrap();
     assert_eq!((&report["lostWrites"], &report["clientErrors"]), (&0.into(), &0.into()), "{report}");
