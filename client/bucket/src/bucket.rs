@@ -2,13 +2,17 @@
 
 use crate::error::{BucketError, reason};
 use crate::limits::{INTERRUPTION_POLL_MS, READS_MAX};
+use crate::retry::retried;
 use crate::settings::Settings;
 use bytes::Bytes;
 use futures::{StreamExt, TryStreamExt};
-use object_store::aws::AmazonS3;
+use object_store::aws::{AmazonS3, AmazonS3Builder, AmazonS3ConfigKey};
+use object_store::list::{PaginatedListOptions, PaginatedListStore};
 use object_store::path::Path;
 use object_store::{GetOptions, ObjectMeta, ObjectStore, ObjectStoreExt};
 use std::collections::VecDeque;
+use std::error::Error;
+use std::io;
 use std::ops::Range;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
@@ -20,6 +24,8 @@ use tokio::runtime::Handle;
 pub struct Bucket {
     name: String,
     pub(crate) store: AmazonS3,
+    builder: Arc<AmazonS3Builder>,
+    pub(crate) patience: Duration,
     pub(crate) runtime: Handle,
     pub(crate) recent: Arc<Mutex<VecDeque<Piece>>>,
     secrets: Vec<String>,
@@ -46,6 +52,10 @@ pub(crate) fn path(key: &str) -> Result<Path, BucketError> {
     Path::parse(key).map_err(|error| BucketError::new(error.to_string(), "choose another path"))
 }
 
+fn build(builder: AmazonS3Builder, secrets: &[String]) -> Result<AmazonS3, BucketError> {
+    builder.build().map_err(|error| BucketError::failed("set up the S3 client", &reason(&error), secrets))
+}
+
 impl Bucket {
     /// Sends no request yet.
     pub fn new(name: &str, settings: &Settings) -> Result<Self, BucketError> {
@@ -53,16 +63,38 @@ impl Bucket {
         #[allow(deprecated)] // As for the cluster's own TLS: the alternative needs cmake.
         drop(rustls::crypto::ring::default_provider().install_default());
         let secrets = settings.secrets();
-        let store = settings.builder(name)?.build();
-        let store = store.map_err(|error| BucketError::failed("set up the S3 client", &reason(&error), &secrets))?;
+        let builder = settings.builder(name)?;
+        let store = build(builder.clone(), &secrets)?;
         Ok(Self {
             name: name.to_owned(),
+            builder: Arc::new(builder.with_credentials(store.credentials().clone())),
             store,
+            patience: settings.patience,
             runtime: Handle::current(),
             recent: Arc::default(),
             secrets,
             interrupted: settings.interrupted,
         })
+    }
+
+    /// Another client with the same credentials, for an option that the library cannot set per request.
+    pub(crate) fn store_with(
+        &self,
+        option: impl FnOnce(AmazonS3Builder) -> AmazonS3Builder,
+    ) -> Result<AmazonS3, BucketError> {
+        build(option(AmazonS3Builder::clone(&self.builder)), &self.secrets)
+    }
+
+    pub(crate) fn allows_conditional_writes(&self) -> bool {
+        self.builder.get_config_value(&AmazonS3ConfigKey::ConditionalPut).as_deref() != Some("disabled")
+    }
+
+    pub(crate) fn url(&self, key: &Path) -> String {
+        format!("s3://{}/{key}", self.name)
+    }
+
+    pub(crate) fn failed(&self, verb: &str, key: &Path, error: &(dyn Error + 'static)) -> BucketError {
+        BucketError::failed(&format!("{verb} {}", self.url(key)), &reason(error), &self.secrets)
     }
 
     /// Blocks until the requests have ended, or the command is interrupted.
@@ -72,18 +104,27 @@ impl Bucket {
         key: &Path,
         requests: impl Future<Output = object_store::Result<T>>,
     ) -> Result<T, BucketError> {
+        self.response(verb, key, requests)?.map_err(|error| self.failed(verb, key, &error))
+    }
+
+    /// Like [`Self::wait`], for a caller that examines a failure. Error: the command was interrupted.
+    pub(crate) fn response<T>(
+        &self,
+        verb: &str,
+        key: &Path,
+        requests: impl Future<Output = T>,
+    ) -> Result<T, BucketError> {
         let interruption = async {
             while !self.interrupted.load(Ordering::Relaxed) {
                 tokio::time::sleep(Duration::from_millis(INTERRUPTION_POLL_MS)).await;
             }
         };
-        let ended = self.block_on(async {
+        self.block_on(async {
             tokio::select! {
-                ended = requests => ended.map_err(|error| reason(&error)),
-                () = interruption => Err("the command was interrupted".to_owned()),
+                ended = requests => Ok(ended),
+                () = interruption => Err(self.failed(verb, key, &io::Error::other("the command was interrupted"))),
             }
-        });
-        ended.map_err(|reason| BucketError::failed(&format!("{verb} s3://{}/{key}", self.name), &reason, &self.secrets))
+        })
     }
 
     pub(crate) fn block_on<T>(&self, work: impl Future<Output = T>) -> T {
@@ -98,9 +139,12 @@ impl Bucket {
     ) -> object_store::Result<Piece> {
         let offset = range.start;
         let options = GetOptions { range: Some(range.into()), if_match: tag, ..GetOptions::default() };
-        let response = self.store.get_opts(key, options).await?;
-        let object = Arc::new(response.meta.clone());
-        Ok(Piece { object, offset, content: response.bytes().await? })
+        let read = || async {
+            let response = self.store.get_opts(key, options.clone()).await?;
+            let object = Arc::new(response.meta.clone());
+            Ok(Piece { object, offset, content: response.bytes().await? })
+        };
+        retried(self.patience, read).await
     }
 
     /// The beginning of an object; `None` if there is no such object. Unlike HEAD, GET tells why it has failed.
@@ -110,7 +154,7 @@ impl Bucket {
             Err(error @ object_store::Error::NotFound { .. }) if !reason(&error).contains("NoSuchBucket") => Ok(None),
             // An empty object has no range.
             Err(error) if reason(&error).contains("InvalidRange") => {
-                let object = Arc::new(self.store.head(key).await?);
+                let object = Arc::new(retried(self.patience, || self.store.head(key)).await?);
                 Ok(Some(Piece { object, offset: 0, content: Bytes::new() }))
             }
             Err(error) => Err(error),
@@ -122,11 +166,27 @@ impl Bucket {
         Ok(self.wait("look up", &key, self.beginning(&key, 1))?.is_some())
     }
 
+    /// The objects whose keys begin with this text, and have no slash after it. Each page is retried separately.
+    pub(crate) async fn listing(&self, start: &str) -> object_store::Result<Vec<ObjectMeta>> {
+        let start = Some(start).filter(|start| !start.is_empty());
+        let mut options = PaginatedListOptions { delimiter: Some("/".into()), ..PaginatedListOptions::default() };
+        let mut objects = Vec::new();
+        loop {
+            let page = retried(self.patience, || self.store.list_paginated(start, options.clone())).await?;
+            objects.extend(page.result.objects);
+            options.page_token = page.page_token.filter(|token| !token.is_empty());
+            if options.page_token.is_none() {
+                return Ok(objects);
+            }
+        }
+    }
+
+    /// Omits keys that an address cannot name, such as those with control characters.
     pub fn list(&self, prefix: &str) -> Result<Vec<Object>, BucketError> {
         let prefix = path(prefix)?;
-        let listed = self.wait("list", &prefix, self.store.list_with_delimiter(Some(&prefix)))?;
+        let listed = self.wait("list", &prefix, self.listing(format!("{prefix}/").trim_start_matches('/')))?;
         // Consoles create an empty object for a folder.
-        let objects = listed.objects.into_iter().filter(|object| object.location != prefix);
+        let objects = listed.into_iter().filter(|object| object.location != prefix);
         let object =
             |object: ObjectMeta| Some(Object { name: object.location.filename()?.to_owned(), bytes: object.size });
         Ok(objects.filter_map(object).collect())
@@ -153,12 +213,16 @@ impl Bucket {
 
     /// Deletes these objects below a prefix, in no particular order. Missing ones are ignored.
     pub fn delete(&self, prefix: &str, names: &[String]) -> Result<(), BucketError> {
-        let keys = futures::stream::iter(keys_below(prefix, names)?).map(Ok).boxed();
-        let deletions = self.store.delete_stream(keys).map(|deleted| match deleted {
-            Ok(_) | Err(object_store::Error::NotFound { .. }) => Ok(()),
-            Err(error) => Err(error),
-        });
-        self.wait("delete from", &path(prefix)?, deletions.try_collect())
+        let keys = keys_below(prefix, names)?;
+        let delete = || {
+            let keys = futures::stream::iter(keys.clone()).map(Ok).boxed();
+            let deletions = self.store.delete_stream(keys).map(|deleted| match deleted {
+                Ok(_) | Err(object_store::Error::NotFound { .. }) => Ok(()),
+                Err(error) => Err(error),
+            });
+            deletions.try_collect()
+        };
+        self.wait("delete from", &path(prefix)?, retried(self.patience, delete))
     }
 }
 

@@ -31,12 +31,13 @@ const ADVICE: &[(&[&str], &str)] = &[
     (&["PreconditionFailed", "NoSuchKey"], "the object was replaced or deleted meanwhile; run the command again"),
     (&["StorageFull", "Quota", "quota"], "free space in the bucket, and run the command again"),
     (&["InvalidObjectState"], "restore the object from its archival storage class first"),
+    (&["non-partial response"], "use a server, and any proxy in front of it, that supports HTTP range requests"),
 ];
 
 const CHECK_SERVER: &str = "check AWS_ENDPOINT_URL, AWS_REGION and the network, and run the command again";
 
 /// The text of an element in the XML with which S3 describes an error.
-fn element<'a>(response: &'a str, name: &str) -> Option<&'a str> {
+pub(crate) fn element<'a>(response: &'a str, name: &str) -> Option<&'a str> {
     let (_, rest) = response.split_once(&format!("<{name}>"))?;
     rest.split_once('<').map(|(text, _)| text)
 }
@@ -49,6 +50,22 @@ pub(crate) fn reason(error: &(dyn Error + 'static)) -> String {
         return format!("{code}: {}", element(&whole, "Message").unwrap_or("the server gave no reason"));
     }
     std::iter::successors(Some(error), |error| (*error).source()).last().map_or(whole, ToString::to_string)
+}
+
+/// The first error of this type among an error and its causes.
+pub(crate) fn cause<'a, T: Error + 'static>(error: &'a (dyn Error + 'static)) -> Option<&'a T> {
+    std::iter::successors(Some(error), |error| (*error).source()).find_map(|error| error.downcast_ref())
+}
+
+pub(crate) fn is_denied(error: &object_store::Error) -> bool {
+    matches!(error, object_store::Error::PermissionDenied { .. } | object_store::Error::Unauthenticated { .. })
+        || reason(error).contains("InvalidObjectState")
+}
+
+/// A bucket with Object Lock rejects an upload without a checksum. There is no error code for that.
+pub(crate) fn demands_checksum(error: &object_store::Error) -> bool {
+    let reason = reason(error).to_ascii_lowercase();
+    ["md5", "checksum", "object lock"].iter().any(|part| reason.contains(part))
 }
 
 impl BucketError {

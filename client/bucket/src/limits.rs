@@ -21,6 +21,9 @@ pub(crate) const RANGE_BYTES_MIN: u64 = 256 << 10;
 /// Range that sequential reads grow to, in bytes: its transfer takes longer than the latency of a request.
 pub(crate) const RANGE_BYTES_MAX: u64 = 4 << 20;
 
+/// Length that is read back from each end of a new object, in bytes: one request each.
+pub(crate) const SAMPLE_BYTES: usize = RANGE_BYTES_MIN as usize;
+
 /// Recent ranges that are kept, in bytes. A member of an archive is verified before it is used, and fits in here.
 pub(crate) const CACHE_BYTES_MAX: usize = 64 << 20;
 
@@ -30,9 +33,11 @@ pub(crate) const READS_MAX: usize = 32;
 /// Longest attempt at a request, in seconds: a part at 140 kB a second. `AWS_TIMEOUT` overrides it.
 pub(crate) const ATTEMPT_S: u64 = 120;
 
-/// Longest time in which a request is retried, in seconds. Retries reuse the signature, which may expire after five
-/// minutes.
+/// Longest time in which a request is retried, in seconds: a longer outage is reported, whatever `--timeout` is.
 pub(crate) const RETRY_S_MAX: u64 = 240;
+
+/// First pause between two attempts, in milliseconds: most failures affect only one request.
+pub(crate) const BACKOFF_MS_MIN: u64 = 100;
 
 /// Longest pause between two attempts, in seconds: a restarted server is noticed soon.
 pub(crate) const BACKOFF_S_MAX: u64 = 3;

@@ -3,6 +3,7 @@
 use crate::bucket::{Bucket, Piece, path};
 use crate::error::BucketError;
 use crate::limits::{CACHE_BYTES_MAX, RANGE_BYTES_MAX, RANGE_BYTES_MIN};
+use object_store::ObjectMeta;
 use std::io::{self, Read, Seek, SeekFrom};
 use std::sync::{Arc, PoisonError};
 
@@ -11,6 +12,10 @@ pub struct ObjectReader {
     bucket: Bucket,
     piece: Piece,
     position: u64,
+}
+
+fn tag(object: &ObjectMeta) -> Option<&str> {
+    object.e_tag.as_deref().map(|tag| tag.trim_start_matches("W/").trim_matches('"')).filter(|tag| !tag.is_empty())
 }
 
 impl Piece {
@@ -28,11 +33,12 @@ impl Bucket {
     pub fn open(&self, key: &str) -> Result<Option<ObjectReader>, BucketError> {
         let key = path(key)?;
         let piece = self.wait("read", &key, self.beginning(&key, RANGE_BYTES_MIN))?;
-        Ok(piece.inspect(|piece| self.remember(piece)).map(|piece| ObjectReader {
-            bucket: self.clone(),
-            piece,
-            position: 0,
-        }))
+        Ok(piece.map(|piece| self.reader(piece)))
+    }
+
+    pub(crate) fn reader(&self, beginning: Piece) -> ObjectReader {
+        self.remember(&beginning);
+        ObjectReader { bucket: self.clone(), piece: beginning, position: 0 }
     }
 
     fn remember(&self, piece: &Piece) {
@@ -47,7 +53,7 @@ impl Bucket {
 }
 
 impl ObjectReader {
-    fn size(&self) -> u64 {
+    pub(crate) fn size(&self) -> u64 {
         self.piece.object.size
     }
 
@@ -63,7 +69,14 @@ impl ObjectReader {
         let end = self.position.saturating_add(grown.clamp(RANGE_BYTES_MIN, RANGE_BYTES_MAX)).min(self.size());
         let object = &self.piece.object;
         let request = self.bucket.range(&object.location, self.position..end, object.e_tag.clone());
-        let piece = Piece { object: object.clone(), ..self.bucket.wait("read", &object.location, request)? };
+        let piece = self.bucket.wait("read", &object.location, request)?;
+        // Some servers, such as rclone, ignore If-Match.
+        let has_other_tag = tag(object).zip(tag(&piece.object)).is_some_and(|(opened, read)| opened != read);
+        if has_other_tag || piece.object.size != object.size {
+            let why = format!("{} was replaced while it was being read", self.bucket.url(&object.location));
+            return Err(BucketError::new(why, "run the command again"));
+        }
+        let piece = Piece { object: object.clone(), ..piece };
         self.bucket.remember(&piece);
         Ok(piece)
     }

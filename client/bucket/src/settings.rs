@@ -1,9 +1,10 @@
 //! The endpoint and the credentials, from the environment variables that AWS tools share.
 
 use crate::error::BucketError;
-use crate::limits::{ATTEMPT_S, BACKOFF_S_MAX, RETRY_S_MAX};
+use crate::limits::{ATTEMPT_S, RETRY_S_MAX};
+use crate::transport::Connector;
 use object_store::aws::{AmazonS3Builder, AmazonS3ConfigKey};
-use object_store::{BackoffConfig, Certificate, ClientOptions, RetryConfig};
+use object_store::{Certificate, ClientOptions, RetryConfig};
 use reqwest::Url;
 use std::collections::BTreeMap;
 use std::sync::atomic::AtomicBool;
@@ -28,7 +29,7 @@ const METADATA_ENDPOINT: &str = "AWS_EC2_METADATA_SERVICE_ENDPOINT";
 pub struct Settings {
     variables: BTreeMap<String, String>,
     /// For how long a failed request is retried.
-    patience: Duration,
+    pub(crate) patience: Duration,
     /// Ends a blocked call when it is set.
     pub(crate) interrupted: &'static AtomicBool,
 }
@@ -42,6 +43,7 @@ impl Settings {
     ) -> Self {
         let relevant = environment.into_iter().filter(|(name, _)| name.starts_with("AWS_"));
         let trimmed = relevant.map(|(name, value)| (name, value.trim().to_owned()));
+        let patience = patience.min(Duration::from_secs(RETRY_S_MAX));
         Self { variables: trimmed.filter(|(_, value)| !value.is_empty()).collect(), patience, interrupted }
     }
 
@@ -125,12 +127,9 @@ impl Settings {
         if let Some(url) = self.url(&[METADATA_ENDPOINT])? {
             builder = builder.with_metadata_endpoint(url.as_str().trim_end_matches('/'));
         }
-        let retry = RetryConfig {
-            backoff: BackoffConfig { max_backoff: Duration::from_secs(BACKOFF_S_MAX), ..BackoffConfig::default() },
-            max_retries: usize::MAX,
-            retry_timeout: self.patience.min(Duration::from_secs(RETRY_S_MAX)),
-        };
-        Ok(builder.with_bucket_name(bucket).with_retry(retry))
+        // The module `retry` replaces the retries of the library.
+        let retry = RetryConfig { max_retries: 0, ..RetryConfig::default() };
+        Ok(builder.with_bucket_name(bucket).with_retry(retry).with_http_connector(Connector::default()))
     }
 }
 

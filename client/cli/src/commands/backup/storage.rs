@@ -8,11 +8,12 @@ use super::refused;
 use crate::error::CliError;
 use crate::exit::Exit;
 use crate::global::Global;
+use crate::output::report;
 use phoenixmldb_backup::encryption::Identities;
 use phoenixmldb_backup::limits::RECORD_BYTES_MAX;
 use phoenixmldb_backup::repository::{Name, Record};
 use phoenixmldb_backup::{Archive, BackupError, Input};
-use phoenixmldb_bucket::{Address, Bucket, Object, Settings, Upload};
+use phoenixmldb_bucket::{Address, Bucket, Object, Publication, Settings, Upload};
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::io::{self, ErrorKind, Read, Write};
@@ -206,7 +207,16 @@ impl Destination {
         match self {
             Self::File { file, may_replace } => file.publish(may_replace),
             Self::Object { path, may_replace: false, .. } if storage.is_file(&path)? => Err(exists_already(&path)),
-            Self::Object { upload, .. } => Ok(upload.complete()?),
+            Self::Object { upload, path, may_replace } => match upload.publish(may_replace)? {
+                Publication::Verified => Ok(()),
+                Publication::Unverified(denial) => {
+                    report(&format!(
+                        "warning: the upload was not read back: {denial}; run backup verify with read access"
+                    ));
+                    Ok(())
+                }
+                Publication::Exists => Err(exists_already(&path)),
+            },
             Self::StandardOutput(_) => Ok(()),
         }
     }
