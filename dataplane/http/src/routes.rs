@@ -4,8 +4,8 @@ use crate::body::RequestBody;
 use crate::context::Context;
 use crate::parameters::{Parameters, decode, quoted};
 use crate::resources::{
-    applications, batch, bulk_update, changes, cluster, containers, documents, indexes, metadata, patch, queries,
-    query_statistics, rules, sources, transactions, transform,
+    applications, batch, bulk_update, changes, cluster, containers, deletions, documents, indexes, metadata, patch,
+    queries, query_statistics, rules, sources, transactions, transform,
 };
 use axum::http::{Method, StatusCode};
 use axum::response::Response;
@@ -28,6 +28,8 @@ const HANDLERS: &[(&str, Handler)] = handlers! {
     "deleteContainer" => containers::delete,
     "renameContainer" => containers::rename,
     "updateContainer" => containers::update,
+    "listDeletedContainers" => deletions::list,
+    "undeleteContainer" => deletions::undelete,
     "getSchemas" => rules::schemas,
     "validateDocuments" => rules::validate,
     "listChanges" => changes::list,

@@ -11,6 +11,7 @@ use phoenixmldb_proto::admin::{WhoAmIRequest, WhoAmIResponse};
 use phoenixmldb_proto::problem::Problem;
 use phoenixmldb_proto::v1::change_service_client::ChangeServiceClient;
 use phoenixmldb_proto::v1::container_service_client::ContainerServiceClient;
+use phoenixmldb_proto::v1::deletion_service_client::DeletionServiceClient;
 use phoenixmldb_proto::v1::document_service_client::DocumentServiceClient;
 use phoenixmldb_proto::v1::index_service_client::IndexServiceClient;
 use phoenixmldb_proto::v1::query_service_client::QueryServiceClient;
@@ -110,6 +111,10 @@ impl Services {
 
     pub(crate) fn containers(&self) -> ContainerServiceClient<Self> {
         ContainerServiceClient::new(self.clone()).max_decoding_message_size(usize::MAX)
+    }
+
+    pub(crate) fn deletions(&self) -> DeletionServiceClient<Self> {
+        DeletionServiceClient::new(self.clone())
     }
 
     pub(crate) fn documents(&self) -> DocumentServiceClient<Self> {

@@ -43,6 +43,8 @@ def test_the_examples_print_what_the_manual_shows(variables: dict[str, str], tmp
     assert run("shop", variables=variables, cwd=tmp_path) == "".join(manual.blocks("text"))
 
 
-@pytest.mark.parametrize("tests", ["ClusterModeTests", "ClientTests", "ChangeTests", "ValidationTests"])
+@pytest.mark.parametrize(
+    "tests", ["ClusterModeTests", "ClientTests", "ChangeTests", "DeletionTests", "ValidationTests"]
+)
 def test_against_three_nodes(tests: str, variables: dict[str, str]) -> None:
     run("Tests", tests, variables=variables)

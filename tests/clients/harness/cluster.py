@@ -147,7 +147,7 @@ class Cluster:
 
     def cli(self, *arguments: str) -> str:
         """Runs phoenixmldb-cluster as the administrator, and returns its standard output."""
-        done = self._run_cli(*arguments)
+        done = self.run_cli(*arguments)
         if done.returncode != 0:
             raise RuntimeError(f"phoenixmldb-cluster {' '.join(arguments)} failed:\n{done.stdout}{done.stderr}")
         return done.stdout
@@ -160,7 +160,7 @@ class Cluster:
                 node.check_alive()
             # Each node must answer, because the others report a killed node as healthy until it misses heartbeats.
             status = ("status", "--wait", "healthy", "--timeout", "10s")
-            return all(self._run_cli(*status, "--endpoint", node.address).returncode == 0 for node in self.nodes)
+            return all(self.run_cli(*status, "--endpoint", node.address).returncode == 0 for node in self.nodes)
 
         wait_until(is_healthy, "a healthy cluster")
 
@@ -170,7 +170,7 @@ class Cluster:
     def create_key(self, user: str) -> str:
         return next(word for word in self.cli("key", "create", user).split() if word.startswith("pxk_"))
 
-    def _run_cli(self, *arguments: str) -> subprocess.CompletedProcess[str]:
+    def run_cli(self, *arguments: str) -> subprocess.CompletedProcess[str]:
         return subprocess.run(
             [binary("phoenixmldb-cluster"), *arguments],
             env=_neutral_environment() | self.environment,

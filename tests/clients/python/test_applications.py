@@ -140,3 +140,20 @@ def test_a_wrong_folder_or_name_is_rejected_before_any_request(tmp_path: Path) -
         with pytest.raises(phoenixmldb.TooLarge, match="static/film exceeds"):
             db.deploy(tmp_path)
     assert requests == []
+
+
+def test_a_restored_application_asks_to_be_deployed_again(tmp_path: Path) -> None:
+    folder = str(write(tmp_path / "shop", {"application.json": '{"role": "shop"}', "shop.xqm": MODULE}))
+    backup = str(tmp_path / "backup.tar")
+    with Cluster(1, secured=True, shards=1) as lost:
+        lost.cli("role", "set", "shop", "query:shop")
+        lost.cli("deploy", folder)
+        lost.cli("backup", "--to", backup)
+    with Cluster(1, secured=True, shards=1) as cluster:
+        cluster.cli("restore", "--from", backup)
+        cluster.cli("role", "set", "shop", "query:shop")
+        listing = cluster.run_cli("application", "ls")
+        assert listing.returncode == 0
+        assert "deploy it again, as a user who holds the role shop" in listing.stderr
+        cluster.cli("deploy", folder)
+        assert cluster.run_cli("application", "ls").stderr == ""

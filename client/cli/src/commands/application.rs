@@ -7,7 +7,7 @@ use crate::exit::Exit;
 use crate::global::Global;
 use crate::output::Out;
 use crate::table::{day, table};
-use phoenixmldb_client::v1::{ApplicationInfo, DeployResponse};
+use phoenixmldb_client::v1::{ApplicationInfo, DeployResponse, EndpointInfo};
 use serde_json::{Value, json};
 
 /// List or remove deployed applications
@@ -50,7 +50,14 @@ impl Command for Application {
         let client = global.client()?;
         match self {
             Self::Ls => match client.list_applications().await {
-                Ok(applications) => list(&out, &applications)?,
+                Ok(applications) => {
+                    list(&out, &applications)?;
+                    // The list is complete without the warnings, so a failure here does not fail the command.
+                    let endpoints = client.list_endpoints().await.unwrap_or_default();
+                    for warning in applications.iter().filter_map(|it| broken_warning(&it.name, &endpoints)) {
+                        out.note(&warning);
+                    }
+                }
                 Err(error) => return Err(explained(&client, error).await),
             },
             Self::Rm { name, dry_run } => {
@@ -98,6 +105,17 @@ fn list(out: &Out, applications: &[ApplicationInfo]) -> Result<(), CliError> {
         ]
     }));
     out.text(&table(&rows))
+}
+
+/// Reports endpoints that cannot run, such as those with a role after a restore into another cluster.
+fn broken_warning(application: &str, endpoints: &[EndpointInfo]) -> Option<String> {
+    let EndpointInfo { error, role, .. } =
+        endpoints.iter().find(|endpoint| endpoint.application == application && !endpoint.error.is_empty())?;
+    let user = if role.is_empty() { String::new() } else { format!(", as a user who holds the role {role}") };
+    Some(format!(
+        "warning: application {application} has endpoints that cannot run: {error}\n\
+         next: deploy it again{user}: phoenixmldb-cluster deploy FOLDER"
+    ))
 }
 
 fn tell_removal(out: &Out, removal: &DeployResponse, dry_run: bool) -> Result<(), CliError> {

@@ -57,6 +57,9 @@ public record DocumentVersion(
     string ContentHash,
     string? MediaType)
 {
+    /// <summary>Whether the container's expiry deleted the document.</summary>
+    public bool Expired { get; init; }
+
     internal static DocumentVersion From(JsonElement json) => new(
         json.Text("type") == "delete" ? ChangeKind.Delete : ChangeKind.Put,
         json.Text("name"),
@@ -64,7 +67,10 @@ public record DocumentVersion(
         json.Time("modifiedMs"),
         json.GetProperty("bytes").GetInt64(),
         json.Text("contentHash"),
-        json.Optional("mediaType")?.GetString());
+        json.Optional("mediaType")?.GetString())
+    {
+        Expired = json.Optional("expired")?.GetBoolean() ?? false,
+    };
 }
 
 /// <summary>An event of a change feed.</summary>

@@ -71,6 +71,23 @@ public sealed record ContainerInfo(
     };
 }
 
+/// <summary>A deleted container that can still be undeleted.</summary>
+/// <param name="Name">The name that it had.</param>
+/// <param name="Id">Distinguishes deleted containers of the same name.</param>
+/// <param name="Created">When it was created.</param>
+/// <param name="Deleted">When it was deleted.</param>
+/// <param name="RetainedUntil">When it will be purged. A lack of disk space can cause an earlier purge.</param>
+public sealed record DeletedContainer(
+    string Name, ulong Id, DateTimeOffset Created, DateTimeOffset Deleted, DateTimeOffset RetainedUntil)
+{
+    internal static DeletedContainer From(JsonElement json) => new(
+        json.Text("name"),
+        json.Timestamp("id"),
+        json.Time("createdMs"),
+        json.Time("deletedMs"),
+        json.Time("retainedUntilMs"));
+}
+
 /// <summary>Describes an index.</summary>
 /// <param name="Name">The name of the index.</param>
 /// <param name="Definition">What the index covers.</param>

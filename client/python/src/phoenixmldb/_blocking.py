@@ -238,6 +238,8 @@ class Client(_Wrapper[AsyncClient]):
     update_container = _blocking(AsyncClient.update_container)
     rename_container = _blocking(AsyncClient.rename_container)
     delete_container = _blocking(AsyncClient.delete_container)
+    deleted_containers = _blocking(AsyncClient.deleted_containers)
+    undelete_container = _blocking(AsyncClient.undelete_container)
     query = _blocking(AsyncClient.query)
     query_csv = _blocking(AsyncClient.query_csv)
     explain = _blocking(AsyncClient.explain)

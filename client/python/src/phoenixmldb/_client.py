@@ -36,6 +36,7 @@ from .errors import PhoenixmlError, warn_of
 from .models import (
     Application,
     ContainerInfo,
+    DeletedContainer,
     Deployment,
     Endpoint,
     Isolation,
@@ -43,6 +44,7 @@ from .models import (
     ModuleChange,
     parse_application,
     parse_container_info,
+    parse_deleted_container,
     parse_deployment,
     parse_endpoint,
     parse_module,
@@ -150,10 +152,28 @@ class AsyncClient:
         path = f"{container_path(name)}/rename"
         await self._connection.json(Request("POST", path, Effect.CONTAINER_WRITE, {}, headers, body))
 
-    async def delete_container(self, name: str, *, if_exists: bool = False) -> bool:
-        """Deletes a container with all its documents, and returns whether it existed."""
-        request = Request("DELETE", container_path(name), Effect.CONTAINER_WRITE, {"ifExists": if_exists})
+    async def delete_container(self, name: str, *, if_exists: bool = False, purge: bool = False) -> bool:
+        """Deletes a container with all its documents, and returns whether it existed.
+
+        ``purge`` also erases all deleted containers of this name permanently, even if the container is already deleted.
+        """
+        parameters = {"ifExists": if_exists, "purge": purge}
+        request = Request("DELETE", container_path(name), Effect.CONTAINER_WRITE, parameters)
         return bool((await self._connection.json(request))["deleted"])
+
+    async def deleted_containers(self) -> list[DeletedContainer]:
+        """Lists the deleted containers that can still be undeleted, oldest deletion first."""
+        listing = await self._connection.json(Request("GET", "/v1/deleted-containers"))
+        return [parse_deleted_container(members) for members in listing["containers"]]
+
+    async def undelete_container(self, deleted: DeletedContainer, new_name: str | None = None) -> None:
+        """Brings back one of `deleted_containers`. Raises AlreadyExists if the name is in use."""
+        if not isinstance(deleted, DeletedContainer):
+            raise TypeError(f"expected an item of deleted_containers(), not {type(deleted).__name__}")
+        headers = {"Content-Type": "application/json"}
+        body = json.dumps({"name": deleted.name if new_name is None else new_name}).encode()
+        path = f"/v1/deleted-containers/{deleted.id}/undelete"
+        await self._connection.json(Request("POST", path, Effect.CONTAINER_WRITE, {}, headers, body))
 
     async def query(self, query: str, variables: Variables | None = None, **options: Unpack[QueryOptions]) -> Result:
         """Runs a read-only query and returns its complete result. ``variables`` binds its external variables."""

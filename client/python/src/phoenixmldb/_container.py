@@ -110,9 +110,14 @@ class AsyncContainer:
             return False
         return True
 
-    async def delete(self, name: str, *, if_exists: bool = False, if_version: int | None = None) -> bool:
-        """Deletes a document, and returns whether it existed. Raises DocumentNotFound unless ``if_exists`` is set."""
-        return await documents.delete(self._connection, self.name, name, if_exists, if_version)
+    async def delete(
+        self, name: str, *, if_exists: bool = False, if_version: int | None = None, purge: bool = False
+    ) -> bool:
+        """Deletes a document, and returns whether it existed. Raises DocumentNotFound unless ``if_exists`` is set.
+
+        ``purge`` also erases its earlier versions permanently, even if the document is already deleted.
+        """
+        return await documents.delete(self._connection, self.name, name, if_exists, if_version, purge)
 
     async def list(
         self, prefix: str = "", *, consistency: Consistency | None = None, at: int | None = None

@@ -167,9 +167,12 @@ async def put(
         body.close()
 
 
-async def delete(scope: Scope, container: str, name: str, if_exists: bool, if_version: int | None) -> bool:
+async def delete(
+    scope: Scope, container: str, name: str, if_exists: bool, if_version: int | None, purge: bool = False
+) -> bool:
+    parameters = {"ifExists": if_exists, "purge": purge}
     headers = {} if if_version is None else {"If-Match": f'"{int(if_version)}"'}
-    request = Request("DELETE", _path(container, "documents", name), Effect.WRITE, {"ifExists": if_exists}, headers)
+    request = Request("DELETE", _path(container, "documents", name), Effect.WRITE, parameters, headers)
     return bool((await scope.call(request, Response.json))["deleted"])
 
 

@@ -75,6 +75,8 @@ class DocumentVersion:
     size: int
     content_hash: str
     media_type: str | None
+    expired: bool = field(default=False, kw_only=True)
+    """The container's expiry deleted the document."""
 
 
 @dataclass(frozen=True)
@@ -155,6 +157,18 @@ class ContainerInfo:
     schematron_phase: str | None = None
     validation_mode: Literal["strict", "warn"] | None = None
     namespaces: dict[str, str] = field(default_factory=dict)
+
+
+@dataclass(frozen=True)
+class DeletedContainer:
+    """A deleted container that can still be undeleted."""
+
+    name: str
+    id: int
+    created: datetime
+    deleted: datetime
+    retained_until: datetime
+    """The cluster may purge it earlier, for example if disk space runs short."""
 
 
 @dataclass(frozen=True)
@@ -390,6 +404,16 @@ def parse_container_info(members: Mapping[str, Any]) -> ContainerInfo:
     )
 
 
+def parse_deleted_container(members: Mapping[str, Any]) -> DeletedContainer:
+    return DeletedContainer(
+        name=members["name"],
+        id=int(members["id"]),
+        created=datetime.fromtimestamp(members["createdMs"] / 1000, UTC),
+        deleted=datetime.fromtimestamp(members["deletedMs"] / 1000, UTC),
+        retained_until=datetime.fromtimestamp(members["retainedUntilMs"] / 1000, UTC),
+    )
+
+
 def parse_validation_report(members: Mapping[str, Any]) -> ValidationReport:
     violations, warnings = parse_violations(members, "violations"), parse_violations(members, "warnings")
     return ValidationReport(members["name"], violations, members["truncated"], warnings)
@@ -404,6 +428,7 @@ def parse_document_version(members: Mapping[str, Any]) -> DocumentVersion:
         size=members["bytes"],
         content_hash=members["contentHash"],
         media_type=members.get("mediaType"),
+        expired=members.get("expired", False),
     )
 
 

@@ -1,7 +1,7 @@
 //! `/v1/containers`.
 
 use super::rules::{self, RuleMembers};
-use super::with_header;
+use super::{deletions, with_header};
 use crate::body::RequestBody;
 use crate::conditions::{exists_as_precondition, only_creates};
 use crate::context::Context;
@@ -159,9 +159,16 @@ pub(crate) async fn rename(context: Context, mut body: RequestBody) -> Result<Re
 }
 
 pub(crate) async fn delete(context: Context, _: RequestBody) -> Result<Response, Problem> {
+    if context.parameters.flag("purge")? {
+        return Ok(json::ok(&Box::pin(deletions::purge_container(&context)).await?));
+    }
+    Ok(json::ok(&delete_named(&context).await?))
+}
+
+pub(super) async fn delete_named(context: &Context) -> Result<Value, Problem> {
     let if_exists = context.parameters.flag("ifExists")?;
     let mut request = DeleteContainerRequest { name: context.container(), if_exists, call_id: None };
-    request.call_id = call_id(&context, &request).await?;
+    request.call_id = call_id(context, &request).await?;
     let outcome = context.services.containers().delete_container(request).await?.into_inner();
-    Ok(json::ok(&json!({ "deleted": outcome.deleted })))
+    Ok(json!({ "deleted": outcome.deleted }))
 }

@@ -8,6 +8,7 @@ pub(crate) mod bulk_update;
 pub(crate) mod changes;
 pub(crate) mod cluster;
 pub(crate) mod containers;
+pub(crate) mod deletions;
 pub(crate) mod documents;
 pub(crate) mod indexes;
 pub(crate) mod metadata;

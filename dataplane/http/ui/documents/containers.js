@@ -74,7 +74,8 @@ function deleteContainer(name) {
     action: "Delete container",
     danger: true,
     content: [
-      h("p", "", "This permanently deletes ", h("strong", "", name), " with all its documents and indexes."),
+      h("p", "", "This deletes ", h("strong", "", name), " with all its documents and indexes."),
+      h("p", "", "For a limited time, ", h("code", "", "phoenixmldb-cluster container undelete"), " brings it back."),
       field("Type its name to confirm", confirmation),
     ],
     async submit() {
