@@ -4,12 +4,13 @@ use crate::documents::ReadOptions;
 use crate::leader_cache::{cluster, routes, topology};
 use crate::{Client, ClientError};
 use phoenixmldb_proto::admin::{
-    AcceptDataLossRequest, BalanceView, ChangeSettingsRequest, CheckShardsRequest, ClusterSetting, ClusterSnapshot,
-    CreateJoinTokenRequest, Event, GetClusterRequest, GetNodeMetricsRequest, GetNodeMetricsResponse,
-    GetSecurityRequest, LastBackup, ListEventsRequest, LocateRequest, LocateResponse, RebalanceRequest,
-    RebuildNodeRequest, RebuildNodeResponse, RecordBackupRequest, RemoveNodeRequest, RemoveNodeResponse, SecurityView,
-    SetMaintenanceRequest, SetSecurityLevelRequest, ShardCheck, ShardLeft, SplitShardRequest, SplitShardResponse,
-    Topology, TransferLeadershipRequest, WatchClusterRequest, WatchClusterResponse,
+    AcceptDataLossRequest, AcceptDataLossResponse, BalanceView, ChangeSettingsRequest, CheckShardsRequest,
+    ClusterSetting, ClusterSnapshot, CreateJoinTokenRequest, Event, GetClusterRequest, GetNodeMetricsRequest,
+    GetNodeMetricsResponse, GetSecurityRequest, LastBackup, ListEventsRequest, LocateRequest, LocateResponse,
+    RebalanceRequest, RebuildNodeRequest, RebuildNodeResponse, RecordBackupRequest, RemoveNodeRequest,
+    RemoveNodeResponse, SecurityView, SetMaintenanceRequest, SetSecurityLevelRequest, ShardCheck, ShardLeft,
+    SplitShardRequest, SplitShardResponse, Topology, TransferLeadershipRequest, WatchClusterRequest,
+    WatchClusterResponse,
 };
 use phoenixmldb_proto::admin::{
     FinalizeUpgradeRequest, FinalizeUpgradeResponse, RecoverQuorumRequest, RecoverQuorumResponse,
@@ -300,10 +301,20 @@ impl Client {
     ///
     /// Errors: `INVALID_ARGUMENT` if a shard does not exist; `REFUSED` if a shard has a quorum or may regain it.
     pub async fn accept_data_loss(&self, shards: Vec<u32>) -> Result<Vec<ShardLeft>, ClientError> {
-        let message = AcceptDataLossRequest { shards };
+        Ok(self
+            .accept_data_loss_with(AcceptDataLossRequest { shards, ..AcceptDataLossRequest::default() })
+            .await?
+            .shards)
+    }
+
+    /// As [`Self::accept_data_loss`], with the timestamp oracle and the nodes that are given up.
+    pub async fn accept_data_loss_with(
+        &self,
+        message: AcceptDataLossRequest,
+    ) -> Result<AcceptDataLossResponse, ClientError> {
         self.run(None, |channel| {
             let request = self.signed(message.clone());
-            async move { Ok(cluster(channel).accept_data_loss(request).await?.into_inner().shards) }
+            async move { Ok(cluster(channel).accept_data_loss(request).await?.into_inner()) }
         })
         .await
     }

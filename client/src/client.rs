@@ -31,6 +31,8 @@ pub struct Client {
     options: Arc<ClusterClientOptions>,
     /// See [`Client::without_quorum_retries`].
     pub(crate) retries_without_quorum: bool,
+    /// See [`Client::for_container_id`].
+    container_id: Option<u64>,
 }
 
 impl std::fmt::Debug for Client {
@@ -69,7 +71,7 @@ impl Client {
         let (pool, session, leaders) =
             (Pool::new(&options, connector, multiplexes), Session::random(), LeaderCache::default());
         let inner = Arc::new(Inner { pool: Arc::new(pool), session, leaders, discovery: Discovery::default() });
-        Ok(Self { inner, options: Arc::new(options), retries_without_quorum: true })
+        Ok(Self { inner, options: Arc::new(options), retries_without_quorum: true, container_id: None })
     }
 
     /// Returns a client that shares the connections and discovered nodes of this one, and follows `retry_policy` after
@@ -77,7 +79,14 @@ impl Client {
     #[must_use]
     pub fn with_retry_policy(&self, retry_policy: RetryPolicy) -> Self {
         let options = Arc::new(ClusterClientOptions { retry_policy, ..self.options().clone() });
-        Self { inner: self.inner.clone(), options, retries_without_quorum: true }
+        Self { options, retries_without_quorum: true, ..self.clone() }
+    }
+
+    /// A client whose document requests fail with `CONTAINER_NOT_FOUND` unless the container that they name has this ID. A long
+    /// job uses it to notice that its container was replaced. Releases before 0.5.0 ignore the ID.
+    #[must_use]
+    pub fn for_container_id(&self, id: u64) -> Self {
+        Self { container_id: Some(id), ..self.clone() }
     }
 
     /// A clone with a longer request timeout, for a call that a node holds on purpose.
@@ -338,6 +347,9 @@ impl Client {
     /// A request that tells the server how long the caller will wait.
     pub(crate) fn request<T>(&self, message: T) -> Request<T> {
         let mut request = Request::new(message);
+        if let Some(id) = self.container_id {
+            request.metadata_mut().insert(phoenixmldb_proto::CONTAINER_ID, id.into());
+        }
         request.set_timeout(self.options.request_timeout);
         request
     }

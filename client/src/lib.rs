@@ -44,6 +44,7 @@
 //! | `connection` | the connection to one address, and the check of who answers there |
 //! | `discovery` | learning the other nodes |
 //! | `incarnation` | the header that restricts requests to the seeds' cluster |
+//! | `deletions` | undeletes and purges |
 //! | `multiplex` | the stream that small calls share |
 //! | `leader_cache` | the cache of shard leaders |
 //! | `session` | sequence numbers for idempotent writes |
@@ -66,6 +67,7 @@ mod client;
 mod confirmed;
 mod connection;
 mod connection_string;
+mod deletions;
 mod discovery;
 pub mod documents;
 mod encryption;

@@ -220,8 +220,11 @@ impl Service<Request<Body>> for Multiplexed {
     fn call(&mut self, request: Request<Body>) -> Self::Future {
         let channel = self.channel.clone();
         match self.state.clone().zip(MultiplexedMethod::of_path(request.uri().path())) {
-            Some((state, method)) => call(channel, state, method, request).boxed(),
-            None => async move { Ok(channel.oneshot(request).await?) }.boxed(),
+            // A call on the stream has no metadata of its own.
+            Some((state, method)) if !request.headers().contains_key(phoenixmldb_proto::CONTAINER_ID) => {
+                call(channel, state, method, request).boxed()
+            }
+            Some(_) | None => async move { Ok(channel.oneshot(request).await?) }.boxed(),
         }
     }
 }

@@ -1,4 +1,4 @@
-//! The calls behind `phoenixmldb-cluster restore-node`.
+//! The calls behind `phoenixmldb-cluster restore-node`, and those that verify backups and name directories.
 
 use crate::error::{is_transport, root};
 use crate::leader_cache::cluster;
@@ -10,8 +10,8 @@ use phoenixmldb_proto::PublicError;
 use phoenixmldb_proto::admin::PostponeRebuildRequest;
 use phoenixmldb_proto::v1::restore_service_client::RestoreServiceClient;
 use phoenixmldb_proto::v1::{
-    EndRestoreRequest, EndRestoreResponse, RepairDirectoryRequest, RepairDirectoryResponse, RestoreReplicaRequest,
-    StageBackupRequest,
+    CheckDirectoryRequest, CheckDirectoryResponse, DigestContainerRequest, EndRestoreRequest, EndRestoreResponse,
+    GetAgeCutoffRequest, RepairDirectoryRequest, RepairDirectoryResponse, RestoreReplicaRequest, StageBackupRequest,
 };
 use std::time::Duration;
 use tonic::Status;
@@ -31,11 +31,10 @@ fn failure(address: &str, status: &Status) -> ClientError {
 impl Client {
     /// A client for one node only, because a staged backup belongs to the node that received it.
     async fn restore_client_of(&self, address: &str) -> Result<RestoreServiceClient<Channel>, ClientError> {
-        let picked = self.inner.pool.pick(Some(address), &[]);
-        if picked.address != address {
-            let reason = "it recently failed, or credentials cannot be sent to it".to_owned();
+        let Some(picked) = self.inner.pool.connection_to(address) else {
+            let reason = "credentials cannot be sent to it".to_owned();
             return Err(ClientError::Unreachable { tried: vec![(address.to_owned(), reason)] });
-        }
+        };
         if !picked.is_seed {
             picked.confirm().await.map_err(|status| failure(address, &status))?;
         }
@@ -80,7 +79,7 @@ impl Client {
         Ok(ended.map_err(|status| failure(address, &status))?.into_inner())
     }
 
-    /// Repairs one page of the name directory of a container with a shard key path, after shards have restarted empty.
+    /// Repairs one page of the name directory of a container with a shard key path, after a loss of data.
     pub async fn repair_directory(
         &self,
         message: RepairDirectoryRequest,
@@ -88,6 +87,33 @@ impl Client {
         self.run(None, |channel| {
             let request = self.request(message.clone());
             async move { Ok(restore_client(channel).repair_directory(request).await?.into_inner()) }
+        })
+        .await
+    }
+
+    /// Compares one page of such a directory with the documents.
+    pub async fn check_directory(&self, message: CheckDirectoryRequest) -> Result<CheckDirectoryResponse, ClientError> {
+        self.run(None, |channel| {
+            let request = self.request(message.clone());
+            async move { Ok(restore_client(channel).check_directory(request).await?.into_inner()) }
+        })
+        .await
+    }
+
+    /// A fingerprint of the names, versions and content hashes of a container's documents at a timestamp.
+    pub async fn digest_container(&self, container: &str, at_timestamp: u64) -> Result<u64, ClientError> {
+        self.run(None, |channel| {
+            let request = self.request(DigestContainerRequest { container: container.to_owned(), at_timestamp });
+            async move { Ok(restore_client(channel).digest_container(request).await?.into_inner().digest) }
+        })
+        .await
+    }
+
+    /// The timestamp up to which all commits have at least this age, even if clocks have been wrong.
+    pub async fn age_cutoff(&self, age_ms: u64) -> Result<u64, ClientError> {
+        self.run(None, |channel| {
+            let request = self.request(GetAgeCutoffRequest { age_ms });
+            async move { Ok(restore_client(channel).get_age_cutoff(request).await?.into_inner().timestamp) }
         })
         .await
     }

@@ -258,6 +258,13 @@ impl Pool {
         nodes[chosen].connection.clone()
     }
 
+    /// The connection to one node, even if it is resting after a failure. `None`: the address cannot be used.
+    pub(crate) fn connection_to(&self, address: &str) -> Option<Arc<Connection>> {
+        let mut nodes = self.nodes.lock();
+        self.add(&mut nodes, std::iter::once(address.to_owned()), false);
+        nodes.iter().find(|node| node.address() == address).map(|node| node.connection.clone())
+    }
+
     pub(crate) fn failed(&self, address: &str) {
         self.is_outdated.store(true, Ordering::Relaxed);
         self.with(address, |node| {

@@ -123,8 +123,8 @@ pub(crate) fn get_request(container: &str, name: &str, options: ReadOptions) -> 
     }
 }
 
-fn long_request<T>(message: T) -> Request<T> {
-    let mut request = Request::new(message);
+fn long_request<T>(client: &Client, message: T) -> Request<T> {
+    let mut request = client.request(message);
     request.set_timeout(Client::stream_timeout());
     request
 }
@@ -175,7 +175,7 @@ impl Client {
             let sent = send_pieces(PutDocumentRequest { write_id: Some(ticket.write_id()), ..put.clone() }, open(), sender);
             async move {
                 let mut client = documents_client(channel);
-                let mut call = std::pin::pin!(client.put_document_stream(long_request(pieces)));
+                let mut call = std::pin::pin!(client.put_document_stream(long_request(self, pieces)));
                 let answer = tokio::select! {
                     answer = &mut call => answer,
                     sent = sent => match sent {
@@ -242,7 +242,7 @@ impl Client {
     pub(crate) async fn open_stream(&self, message: GetDocumentRequest) -> Result<DocumentReader, ClientError> {
         let timeout = self.options().request_timeout;
         let begun = self.run_on(|channel| {
-            let request = long_request(message.clone());
+            let request = long_request(self, message.clone());
             async move {
                 let mut client = documents_client(channel);
                 let mut rest = client.get_document_stream(request).await.map_err(without_streams)?.into_inner();

@@ -48,6 +48,9 @@ pub const ERROR_DESCRIPTORS: &[u8] = tonic_types::pb::FILE_DESCRIPTOR_SET;
 /// The metadata in which a client says who asks for a change of the cluster.
 pub const OPERATOR: &str = "phoenixmldb-operator-bin";
 
+/// Metadata with the number of the container that a request means. If its name stands for another one by now, the request fails.
+pub const CONTAINER_ID: &str = "phoenixmldb-container-id";
+
 /// The header in which a proxy names the path below which it serves a node.
 pub const FORWARDED_PREFIX: &str = "x-forwarded-prefix";
 

@@ -76,6 +76,8 @@ struct Inner {
     /// A task of this process is changing the members.
     changing: AtomicBool,
     resigned: AtomicBool,
+    /// Refuses transfers of leadership, but may still win an election that nobody else can.
+    declines_leadership: AtomicBool,
     /// The last term in which this replica told another one to take over, and since when it waits for that.
     transfer: Mutex<(u64, Duration)>,
     snapshot_lock: tokio::sync::RwLock<()>,
@@ -131,6 +133,7 @@ impl RaftGroup {
                 ended,
                 changing,
                 resigned,
+                declines_leadership: AtomicBool::new(false),
                 transfer,
                 snapshot_lock,
                 tuning,
@@ -288,6 +291,16 @@ impl RaftGroup {
 
     pub(crate) fn has_resigned(&self) -> bool {
         self.inner.resigned.load(Ordering::Acquire)
+    }
+
+    /// For a replica whose state may be damaged. It does not transfer a leadership that it already has.
+    pub fn set_declines_leadership(&self, declines: bool) {
+        self.inner.declines_leadership.store(declines, Ordering::Release);
+    }
+
+    #[must_use]
+    pub fn declines_leadership(&self) -> bool {
+        self.inner.declines_leadership.load(Ordering::Acquire)
     }
 
     pub(crate) fn set_ended(&self) {

@@ -175,6 +175,9 @@ impl RaftGroup {
                 if self.has_resigned() && *request.to_node_id() == self.own().raft_id {
                     return Err(RESIGNED.to_owned());
                 }
+                if self.declines_leadership() && *request.to_node_id() == self.own().raft_id {
+                    return Err("its replica may be corrupt".to_owned());
+                }
                 if is_question(&request) && !self.reaches_majority().await {
                     return Err("the node cannot reach a majority of the voters".to_owned());
                 }

@@ -24,6 +24,7 @@
 //! | [`machine`] | the trait of a replicated state, and its adapter to openraft |
 //! | [`log_engine`], [`memory_log`] | the trait that stores logs, and a log in memory |
 //! | [`drill_faults`], [`peer_connection`] | what a recovery drill breaks in this process; connections that it can cut |
+//! | [`peer_channel`] | the channel beneath gRPC clients, which the simulation replaces |
 //! | [`encryption`] | which connections to other nodes are encrypted |
 //! | [`transport`], [`rpc`] | the trait that carries messages between nodes, and its gRPC implementation |
 //! | [`snapshot`] | a state in chunks, on its way to another node |
@@ -123,6 +124,7 @@ mod only_member;
 mod openraft_errors;
 mod pace;
 pub mod peer;
+pub mod peer_channel;
 pub mod peer_connection;
 mod priority;
 mod propose;

@@ -54,6 +54,12 @@ impl Groups {
         if log.is_lost() { log.exempt_from_loss().await.map_err(fault) } else { Ok(()) }
     }
 
+    /// Whether the group will continue without writes that its log has lost, as soon as it is opened.
+    #[must_use]
+    pub fn has_accepted_loss(&self, id: GroupId) -> bool {
+        self.engine().head(id).is_ok_and(|head| head.loss == Some(LogLoss::Accepted))
+    }
+
     /// Prepares the log of a group for opening, if the engine has lost writes. `applied` is where the state ends.
     pub(crate) async fn repair_lost_log(
         &self,

@@ -32,6 +32,12 @@ impl Groups {
     #[boxed]
     pub async fn resign_from(groups: &[RaftGroup], limit: Duration) {
         groups.iter().for_each(RaftGroup::set_resigned);
+        Self::step_down_from(groups, limit).await;
+    }
+
+    /// Transfers the leadership of these groups to whichever voters accept it, and waits up to `limit` for that.
+    #[boxed]
+    pub async fn step_down_from(groups: &[RaftGroup], limit: Duration) {
         let given_up = futures::future::join_all(groups.iter().map(RaftGroup::step_down));
         drop(tokio::time::timeout(limit, given_up).await);
     }

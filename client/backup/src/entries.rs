@@ -1,6 +1,6 @@
 //! Finds the files of a tar archive without reading them, and refuses everything that is no plain file of a backup.
 
-use crate::error::BackupError;
+use crate::error::{BackupError, EMPTY_FILE};
 use crate::limits::FILES_MAX;
 use std::collections::BTreeMap;
 use std::io::{Read, Seek, SeekFrom};
@@ -27,7 +27,7 @@ pub(crate) fn find<R: Read + Seek>(file: &mut R) -> Result<BTreeMap<String, Plac
     let mut head = Vec::new();
     Read::take(&mut *file, 8).read_to_end(&mut head)?;
     if head.is_empty() {
-        return Err(BackupError::CutShort("the file is empty".to_owned()));
+        return Err(BackupError::CutShort(EMPTY_FILE.to_owned()));
     }
     if let Some((_, next)) = COMPRESSED.iter().find(|(first, _)| head.starts_with(first)) {
         return Err(BackupError::Compressed(next));

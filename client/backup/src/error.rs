@@ -90,3 +90,6 @@ impl BackupError {
         Self::Foreign { entry: entry.to_owned(), why: why.to_string() }
     }
 }
+
+/// The reason in [`BackupError::CutShort`] if nothing of an archive is there.
+pub const EMPTY_FILE: &str = "the file is empty";

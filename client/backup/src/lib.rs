@@ -55,7 +55,7 @@ pub mod write;
 pub use content::{Content, Entry};
 pub use document::Document;
 pub use earlier::{Earlier, Version};
-pub use error::BackupError;
+pub use error::{BackupError, EMPTY_FILE};
 pub use input::Input;
 pub use manifest::{Container, Manifest, Since, Source};
 pub use read::Archive;

@@ -58,7 +58,7 @@ pub struct Source {
     /// The documents are those that a read at this timestamp sees.
     #[serde(with = "as_text")]
     pub timestamp: u64,
-    /// The same moment for people, in UTC.
+    /// The same moment for people, in UTC. If timestamps run ahead of the clocks, this is the real time.
     pub time: String,
     pub nodes: Vec<Node>,
     pub shards: Vec<Shard>,
@@ -98,6 +98,9 @@ pub struct Container {
     pub documents: u64,
     /// Size of the documents' texts, as they were put.
     pub bytes: u64,
+    /// The [digest](phoenixmldb_types::Digest) of the documents. `None` from releases before 0.5.0.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub digest: Option<u64>,
     /// Files with documents, each layer in the order of names. A document of a later layer replaces, or deletes, that
     /// of the same name in earlier ones. Most containers have one layer.
     pub layers: Vec<Vec<Part>>,

@@ -39,6 +39,7 @@ fn container(name: &str, id: u64, documents: &[Document]) -> Container {
         rules: Default::default(),
         documents: documents.len() as u64,
         bytes: documents.iter().map(|document| document.content.len() as u64).sum(),
+        digest: None,
         layers: Vec::new(),
     }
 }

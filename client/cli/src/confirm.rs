@@ -9,13 +9,17 @@ use std::io::IsTerminal;
 impl Global {
     /// The line that the operator types after a question. `None`: nobody can be asked.
     pub(crate) fn answer(&self, question: &str) -> Result<Option<String>, CliError> {
-        if self.no_input || !std::io::stdin().is_terminal() || !std::io::stderr().is_terminal() {
+        if !self.can_ask() {
             return Ok(None);
         }
         complain(question);
         let mut typed = String::new();
         std::io::stdin().read_line(&mut typed).map_err(|error| CliError::io(&error))?;
         Ok(Some(typed))
+    }
+
+    pub(crate) fn can_ask(&self) -> bool {
+        !self.no_input && std::io::stdin().is_terminal() && std::io::stderr().is_terminal()
     }
 
     /// Has the operator type `name`, the name of a `thing`. With `--yes` nothing is asked.

@@ -18,6 +18,13 @@ const RECENT_MS: u64 = 3_600_000;
 /// Longest wait for the database's time, in milliseconds. Stale reads must work without the timestamp oracle.
 const WAIT_MS_MAX: u64 = 2_000;
 
+/// The time of day of a timestamp that has been issued, in milliseconds since 1970. After a clock was wrong, timestamps can be
+/// far in the future for a long time.
+pub(crate) fn real_time_ms(timestamp: u64) -> u64 {
+    let local_ms = SystemClock.wall_ms();
+    Some(Timestamp(timestamp).ms()).filter(|ms| *ms <= local_ms + DIFFERENCE_MS_MAX).unwrap_or(local_ms)
+}
+
 /// Error: `at` is a recent time of day, and this machine and the database disagree about the current time.
 pub(crate) async fn check_clocks(client: &Client, at: Option<u64>) -> Result<(), CliError> {
     let local_ms = SystemClock.wall_ms();

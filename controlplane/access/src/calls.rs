@@ -136,6 +136,17 @@ pub const CALLS: &[(&str, &[(&str, Need)])] = &[
     // Each call on the stream passes the gate again, with the needs of its own method.
     ("phoenixmldb.v1.MultiplexService", &[("Multiplex", Need::Login)]),
     (
+        "phoenixmldb.v1.DeletionService",
+        &[
+            ("ListDeletedContainers", Need::Login),
+            // Under another name, other users could read it.
+            ("UndeleteContainer", container(&[Get, Put, Delete, Query, Container])),
+            ("PurgeContainer", container(&[Container])),
+            // It overrides the container's history.
+            ("PurgeHistory", container(&[Delete, Container])),
+        ],
+    ),
+    (
         "phoenixmldb.v1.RestoreService",
         &[
             ("StageBackup", cluster(Operate)),
@@ -143,6 +154,9 @@ pub const CALLS: &[(&str, &[(&str, Need)])] = &[
             ("EndRestore", cluster(Operate)),
             // It rewrites documents, removes names, and returns them.
             ("RepairDirectory", container(&[Get, Put, Delete])),
+            ("CheckDirectory", container(&[Get])),
+            ("DigestContainer", container(&[Get])),
+            ("GetAgeCutoff", Need::Login),
         ],
     ),
     (

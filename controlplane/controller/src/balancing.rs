@@ -10,7 +10,7 @@
 //! `--explain` show what this file decides.
 
 use crate::capacity::{Capacity, LACKS_SPACE, Purpose, is_full};
-use crate::heartbeats::{Health, Heartbeats, has_vote};
+use crate::heartbeats::{Health, Heartbeats, has_vote, retained_bytes};
 use crate::limits::{
     BALANCING_MOVES_DEFAULT, FAILED_MOVE_KEPT_MS, FAILED_MOVES_MAX, MOVE_BYTES_PER_MS_MIN, MOVE_MS_MIN,
     MOVE_SILENT_MS_MAX, OPERATION_STEPS_MAX,
@@ -145,7 +145,8 @@ impl Balancer<'_> {
 
     fn shards(&self) -> Shards {
         let groups = || self.state.shards.shards.iter().map(|shard| GroupId::shard(shard.id));
-        let bytes = |group: GroupId| self.heartbeats.leader(group, self.now).map_or(0, |(_, report)| report.bytes);
+        let bytes =
+            |group: GroupId| self.heartbeats.leader(group, self.now).map_or(0, |(_, report)| retained_bytes(report));
         Shards {
             replicas: groups().map(|group| self.state.voters(group).cloned().collect()).collect(),
             bytes: groups().map(bytes).collect(),
@@ -380,7 +381,7 @@ impl Balancer<'_> {
             if has_vote(report, to.raft_id) || report.joint || !stays || self.health(&from.node) != Health::Healthy {
                 return None;
             }
-            let limit_ms = MOVE_MS_MIN.saturating_add(report.bytes / MOVE_BYTES_PER_MS_MIN);
+            let limit_ms = MOVE_MS_MIN.saturating_add(retained_bytes(report) / MOVE_BYTES_PER_MS_MIN);
             let is_advancing = self.heartbeats.backlog(*group, &to.node).is_some_and(|one| one.is_advancing(self.now));
             let leaves = self.state.nodes.get(&to.node).is_none_or(|record| record.draining);
             let reason = if leaves {

@@ -1,7 +1,7 @@
 //! Decides which nodes have the disk space for another replica. Pure.
 
 use crate::disk_space::{is_read_only, reserve, room};
-use crate::heartbeats::{Heartbeats, has_vote};
+use crate::heartbeats::{Heartbeats, has_vote, retained_bytes};
 use phoenixmldb_state::ClusterState;
 use phoenixmldb_types::NodeName;
 use std::collections::BTreeMap;
@@ -47,7 +47,7 @@ impl Capacity {
         for (group, _) in state.shards.groups() {
             let Some((_, report)) = heartbeats.leader(group, now) else { continue };
             for copy in state.voters(group).filter(|copy| !has_vote(report, copy.raft_id)) {
-                capacity.take(&copy.node, report.bytes);
+                capacity.take(&copy.node, retained_bytes(report));
             }
         }
         capacity

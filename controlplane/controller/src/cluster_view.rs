@@ -4,16 +4,17 @@ use crate::backlogs::applied_position;
 use crate::event_text::{self, EventKind};
 use crate::heartbeats::{Health, Heartbeats, has_vote};
 use crate::limits::{DATABASE_AHEAD_MS, DOWN_AFTER_MS, HEARTBEAT_INTERVAL_MS, LAGGING_ENTRIES};
-use crate::problems::{Observations, cause, full, problems};
+use crate::problems::{Observations, cause, data_losses, full, problems};
 use crate::trends::Trends;
 use phoenixmldb_proto::admin::{
-    ClusterSnapshot, ContainerView, Event, LastBackup, MoveView, NodeView, ReplicaView, SettingsView, ShardView,
+    ClusterSnapshot, ContainerView, Event, FormerExpiry, LastBackup, MoveView, NodeView, ReplicaView, SettingsView,
+    ShardView,
 };
 use phoenixmldb_proto::states::{ControlRole, NodeStatus, ReplicaRole, ReplicaStatus, ShardStatus};
 use phoenixmldb_raft::GroupStatus;
 use phoenixmldb_state::{Backup, ClusterState, Move, NodeRecord, NodeState};
 use phoenixmldb_types::ShardMap;
-use phoenixmldb_types::intent::STANDALONE_NODE;
+use phoenixmldb_types::intent::{DISK_ABANDONED, STANDALONE_NODE};
 use phoenixmldb_types::shard_map::Shard;
 use phoenixmldb_types::{Access, GroupId, SecurityLevel, Settings};
 use std::collections::BTreeMap;
@@ -116,6 +117,16 @@ pub fn snapshot(
         moves: move_views(state, heartbeats, viewpoint.now),
         clock_nodes: clock.into_iter().map(|name| name.to_string()).collect(),
         problems: problems(&known),
+        data_losses: data_losses(&state.shards),
+        former_expiries: state
+            .former_expiries
+            .iter()
+            .map(|former| FormerExpiry {
+                container_id: former.container.0,
+                expire_after_ms: former.expire_after_ms,
+                until_timestamp: former.until.0,
+            })
+            .collect(),
         security: security(state.security.level, &state.access),
         security_details: (!state.security.is_default() || !state.access.is_open())
             .then(|| crate::security_view::view(state, heartbeats, viewpoint.now)),
@@ -432,7 +443,9 @@ fn node_views(
             raft_id: node.raft_id.to_string(),
             clock_offset_ms: trends.clock_offset_ms(&node.name),
             behind_ms,
-            cause: if health == Health::Down {
+            cause: if health == Health::Down && state.shards.abandoned.contains(&record.node.raft_id) {
+                DISK_ABANDONED.to_owned()
+            } else if health == Health::Down {
                 let cause = cause(record, heartbeat);
                 if cause.is_empty() && is_maintained { "in maintenance".to_owned() } else { cause }
             } else {

@@ -3,13 +3,14 @@
 use crate::absentees::{Absentees, Recall};
 use crate::balancing::{Balancer, FailedMoves};
 use crate::cluster_view::{Viewpoint, snapshot};
-use crate::heartbeats::{Heartbeat, Heartbeats};
+use crate::heartbeats::{Health, Heartbeat, Heartbeats};
 use crate::limits::{HEARTBEAT_POLL_MS, HEARTBEAT_WAIT_MS, LEADER_SEARCH_MS, OPERATION_STEPS_MAX};
 use crate::machine::ControlMachine;
 use crate::membership::{Member, Membership};
 use crate::operations::{Operations, operations};
 use crate::peers::Dialer;
 use crate::postponed::PostponedRebuilds;
+use crate::problems::Observations;
 use crate::quorum_loss::check_not_abandoned;
 use crate::stalls::Stalls;
 use crate::state_file::StateFile;
@@ -22,6 +23,7 @@ use phoenixmldb_proto::internal::{NodeDescription, RecallResponse};
 use phoenixmldb_raft::{GroupError, Groups, Peer, RaftGroup, StateFault, Ticker};
 use phoenixmldb_state::{Balancing, ClusterState, Command, Finding, GENERATION, Outcome, Refusal};
 use phoenixmldb_types::clock::Clock;
+use phoenixmldb_types::intent::{DISK_ABANDONED, IDENTITY_LOST};
 use phoenixmldb_types::{Code, GroupId, MapNode, NodeName, RaftId, Settings, ShardId, boxed};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -155,7 +157,11 @@ impl Controller {
     /// while a controller may have such a program: its replica would stop.
     #[boxed]
     pub async fn propose(&self, command: &Command) -> Result<Outcome, PublicError> {
-        if let Some(outdated) = self.outdated_controller(command.generation()) {
+        // Without the oracle an upgrade could never be finalized, so its restart cannot wait for that, nor for lost controllers.
+        let restarts_oracle = matches!(command, Command::RecordLoss { loss, .. } if loss.oracle.is_some());
+        let is_lost = |name: &NodeName| self.heartbeats.lock().health(name, self.clock.monotonic()) == Health::Down;
+        let mut outdated = self.outdated_controllers(command.generation()).into_iter();
+        if let Some(outdated) = outdated.find(|name| !(restarts_oracle && is_lost(name))) {
             let message =
                 format!("{outdated} runs an older version, or has not been seen since {} became leader", self.own);
             let help = format!(
@@ -163,7 +169,9 @@ impl Controller {
             );
             return Err(PublicError::new(Code::Refused, message).help(help));
         }
-        self.check_upgrade_allows(command)?;
+        if !restarts_oracle {
+            self.check_upgrade_allows(command)?;
+        }
         let limit = Duration::from_millis(LEADER_SEARCH_MS);
         let proposed = tokio::time::timeout(limit, self.group.propose(Bytes::from(command.to_bytes()))).await;
         let reply = match proposed {
@@ -180,14 +188,18 @@ impl Controller {
 
     /// A controller that may not know commands of this generation.
     pub(crate) fn outdated_controller(&self, generation: u32) -> Option<NodeName> {
+        self.outdated_controllers(generation).into_iter().next()
+    }
+
+    fn outdated_controllers(&self, generation: u32) -> Vec<NodeName> {
         let state = self.state.borrow();
         if generation <= state.generation {
-            return None;
+            return Vec::new();
         }
         let heartbeats = self.heartbeats.lock();
         let knows = |name: &NodeName| heartbeats.get(name).is_some_and(|last| last.command_generation >= generation);
         let controllers = state.nodes.values().map(|record| &record.node).filter(|node| node.controller);
-        controllers.map(|node| &node.name).find(|name| !knows(name)).cloned()
+        controllers.map(|node| &node.name).filter(|name| !knows(name)).cloned().collect()
     }
 
     /// Makes sure that this node leads the control group and has a quorum. Error: the leader's address, if there is
@@ -341,7 +353,24 @@ impl Controller {
         cluster.problems.extend(self.failed_moves.lock().problems());
         cluster.problems.extend(self.ask_splitter(&state, |splitter| splitter.problems(self.now_ms())));
         self.absentees.lock().annotate(&mut cluster.nodes);
+        let is_gone = |name: &NodeName| {
+            let mut gone =
+                cluster.nodes.iter().filter(|node| [IDENTITY_LOST, DISK_ABANDONED].contains(&node.cause.as_str()));
+            state.lost_disk_of(name).is_some() || gone.any(|node| node.name == name.as_str())
+        };
+        let advice = self.observe(&state, |known| known.quorum_advice(is_gone));
+        cluster.problems.extend(advice);
         cluster
+    }
+
+    pub(crate) fn observe<T>(&self, state: &ClusterState, question: impl FnOnce(&Observations<'_>) -> T) -> T {
+        let heartbeats = self.heartbeats.lock();
+        question(&Observations {
+            state,
+            heartbeats: &heartbeats,
+            trends: &self.trends.lock(),
+            now: self.clock.monotonic(),
+        })
     }
 
     fn ask_balancer<T>(&self, state: &ClusterState, question: impl FnOnce(&Balancer<'_>) -> T) -> T {

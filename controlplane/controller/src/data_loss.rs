@@ -1,147 +1,111 @@
-//! Shards whose majority is lost for good go on with what is left of them, when an operator accepts what that costs.
+//! Restarts the groups whose loss an operator has accepted, and begins a new timeline. `lost_groups.rs` decides.
 
 use crate::controller::Controller;
-use crate::copies::Planner;
-use crate::heartbeats::{Health, Heartbeats};
+use crate::heartbeats::Health;
+use crate::lost_groups::Acceptance;
+use crate::quorum_loss::Answer;
 use phoenixmldb_proto::PublicError;
 use phoenixmldb_proto::admin::{AcceptDataLossResponse, ShardLeft};
-use phoenixmldb_state::{Arrangement, ClusterState, Command};
-use phoenixmldb_types::shard_map::Replica;
-use phoenixmldb_types::{Code, GroupId, ShardId, boxed};
-use std::time::Duration;
-
-/// Whether a shard has no leader, and most of its copies are on nodes that are down. While a copy moves, nobody knows whether the
-/// old one or the new one votes, so the shard may need either.
-pub(crate) fn lacks_majority(state: &ClusterState, heartbeats: &Heartbeats, shard: ShardId, now: Duration) -> bool {
-    let group = GroupId::shard(shard);
-    let (copies, moves) = (state.shards.copies(group), state.moves.get(&group));
-    let is_lost_without = |left_out: Option<&Replica>| {
-        let voters = copies.iter().filter(|copy| Some(*copy) != left_out);
-        let (lost, others): (Vec<_>, Vec<_>) =
-            voters.partition(|copy| heartbeats.health(&copy.node, now) == Health::Down);
-        others.len() <= lost.len()
-    };
-    let old_and_new = [moves.and_then(|one| one.to.as_ref()), moves.map(|one| &one.from)];
-    heartbeats.leader(group, now).is_none() && old_and_new.into_iter().any(is_lost_without)
-}
-
-/// The copy with which a shard goes on: the one that has most of its log, or a new one on the node with the fewest copies.
-/// Errors: most copies answer or are expected back; nobody can take the shard.
-fn last_copy(planner: &Planner<'_>, shard: ShardId) -> Result<Replica, PublicError> {
-    let refused = |message: String, help: &str| PublicError::new(Code::Refused, message).help(help);
-    let Planner { state, heartbeats, now } = *planner;
-    let (lost, there): (Vec<&Replica>, Vec<&Replica>) = (state.shards.copies(GroupId::shard(shard)).iter())
-        .partition(|copy| heartbeats.health(&copy.node, now) == Health::Down);
-    if !lacks_majority(state, heartbeats, shard, now) {
-        let there = there.iter().map(|copy| copy.node.as_str()).collect::<Vec<_>>().join(", ");
-        let message = format!("shard {shard} still has a quorum on {there}, so there is no data loss to accept");
-        return Err(refused(message, "phoenixmldb-cluster shards"));
-    }
-    if let Some(away) = lost.iter().map(|copy| &copy.node).find(|name| state.is_in_maintenance(name)) {
-        let message =
-            format!("shard {shard} has a replica on {away}, which is in maintenance and is expected to return");
-        return Err(refused(message, &format!("start {away}")));
-    }
-    if let Some(copy) = there.iter().find(|copy| heartbeats.health(&copy.node, now) != Health::Healthy) {
-        let message = format!("shard {shard} has a replica on {}, which is starting or not responding", copy.node);
-        return Err(refused(message, "retry when the node responds or is marked down"));
-    }
-    let log = |copy: &&&Replica| {
-        let report = heartbeats.get(&copy.node)?.groups.get(&GroupId::shard(shard).0)?;
-        Some((report.committed, report.last_index))
-    };
-    if let Some(best) = there.iter().max_by_key(log) {
-        return Ok((*best).clone());
-    }
-    let target = planner.targets().into_iter().min_by_key(|node| state.copies_on(&node.name));
-    let target = target.ok_or_else(|| {
-        refused(format!("no data node can host shard {shard}"), "add a data node first: phoenixmldb-cluster join")
-    })?;
-    Ok(Replica { node: target.name, raft_id: target.raft_id })
-}
+use phoenixmldb_state::limits::RECOVERY_TIMESTAMP_MARGIN_MS;
+use phoenixmldb_state::{ClusterState, Command, Loss};
+use phoenixmldb_types::{Code, Feature, GroupId, MapNode, ShardId, Timestamp, boxed};
 
 impl Controller {
-    /// Lets shards go on with one copy, and says where. A repeated call changes nothing. Errors: there is no such shard; a shard
-    /// has a majority, or may get it back.
+    /// Restarts groups from one replica, and says where. A repeated or refused call changes nothing. Errors: there is no such
+    /// shard; a group has a majority, or may get it back; the nodes could not be given up afterwards.
     #[boxed]
-    pub async fn accept_data_loss(&self, shards: &[ShardId]) -> Result<AcceptDataLossResponse, PublicError> {
+    pub async fn accept_data_loss(&self, accepted: &Acceptance) -> Result<AcceptDataLossResponse, PublicError> {
         self.confirm_leader().await?;
         self.wait_for_heartbeats().await;
-        let (state, now_ms) = (self.state.borrow().clone(), self.clock.wall_ms());
-        let (mut left, mut plans) = (Vec::new(), Vec::new());
-        for &shard in shards {
-            let copies = state.shards.copies(GroupId::shard(shard));
-            if state.shards.shard(shard).is_none() {
-                let message = state.shards.why_missing(shard);
-                return Err(PublicError::new(Code::InvalidArgument, message).help("phoenixmldb-cluster shards"));
-            }
-            let before = state.shards.alone_since(GroupId::shard(shard)).and(copies.first());
-            let copy = match before {
-                Some(copy) => copy.clone(),
-                None => {
-                    let (heartbeats, now) = (self.heartbeats.lock(), self.clock.monotonic());
-                    let copy = last_copy(&Planner { state: &state, heartbeats: &heartbeats, now }, shard)?;
-                    plans.push(Arrangement { shard, replicas: vec![copy.clone()] });
-                    copy
+        let state = self.state.borrow().clone();
+        let loss = self.observe(&state, |known| known.plan_loss(accepted))?;
+        let left = |&shard: &ShardId| {
+            let replicas = state.shards.copies(GroupId::shard(shard));
+            let restart = loss.restarts.iter().find(|restart| restart.shard == shard);
+            let replica = restart.map_or(replicas, |restart| &restart.replicas).first()?;
+            Some(ShardLeft {
+                shard: shard.0,
+                node: replica.node.to_string(),
+                has_documents: replicas.contains(replica),
+            })
+        };
+        let shards = accepted.shards.iter().filter_map(left).collect();
+        let oracle = loss.oracle.as_ref().map(|replica| replica.node.to_string()).unwrap_or_default();
+        if !loss.shards.is_empty() || loss.oracle.is_some() {
+            self.check_giving_up(&state, accepted, &loss).await?;
+            self.restart_groups(&state, accepted, loss).await?;
+        }
+        Ok(AcceptDataLossResponse { shards, oracle })
+    }
+
+    async fn restart_groups(&self, state: &ClusterState, accepted: &Acceptance, loss: Loss) -> Result<(), PublicError> {
+        // The earlier command keeps a held upgrade reversible.
+        if state.cluster_generation() < Feature::Timelines.generation() && loss.oracle.is_none() {
+            return self
+                .propose(&Command::AcceptDataLoss { shards: loss.restarts, now_ms: self.now_ms() })
+                .await
+                .map(drop);
+        }
+        let issued = if loss.oracle.is_none() { self.timestamp(state).await } else { None };
+        let resumed_at = match issued {
+            Some(now) => now,
+            None => self.timestamp_ceiling(state).await?,
+        };
+        let state = self.state.borrow().clone();
+        let current = self.observe(&state, |known| known.plan_loss(accepted))?;
+        if current.restarts != loss.restarts || current.oracle != loss.oracle {
+            let message = "the affected replicas have changed meanwhile, so no loss was accepted";
+            return Err(PublicError::new(Code::Refused, message).help("phoenixmldb-cluster status"));
+        }
+        self.begin_timeline(Loss { resumed_at, ..loss }).await
+    }
+
+    /// A timestamp above all that an oracle without a leader can have issued.
+    async fn timestamp_ceiling(&self, state: &ClusterState) -> Result<Timestamp, PublicError> {
+        let is_up = |node: &&MapNode| self.heartbeats.lock().health(&node.name, self.clock.monotonic()) != Health::Down;
+        let nodes: Vec<&MapNode> = state.data_nodes().filter(is_up).collect();
+        let surveys: Vec<_> = nodes.iter().map(|node| self.survey_member(node)).collect();
+        let answers = futures::future::join_all(surveys).await;
+        let mut newest = self.estimated_timestamp(state);
+        for (node, (answer, _)) in nodes.into_iter().zip(answers) {
+            let reason = match answer {
+                Answer::Given(survivor) if !survivor.inventory.leads_oracle => {
+                    newest = newest.max(Timestamp(survivor.inventory.newest_timestamp));
+                    continue;
                 }
+                Answer::Given(_) => "it has just become the leader of the timestamp oracle".to_owned(),
+                Answer::Failed(reason) => reason,
+                Answer::Silent => "it does not respond".to_owned(),
             };
-            let (node, has_documents) = (copy.node.to_string(), copies.contains(&copy));
-            left.push(ShardLeft { shard: shard.0, node, has_documents });
+            let message =
+                format!("the newest timestamp of {} is unknown, so no loss was accepted: {reason}", node.name);
+            return Err(
+                PublicError::new(Code::Refused, message).help("retry when the node is healthy or is marked down")
+            );
         }
-        if !plans.is_empty() {
-            self.propose(&Command::AcceptDataLoss { shards: plans, now_ms }).await?;
-        }
-        Ok(AcceptDataLossResponse { shards: left })
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::fixture::{Beat, cluster, join, name};
-    use phoenixmldb_proto::internal::GroupReport;
-    use phoenixmldb_state::{Relocation, apply};
-
-    const NOW: Duration = Duration::from_secs(60);
-    const SHARD: ShardId = ShardId(1);
-
-    /// The nodes have just sent a heartbeat, in which their copies of the shard end at these entries.
-    fn heard(nodes: &[(u64, u64)]) -> Heartbeats {
-        let mut heartbeats = Heartbeats::since(Duration::ZERO);
-        for (n, last_index) in nodes {
-            Beat::default().send(*n, NOW, &mut heartbeats);
-            let mut last = heartbeats.get(&name(*n)).unwrap().clone();
-            let report = GroupReport { committed: *last_index, last_index: *last_index, ..GroupReport::default() };
-            last.groups.insert(GroupId::shard(SHARD).0, report);
-            heartbeats.record(name(*n), last);
-        }
-        heartbeats
+        Ok(newest.plus_ms(RECOVERY_TIMESTAMP_MARGIN_MS))
     }
 
-    fn chosen(state: &ClusterState, heartbeats: &Heartbeats) -> Result<String, String> {
-        let planner = Planner { state, heartbeats, now: NOW };
-        last_copy(&planner, SHARD).map(|copy| copy.node.to_string()).map_err(|error| error.message)
+    /// The node keeps these shards closed until this has succeeded.
+    pub(crate) async fn record_log_loss(
+        &self,
+        shards: Vec<ShardId>,
+        intact_until: Timestamp,
+    ) -> Result<(), PublicError> {
+        self.confirm_leader().await?;
+        let state = self.state.borrow().clone();
+        let resumed_at = self.timestamp(&state).await.ok_or_else(|| {
+            PublicError::new(Code::ClockUnavailable, "the timestamp oracle has no leader")
+                .help("phoenixmldb-cluster status")
+        })?;
+        self.begin_timeline(Loss { shards, intact_until, resumed_at, ..Loss::default() }).await
     }
 
-    #[test]
-    fn a_shard_goes_on_with_the_copy_that_has_most() {
-        let mut state = cluster();
-        join(&mut state, 4, false);
-        join(&mut state, 5, false);
-        assert_eq!(chosen(&state, &heard(&[(3, 7), (4, 0)])), Ok("node3".into()));
-        assert_eq!(chosen(&state, &heard(&[(4, 0), (5, 0)])), Ok("node4".into()), "no copy is left");
-        let refused = chosen(&state, &heard(&[(1, 7), (3, 7)])).unwrap_err();
-        assert!(refused.contains("still has a quorum on node1, node3"), "{refused}");
-        assert!(chosen(&state, &heard(&[])).unwrap_err().contains("no data node"));
-        // While the copy of node3 moves to node4, a majority may need either of them.
-        let mut moving = state.clone();
-        let copy = |n: u64| Replica { node: name(n), raft_id: phoenixmldb_types::RaftId(n) };
-        let replicas = [1, 2, 4, 3].map(copy).to_vec();
-        let moves = vec![Relocation { group: GroupId::shard(SHARD), from: copy(3), replicas }];
-        apply(&mut moving, &Command::BeginMoves { moves, reason: String::new(), now_ms: 5 });
-        assert_eq!(chosen(&moving, &heard(&[(1, 7), (4, 2)])), Ok("node1".into()));
-        let away = Command::SetMaintenance { nodes: vec![name(2)], begins: true, now_ms: 5 };
-        apply(&mut state, &away);
-        assert!(chosen(&state, &heard(&[(3, 7)])).unwrap_err().contains("in maintenance"));
+    /// Returns when no healthy node honors the cursors and tokens of the previous timeline.
+    async fn begin_timeline(&self, loss: Loss) -> Result<(), PublicError> {
+        self.propose(&Command::RecordLoss { loss, now_ms: self.now_ms() }).await?;
+        let version = self.state.borrow().version;
+        self.wait_until_known(version).await;
+        Ok(())
     }
 }

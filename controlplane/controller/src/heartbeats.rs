@@ -107,6 +107,11 @@ pub(crate) fn has_vote(leader: &GroupReport, copy: RaftId) -> bool {
     leader.voters.is_empty() || leader.voters.contains(&copy.0)
 }
 
+/// The size of a shard with its history, which is what a split or a move has to copy.
+pub(crate) fn retained_bytes(leader: &GroupReport) -> u64 {
+    leader.retained_bytes.max(leader.bytes)
+}
+
 /// How an election went, for a heartbeat.
 pub fn election_report(election: &Election) -> ElectionReport {
     ElectionReport {

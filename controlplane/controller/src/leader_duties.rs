@@ -74,6 +74,7 @@ impl Controller {
         }
         self.complete_indexes(&state, now_ms).await?;
         self.release_names(&state).await?;
+        self.purge_for_space(&state).await?;
         self.record_leaders(&state, now_ms).await?;
         self.record_node_states(&state, now_ms).await?;
         self.record_problems(&found, &state, now_ms).await?;

@@ -20,7 +20,10 @@
 //! | [`absentees`] | silent members, and whether they are running on an empty disk; pure |
 //! | `access` | admins change users, roles and keys |
 //! | `renames` | containers are renamed, and their previous names released |
-//! | `data_loss` | operators let shards go on without their majority |
+//! | `data_loss` | carries out and records accepted losses of data |
+//! | `lost_groups` | pure: which groups have lost their majority, how they can continue, and what to advise |
+//! | `deletions` | undeletes containers, and purges them when space is short |
+//! | `timestamps` | asks the timestamp oracle for the present |
 //! | `quorum_loss` | whether and from which controller the control group may restart without its majority; pure |
 //! | `upgrade`, `generation` | whether an upgrade is complete or held, pure; and how the generation is raised |
 //! | `security`, `security_view` | operators close the cluster, or open it again; what nodes tell of certificates and callers, pure |
@@ -53,6 +56,7 @@ mod control_votes;
 pub mod controller;
 mod copies;
 mod data_loss;
+mod deletions;
 pub mod disk_space;
 pub mod durable_file;
 mod event_text;
@@ -68,6 +72,7 @@ mod leadership;
 pub mod limits;
 pub mod link;
 mod log_ages;
+mod lost_groups;
 pub mod machine;
 mod maintenance;
 pub mod membership;
@@ -90,6 +95,7 @@ mod splits;
 mod stalls;
 pub mod state_file;
 pub mod time_span;
+mod timestamps;
 pub mod trends;
 mod upgrade;
 mod verbs;

@@ -212,3 +212,13 @@ pub const SURVEY_MS_MAX: u64 = 2_500;
 /// Longest search for the controller that carries out a recovery, in milliseconds: two controllers may each have to wait for
 /// silent members.
 pub const RECOVERY_MS_MAX: u64 = 15_000;
+
+/// Time without a leader after which a group with a replica that is down counts as needing that replica, in election timeouts
+/// beyond [`DOWN_AFTER_MS`]: its voters can differ from the map while replicas are added.
+pub const LEADERLESS_ELECTIONS_MAX: u64 = 10;
+
+/// Longest wait of the control leader for a timestamp, in milliseconds: half of what its caller waits.
+pub const TIMESTAMP_WAIT_MS_MAX: u64 = CALL_TIMEOUT_MS / 2;
+
+/// Events that a controller adds to a survey, in events: enough to show what led to a loss of quorum.
+pub const SURVEY_EVENTS_MAX: usize = 200;

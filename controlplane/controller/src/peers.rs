@@ -2,60 +2,15 @@
 //! real clients and services over its own network.
 
 use crate::limits::{CALL_TIMEOUT_MS, CONNECT_TIMEOUT_MS};
-use futures::FutureExt;
-use futures::future::BoxFuture;
 use parking_lot::Mutex;
 use phoenixmldb_proto::PublicError;
 use phoenixmldb_raft::encryption;
+pub use phoenixmldb_raft::peer_channel::PeerChannel;
 use phoenixmldb_raft::peer_connection::connect_lazily;
 use phoenixmldb_types::Code;
 use std::collections::HashMap;
-use std::sync::Arc;
-use std::task::{Context, Poll};
 use std::time::Duration;
-use tonic::Status;
-use tonic::body::Body;
-use tonic::codegen::http::{Request, Response};
-use tonic::transport::{Channel, Endpoint};
-use tower::{Service, ServiceExt};
-
-pub type PeerCall = BoxFuture<'static, Result<Response<Body>, Status>>;
-
-/// Carries gRPC calls to one address. Cheap to clone.
-#[derive(Clone)]
-pub struct PeerChannel(Arc<dyn Fn(Request<Body>) -> PeerCall + Send + Sync>);
-
-impl PeerChannel {
-    pub fn new(call: impl Fn(Request<Body>) -> PeerCall + Send + Sync + 'static) -> Self {
-        Self(Arc::new(call))
-    }
-}
-
-impl From<Channel> for PeerChannel {
-    fn from(channel: Channel) -> Self {
-        Self::new(move |request| {
-            channel
-                .clone()
-                .oneshot(request)
-                .map(|answer| answer.map_err(|error| Status::from_error(error.into())))
-                .boxed()
-        })
-    }
-}
-
-impl Service<Request<Body>> for PeerChannel {
-    type Response = Response<Body>;
-    type Error = Status;
-    type Future = PeerCall;
-
-    fn poll_ready(&mut self, _: &mut Context<'_>) -> Poll<Result<(), Status>> {
-        Poll::Ready(Ok(()))
-    }
-
-    fn call(&mut self, request: Request<Body>) -> PeerCall {
-        (self.0)(request)
-    }
-}
+use tonic::transport::Endpoint;
 
 /// Opens channels to the peer ports of other nodes. A channel connects when it is first used, so the only error is a
 /// malformed address.

@@ -10,17 +10,18 @@ use crate::limits::{
 };
 use crate::time_span::span;
 use crate::trends::Trends;
-use phoenixmldb_proto::admin::{NodeLoad, Problem};
+use phoenixmldb_proto::admin::{DataLossView, NodeLoad, Problem};
 use phoenixmldb_state::{ClusterState, Event, NodeRecord, NodeState};
-use phoenixmldb_types::shard_map::Replica;
-use phoenixmldb_types::{GroupId, NodeName};
+use phoenixmldb_types::shard_map::{DataLoss, Replica};
+use phoenixmldb_types::{Feature, GroupId, NodeName, ShardMap};
 use std::time::Duration;
 
 /// Separates the two parts of the reason why a node is down: how long it has been silent, and what may have stopped it.
 const CAUSE: &str = "; ";
 
 /// All kinds of problems, for metrics.
-pub const KINDS: [&str; 8] = ["copies", "members", "timestamps", "disk", "clock", "corruption", "scrub", "shard-size"];
+pub const KINDS: [&str; 10] =
+    ["copies", "members", "timestamps", "disk", "clock", "corruption", "scrub", "shard-size", "quorum", "data-loss"];
 
 /// The cause of a node that is down after it reported corruption.
 pub(crate) const CORRUPT_DATA: &str = "corrupt data";
@@ -50,6 +51,30 @@ pub fn lost_oracle(voters: usize, gone: &[&str]) -> Option<Problem> {
         );
         problem("timestamps", "error", GroupId::CLOCK, text, format!("start {}", gone.join(", ")))
     })
+}
+
+/// The problem of a group with this many `voters`, if it cannot elect a leader because the nodes `lost` have lost their logs.
+#[must_use]
+pub fn lost_logs(voters: usize, lost: &[&str]) -> Option<Problem> {
+    let first = lost.first().filter(|_| lost.len() * 2 > voters)?;
+    let text = "acknowledged writes are missing from the write-ahead logs, so no leader can be elected".to_owned();
+    let next =
+        format!("stop {first}, run this on its host, and start it again: phoenixmldb-admin accept-log-loss DIRECTORY");
+    Some(problem("quorum", "error", lost.join(", "), text, next))
+}
+
+pub(crate) fn data_losses(map: &ShardMap) -> Vec<DataLossView> {
+    let view = |loss: &DataLoss| {
+        let affected = map.shards.iter().filter(|shard| loss.ranges.iter().any(|range| range.overlaps(shard.range)));
+        DataLossView {
+            accepted_ms: loss.accepted_ms,
+            shards: affected.map(|shard| shard.id.0).collect(),
+            intact_timestamp: loss.intact_until.0,
+            resumed_timestamp: loss.resumed_at.0,
+            repaired: loss.is_repaired,
+        }
+    };
+    map.losses.iter().map(view).collect()
 }
 
 /// The name of a group in events.
@@ -108,6 +133,8 @@ pub(crate) fn problems(known: &Observations<'_>) -> Vec<Problem> {
         found.extend(known.repaired(name));
     }
     found.extend(known.database_time());
+    found.extend(known.unrepaired_loss());
+    found.extend(known.missing_voters());
     found.extend(crate::restores::unfinished(known.state));
     found.sort_by_key(|problem| ["error", "warn"].iter().position(|level| *level == problem.level).unwrap_or(2));
     found
@@ -161,6 +188,28 @@ impl Observations<'_> {
         let last = self.heartbeats.get(name).filter(|last| !last.repaired.is_empty() && last.corruption.is_empty())?;
         let text = format!("{CORRUPT_DATA} was replaced from other replicas: {}", last.repaired);
         Some(problem("scrub", "notice", name, text, "check its disk and memory".to_owned()))
+    }
+
+    fn unrepaired_loss(&self) -> Option<Problem> {
+        let is_repairing =
+            self.state.shards.awaits_repair() && self.state.cluster_generation() >= Feature::Timelines.generation();
+        is_repairing.then(|| {
+            let text = "name directories are being repaired after a loss of data".to_owned();
+            let next = "this needs all shards; wait for it: phoenixmldb-cluster status --wait healthy".to_owned();
+            problem("data-loss", "warn", GroupId::CONTROL, text, next)
+        })
+    }
+
+    /// The control group tolerates no failure, because nodes whose disks were given up have not come back.
+    fn missing_voters(&self) -> Option<Problem> {
+        let voters = self.state.nodes.values().filter(|record| record.node.controller).count();
+        let awaited: Vec<&str> = self.state.awaited_nodes().map(NodeName::as_str).collect();
+        let first = awaited.first().filter(|_| voters < 3)?;
+        let text =
+            format!("nodes missing since their disks were given up: {}; no controller may fail", awaited.join(", "));
+        let next =
+            format!("start {first} with an empty data directory, or drop it: phoenixmldb-cluster remove-node {first}");
+        Some(problem("copies", "warn", GroupId::CONTROL, text, next))
     }
 
     fn disk(&self, name: &NodeName) -> Option<Problem> {

@@ -128,7 +128,7 @@ impl Survey {
     }
 
     /// The replica from which the timestamp oracle has to restart, if any.
-    fn oracle(&self) -> Result<Option<Replica>, PublicError> {
+    fn oracle(&self) -> Option<Replica> {
         let replicas = &self.map.shards.clock;
         let is_member = |node: &MapNode| replicas.iter().any(|replica| replica.raft_id == node.raft_id);
         // A replica that is still catching up could never help to elect a leader.
@@ -136,34 +136,26 @@ impl Survey {
             self.survivors().filter(|(node, survivor)| is_member(node) && survivor.inventory.votes_in_oracle).count();
         let is_led = self.survivors().any(|(_, survivor)| survivor.inventory.leads_oracle);
         if replicas.is_empty() || is_led || left * 2 > replicas.len() {
-            return Ok(None);
+            return None;
         }
         // The oracle restarts above every surviving timestamp, so it can do with an empty replica.
         let data_nodes = self.survivors().filter(|(node, _)| node.data);
         let best = data_nodes.max_by_key(|(node, survivor)| (is_member(node), survivor.inventory.newest_timestamp));
-        let (node, _) = best.ok_or_else(|| {
-            let help = "restore a backup into a new cluster: phoenixmldb-cluster restore --help";
-            refused("no data node has survived".to_owned(), help)
-        })?;
-        Ok(Some(Replica { node: node.name.clone(), raft_id: node.raft_id }))
+        // Without a data node, the oracle restarts with the shards, once a new node has joined.
+        best.map(|(node, _)| Replica { node: node.name.clone(), raft_id: node.raft_id })
     }
 
-    pub(crate) fn recovery(
-        &self,
-        lost: BTreeSet<RaftId>,
-        controller: RaftId,
-        now_ms: u64,
-    ) -> Result<Recovery<'_>, PublicError> {
+    pub(crate) fn recovery(&self, lost: BTreeSet<RaftId>, controller: RaftId, now_ms: u64) -> Recovery<'_> {
         let inventories = || self.survivors().map(|(_, survivor)| &survivor.inventory);
-        Ok(Recovery {
+        Recovery {
             map: &self.map,
             lost,
             controller,
-            oracle: self.oracle()?,
+            oracle: self.oracle(),
             newest_timestamp: Timestamp(inventories().map(|stored| stored.newest_timestamp).max().unwrap_or(0)),
             stored_containers: inventories().flat_map(|stored| &stored.containers).copied().map(ContainerId).collect(),
             now_ms,
-        })
+        }
     }
 }
 
@@ -242,7 +234,7 @@ mod tests {
         let mut newest = outdated.clone();
         join(&mut newest, 4, false);
         let survey = survey(&outdated, &[(3, Some(5))]);
-        let mut state = survey.recovery(disks(&[1, 2]), RaftId(3), 8).unwrap().applied_to(&outdated).unwrap().state;
+        let mut state = survey.recovery(disks(&[1, 2]), RaftId(3), 8).applied_to(&outdated).unwrap().state;
         let recovered = state.map().unwrap();
         assert!(!recovered.overlooks(&outdated.map().unwrap()));
         join(&mut state, 4, false);
@@ -258,7 +250,7 @@ mod tests {
                 let inventory = InventoryResponse { votes_in_oracle, ..Default::default() };
                 survey.answers.insert(RaftId(node), Answer::Given(Survivor { inventory, ..Survivor::default() }));
             }
-            assert_eq!(survey.oracle().unwrap().is_some(), restarts);
+            assert_eq!(survey.oracle().is_some(), restarts);
         }
     }
 
@@ -278,7 +270,7 @@ mod tests {
         let inventory = InventoryResponse { newest_timestamp: 1 << 60, containers: vec![1, 2], ..Default::default() };
         survey.answers.insert(RaftId(4), Answer::Given(Survivor { inventory, ..Survivor::default() }));
 
-        let recovery = survey.recovery(disks(&[1, 2]), RaftId(3), 8).unwrap();
+        let recovery = survey.recovery(disks(&[1, 2]), RaftId(3), 8);
         let Recovered { state, renamed_containers } = recovery.applied_to(&outdated).unwrap();
         assert_eq!(state.shards.copies(group), [1, 2, 4].map(replica));
         let containers = Vec::from_iter(state.containers.values().map(|one| (one.name.as_str(), one.id.0)));

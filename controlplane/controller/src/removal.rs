@@ -1,13 +1,11 @@
 //! Operators remove nodes, and replace disks that are lost.
 
-use crate::controller::Controller;
-use crate::data_loss::lacks_majority;
+use crate::controller::{Controller, refused};
 use crate::heartbeats::Health;
-use crate::problems::subject;
+use crate::lost_groups::Acceptance;
 use phoenixmldb_proto::PublicError;
-use phoenixmldb_state::{ClusterState, Command, Outcome, node_of_lost_disk};
-use phoenixmldb_types::shard_map::Replica;
-use phoenixmldb_types::{Code, GroupId, NodeName, ShardId, boxed};
+use phoenixmldb_state::{ClusterState, Command, Loss, Outcome, apply, node_of_lost_disk};
+use phoenixmldb_types::{Code, NodeName, boxed};
 
 /// Field of a refusal because a node runs: for how long it has been silent, in milliseconds.
 pub const SILENT_MS: &str = "silent_ms";
@@ -45,6 +43,12 @@ fn check_can_stay(state: &ClusterState, name: &NodeName) -> Result<(), PublicErr
     Err(PublicError::new(Code::Refused, message).help(format!("phoenixmldb-cluster ops wait rebuild-{node}")))
 }
 
+fn still_running(node: &NodeName, silent_ms: u64) -> PublicError {
+    let message = format!("{node} is still running with its disk: it was last seen {} s ago", silent_ms / 1_000);
+    let help = format!("stop {node}, empty its data directory and retry; this discards the replicas on that disk");
+    PublicError::new(Code::Refused, message).help(help).with(SILENT_MS, silent_ms)
+}
+
 impl Controller {
     /// Begins to remove a node, or releases a name that was reserved. Returns whether there was such a node, and how many
     /// copies have to move to other nodes first, that of the control group included. Errors: a group has no quorum without
@@ -59,7 +63,7 @@ impl Controller {
             let outcome = self.propose(&Command::Forget { node, now_ms }).await?;
             return Ok((outcome == Outcome::Deleted(true), 0));
         }
-        self.check_quorums_without(&state, &node)?;
+        self.observe(&state, |known| known.check_quorums_without(&node, &Loss::default()))?;
         let command = if votes {
             self.prepare_to_lose_vote(&state, &node).await?;
             Command::Drain { node, now_ms }
@@ -108,13 +112,9 @@ impl Controller {
         }
         if is_here {
             if health != Health::Down {
-                let message =
-                    format!("{node} is still running with its disk: it was last seen {} s ago", silent_ms / 1_000);
-                let help =
-                    format!("stop {node}, empty its data directory and retry; this discards the replicas on that disk");
-                return Err(PublicError::new(Code::Refused, message).help(help).with(SILENT_MS, silent_ms));
+                return Err(still_running(&node, silent_ms));
             }
-            self.check_quorums_without(&state, &node)?;
+            self.observe(&state, |known| known.check_quorums_without(&node, &Loss::default()))?;
             self.prepare_to_lose_vote(&state, &node).await?;
         }
         let former = former_name(&state, &node)?;
@@ -122,35 +122,36 @@ impl Controller {
         Ok((former, copies))
     }
 
-    /// Error: the node is down, and a group that has a copy on it has no leader. The copy is needed to make another.
-    fn check_quorums_without(&self, state: &ClusterState, node: &NodeName) -> Result<(), PublicError> {
-        let (heartbeats, now) = (self.heartbeats.lock(), self.clock.monotonic());
-        if heartbeats.health(node, now) != Health::Down {
-            return Ok(());
+    /// Rehearses the removals and rebuilds that are to follow a loss, because the loss cannot be taken back if they are refused.
+    pub(crate) async fn check_giving_up(
+        &self,
+        state: &ClusterState,
+        accepted: &Acceptance,
+        loss: &Loss,
+    ) -> Result<(), PublicError> {
+        let now_ms = self.now_ms();
+        let mut commands = vec![Command::RecordLoss { loss: loss.clone(), now_ms }];
+        for node in accepted.nodes().filter(|node| !state.announced.contains_key(*node)) {
+            self.observe(state, |known| known.check_quorums_without(node, loss))?;
+            let now = self.clock.monotonic();
+            let is_down = self.heartbeats.lock().health(node, now) == Health::Down;
+            let record = state.nodes.get(node);
+            if is_down && record.is_some_and(|record| record.node.controller) {
+                self.prepare_to_lose_vote(state, node).await?;
+            }
+            if accepted.removed.contains(node) {
+                commands.push(Command::Drain { node: node.clone(), now_ms });
+            } else if is_down || record.is_none() {
+                commands.push(Command::ReplaceDisk { node: node.clone(), former: former_name(state, node)?, now_ms });
+            } else if already_former(state, node).is_none() {
+                return Err(still_running(node, self.heartbeats.lock().silent_ms(node, now)));
+            }
         }
-        let is_here = |replicas: &[Replica]| replicas.iter().any(|copy| copy.node == *node);
-        let here = state.shards.groups().filter(|(_, replicas)| is_here(replicas)).map(|(group, _)| group);
-        // The children of a running split share the fate of their parent.
-        let here = here.filter(|group| group.as_shard().is_none_or(|shard| state.shards.shard(shard).is_some()));
-        let without: Vec<GroupId> = here.filter(|group| heartbeats.leader(*group, now).is_none()).collect();
-        let Some(first) = without.first() else { return Ok(()) };
-        let more = if without.len() > 1 { format!(" (and {} more)", without.len() - 1) } else { String::new() };
-        let message = format!(
-            "{}{more} has no quorum without {node}, whose replica is needed for re-replication",
-            subject(*first)
-        );
-        let shards: Vec<ShardId> = without.iter().filter_map(|group| group.as_shard()).collect();
-        let are_lost = shards.iter().all(|shard| lacks_majority(state, &heartbeats, *shard, now));
-        let help = if are_lost && shards.len() == without.len() {
-            let shards = shards.iter().map(|shard| format!("shard={shard}")).collect::<Vec<_>>().join(",");
-            format!(
-                "restart {node}; if that is impossible, abandon the data that only it holds: --accept-data-loss \
-                 {shards}"
-            )
-        } else {
-            format!("restart {node}")
-        };
-        Err(PublicError::new(Code::Refused, message).help(help))
+        let mut rehearsal = state.clone();
+        commands.iter().try_for_each(|command| match apply(&mut rehearsal, command) {
+            Outcome::Refused(refusal) => Err(refused(&refusal)),
+            _ => Ok(()),
+        })
     }
 }
 

@@ -25,7 +25,8 @@ impl Controller {
         call_id: Option<CallId>,
     ) -> Result<MapContainer, PublicError> {
         self.wait_for_heartbeats().await;
-        let command = Command::RenameContainer { name, new_name, call_id, now_ms: self.now_ms() };
+        let at = self.change_timestamp().await;
+        let command = Command::RenameContainer { name, new_name, at, call_id, now_ms: self.now_ms() };
         let container = match self.propose(&command).await? {
             Outcome::Container(container, _) => container,
             other => return Err(PublicError::new(Code::Internal, format!("renaming a container: {other:?}"))),

@@ -1,7 +1,7 @@
 //! Decides when a split begins, is canceled and ends, and says how far it is. Pure. The parent's leader does the work.
 
 use crate::capacity::{Capacity, LACKS_SPACE, Purpose, is_full};
-use crate::heartbeats::{Health, Heartbeats, has_vote};
+use crate::heartbeats::{Health, Heartbeats, has_vote, retained_bytes};
 use crate::limits::{SPLIT_ASSUMED_BYTES_PER_S, SPLIT_MEASURED_AFTER_MS, SPLIT_OVERHEAD_MS};
 use crate::operations::{count, with_steps};
 use crate::problems::{problem, size};
@@ -33,9 +33,9 @@ impl Splitter<'_> {
         self.heartbeats.leader(GroupId::shard(shard), self.now).map(|(_, report)| report)
     }
 
-    /// The size of a shard's documents; 0 while it has no leader.
+    /// The size of a shard with its history; 0 while it has no leader.
     pub(crate) fn bytes(&self, shard: ShardId) -> u64 {
-        self.leader_report(shard).map_or(0, |report| report.bytes)
+        self.leader_report(shard).map_or(0, retained_bytes)
     }
 
     fn nodes_of(&self, shard: ShardId) -> impl Iterator<Item = &NodeName> {
@@ -68,6 +68,12 @@ impl Splitter<'_> {
                     &format!("start {node}, or remove it: phoenixmldb-cluster remove-node {node}"),
                 );
             }
+            if self.is_corrupt(node) {
+                return obstacle(
+                    format!("shard {shard} has a replica on {node}, which has corrupt data"),
+                    "phoenixmldb-cluster status",
+                );
+            }
             if state.is_in_maintenance(node) {
                 let reason = format!("shard {shard} has a replica on {node}, which is in maintenance");
                 return obstacle(reason, &format!("phoenixmldb-cluster node resume {node}"));
@@ -86,6 +92,10 @@ impl Splitter<'_> {
         self.lack_of_space(shard)
     }
 
+    fn is_corrupt(&self, node: &NodeName) -> bool {
+        self.heartbeats.get(node).is_some_and(|last| !last.corruption.is_empty())
+    }
+
     fn lack_of_space(&self, shard: ShardId) -> Option<Obstacle> {
         let bytes = self.bytes(shard);
         let capacity = Capacity::new(self.state, self.heartbeats, self.now, Purpose::Redundancy);
@@ -101,9 +111,10 @@ impl Splitter<'_> {
     fn oversized(&self) -> Vec<(ShardId, Option<u64>)> {
         let bytes_max = self.state.settings.max_shard_bytes;
         let judge = |shard: ShardId| {
-            let report = self.leader_report(shard).filter(|report| bytes_max > 0 && report.bytes > bytes_max)?;
-            let rest = report.bytes.saturating_sub(report.largest_key_bytes?);
-            Some((shard, (rest >= report.bytes / 2 || rest > bytes_max).then_some(rest)))
+            let report =
+                self.leader_report(shard).filter(|report| bytes_max > 0 && retained_bytes(report) > bytes_max)?;
+            let rest = retained_bytes(report).saturating_sub(report.largest_key_bytes?);
+            Some((shard, (rest >= retained_bytes(report) / 2 || rest > bytes_max).then_some(rest)))
         };
         let mut found: Vec<_> = self.state.shards.shards.iter().filter_map(|shard| judge(shard.id)).collect();
         found.sort_by_key(|(shard, _)| std::cmp::Reverse(self.bytes(*shard)));
@@ -148,10 +159,17 @@ impl Splitter<'_> {
         if is_complete || split.is_canceled && is_past(split.parent, split.epoch.0) {
             return Some(Command::EndSplit { epoch: split.epoch, is_complete, now_ms });
         }
+        let full = self.nodes_of(split.parent).find(|node| is_full(self.heartbeats, node));
+        if let Some(node) = full.filter(|_| !split.is_canceled) {
+            let reason = format!("{node} {LACKS_SPACE}");
+            let give_up = Command::GiveUpSplit { reason: reason.clone(), now_ms };
+            let is_known = self.state.cluster_generation() >= give_up.generation();
+            return Some(if is_known { give_up } else { Command::CancelSplit { by_operator: false, reason, now_ms } });
+        }
         // Repairs and removals have to move replicas, and are more urgent. The request stays.
         let trouble = |node: &NodeName| match self.state.nodes.get(node) {
             Some(record) if record.draining => Some(format!("{node} is being removed")),
-            _ if is_full(self.heartbeats, node) => Some(format!("{node} {LACKS_SPACE}")),
+            _ if self.is_corrupt(node) => Some(format!("{node} has corrupt data")),
             _ if self.heartbeats.is_lost(node, &self.state.settings, self.now) => Some(format!("{node} is down")),
             _ => None,
         };
@@ -201,7 +219,7 @@ impl Splitter<'_> {
             _ if split.is_canceled => "the split is being canceled".to_owned(),
             _ => String::new(),
         };
-        // Old versions and new writes are copied too, so the size is only a lower bound.
+        // New writes are copied too, so the size is only a lower bound.
         let percent = (self.copied_bytes().saturating_mul(100) / self.bytes(split.parent).max(1)).min(99) as f64;
         let group = format!("shard {}", split.parent);
         OperationStep { group, to: split.children_text(), percent, waits_for, ..OperationStep::default() }

@@ -142,3 +142,27 @@ fn every_obstacle_says_why_and_what_to_do() {
     };
     check(&start_move, "replicas are being moved");
 }
+
+#[test]
+fn history_counts_toward_the_size_of_a_shard() {
+    let mut cluster = Cluster::new(GB, Some(0));
+    assert!(!cluster.step());
+    cluster.report(0, |report| report.retained_bytes = 5 * GB);
+    assert!(cluster.step());
+}
+
+#[test]
+fn a_full_disk_withdraws_the_request_and_corruption_keeps_it() {
+    for is_full in [true, false] {
+        let mut cluster = Cluster::new(0, None);
+        cluster.apply(&Command::RequestSplit { goal: SplitGoal::Total(4), now_ms: WALL_MS });
+        assert!(cluster.step());
+        let mut heartbeat = cluster.heartbeats.get(&name(3)).unwrap().clone();
+        heartbeat.load.read_only = is_full;
+        heartbeat.corruption = if is_full { "" } else { "checksum mismatch" }.to_owned();
+        cluster.heartbeats.record(name(3), heartbeat);
+        assert!(cluster.step());
+        assert!(cluster.state.shards.split.as_ref().unwrap().is_canceled);
+        assert_eq!(cluster.state.splitting.request.is_none(), is_full);
+    }
+}

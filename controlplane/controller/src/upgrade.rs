@@ -12,9 +12,10 @@ fn holding<'a>(state: &'a ClusterState, heartbeats: &'a Heartbeats) -> impl Iter
     state.nodes.keys().filter(|name| heartbeats.get(name).is_some_and(|last| last.holds_generation))
 }
 
-/// A cluster without a generation is new, and has no earlier release to return to.
+/// A cluster without a generation is new, and has no earlier release to return to. Nor has one in which
+/// a recovery needed a command of this release.
 pub(crate) fn is_held(state: &ClusterState, heartbeats: &Heartbeats) -> bool {
-    (1..GENERATION).contains(&state.cluster_generation()) && holding(state, heartbeats).next().is_some()
+    state.cluster_generation() > 0 && state.generation < GENERATION && holding(state, heartbeats).next().is_some()
 }
 
 /// The members that keep the generation from being raised.

@@ -84,6 +84,14 @@ impl Corruption {
         }
     }
 
+    /// Forgets a finding of RocksDB after all table files of the document database have passed a verification. Other findings
+    /// concern what the checksums of those files cannot show.
+    pub(crate) fn forget_unconfirmed(&self) {
+        if self.reason().is_some_and(|reason| reason.contains("Corruption:") && reason.contains("checksum")) {
+            self.forget_replaced();
+        }
+    }
+
     #[must_use]
     pub fn reason(&self) -> Option<String> {
         self.state.lock().reason.clone()

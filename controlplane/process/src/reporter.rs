@@ -37,6 +37,8 @@ pub struct RepairReport {
     pub repaired: Option<String>,
     /// How often this process has replaced the whole document database.
     pub replacements: u64,
+    /// How often it has verified all table files after a finding, and found them intact.
+    pub acquittals: u64,
 }
 
 pub type LoadProbe = Arc<dyn Fn() -> DataReport + Send + Sync>;
@@ -65,6 +67,7 @@ pub(crate) struct LastReport {
     notes: Vec<String>,
     is_read_only: bool,
     has_corruption: bool,
+    acquittals: u64,
     replacements: u64,
 }
 
@@ -90,6 +93,9 @@ impl Reporter for ProcessReporter {
         if repair.replacements != self.last.replacements {
             self.corruption.forget_replaced();
         }
+        if repair.acquittals != self.last.acquittals {
+            self.corruption.forget_unconfirmed();
+        }
         if let Some(reason) = found {
             self.corruption.record(&reason);
         }
@@ -103,6 +109,7 @@ impl Reporter for ProcessReporter {
             is_read_only: load.read_only,
             has_corruption: corruption.is_some(),
             replacements: repair.replacements,
+            acquittals: repair.acquittals,
         };
         let callers = &self.security.callers;
         let now_ms = self.readiness.now_ms();

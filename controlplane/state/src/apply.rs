@@ -12,8 +12,8 @@ use crate::outcome::Outcome;
 use crate::refusal::Refusal;
 use crate::split_goal::PlannedSplit;
 use crate::{
-    access, balancing, certificates, controllers, indexes, lost_disks, maintenance, moving, nodes, placing, renames,
-    restores, retention, rules, settings, splitting,
+    access, balancing, certificates, controllers, deletions, indexes, lost_disks, maintenance, moving, nodes, placing,
+    renames, restores, retention, rules, settings, splitting,
 };
 use phoenixmldb_types::generation::{FIRST_PUBLISHED_GENERATION, Feature};
 use phoenixmldb_types::{ContainerId, ContainerOptions, GroupId, IndexChanges, MapContainer, Settings};
@@ -101,30 +101,33 @@ fn change(state: &mut ClusterState, command: &Command) -> Result<Outcome, Refusa
                 index_changes,
                 original_name: None,
                 restored_at: None,
+                name_vacated_at: None,
                 retention: Default::default(),
                 rules: Default::default(),
             };
             state.next_container += 1;
             state.version += 1;
-            state.containers.insert(name.clone(), container.clone());
+            let container = renames::list_as(state, container, &name);
             state.record(*now_ms, Level::Info, "control", &format!("container {name} created"), "operator");
             Ok(Outcome::Container(container, true))
         }
-        Command::DeleteContainer { name, if_exists, now_ms, .. } => {
-            let Some(deleted) = state.containers.remove(name) else {
-                return if *if_exists {
-                    Ok(Outcome::ContainerDeleted(None))
-                } else {
-                    Err(Refusal::ContainerNotFound(name.to_string()))
-                };
-            };
-            state.restores.remove(name);
-            state.version += 1;
-            state.record(*now_ms, Level::Info, "control", &format!("container {name} deleted"), "operator");
-            Ok(Outcome::ContainerDeleted(Some(deleted.id)))
+        Command::DeleteContainer { name, if_exists, at, now_ms, .. } => {
+            match deletions::delete(state, name, *at, *now_ms) {
+                None if !if_exists => Err(Refusal::ContainerNotFound(name.to_string())),
+                deleted => Ok(Outcome::ContainerDeleted(deleted)),
+            }
         }
-        Command::RenameContainer { name, new_name, now_ms, .. } => renames::rename(state, name, new_name, *now_ms),
-        Command::UpdateContainer { name, change, now_ms, .. } => retention::change(state, name, *change, *now_ms),
+        Command::UndeleteContainer { container, name, now_ms } => deletions::undelete(state, *container, name, *now_ms),
+        Command::PurgeContainers { deletions, lacks_space, now_ms } => {
+            deletions::purge(state, deletions, lacks_space.then_some("disk space is short"), *now_ms);
+            Ok(Outcome::Done)
+        }
+        Command::RenameContainer { name, new_name, at, now_ms, .. } => {
+            renames::rename(state, name, new_name, *at, *now_ms)
+        }
+        Command::UpdateContainer { name, change, at, now_ms, .. } => {
+            retention::change(state, name, *change, *at, *now_ms)
+        }
         Command::SetRules { name, update, now_ms, .. } => rules::set(state, name, update, *now_ms),
         Command::ReleaseNames { map_version } => Ok(renames::release(state, *map_version)),
         Command::NodeStateChanged { node, state: new, reason, now_ms } => {
@@ -157,6 +160,10 @@ fn change(state: &mut ClusterState, command: &Command) -> Result<Outcome, Refusa
         Command::CancelSplit { by_operator, reason, now_ms } => {
             Ok(splitting::cancel(state, *by_operator, reason, *now_ms))
         }
+        Command::GiveUpSplit { reason, now_ms } => {
+            splitting::withdraw(state, *now_ms);
+            Ok(splitting::cancel(state, false, reason, *now_ms))
+        }
         Command::EndSplit { epoch, is_complete, now_ms } => Ok(splitting::end(state, *epoch, *is_complete, *now_ms)),
         Command::Forget { node, now_ms } => nodes::forget(state, node, *now_ms),
         Command::SetBalancing { balancing, text, by, now_ms } => {
@@ -172,6 +179,8 @@ fn change(state: &mut ClusterState, command: &Command) -> Result<Outcome, Refusa
         Command::ReplaceDisk { node, former, now_ms } => nodes::replace_disk(state, node, former, *now_ms),
         Command::SetMaintenance { nodes, begins, now_ms } => maintenance::set(state, nodes, *begins, *now_ms),
         Command::AcceptDataLoss { shards, now_ms } => lost_disks::accept_data_loss(state, shards, *now_ms),
+        Command::RecordLoss { loss, now_ms } => lost_disks::record_loss(state, loss, *now_ms),
+        Command::RecordRepair { timeline, now_ms } => Ok(lost_disks::record_repair(state, *timeline, *now_ms)),
         Command::ChangeIndexes { container, change, now_ms, .. } => indexes::change(state, container, change, *now_ms),
         Command::CompleteIndexes { all, known_by_all, now_ms } => {
             Ok(indexes::complete(state, all, *known_by_all, *now_ms))

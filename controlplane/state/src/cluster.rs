@@ -12,8 +12,8 @@ use phoenixmldb_types::generation::FIRST_PUBLISHED_GENERATION;
 use phoenixmldb_types::planted::{self, Bug};
 use phoenixmldb_types::shard_map::Replica;
 use phoenixmldb_types::{
-    Access, CallId, ClusterId, ClusterMap, ContainerId, ContainerName, GroupId, MapContainer, MapNode, NodeName,
-    RaftId, Security, Settings, ShardId, ShardMap, UnfinishedRestore,
+    Access, CallId, ClusterId, ClusterMap, ContainerId, ContainerName, Deletions, GroupId, MapContainer, MapNode,
+    NodeName, RaftId, Security, Settings, ShardId, ShardMap, Timestamp, UnfinishedRestore,
 };
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -134,6 +134,14 @@ pub struct ClusterState {
     pub removed: BTreeMap<RaftId, NodeName>,
     pub containers: BTreeMap<ContainerName, MapContainer>,
     pub next_container: u64,
+    #[serde(default, skip_serializing_if = "Deletions::is_unset")]
+    pub deleted: Deletions,
+    /// Names that no container has any more, in the order in which they were vacated.
+    #[serde(default, skip_serializing_if = "VecDeque::is_empty")]
+    pub former_names: VecDeque<FormerName>,
+    /// Oldest first.
+    #[serde(default, skip_serializing_if = "VecDeque::is_empty")]
+    pub former_expiries: VecDeque<FormerExpiry>,
     /// The latest calls that created or deleted a container, oldest first, with their outcomes: a repeated call gets
     /// the same one.
     #[serde(default, skip_serializing_if = "VecDeque::is_empty")]
@@ -186,6 +194,24 @@ pub struct ClusterState {
     pub version: u64,
 }
 
+/// The expiry that a container had before a change, so that a backup of that time does not carry a later mistake.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct FormerExpiry {
+    pub container: ContainerId,
+    pub expire_after_ms: u64,
+    pub until: Timestamp,
+}
+
+/// The last use of a name, so that the next container of that name is not mistaken for its predecessor.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct FormerName {
+    pub name: ContainerName,
+    pub container: ContainerId,
+    /// What the container had as [`MapContainer::name_vacated_at`].
+    pub since: Option<Timestamp>,
+    pub until: Timestamp,
+}
+
 /// The reservation of a container's previous name.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct VacatedName {
@@ -207,6 +233,7 @@ impl ClusterState {
             nodes: self.nodes.values().map(|record| record.node.clone()).collect(),
             containers: self.containers.values().cloned().collect(),
             next_container: self.next_container,
+            deleted: self.deleted.clone(),
             restores: self.restores.clone(),
             removed: self.removed.keys().copied().collect(),
             settings: self.settings.clone(),
@@ -347,6 +374,9 @@ impl ClusterState {
             if container.id.0 >= self.next_container || !ids.insert(container.id) {
                 return Err(format!("container {name} has an invalid or duplicate ID, {}", container.id.0));
             }
+        }
+        if let Some(deleted) = self.deleted.containers.iter().find(|deleted| !ids.insert(deleted.container.id)) {
+            return Err(format!("the deleted container {} has the ID of another", deleted.container.name));
         }
         self.shards.check()?;
         if self.shards.is_formed() == self.shards.clock.is_empty() {

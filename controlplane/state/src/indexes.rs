@@ -178,6 +178,9 @@ pub fn change_container(
 
 /// Notes that all shards have completed indexes. A container that has changed since, or is gone, is left out.
 pub(crate) fn complete(state: &mut ClusterState, all: &[CompleteIndexes], known_by_all: u32, now_ms: u64) -> Outcome {
+    if known_by_all >= Feature::Timelines.generation() && state.shards.describe_earlier_loss() {
+        state.version += 1;
+    }
     state.index_generation = state.index_generation.max(known_by_all);
     for CompleteIndexes { container: id, version } in all {
         let is_wanted = |container: &&mut MapContainer| {
@@ -213,6 +216,7 @@ mod tests {
             index_changes: Default::default(),
             original_name: None,
             restored_at: None,
+            name_vacated_at: None,
             retention: Default::default(),
             rules: Default::default(),
         }

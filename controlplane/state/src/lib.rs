@@ -28,6 +28,7 @@
 //! | `retention` | the command that changes the history and expiry of a container |
 //! | `rules` | the command that replaces its schemas and default namespaces |
 //! | [`renames`] | commands that rename containers and release their previous names |
+//! | `deletions` | commands that delete, undelete and purge containers |
 //! | `recovery` | the state from which a control group restarts after losing its quorum |
 //! | `restores` | commands that mark the containers of an unfinished restore |
 //! | `access`, `access_change` | commands about users, roles and keys |
@@ -51,6 +52,7 @@ mod certificates;
 pub mod cluster;
 pub mod command;
 mod controllers;
+mod deletions;
 mod encoding;
 mod index_list;
 mod indexes;
@@ -81,7 +83,7 @@ pub use apply::apply;
 pub use automatic_indexes::is_ageing_due;
 pub use balancing_mode::Balancing;
 pub use cluster::{ClusterState, Event, Inconsistency, Leading, Move, NodeRecord, SplitRequest};
-pub use command::{Arrangement, Backup, Command, CompleteIndexes, Finding, GENERATION, LeaderChange, Relocation};
+pub use command::{Arrangement, Backup, Command, CompleteIndexes, Finding, GENERATION, LeaderChange, Loss, Relocation};
 pub use encoding::DecodeError;
 pub use indexes::change_container;
 pub use lost_disks::node_of_lost_disk;

@@ -56,3 +56,13 @@ pub const RECOVERY_LEAP_MIN: u64 = 1_000_000;
 /// How far a restarted timestamp oracle begins above the newest surviving timestamp, in milliseconds: the time by which an
 /// oracle raises its upper bound.
 pub const RECOVERY_TIMESTAMP_MARGIN_MS: u64 = 3_000;
+
+/// Most deleted containers that are retained, in containers: they travel with the map. Beyond it, the one whose retention ends
+/// first is purged.
+pub const DELETED_CONTAINERS_MAX: usize = 256;
+
+/// Most former names of containers that are remembered, in names: a controller writes its whole state after every change.
+pub const FORMER_NAMES_MAX: usize = 2_048;
+
+/// Most changes of expiry that are remembered, in changes: a mistake is noticed long before so many others follow.
+pub const FORMER_EXPIRIES_MAX: usize = 256;

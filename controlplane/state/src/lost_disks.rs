@@ -2,12 +2,16 @@
 //! nothing is left to make them from, a shard goes on with what there is.
 
 use crate::cluster::{ClusterState, subject};
-use crate::command::Arrangement;
+use crate::command::{Arrangement, Loss};
 use crate::node_state::Level;
 use crate::outcome::Outcome;
 use crate::placing::check_replicas;
 use crate::refusal::Refusal;
-use phoenixmldb_types::{Feature, GroupId, NodeName};
+use phoenixmldb_types::shard_map::Replica;
+use phoenixmldb_types::{Feature, GroupId, NodeName, Timestamp};
+
+/// Begins the event of a node whose disk is given up.
+pub(crate) const DISK_LOST: &str = "its disk is lost";
 
 /// The node whose lost disk has this name: `node3` for `node3-old` and `node3-old2`.
 #[must_use]
@@ -25,6 +29,16 @@ impl ClusterState {
         let told = format!("and {name} is removed");
         let was_lost = self.events.iter().any(|event| event.subject == node && event.text.ends_with(&told));
         (is_awaited || was_lost).then_some(node)
+    }
+
+    /// Nodes whose disks were given up, and that have not come back with another one.
+    pub fn awaited_nodes(&self) -> impl Iterator<Item = &NodeName> {
+        let was_lost = |node: &NodeName, since_ms: u64| {
+            let mut events =
+                self.events.iter().filter(|event| event.time_ms == since_ms && event.subject == node.as_str());
+            events.any(|event| event.text.starts_with(DISK_LOST))
+        };
+        self.announced.iter().filter(move |(node, since_ms)| was_lost(node, **since_ms)).map(|(node, _)| node)
     }
 
     /// Nodes that have not come back with another disk yet, and whose lost disk has a vote in the control group.
@@ -52,7 +66,7 @@ pub(crate) fn accept_data_loss(
         )));
     }
     if state.cluster_generation() >= Feature::Changes.generation() {
-        state.shards.data_lost_ms = Some(state.shards.data_lost_ms.map_or(now_ms, |last| now_ms.max(last + 1)));
+        state.shards.begin_timeline(now_ms);
     }
     for Arrangement { shard, replicas } in shards {
         let Some(copy) = replicas.first() else { continue };
@@ -75,4 +89,43 @@ pub(crate) fn accept_data_loss(
         state.record(now_ms, Level::Warn, &subject(group), &text, "operator");
     }
     Ok(Outcome::Done)
+}
+
+pub(crate) fn record_loss(state: &mut ClusterState, loss: &Loss, now_ms: u64) -> Result<Outcome, Refusal> {
+    check_replicas(state, loss.oracle.iter()).map_err(Refusal::BadPlan)?;
+    if !loss.shards.is_empty() {
+        accept_data_loss(state, &loss.restarts, now_ms)?;
+        state.shards.record_loss(loss.shards.clone(), loss.intact_until, loss.resumed_at);
+        let shards: Vec<String> = loss.shards.iter().map(ToString::to_string).collect();
+        let text = format!("a new timeline begins, because commits may have been lost in shard {}", shards.join(", "));
+        state.record(now_ms, Level::Warn, "control", &text, "operator");
+    }
+    if let Some(replica) = &loss.oracle {
+        restart_oracle(state, replica, loss.resumed_at, now_ms);
+    }
+    state.shards.abandoned.extend(&loss.abandoned);
+    state.version += 1;
+    Ok(Outcome::Done)
+}
+
+pub(crate) fn restart_oracle(state: &mut ClusterState, replica: &Replica, floor: Timestamp, now_ms: u64) {
+    state.moves.remove(&GroupId::CLOCK);
+    state.shards.restart_oracle(replica.clone(), floor);
+    let text = format!("the timestamp oracle restarts on {} alone", replica.node);
+    state.record(now_ms, Level::Warn, "clock", &text, "operator");
+}
+
+pub(crate) fn record_repair(state: &mut ClusterState, timeline: u64, now_ms: u64) -> Outcome {
+    if state.shards.timeline() == timeline && state.shards.awaits_repair() {
+        state.shards.losses.iter_mut().for_each(|loss| loss.is_repaired = true);
+        state.version += 1;
+        state.record(
+            now_ms,
+            Level::Info,
+            "control",
+            "name directories and schemas are repaired after the loss of data",
+            "control",
+        );
+    }
+    Outcome::Done
 }

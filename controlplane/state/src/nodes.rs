@@ -2,6 +2,7 @@
 
 use crate::cluster::{ClusterState, NodeRecord, shorten};
 use crate::limits::{ADDRESS_BYTES_MAX, NODES_MAX, REMOVED_MAX};
+use crate::lost_disks::DISK_LOST;
 use crate::node_state::{Level, NodeState};
 use crate::outcome::Outcome;
 use crate::refusal::Refusal;
@@ -159,7 +160,7 @@ pub(crate) fn replace_disk(
         copy.node.clone_from(former);
     }
     state.version += 1;
-    let text = format!("its disk is lost: {} copies are made again, and {former} is removed", state.copies_on(former));
+    let text = format!("{DISK_LOST}: {} copies are made again, and {former} is removed", state.copies_on(former));
     state.record(now_ms, Level::Warn, node.as_str(), &text, "operator");
     Ok(Outcome::Done)
 }

@@ -10,11 +10,12 @@
 
 use crate::cluster::{ClusterState, NodeRecord};
 use crate::limits::{RECOVERY_LEAP_MIN, RECOVERY_TIMESTAMP_MARGIN_MS};
+use crate::lost_disks::restart_oracle;
 use crate::node_state::{Level, NodeState};
-use phoenixmldb_types::shard_map::{ClockRestart, Replica};
+use phoenixmldb_types::shard_map::Replica;
 use phoenixmldb_types::{
-    ClusterMap, ContainerId, ContainerName, Epoch, GroupId, MapContainer, MapNode, NodeName, RaftId, ShardId, ShardMap,
-    Timestamp,
+    ClusterMap, ContainerId, ContainerName, Epoch, Feature, GroupId, MapContainer, MapNode, NodeName, RaftId, ShardId,
+    ShardMap, Timestamp,
 };
 use std::collections::BTreeSet;
 
@@ -48,12 +49,21 @@ impl Recovery<'_> {
         let renamed_containers = self.keep_unlisted_containers(&mut state)?;
         state.shards.recovered_from = Some(state.version);
         state.version += RECOVERY_LEAP_MIN;
+        if state.cluster_generation() >= Feature::Undeletion.generation() {
+            // A shard may have heard of a deletion that no surviving map has.
+            state.deleted.revision = state.version;
+        }
         state.next_container += RECOVERY_LEAP_MIN;
         state.splitting.request = None;
         renew_epochs(&mut state.shards);
         self.give_up_lost_disks(&mut state);
         if let Some(replica) = &self.oracle {
-            self.restart_oracle(&mut state, replica);
+            restart_oracle(
+                &mut state,
+                replica,
+                self.newest_timestamp.plus_ms(RECOVERY_TIMESTAMP_MARGIN_MS),
+                self.now_ms,
+            );
         }
         state.check()?;
         Ok(Recovered { state, renamed_containers })
@@ -78,6 +88,7 @@ impl Recovery<'_> {
                 index_changes: Default::default(),
                 original_name: None,
                 restored_at: None,
+                name_vacated_at: None,
                 retention: Default::default(),
                 rules: Default::default(),
             };
@@ -106,16 +117,6 @@ impl Recovery<'_> {
         let text = format!("recovered from {controller} alone: changes known only to {} are lost", names.join(", "));
         state.record(self.now_ms, Level::Warn, "control", &text, "operator");
     }
-
-    fn restart_oracle(&self, state: &mut ClusterState, replica: &Replica) {
-        let earlier = state.shards.clock_restart.map_or(Timestamp::ZERO, |restart| restart.floor);
-        let floor = self.newest_timestamp.plus_ms(RECOVERY_TIMESTAMP_MARGIN_MS).max(earlier);
-        state.moves.remove(&GroupId::CLOCK);
-        state.shards.place(GroupId::CLOCK, vec![replica.clone()]);
-        state.shards.clock_restart = Some(ClockRestart { epoch: state.shards.epoch, floor });
-        let text = format!("the timestamp oracle restarts on {} alone", replica.node);
-        state.record(self.now_ms, Level::Warn, "clock", &text, "operator");
-    }
 }
 
 /// Takes over a newer map, and drops whatever else contradicts it.
@@ -128,6 +129,7 @@ fn catch_up(state: &mut ClusterState, map: &ClusterMap, now_ms: u64) {
         nodes,
         containers,
         next_container,
+        deleted,
         restores,
         removed,
         settings,
@@ -153,6 +155,7 @@ fn catch_up(state: &mut ClusterState, map: &ClusterMap, now_ms: u64) {
     state.vacated_names.retain(|name, _| !state.containers.contains_key(name));
     state.next_container = state.next_container.max(next_container);
     state.restores = restores;
+    state.deleted = deleted;
     state.settings = settings;
     state.security = security;
     state.access = access;

@@ -92,8 +92,7 @@ pub(crate) fn begin(
 /// Asks the running split to stop. An operator's cancellation also withdraws the request, and pauses automatic splits.
 pub(crate) fn cancel(state: &mut ClusterState, by_operator: bool, reason: &str, now_ms: u64) -> Outcome {
     if by_operator {
-        state.splitting.request = None;
-        state.splitting.paused_until_ms = now_ms.saturating_add(AUTOMATIC_SPLITS_PAUSE_MS);
+        withdraw(state, now_ms);
     }
     if let Some(parent) = state.shards.split.as_ref().filter(|split| !split.is_canceled).map(|split| split.parent) {
         state.shards.cancel_split();
@@ -102,6 +101,12 @@ pub(crate) fn cancel(state: &mut ClusterState, by_operator: bool, reason: &str, 
         state.record(now_ms, level, &format!("shard {parent}"), &format!("canceling the split: {reason}"), by);
     }
     Outcome::Done
+}
+
+/// Keeps a canceled split from beginning again.
+pub(crate) fn withdraw(state: &mut ClusterState, now_ms: u64) {
+    state.splitting.request = None;
+    state.splitting.paused_until_ms = now_ms.saturating_add(AUTOMATIC_SPLITS_PAUSE_MS);
 }
 
 /// Does nothing unless the split of this epoch is running.

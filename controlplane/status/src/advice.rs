@@ -3,7 +3,7 @@
 use crate::quorum::controllers;
 use phoenixmldb_proto::admin::{ClusterSnapshot, NodeView, OperationView};
 use phoenixmldb_proto::states::{NodeStatus, OperationKind};
-use phoenixmldb_types::intent::IDENTITY_LOST;
+use phoenixmldb_types::intent::{DISK_ABANDONED, IDENTITY_LOST};
 
 /// A finding, and the next step.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -50,8 +50,11 @@ pub(crate) fn out_of_service(cluster: &ClusterSnapshot, node: &NodeView) -> Opti
     Some(Advice { what, next })
 }
 
-/// The next step for a node that is down because its server is running with an empty data directory.
+/// The next step for a node that is down because its disk was abandoned, or its server is running with an empty one.
 pub(crate) fn after_identity_loss(node: &NodeView) -> Option<String> {
+    if node.cause == DISK_ABANDONED {
+        return Some(format!("phoenixmldb-cluster rebuild-node {} --no-wait", node.name));
+    }
     node.cause
         .starts_with(IDENTITY_LOST)
         .then(|| format!("reattach its disk, or if that is lost: phoenixmldb-cluster rebuild-node {}", node.name))

@@ -5,7 +5,7 @@ use crate::facts::{announced, ignored_settings, is_single, missing_data_nodes};
 use crate::format::{plural, span};
 use crate::health::{is_cut_off, shards_state};
 use crate::overload::notices;
-use phoenixmldb_proto::admin::{ClusterSnapshot, NodeView};
+use phoenixmldb_proto::admin::{ClusterSnapshot, NodeView, Problem};
 use phoenixmldb_proto::states::{NodeStatus, ShardStatus};
 use serde::Serialize;
 
@@ -17,6 +17,7 @@ pub const CONTENT: &str = "content";
 pub const COPIES: &str = "copies";
 pub const SETTINGS: &str = "settings";
 pub const VOTES: &str = "votes";
+pub const QUORUM: &str = "quorum";
 
 pub(crate) const JOIN: &str = "phoenixmldb-cluster join --help";
 const WAIT: &str = "phoenixmldb-cluster status --wait healthy";
@@ -77,8 +78,19 @@ pub fn attention(cluster: &ClusterSnapshot) -> Vec<Attention<'_>> {
         found.push(Attention::new(VOTES, Severity::Warning, what, &next));
     }
     found.extend(notices(cluster).into_iter().map(|it| Attention::new(it.kind, Severity::Warning, it.what, it.next)));
+    if let Some(quorum) = quorum_problem(cluster) {
+        // These are its symptoms, and their own remedies would be refused or would not help.
+        let symptoms = found.iter_mut().filter(|finding| finding.severity == Severity::Critical);
+        for symptom in symptoms.filter(|finding| [SHARDS, NODES, CONTROL, "timestamps"].contains(&finding.kind)) {
+            symptom.next.clone_from(&quorum.next);
+        }
+    }
     found.sort_by_key(|finding| std::cmp::Reverse(finding.severity));
     found
+}
+
+fn quorum_problem(cluster: &ClusterSnapshot) -> Option<&Problem> {
+    cluster.problems.iter().find(|problem| problem.kind == QUORUM)
 }
 
 fn forming(cluster: &ClusterSnapshot) -> Option<Attention<'static>> {
@@ -115,14 +127,20 @@ fn control_group(cluster: &ClusterSnapshot) -> Option<Attention<'static>> {
     }
     let lacks_oracle = cluster.problems.iter().any(|problem| problem.kind == "timestamps" && problem.level == "error");
     let served = match unavailable(cluster).count() {
-        lost if lacks_oracle && lost < cluster.shards.len() => "all shards are read-only".to_owned(),
+        0 if cluster.shards.is_empty() && !lacks_oracle => "the state of the shards is unknown".to_owned(),
+        lost if lacks_oracle && lost < cluster.shards.len().max(1) => "all shards are read-only".to_owned(),
         0 => "documents are still served".to_owned(),
         1 => "1 shard is read-only".to_owned(),
         lost => format!("{lost} shards are read-only"),
     };
     let what = format!("{} sees no control leader; {served}", cluster.view_from);
-    let next = "start or reconnect controllers; if they are lost for good: phoenixmldb-cluster recover-quorum --help";
-    Some(Attention::new(CONTROL, Severity::Critical, what, next))
+    let silent = cluster.nodes.iter().filter(|node| matches!(node.state(), NodeStatus::Down | NodeStatus::Suspect));
+    let silent: Vec<&str> = silent.filter(|node| !announced(node)).map(|node| node.name.as_str()).collect();
+    let arguments = if silent.is_empty() { "--help".to_owned() } else { silent.join(" ") };
+    let next = format!(
+        "start or reconnect controllers; if they are lost for good: phoenixmldb-cluster recover-quorum {arguments}"
+    );
+    Some(Attention::new(CONTROL, Severity::Critical, what, &next))
 }
 
 fn down_nodes(cluster: &ClusterSnapshot) -> Vec<Attention<'static>> {

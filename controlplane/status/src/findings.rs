@@ -6,6 +6,7 @@ use super::advice::{CORRUPTION, even_voters};
 use super::attention::{CONTENT, CONTROL, COPIES, FORMING, JOIN, NODES, SETTINGS, SHARDS, VOTES, attention};
 use super::node_page::NodePage;
 use super::survival::Survival;
+use crate::attention::QUORUM;
 use crate::facts::is_single;
 use crate::format::{plural, span};
 use crate::overload::{MEMORY, QUEUE};
@@ -57,11 +58,13 @@ const fn check(name: &'static str, cost: &'static str, find: fn(&Known<'_>) -> V
 /// Everything that is looked at, the most urgent first.
 const CHECKS: &[Check] = &[
     check("forming", "documents cannot be read or written", |known| reported(known, FORMING)),
+    check(QUORUM, "writes fail until the quorum is back", |known| reported(known, QUORUM)),
     check(CONTROL, "nodes, containers and settings cannot be changed", |known| reported(known, CONTROL)),
     check(SHARDS, "documents on these shards are read-only", |known| reported(known, SHARDS)),
     check("timestamps", "writes are unavailable, or will be after one more failure", |known| {
         reported(known, "timestamps")
     }),
+    check("data-loss", "documents with a shard key may not be found by name", |known| reported(known, "data-loss")),
     check("content", "the same read can return different results", |known| reported(known, CONTENT)),
     check(
         CORRUPTION,
@@ -99,6 +102,8 @@ const CHECKS: &[Check] = &[
 
 /// Kinds of problems that have a row of their own.
 const KINDS: &[&str] = &[
+    QUORUM,
+    "data-loss",
     "timestamps",
     "members",
     "disk",

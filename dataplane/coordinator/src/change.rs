@@ -97,8 +97,8 @@ pub(crate) fn shard_changes(
         }
         // Without a document the entry is deleted all the same, so that this write conflicts with one that creates the
         // document.
-        (Change::Delete, None) => vec![directory_entry(None)],
-        (Change::Delete, Some(from)) => vec![directory_entry(None), (shard(from)?, move_out())],
+        (Change::Delete | Change::Expire, None) => vec![directory_entry(None)],
+        (Change::Delete | Change::Expire, Some(from)) => vec![directory_entry(None), (shard(from)?, move_out())],
     })
 }
 
@@ -135,6 +135,7 @@ mod tests {
             security: Default::default(),
             access: Arc::default(),
             restores: Default::default(),
+            deleted: Default::default(),
             generation: phoenixmldb_types::GENERATION,
         };
         Router::new(NodeName::parse("n").unwrap(), watch::Sender::new(Some(Arc::new(map))).subscribe())
@@ -153,6 +154,7 @@ mod tests {
             index_changes: Default::default(),
             original_name: Some(name("staging")),
             restored_at: None,
+            name_vacated_at: None,
             retention: Default::default(),
             rules: Default::default(),
         }]);

@@ -3,7 +3,8 @@
 use async_trait::async_trait;
 use phoenixmldb_protocol::error::CoordinatorError;
 use phoenixmldb_types::{
-    CallId, ContainerId, ContainerName, ContainerOptions, IndexChange, MapContainer, RetentionChange, RulesUpdate,
+    CallId, ContainerId, ContainerName, ContainerOptions, ControlRequest, IndexChange, MapContainer, RetentionChange,
+    RulesUpdate,
 };
 
 /// Changes containers in the control plane. Attempts with the same `call_id` change it once and get the same answer.
@@ -59,6 +60,9 @@ pub trait ControlPlane: Send + Sync + 'static {
         change: &IndexChange,
         call_id: Option<CallId>,
     ) -> Result<(MapContainer, bool), CoordinatorError>;
+
+    /// Has the control leader carry out a request, and fetches the map with its effect.
+    async fn call(&self, request: &ControlRequest) -> Result<(), CoordinatorError>;
 
     /// Fetches the newest map, because a container may just have been created through another node. Error: this node's
     /// map may still be outdated.

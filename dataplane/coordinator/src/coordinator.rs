@@ -30,7 +30,9 @@ use phoenixmldb_types::clock::Clock;
 use phoenixmldb_types::idempotency::IdempotencyKey;
 use phoenixmldb_types::limits::{LEADER_WAIT_MS, TRANSACTION_BYTES_MAX};
 use phoenixmldb_types::planted::{self, Bug};
-use phoenixmldb_types::{ClusterMap, Code, ContainerId, ContainerName, MapContainer, MapNode, RaftId, ShardId};
+use phoenixmldb_types::{
+    ClusterMap, Code, ContainerId, ContainerName, MapContainer, MapNode, RaftId, ShardId, Timestamp,
+};
 use phoenixmldb_xquery::distribute::FragmentPlan;
 use std::collections::HashSet;
 use std::future::Future;
@@ -71,6 +73,10 @@ pub struct Coordinator {
     is_verbatim: bool,
     /// The request may use a container that an atomic restore has not finished.
     sees_restores: bool,
+    /// The container that the request means, whatever its name has stood for at other times.
+    meant_container: Option<ContainerId>,
+    /// The timestamp at which the client has asked to read.
+    given_timestamp: Option<Timestamp>,
     /// The shard that has the uploaded blocks of the put. Its children do not.
     upload_shard: Option<ShardId>,
     idempotency_key: Option<IdempotencyKey>,
@@ -105,6 +111,8 @@ impl Coordinator {
             has_stale_fallback: false,
             is_verbatim: false,
             sees_restores: false,
+            meant_container: None,
+            given_timestamp: None,
             upload_shard: None,
             idempotency_key: None,
             call: Call::unrestricted(),
@@ -153,7 +161,8 @@ impl Coordinator {
         Self { pauses_for_engine: true, ..self }
     }
 
-    pub(crate) fn pauses_for_engine(&self) -> bool {
+    #[must_use]
+    pub fn pauses_for_engine(&self) -> bool {
         self.pauses_for_engine
     }
 
@@ -243,6 +252,24 @@ impl Coordinator {
         Self { sees_restores: true, ..self.clone() }
     }
 
+    /// For a request that must fail if the name that it uses has passed to another container.
+    #[must_use]
+    pub fn meaning_container(self, meant_container: Option<ContainerId>) -> Self {
+        Self { meant_container, ..self }
+    }
+
+    pub(crate) fn meant_container(&self) -> Option<ContainerId> {
+        self.meant_container
+    }
+
+    pub(crate) fn with_given_timestamp(self, at: Option<u64>) -> Self {
+        Self { given_timestamp: at.map(Timestamp), ..self }
+    }
+
+    pub(crate) fn given_timestamp(&self) -> Option<Timestamp> {
+        self.given_timestamp
+    }
+
     /// For a request whose write id stands for an idempotency key.
     #[must_use]
     pub fn with_idempotency_key(self, idempotency_key: Option<IdempotencyKey>) -> Self {
@@ -284,7 +311,8 @@ impl Coordinator {
         &self.transport
     }
 
-    pub(crate) fn control(&self) -> &Arc<dyn ControlPlane> {
+    #[must_use]
+    pub fn control(&self) -> &Arc<dyn ControlPlane> {
         &self.control
     }
 
@@ -330,6 +358,13 @@ impl Coordinator {
     fn usable_container(&self, map: &ClusterMap, name: &ContainerName) -> Result<MapContainer, CoordinatorError> {
         let container =
             map.container(name).ok_or_else(|| CoordinatorError::ContainerNotFound { name: name.to_string() })?;
+        if self.meant_container.is_some_and(|meant| meant != container.id) {
+            return Err(CoordinatorError::Control {
+                code: Code::ContainerNotFound,
+                message: format!("container {name} was deleted or renamed meanwhile, and another one has its name"),
+                help: "phoenixmldb-cluster events".to_owned(),
+            });
+        }
         match map.atomic_restore(name) {
             Some(restore) if !self.sees_restores => Err(restores::unfinished(name, restore)),
             Some(_) | None => Ok(container.clone()),
@@ -378,7 +413,7 @@ impl Coordinator {
         changes.into_iter().try_for_each(|(_, write)| {
             let needed = match write.change {
                 Change::Put(_) => Permission::Put,
-                Change::Delete => Permission::Delete,
+                Change::Delete | Change::Expire => Permission::Delete,
             };
             self.needing(Permissions::of(&[needed])).check_container(&write.container)
         })

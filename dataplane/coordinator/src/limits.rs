@@ -434,3 +434,12 @@ pub const VALIDATOR_THREADS_MAX: usize = 16;
 /// Text from which a batch is encoded at a low priority, in bytes: an import of small documents sends as much in one call, and
 /// encoding it takes some milliseconds.
 pub const BACKGROUND_BATCH_BYTES_MIN: usize = 64 << 10;
+
+/// Time after which a stale read asks the next replica as well, in milliseconds: a connection and a read.
+pub const STALE_HEDGE_MS: u64 = 600;
+
+/// Most query shapes that count as heavy, in shapes: far more than run at once. Admitting a query looks at all of its user's.
+pub const HEAVY_SHAPES_MAX: usize = 256;
+
+/// Most attempts at repairing one name of a directory, in transactions: one for each duplicate, and some for conflicts.
+pub const NAME_REPAIRS_MAX: usize = 16;

@@ -22,8 +22,9 @@ use phoenixmldb_shard::{Outcome, Refusal, ShardCommand};
 use phoenixmldb_store::EncodedDocument;
 use phoenixmldb_types::shard_map::{Epoch, HashRange, Replica, Shard, ShardMap};
 use phoenixmldb_types::{
-    CallId, ClusterId, ClusterMap, Code, ContainerId, ContainerName, ContainerOptions, DocumentName, IndexChange,
-    IndexKey, MapContainer, MapNode, NodeName, RaftId, RetentionChange, RulesUpdate, ShardId, Timestamp, TxnId,
+    CallId, ClusterId, ClusterMap, Code, ContainerId, ContainerName, ContainerOptions, ControlRequest, Digest,
+    DocumentName, IndexChange, IndexKey, MapContainer, MapNode, NodeName, RaftId, RetentionChange, RulesUpdate,
+    ShardId, Timestamp, TxnId,
 };
 use phoenixmldb_xdm::ParseOptions;
 use phoenixmldb_xdm::atomic::Atomic;
@@ -303,6 +304,17 @@ impl ShardTransport for Shards {
         gone()
     }
 
+    async fn digest(
+        &self,
+        _: &MapNode,
+        _: ShardId,
+        _: ContainerId,
+        _: Timestamp,
+        _: Duration,
+    ) -> Result<Digest, TransportError> {
+        unreachable!("queries need no digest")
+    }
+
     async fn distorted_below(&self) -> Timestamp {
         Timestamp::ZERO
     }
@@ -316,6 +328,10 @@ struct NoControl;
 
 #[phoenixmldb_types::boxed]
 impl ControlPlane for NoControl {
+    async fn call(&self, _: &ControlRequest) -> Result<(), CoordinatorError> {
+        unreachable!("queries do not call the control leader")
+    }
+
     async fn create_container(
         &self,
         _: &ContainerName,
@@ -410,6 +426,7 @@ fn map() -> ClusterMap {
             index_changes: Default::default(),
             original_name: None,
             restored_at: None,
+            name_vacated_at: None,
             retention: Default::default(),
             rules: Default::default(),
         }],
@@ -419,6 +436,7 @@ fn map() -> ClusterMap {
         security: Default::default(),
         access: Arc::default(),
         restores: Default::default(),
+        deleted: Default::default(),
         generation: phoenixmldb_types::GENERATION,
     }
 }

@@ -5,8 +5,9 @@
 
 use crate::family::family_options;
 use crate::{Db, RocksEngine, database};
-use phoenixmldb_store::kv::{Batch, Cf, Kv, KvError};
+use phoenixmldb_store::kv::{Batch, Caching, Cf, Kv, KvError};
 use rocksdb::{Cache, ColumnFamilyDescriptor, ErrorKind, Options, ReadOptions};
+use std::ops::Range;
 
 /// The cache of a verification, in bytes: it holds only the index pages of the files that are being read.
 const VERIFICATION_CACHE_BYTES: usize = 8 << 20;
@@ -90,6 +91,23 @@ impl RocksEngine {
         }
         entries.status()?;
         Ok(entries.key().map(<[u8]>::to_vec))
+    }
+
+    /// Whether these keys can be read. Unlike [`Self::verify_tables`], it skips what a deleted range covers, as all readers do.
+    #[must_use]
+    pub fn is_readable(&self, cf: Cf, keys: Range<Vec<u8>>) -> bool {
+        let view = self.snapshot();
+        let mut entries = view.cursor(cf, keys.clone(), Caching::Bypass);
+        entries.seek(&keys.start);
+        while matches!(entries.entry(), Ok(Some(_))) {
+            entries.advance();
+        }
+        entries.entry().is_ok()
+    }
+
+    /// Forgets a checksum error that a verification of all files did not confirm.
+    pub fn dismiss_corruption(&self) {
+        *self.corruption.lock() = None;
     }
 
     /// Suspends or resumes the compactions of a family. A compaction that reads a damaged file fails all later writes.

@@ -128,6 +128,7 @@ impl Replica {
             index_changes: IndexChanges { added, ..IndexChanges::default() },
             original_name: None,
             restored_at: None,
+            name_vacated_at: None,
             retention: Default::default(),
             rules: Default::default(),
         };

@@ -12,8 +12,8 @@ use crate::oracle_search::OracleSearch;
 use crate::reclaim::{DiskReclaimer, sweep_caches};
 use crate::replicas::{Replicas, ReplicasConfig};
 use crate::rpc::{
-    Admission, ChangeRpc, ContainerRpc, DocumentRpc, ForwardedRpc, ForwardingRpc, IndexRpc, QueryRpc, RestoreRpc,
-    RuleRpc, SeedRpc, ShardRpc, TransactionRpc,
+    Admission, ChangeRpc, ContainerRpc, DeletionRpc, DocumentRpc, ForwardedRpc, ForwardingRpc, IndexRpc, QueryRpc,
+    RestoreRpc, RuleRpc, SeedRpc, ShardRpc, TransactionRpc,
 };
 use crate::scrub::comparison::{Comparer, ComparisonLog};
 use crate::scrub::driver::Scrubber;
@@ -26,6 +26,7 @@ use phoenixmldb_proto::internal::forward_service_server::ForwardServiceServer;
 use phoenixmldb_proto::internal::seed_service_server::SeedServiceServer;
 use phoenixmldb_proto::v1::change_service_server::ChangeServiceServer;
 use phoenixmldb_proto::v1::container_service_server::ContainerServiceServer;
+use phoenixmldb_proto::v1::deletion_service_server::DeletionServiceServer;
 use phoenixmldb_proto::v1::document_service_server::DocumentServiceServer;
 use phoenixmldb_proto::v1::index_service_server::IndexServiceServer;
 use phoenixmldb_proto::v1::query_service_server::QueryServiceServer;
@@ -243,6 +244,8 @@ impl DataNode {
             clock: self.clock.clone(),
             counters: self.counters.clone(),
         }));
+        let deletions = DeletionRpc { coordinator: self.coordinator.clone(), history_ms: self.replicas.history_ms() };
+        routes.add_service(DeletionServiceServer::new(deletions));
         let rules = RuleRpc { coordinator: self.coordinator.clone(), counters: self.counters.clone() };
         routes.add_service(RuleServiceServer::new(rules).max_decoding_message_size(MESSAGE_BYTES_MAX));
         routes.add_service(RestoreServiceServer::new(RestoreRpc::new(

@@ -96,9 +96,9 @@ pub(crate) fn public_error(error: &CoordinatorError) -> PublicError {
             .with("since_ms", since_ms)
             .with("answering", answering.join(","))
             .with("silent", silent.join(",")),
-        CoordinatorError::ShardUnavailable { shard, .. } | CoordinatorError::WriteInDoubt { shard, .. } => {
-            public.with("shard", shard)
-        }
+        CoordinatorError::ShardUnavailable { shard, .. }
+        | CoordinatorError::NoUsableReplica { shard, .. }
+        | CoordinatorError::WriteInDoubt { shard, .. } => public.with("shard", shard),
         CoordinatorError::TransactionConflict { container, document, winner, version }
         | CoordinatorError::WriteConflict { container, document, winner, version, .. } => {
             let public = public.with("container", container).with("document", document).with("version", version);

@@ -78,6 +78,7 @@ mod tests {
             index_changes: IndexChanges { version: 1, built: 1, added, ..IndexChanges::default() },
             original_name: None,
             restored_at: None,
+            name_vacated_at: None,
             retention: Default::default(),
             rules: Default::default(),
         }

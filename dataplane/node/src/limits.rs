@@ -237,8 +237,8 @@ pub const CUT_OFF_GRACE_MS: u64 = 300;
 /// Pause between two checks whether the own replica has lost touch with its group, in milliseconds: one heartbeat.
 pub const CUT_OFF_POLL_MS: u64 = 50;
 
-/// Longest wait for a stale read from another node, in milliseconds: a connection and a read. Other replicas can answer
-/// as well.
+/// Longest wait for a stale read from a node that sends no heartbeats and ignores a ping, in milliseconds: a connection and a
+/// read. Other replicas can answer as well.
 pub const STALE_WAIT_MS: u64 = 600;
 
 /// Rows of query statistics unless the caller asks for another number, in rows: they fit on a screen.
@@ -254,7 +254,7 @@ pub const SNAPSHOT_CHUNKS_BUFFERED_MAX: usize = 1;
 /// is on the same disk, and waits for all that is on its way there: without rests one sync in a hundred takes 50 ms, with them 7.
 pub const SNAPSHOT_WRITE_REST_PERCENT: u32 = 200;
 
-/// Longest wait for the record of a transaction whose lock is in the way, in milliseconds. A reader must not notice an
+/// First wait for the record of a transaction whose lock is in the way, in milliseconds. A reader must not notice an
 /// election of the record's shard.
 pub const LOCK_WAIT_MS: u64 = 2_000;
 
@@ -477,9 +477,11 @@ pub const RETIRED_KEPT_MS_MIN: u64 = 2_000;
 /// How long that replica stays for queries that are still reading it, in milliseconds: the longest deadline of a query.
 pub const RETIRED_KEPT_MS_MAX: u64 = 600_000;
 
-/// How often an oversized shard is searched for a dominant shard key, in milliseconds: the search reads every version
-/// record, and its result changes slowly.
-pub const LARGEST_KEY_INTERVAL_MS: u64 = 300_000;
+/// Pause after measuring the shards with their history, in multiples of the time that it took: a hundredth of one thread.
+pub const SIZE_PAUSE_MAX: u32 = 100;
+
+/// Shortest time between two such measurements of a shard without commits, in milliseconds: that of garbage collection.
+pub const SIZE_IDLE_INTERVAL_MS: u64 = 300_000;
 
 /// Memory for the keys of change feeds that catch up, in bytes: one scan of a container then serves over a million events.
 pub const FEED_WINDOWS_BYTES_MAX: u64 = 128 << 20;
@@ -552,3 +554,10 @@ pub const SCRUB_NOTICE_MS: u64 = 86_400_000;
 /// Longest wait for other replicas to take over before damaged ones are discarded, in milliseconds: after that an
 /// election is quicker.
 pub const DISCARD_HAND_OVER_MS_MAX: u64 = 3_000;
+
+/// How often the time limit of an internal call doubles while its node is alive but slow, in doublings: the last attempt then
+/// outlasts most requests.
+pub const PATIENCE_DOUBLINGS_MAX: u32 = 3;
+
+/// Longest pause after the repair of a loss of data has failed, in milliseconds: it usually waits for another shard to return.
+pub const LOSS_REPAIR_PAUSE_MS_MAX: u64 = 8_000;

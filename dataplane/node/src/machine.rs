@@ -103,6 +103,8 @@ fn is_slow(command: &ShardCommand) -> bool {
         },
         ShardCommand::CollectGarbage { .. }
         | ShardCommand::RetainContainers { .. }
+        | ShardCommand::SetContainers(_)
+        | ShardCommand::Purge(_)
         | ShardCommand::DefineIndexes(_)
         | ShardCommand::IndexDocuments(_)
         | ShardCommand::UpdateSegments(_)
@@ -142,6 +144,7 @@ impl ReplicatedState for ShardMachine {
         let mut overlay = Overlay::new(&cached);
         let mut replies = Vec::with_capacity(entries.len());
         let mut has_large_step = false;
+        let mut purged = Vec::new();
         for entry in entries {
             let command = ShardCommand::from_bytes(&entry.command).map_err(&broken)?;
             if matches!(command, ShardCommand::Compare) {
@@ -153,6 +156,9 @@ impl ReplicatedState for ShardMachine {
                 && crash_point::are_watched()
             {
                 blocking(|| crash_point::reach(&format!("applying-{}", step.verb())));
+            }
+            if let ShardCommand::Purge(purge) = &command {
+                purged.push(purge.container);
             }
             let is_large = match &command {
                 ShardCommand::Transaction(step) => {
@@ -177,8 +183,13 @@ impl ReplicatedState for ShardMachine {
         overlay.put(Cf::Meta, self.position_key(), position.to_vec());
         let batch = overlay.into_batch();
         drop(view);
-        let written = if has_large_step { aside(|| self.write(batch)) } else { self.write(batch) };
-        written.map_err(&broken)?;
+        if purged.is_empty() {
+            let written = if has_large_step { aside(|| self.write(batch)) } else { self.write(batch) };
+            written.map_err(&broken)?;
+        } else {
+            self.installer.changes.clone().while_purging(&purged, || self.write(batch)).map_err(&broken)?;
+            self.start_recording()?;
+        }
         if let Some(last) = entries.last().filter(|last| self.ends_batch(&last.command)) {
             blocking(|| self.views.hold(self.kv.clone(), self.shard, last.index));
         }

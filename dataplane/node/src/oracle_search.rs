@@ -11,7 +11,9 @@
 //!
 //! `timestamps.rs` decides when to ask; `replicas/clock_leader.rs` answers.
 
-use crate::limits::{CLOCK_ELECTIONS_MS_MAX, CLOCK_HEDGE_MS, CLOCK_RELAY_MS, CLOCK_WAIT_MS, CONNECT_TIMEOUT_MS};
+use crate::limits::{
+    CLOCK_ELECTIONS_MS_MAX, CLOCK_HEDGE_MS, CLOCK_RELAY_MS, CLOCK_WAIT_MS, CONNECT_TIMEOUT_MS, PATIENCE_DOUBLINGS_MAX,
+};
 use crate::replicas::Replicas;
 use crate::timestamps::ClockSource;
 use async_trait::async_trait;
@@ -22,11 +24,11 @@ use phoenixmldb_protocol::transport::TransportError;
 use phoenixmldb_types::{GroupId, MapNode, NodeName, Timestamp};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// Longest wait for one member.
+/// First wait for one member.
 const ANSWER_LIMIT: Duration = Duration::from_millis(2 * CONNECT_TIMEOUT_MS);
 
 /// Asks one member of the oracle, which may be this node.
@@ -58,6 +60,8 @@ pub struct OracleSearch {
     hint: Mutex<Option<Hint>>,
     /// Whether a majority of the members has answered although there is no timestamp.
     has_majority: AtomicBool,
+    /// How often the time limits are doubled, because the oracle is alive but slow.
+    doublings: AtomicU32,
 }
 
 /// The state of one search.
@@ -99,7 +103,27 @@ impl<'a> Round<'a> {
 impl OracleSearch {
     #[must_use]
     pub fn new(own: NodeName, replicas: Arc<Replicas>, members: Box<dyn OracleMembers>) -> Arc<Self> {
-        Arc::new(Self { own, replicas, members, hint: Mutex::default(), has_majority: AtomicBool::new(false) })
+        Arc::new(Self {
+            own,
+            replicas,
+            members,
+            hint: Mutex::default(),
+            has_majority: AtomicBool::new(false),
+            doublings: AtomicU32::new(0),
+        })
+    }
+
+    fn stretched(&self, limit: Duration) -> Duration {
+        let doublings = self.doublings.load(Ordering::Relaxed);
+        let is_alive = || self.wait_limit() > Duration::from_millis(CLOCK_WAIT_MS);
+        if doublings > 0 && is_alive() { limit * (1 << doublings) } else { limit }
+    }
+
+    /// Gives the next search at least twice the time that this one has taken.
+    fn note_duration(&self, took: Duration) {
+        let is_enough = |doublings: &u32| ANSWER_LIMIT * (1 << doublings) >= took * 2;
+        self.doublings
+            .store((0..PATIENCE_DOUBLINGS_MAX).find(is_enough).unwrap_or(PATIENCE_DOUBLINGS_MAX), Ordering::Relaxed);
     }
 
     async fn ask<'a>(
@@ -118,8 +142,9 @@ impl OracleSearch {
                 Route::Through(node) => self.replicas.request_grant_through(node, count).await,
             }
         };
-        let late = |_| Err(TransportError::Lost(format!("no response within {} ms", ANSWER_LIMIT.as_millis())));
-        (route, tokio::time::timeout(ANSWER_LIMIT, answer).await.unwrap_or_else(late))
+        let limit = self.stretched(ANSWER_LIMIT);
+        let late = |_| Err(TransportError::Lost(format!("no response within {} ms", limit.as_millis())));
+        (route, tokio::time::timeout(limit, answer).await.unwrap_or_else(late))
     }
 
     fn begin_round<'a>(&self, mut nodes: Vec<&'a MapNode>, hint: Option<&Hint>) -> Round<'a> {
@@ -165,14 +190,16 @@ impl ClockSource for OracleSearch {
         let nodes = map.shards.clock.iter().filter_map(|replica| map.node(&replica.node)).collect();
         let mut round = self.begin_round(nodes, hint.as_ref());
         let hedge = Duration::from_millis(CLOCK_HEDGE_MS);
+        let begun = Instant::now();
         // Ends before the caller's limit, so that the error can name the members.
-        let end = Instant::now() + Duration::from_millis(CLOCK_WAIT_MS) - hedge / 2;
+        let end = || begun + self.stretched(Duration::from_millis(CLOCK_WAIT_MS)) - hedge / 2;
         let mut asked = FuturesUnordered::new();
-        while Instant::now() < end {
+        while Instant::now() < end() {
             asked.extend(round.untried.pop_front().map(|route| self.ask(route, count, hint.as_ref())));
-            match tokio::time::timeout_at(end.min(Instant::now() + hedge), asked.next()).await {
+            match tokio::time::timeout_at(end().min(Instant::now() + hedge), asked.next()).await {
                 Ok(Some((route, Ok(first)))) => {
                     self.remember(route);
+                    self.note_duration(begun.elapsed());
                     self.has_majority.store(false, Ordering::Relaxed);
                     return Ok(first);
                 }
@@ -186,6 +213,7 @@ impl ClockSource for OracleSearch {
             }
         }
         *self.hint.lock() = None;
+        self.note_duration(begun.elapsed());
         self.has_majority.store(round.has_majority(), Ordering::Relaxed);
         if round.nodes.is_empty() {
             return Err("the timestamp oracle has not been placed yet".to_owned());

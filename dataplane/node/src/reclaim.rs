@@ -11,7 +11,7 @@ use phoenixmldb_shard::containers;
 use phoenixmldb_store::keyspace::{self, MetaTag};
 use phoenixmldb_store::{Cf, Kv, KvError};
 use phoenixmldb_types::{ClusterMap, ContainerId, ShardId};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -145,8 +145,9 @@ pub(crate) async fn sweep_caches(replicas: Arc<Replicas>) {
     loop {
         replicas.ticker().tick(RECLAIM_INTERVAL_MS).await;
         let Some(map) = replicas.map() else { continue };
-        let (below, live) = map.live_containers();
-        // Container numbers are never reused, so this count changes only with a deletion.
+        let below = ContainerId(map.next_container);
+        let live: BTreeSet<ContainerId> = map.containers.iter().map(|container| container.id).collect();
+        // Container numbers are never reused, so this count changes only with a deletion or an undelete.
         let deleted_count = below.0.saturating_sub(live.len() as u64);
         if deleted_count != known_count {
             known_count = deleted_count;

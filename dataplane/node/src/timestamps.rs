@@ -84,7 +84,7 @@ async fn serve(source: Arc<dyn ClockSource>, mut waiting: mpsc::Receiver<Caller>
         let (mut served, count) = fitting.map_or((1, callers[0].count), |(last, total)| (last + 1, total));
         // The attempt gets a full round, however little time its callers have left. Otherwise, under steady arrivals,
         // the oldest caller would always be about to expire, and no attempt would ever finish.
-        let mut attempt = std::pin::pin!(tokio::time::timeout(round, source.grant(count)));
+        let mut attempt = std::pin::pin!(tokio::time::timeout(source.wait_limit().max(round), source.grant(count)));
         let silence = || format!("no response within {CLOCK_WAIT_MS} ms");
         let granted = loop {
             let patience = source.wait_limit().max(round);

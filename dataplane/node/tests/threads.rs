@@ -112,6 +112,7 @@ fn map() -> ClusterMap {
         security: Default::default(),
         access: Arc::default(),
         restores: Default::default(),
+        deleted: Default::default(),
         generation: phoenixmldb_types::GENERATION,
     }
 }

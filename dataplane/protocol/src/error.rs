@@ -129,6 +129,9 @@ pub enum CoordinatorError {
         /// The replicas asked, each with its answer.
         tried: String,
     },
+    /// The read needs no leader, but every replica is unreachable or too far behind.
+    #[error("no replica of shard {shard} can serve the read: {tried}")]
+    NoUsableReplica { shard: ShardId, tried: String },
     /// As `ShardUnavailable`, after an attempt whose answer was lost.
     #[error("shard {shard} has no leader: {tried}; the write may still be applied")]
     WriteInDoubt { shard: ShardId, tried: String },
@@ -371,6 +374,7 @@ impl CoordinatorError {
             self,
             Self::NoQuorum { .. }
                 | Self::ShardUnavailable { .. }
+                | Self::NoUsableReplica { .. }
                 | Self::WriteInDoubt { .. }
                 | Self::ClockUnavailable { .. }
                 | Self::ReadOnly { .. }
@@ -397,7 +401,9 @@ impl CoordinatorError {
             Self::WriteIdReused => Code::WriteIdReused,
             Self::Forming { .. } => Code::Forming,
             Self::NoQuorum { .. } => Code::NoQuorum,
-            Self::ShardUnavailable { .. } | Self::WriteInDoubt { .. } => Code::ShardUnavailable,
+            Self::ShardUnavailable { .. } | Self::WriteInDoubt { .. } | Self::NoUsableReplica { .. } => {
+                Code::ShardUnavailable
+            }
             Self::ClockUnavailable { .. } => Code::ClockUnavailable,
             Self::WrongEpoch { .. } | Self::ShardSplit { .. } | Self::SchemaChanged => Code::WrongEpoch,
             Self::Deadline { .. } => Code::DeadlineExceeded,
@@ -501,6 +507,11 @@ impl CoordinatorError {
             Self::ShardUnavailable { shard, .. } | Self::WriteInDoubt { shard, .. } => {
                 return format!("phoenixmldb-cluster shards {shard}");
             }
+            Self::NoUsableReplica { shard, .. } => {
+                return format!(
+                    "for a recent timestamp, retry or use strong consistency; see: phoenixmldb-cluster shards {shard}"
+                );
+            }
             Self::ClockUnavailable { .. } => "read with --consistency stale; phoenixmldb-cluster status",
             Self::ShardSplit { .. } => "send the request again",
             Self::WrongEpoch { .. } | Self::Overloaded { .. } => "retry shortly",
@@ -557,6 +568,10 @@ impl CoordinatorError {
                 return format!("{USE_BATCHES}; or commit the changes made so far and continue in a new transaction");
             }
             Self::OlderRelease => "upgrade all nodes; see: phoenixmldb-cluster members -o wide",
+            // RocksDB's word for a checksum mismatch. It crosses the network as text.
+            Self::Internal { reason, .. } if reason.contains("Corruption:") => {
+                "retry while the damaged replica is repaired; see: phoenixmldb-cluster status"
+            }
             Self::Internal { .. } => "please report this bug and include the node's log",
         };
         text.to_owned()

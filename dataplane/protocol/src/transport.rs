@@ -19,7 +19,7 @@ use phoenixmldb_store::outline::WantedNames;
 use phoenixmldb_store::statistics::ContainerStatistics;
 use phoenixmldb_types::limits::DOCUMENT_BYTES_MAX;
 use phoenixmldb_types::{
-    ContainerId, DocumentName, Epoch, IndexKey, MapNode, NodeName, ShardId, Timestamp, TxnHandle, TxnId,
+    ContainerId, Digest, DocumentName, Epoch, IndexKey, MapNode, NodeName, ShardId, Timestamp, TxnHandle, TxnId,
 };
 use phoenixmldb_xdm::atomic::{Atomic, Moment};
 use phoenixmldb_xdm::{Limit, QName, Tree};
@@ -397,7 +397,7 @@ pub struct ShardPage {
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Version {
     Put(Stored),
-    Delete { name: DocumentName, at: Timestamp },
+    Delete { name: DocumentName, at: Timestamp, is_expiry: bool },
 }
 
 impl Version {
@@ -713,6 +713,16 @@ pub trait ShardTransport: Send + Sync + 'static {
 
     /// Whether another node responds within `limit`, however busy it is with requests.
     async fn ping(&self, node: &MapNode, limit: Duration) -> bool;
+
+    /// The digest of a container's documents on a shard, from its leader.
+    async fn digest(
+        &self,
+        node: &MapNode,
+        shard: ShardId,
+        container: ContainerId,
+        at: Timestamp,
+        limit: Duration,
+    ) -> Result<Digest, TransportError>;
 
     /// Smaller timestamps may not match the time of day at which they were issued, because a clock was wrong.
     async fn distorted_below(&self) -> Timestamp;

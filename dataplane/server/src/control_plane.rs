@@ -6,8 +6,8 @@ use phoenixmldb_process::Link;
 use phoenixmldb_proto::PublicError;
 use phoenixmldb_proto::internal::ShardFinding;
 use phoenixmldb_types::{
-    CallId, ContainerId, ContainerName, ContainerOptions, IndexChange, MapContainer, RetentionChange, RulesUpdate,
-    ShardId,
+    CallId, ContainerId, ContainerName, ContainerOptions, ControlRequest, IndexChange, MapContainer, RetentionChange,
+    RulesUpdate, ShardId,
 };
 
 pub(crate) struct Control(pub(crate) Link);
@@ -74,6 +74,11 @@ impl ControlPlane for Control {
         call_id: Option<CallId>,
     ) -> Result<(MapContainer, bool), CoordinatorError> {
         self.0.then_fetch_map(self.0.client().change_indexes(name, change, call_id)).await.map_err(refused)
+    }
+
+    async fn call(&self, request: &ControlRequest) -> Result<(), CoordinatorError> {
+        self.0.client().call(request).await.map_err(refused)?;
+        self.refresh().await
     }
 
     async fn refresh(&self) -> Result<(), CoordinatorError> {

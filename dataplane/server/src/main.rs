@@ -129,8 +129,8 @@ async fn run(config: Configured, mut signals: Signals) -> Result<(), StartError>
     let (metrics, load) = (node.metrics().clone(), node.metrics().clone());
     let probe = Arc::new(move || {
         // Read first, so that a finding from before a replacement is never reported after it.
-        let ScrubReport { finding, is_repairing, obstacle, repaired, replacements } = load.scrub_report();
-        let repair = RepairReport { finding, is_repairing, obstacle, repaired, replacements };
+        let ScrubReport { finding, is_repairing, obstacle, repaired, replacements, acquittals } = load.scrub_report();
+        let repair = RepairReport { finding, is_repairing, obstacle, repaired, replacements, acquittals };
         let corruption = load.corruption();
         let (load, groups) = load.load();
         DataReport { load, groups, corruption, repair }

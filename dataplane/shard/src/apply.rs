@@ -5,7 +5,7 @@
 
 use crate::change::{Change, Precondition, SessionStamp, WriteOp};
 use crate::command::ShardCommand;
-use crate::containers::{self, is_dropped};
+use crate::containers::{self, is_deleted};
 use crate::indexes;
 use crate::meta::{configuration, put_configuration, put_timestamp, raise_last_commit, timestamp};
 use crate::outcome::{Outcome, Refusal, Written};
@@ -56,6 +56,8 @@ pub fn apply(overlay: &mut Overlay<'_>, shard: ShardId, command: &ShardCommand) 
             containers::retain(overlay, shard, *below, live)?;
             Ok(Outcome::Done)
         }
+        ShardCommand::SetContainers(list) => containers::set(overlay, shard, list).map(|()| Outcome::Done),
+        ShardCommand::Purge(purge) => purge.apply(overlay, shard).map(|()| Outcome::Done),
         ShardCommand::Transaction(step) => participant::apply(overlay, shard, step),
         ShardCommand::CollectGarbage { below, documents } => {
             safe_point::advance(overlay, shard, *below, documents)?;
@@ -117,9 +119,10 @@ fn outcome_during_split(state: &SplitState, command: &ShardCommand) -> Option<Ou
             None
         }
         // They would change versions that have been copied.
-        (SplitState::Frozen { .. }, ShardCommand::CollectGarbage { .. } | ShardCommand::IndexDocuments(_)) => {
-            Some(Outcome::Done)
-        }
+        (
+            SplitState::Frozen { .. },
+            ShardCommand::CollectGarbage { .. } | ShardCommand::IndexDocuments(_) | ShardCommand::Purge(_),
+        ) => Some(Outcome::Done),
         (SplitState::Sealed { .. }, ShardCommand::Write { .. }) if planted::on(Bug::WriteAfterSeal) => None,
         _ => state.refusal().map(Outcome::Refused),
     }
@@ -168,7 +171,7 @@ fn check(
     {
         return Ok(Err(Refusal::Epoch(epoch)));
     }
-    if is_dropped(overlay, shard, write.container)? {
+    if is_deleted(overlay, shard, write.container)? {
         return Ok(Err(Refusal::ContainerDropped(write.container)));
     }
     if schema_fence::rejects(overlay, shard, write.container, write.ops.iter().map(|op| &op.change))? {
@@ -240,9 +243,11 @@ fn execute(
                 mvcc::put_after(overlay, &document, content, before.as_ref(), write.commit_ts)?.created_ts
             }
             // Deleting a document that does not exist writes nothing.
-            Change::Delete => {
+            Change::Delete | Change::Expire => {
                 if let Some(before) = &before {
-                    mvcc::delete(overlay, &document, before, Timestamp::ZERO, write.commit_ts)?;
+                    let is_expiry = op.change == Change::Expire;
+                    let tombstone = Record::Delete { writer: Timestamp::ZERO, commit_ts: write.commit_ts, is_expiry };
+                    mvcc::delete(overlay, &document, before, &tombstone)?;
                 }
                 before.as_ref().map_or(Timestamp::ZERO, |before| before.created_ts)
             }

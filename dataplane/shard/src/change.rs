@@ -21,6 +21,8 @@ pub enum Precondition {
 pub enum Change {
     Put(EncodedDocument),
     Delete,
+    /// A deletion because the document has expired.
+    Expire,
 }
 
 /// One change in a write outside of transactions.
@@ -99,6 +101,7 @@ impl Change {
     pub(crate) fn write(&self, writer: Writer) -> Writer {
         match self {
             Self::Delete => writer.u8(0),
+            Self::Expire => writer.u8(2),
             Self::Put(document) => writer.u8(1).bytes(&document.to_bytes()),
         }
     }
@@ -106,6 +109,7 @@ impl Change {
     pub(crate) fn read(reader: &mut Reader<'_>) -> Result<Self, KvError> {
         match reader.u8()? {
             0 => Ok(Self::Delete),
+            2 => Ok(Self::Expire),
             _ => EncodedDocument::from_bytes(reader.bytes()?).map(Self::Put),
         }
     }

@@ -4,9 +4,11 @@
 //! The encoding is written out by hand and begins with its version, so that later releases can read old logs.
 
 use crate::change::{SessionStamp, WriteOp};
+use crate::containers::ContainerList;
 use crate::encoding::{ENCODING, read_document, read_list, write_document, write_documents};
 use crate::indexes::{IndexList, IndexPage};
 use crate::outcome::Outcome;
+use crate::purge::Purge;
 use crate::retention::ContainerRetention;
 use crate::split::SplitCommand;
 use crate::txn::command::TxnCommand;
@@ -31,18 +33,32 @@ pub enum ShardCommand {
         ops: Vec<WriteOp>,
     },
     /// Raises the resolved timestamp: nothing will commit at or below `ts` any more.
-    AdvanceResolved { ts: Timestamp },
+    AdvanceResolved {
+        ts: Timestamp,
+    },
     /// From this epoch on, documents with these hashes belong to the shard.
-    Configure { epoch: Epoch, range: HashRange },
+    Configure {
+        epoch: Epoch,
+        range: HashRange,
+    },
     /// Of the containers with numbers below `below`, only `live` exist. The shard removes what it has of the others,
     /// and refuses everything that still comes for them.
-    RetainContainers { below: ContainerId, live: BTreeSet<ContainerId> },
+    RetainContainers {
+        below: ContainerId,
+        live: BTreeSet<ContainerId>,
+    },
     /// One step of a transaction.
     Transaction(TxnCommand),
     /// Raises the safe point to `below`, and removes the versions of these documents that only older readers could see.
-    CollectGarbage { below: Timestamp, documents: Vec<(ContainerId, DocumentName)> },
+    CollectGarbage {
+        below: Timestamp,
+        documents: Vec<(ContainerId, DocumentName)>,
+    },
     /// Forgets the outcomes of those of these sessions that were not used since a timestamp.
-    ForgetSessions { unused_since: Timestamp, sessions: Vec<SessionId> },
+    ForgetSessions {
+        unused_since: Timestamp,
+        sessions: Vec<SessionId>,
+    },
     /// Stores `outcome` as the answer of a write that has not been applied. From then on no late attempt can apply the
     /// write, and every repetition gets this answer.
     ///
@@ -79,10 +95,26 @@ pub enum ShardCommand {
     Compare,
     /// Rejects puts with a lower schema revision from now on. The outcome is [`Refusal::Locked`](crate::Refusal::Locked)
     /// while a transaction that began below `drain_below` has locks in the container; the fence is raised regardless.
-    FenceSchemas { container: ContainerId, revision: u64, drain_below: Timestamp },
+    FenceSchemas {
+        container: ContainerId,
+        revision: u64,
+        drain_below: Timestamp,
+    },
+    /// As [`ShardCommand::RetainContainers`], and says which of the stored containers are deleted.
+    SetContainers(ContainerList),
+    Purge(Purge),
 }
 
 impl ShardCommand {
+    /// The command with which a shard learns a list. Until a deleted container is retained, every release can apply it.
+    #[must_use]
+    pub fn of_containers(list: ContainerList) -> Self {
+        match list.revision {
+            0 => Self::RetainContainers { below: list.below, live: list.stored },
+            _ => Self::SetContainers(list),
+        }
+    }
+
     /// Whether these bytes are a [`ShardCommand::Compare`], without decoding any other command.
     #[must_use]
     pub fn is_compare(bytes: &[u8]) -> bool {
@@ -128,6 +160,8 @@ impl ShardCommand {
             Self::Split(step) => step.write(writer.u8(15)).finish(),
             Self::SetRetention(retention) => retention.write(writer.u8(16)).finish(),
             Self::Compare => writer.u8(17).finish(),
+            Self::SetContainers(list) => list.write(writer.u8(19)).finish(),
+            Self::Purge(purge) => purge.write(writer.u8(20)).finish(),
             Self::FenceSchemas { container, revision, drain_below } => {
                 writer.u8(18).u64(container.0).u64(*revision).u64(drain_below.0).finish()
             }
@@ -191,6 +225,8 @@ impl ShardCommand {
                 revision: reader.u64()?,
                 drain_below: Timestamp(reader.u64()?),
             },
+            19 => Self::SetContainers(ContainerList::read(&mut reader)?),
+            20 => Self::Purge(Purge::read(&mut reader)?),
             kind => return Err(KvError::damaged("command", format!("unknown kind {kind}"))),
         };
         if reader.is_empty() { Ok(command) } else { Err(KvError::damaged("command", "unexpected trailing bytes")) }

@@ -12,14 +12,104 @@
 //!  listed         ✓         ✓       │       │
 //!  served    no  yes   no  yes   no │       │  yes: such a container may be newer than what the shard was told
 //! ```
+//!
+//! A listed container can be marked as deleted. The shard then refuses its requests, but keeps its documents for an undelete.
 
+use crate::encoding::read_list;
 use phoenixmldb_store::codec::{Reader, Writer};
 use phoenixmldb_store::keyspace::{self, FORMAT, MetaTag};
 use phoenixmldb_store::kv::Overlay;
 use phoenixmldb_store::tally::{self, Tally};
 use phoenixmldb_store::{Cf, KvError, Snapshot, mvcc};
-use phoenixmldb_types::{ContainerId, ShardId};
+use phoenixmldb_types::{ClusterMap, ContainerId, ShardId};
 use std::collections::BTreeSet;
+
+/// The value of a listed container that is deleted.
+const DELETED: [u8; 2] = [FORMAT, 1];
+
+/// Which containers are stored, and which of those are deleted.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct ContainerList {
+    /// As in [`phoenixmldb_types::Deletions`].
+    pub revision: u64,
+    pub below: ContainerId,
+    pub stored: BTreeSet<ContainerId>,
+    pub deleted: BTreeSet<ContainerId>,
+}
+
+impl ContainerList {
+    #[must_use]
+    pub fn of(map: &ClusterMap) -> Self {
+        let (below, stored) = map.live_containers();
+        let deleted = map.deleted.containers.iter().map(|deleted| deleted.container.id).collect();
+        Self { revision: map.deleted.revision, below, stored, deleted }
+    }
+
+    /// Whether the list has no news for the shard.
+    pub fn is_applied(&self, view: &dyn Snapshot, shard: ShardId) -> Result<bool, KvError> {
+        Ok(revision(view, shard)? >= self.revision && !serves_dropped(view, shard, self.below, &self.stored)?)
+    }
+
+    /// What a shard has been told.
+    pub(crate) fn load(view: &dyn Snapshot, shard: ShardId) -> Result<Self, KvError> {
+        let (below, stored) = served(view, shard)?;
+        let mut deleted = BTreeSet::new();
+        for container in &stored {
+            deleted.extend(is_deleted(view, shard, *container)?.then_some(*container));
+        }
+        Ok(Self { revision: revision(view, shard)?, below, stored: stored.into_iter().collect(), deleted })
+    }
+
+    pub(crate) fn write(&self, writer: Writer) -> Writer {
+        let numbers = |writer: Writer, ids: &BTreeSet<ContainerId>| {
+            ids.iter().fold(writer.varint(ids.len() as u64), |writer, id| writer.varint(id.0))
+        };
+        numbers(numbers(writer.u64(self.revision).u64(self.below.0), &self.stored), &self.deleted)
+    }
+
+    pub(crate) fn read(reader: &mut Reader<'_>) -> Result<Self, KvError> {
+        let numbers = |reader: &mut Reader<'_>| {
+            read_list(reader, |reader| reader.varint().map(ContainerId)).map(BTreeSet::from_iter)
+        };
+        Ok(Self {
+            revision: reader.u64()?,
+            below: ContainerId(reader.u64()?),
+            stored: numbers(reader)?,
+            deleted: numbers(reader)?,
+        })
+    }
+}
+
+/// The revision of the newest [`ContainerList`] that the shard has applied.
+fn revision(view: &dyn Snapshot, shard: ShardId) -> Result<u64, KvError> {
+    let Some(value) = view.get(Cf::Meta, &keyspace::meta(shard, MetaTag::Deletions))? else { return Ok(0) };
+    let mut reader = Reader::new("revision of deleted containers", &value);
+    reader.version(FORMAT)?;
+    reader.u64()
+}
+
+pub(crate) fn set(overlay: &mut Overlay<'_>, shard: ShardId, list: &ContainerList) -> Result<(), KvError> {
+    retain(overlay, shard, list.below, &list.stored)?;
+    if list.revision <= revision(overlay, shard)? {
+        return Ok(());
+    }
+    for container in listed(overlay, shard, list.below)? {
+        let is_wanted = list.deleted.contains(&container);
+        if is_deleted(overlay, shard, container)? != is_wanted {
+            overlay.put(
+                Cf::Meta,
+                listed_key(shard, container),
+                if is_wanted { DELETED.to_vec() } else { vec![FORMAT] },
+            );
+        }
+    }
+    overlay.put(
+        Cf::Meta,
+        keyspace::meta(shard, MetaTag::Deletions),
+        Writer::new().u8(FORMAT).u64(list.revision).finish(),
+    );
+    Ok(())
+}
 
 fn bound_key(shard: ShardId) -> Vec<u8> {
     keyspace::meta(shard, MetaTag::Containers)
@@ -43,13 +133,20 @@ fn listed(snapshot: &dyn Snapshot, shard: ShardId, below: ContainerId) -> Result
     snapshot.scan(Cf::Meta, range).map(|pair| number(&pair?.0)).collect()
 }
 
-/// The bound, and the containers below it that the shard still serves.
+/// The bound, and the containers below it that the shard still stores.
 pub fn served(snapshot: &dyn Snapshot, shard: ShardId) -> Result<(ContainerId, Vec<ContainerId>), KvError> {
     let below = bound(snapshot, shard)?;
     Ok((below, listed(snapshot, shard, below)?))
 }
 
-/// True when the container was deleted. For a name directory: when its container was.
+/// True when the shard refuses requests for the container, whether or not it still stores its documents.
+pub fn is_deleted(snapshot: &dyn Snapshot, shard: ShardId, container: ContainerId) -> Result<bool, KvError> {
+    let container = container.base();
+    Ok(container < bound(snapshot, shard)?
+        && snapshot.get(Cf::Meta, &listed_key(shard, container))?.is_none_or(|value| value[..] == DELETED))
+}
+
+/// True when the container is gone for good. For a name directory: when its container is.
 pub fn is_dropped(snapshot: &dyn Snapshot, shard: ShardId, container: ContainerId) -> Result<bool, KvError> {
     let container = container.base();
     Ok(container < bound(snapshot, shard)? && snapshot.get(Cf::Meta, &listed_key(shard, container))?.is_none())

@@ -10,7 +10,7 @@ fn of_name(name: &DocumentName) -> Option<Feature> {
     name.feature()
 }
 
-fn of_change(name: &DocumentName, change: &Change) -> [Option<Feature>; 4] {
+fn of_change(name: &DocumentName, change: &Change) -> [Option<Feature>; 5] {
     let shares_blocks = matches!(change, Change::Put(document) if document.references.is_some());
     let is_binary = matches!(change, Change::Put(document) if document.media_type.is_some());
     let is_validated = matches!(change, Change::Put(document) if document.schema_revision > 0);
@@ -19,6 +19,7 @@ fn of_change(name: &DocumentName, change: &Change) -> [Option<Feature>; 4] {
         shares_blocks.then_some(Feature::BlockStorage),
         is_binary.then_some(Feature::BinaryDocuments),
         is_validated.then_some(Feature::ContainerRules),
+        matches!(change, Change::Expire).then_some(Feature::ExpiryMarks),
     ]
 }
 
@@ -75,6 +76,7 @@ impl ShardCommand {
             Self::IndexDocuments(page) if !page.additions.is_empty() => Some(Feature::CoveringIndexes),
             Self::UpdateSegments(_) => Some(Feature::TextSegments),
             Self::StartTallies => Some(Feature::StoredTallies),
+            Self::SetContainers(_) | Self::Purge(_) => Some(Feature::Undeletion),
             Self::Compare => Some(Feature::Scrub),
             Self::Split(_) => Some(Feature::ShardSplits),
             Self::FenceSchemas { .. } => Some(Feature::ContainerRules),

@@ -17,6 +17,7 @@
 //! | [`uploads`] | the blocks of a large document arrive in many entries |
 //! | [`safe_point`] | the oldest timestamp that can be read |
 //! | [`retention`] | containers with a longer history, or with an expiry |
+//! | [`purge`] | erases the history of deleted documents |
 //! | [`schema_fence`] | rejects puts that were validated against earlier schemas |
 //! | [`age`] | how old a version certainly is, whatever clocks have done |
 //! | [`containers`] | a deleted container stays deleted |
@@ -45,6 +46,7 @@ pub mod indexes;
 pub mod limits;
 pub mod meta;
 pub mod outcome;
+pub mod purge;
 pub mod read;
 pub mod retention;
 pub mod safe_point;

@@ -46,7 +46,7 @@ pub(crate) fn rejects<'a>(
 ) -> Result<bool, KvError> {
     let revisions = changes.into_iter().filter_map(|change| match change {
         Change::Put(document) => Some(document.schema_revision),
-        Change::Delete => None,
+        Change::Delete | Change::Expire => None,
     });
     revisions.min().map_or(Ok(false), |lowest| Ok(lowest < get(view, shard, container)?))
 }

@@ -3,7 +3,7 @@
 //!
 //! Every command may be repeated, and may arrive late.
 
-use crate::containers::is_dropped;
+use crate::containers::is_deleted;
 use crate::encoding::{read_document, read_list, write_document};
 use crate::limits::UPLOADS_FORGOTTEN_MAX;
 use crate::meta::{put_timestamp, timestamp};
@@ -57,7 +57,7 @@ pub(crate) fn apply(overlay: &mut Overlay<'_>, shard: ShardId, command: &UploadC
     let watermark = timestamp(overlay, shard, MetaTag::UploadWatermark)?;
     match command {
         UploadCommand::Add { begun, .. } if *begun < watermark => return Ok(Outcome::Refused(Refusal::Expired)),
-        UploadCommand::Add { container, .. } if is_dropped(overlay, shard, *container)? => {
+        UploadCommand::Add { container, .. } if is_deleted(overlay, shard, *container)? => {
             return Ok(Outcome::Refused(Refusal::ContainerDropped(*container)));
         }
         UploadCommand::Add { begun, container, name, first, blocks } => {

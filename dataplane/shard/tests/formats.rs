@@ -3,7 +3,9 @@
 //! Logs and sessions of released versions hold these bytes, so a difference here means that a new release cannot read the
 //! data of an old one.
 
+use phoenixmldb_shard::containers::ContainerList;
 use phoenixmldb_shard::indexes::{IndexList, IndexPage, IndexedDocument, ListedIndex};
+use phoenixmldb_shard::purge::Purge;
 use phoenixmldb_shard::retention::ContainerRetention;
 use phoenixmldb_shard::split::{Fence, Import, Inheritance, Item, Progress, SplitCommand};
 use phoenixmldb_shard::txn::{Intent, ReadSet, TxnCommand, TxnStatus};
@@ -313,7 +315,8 @@ fn steps_of_a_split_keep_their_bytes() {
     step(SplitCommand::Record { epoch, progress }, &format!("02 {TWO} {TWO} {TWO} 01 09 {TWO}"));
     step(SplitCommand::Seal { epoch }, &format!("03 {TWO}"));
     step(SplitCommand::Abandon, "05");
-    let deletion = Box::new(CopiedVersion::bare(Record::Delete { writer: Timestamp::ZERO, commit_ts: at }));
+    let deletion =
+        Box::new(CopiedVersion::bare(Record::Delete { writer: Timestamp::ZERO, commit_ts: at, is_expiry: false }));
     let inheritance = Inheritance { resolved: at, safe_point: at, last_commit: at, record_watermark: at };
     for (item, expected) in [
         (Item::Pair { cf: Cf::Block, key: vec![1], value: Some(vec![2]) }, "01 02 01 01 01 02".to_owned()),
@@ -328,4 +331,20 @@ fn steps_of_a_split_keep_their_bytes() {
         let import = Import { fence: Fence { term: 2, attempt: at, page: 2 }, is_urgent: true, items: vec![item] };
         step(SplitCommand::Import(import), &format!("04 {TWO} {TWO} {TWO} 01 01 {expected}"));
     }
+}
+
+#[test]
+fn deletions_and_purges_keep_their_bytes() {
+    const TWO: &str = "0000000000000002";
+    let container = ContainerId(2);
+    let list = ContainerList {
+        revision: 2,
+        below: container,
+        stored: [ContainerId(1)].into(),
+        deleted: [ContainerId(1)].into(),
+    };
+    check(&ShardCommand::SetContainers(list), &format!("01 13 {TWO} {TWO} 01 01 01 01"));
+    let names = vec![DocumentName::parse("a").unwrap()];
+    let purge = Purge { container, until: Timestamp(2), names, prefix: Some("b".to_owned()) };
+    check(&ShardCommand::Purge(purge), &format!("01 14 {TWO} {TWO} 01 0161 0162"));
 }

@@ -67,6 +67,7 @@ impl Splitting {
             index_changes: Default::default(),
             original_name: None,
             restored_at: None,
+            name_vacated_at: None,
             retention: Default::default(),
             rules: Default::default(),
         };
@@ -80,6 +81,7 @@ impl Splitting {
             containers: vec![container],
             next_container: 2,
             restores: Default::default(),
+            deleted: Default::default(),
             removed: Default::default(),
             settings: Default::default(),
             security: Default::default(),

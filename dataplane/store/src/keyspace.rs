@@ -61,6 +61,8 @@ pub enum MetaTag {
     Retention = 13,
     /// The lowest schema revision that a put may have; the number of its container follows.
     SchemaFence = 14,
+    /// The revision of the list of deleted containers that the shard has last received.
+    Deletions = 15,
 }
 
 /// What the family `txn` holds for each transaction, under its start timestamp.

@@ -438,16 +438,15 @@ pub fn discard(overlay: &mut Overlay<'_>, document: &[u8], staged: &VersionInfo)
     }
 }
 
-/// Deletes the document from `commit_ts` on. `writer` is the start of the transaction that deletes it, and zero for a
-/// write outside of transactions. `before` is the newest version.
+/// Deletes the document by storing `tombstone`, which is a [`Record::Delete`]. `before` is the newest version.
 pub fn delete(
     overlay: &mut Overlay<'_>,
     document: &[u8],
     before: &VersionInfo,
-    writer: Timestamp,
-    commit_ts: Timestamp,
+    tombstone: &Record,
 ) -> Result<(), KvError> {
-    overlay.put(Cf::Write, keyspace::version(document, commit_ts), Record::Delete { writer, commit_ts }.encode());
+    let commit_ts = tombstone.commit_ts();
+    overlay.put(Cf::Write, keyspace::version(document, commit_ts), tombstone.encode());
     clear_inline_covers(overlay, document, before, &BTreeSet::new(), commit_ts)?;
     record_change(overlay, document, Some(before), None)
 }
@@ -455,7 +454,7 @@ pub fn delete(
 /// Writes a deletion, whether or not the document exists.
 #[cfg(test)]
 pub(crate) fn put_deletion(overlay: &mut Overlay<'_>, document: &[u8], commit_ts: Timestamp) {
-    let record = Record::Delete { writer: Timestamp::ZERO, commit_ts };
+    let record = Record::Delete { writer: Timestamp::ZERO, commit_ts, is_expiry: false };
     overlay.put(Cf::Write, keyspace::version(document, commit_ts), record.encode());
 }
 

@@ -3,10 +3,11 @@
 use crate::keyspace;
 use crate::kv::{Caching, Cf, KvError, Snapshot};
 use crate::posting;
-use crate::version::Record;
+use crate::version::{Record, VersionInfo};
 use crate::visible::VisibleVersions;
 use bytes::Bytes;
-use phoenixmldb_types::{ContainerId, ShardId, Timestamp};
+use phoenixmldb_types::{ContainerId, Digest, ShardId, Timestamp};
+use xxhash_rust::xxh3::xxh3_64;
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct ContainerStatistics {
@@ -83,24 +84,65 @@ impl ContainerStatistics {
     }
 }
 
-/// A lower bound on the size of the documents of a shard that share one hash, and so cannot be separated by a split. It
-/// exceeds half of the shard if one shard key or document has more than three quarters.
-pub fn largest_key_bytes(snapshot: &dyn Snapshot, shard: ShardId) -> Result<u64, KvError> {
-    // Boyer and Moore's majority vote, with weights.
-    let mut leader = None;
-    let mut lead_bytes = 0;
-    let mut versions = VisibleVersions::new(snapshot, keyspace::shard_range(shard), Timestamp::MAX, Caching::Bypass);
-    while let Some((_, info)) = versions.next_document()? {
-        if info.placed_by.is_some() && info.placed_by == leader {
-            lead_bytes += info.text_bytes;
-            continue;
+/// The size of all retained versions of a shard's documents, as they were put. Blocks that versions share count once.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub struct RetainedSize {
+    pub bytes: u64,
+    /// At least this much has one shard key or is one document, so that no split divides it.
+    pub largest_key_bytes: u64,
+}
+
+impl RetainedSize {
+    /// Reads the record of every version, and no content.
+    pub fn scan(snapshot: &dyn Snapshot, shard: ShardId) -> Result<Self, KvError> {
+        let mut size = Self::default();
+        let mut leader = None;
+        let mut newer: Option<(u64, VersionInfo)> = None;
+        let range = keyspace::shard_range(shard);
+        let mut records = snapshot.cursor(Cf::Write, range.clone(), Caching::Bypass);
+        records.seek(&range.start);
+        while let Some((key, value)) = records.entry()? {
+            let (document, commit_ts) = keyspace::split_version(key)?;
+            if let Record::Put(info) = Record::decode(value, commit_ts)? {
+                let identity = xxh3_64(document);
+                let successor = newer.take().filter(|(known, _)| *known == identity);
+                let bytes = successor.map_or(info.text_bytes, |(_, successor)| unshared_bytes(&info, &successor));
+                size.bytes += bytes;
+                // Boyer and Moore's majority vote, with weights.
+                let candidate = Some(info.placed_by.unwrap_or(identity));
+                if candidate == leader {
+                    size.largest_key_bytes += bytes;
+                } else {
+                    leader = if bytes > size.largest_key_bytes { candidate } else { leader };
+                    size.largest_key_bytes = size.largest_key_bytes.abs_diff(bytes);
+                }
+                newer = Some((identity, info));
+            }
+            records.advance();
         }
-        if info.text_bytes > lead_bytes {
-            leader = info.placed_by;
-        }
-        lead_bytes = lead_bytes.abs_diff(info.text_bytes);
+        Ok(size)
     }
-    Ok(lead_bytes)
+}
+
+fn unshared_bytes(info: &VersionInfo, successor: &VersionInfo) -> u64 {
+    let blocks = &info.blocks[..info.content_blocks()];
+    let unshared = blocks.iter().filter(|block| successor.blocks.binary_search(block).is_err()).count();
+    info.text_bytes * unshared as u64 / blocks.len().max(1) as u64
+}
+
+/// The digest of a container's documents on a shard.
+pub fn digest(
+    snapshot: &dyn Snapshot,
+    shard: ShardId,
+    container: ContainerId,
+    at: Timestamp,
+) -> Result<Digest, KvError> {
+    let mut digest = Digest::default();
+    let mut versions = VisibleVersions::new(snapshot, keyspace::container_range(shard, container), at, Caching::Bypass);
+    while let Some((name, info)) = versions.next_document()? {
+        digest = digest.with(Digest::of(name.as_str(), info.commit_ts.0, info.content_hash));
+    }
+    Ok(digest)
 }
 
 #[cfg(test)]

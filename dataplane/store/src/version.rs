@@ -57,6 +57,8 @@ pub enum Record {
         /// Start of the transaction that deleted the document; zero for a write outside of transactions.
         writer: Timestamp,
         commit_ts: Timestamp,
+        /// The document has expired, and no client has deleted it.
+        is_expiry: bool,
     },
 }
 
@@ -82,6 +84,7 @@ impl Record {
     #[must_use]
     pub fn encode(&self) -> Vec<u8> {
         match self {
+            Self::Delete { writer, is_expiry: true, .. } => Writer::new().u8(FORMAT).u8(0).u64(writer.0).u8(1).finish(),
             Self::Delete { writer: Timestamp::ZERO, .. } => Writer::new().u8(FORMAT).u8(0).finish(),
             Self::Delete { writer, .. } => Writer::new().u8(FORMAT).u8(0).u64(writer.0).finish(),
             Self::Put(info) => {
@@ -133,7 +136,7 @@ impl Record {
         match kind {
             0 => {
                 let writer = if reader.is_empty() { Timestamp::ZERO } else { Timestamp(reader.u64()?) };
-                Ok(Self::Delete { writer, commit_ts })
+                Ok(Self::Delete { writer, commit_ts, is_expiry: !reader.is_empty() && reader.u8()? == 1 })
             }
             kind @ (1 | 2) => {
                 let placed_by = if kind == 2 { Some(reader.u64()?) } else { None };

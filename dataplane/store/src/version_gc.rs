@@ -159,6 +159,30 @@ pub fn remove(
     Ok(garbage.len())
 }
 
+/// Removes up to `versions_max` of the versions of a document that is deleted at `until`, whatever its retention. The tombstone
+/// stays, so that feeds still report the deletion. Returns how many it removed.
+pub fn purge(
+    overlay: &mut Overlay<'_>,
+    document: &[u8],
+    until: Timestamp,
+    versions_max: usize,
+) -> Result<usize, KvError> {
+    let Some(tombstone) = tombstone_with_history(overlay, document, until)? else { return Ok(0) };
+    let removed = remove(overlay, document, tombstone.commit_ts(), versions_max)?;
+    overlay.put(Cf::Write, keyspace::version(document, tombstone.commit_ts()), tombstone.encode());
+    Ok(removed)
+}
+
+/// The deletion that readers at `until` see, if earlier versions are still stored.
+pub fn tombstone_with_history(
+    view: &dyn Snapshot,
+    document: &[u8],
+    until: Timestamp,
+) -> Result<Option<Record>, KvError> {
+    let Some(tombstone @ Record::Delete { .. }) = mvcc::record_at(view, document, until)? else { return Ok(None) };
+    Ok(mvcc::record_at(view, document, tombstone.commit_ts().prev())?.map(|_| tombstone))
+}
+
 /// Removes the entries that were retired by `below`, and returns those that have not been retired at all. Deciding by the
 /// entry alone spares a search through every version of a long history.
 fn remove_retired_postings(

@@ -178,6 +178,9 @@ pub struct MapContainer {
     /// container.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub restored_at: Option<Timestamp>,
+    /// Up to this timestamp, its name belonged to another container.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub name_vacated_at: Option<Timestamp>,
 }
 
 impl MapContainer {
@@ -259,6 +262,36 @@ impl MapContainer {
     }
 }
 
+/// A deleted container that can still be brought back. Shards store it, but do not serve it.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct DeletedContainer {
+    /// As it was when it was deleted.
+    pub container: MapContainer,
+    /// Its retention counts from here.
+    pub deleted_at: Timestamp,
+    /// The same moment as a time of day, in milliseconds since 1970.
+    pub deleted_ms: u64,
+    /// The first version of the cluster map without it.
+    pub map_version: u64,
+}
+
+/// All deleted containers that are retained.
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+pub struct Deletions {
+    /// The version of the cluster map in which the list last changed, so that a shard can ignore an outdated one.
+    pub revision: u64,
+    /// In the order of their deletion.
+    pub containers: Vec<DeletedContainer>,
+}
+
+impl Deletions {
+    /// True if no container was ever retained.
+    #[must_use]
+    pub const fn is_unset(&self) -> bool {
+        self.revision == 0
+    }
+}
+
 /// Marks a container into which a backup has not been restored completely.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct UnfinishedRestore {
@@ -298,6 +331,9 @@ pub struct ClusterMap {
     /// was deleted. 0 in maps of the first releases, which did not have this field.
     #[serde(default)]
     pub next_container: u64,
+    /// Deleted containers that are still stored.
+    #[serde(default, skip_serializing_if = "Deletions::is_unset")]
+    pub deleted: Deletions,
     /// Containers whose restore is running or was interrupted.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub restores: BTreeMap<ContainerName, UnfinishedRestore>,
@@ -337,7 +373,7 @@ impl ClusterMap {
     /// that has `known` was not asked, and may have the only copy of replicas that this map places elsewhere.
     #[must_use]
     pub fn overlooks(&self, known: &Self) -> bool {
-        let is_after_recovery = !self.shards.abandoned.is_subset(&known.shards.abandoned);
+        let is_after_recovery = self.shards.recovered_from != known.shards.recovered_from;
         is_after_recovery && self.shards.recovered_from.is_some_and(|version| version < known.version)
     }
 
@@ -347,11 +383,16 @@ impl ClusterMap {
         self.generation >= feature.generation()
     }
 
-    /// A bound, and the numbers of all containers that exist. Other containers below the bound are deleted. Containers
+    /// The containers whose documents the shards store, including deleted ones that are retained.
+    pub fn stored_containers(&self) -> impl Iterator<Item = &MapContainer> {
+        self.containers.iter().chain(self.deleted.containers.iter().map(|deleted| &deleted.container))
+    }
+
+    /// A bound, and the numbers of all stored containers. Other containers below the bound are gone for good. Containers
     /// from the bound on may have been created after this map was made.
     #[must_use]
     pub fn live_containers(&self) -> (ContainerId, BTreeSet<ContainerId>) {
-        (ContainerId(self.next_container), self.containers.iter().map(|container| container.id).collect())
+        (ContainerId(self.next_container), self.stored_containers().map(|container| container.id).collect())
     }
 
     /// True when a former member had this disk under this name: the name is free, or another disk has it now.

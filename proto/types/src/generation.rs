@@ -77,6 +77,12 @@ pub enum Feature {
     ContainerRules,
     /// [Exhaustive](crate::DeclaredIndex::is_exhaustive) indexes, and index builds with the fourth tokenizer.
     ExhaustiveIndexes,
+    /// Losses of data that are recorded with their timestamps, and repaired afterwards.
+    Timelines,
+    /// Deleted containers that are retained, and histories that are erased on request.
+    Undeletion,
+    /// Tombstones that tell expiry from deletion.
+    ExpiryMarks,
 }
 
 impl Feature {
@@ -101,7 +107,7 @@ impl Feature {
             Self::Changes | Self::Retention => 12,
             Self::CallGrants | Self::ContainerRules => 12,
             Self::TextSegments | Self::StoredTallies | Self::ShardSplits => 12,
-            Self::ExhaustiveIndexes => 13,
+            Self::ExhaustiveIndexes | Self::Timelines | Self::Undeletion | Self::ExpiryMarks => 13,
         }
     }
 
@@ -136,6 +142,9 @@ impl Feature {
             Self::ShardSplits => "splitting a shard",
             Self::Changes => "listing changes or versions",
             Self::Retention => "history or expiry",
+            Self::Timelines => "recording a loss of data",
+            Self::Undeletion => "undeleting or purging",
+            Self::ExpiryMarks => "marking a deletion as an expiry",
             Self::CallGrants => "a call grant",
             Self::ContainerRules => "a schema or default namespace",
             Self::ExhaustiveIndexes => "repairing the indexes of an earlier release",

@@ -106,6 +106,9 @@ pub fn peer_address(given: &str, default_port: u16) -> Result<(String, bool), St
     }
 }
 
+/// The cause of a node that is down, and whose disk a recovery has given up.
+pub const DISK_ABANDONED: &str = "its disk was abandoned in a recovery";
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -10,6 +10,7 @@
 //! | directory | of a container with shard keys: for each document name the hash that decides the shard |
 //! | epoch | version of the shard map; only ever grows |
 //! | timestamp | position in the cluster's single order of commits, given out by the clock group |
+//! | timeline | the history of commits between two accepted losses of data |
 //! | incarnation | uuid of one life of a cluster; a restored cluster is another one |
 //!
 //! Everything here is plain data: no sockets, no async, no storage. Start with [`ids`] and [`shard_map`].
@@ -21,8 +22,10 @@ pub mod cluster_map;
 pub mod code;
 pub mod connection;
 pub mod content_type;
+pub mod control_request;
 pub mod crash_point;
 pub mod declared_index;
+pub mod digest;
 pub mod drill;
 pub mod escapes;
 pub mod exposition;
@@ -45,6 +48,7 @@ pub mod rules;
 pub mod security;
 pub mod shard_map;
 pub mod shard_split;
+pub mod timeline;
 pub mod timestamp;
 pub mod units;
 pub mod user_reset;
@@ -54,12 +58,16 @@ pub mod xquery_module;
 pub use phoenixmldb_macros::boxed;
 
 pub use access::Access;
-pub use cluster_map::{ClusterMap, ContainerOptions, MapContainer, MapNode, Settings, UnfinishedRestore};
+pub use cluster_map::{
+    ClusterMap, ContainerOptions, DeletedContainer, Deletions, MapContainer, MapNode, Settings, UnfinishedRestore,
+};
 pub use code::{Code, Retry};
 pub use connection::{Connection, Identity, NEWCOMER, is_near};
+pub use control_request::ControlRequest;
 pub use declared_index::{
     DeclaredIndex, DeclinedIndex, IndexChange, IndexChanges, IndexDefinition, IndexType, TEXT_LANGUAGES,
 };
+pub use digest::Digest;
 pub use generation::{Feature, GENERATION};
 pub use ids::{CallId, ClusterId, ContainerId, GroupId, NodeName, RaftId, SessionId, ShardId, TxnHandle, TxnId};
 pub use index::{Index, IndexKey};

@@ -183,6 +183,12 @@ bugs! {
     ExpireByOracleClock = "expire-by-oracle-clock",
     /// Expiry does not return to a container whose documents had not expired yet.
     ExpireSkipsIdle = "expire-skips-idle",
+    /// A write whose connection broke is reported as never sent.
+    LostIsUnreachable = "lost-is-unreachable",
+    /// Accepting a loss of data leaves the timestamp oracle without its majority.
+    LossWithoutOracle = "loss-without-oracle",
+    /// Name directories are not repaired after a loss of data.
+    LossWithoutRepair = "loss-without-repair",
 }
 
 impl Bug {

@@ -125,6 +125,23 @@ pub struct ClockRestart {
     pub floor: Timestamp,
 }
 
+/// One accepted loss of commits.
+#[derive(Clone, PartialEq, Eq, Serialize, Deserialize, Debug)]
+pub struct DataLoss {
+    /// Identifies the timeline that follows: when the loss was accepted, in milliseconds since 1970.
+    pub accepted_ms: u64,
+    /// The affected shards. They may have been split since.
+    pub shards: Vec<ShardId>,
+    /// The hashes of those shards.
+    pub ranges: Vec<HashRange>,
+    /// Every commit up to this timestamp has survived.
+    pub intact_until: Timestamp,
+    /// Every lost commit is below this timestamp.
+    pub resumed_at: Timestamp,
+    /// What spans shards, such as name directories, has been made consistent again.
+    pub is_repaired: bool,
+}
+
 /// Where all shards are, at one epoch. Only the control plane changes the map; all other nodes have copies of it.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize, Debug, Default)]
 pub struct ShardMap {
@@ -150,13 +167,16 @@ pub struct ShardMap {
     /// The number of the next new shard; `None` before the first split. Numbers are never reused.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub next_shard: Option<ShardId>,
-    /// When an operator last accepted the loss of commits, in milliseconds since 1970. No change feed continues across it.
+    /// When an operator last accepted the loss of commits, in milliseconds since 1970. It identifies the [timeline](crate::timeline).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub data_lost_ms: Option<u64>,
+    /// The accepted losses, oldest first.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub losses: Vec<DataLoss>,
     /// The last restart of the timestamp oracle.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub clock_restart: Option<ClockRestart>,
-    /// Disks that were given up together with the quorum of the control group. No Raft group listens to them any more.
+    /// Disks that were given up together with the quorum of the control group or the oracle. No Raft group listens to them.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub abandoned: BTreeSet<RaftId>,
     /// The version of the cluster map from which the control group was last recovered.
@@ -165,6 +185,13 @@ pub struct ShardMap {
 }
 
 impl ShardMap {
+    /// Restarts the timestamp oracle from one replica, at `floor` or above.
+    pub fn restart_oracle(&mut self, replica: Replica, floor: Timestamp) {
+        let floor = floor.max(self.timestamp_floor());
+        self.place(GroupId::CLOCK, vec![replica]);
+        self.clock_restart = Some(ClockRestart { epoch: self.epoch, floor });
+    }
+
     /// The shard that holds `hash`; `None` while the cluster is forming.
     #[must_use]
     pub fn locate(&self, hash: u64) -> Option<&Shard> {

@@ -27,6 +27,7 @@ pub mod recorder;
 pub mod rounds;
 pub mod secrets;
 mod slow_link;
+pub mod wall_clock;
 
 use phoenixmldb_client::admin_v1::ClusterSnapshot;
 use phoenixmldb_client::v1::Consistency;

@@ -9,7 +9,7 @@ use phoenixmldb_local::LocalCluster;
 use std::path::Path;
 use std::process::{Command, Output};
 
-fn delete_logs(data: &Path) {
+pub(crate) fn delete_logs(data: &Path) {
     let files = std::fs::read_dir(data.join("raftdb")).unwrap().map(|entry| entry.unwrap().path());
     for file in files.filter(|file| file.extension().is_some_and(|extension| extension == "log")) {
         std::fs::remove_file(file).unwrap();

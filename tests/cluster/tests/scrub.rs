@@ -17,13 +17,13 @@ fn document(number: u64) -> String {
     format!("<a>{}</a>", (0..500).map(word).collect::<String>())
 }
 
-/// Flips four bits in the largest table file of a data directory, and returns the path of that file.
-fn flip_bits(data: &Path) -> PathBuf {
+/// Flips bits at these percentages of the largest table file of a data directory, and returns the path of that file.
+fn flip_bits(data: &Path, percentages: &[u64]) -> PathBuf {
     let files = fs::read_dir(data.join("datadb")).unwrap().map(|entry| entry.unwrap().path());
     let tables = files.filter(|path| path.extension().is_some_and(|extension| extension == "sst"));
     let (bytes, path) = tables.map(|path| (fs::metadata(&path).unwrap().len(), path)).max().unwrap();
     let file = File::options().read(true).write(true).open(&path).unwrap();
-    for offset in (1..=4).map(|fifth| bytes * fifth / 5) {
+    for offset in percentages.iter().map(|percent| bytes * percent / 100) {
         let mut byte = [0];
         file.read_exact_at(&mut byte, offset).unwrap();
         file.write_all_at(&[byte[0] ^ 1], offset).unwrap();
@@ -52,7 +52,7 @@ async fn flipped_bits_that_nobody_reads_are_repaired_and_no_call_fails() {
     cluster.nodes[2].start().unwrap();
     healthy(&client).await;
     let data = folder.path().join("node3");
-    let damaged = flip_bits(&data);
+    let damaged = flip_bits(&data, &[20, 40, 60, 80]);
 
     let is_repaired = Cell::new(false);
     let write = async {
@@ -86,6 +86,21 @@ async fn flipped_bits_that_nobody_reads_are_repaired_and_no_call_fails() {
     assert!(!data.join("corruption.json").exists());
     for (node, repairs) in at.iter().zip([0, 0, 1]) {
         assert_eq!(scrape(node, "/metrics").await.sum("phoenixmldb_scrub_repairs_total") as u64, repairs, "{node}");
+    }
+    until_copies_are_equal(&at).await;
+    // Table files are sorted by shard, so the two nodes have their damage in different shards.
+    for (index, percent) in [(0, 20), (1, 80)] {
+        cluster.nodes[index].stop().unwrap();
+        cluster.nodes[index].start().unwrap();
+        healthy(&client).await;
+        flip_bits(&folder.path().join(&cluster.nodes[index].name), &[percent]);
+    }
+    run(&["config", "set", "sharding.scrubInterval=1s"]);
+    for node in &at[..2] {
+        until("both nodes are repaired", || async {
+            scrape(node, "/metrics").await.sum("phoenixmldb_scrub_repairs_total") > 0.0
+        })
+        .await;
     }
     until_copies_are_equal(&at).await;
     // Without node1, every quorum includes the rebuilt replicas.

@@ -9,6 +9,7 @@
 //! | file | what |
 //! |---|---|
 //! | [`run`](mod@run) | runs one seed from start to end |
+//! | [`disasters`] | seeds that destroy any set of disks, and follow the advice of the health assessment |
 //! | [`scenarios`] | scripted histories that expose planted bugs |
 //! | [`world`] | the simulated cluster |
 //! | [`clients`] | what clients do, and how their answers are checked |
@@ -28,6 +29,7 @@
 #![allow(missing_docs)] // only our own tests and programs import this crate
 
 pub mod clients;
+pub mod disasters;
 pub mod history;
 mod indexes;
 pub mod invariants;

@@ -1,7 +1,7 @@
 //! Runs seeds and prints one line of JSON for each. Fails if a rule was broken. `mutations.rs` is the other program.
 
 use clap::Parser;
-use phoenixmldb_sim::{ClusterConfig, RunConfig, run, run_and_print};
+use phoenixmldb_sim::{ClusterConfig, RunConfig, disasters, run, run_and_print};
 use std::process::ExitCode;
 
 /// Simulates a cluster under faults.
@@ -28,6 +28,9 @@ struct Args {
     /// With the control plane, and an operator who removes, drains and rebuilds nodes
     #[arg(long)]
     controllers: bool,
+    /// Destroy disks, including majorities, and follow the advice of `status`; the seed chooses the cluster
+    #[arg(long, conflicts_with_all = ["faults", "nodes", "shards", "pause_ms", "controllers"])]
+    disasters: bool,
     /// Seeds at the same time [default: one per core]
     #[arg(long)]
     jobs: Option<usize>,
@@ -51,5 +54,13 @@ fn main() -> ExitCode {
         log.with_writer(std::io::stderr).with_ansi(false).without_time().init();
     }
     let seeds = (args.seed..args.seed + args.count).collect();
+    if args.disasters {
+        return run_and_print(
+            seeds,
+            args.jobs,
+            |seed| disasters::run(seed, args.verbose),
+            |report| report.violations.is_empty(),
+        );
+    }
     run_and_print(seeds, args.jobs, |seed| run(seed, args.config()), |report| report.violations.is_empty())
 }

@@ -14,8 +14,8 @@ use crate::invariants::leader::Leaders;
 use crate::invariants::log::{Logs, Written};
 use crate::invariants::splits::Splits;
 use crate::invariants::{lease, postings, voters, votes};
+use crate::world::CONTROLLERS;
 use crate::world::World;
-use crate::world::controllers::CONTROLLERS;
 use phoenixmldb_raft::testing::{Glance, SimWrite, glance, is_bound_to, unchallenged_term, voter_sets};
 use phoenixmldb_raft::{RaftGroup, position_index};
 use phoenixmldb_shard::{meta, snapshot};
@@ -194,7 +194,7 @@ fn check_lease(world: &World, leader: u64, group: &RaftGroup) -> Result<(), Stri
 }
 
 /// Looks at the leaders only: the other copies have the same.
-fn check_postings(world: &World) -> Result<(), String> {
+pub fn check_postings(world: &World) -> Result<(), String> {
     let map = world.map();
     for shard in map.shards.shards.iter().map(|shard| shard.id) {
         let Some(leading) = world.leading(GroupId::shard(shard)) else { continue };

@@ -4,7 +4,7 @@
 
 #![allow(clippy::print_stdout)] // long runs report their figures
 
-use phoenixmldb_sim::{ClusterConfig, RunConfig, cores, run, run_in_order};
+use phoenixmldb_sim::{ClusterConfig, RunConfig, cores, disasters, run, run_in_order};
 
 /// Longest pause of a client, in milliseconds. The duration of a run depends on the number of operations.
 const PAUSE_MS_MAX: u64 = 500;
@@ -76,4 +76,16 @@ fn a_seed_always_gives_the_same_history() {
         assert_ne!(other.digest, first.digest);
         assert_eq!([first.violations, other.violations].concat(), Vec::<String>::new());
     }
+}
+
+#[test]
+fn the_advice_leads_out_of_every_disaster() {
+    let seeds = if std::env::var_os("PHOENIXMLDB_LONG").is_some() { 500 } else { 12 };
+    let mut reports = Vec::new();
+    run_in_order((1..=seeds).collect(), cores(), |seed| disasters::run(seed, false), |report| reports.push(report));
+    let broken: Vec<_> = reports.iter().filter(|report| !report.violations.is_empty()).collect();
+    assert!(broken.is_empty(), "./check --sim SEED --disasters: {broken:#?}");
+    assert!(reports.iter().any(|report| report.control_recoveries > 0 && report.lost_writes > 0));
+    assert!(reports.iter().any(|report| report.oracle_restarts > report.control_recoveries));
+    assert_eq!(disasters::run(1, false), reports[0], "a seed replays identically");
 }

@@ -40,6 +40,13 @@ impl Catalog {
         self.archives.values()
     }
 
+    /// The time in the name of the next backup. It follows all others, even if a clock has gone back.
+    #[must_use]
+    pub fn next_time_ms(&self, now_ms: u64) -> u64 {
+        let last = self.archives.keys().next_back().max(self.records.last());
+        last.map_or(now_ms, |last| now_ms.max(last + 1))
+    }
+
     /// The backup and those that it depends on, newest first, as far as they exist.
     fn ancestry(&self, time_ms: u64) -> impl Iterator<Item = &Stored> {
         std::iter::successors(self.archives.get(&time_ms), |stored| self.archives.get(&stored.name.base_ms?))

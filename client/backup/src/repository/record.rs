@@ -35,6 +35,8 @@ pub struct Totals {
     pub id: u64,
     pub documents: u64,
     pub bytes: u64,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub digest: Option<u64>,
 }
 
 impl Record {
@@ -42,8 +44,12 @@ impl Record {
     #[must_use]
     pub fn of(manifest: &Manifest, manifest_sha256: &str) -> Self {
         let source = manifest.source.clone();
-        let totals =
-            manifest.containers.iter().map(|it| Totals { id: it.id, documents: it.documents, bytes: it.bytes });
+        let totals = manifest.containers.iter().map(|it| Totals {
+            id: it.id,
+            documents: it.documents,
+            bytes: it.bytes,
+            digest: it.digest,
+        });
         Self {
             release: source.release,
             cluster_id: source.cluster_id,

@@ -1,15 +1,19 @@
-//! `check`: whether all copies of each shard hold the same.
+//! `check`: whether all copies of each shard hold the same, and name directories agree with their documents.
 
 use crate::cluster::snapshot;
 use crate::command::Command;
 use crate::error::CliError;
 use crate::exit::Exit;
 use crate::global::Global;
+use crate::output::Out;
 use crate::table::table;
 use phoenixmldb_client::admin_v1::ShardCheck;
+use phoenixmldb_client::v1::{CheckDirectoryRequest, RepairDirectoryRequest};
+use phoenixmldb_client::{Client, ClientError, Code};
 
 /// Verify that the replicas of each shard are identical
 ///
+/// Without shard numbers, it also compares the name directories of containers that have a shard key with their documents.
 /// --timeout applies to each shard separately.
 #[derive(clap::Parser)]
 #[command(after_help = "\
@@ -17,13 +21,16 @@ Examples:
   phoenixmldb-cluster check --shards
   phoenixmldb-cluster check 7 --timeout 5m --json")]
 pub(crate) struct Check {
-    /// Compare shard replicas; this is the default and the only check
+    /// Compare shard replicas; this is the default
     #[arg(long, default_value_t = true)]
     #[allow(dead_code)] // it is always true
     shards: bool,
     /// Shard numbers [default: all]
     #[arg(value_name = "SHARD")]
     only: Vec<u32>,
+    /// Repair the name directories first
+    #[arg(long, conflicts_with = "only")]
+    repair: bool,
 }
 
 impl Command for Check {
@@ -35,7 +42,7 @@ impl Command for Check {
         let (out, client) = (global.out()?, global.client()?);
         let shards = match self.only.is_empty() {
             true => snapshot(&client).await?.shards.iter().map(|shard| shard.id).collect(),
-            false => self.only,
+            false => self.only.clone(),
         };
         let mut checked = Vec::new();
         // One call for each shard: a large shard does not use up the time of the next one.
@@ -48,14 +55,76 @@ impl Command for Check {
             let head = ["SHARD", "REPLICAS", "INDEX", "KEYS", "HASH"].map(str::to_owned).to_vec();
             out.text(&table(&std::iter::once(head).chain(checked.iter().map(row)).collect::<Vec<_>>()))?;
         }
+        let directories = match self.only.is_empty() {
+            true => check_directories(&out, &client, self.repair).await,
+            false => Exit::Ok,
+        };
         let differ = checked.iter().any(|shard| !shard.difference.is_empty());
         Ok(match checked.iter().all(|shard| shard.equal) {
-            true => Exit::Ok,
-            false if differ => Exit::Failed,
+            true => directories,
+            false if differ || directories == Exit::Failed => Exit::Failed,
             // Some copies did not answer, and those that did are equal.
             false => Exit::Unhealthy,
         })
     }
+}
+
+async fn check_directories(out: &Out, client: &Client, repair: bool) -> Exit {
+    let containers = match client.list_containers(false).await {
+        Ok(containers) => containers,
+        Err(error) => return unchecked(out, "the containers", &error, repair),
+    };
+    let mut exit = Exit::Ok;
+    for container in
+        containers.iter().filter(|one| one.options.as_ref().is_some_and(|it| !it.shard_key_path.is_empty()))
+    {
+        match check_directory(out, client, &container.name, repair).await {
+            Ok(true) => {}
+            Ok(false) => exit = Exit::Failed,
+            Err(error) if exit == Exit::Ok => exit = unchecked(out, &container.name, &error, repair),
+            Err(error) => _ = unchecked(out, &container.name, &error, repair),
+        }
+    }
+    exit
+}
+
+/// Users who may not read a container, and clusters of earlier releases, can still compare replicas.
+fn unchecked(out: &Out, what: &str, error: &ClientError, repair: bool) -> Exit {
+    if error.code() == Some(Code::Unsupported) && !repair {
+        return Exit::Ok;
+    }
+    out.note(&format!("the name directory of {what} was not checked: {error}"));
+    match error.code() {
+        Some(Code::PermissionDenied | Code::ContainerNotFound) if !repair => Exit::Ok,
+        _ => Exit::Unhealthy,
+    }
+}
+
+/// Returns whether the directory agrees with the documents.
+async fn check_directory(out: &Out, client: &Client, container: &str, repair: bool) -> Result<bool, ClientError> {
+    let mut token = repair.then(String::new);
+    while let Some(page_token) = token {
+        let request = RepairDirectoryRequest { container: container.to_owned(), shards: Vec::new(), page_token };
+        token = Some(client.repair_directory(request).await?.next_page_token).filter(|next| !next.is_empty());
+    }
+    let mut count = 0;
+    let mut first = None;
+    let mut token = Some(String::new());
+    while let Some(page_token) = token {
+        let page =
+            client.check_directory(CheckDirectoryRequest { container: container.to_owned(), page_token }).await?;
+        count += page.inconsistent_names.len();
+        first = first.or(page.inconsistent_names.into_iter().next());
+        token = Some(page.next_page_token).filter(|next| !next.is_empty());
+    }
+    if let Some(first) = first {
+        let names = phoenixmldb_status::format::plural(count, "name");
+        out.note(&format!(
+            "the name directory of {container} disagrees with its documents in {names}, such as {first}; next: \
+             phoenixmldb-cluster check --repair"
+        ));
+    }
+    Ok(count == 0)
 }
 
 fn row(shard: &ShardCheck) -> Vec<String> {

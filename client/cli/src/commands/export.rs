@@ -18,7 +18,7 @@ use phoenixmldb_client::documents::{ListOptions, ReadOptions};
 use phoenixmldb_client::v1::{Consistency, ContainerInfo, DocumentInfo, GetDocumentResponse, ReadInfo};
 use phoenixmldb_client::{Client, ClientError, Code};
 use phoenixmldb_status::format::plural;
-use phoenixmldb_types::DocumentName;
+use phoenixmldb_types::{DocumentName, Timestamp};
 use serde_json::json;
 use std::collections::VecDeque;
 use std::io::ErrorKind;
@@ -58,7 +58,11 @@ impl Command for Export {
         let begun = Instant::now();
         let client = patient(&client).await?;
         check_clocks(&client, self.at).await?;
-        let settings = settings(&client, &self.container).await?;
+        let container = described(&client, &self.container).await?;
+        check_readable(&client, &container, self.consistency, self.at).await?;
+        let rules = rules::saved(&client, &container, false).await?;
+        let mut settings = Settings::of(container);
+        settings.rules = rules;
         let folder = Folder::open(&self.folder).map_err(|error| CliError::io(&error))?;
         let own = Some(&settings).filter(|settings| !settings.is_default());
         folder.write_settings(own).map_err(|error| CliError::io(&error))?;
@@ -105,18 +109,29 @@ impl Command for Export {
     }
 }
 
-/// The container's settings. Every node lists the containers it knows without asking a shard, but may not have heard of
-/// a new one: then the cluster is asked.
-async fn settings(client: &Client, name: &str) -> Result<Settings, CliError> {
-    let known = client.list_containers(false).await?.into_iter().find(|container| container.name == name);
-    let container: ContainerInfo = match known {
-        Some(container) => container,
-        None => client.get_container(name).await?,
-    };
-    let rules = rules::saved(client, &container, false).await?;
-    let mut settings = Settings::of(container);
-    settings.rules = rules;
-    Ok(settings)
+/// Every node lists the containers it knows without asking a shard, but may not have heard of a new one: then the cluster is
+/// asked.
+async fn described(client: &Client, name: &str) -> Result<ContainerInfo, CliError> {
+    match client.list_containers(false).await?.into_iter().find(|container| container.name == name) {
+        Some(container) => Ok(container),
+        None => Ok(client.get_container(name).await?),
+    }
+}
+
+/// Fails before the directory is touched, which would otherwise look like the export of an empty container.
+async fn check_readable(
+    client: &Client,
+    container: &ContainerInfo,
+    reads: Reads,
+    at: Option<u64>,
+) -> Result<(), CliError> {
+    let first = ListOptions { consistency: reads.into(), page_size: 1, at_timestamp: at, ..ListOptions::default() };
+    let is_empty = client.list_documents_with(&container.name, first).await?.documents.is_empty();
+    if is_empty && at.is_some_and(|at| Timestamp(at).ms() < container.created_ms) {
+        let why = format!("container {} did not exist at that time", container.name);
+        return Err(CliError::new(Exit::Failed, why).next("choose a later time, or omit --at"));
+    }
+    Ok(())
 }
 
 /// What has been written so far.

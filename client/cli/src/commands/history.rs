@@ -97,6 +97,9 @@ pub(crate) fn version_json(change: &DocumentVersion) -> Value {
         "bytes": change.bytes,
         "contentHash": format!("{:016x}", change.content_hash),
     });
+    if change.expired() {
+        value["expired"] = json!(true);
+    }
     if !change.media_type.is_empty() {
         value["mediaType"] = json!(change.media_type);
     }

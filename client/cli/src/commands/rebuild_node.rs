@@ -1,6 +1,6 @@
 //! `rebuild-node`: gives up the lost disk of a node, and waits until its copies are made again.
 
-use super::data_loss::{LostShard, accept};
+use super::data_loss::{LostGroup, accept, request, wait_for_repair};
 use super::remove_node::follow;
 use crate::cluster::{POLL, snapshot};
 use crate::command::Command;
@@ -9,7 +9,7 @@ use crate::exit::Exit;
 use crate::global::Global;
 use crate::output::Out;
 use phoenixmldb_client::Client;
-use phoenixmldb_client::admin_v1::{ClusterSnapshot, RebuildNodeResponse};
+use phoenixmldb_client::admin_v1::{AcceptDataLossRequest, ClusterSnapshot, RebuildNodeResponse};
 use phoenixmldb_client::states::NodeStatus;
 use phoenixmldb_status::format::plural;
 use phoenixmldb_types::intent::{AWAITS_JOIN, STARTED_EMPTY, join_command, token_steps};
@@ -31,9 +31,9 @@ command succeeds only once the node is running again.")]
 pub(crate) struct RebuildNode {
     /// Node name; the rebuilt node keeps it
     node: NodeName,
-    /// Recover these shards (shard=7,9) from a permanent loss of quorum, discarding writes held only by lost nodes
+    /// Recover these shards (shard=7,9), or only the timestamp oracle (clock), from a permanent loss of quorum, discarding writes held only by lost nodes
     #[arg(long, value_name = "SHARDS", value_delimiter = ',')]
-    accept_data_loss: Vec<LostShard>,
+    accept_data_loss: Vec<LostGroup>,
     /// Do not wait for re-replication to finish
     #[arg(long)]
     no_wait: bool,
@@ -46,9 +46,11 @@ impl Command for RebuildNode {
 
     async fn run(self, global: Global) -> Result<Exit, CliError> {
         let (out, client, node) = (global.out()?, global.client()?, self.node.as_str());
-        accept(&out, &client, &self.accept_data_loss).await?;
+        let rebuilt_nodes = vec![node.to_owned()];
+        accept(&out, &client, AcceptDataLossRequest { rebuilt_nodes, ..request(&self.accept_data_loss) }).await?;
         let Rebuilt { copies, former, is_back, operator_step } =
             rebuild(&out, &client, node, (!self.no_wait).then_some(global.timeout)).await?;
+        wait_for_repair(&out, &client, &self.accept_data_loss).await;
         if out.json() {
             let value = serde_json::json!({
                 "node": node, "copies": copies, "formerName": former, "done": !self.no_wait, "started": is_back,

@@ -1,6 +1,6 @@
 //! `remove-node`: takes nodes out of the cluster, and waits while their copies move to others.
 
-use super::data_loss::{LostShard, accept};
+use super::data_loss::{LostGroup, accept, request, wait_for_repair};
 use crate::cluster::snapshot;
 use crate::command::Command;
 use crate::error::CliError;
@@ -9,7 +9,7 @@ use crate::global::Global;
 use crate::output::Out;
 use crate::progress_line::ProgressLine;
 use phoenixmldb_client::Client;
-use phoenixmldb_client::admin_v1::{ClusterSnapshot, OperationView};
+use phoenixmldb_client::admin_v1::{AcceptDataLossRequest, ClusterSnapshot, OperationView};
 use phoenixmldb_status::format::plural;
 use phoenixmldb_types::NodeName;
 use std::time::Duration;
@@ -31,9 +31,9 @@ pub(crate) struct RemoveNode {
     /// Do not wait for the removal to finish
     #[arg(long)]
     no_wait: bool,
-    /// Recover these shards (shard=7,9) from a permanent loss of quorum, discarding writes held only by lost nodes
+    /// Recover these shards (shard=7,9), or only the timestamp oracle (clock), from a permanent loss of quorum, discarding writes held only by lost nodes
     #[arg(long, value_name = "SHARDS", value_delimiter = ',', conflicts_with = "cancel")]
-    accept_data_loss: Vec<LostShard>,
+    accept_data_loss: Vec<LostGroup>,
     /// Cancel the removal; the nodes keep their remaining replicas
     #[arg(long, conflicts_with = "no_wait")]
     cancel: bool,
@@ -51,8 +51,10 @@ impl Command for RemoveNode {
         if self.cancel {
             return keep(&out, &client, &nodes).await;
         }
-        accept(&out, &client, &self.accept_data_loss).await?;
+        let removed_nodes = self.nodes.iter().map(ToString::to_string).collect();
+        accept(&out, &client, AcceptDataLossRequest { removed_nodes, ..request(&self.accept_data_loss) }).await?;
         let answers = begin(&client, &nodes).await?;
+        wait_for_repair(&out, &client, &self.accept_data_loss).await;
         let leaving: Vec<&str> =
             answers.iter().filter(|(_, removal)| removal.copies_left > 0).map(|(node, _)| *node).collect();
         if !self.no_wait && !leaving.is_empty() {

@@ -8,6 +8,7 @@ use crate::global::Global;
 use futures::StreamExt;
 use phoenixmldb_client::documents::ListOptions;
 use phoenixmldb_client::v1::ListDocumentsResponse;
+use phoenixmldb_client::v1::purge_history_request::Documents;
 use phoenixmldb_client::{Client, ClientError, Code};
 use serde_json::json;
 
@@ -30,6 +31,9 @@ pub(crate) struct Rm {
     /// Succeed if the document does not exist
     #[arg(long)]
     if_exists: bool,
+    /// Also erase all earlier versions for good, even if the document is already deleted
+    #[arg(long)]
+    purge: bool,
 }
 
 impl Command for Rm {
@@ -42,9 +46,25 @@ impl Command for Rm {
 
     async fn run(self, global: Global) -> Result<Exit, CliError> {
         let (out, client) = (global.out()?, global.client()?);
-        let Self { container, name, prefix, if_exists } = &self;
+        let Self { container, name, prefix, if_exists, purge } = &self;
         if let Some(name) = name {
-            let answer = client.delete_document(container, name, *if_exists).await?;
+            if *purge {
+                global.confirm("document", name, "erases the document and its history for good")?;
+            }
+            let answer = match client.delete_document(container, name, *if_exists).await {
+                // A mistyped name must not pass for an erased document.
+                Err(error)
+                    if *purge
+                        && error.code() == Some(Code::DocumentNotFound)
+                        && has_history(&client, container, name).await? =>
+                {
+                    Default::default()
+                }
+                answer => answer?,
+            };
+            if *purge {
+                purge_history(&patient(&client).await?, container, Documents::Name(name.clone())).await?;
+            }
             if out.json() {
                 out.value("Document", &json!({ "container": container, "name": name, "deleted": answer.deleted }))?;
             }
@@ -53,12 +73,16 @@ impl Command for Rm {
         let prefix = prefix.as_deref().unwrap_or_default();
         let client = patient(&client).await?;
         let count = count(&client, container, prefix).await?;
-        if count > 0 {
+        if count > 0 || *purge {
             let documents = documents(count);
             let which = if prefix.is_empty() { String::new() } else { format!(" whose names begin with {prefix:?}") };
-            global.confirm("container", container, &format!("deletes {documents} from {container}{which}"))?;
+            let history = if *purge { ", and erases the history of all such names for good" } else { "" };
+            global.confirm("container", container, &format!("deletes {documents} from {container}{which}{history}"))?;
         }
         let deleted = delete(&client, container, prefix).await?;
+        if *purge {
+            purge_history(&client, container, Documents::Prefix(prefix.to_owned())).await?;
+        }
         if out.json() {
             out.value("Documents", &json!({ "container": container, "prefix": prefix, "deleted": deleted }))?;
         } else {
@@ -66,6 +90,17 @@ impl Command for Rm {
         }
         Ok(Exit::Ok)
     }
+}
+
+async fn has_history(client: &Client, container: &str, name: &str) -> Result<bool, ClientError> {
+    Ok(!client.list_versions(container, name, None, 1).await?.versions.is_empty())
+}
+
+async fn purge_history(client: &Client, container: &str, documents: Documents) -> Result<(), CliError> {
+    client.purge_history(container, documents).await.map_err(|error| {
+        let why = format!("the deletion is done, but earlier versions remain: {error}");
+        CliError::new(Exit::Partial, why).next("remove the cause, and repeat the command")
+    })
 }
 
 pub(super) fn documents(count: u64) -> String {

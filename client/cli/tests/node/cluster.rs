@@ -124,7 +124,7 @@ impl ClusterService for Cluster {
     ) -> Result<Response<AcceptDataLossResponse>, Status> {
         let left = |shard| ShardLeft { shard, node: "node2".into(), has_documents: shard != 9 };
         let shards = request.into_inner().shards.into_iter().map(left).collect();
-        Ok(Response::new(AcceptDataLossResponse { shards }))
+        Ok(Response::new(AcceptDataLossResponse { shards, ..Default::default() }))
     }
 
     async fn recover_quorum(

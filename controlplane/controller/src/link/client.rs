@@ -8,22 +8,21 @@ use futures::future::{BoxFuture, FutureExt, TryFutureExt};
 use parking_lot::Mutex;
 use phoenixmldb_proto::PublicError;
 use phoenixmldb_proto::admin::{
-    AcceptDataLossResponse, BalanceView, ChangeSettingsRequest, ChangeSettingsResponse, ClusterSnapshot, LastBackup,
-    ListEventsResponse, MarkRestoreRequest, RebalanceRequest, SecurityView, SetSecurityLevelRequest,
-    TransferLeadershipRequest,
+    BalanceView, ChangeSettingsRequest, ChangeSettingsResponse, ClusterSnapshot, LastBackup, ListEventsResponse,
+    MarkRestoreRequest, RebalanceRequest, SecurityView, SetSecurityLevelRequest, TransferLeadershipRequest,
 };
 use phoenixmldb_proto::admin::{SplitShardRequest, SplitShardResponse};
 use phoenixmldb_proto::call_outcome::never_sent;
 use phoenixmldb_proto::internal::control_service_client::ControlServiceClient;
 use phoenixmldb_proto::internal::{
     BalanceRequest, CertifyRequest, CertifyUserRequest, ChangeAccessRequest, ChangeAccessResponse,
-    ControlAcceptDataLossRequest, ControlChangeIndexesRequest, ControlChangeSettingsRequest,
-    ControlCreateContainerRequest, ControlDeleteContainerRequest, ControlMarkRestoreRequest,
-    ControlPostponeRebuildRequest, ControlRenameContainerRequest, GetSnapshotRequest, HeartbeatRequest,
-    HeartbeatResponse, InviteRequest, NodeDescription, ReadEventsRequest, RecordBackupRequest, RecordCheckRequest,
-    RecordVerbRequest, RegisterRequest, RemoveRequest, RemoveResponse, ReplaceDiskRequest, ReplaceDiskResponse,
-    SecureRequest, SetMaintenanceRequest, ShardFinding, ShareAuthoritiesRequest, TransferControlRequest,
-    TransferControlResponse, WatchMapRequest, WatchMapResponse,
+    ControlChangeIndexesRequest, ControlChangeSettingsRequest, ControlCreateContainerRequest,
+    ControlDeleteContainerRequest, ControlMarkRestoreRequest, ControlPostponeRebuildRequest,
+    ControlRenameContainerRequest, GetSnapshotRequest, HeartbeatRequest, HeartbeatResponse, InviteRequest,
+    NodeDescription, ReadEventsRequest, RecordBackupRequest, RecordCheckRequest, RecordVerbRequest, RegisterRequest,
+    RemoveRequest, RemoveResponse, ReplaceDiskRequest, ReplaceDiskResponse, SecureRequest, SetMaintenanceRequest,
+    ShardFinding, ShareAuthoritiesRequest, TransferControlRequest, TransferControlResponse, WatchMapRequest,
+    WatchMapResponse,
 };
 use phoenixmldb_proto::internal::{ControlUpdateContainerRequest, SplitRequest};
 use phoenixmldb_state::AccessChange;
@@ -107,7 +106,7 @@ impl ControlClient {
         }
     }
 
-    fn stub(&self, address: &str) -> Result<ControlServiceClient<PeerChannel>, PublicError> {
+    pub(super) fn stub(&self, address: &str) -> Result<ControlServiceClient<PeerChannel>, PublicError> {
         Ok(ControlServiceClient::new(self.dialer.channel(address)?)
             .max_decoding_message_size(MESSAGE_BYTES_MAX)
             .max_encoding_message_size(MESSAGE_BYTES_MAX))
@@ -596,21 +595,6 @@ impl ControlClient {
         })
         .await
         .map(drop)
-    }
-
-    /// Lets shards without a majority go on with one copy.
-    #[boxed]
-    pub async fn accept_data_loss(&self, shards: &[u32]) -> Result<AcceptDataLossResponse, PublicError> {
-        let answer = self.ask(Self::search(), |mut client| {
-            let request = ControlAcceptDataLossRequest {
-                cluster_id: self.cluster_id.clone(),
-                incarnation: self.incarnation.clone(),
-                shards: shards.to_vec(),
-            };
-            async move { client.accept_data_loss(request).await }
-        });
-        AcceptDataLossResponse::decode(answer.await?.response)
-            .map_err(|error| PublicError::new(Code::Internal, format!("reading a response: {error}")))
     }
 
     /// Marks the containers of a restore as unfinished, or removes the marks. `atomic` is the `restored_timestamp` of an

@@ -333,6 +333,7 @@ fn report(group: &phoenixmldb_raft::RaftGroup, known: Option<GroupReport>) -> Gr
         applied: status.applied,
         matched: status.matched.into_iter().collect(),
         quorum_age_ms: status.quorum_age_ms,
+        has_lost_log: group.has_lost_log(),
         joint,
         voters: if leads { status.agreed_voters.into_iter().collect() } else { Vec::new() },
         election: group.election().filter(|_| leads).map(|election| election_report(&election)),
@@ -361,6 +362,7 @@ mod tests {
             security: Default::default(),
             access: Arc::default(),
             restores: Default::default(),
+            deleted: Default::default(),
             generation: phoenixmldb_types::GENERATION,
         }
     }

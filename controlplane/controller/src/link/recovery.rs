@@ -10,22 +10,26 @@
 use super::client::{ControlClient, decode_map};
 use super::own_controller::OwnController;
 use crate::controller::Controller;
-use crate::limits::{CALL_TIMEOUT_MS, MESSAGE_BYTES_MAX, RECOVERY_MS_MAX, SURVEY_MS_MAX};
+use crate::limits::{CALL_TIMEOUT_MS, MESSAGE_BYTES_MAX, RECOVERY_MS_MAX, SURVEY_EVENTS_MAX, SURVEY_MS_MAX};
 use crate::quorum_loss::{Answer, RESTORE_ELSEWHERE, Survey, Survivor, unconfirmed};
 use phoenixmldb_proto::PublicError;
-use phoenixmldb_proto::admin::{RecoverQuorumRequest, RecoverQuorumResponse};
+use phoenixmldb_proto::admin::{
+    AcceptDataLossRequest, AcceptDataLossResponse, RecoverQuorumRequest, RecoverQuorumResponse,
+};
 use phoenixmldb_proto::internal::control_service_client::ControlServiceClient;
 use phoenixmldb_proto::internal::shard_service_client::ShardServiceClient;
 use phoenixmldb_proto::internal::{
-    ControlRecoverQuorumRequest, InventoryRequest, InventoryResponse, RequestContext, SurveyRequest, SurveyResponse,
+    ControlAcceptDataLossRequest, ControlCallRequest, ControlRecoverQuorumRequest, InventoryRequest, InventoryResponse,
+    RequestContext, SurveyRequest, SurveyResponse,
 };
 use phoenixmldb_state::Recovered;
-use phoenixmldb_types::{ClusterMap, Code, MapNode, NodeName, boxed};
+use phoenixmldb_types::{ClusterMap, Code, ControlRequest, MapNode, NodeName, boxed};
 use prost::Message;
 use std::collections::BTreeMap;
 use std::time::Duration;
 use tokio::time::timeout;
 
+const RECOVERY_LIMIT: Duration = Duration::from_millis(RECOVERY_MS_MAX);
 const SURVEY_LIMIT: Duration = Duration::from_millis(SURVEY_MS_MAX);
 
 fn internal(what: &str, error: &dyn std::fmt::Display) -> PublicError {
@@ -33,15 +37,48 @@ fn internal(what: &str, error: &dyn std::fmt::Display) -> PublicError {
 }
 
 impl ControlClient {
+    /// Restarts groups that have lost their majority for good.
+    #[boxed]
+    pub async fn accept_data_loss(&self, asked: &AcceptDataLossRequest) -> Result<AcceptDataLossResponse, PublicError> {
+        let (cluster_id, incarnation) = self.cluster();
+        let AcceptDataLossRequest { shards, oracle, removed_nodes, rebuilt_nodes } = asked.clone();
+        let request =
+            &ControlAcceptDataLossRequest { cluster_id, incarnation, shards, oracle, removed_nodes, rebuilt_nodes };
+        let answer = self.ask_within(RECOVERY_LIMIT, RECOVERY_LIMIT, |mut client| async move {
+            client.accept_data_loss(request.clone()).await
+        });
+        AcceptDataLossResponse::decode(answer.await?.response).map_err(|error| internal("reading a response", &error))
+    }
+
+    #[boxed]
+    pub async fn call(&self, request: &ControlRequest) -> Result<(), PublicError> {
+        let (cluster_id, incarnation) = self.cluster();
+        let request = serde_json::to_vec(request).map_err(|error| internal("writing a request", &error))?.into();
+        let request = &ControlCallRequest { cluster_id, incarnation, request };
+        self.ask_within(RECOVERY_LIMIT, RECOVERY_LIMIT, |mut client| async move { client.call(request.clone()).await })
+            .await
+            .map(drop)
+    }
+
+    /// What the member at an address knows by itself. `None`: it does not respond.
+    #[boxed]
+    pub async fn survey(&self, address: &str) -> Option<SurveyResponse> {
+        let (cluster_id, incarnation) = self.cluster();
+        let mut member = self.stub(address).ok()?;
+        let answer =
+            timeout(Duration::from_millis(CALL_TIMEOUT_MS), member.survey(SurveyRequest { cluster_id, incarnation }));
+        Some(answer.await.ok()?.ok()?.into_inner())
+    }
+
     /// Finds the controller that is to continue alone, and has it carry out the recovery.
     #[boxed]
     pub async fn recover_quorum(&self, asked: &RecoverQuorumRequest) -> Result<RecoverQuorumResponse, PublicError> {
         let (cluster_id, incarnation) = self.cluster();
         let RecoverQuorumRequest { lost_nodes, accept_data_loss } = asked.clone();
         let request = &ControlRecoverQuorumRequest { cluster_id, incarnation, lost_nodes, accept_data_loss };
-        let limit = Duration::from_millis(RECOVERY_MS_MAX);
-        let answer =
-            self.ask_within(limit, limit, |mut client| async move { client.recover_quorum(request.clone()).await });
+        let answer = self.ask_within(RECOVERY_LIMIT, RECOVERY_LIMIT, |mut client| async move {
+            client.recover_quorum(request.clone()).await
+        });
         let answer = answer.await.map_err(|error| {
             if error.code != Code::ControlUnavailable {
                 return error;
@@ -61,7 +98,11 @@ impl OwnController {
         if let Some(controller) = self.get() {
             let confirmed = timeout(Duration::from_millis(CALL_TIMEOUT_MS), controller.group.quorum_barrier()).await;
             answer.leads_control = matches!(confirmed, Ok(Ok(_)));
-            applied_map = controller.state.borrow().map();
+            answer.has_lost_log = controller.group.has_lost_log();
+            let state = controller.state.borrow().clone();
+            let latest = crate::cluster_view::events(&state, 0, SURVEY_EVENTS_MAX);
+            answer.events = latest.iter().map(|event| event.encode_to_vec().into()).collect();
+            applied_map = state.map();
             answer.control_applied = applied_map.as_ref().map(|_| controller.group.applied());
         }
         if let Some(newest) = applied_map.iter().chain(stored).max_by_key(|map| map.version) {
@@ -93,7 +134,7 @@ impl OwnController {
             return Err(error.with("leader_address", &chosen.peer_address));
         }
         survey.check_majority_is_lost(&controller.group.status())?;
-        let recovery = survey.recovery(lost, chosen.raft_id, controller.now_ms())?;
+        let recovery = survey.recovery(lost, chosen.raft_id, controller.now_ms());
         if !is_accepted {
             return Err(unconfirmed(&recovery, &chosen.name));
         }
@@ -132,7 +173,7 @@ impl Controller {
         }
     }
 
-    async fn survey_member(&self, node: &MapNode) -> (Answer, Option<ClusterMap>) {
+    pub(crate) async fn survey_member(&self, node: &MapNode) -> (Answer, Option<ClusterMap>) {
         let Ok(channel) = self.dialer.channel(&node.peer_address) else { return (Answer::Silent, None) };
         let cluster_id = self.membership.cluster_id.to_string();
         let incarnation = self.membership.incarnation.clone();

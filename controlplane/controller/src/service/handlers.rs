@@ -8,6 +8,7 @@ use crate::controller::Controller;
 use crate::heartbeats::Heartbeat;
 use crate::limits::EVENTS_PAGE_MAX;
 use crate::link::{Link, OwnController};
+use crate::lost_groups::Acceptance;
 use bytes::Bytes;
 use futures::Stream;
 use phoenixmldb_proto::PublicError;
@@ -17,19 +18,19 @@ use phoenixmldb_proto::internal::control_service_server::{ControlService, Contro
 use phoenixmldb_proto::internal::{
     AnnounceRequest, AnnounceResponse, BalanceRequest, BalanceResponse, CertifyRequest, CertifyResponse,
     CertifyUserRequest, CertifyUserResponse, ChangeAccessRequest, ChangeAccessResponse, ControlAcceptDataLossRequest,
-    ControlAcceptDataLossResponse, ControlChangeIndexesRequest, ControlChangeIndexesResponse,
-    ControlChangeSettingsRequest, ControlChangeSettingsResponse, ControlCreateContainerRequest,
-    ControlCreateContainerResponse, ControlDeleteContainerRequest, ControlDeleteContainerResponse,
-    ControlMarkRestoreRequest, ControlMarkRestoreResponse, ControlPostponeRebuildRequest,
-    ControlPostponeRebuildResponse, ControlRenameContainerRequest, ControlRenameContainerResponse,
-    ControlSetRulesRequest, ControlSetRulesResponse, ControlUpdateContainerRequest, ControlUpdateContainerResponse,
-    GetSnapshotRequest, GetSnapshotResponse, Greeting, HeartbeatRequest, HeartbeatResponse, InviteRequest,
-    InviteResponse, ReadEventsRequest, ReadEventsResponse, RecallRequest, RecallResponse, RecordBackupRequest,
-    RecordBackupResponse, RecordCheckRequest, RecordCheckResponse, RecordVerbRequest, RecordVerbResponse,
-    RegisterRequest, RegisterResponse, RemoveRequest, RemoveResponse, ReplaceDiskRequest, ReplaceDiskResponse,
-    SecureRequest, SecureResponse, SetMaintenanceRequest, SetMaintenanceResponse, ShardFinding,
-    ShareAuthoritiesRequest, ShareAuthoritiesResponse, TransferControlRequest, TransferControlResponse,
-    WatchMapRequest, WatchMapResponse,
+    ControlAcceptDataLossResponse, ControlCallRequest, ControlCallResponse, ControlChangeIndexesRequest,
+    ControlChangeIndexesResponse, ControlChangeSettingsRequest, ControlChangeSettingsResponse,
+    ControlCreateContainerRequest, ControlCreateContainerResponse, ControlDeleteContainerRequest,
+    ControlDeleteContainerResponse, ControlMarkRestoreRequest, ControlMarkRestoreResponse,
+    ControlPostponeRebuildRequest, ControlPostponeRebuildResponse, ControlRenameContainerRequest,
+    ControlRenameContainerResponse, ControlSetRulesRequest, ControlSetRulesResponse, ControlUpdateContainerRequest,
+    ControlUpdateContainerResponse, GetSnapshotRequest, GetSnapshotResponse, Greeting, HeartbeatRequest,
+    HeartbeatResponse, InviteRequest, InviteResponse, ReadEventsRequest, ReadEventsResponse, RecallRequest,
+    RecallResponse, RecordBackupRequest, RecordBackupResponse, RecordCheckRequest, RecordCheckResponse,
+    RecordVerbRequest, RecordVerbResponse, RegisterRequest, RegisterResponse, RemoveRequest, RemoveResponse,
+    ReplaceDiskRequest, ReplaceDiskResponse, SecureRequest, SecureResponse, SetMaintenanceRequest,
+    SetMaintenanceResponse, ShardFinding, ShareAuthoritiesRequest, ShareAuthoritiesResponse, TransferControlRequest,
+    TransferControlResponse, WatchMapRequest, WatchMapResponse,
 };
 use phoenixmldb_proto::internal::{
     ControlFinalizeUpgradeRequest, ControlFinalizeUpgradeResponse, ControlRecoverQuorumRequest,
@@ -38,7 +39,8 @@ use phoenixmldb_proto::internal::{
 use phoenixmldb_proto::internal::{SplitRequest, SplitResponse};
 use phoenixmldb_state::{Backup, ClusterState, Command, Finding, Outcome};
 use phoenixmldb_types::{
-    CallId, Code, ContainerName, Epoch, Index, MapNode, NodeName, RaftId, RetentionChange, ShardId, ShardKeyPath,
+    CallId, Code, ContainerName, ControlRequest, Epoch, Index, MapNode, NodeName, RaftId, RetentionChange, ShardId,
+    ShardKeyPath,
 };
 use prost::Message;
 use std::pin::Pin;
@@ -218,6 +220,25 @@ impl ControlService for ControlRpc {
         }
     }
 
+    async fn call(&self, request: Request<ControlCallRequest>) -> Result<Response<ControlCallResponse>, Status> {
+        let request = request.into_inner();
+        let controller = self.controller(&request.cluster_id, &request.incarnation)?;
+        let now_ms = controller.now_ms();
+        match serde_json::from_slice(&request.request).map_err(invalid)? {
+            ControlRequest::Undelete { container, name } => controller.undelete(container, name).await?,
+            ControlRequest::RecordLogLoss { shards, intact_until } => {
+                controller.record_log_loss(shards, intact_until).await?
+            }
+            ControlRequest::Purge(deletions) => {
+                controller.propose(&Command::PurgeContainers { deletions, lacks_space: false, now_ms }).await?;
+            }
+            ControlRequest::RecordRepair(timeline) => {
+                controller.propose(&Command::RecordRepair { timeline, now_ms }).await?;
+            }
+        }
+        Ok(Response::new(ControlCallResponse {}))
+    }
+
     async fn delete_container(
         &self,
         request: Request<ControlDeleteContainerRequest>,
@@ -227,6 +248,7 @@ impl ControlService for ControlRpc {
         let command = Command::DeleteContainer {
             name: ContainerName::parse(&request.name).map_err(invalid)?,
             if_exists: request.if_exists,
+            at: controller.change_timestamp().await,
             call_id: call_id(request.call_id.as_deref())?,
             now_ms: controller.now_ms(),
         };
@@ -261,6 +283,7 @@ impl ControlService for ControlRpc {
         let request = request.into_inner();
         let controller = self.controller(&request.cluster_id, &request.incarnation)?;
         let command = Command::UpdateContainer {
+            at: controller.change_timestamp().await,
             name: ContainerName::parse(&request.name).map_err(invalid)?,
             change: RetentionChange { history_ms: request.history_ms, expire_after_ms: request.expire_after_ms },
             call_id: call_id(request.call_id.as_deref())?,
@@ -404,8 +427,16 @@ impl ControlService for ControlRpc {
     ) -> Result<Response<ControlAcceptDataLossResponse>, Status> {
         let request = request.into_inner();
         let controller = self.controller(&request.cluster_id, &request.incarnation)?;
-        let shards: Vec<ShardId> = request.shards.into_iter().map(ShardId).collect();
-        let response = controller.accept_data_loss(&shards).await?.encode_to_vec().into();
+        let parse = |names: &[String]| {
+            names.iter().map(|name| NodeName::parse(name)).collect::<Result<_, _>>().map_err(invalid)
+        };
+        let accepted = Acceptance {
+            shards: request.shards.into_iter().map(ShardId).collect(),
+            oracle: request.oracle,
+            removed: parse(&request.removed_nodes)?,
+            rebuilt: parse(&request.rebuilt_nodes)?,
+        };
+        let response = controller.accept_data_loss(&accepted).await?.encode_to_vec().into();
         Ok(Response::new(ControlAcceptDataLossResponse { response }))
     }
 

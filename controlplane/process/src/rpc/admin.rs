@@ -244,10 +244,12 @@ impl ClusterService for AdminRpc {
         &self,
         request: Request<AcceptDataLossRequest>,
     ) -> Result<Response<AcceptDataLossResponse>, Status> {
-        let (shards, client) = (&request.get_ref().shards, &self.view.client);
-        let names: Vec<String> = shards.iter().map(|shard| format!("shard={shard}")).collect();
+        let asked = request.get_ref();
+        let client = &self.view.client;
+        let shards = asked.shards.iter().map(|shard| format!("shard={shard}"));
+        let names: Vec<String> = shards.chain(asked.oracle.then(|| "clock".to_owned())).collect();
         let verb = Verb::new(&request, "control", format!("--accept-data-loss {}", names.join(",")));
-        Ok(Response::new(verb.carry_out(client, client.accept_data_loss(shards)).await?))
+        Ok(Response::new(verb.carry_out(client, client.accept_data_loss(asked)).await?))
     }
 
     async fn recover_quorum(

@@ -8,13 +8,15 @@ use parking_lot::Mutex;
 use phoenixmldb_controller::cluster_view::settings_view;
 use phoenixmldb_controller::limits::CALL_TIMEOUT_MS;
 use phoenixmldb_controller::link::ControlClient;
+use phoenixmldb_controller::problems::lost_logs;
 use phoenixmldb_proto::PublicError;
-use phoenixmldb_proto::admin::{ClusterSnapshot, NodeView, Problem, Topology, TopologyNode, TopologyShard};
+use phoenixmldb_proto::admin::{ClusterSnapshot, Event, NodeView, Problem, Topology, TopologyNode, TopologyShard};
 use phoenixmldb_proto::internal::Greeting;
 use phoenixmldb_proto::states::{ControlRole, NodeStatus};
 use phoenixmldb_types::clock::Clock;
 use phoenixmldb_types::shard_map::Shard;
-use phoenixmldb_types::{ClusterMap, Code, MapNode, NodeName};
+use phoenixmldb_types::{ClusterMap, Code, MapNode, NodeName, RaftId};
+use prost::Message;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
@@ -90,6 +92,7 @@ impl View {
                 let mut cluster = self.last_known(&error);
                 let silent_nodes = self.silent_nodes(&cluster).await;
                 mark_silent_nodes(&mut cluster, self.own.as_str(), &silent_nodes);
+                self.ask_controllers(&mut cluster, &silent_nodes).await;
                 cluster
             }
         };
@@ -123,6 +126,25 @@ impl View {
         }
     }
 
+    /// Adds what the controllers that respond know without a leader: lost logs, and the latest events.
+    async fn ask_controllers(&self, cluster: &mut ClusterSnapshot, silent: &BTreeSet<String>) {
+        let voters = || cluster.nodes.iter().filter(|node| node.controller);
+        let asked: Vec<&NodeView> = voters().filter(|node| !silent.contains(&node.name)).collect();
+        let surveys: Vec<_> = asked.iter().map(|node| self.client.survey(&node.peer_address)).collect();
+        let answers = futures::future::join_all(surveys).await;
+        let mut lost = Vec::new();
+        for (node, answer) in asked.into_iter().zip(answers) {
+            let answer = answer.unwrap_or_default();
+            lost.extend(answer.has_lost_log.then_some(node.name.as_str()));
+            if cluster.events.is_empty() {
+                cluster.events = answer.events.into_iter().filter_map(|event| Event::decode(event).ok()).collect();
+            }
+        }
+        // The last leader's advice needs a leader.
+        cluster.problems.retain(|problem| problem.kind != "quorum");
+        cluster.problems.extend(lost_logs(voters().count(), &lost));
+    }
+
     /// The names of nodes that do not answer this one.
     async fn silent_nodes(&self, cluster: &ClusterSnapshot) -> BTreeSet<String> {
         let (cluster_id, incarnation) = (cluster.cluster_id.clone(), cluster.incarnation.clone());
@@ -135,7 +157,9 @@ impl View {
                 let limit = Duration::from_millis(GREETING_TIMEOUT_MS);
                 let answer = tokio::time::timeout(limit, hello(&node.peer_address, greeting)).await;
                 let who = answer.ok().and_then(Result::ok).and_then(|answer| answer.sender);
-                let is_there = who.is_some_and(|who| who.name == node.name);
+                // A server that was started on an empty disk does not bring the member back.
+                let has_disk = |id: u64| node.raft_id.is_empty() || node.raft_id == RaftId(id).to_string();
+                let is_there = who.is_some_and(|who| who.name == node.name && has_disk(who.raft_id));
                 (!is_there).then(|| node.name.clone())
             }
         });
@@ -183,6 +207,7 @@ impl View {
             zone: node.zone.clone(),
             client_address: node.client_address.clone(),
             peer_address: node.peer_address.clone(),
+            raft_id: node.raft_id.to_string(),
             ..NodeView::default()
         };
         ClusterSnapshot {
@@ -192,6 +217,7 @@ impl View {
             formation: if map.shards.is_formed() { "formed" } else { "forming" }.to_owned(),
             epoch: map.shards.epoch.0,
             nodes: map.nodes.iter().map(node).collect(),
+            clock_nodes: map.shards.clock.iter().map(|replica| replica.node.to_string()).collect(),
             settings: Some(settings_view(&map.settings, &map.shards)),
             security: map.security.level.to_string(),
             ..ClusterSnapshot::default()

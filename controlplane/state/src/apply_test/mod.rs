@@ -6,6 +6,7 @@ mod access;
 mod any_commands;
 mod balancing;
 mod containers;
+mod disasters;
 mod formats;
 mod nodes;
 mod placing;
@@ -70,7 +71,13 @@ fn create(text: &str, strip_whitespace: bool, if_not_exists: bool) -> Command {
 }
 
 fn delete(text: &str, if_exists: bool) -> Command {
-    Command::DeleteContainer { name: ContainerName::parse(text).unwrap(), if_exists, call_id: None, now_ms: 5 }
+    Command::DeleteContainer {
+        name: ContainerName::parse(text).unwrap(),
+        if_exists,
+        at: None,
+        call_id: None,
+        now_ms: 5,
+    }
 }
 
 fn index(definition: &str) -> IndexDefinition {

@@ -4,7 +4,7 @@ use super::*;
 
 fn rename(name: &str, new_name: &str) -> Command {
     let [name, new_name] = [name, new_name].map(|text| ContainerName::parse(text).unwrap());
-    Command::RenameContainer { name, new_name, call_id: None, now_ms: 29 }
+    Command::RenameContainer { name, new_name, at: None, call_id: None, now_ms: 29 }
 }
 
 fn container(state: &ClusterState, name: &str) -> MapContainer {

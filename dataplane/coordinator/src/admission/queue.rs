@@ -4,7 +4,7 @@
 //! that came first. Long queries can occupy all places for a long time, so there are further ones that only a shape or a user
 //! with few running queries may take. A crowd of scans therefore shuts out neither lookups nor other users.
 
-use crate::limits::WAITING_PER_RUNNING_QUERY_MAX;
+use crate::limits::{HEAVY_SHAPES_MAX, WAITING_PER_RUNNING_QUERY_MAX};
 use std::collections::{BTreeMap, HashMap};
 use std::hash::Hash;
 use std::ops::RangeInclusive;
@@ -145,6 +145,9 @@ impl<W> FairQueue<W> {
     /// while the heavy queries of its user take long.
     pub(super) fn note_long_query(&mut self, flow: Flow, is_late: bool, until: Instant) {
         if is_late && self.running > self.share || self.heavy.contains_key(&flow) {
+            if self.heavy.len() >= HEAVY_SHAPES_MAX {
+                self.heavy.retain(|flow, _| self.running_by_flow.get(*flow) > 0);
+            }
             self.heavy.insert(flow, until);
             // The others may not have had their turn.
             self.heavy.range_mut(flows_of(flow.user)).for_each(|(_, end)| *end = until);
@@ -298,5 +301,14 @@ mod tests {
         assert_eq!(queue.next(), None);
         queue.lift_restrictions(second);
         assert_eq!(std::iter::from_fn(|| queue.next()).count(), 9);
+    }
+
+    #[test]
+    fn a_stream_of_new_heavy_shapes_takes_bounded_memory() {
+        let mut queue = FairQueue::new(4, 1);
+        assert_eq!([queue.arrive(SCAN, ()), queue.arrive(SCAN, ())], [Arrival::Runs, Arrival::Runs]);
+        queue.note_long_query(SCAN, true, Instant::now());
+        (1_000..9_000).for_each(|shape| queue.note_long_query(Flow { shape, ..SCAN }, true, Instant::now()));
+        assert!(queue.heavy.len() <= HEAVY_SHAPES_MAX && queue.heavy.contains_key(&SCAN));
     }
 }

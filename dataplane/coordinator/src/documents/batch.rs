@@ -328,7 +328,7 @@ impl Coordinator {
                                 encoded,
                                 warnings: info.warnings.clone(),
                             }),
-                            Change::Delete => None,
+                            Change::Delete | Change::Expire => None,
                         };
                         let all = infos.iter().zip(ops).filter_map(again).collect();
                         let mut doubt = Doubt::default();

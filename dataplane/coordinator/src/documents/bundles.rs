@@ -41,6 +41,20 @@ impl Coordinator {
         self.change_bundle(container, stored_as, Change::Put(encoded), deadline).await
     }
 
+    /// Stores the frozen schemas again wherever a loss of data has removed them, unless they are lost everywhere.
+    #[boxed]
+    pub async fn repair_bundle(&self, container: &MapContainer, deadline: Instant) -> Result<(), CoordinatorError> {
+        let Some(schemas) = &container.rules.schemas else { return Ok(()) };
+        match self.load_bundle(container, schemas, deadline).await {
+            Ok(bundle) => self.store_bundle(container, schemas.stored_as, &bundle, deadline).await,
+            Err(CoordinatorError::Control { code: Code::Refused, message, help }) => {
+                tracing::error!("{message}; {help}");
+                Ok(())
+            }
+            Err(error) => Err(error),
+        }
+    }
+
     /// After a failure, the bundle only takes up space until its container is deleted.
     pub(crate) async fn discard_bundle(&self, container: &MapContainer, stored_as: Timestamp, deadline: Instant) {
         if let Err(error) = self.change_bundle(container, stored_as, Change::Delete, deadline).await {

@@ -3,21 +3,32 @@
 
 use crate::coordinator::Coordinator;
 use crate::limits::{CONTAINERS_COUNTED_MAX, FAN_OUT_MAX};
-use crate::shards::retry::RequestKind;
+use crate::shards::retry::{RequestKind, lost_quorum};
 use crate::shards::splits::ask_successors;
 use futures::{StreamExt, TryStreamExt};
 use phoenixmldb_protocol::error::CoordinatorError;
+use phoenixmldb_protocol::transport::{Read, ReadConsistency};
+use phoenixmldb_shard::containers::ContainerList;
 use phoenixmldb_shard::{Outcome, ShardCommand};
 use phoenixmldb_store::statistics::ContainerStatistics;
 use phoenixmldb_types::xquery_module::{ENDPOINTS_CONTAINER, MODULES_CONTAINER};
 use phoenixmldb_types::{
-    CallId, ContainerName, ContainerOptions, Feature, IndexChange, IndexKey, MapContainer, ShardId, boxed,
+    CallId, ContainerName, ContainerOptions, Digest, Feature, IndexChange, IndexKey, MapContainer, ShardId, Timestamp,
+    boxed,
 };
 use std::time::Duration;
 use tokio::time::Instant;
 
 /// Most shards that are scanned at once for statistics, in shards: each scan occupies a thread and reads from disk.
 const STATISTICS_SCANS_MAX: usize = 4;
+
+pub(super) fn check_renamable(field: &'static str, name: &ContainerName) -> Result<(), CoordinatorError> {
+    if [MODULES_CONTAINER, ENDPOINTS_CONTAINER].contains(&name.as_str()) {
+        let rule = format!("{name} is a system container, whose name is fixed; copy the documents instead");
+        return Err(CoordinatorError::Field { field, rule });
+    }
+    Ok(())
+}
 
 impl Coordinator {
     /// Creates a container. The second value is false if the container existed. When this returns, the map of this node
@@ -39,6 +50,7 @@ impl Coordinator {
         self.call().note(name.as_str());
         self.call().caller.check_container_right(name.as_str(), self.call().needed)?;
         let create = async {
+            self.check_majority_side().await?;
             let (container, created) = self.control().create_container(&name, options, if_not_exists, call_id).await?;
             self.router().wait_for_container(container.id).await;
             self.tell_shards_which_containers_exist(deadline).await.map(|()| (container, created))
@@ -46,7 +58,7 @@ impl Coordinator {
         tokio::time::timeout(limit, create).await.map_err(|_| CoordinatorError::Deadline { limit })?
     }
 
-    /// Deletes a container and its documents; false if there was none. When this returns, no shard serves the documents
+    /// Deletes a container, which is retained for an undelete; false if there was none. When this returns, no shard serves the documents
     /// or accepts a write for them, even from a node that has not heard of the deletion. Attempts with the same
     /// `call_id` delete one container and get the same answer.
     ///
@@ -65,6 +77,7 @@ impl Coordinator {
             checked => checked?,
         }
         let delete = async {
+            self.check_majority_side().await?;
             let deleted = self.control().delete_container(&name, if_exists, call_id).await;
             if let Ok(Some(id)) = deleted {
                 self.router().wait_for_deletion(id).await;
@@ -93,14 +106,11 @@ impl Coordinator {
         self.check_container(&name)?;
         self.call().note(new_name.as_str());
         self.call().caller.check_container_right(new_name.as_str(), self.call().needed)?;
-        for (field, name) in [("name", &name), ("new_name", &new_name)] {
-            if [MODULES_CONTAINER, ENDPOINTS_CONTAINER].contains(&name.as_str()) {
-                let rule = format!("{name} is a system container, whose name is fixed; copy the documents instead");
-                return Err(CoordinatorError::Field { field, rule });
-            }
-        }
+        check_renamable("name", &name)?;
+        check_renamable("new_name", &new_name)?;
         self.require(Feature::ContainerRenames).await?;
         let rename = async {
+            self.check_majority_side().await?;
             let container = self.control().rename_container(&name, &new_name, call_id).await?;
             // The new name may be that of a deleted container, which a node with an outdated map must not serve.
             self.tell_shards_which_containers_exist(deadline).await.map(|()| container)
@@ -120,6 +130,7 @@ impl Coordinator {
     ) -> Result<(MapContainer, bool), CoordinatorError> {
         let name = ContainerName::parse(name)?;
         self.check_container(&name)?;
+        self.check_majority_side().await?;
         let changed = tokio::time::timeout(limit, self.control().change_indexes(&name, change, call_id)).await;
         changed.map_err(|_| CoordinatorError::Deadline { limit })?
     }
@@ -173,18 +184,45 @@ impl Coordinator {
         Ok(found.into_iter().map(|(shard, statistics)| Some((shard, statistics?))).collect())
     }
 
+    /// The digest of a container's documents at a timestamp. The shard leaders read the record of every version for it.
+    #[boxed]
+    pub async fn digest(&self, name: &str, at: Timestamp, limit: Duration) -> Result<Digest, CoordinatorError> {
+        let deadline = Instant::now() + limit;
+        let container = self.find_container(&ContainerName::parse(name)?).await?;
+        self.check_given_timestamp(at.0, ReadConsistency::Strong, limit).await?;
+        self.clone().with_given_timestamp(Some(at.0)).check_snapshot(&container, Read::At(at), None)?;
+        let transport = self.transport();
+        let id = container.id;
+        let scan = |shard| {
+            self.ask_leader(shard, deadline, RequestKind::Read, move |node, left| async move {
+                transport.digest(&node, shard, id, at, left).await
+            })
+        };
+        let digests = self.ask_every_shard(STATISTICS_SCANS_MAX, scan).await?;
+        Ok(digests.into_iter().fold(Digest::default(), |all, (_, one)| all.with(one)))
+    }
+
+    /// Error: this node is on the minority side of a partition. Clients would otherwise wait for a control leader until their
+    /// deadline, as they do during an election.
+    pub(super) async fn check_majority_side(&self) -> Result<(), CoordinatorError> {
+        match lost_quorum(self.router(), self.transport()).await {
+            Some(minority) if self.control().refresh().await.is_err() => Err(minority),
+            Some(_) | None => Ok(()),
+        }
+    }
+
     /// Tells every shard which containers exist. The shards then drop the documents of all other containers.
     ///
     /// Error: [`CoordinatorError::ShardUnavailable`] for any failure, because the list of containers has changed all
     /// the same.
-    async fn tell_shards_which_containers_exist(&self, deadline: Instant) -> Result<(), CoordinatorError> {
+    pub(super) async fn tell_shards_which_containers_exist(&self, deadline: Instant) -> Result<(), CoordinatorError> {
         // No map yet: no shard is placed.
-        let Ok((below, live)) = self.router().map().map(|map| map.live_containers()) else { return Ok(()) };
-        if live.len() as u64 + 1 == below.0 {
+        let Ok(list) = self.router().map().map(|map| ContainerList::of(&map)) else { return Ok(()) };
+        if list.revision == 0 && list.stored.len() as u64 + 1 == list.below.0 {
             // Containers are numbered from 1, so none was ever deleted.
             return Ok(());
         }
-        let command = &ShardCommand::RetainContainers { below, live };
+        let command = &ShardCommand::of_containers(list);
         let tell = &|shard| self.send_idempotent(shard, command, deadline);
         let told =
             futures::stream::iter(self.router().shards()?).map(|shard| ask_successors(self.router(), shard, tell));

@@ -121,6 +121,7 @@ mod tests {
             index_changes: Default::default(),
             original_name: None,
             restored_at: None,
+            name_vacated_at: None,
             retention: Default::default(),
             rules: Default::default(),
         };

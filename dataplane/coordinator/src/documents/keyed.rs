@@ -193,10 +193,11 @@ impl Coordinator {
     pub(crate) async fn delete_keyed(
         &self,
         write: SingleWrite<'_>,
+        deletion: Change,
         deadline: Instant,
     ) -> Result<(Timestamp, Written), CoordinatorError> {
         let document = write.document;
-        let change = Write { container: document.container.name.clone(), change: Change::Delete };
+        let change = Write { container: document.container.name.clone(), change: deletion };
         let writes = Arc::new(Writes::from([(document.key(), change)]));
         let place = AnswerPlace { hash: document.name_hash(), container: document.container.id.directory() };
         let attempt = |start_ts| {

@@ -135,6 +135,7 @@ impl Coordinator {
             }
             (asked, before) => before.or(asked),
         };
+        let this = &this.clone().with_given_timestamp(at);
         if let Some(at) = at {
             consistency = this.check_given_timestamp(at, consistency, limit).await?;
         }
@@ -145,7 +146,7 @@ impl Coordinator {
         let page = &|container, read| PageRequest { container, prefix, delimiter, after, count, read };
         let list_strong = |container: MapContainer| async move {
             let point = this.strong_point(at, limit).await?;
-            crate::restores::check_snapshot(&container, point.read)?;
+            this.check_snapshot(&container, point.read, None)?;
             let pages = this.pages(page(container.id, point.read), deadline).await?;
             Ok::<_, CoordinatorError>((container.id, point, pages))
         };
@@ -158,7 +159,7 @@ impl Coordinator {
                 }
             }
             let (point, _) = self.stale_point(&self.router().shards()?, at, deadline, false).await?;
-            crate::restores::check_snapshot(&container, point.read)?;
+            this.check_snapshot(&container, point.read, None)?;
             let pages = self.pages(page(container.id, point.read), deadline).await?;
             Ok((container.id, point, pages))
         };

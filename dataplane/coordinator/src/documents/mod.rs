@@ -3,6 +3,7 @@
 //! | file | what |
 //! |---|---|
 //! | `containers` | creates, deletes and describes containers |
+//! | `deletions` | undeletes containers, and purges containers and histories |
 //! | `retention` | changes their history and expiry, and deletes expired documents |
 //! | `versions` | the history of a document |
 //! | `list` | pages of documents in name order |
@@ -31,6 +32,7 @@ pub(crate) mod blocks;
 mod bounded_validator;
 mod bundles;
 pub(crate) mod containers;
+pub(crate) mod deletions;
 mod directory_repair;
 pub(crate) mod encode;
 mod idempotency_keys;
@@ -133,7 +135,7 @@ impl Coordinator {
             let stamp = self.current_stamp(stamp, document.name_hash(), deadline).await?;
             let write = SingleWrite { document, precondition, stamp };
             let (version, written) = match container.is_keyed() {
-                true => self.delete_keyed(write, deadline).await?,
+                true => self.delete_keyed(write, Change::Delete, deadline).await?,
                 false => self.write_document(write, Change::Delete, deadline).await?,
             };
             Ok((written.existed, version))

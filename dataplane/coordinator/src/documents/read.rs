@@ -64,7 +64,7 @@ impl Coordinator {
     ) -> Result<ReadAnswer, CoordinatorError> {
         let deadline = Instant::now() + limit;
         let GetRequest { mut consistency, at, .. } = request;
-        let this = &self.for_reads(consistency);
+        let this = &self.for_reads(consistency).with_given_timestamp(at);
         let (container, name) = (&ContainerName::parse(request.container)?, &DocumentName::parse(request.name)?);
         // The first releases stored some names as they were typed, later ones compose the letters.
         let composed = &name.in_normal_form();
@@ -77,7 +77,7 @@ impl Coordinator {
             let container = container.clone();
             async move {
                 let container = &container;
-                crate::restores::check_snapshot(container, read)?;
+                this.check_snapshot(container, read, Some(name).filter(|_| composed.is_none()))?;
                 let read_named = |name| async move {
                     let document = DocumentRef { container, name };
                     match request.shard_key {

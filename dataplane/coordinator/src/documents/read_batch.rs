@@ -64,14 +64,14 @@ impl Coordinator {
     ) -> Result<(Vec<BatchEntry>, Served), CoordinatorError> {
         let GetManyRequest { mut consistency, at, .. } = request;
         let deadline = Instant::now() + limit;
-        let this = &self.for_reads(consistency);
+        let this = &self.for_reads(consistency).with_given_timestamp(at);
         let container = &ContainerName::parse(request.container)?;
         let names = &parse_names(request.names)?;
         if let Some(at) = at {
             consistency = this.check_given_timestamp(at, consistency, limit).await?;
         }
         let read_at = |container: MapContainer, point: ReadPoint| async move {
-            crate::restores::check_snapshot(&container, point.read)?;
+            this.check_snapshot(&container, point.read, None)?;
             let entries = follow_splits(|| this.read_entries(&container, names, point.read, deadline)).await?;
             Ok::<_, CoordinatorError>((entries, point.served))
         };

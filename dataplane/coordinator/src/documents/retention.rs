@@ -41,6 +41,7 @@ impl Coordinator {
             }
         }
         self.require(Feature::Retention).await?;
+        self.check_majority_side().await?;
         let updated = tokio::time::timeout(limit, self.control().update_container(&name, change, call_id)).await;
         let container = updated.map_err(|_| CoordinatorError::Deadline { limit })??;
         let command = &ShardCommand::SetRetention(ContainerRetention::of(&container));
@@ -67,9 +68,11 @@ impl Coordinator {
         let precondition =
             if planted::on(Bug::ExpireWithoutVersion) { Precondition::Any } else { Precondition::Version(version) };
         let write = SingleWrite { document: DocumentRef { container, name }, precondition, stamp: None };
+        let deletion =
+            if self.router().map()?.supports(Feature::ExpiryMarks) { Change::Expire } else { Change::Delete };
         match container.is_keyed() {
-            true => self.delete_keyed(write, deadline).await.map(drop),
-            false => self.write_document(write, Change::Delete, deadline).await.map(drop),
+            true => self.delete_keyed(write, deletion, deadline).await.map(drop),
+            false => self.write_document(write, deletion, deadline).await.map(drop),
         }
     }
 }

@@ -24,14 +24,13 @@ pub(super) struct FeedId {
     pub(super) container: ContainerId,
     /// A digest of the name that the consumer uses, which stays valid for it after a rename.
     pub(super) name: u32,
-    /// As in the shard map; 0 for never.
-    pub(super) data_lost_ms: u64,
+    pub(super) timeline: u64,
 }
 
 impl FeedId {
     pub(super) fn new(map: &ClusterMap, container: ContainerId, name: &ContainerName) -> Self {
-        let data_lost_ms = map.shards.data_lost_ms.filter(|_| !planted::on(Bug::FeedSurvivesDataLoss)).unwrap_or(0);
-        Self { cluster: digest(&map.incarnation), container, name: digest(name.as_str()), data_lost_ms }
+        let timeline = if planted::on(Bug::FeedSurvivesDataLoss) { 0 } else { map.shards.timeline() };
+        Self { cluster: digest(&map.incarnation), container, name: digest(name.as_str()), timeline }
     }
 }
 
@@ -43,12 +42,12 @@ pub(super) struct Cursor {
 
 impl Cursor {
     pub(super) fn text(&self) -> String {
-        let FeedId { cluster, container, name, data_lost_ms } = self.feed;
+        let FeedId { cluster, container, name, timeline } = self.feed;
         let last = self.position.name.as_ref().filter(|_| !planted::on(Bug::FeedCursorWithoutName));
         let last = last.map_or("", DocumentName::as_str);
         let writer =
             Writer::with_capacity(size_of::<Self>() + last.len()).u8(FORMAT).u32(cluster).varint(container.0).u32(name);
-        let writer = writer.varint(data_lost_ms).u64(self.position.at.0).bytes(last.as_bytes());
+        let writer = writer.varint(timeline).u64(self.position.at.0).bytes(last.as_bytes());
         let checksum = digest(writer.as_bytes());
         URL_SAFE_NO_PAD.encode(writer.u32(checksum).finish())
     }
@@ -66,7 +65,7 @@ impl Cursor {
             cluster: reader.u32()?,
             container: ContainerId(reader.varint()?),
             name: reader.u32()?,
-            data_lost_ms: reader.varint()?,
+            timeline: reader.varint()?,
         };
         let at = Timestamp(reader.u64()?);
         let name = Some(reader.text()?).filter(|name| !name.is_empty()).map(DocumentName::parse).transpose();
@@ -81,7 +80,7 @@ mod tests {
 
     #[test]
     fn a_cursor_that_was_cut_or_mistyped_is_rejected() {
-        let feed = FeedId { cluster: 1, container: ContainerId(2), name: 3, data_lost_ms: 4 };
+        let feed = FeedId { cluster: 1, container: ContainerId(2), name: 3, timeline: 4 };
         let cursor =
             Cursor { feed, position: Position { at: Timestamp(5), name: DocumentName::parse("ä/b.xml").ok() } };
         let text = cursor.text();

@@ -12,7 +12,7 @@ use futures::{StreamExt, TryStreamExt};
 use phoenixmldb_protocol::error::CoordinatorError;
 use phoenixmldb_protocol::transport::{Position, ShardChanges, ShardChangesRequest, Version};
 use phoenixmldb_types::planted::{self, Bug};
-use phoenixmldb_types::{MapNode, ShardId, Timestamp};
+use phoenixmldb_types::{Code, MapNode, ShardId, Timestamp};
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
@@ -78,7 +78,7 @@ impl Coordinator {
                 self.fetch_changes(probed.into_iter().map(|(_, source)| source).collect(), request, deadline).await
             };
             let error = match round.await {
-                Err(error @ CoordinatorError::ShardUnavailable { .. }) => error,
+                Err(error) if error.code() == Code::ShardUnavailable => error,
                 gathered => return gathered,
             };
             let minority = lost_quorum(self.router(), self.transport()).await;

@@ -155,10 +155,8 @@ impl Coordinator {
             if !events.is_empty() || Instant::now() >= wait_until {
                 // A rename or a loss of data may have happened during the wait.
                 self.followed_container(feed, &name).await?;
-                let feed = FeedId {
-                    data_lost_ms: feed.data_lost_ms,
-                    ..FeedId::new(&*self.router().map()?, container.id, &name)
-                };
+                let feed =
+                    FeedId { timeline: feed.timeline, ..FeedId::new(&*self.router().map()?, container.id, &name) };
                 let end = Cursor { feed, position: wanted.after };
                 add_cursors(&mut events, &end);
                 return Ok(FeedPage { events, cursor: end.text(), complete, more, waited });
@@ -191,17 +189,21 @@ impl Coordinator {
             FeedStart::Now => None,
         };
         let container = self.find_container(name).await?;
-        let feed = FeedId::new(&*self.router().map()?, container.id, name);
+        let map = self.router().map()?;
+        let feed = FeedId::new(&map, container.id, name);
         let at = match since {
             None => self.now(limit).await?,
-            Some(since) if since.ms() < feed.data_lost_ms => return Err(lost_commits(feed.data_lost_ms)),
+            Some(since) if !map.shards.is_continuous_since(since) => return Err(lost_commits(feed.timeline)),
             Some(Timestamp::ZERO) => Timestamp::ZERO,
             // Read as a timestamp, a Unix time is decades before any container.
             Some(since) if since.ms() < container.created_ms / 2 => {
                 let rule = format!("{} is not a database timestamp; pass a version or a date and time", since.0);
                 return Err(CoordinatorError::Field { field: "since_timestamp", rule });
             }
-            Some(since) => self.check_given_timestamp(since.0, ReadConsistency::Strong, limit).await.map(|_| since)?,
+            Some(since) => {
+                self.check_name_at(&container, since)?;
+                self.check_given_timestamp(since.0, ReadConsistency::Strong, limit).await.map(|_| since)?
+            }
         };
         Ok(Cursor { feed, position: Position::end_of(at) })
     }
@@ -215,7 +217,7 @@ impl Coordinator {
         }
         let is_named = map.container(name).is_some_and(|named| named.id == feed.container);
         if feed.container.0 >= map.next_container
-            || feed.data_lost_ms > known.data_lost_ms
+            || feed.timeline > known.timeline
             || !is_named && known.name != feed.name
         {
             // The cursor may come from a node with a newer map.
@@ -230,8 +232,8 @@ impl Coordinator {
         let is_visible = container.map_or(Ok(false), |container| self.call().sees(container.name.as_str()))?;
         let container =
             container.filter(|_| is_visible).ok_or(CoordinatorError::ContainerDropped { container: feed.container })?;
-        match FeedId::new(&map, feed.container, name).data_lost_ms {
-            at_ms if at_ms != feed.data_lost_ms => Err(lost_commits(at_ms)),
+        match FeedId::new(&map, feed.container, name).timeline {
+            at_ms if at_ms != feed.timeline => Err(lost_commits(at_ms)),
             _ => Ok(container.clone()),
         }
     }

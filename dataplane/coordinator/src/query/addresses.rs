@@ -94,7 +94,7 @@ impl ClusterReader {
         let container = self.container_at(address)?;
         let document = DocumentRef { container: &container, name: &address.key.name };
         match self.scope.writes.get(&address.key).map(|write| &write.change) {
-            Some(Change::Delete) => Ok(None),
+            Some(Change::Delete | Change::Expire) => Ok(None),
             Some(Change::Put(written)) => {
                 let mut content = (wanted != ContentWanted::Nothing).then(|| written.clone());
                 if let Some(content) = content.as_mut().filter(|content| content.metadata.is_none()) {

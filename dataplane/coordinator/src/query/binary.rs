@@ -73,7 +73,7 @@ impl ClusterReader {
         let document = DocumentRef { container: &container, name: &name };
         let found = match self.scope.writes.get(&document.key()).map(|write| &write.change) {
             Some(Change::Put(put)) => Some((self.coordinator.uncommitted_info(document, put)?, Some(put.clone()))),
-            Some(Change::Delete) => None,
+            Some(Change::Delete | Change::Expire) => None,
             None => {
                 self.coordinator
                     .read_document(document, self.scope.read, ContentWanted::Whole, deadline)

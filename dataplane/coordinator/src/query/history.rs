@@ -49,6 +49,11 @@ impl ClusterReader {
             return Ok(Some(known));
         }
         self.coordinator.check_given_timestamp(at.0, ReadConsistency::Stale, Duration::ZERO).await?;
+        self.coordinator.clone().with_given_timestamp(Some(at.0)).check_snapshot(
+            container,
+            Read::Newest,
+            Some(name),
+        )?;
         // A query sees nothing beyond its own snapshot.
         let read = match self.scope.read {
             Read::At(snapshot) => Read::At(at.min(snapshot)),

@@ -201,7 +201,7 @@ impl ClusterReader {
 
     pub(crate) async fn find_container(&self, name: &ContainerName) -> Fetched<MapContainer> {
         let container = self.coordinator.find_container_in(self.scope.transaction.as_deref(), name).await?;
-        crate::restores::check_snapshot(&container, self.scope.read)?;
+        self.coordinator.check_snapshot(&container, self.scope.read, None)?;
         if let Some(batch) = self.batch_scope.get() {
             batch.check_read(&container)?;
         }

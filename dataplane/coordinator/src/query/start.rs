@@ -166,7 +166,7 @@ impl Coordinator {
             request.consistency = this.check_given_timestamp(at, request.consistency, limit).await?;
         }
         let admitted = self.admit_query(&request, None, limit).await?;
-        self.start_query(request, limit, None, admitted).await
+        self.clone().with_given_timestamp(request.at).start_query(request, limit, None, admitted).await
     }
 
     /// Runs a query in a transaction, as [`Coordinator::query`]. The changes of an updating query become writes of the

@@ -16,9 +16,11 @@
 //! A write that is sent into a partition therefore has an unknown outcome. So while a local replica misses heartbeats, the
 //! shard's nodes are pinged first. If a majority is silent, the write is not sent to them, and its rejection is definite.
 
-use crate::limits::{LEADER_POLL_MS, LEADER_POLL_MS_MAX, OPENING_POLL_MS, SILENT_LEADER_MS};
+use crate::limits::{LEADER_POLL_MS, LEADER_POLL_MS_MAX, OPENING_POLL_MS, SILENT_LEADER_MS, STALE_HEDGE_MS};
 use crate::shards::probes::{Prober, find_leader, silent_majority};
 use crate::shards::router::Router;
+use futures::stream::FuturesUnordered;
+use futures::{FutureExt, StreamExt};
 use phoenixmldb_protocol::error::CoordinatorError;
 use phoenixmldb_protocol::transport::{LostContact, TransportError};
 use phoenixmldb_types::limits::LEADER_WAIT_MS;
@@ -233,6 +235,12 @@ where
                     candidates.retain(|node| node.name != leader);
                     candidates.extend(named.filter(|node| round.includes(router, &node.name)));
                 }
+                // The node may only be slow, so this says nothing about the shard.
+                Err(TransportError::Lost(_))
+                    if kind == RequestKind::Read && round.tried.is_empty() && is_over(deadline) =>
+                {
+                    return Err(CoordinatorError::Deadline { limit: deadline.saturating_duration_since(started) });
+                }
                 Err(TransportError::Sealed { epoch }) if learn_children(router, shard, epoch, deadline).await => {
                     continue 'rounds;
                 }
@@ -348,12 +356,18 @@ async fn reason_to_leave(
     }
 }
 
+/// Another node gets its time limit in whole milliseconds, and so gives up slightly early.
+fn is_over(deadline: Instant) -> bool {
+    Instant::now() + Duration::from_millis(1) >= deadline
+}
+
 fn may_still_happen(shard: ShardId, round: &Round) -> CoordinatorError {
     CoordinatorError::WriteInDoubt { shard, tried: round.tried.join("; ") }
 }
 
 /// Asks the replicas of a shard, the one on this node first, until one serves a stale read. Asks each replica once,
-/// unless the shard is about to be opened: waiting would not help otherwise, because a stale read needs no leader.
+/// unless the shard is about to be opened: waiting would not help otherwise, because a stale read needs no leader. A replica
+/// that is slow is not given up; the next one is asked as well.
 pub(crate) async fn ask_any<T, F, Fut>(
     router: &Router,
     shard: ShardId,
@@ -370,13 +384,20 @@ where
         nodes.sort_by_key(|node| node.name != *router.own());
         let mut round = Round::default();
         let mut is_opening = false;
-        for node in nodes {
+        let mut untried = nodes.into_iter();
+        let mut asked = FuturesUnordered::new();
+        while untried.len() > 0 || !asked.is_empty() {
             let left = deadline.saturating_duration_since(Instant::now());
             if left.is_zero() {
                 return Err(CoordinatorError::Deadline { limit: deadline.saturating_duration_since(started) });
             }
-            let name = node.name.clone();
-            match ask(node, left).await {
+            if let Some(node) = untried.next() {
+                let name = node.name.clone();
+                asked.push(ask(node, left).map(move |answer| (name, answer)));
+            }
+            let hedge = Duration::from_millis(STALE_HEDGE_MS);
+            let Ok(Some((name, answer))) = tokio::time::timeout(hedge, asked.next()).await else { continue };
+            match answer {
                 Ok(answer) => return Ok(answer),
                 Err(TransportError::Sealed { epoch }) if learn_children(router, shard, epoch, deadline).await => break,
                 Err(error) => {
@@ -388,8 +409,11 @@ where
         if router.is_retired(shard) {
             return Err(CoordinatorError::ShardSplit { shard, is_in_doubt: false });
         }
+        if is_over(deadline) {
+            return Err(CoordinatorError::Deadline { limit: deadline.saturating_duration_since(started) });
+        }
         if !is_opening || !pause_for_opening(started, deadline, Duration::from_millis(LEADER_WAIT_MS)).await {
-            return Err(CoordinatorError::ShardUnavailable { shard, tried: round.tried.join("; ") });
+            return Err(CoordinatorError::NoUsableReplica { shard, tried: round.tried.join("; ") });
         }
     }
 }
@@ -432,6 +456,7 @@ mod tests {
             security: Default::default(),
             access: Arc::default(),
             restores: Default::default(),
+            deleted: Default::default(),
             generation: phoenixmldb_types::GENERATION,
         };
         Router::new(name(1), watch::Sender::new(Some(Arc::new(map))).subscribe())

@@ -53,7 +53,7 @@ pub(crate) struct Buffer {
 fn size(key: &DocumentKey, change: &Change) -> u64 {
     let content = match change {
         Change::Put(document) => document.encoded_bytes() + document.posting_bytes(),
-        Change::Delete => 0,
+        Change::Delete | Change::Expire => 0,
     };
     (content + key.name.as_str().len()) as u64
 }
@@ -96,7 +96,7 @@ impl Buffer {
         let written = match self.writes.get(key).map(|known| &known.change) {
             Some(Change::Put(before)) => before.metadata.clone(),
             // The transaction has deleted the document, so this put creates a new one.
-            Some(Change::Delete) => Some(Metadata::default()),
+            Some(Change::Delete | Change::Expire) => Some(Metadata::default()),
             None => None,
         };
         if let Some(metadata) = written {

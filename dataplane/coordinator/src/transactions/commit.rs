@@ -69,6 +69,10 @@ impl Coordinator {
             guard.end(Ok(committed.clone()));
             return Ok(committed);
         }
+        if let Err(error @ CoordinatorError::Control { .. }) = self.check_timeline(transaction.read_ts()) {
+            guard.end(Err(error.clone()));
+            return Err(error);
+        }
         // If the plan fails, nothing has been sent, and the transaction stays open: the shard map may be there a moment
         // later.
         let driver = self.plan_commit(&transaction, &buffer, limit).await?;

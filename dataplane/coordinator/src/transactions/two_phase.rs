@@ -257,6 +257,9 @@ impl CommitDriver {
                     }
                     (key.container, key, change)
                 }
+                ShardChange::MoveOut(key) if self.plan.writes[key].change == Change::Expire => {
+                    (key.container, key, Change::Expire)
+                }
                 ShardChange::MoveOut(key) => (key.container, key, Change::Delete),
                 ShardChange::DirectoryEntry(key, None) => (key.container.directory(), key, Change::Delete),
                 ShardChange::DirectoryEntry(key, Some(placement)) => {

@@ -101,7 +101,7 @@ impl Coordinator {
         let container = self.find_container(name).await?;
         if let Some(transaction) = transaction {
             transaction.containers.check(&container)?;
-            crate::restores::check_snapshot(&container, Read::At(transaction.handle.0))?;
+            self.check_snapshot(&container, Read::At(transaction.handle.0), None)?;
         }
         Ok(container)
     }
@@ -167,7 +167,7 @@ impl Coordinator {
     ) -> Result<Option<Metadata>, CoordinatorError> {
         let read = Read::At(guard.transaction.read_ts());
         match guard.buffer().writes.get(&document.key()).map(|write| &write.change) {
-            Some(Change::Delete) => return Ok(None),
+            Some(Change::Delete | Change::Expire) => return Ok(None),
             Some(Change::Put(own)) if own.metadata.is_some() => return Ok(own.metadata.clone()),
             Some(Change::Put(_)) | None => {}
         }
@@ -390,7 +390,7 @@ impl Coordinator {
             let shard = match &write.change {
                 Change::Put(EncodedDocument { placement: Some(to), .. }) => self.router().locate_hash(to.hash)?,
                 // The shard of the name. If a shard key places the document, the commit looks its shard up there.
-                Change::Put(_) | Change::Delete => {
+                Change::Put(_) | Change::Delete | Change::Expire => {
                     self.router().locate_by_id(key.container, &key.name, &write.container)?
                 }
             };

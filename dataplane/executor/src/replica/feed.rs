@@ -27,7 +27,7 @@ const LOOKUP_COST_BYTES: usize = 256;
 pub fn version_of(name: DocumentName, record: &Record) -> Version {
     match record {
         Record::Put(info) => Version::Put(stored(name, info)),
-        Record::Delete { commit_ts, .. } => Version::Delete { name, at: *commit_ts },
+        Record::Delete { commit_ts, is_expiry, .. } => Version::Delete { name, at: *commit_ts, is_expiry: *is_expiry },
     }
 }
 

@@ -9,6 +9,7 @@ use phoenixmldb_shard::split::DirtyKeys;
 use phoenixmldb_shard::{containers, retention, safe_point};
 use phoenixmldb_store::{Batch, Snapshot};
 use phoenixmldb_types::{ContainerId, ShardId, Timestamp};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -17,6 +18,10 @@ use std::sync::atomic::{AtomicU64, Ordering};
 pub struct StateChanges {
     /// Counts the begins and ends of installations; odd while one runs.
     installs: AtomicU64,
+    /// Counts the begins and ends of purges.
+    purges: AtomicU64,
+    /// For each container whose history has been purged, that count at the end of its last purge.
+    purged: Mutex<BTreeMap<ContainerId, u64>>,
     commits: RecentCommits,
     /// Every guard has a clone.
     readers: Arc<()>,
@@ -28,6 +33,7 @@ pub struct StateChanges {
 pub struct InstallGuard {
     changes: Arc<StateChanges>,
     seen: u64,
+    purges_seen: u64,
     _reader: Arc<()>,
 }
 
@@ -43,6 +49,7 @@ impl StateChanges {
         InstallGuard {
             changes: self.clone(),
             seen: self.installs.load(Ordering::Acquire),
+            purges_seen: self.purges.load(Ordering::Acquire),
             _reader: self.readers.clone(),
         }
     }
@@ -68,6 +75,18 @@ impl StateChanges {
         self.commits.start(last_commit);
     }
 
+    /// Runs `write`, which removes versions of these containers above the safe point. Their running readers fail, and nothing
+    /// that was cached before is used afterwards. Call [`Self::start`] next.
+    pub fn while_purging<T>(&self, containers: &[ContainerId], write: impl FnOnce() -> T) -> T {
+        let end = self.purges.load(Ordering::Acquire) + 2;
+        self.purged.lock().extend(containers.iter().map(|container| (container.base(), end)));
+        self.purges.fetch_add(1, Ordering::AcqRel);
+        let written = write();
+        self.commits.clear();
+        self.purges.fetch_add(1, Ordering::AcqRel);
+        written
+    }
+
     fn step(&self) {
         self.installs.fetch_add(1, Ordering::AcqRel);
     }
@@ -89,7 +108,12 @@ impl InstallGuard {
     /// The number of the state that an intact guard belongs to. A state that replaces it has another number.
     #[must_use]
     pub(crate) fn state(&self) -> u64 {
-        self.seen
+        self.seen + self.purges_seen
+    }
+
+    fn overlaps_purge(&self, container: ContainerId) -> bool {
+        self.changes.purges.load(Ordering::Acquire) > 0
+            && self.changes.purged.lock().get(&container.base()).is_some_and(|end| *end > self.purges_seen)
     }
 
     /// Error: a view taken since the guard may show a state that was half replaced.
@@ -126,7 +150,10 @@ pub fn check_view(
     at: Timestamp,
 ) -> Result<(), TransportError> {
     guard.check()?;
-    if containers::is_dropped(view, shard, container).map_err(failed)? {
+    if guard.overlaps_purge(container) {
+        return Err(TransportError::Unreachable("documents of the container were purged during the read".to_owned()));
+    }
+    if containers::is_deleted(view, shard, container).map_err(failed)? {
         return Err(TransportError::ContainerDropped(container));
     }
     // The newest versions are never removed.

@@ -35,6 +35,7 @@ fn version_view(version: &DocumentVersion) -> Value {
         "bytes": version.bytes,
         "contentHash": format!("{:016x}", version.content_hash),
         "mediaType": non_empty(&version.media_type),
+        "expired": version.expired,
     }))
 }
 

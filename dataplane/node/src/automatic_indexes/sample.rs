@@ -142,6 +142,7 @@ mod tests {
             index_changes: IndexChanges::default(),
             original_name: None,
             restored_at: None,
+            name_vacated_at: None,
             retention: Default::default(),
             rules: Default::default(),
         };

@@ -313,6 +313,7 @@ mod tests {
             index_changes: IndexChanges { version: 1, added: vec![index], ..IndexChanges::default() },
             original_name: None,
             restored_at: None,
+            name_vacated_at: None,
             retention: Default::default(),
             rules: Default::default(),
         };
@@ -363,6 +364,7 @@ mod tests {
             index_changes: IndexChanges { version, ..IndexChanges::default() },
             original_name: None,
             restored_at: None,
+            name_vacated_at: None,
             retention: Default::default(),
             rules: Default::default(),
         };

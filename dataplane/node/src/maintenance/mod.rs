@@ -6,11 +6,13 @@
 //! | `retention` | forgets finished transactions and unused sessions |
 //! | `version_gc` | removes old versions of documents, and keeps readers from missing them |
 //! | `expiry` | deletes expired documents, in one task for all shards |
+//! | `cluster` | work that spans all shards, on one node |
 //! | `index_build` | builds indexes of containers that had documents before |
 //! | `progress` | how far this work has got on each shard |
 //!
 //! A shard that does not answer delays only what needs it.
 
+pub(crate) mod cluster;
 pub(crate) mod expiry;
 pub(crate) mod index_build;
 pub(crate) mod progress;

@@ -4,15 +4,14 @@
 //! reads every version of the shard. The pause grows with the time that counting takes, so that it uses at most a
 //! twentieth of one thread. Queries that count documents use the same counts.
 
-use crate::limits::LARGEST_KEY_INTERVAL_MS;
-use crate::limits::{COUNT_INTERVAL_MS_MIN, COUNT_PAUSE_MAX};
+use crate::limits::{COUNT_INTERVAL_MS_MIN, COUNT_PAUSE_MAX, SIZE_IDLE_INTERVAL_MS, SIZE_PAUSE_MAX};
 use crate::replicas::Replicas;
 use parking_lot::Mutex;
 use phoenixmldb_executor::{Caches, InstallGuard};
 use phoenixmldb_protocol::blocking::run_at_process_priority;
 use phoenixmldb_shard::meta;
 use phoenixmldb_store::keyspace::MetaTag;
-use phoenixmldb_store::statistics;
+use phoenixmldb_store::statistics::RetainedSize;
 use phoenixmldb_store::{Cf, KvError, Snapshot, mvcc};
 use phoenixmldb_types::{ContainerId, ShardId, Timestamp};
 use std::collections::BTreeMap;
@@ -27,8 +26,15 @@ pub type ContainerCounts = BTreeMap<ContainerId, (u64, u64)>;
 #[derive(Default)]
 pub struct DocumentCounts {
     shards: Mutex<BTreeMap<ShardId, ShardCount>>,
-    /// For oversized shards: a lower bound on the bytes under their largest shard key, and when it was found.
-    largest_keys: Mutex<BTreeMap<ShardId, (u64, Instant)>>,
+    sizes: Mutex<BTreeMap<ShardId, MeasuredSize>>,
+}
+
+struct MeasuredSize {
+    size: RetainedSize,
+    /// The shard's last commit when the scan began.
+    last_commit: Timestamp,
+    ended: Instant,
+    took: Duration,
 }
 
 #[derive(Clone)]
@@ -61,25 +67,29 @@ impl DocumentCounts {
         self.shards.lock().get(&shard).map(|count| count.containers.clone())
     }
 
-    /// `None` unless the shard has been found to exceed `sharding.maxShardBytes`, and searched.
+    /// The size of a shard with its history; `None` if this node has not measured it.
     #[must_use]
-    pub fn largest_key_bytes(&self, shard: ShardId) -> Option<u64> {
-        self.largest_keys.lock().get(&shard).map(|(bytes, _)| *bytes)
+    pub fn retained_size(&self, shard: ShardId) -> Option<RetainedSize> {
+        self.sizes.lock().get(&shard).map(|measured| measured.size)
     }
 
-    /// Finds out whether splitting an oversized shard would help.
-    async fn search_largest_key(&self, replicas: &Arc<Replicas>, shard: ShardId) {
-        let bytes_max = replicas.map().map_or(0, |map| map.settings.max_shard_bytes);
-        let bytes: u64 = self.of(shard).unwrap_or_default().values().map(|(_, bytes)| bytes).sum();
-        let searched_at = self.largest_keys.lock().get(&shard).map(|(_, at)| *at);
-        if bytes_max == 0 || bytes <= bytes_max {
-            self.largest_keys.lock().remove(&shard);
-        } else if searched_at.is_none_or(|at| at.elapsed() >= Duration::from_millis(LARGEST_KEY_INTERVAL_MS)) {
-            let kv = replicas.kv().clone();
-            let search = move || statistics::largest_key_bytes(&*kv.snapshot(), shard);
-            if let Ok(Ok(found)) = tokio::task::spawn_blocking(|| run_at_process_priority(search)).await {
-                self.largest_keys.lock().insert(shard, (found, Instant::now()));
-            }
+    /// Scans a shard if that is due. `led` is the number of shards that share the time for scans.
+    async fn measure(&self, replicas: &Replicas, shard: ShardId, led: usize) {
+        let Ok(last_commit) = meta::timestamp(&*replicas.kv().snapshot(), shard, MetaTag::LastCommit) else { return };
+        let is_due = self.sizes.lock().get(&shard).is_none_or(|known| {
+            // Garbage collection shrinks a shard without any commit.
+            let pause_ms = if known.last_commit == last_commit { SIZE_IDLE_INTERVAL_MS } else { COUNT_INTERVAL_MS_MIN };
+            let round = known.took.saturating_mul(u32::try_from(led).unwrap_or(u32::MAX));
+            known.ended.elapsed() >= Duration::from_millis(pause_ms).max(round.saturating_mul(SIZE_PAUSE_MAX))
+        });
+        let kv = replicas.kv().clone();
+        let scan = move || {
+            let begun = Instant::now();
+            let size = RetainedSize::scan(&*kv.snapshot(), shard)?;
+            Ok::<_, KvError>(MeasuredSize { size, last_commit, ended: Instant::now(), took: begun.elapsed() })
+        };
+        if is_due && let Ok(Ok(measured)) = tokio::task::spawn_blocking(|| run_at_process_priority(scan)).await {
+            self.sizes.lock().insert(shard, measured);
         }
     }
 
@@ -101,9 +111,9 @@ impl DocumentCounts {
             // The parent and the children of a split have the same documents.
             led.retain(|shard| replicas.is_listed(*shard));
             self.shards.lock().retain(|shard, _| led.contains(shard));
-            self.largest_keys.lock().retain(|shard, _| led.contains(shard));
+            self.sizes.lock().retain(|shard, _| led.contains(shard));
             for shard in &led {
-                self.search_largest_key(&replicas, *shard).await;
+                self.measure(&replicas, *shard, led.len()).await;
             }
             let is_current = |shard: &ShardId| {
                 let last_commit = meta::timestamp(&*replicas.kv().snapshot(), *shard, MetaTag::LastCommit);

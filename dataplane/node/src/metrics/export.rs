@@ -17,7 +17,7 @@ use phoenixmldb_raft::{LATENCY_BOUNDS_US, Latencies};
 use phoenixmldb_types::clock::Clock;
 use phoenixmldb_types::exposition::{Buckets, Family, Labels};
 use phoenixmldb_types::{Code, GroupId, Retry, ShardId, Timestamp};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -107,8 +107,12 @@ impl NodeMetrics {
         }
         drop(samples);
         let mut reports = BTreeMap::new();
+        let map = self.replicas.map();
+        let listed: BTreeSet<_> = map.iter().flat_map(|map| &map.containers).map(|container| container.id).collect();
         for shard in self.replicas.hosted() {
-            let counts = self.document_counts.of(shard).unwrap_or_default();
+            let mut counts = self.document_counts.of(shard).unwrap_or_default();
+            counts.retain(|id, _| listed.contains(id));
+            let retained = self.document_counts.retained_size(shard);
             let containers: Vec<ContainerCount> = counts
                 .iter()
                 .map(|(id, (documents, bytes))| ContainerCount { id: id.0, documents: *documents, bytes: *bytes })
@@ -120,7 +124,9 @@ impl NodeMetrics {
                 documents,
                 bytes,
                 containers,
-                largest_key_bytes: self.document_counts.largest_key_bytes(shard),
+                retained_bytes: retained.map_or(0, |size| size.bytes).max(bytes),
+                // What has been added since the measurement may all have that key.
+                largest_key_bytes: retained.map(|size| size.largest_key_bytes + bytes.saturating_sub(size.bytes)),
                 requests_per_s: rates.get(&shard).copied().unwrap_or(0.0),
                 ..self.replicas.report(shard)
             };

@@ -15,6 +15,10 @@ use phoenixmldb_types::{GroupId, Timestamp};
 use std::sync::atomic::Ordering;
 
 impl Replicas {
+    pub(crate) fn leads_oracle(&self) -> bool {
+        self.groups.get(GroupId::CLOCK).is_some_and(|group| group.leadership().is_some())
+    }
+
     /// A timestamp without a round through the shared request, if this node leads the clock group and need not
     /// confirm that.
     pub(crate) fn grant_at_once(&self) -> Option<Timestamp> {
@@ -46,10 +50,8 @@ impl Replicas {
         let mut allocator = self.allocator.lock().await;
         if allocator.as_ref().is_none_or(|(term, _)| *term != token.term) {
             let mut state = clock_state(&*self.kv).map_err(|error| failed(&error))?;
-            // After a restart from one replica, the log may lack the last upper bounds.
-            if let Some(restart) = self.map().and_then(|map| map.shards.clock_restart) {
-                state.bound = state.bound.max(restart.floor);
-            }
+            // After a loss of data, the log may lack the last upper bounds.
+            state.bound = state.bound.max(self.map().map(|map| map.shards.timestamp_floor()).unwrap_or_default());
             *allocator = Some((token.term, TimestampAllocator::new(state, self.clock.monotonic())));
         }
         let (_, current) = allocator.as_mut().expect("just set");

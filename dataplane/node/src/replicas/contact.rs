@@ -1,7 +1,7 @@
 //! What the replicas on this node know about their groups' ability to commit: missed heartbeats and full disks.
 
 use super::Replicas;
-use crate::limits::CUT_OFF_POLL_MS;
+use crate::limits::{CUT_OFF_POLL_MS, STALE_WAIT_MS};
 use phoenixmldb_protocol::transport::{LostContact, TransportError};
 use phoenixmldb_raft::status::DiskState;
 use phoenixmldb_raft::{Peer, RaftGroup};
@@ -50,6 +50,17 @@ impl Replicas {
         let is_led_there =
             |group: &RaftGroup| group.leader().is_some_and(|leader| leader.name.as_str() == node.as_str());
         self.groups.all().iter().any(|group| is_led_there(group) && !group.misses_heartbeats())
+    }
+
+    /// Returns when another node shows no sign of life. It never does while the node is only busy.
+    pub(crate) async fn wait_silent(&self, node: &MapNode) {
+        let interval = Duration::from_millis(STALE_WAIT_MS / 2);
+        loop {
+            tokio::time::sleep(interval).await;
+            if !self.ping(node, interval).await && !self.hears(&node.name) {
+                return;
+            }
+        }
     }
 
     /// Whether another node responds on its Raft port within `limit`.

@@ -7,9 +7,10 @@
 use super::Replicas;
 use crate::error::storage_fault;
 use crate::limits::DISCARD_HAND_OVER_MS_MAX;
+use phoenixmldb_protocol::transport::TransportError;
 use phoenixmldb_raft::{Groups, RaftGroup, StateFault, blocking};
 use phoenixmldb_store::KvError;
-use phoenixmldb_types::{ClusterMap, GroupId, NodeName};
+use phoenixmldb_types::{ClusterMap, GroupId, NodeName, ShardId};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
@@ -27,6 +28,29 @@ impl Replicas {
     pub fn placed_groups(&self, map: &ClusterMap) -> Vec<GroupId> {
         let here = map.shards.groups().filter(|(_, replicas)| replicas.iter().any(|replica| self.is_own(replica)));
         here.map(|(group, _)| group).collect()
+    }
+
+    pub(crate) fn hosts_split(&self, map: &ClusterMap) -> bool {
+        map.shards.split.as_ref().is_some_and(|split| self.placed_groups(map).contains(&GroupId::shard(split.parent)))
+    }
+
+    /// Makes the replicas that may be damaged give up leadership and decline it, and lets the others lead again.
+    pub(crate) async fn quarantine(&self) {
+        let mut groups = self.groups.all();
+        groups.retain(|group| group.id() != GroupId::CONTROL);
+        groups.iter().for_each(|group| group.set_declines_leadership(self.scrub.may_be_damaged(group.id())));
+        groups.retain(RaftGroup::declines_leadership);
+        Groups::step_down_from(&groups, Duration::from_millis(DISCARD_HAND_OVER_MS_MAX)).await;
+    }
+
+    /// Turns a stale read away from a replica that may be damaged, unless it knows of no other that could serve it.
+    pub(super) fn check_trusted(&self, shard: ShardId) -> Result<(), TransportError> {
+        match self.group(shard) {
+            Ok(group) if group.declines_leadership() && group.leadership().is_none() && !group.is_cut_off() => {
+                Err(TransportError::Unreachable("the replica may be corrupt".to_owned()))
+            }
+            Ok(_) | Err(_) => Ok(()),
+        }
     }
 
     /// Whether the replica here has all entries that it has ever acknowledged, has a vote, and is in touch with its group.
@@ -65,7 +89,7 @@ impl Replicas {
         let Some(map) = self.map().filter(|map| map.shards.epoch == checked.shards.epoch) else { return Ok(false) };
         let is_listed = |group: &RaftGroup| group.id() == GroupId::CONTROL || groups.contains(&group.id());
         let would_erase_others = erase.is_some() && !self.groups.all().iter().all(is_listed);
-        if would_erase_others || map.shards.split.is_some() || self.seeds.is_transferring() {
+        if would_erase_others || self.hosts_split(&map) || self.seeds.is_transferring() {
             return Ok(false);
         }
         let open: Vec<RaftGroup> = groups.iter().filter_map(|id| self.groups.get(*id)).collect();

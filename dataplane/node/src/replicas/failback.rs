@@ -21,6 +21,10 @@ pub(super) struct Failback {
 }
 
 impl Failback {
+    pub(super) fn is_for(&self, preferred: RaftId) -> bool {
+        self.preferred == Some(preferred)
+    }
+
     /// Whether this node, which leads in `term`, should hand the shard back now.
     pub(super) fn is_due(&mut self, term: u64, preferred: RaftId) -> bool {
         // A replica that an operator or the balancer has just chosen does not inherit the failures of another.

@@ -6,6 +6,8 @@
 //! | `failback` | when leadership goes back to the preferred copy |
 //! | `remove` | removes copies that the map has moved to other nodes |
 //! | `discard` | discards damaged replicas, which their leaders then rebuild |
+//! | `log_loss` | reports an accepted loss of the write-ahead log |
+//! | `purge` | erases the history of deleted documents |
 //! | `scrub_steps` | answers the requests of another node's scrub |
 //! | `seed` | fetches the state of a new replica while a backup is staged |
 //! | `write` | gives a write its timestamp, and takes it through the shard's log |
@@ -36,6 +38,8 @@ mod grant_frames;
 pub(crate) mod in_flight;
 pub(crate) mod index_builds;
 mod inventory;
+mod log_loss;
+mod purge;
 mod read;
 mod reconcile;
 mod remove;
@@ -126,6 +130,8 @@ pub struct Replicas {
     index_builds: IndexBuilds,
     splits: Splits,
     scrub: ScrubState,
+    /// Shards that stay closed until the loss of their logs is recorded.
+    unreported_losses: Mutex<Vec<ShardId>>,
     /// Held while replicas are opened, removed or discarded.
     placement: tokio::sync::Mutex<()>,
     /// For shards that this node leads in place of their preferred copy.
@@ -196,6 +202,7 @@ impl Replicas {
             scrub: ScrubState::default(),
             placement: tokio::sync::Mutex::default(),
             failbacks: Mutex::default(),
+            unreported_losses: Mutex::default(),
             removed_epoch: Mutex::default(),
             retired_at: Mutex::default(),
         })

@@ -11,9 +11,10 @@ use super::Replicas;
 use crate::error::failed;
 use crate::limits::BLOCKS_ANSWER_BYTES;
 use crate::transactions::locks::LockScope;
-use futures::FutureExt;
+use futures::{FutureExt, StreamExt};
 use phoenixmldb_executor::{InstallGuard, Invocation, ReadyReplica, StoredVersion, check_view, stored};
 use phoenixmldb_protocol::blocking::run_blocking;
+use phoenixmldb_protocol::threads::run_in_background;
 use phoenixmldb_protocol::transport::{
     BatchRead, BatchReadRequest, BlocksRequest, ContentWanted, DocumentStream, FragmentRequest, FragmentStart,
     PageRequest, Read, Served, ShardPage, Stored, TransportError,
@@ -27,7 +28,7 @@ use phoenixmldb_store::words::{self, IndexKeys};
 use phoenixmldb_store::{Cf, EncodedDocument, KvError, Snapshot, content, posting};
 use phoenixmldb_types::folders::Folders;
 use phoenixmldb_types::planted::{self, Bug};
-use phoenixmldb_types::{ContainerId, DocumentName, IndexKey, ShardId, Timestamp};
+use phoenixmldb_types::{ContainerId, Digest, DocumentName, IndexKey, ShardId, Timestamp};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -143,6 +144,7 @@ impl Replicas {
     /// The newest timestamp of which this replica knows that nothing will commit at or below it. Error: the replica
     /// knows none yet, or a snapshot is replacing it.
     pub(super) fn resolved_ts(&self, shard: ShardId) -> Result<Timestamp, TransportError> {
+        self.check_trusted(shard)?;
         self.check_serving(shard)?;
         match self.newest_resolved(shard).map_err(|error| failed(&error))? {
             Timestamp::ZERO => Err(TransportError::Unreachable("the replica has no resolved timestamp yet".to_owned())),
@@ -307,6 +309,30 @@ impl Replicas {
         limit: Duration,
         reader: Reader,
     ) -> Vec<FragmentStart> {
+        if !self.coordinator().is_ok_and(|coordinator| coordinator.pauses_for_engine()) {
+            return self.start_fragments(shards, request, limit, reader);
+        }
+        // The order of a simulation's tasks must not depend on the speed of the engine's threads.
+        let run = |&shard: &ShardId| {
+            let replicas = self.clone();
+            let request = request.clone();
+            async move {
+                let parts = replicas.start_fragments(&[shard], request, limit, reader).remove(0).await?;
+                let parts = futures::executor::block_on(tokio::task::coop::unconstrained(parts.collect::<Vec<_>>()));
+                Ok(futures::stream::iter(parts).boxed())
+            }
+            .boxed()
+        };
+        shards.iter().map(run).collect()
+    }
+
+    fn start_fragments(
+        self: &Arc<Self>,
+        shards: &[ShardId],
+        request: Arc<FragmentRequest>,
+        limit: Duration,
+        reader: Reader,
+    ) -> Vec<FragmentStart> {
         let FragmentRequest { container, read, .. } = *request;
         let folder = request.folder.clone();
         let map = self.map();
@@ -358,6 +384,20 @@ impl Replicas {
         let reader = self.executor.reader(self.ready_replica(shard, ready), container);
         // May read all keys of the container.
         blocking(|| reader.count_all())
+    }
+
+    /// Reads the record of every version in the container.
+    pub async fn digest(
+        &self,
+        shard: ShardId,
+        container: ContainerId,
+        at: Timestamp,
+    ) -> Result<Digest, TransportError> {
+        let ready = self.prepare_read(shard, Read::At(at), LockScope::Names(container, "")).await?;
+        let view = self.kv.snapshot();
+        check_view(&*view, &ready.guard, (shard, container), at)?;
+        run_in_background(|| phoenixmldb_store::statistics::digest(&*view, shard, container, at))
+            .map_err(|error| failed(&error))
     }
 
     /// Scans a container for its sizes. The scan ends after `limit`, because a timeout cannot cancel blocking work.

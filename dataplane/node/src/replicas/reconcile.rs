@@ -13,7 +13,7 @@ use crate::limits::{
     FIRST_ENTRY_WAIT_MS, IDLE_ROUND_INTERVAL_MS, INITIALISE_AFTER_MS, RECONCILE_MS, RESOLVED_INTERVAL_MS,
 };
 use crate::machine::{ClockMachine, ShardMachine};
-use crate::maintenance::expiry;
+use crate::maintenance::{cluster, expiry};
 use crate::timestamps::Timestamps;
 use bytes::Bytes;
 use phoenixmldb_protocol::transport::TransportError;
@@ -82,6 +82,9 @@ impl Replicas {
         // Dropping the set ends the task.
         let mut background = JoinSet::new();
         background.spawn(expiry::run(self.clone()));
+        background.spawn(cluster::run(self.clone()));
+        self.hold_lost_logs(&first_map);
+        background.spawn(self.clone().report_lost_logs());
         loop {
             let known = map.borrow_and_update().clone();
             if let Some(known) = known {
@@ -96,6 +99,14 @@ impl Replicas {
                     opened_version = self.open_replicas(&known).await?.then_some(known.version);
                 }
                 drop(placement);
+                // A replica that is preferred again later starts without the delay of its earlier transfers.
+                self.failbacks.lock().retain(|shard, failback| {
+                    known
+                        .shards
+                        .copies(GroupId::shard(*shard))
+                        .first()
+                        .is_some_and(|first| failback.is_for(first.raft_id))
+                });
                 let led = self.start_rounds(&known, &mut rounds, &timestamps);
                 let has_new_shard = led.iter().any(|(shard, group)| group.watermark() == 0 && self.is_listed(*shard));
                 if is_new_second {
@@ -168,6 +179,7 @@ impl Replicas {
                 None => {}
             }
             let group = match id.as_shard() {
+                Some(shard) if self.unreported_losses.lock().contains(&shard) => continue,
                 Some(shard) if map.shards.shard(shard).is_some() && self.waits_for_seed(map, shard) => continue,
                 Some(shard) => {
                     let changes = self.state_changes(shard);
@@ -256,9 +268,9 @@ impl Replicas {
             if known.is_none_or(|(epoch, _)| epoch < placed.epoch) {
                 commands.push(ShardCommand::Configure { epoch: placed.epoch, range: placed.range });
             }
-            let (below, live) = map.live_containers();
-            if containers::serves_dropped(&*view, shard, below, &live).unwrap_or_default() {
-                commands.push(ShardCommand::RetainContainers { below, live });
+            let list = containers::ContainerList::of(map);
+            if list.is_applied(&*view, shard) == Ok(false) {
+                commands.push(ShardCommand::of_containers(list));
             }
             if map.supports(Feature::StoredTallies) && tally::are_kept(&*view, shard) == Ok(false) {
                 commands.push(ShardCommand::StartTallies);

@@ -51,7 +51,7 @@ fn adds_data(command: &ShardCommand) -> bool {
 fn text_bytes(ops: &[WriteOp]) -> u64 {
     let bytes = |op: &WriteOp| match &op.change {
         Change::Put(document) => document.text_bytes,
-        Change::Delete => 0,
+        Change::Delete | Change::Expire => 0,
     };
     ops.iter().map(bytes).fold(0, u64::saturating_add)
 }
@@ -124,7 +124,11 @@ impl Replicas {
             ShardCommand::Upload(UploadCommand::Add { .. } | UploadCommand::Cancel { .. }) => {
                 self.while_leading(leading, self.propose(&group, token, &command)).await
             }
-            ShardCommand::SetRetention(_) | ShardCommand::FenceSchemas { .. } => {
+            ShardCommand::Purge(purge) => self.while_leading(leading, Box::pin(self.purge(leading, purge))).await,
+            ShardCommand::SetContainers(ref list) if list.is_applied(&*self.kv.snapshot(), shard) == Ok(true) => {
+                Ok(Outcome::Done)
+            }
+            ShardCommand::SetContainers(_) | ShardCommand::SetRetention(_) | ShardCommand::FenceSchemas { .. } => {
                 self.while_leading(leading, self.propose(&group, token, &command)).await
             }
             ShardCommand::Upload(UploadCommand::Forget { .. })

@@ -34,6 +34,7 @@ fn version_to_wire(version: &Version) -> DocumentVersion {
         name: version.name().to_string(),
         version: version.at().0,
         modified_ms: version.at().ms(),
+        expired: matches!(version, Version::Delete { is_expiry: true, .. }).then_some(true),
         bytes: put.map_or(0, |stored| stored.bytes),
         content_hash: put.map_or(0, |stored| stored.content_hash),
         media_type: put.and_then(|stored| stored.media_type.as_ref()).map(ToString::to_string).unwrap_or_default(),

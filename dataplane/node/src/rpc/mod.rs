@@ -9,6 +9,7 @@
 //! | `page_token` | tokens of its lists | |
 //! | `admission` | memory for large requests, before they are received | client |
 //! | `containers` | `ContainerService` | client |
+//! | `deletions` | `DeletionService` | client |
 //! | `rules` | `RuleService` | client |
 //! | `changes` | `ChangeService` | client |
 //! | `indexes` | `IndexService` | client |
@@ -26,6 +27,7 @@
 mod admission;
 mod changes;
 mod containers;
+mod deletions;
 mod document_batches;
 mod document_streams;
 mod documents;
@@ -47,6 +49,7 @@ mod wire;
 pub(crate) use admission::Admission;
 pub(crate) use changes::ChangeRpc;
 pub use containers::ContainerRpc;
+pub(crate) use deletions::DeletionRpc;
 pub use documents::DocumentRpc;
 pub(crate) use forwarded::ForwardedRpc;
 pub(crate) use forwarding::ForwardingRpc;

@@ -5,16 +5,17 @@ use crate::error::status;
 use crate::limits::{DIRECTORY_REPAIR_PAGE_MS_MAX, UPLOAD_SILENCE_MS_MAX};
 use crate::replicas::Replicas;
 use crate::scrub::restore::ReplicaRestorer;
-use phoenixmldb_coordinator::Coordinator;
-use phoenixmldb_proto::PublicError;
+use phoenixmldb_coordinator::{Coordinator, CoordinatorError};
 use phoenixmldb_proto::v1::restore_service_server::RestoreService;
 use phoenixmldb_proto::v1::{
-    EndRestoreRequest, EndRestoreResponse, RepairDirectoryRequest, RepairDirectoryResponse, RestoreReplicaRequest,
-    RestoreReplicaResponse, StageBackupRequest, StageBackupResponse, StagedPiece,
+    CheckDirectoryRequest, CheckDirectoryResponse, DigestContainerRequest, DigestContainerResponse, EndRestoreRequest,
+    EndRestoreResponse, GetAgeCutoffRequest, GetAgeCutoffResponse, RepairDirectoryRequest, RepairDirectoryResponse,
+    RestoreReplicaRequest, RestoreReplicaResponse, StageBackupRequest, StageBackupResponse, StagedPiece,
 };
+use phoenixmldb_proto::{PublicError, deadline};
 use phoenixmldb_raft::blocking;
 use phoenixmldb_store::KvError;
-use phoenixmldb_types::{Code, ShardId};
+use phoenixmldb_types::{Code, ShardId, Timestamp};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
@@ -135,7 +136,39 @@ impl RestoreService for RestoreRpc {
         let shards: BTreeSet<ShardId> = shards.into_iter().map(ShardId).collect();
         let limit = Duration::from_millis(DIRECTORY_REPAIR_PAGE_MS_MAX);
         let page = coordinator.repair_directory(&container, &shards, &page_token, limit).await.map_err(status)?;
-        let lost_names = page.lost.iter().map(ToString::to_string).collect();
+        let lost_names = page.names.iter().map(ToString::to_string).collect();
         Ok(Response::new(RepairDirectoryResponse { lost_names, next_page_token: page.next }))
+    }
+
+    async fn check_directory(
+        &self,
+        request: Request<CheckDirectoryRequest>,
+    ) -> Result<Response<CheckDirectoryResponse>, Status> {
+        let coordinator = for_caller(&self.coordinator, &request)?;
+        let CheckDirectoryRequest { container, page_token } = request.get_ref();
+        let page =
+            coordinator.check_directory(container, page_token, deadline::limit(&request)).await.map_err(status)?;
+        let inconsistent_names = page.names.iter().map(ToString::to_string).collect();
+        Ok(Response::new(CheckDirectoryResponse { inconsistent_names, next_page_token: page.next }))
+    }
+
+    async fn digest_container(
+        &self,
+        request: Request<DigestContainerRequest>,
+    ) -> Result<Response<DigestContainerResponse>, Status> {
+        let coordinator = for_caller(&self.coordinator, &request)?;
+        let DigestContainerRequest { container, at_timestamp } = request.get_ref();
+        let digest =
+            coordinator.digest(container, Timestamp(*at_timestamp), deadline::limit(&request)).await.map_err(status)?;
+        Ok(Response::new(DigestContainerResponse { digest: digest.0 }))
+    }
+
+    async fn get_age_cutoff(
+        &self,
+        request: Request<GetAgeCutoffRequest>,
+    ) -> Result<Response<GetAgeCutoffResponse>, Status> {
+        let silent = || status(CoordinatorError::ClockUnavailable { reason: "its leader does not respond".to_owned() });
+        let ages = self.replicas.ages().await.ok_or_else(silent)?;
+        Ok(Response::new(GetAgeCutoffResponse { timestamp: ages.older_than(request.get_ref().age_ms).0 }))
     }
 }

@@ -23,11 +23,12 @@ use phoenixmldb_proto::internal::{
     FragmentsResponse, GrantRequest, GrantResponse, IndexCounts, KillQueryRequest, KillQueryResponse, QueriesRequest,
     QueriesResponse, QueryTotalsResponse, RequestContext, ScanRequest, ScanResponse, ScrubRequest, ScrubResponse,
     ShardBlocksRequest, ShardBlocksResponse, ShardChangesRequest, ShardChangesResponse, ShardCountRequest,
-    ShardCountResponse, ShardGetManyRequest, ShardGetManyResponse, ShardGetRequest, ShardGetResponse, ShardHashRequest,
-    ShardHashResponse, ShardIndexCountsRequest, ShardIndexCountsResponse, ShardListRequest, ShardListResponse,
-    ShardRefreshRequest, ShardRefreshResponse, ShardResolvedRequest, ShardResolvedResponse, ShardStatisticsResponse,
-    ShardTransactionRequest, ShardTransactionResponse, ShardVersionsRequest, ShardVersionsResponse, ShardWriteRequest,
-    ShardWriteResponse, TransactionsRequest, TransactionsResponse, Voter,
+    ShardCountResponse, ShardDigestRequest, ShardDigestResponse, ShardGetManyRequest, ShardGetManyResponse,
+    ShardGetRequest, ShardGetResponse, ShardHashRequest, ShardHashResponse, ShardIndexCountsRequest,
+    ShardIndexCountsResponse, ShardListRequest, ShardListResponse, ShardRefreshRequest, ShardRefreshResponse,
+    ShardResolvedRequest, ShardResolvedResponse, ShardStatisticsResponse, ShardTransactionRequest,
+    ShardTransactionResponse, ShardVersionsRequest, ShardVersionsResponse, ShardWriteRequest, ShardWriteResponse,
+    TransactionsRequest, TransactionsResponse, Voter,
 };
 use phoenixmldb_proto::internal::{InventoryRequest, InventoryResponse};
 use phoenixmldb_protocol::blocking::catch_panic_async;
@@ -350,6 +351,16 @@ impl ShardService for ShardRpc {
             let (shard, container) = (ShardId(request.shard), ContainerId(request.container));
             let (documents, bytes) = self.replicas.count(shard, container).await?;
             Ok(ShardCountResponse { documents, bytes })
+        })
+        .await
+    }
+
+    async fn digest(&self, request: Request<ShardDigestRequest>) -> Result<Response<ShardDigestResponse>, Status> {
+        let ShardDigestRequest { context, shard, container, read_timestamp } = request.into_inner();
+        self.serve(context, async {
+            let digest =
+                self.replicas.digest(ShardId(shard), ContainerId(container), Timestamp(read_timestamp)).await?;
+            Ok(ShardDigestResponse { digest: digest.0 })
         })
         .await
     }

@@ -6,14 +6,14 @@ use phoenixmldb_access::Call;
 use phoenixmldb_coordinator::documents::DocumentInfo;
 use phoenixmldb_coordinator::{Coordinator, CoordinatorError, ReadConsistency};
 use phoenixmldb_proto::v1::{self, Consistency, DocumentFormat, ReadInfo};
-use phoenixmldb_proto::{PublicError, violations};
+use phoenixmldb_proto::{CONTAINER_ID, PublicError, violations};
 use phoenixmldb_protocol::blocking::run_blocking;
 use phoenixmldb_protocol::transport::Served;
 use phoenixmldb_shard::SessionStamp;
 use phoenixmldb_shard::limits::REPEATED_AFTER_MS_MAX;
 use phoenixmldb_store::DecodeError;
 use phoenixmldb_store::EncodedDocument;
-use phoenixmldb_types::{Code, MediaType, Metadata, SessionId, content_type};
+use phoenixmldb_types::{Code, ContainerId, MediaType, Metadata, SessionId, content_type};
 use std::net::SocketAddr;
 use tonic::{Request, Status};
 
@@ -26,7 +26,9 @@ pub(super) fn invalid(field: &str, rule: impl std::fmt::Display) -> Status {
 pub(super) fn for_caller<T>(coordinator: &Coordinator, request: &Request<T>) -> Result<Coordinator, Status> {
     let call = request.extensions().get::<Call>();
     let key = request.extensions().get().copied();
-    call.map(|call| coordinator.for_call(call).with_idempotency_key(key)).ok_or_else(|| {
+    let meant = request.metadata().get(CONTAINER_ID).map(|id| id.to_str().unwrap_or_default().parse().map(ContainerId));
+    let meant = meant.transpose().map_err(|_| invalid(CONTAINER_ID, "must be the ID of a container"))?;
+    call.map(|call| coordinator.for_call(call).with_idempotency_key(key).meaning_container(meant)).ok_or_else(|| {
         PublicError::new(Code::Internal, "the request was not authenticated")
             .help("please report this bug and include the node's log")
             .into()

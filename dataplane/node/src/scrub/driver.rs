@@ -2,7 +2,7 @@
 
 use super::comparison::{Comparer, Urgency};
 use super::record::{Position, Record};
-use super::tables::{confirm_damage, verify_step};
+use super::tables::{confirm_damage, unreadable, verify_step};
 use super::verdict::{check_size, is_in_majority, sources};
 use crate::limits::{SCRUB_POLL_MS, SCRUB_RETRY_MS_MAX, SCRUB_RETRY_MS_MIN};
 use crate::metrics::counters::increment;
@@ -28,8 +28,8 @@ enum Tables {
     Trusted,
     /// A pass, a read or an earlier process has met an error.
     Suspected,
-    /// A read has failed a checksum, but the files are intact, so that error needs no further check.
-    Acquitted,
+    /// A read has failed a checksum, and the files could not be verified. The next pass does that.
+    Unverified,
     Damaged,
 }
 
@@ -62,6 +62,8 @@ pub(crate) struct Scrubber {
     file: PathBuf,
     record: Record,
     tables: Tables,
+    /// The families with a damaged file.
+    damaged: Vec<Cf>,
     /// Why the last attempt at a repair was given up.
     obstacle: Option<String>,
     repairs: Backoff,
@@ -114,6 +116,7 @@ impl Scrubber {
             file,
             record,
             tables: Tables::Trusted,
+            damaged: Vec::new(),
             obstacle: None,
             repairs: Backoff::new(),
             passes: Backoff::new(),
@@ -131,13 +134,28 @@ impl Scrubber {
         if !self.file.exists() {
             self.save_or_warn();
         }
+        let replicas = self.replicas.clone();
+        // Beside the steps, which can take hours.
+        let quarantine = async {
+            loop {
+                replicas.quarantine().await;
+                replicas.ticker().tick(SCRUB_POLL_MS).await;
+            }
+        };
+        tokio::select! {
+        fault = self.work() => on_fatal(fault.to_string()),
+        () = quarantine => {}
+        }
+    }
+
+    async fn work(&mut self) -> StateFault {
         loop {
             let step = self.step().await;
             self.publish();
             match step {
                 Ok(true) => {}
                 Ok(false) => self.replicas.ticker().tick(SCRUB_POLL_MS).await,
-                Err(fault) => return on_fatal(fault.to_string()),
+                Err(fault) => return fault,
             }
         }
     }
@@ -145,11 +163,7 @@ impl Scrubber {
     /// Does the most urgent piece of work. Returns whether more may follow at once.
     async fn step(&mut self) -> Result<bool, StateFault> {
         if self.needs_confirmation() {
-            self.set_tables(Tables::Suspected);
-            let is_damaged = confirm_damage(&self.engine, &self.replicas.scrub().throttle).await;
-            let otherwise = if self.engine.corruption().is_some() { Tables::Acquitted } else { Tables::Trusted };
-            self.set_tables(if is_damaged { Tables::Damaged } else { otherwise });
-            self.repairs = Backoff::new();
+            self.confirm().await;
         }
         let Some(map) = self.replicas.map().filter(|map| map.shards.is_formed()) else { return Ok(false) };
         self.update_suspects(&map);
@@ -168,6 +182,35 @@ impl Scrubber {
         }
     }
 
+    async fn confirm(&mut self) {
+        self.set_tables(Tables::Suspected);
+        let verification = confirm_damage(&self.engine, &self.replicas.scrub().throttle);
+        let (verified, ()) = tokio::join!(verification, self.replicas.quarantine());
+        let tables = match &verified {
+            Some(damaged) if damaged.is_empty() => {
+                tracing::warn!(
+                    "all table files are intact; if a read has failed a checksum, check this node's memory and disk"
+                );
+                self.engine.dismiss_corruption();
+                self.replicas.scrub().report.lock().acquittals += 1;
+                Tables::Trusted
+            }
+            Some(_) => Tables::Damaged,
+            None if self.engine.corruption().is_some() => Tables::Unverified,
+            None => Tables::Trusted,
+        };
+        self.damaged = verified.unwrap_or_default();
+        self.find_unreadable();
+        self.set_tables(tables);
+        self.repairs = Backoff::new();
+    }
+
+    fn find_unreadable(&self) {
+        let groups = self.replicas.map().map(|map| self.replicas.placed_groups(&map)).unwrap_or_default();
+        let found = unreadable(&self.engine, &self.damaged, groups);
+        *self.replicas.scrub().unreadable.lock() = found;
+    }
+
     fn needs_confirmation(&self) -> bool {
         self.tables == Tables::Suspected || (self.tables == Tables::Trusted && self.engine.corruption().is_some())
     }
@@ -182,8 +225,7 @@ impl Scrubber {
 
     fn set_tables(&mut self, tables: Tables) {
         self.tables = tables;
-        let is_doubted = matches!(tables, Tables::Suspected | Tables::Damaged);
-        self.replicas.scrub().doubts_tables.store(is_doubted, Ordering::SeqCst);
+        self.replicas.scrub().doubts_tables.store(tables == Tables::Suspected, Ordering::SeqCst);
     }
 
     /// Forgets suspects that have left this node, and stores new ones.
@@ -268,36 +310,51 @@ impl Scrubber {
 
     async fn attempt_repair(&mut self, map: &ClusterMap) -> Result<(), StateFault> {
         self.publish();
-        let outcome = match self.plan_repair(map).await {
-            Ok(groups) if groups.is_empty() => Ok(()),
-            Ok(groups) => self.discard(map, &groups).await?,
-            Err(obstacle) => Err(obstacle),
-        };
+        let is_whole = self.tables == Tables::Damaged;
+        let outcome = self.repair(map, is_whole).await?;
+        self.replicas.scrub().is_erasing.store(false, Ordering::SeqCst);
+        if is_whole && outcome.is_err() {
+            // Cached blocks may have hidden damage before.
+            self.find_unreadable();
+            if self.difference().is_some() && self.repair(map, false).await?.is_ok() {
+                self.find_unreadable();
+                self.repairs = Backoff::new();
+            }
+        }
         if let Err(obstacle) = &outcome {
             if self.obstacle.as_ref() != Some(obstacle) {
                 tracing::warn!("cannot repair the corrupt data now, and will retry: {obstacle}");
             }
             self.repairs.postpone();
+            // Two damaged nodes that always tried at the same moment would keep refusing each other.
+            let rank = map.nodes.iter().position(|node| node.name == *self.replicas.own()).unwrap_or(0);
+            self.repairs.next_attempt += Duration::from_millis(SCRUB_POLL_MS * rank as u64);
         }
         self.obstacle = outcome.err();
         Ok(())
     }
 
+    /// Discards all replicas, or the damaged ones. The inner error says why nothing was discarded.
+    async fn repair(&mut self, map: &ClusterMap, is_whole: bool) -> Result<Result<(), String>, StateFault> {
+        match self.plan_repair(map, is_whole).await {
+            Ok(groups) if groups.is_empty() => Ok(Ok(())),
+            Ok(groups) => self.discard(map, &groups, is_whole).await,
+            Err(obstacle) => Ok(Err(obstacle)),
+        }
+    }
+
     /// The replicas that are damaged and can be discarded now. The error says why there are none.
-    async fn plan_repair(&self, map: &ClusterMap) -> Result<Vec<GroupId>, String> {
+    async fn plan_repair(&self, map: &ClusterMap, is_whole: bool) -> Result<Vec<GroupId>, String> {
         if !is_on(map) {
             return Err("the scrub is off, or the cluster has not been upgraded yet".to_owned());
         }
-        self.record.check_budget(
-            self.difference().filter(|_| self.tables != Tables::Damaged).as_deref(),
-            self.clock.wall_ms(),
-        )?;
-        if map.shards.split.is_some() {
+        self.record.check_budget(self.difference().filter(|_| !is_whole).as_deref(), self.clock.wall_ms())?;
+        if self.replicas.hosts_split(map) {
             return Err("a shard is being split".to_owned());
         }
-        let is_whole = self.tables == Tables::Damaged;
+        let unreadable = self.replicas.scrub().unreadable.lock().clone();
         let mut damaged = self.replicas.placed_groups(map);
-        damaged.retain(|group| self.replicas.scrub().is_in_doubt(*group));
+        damaged.retain(|group| is_whole || self.replicas.scrub().may_be_damaged(*group));
         let own = self.replicas.own();
         let others = |group: GroupId| -> Vec<NodeName> {
             map.shards.copies(group).iter().map(|replica| replica.node.clone()).filter(|node| node != own).collect()
@@ -308,7 +365,7 @@ impl Scrubber {
                 self.check_peers(map, *group, &others(*group)).await?;
             }
         }
-        let urgency = if is_whole { Urgency::Urgent } else { Urgency::Paced };
+        let urgency = if self.tables == Tables::Damaged { Urgency::Urgent } else { Urgency::Paced };
         let mut confirmed = Vec::new();
         for group in damaged {
             let Some(shard) = group.as_shard() else {
@@ -317,12 +374,13 @@ impl Scrubber {
             };
             let in_group = |reason| format!("{}: {reason}", name(group));
             let answers = self.comparer.digests(map, group, urgency).await.map_err(in_group)?;
-            if !is_whole && is_in_majority(own, &answers) {
+            if !is_whole && !unreadable.contains(&group) && is_in_majority(own, &answers) {
                 self.replicas.scrub().suspects.lock().remove(&shard.0);
             } else {
                 confirmed.push((group, sources(own, &answers).map_err(in_group)?));
             }
         }
+        self.replicas.scrub().is_erasing.store(is_whole, Ordering::SeqCst);
         // The comparisons may have taken hours.
         for (group, sources) in &confirmed {
             self.check_peers(map, *group, sources).await?;
@@ -344,8 +402,12 @@ impl Scrubber {
     }
 
     /// The inner error says why nothing was discarded.
-    async fn discard(&mut self, map: &ClusterMap, groups: &[GroupId]) -> Result<Result<(), String>, StateFault> {
-        let is_whole = self.tables == Tables::Damaged;
+    async fn discard(
+        &mut self,
+        map: &ClusterMap,
+        groups: &[GroupId],
+        is_whole: bool,
+    ) -> Result<Result<(), String>, StateFault> {
         let finding = self.engine.corruption().filter(|_| is_whole).or_else(|| self.difference()).unwrap_or_default();
         let before = self.record.clone();
         self.record.begin_repair(finding, is_whole, self.clock.wall_ms());
@@ -364,6 +426,8 @@ impl Scrubber {
         state.suspects.lock().retain(|shard| !groups.contains(&GroupId::shard(ShardId(*shard))));
         if is_whole {
             state.erased_blocks.store(self.replicas.executor().damaged_blocks(), Ordering::SeqCst);
+            state.unreadable.lock().clear();
+            self.damaged.clear();
             self.set_tables(Tables::Trusted);
         }
         self.prompts = Backoff::new();
@@ -393,8 +457,12 @@ impl Scrubber {
         }
     }
 
-    /// Describes the replicas here that are said to differ from the majority.
+    /// Describes the replicas here that are unreadable, or said to differ from the majority.
     fn difference(&self) -> Option<String> {
+        let unreadable: Vec<String> = self.replicas.scrub().unreadable.lock().iter().copied().map(name).collect();
+        if !unreadable.is_empty() {
+            return Some(format!("its replica of {} is unreadable", unreadable.join(", ")));
+        }
         let shards: Vec<String> = self.replicas.scrub().suspects.lock().iter().map(u32::to_string).collect();
         (!shards.is_empty()).then(|| format!("its replica differs from the majority in shard {}", shards.join(", ")))
     }

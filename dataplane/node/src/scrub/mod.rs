@@ -9,6 +9,9 @@
 //!             a majority agrees without it ─► that majority vouches for itself ─► discard ─► the leaders rebuild
 //! ```
 //!
+//! A replica that may be damaged neither leads nor serves. Only erasing the database removes a damaged file. While that is not
+//! safe, for example because another node is damaged too, the node replaces just the replicas that it cannot read.
+//!
 //! | file | what |
 //! |---|---|
 //! | `verdict` | pure: what a comparison means, and when a replica may be discarded |

@@ -20,6 +20,8 @@ pub struct ScrubReport {
     pub repaired: Option<String>,
     /// How often this process has finished replacing the whole database.
     pub replacements: u64,
+    /// How often it has verified all table files after a finding, and found them intact.
+    pub acquittals: u64,
 }
 
 #[derive(Default)]
@@ -28,7 +30,11 @@ pub(crate) struct ScrubState {
     pub(crate) throttle: Throttle,
     /// The numbers of the shards whose replica here is said to differ from the majority.
     pub(crate) suspects: Mutex<BTreeSet<u32>>,
-    /// Set while table files are damaged or under suspicion.
+    /// The replicas with keys in a damaged part of a table file.
+    pub(super) unreadable: Mutex<BTreeSet<GroupId>>,
+    /// Set while the node is about to discard all of its replicas.
+    pub(super) is_erasing: AtomicBool,
+    /// Set while table files are under suspicion, and it is not known which replicas are affected.
     pub(super) doubts_tables: AtomicBool,
     /// The replica that is about to be replaced from a backup.
     pub(super) restoring: Mutex<Option<GroupId>>,
@@ -40,8 +46,12 @@ impl ScrubState {
     /// Whether no other node may count on this node's replica of a group. This is true before the node asks others to
     /// vouch for theirs, so two nodes can never discard their replicas by counting on each other.
     pub(crate) fn is_in_doubt(&self, group: GroupId) -> bool {
+        self.may_be_damaged(group) || self.is_erasing.load(Ordering::SeqCst) || *self.restoring.lock() == Some(group)
+    }
+
+    pub(crate) fn may_be_damaged(&self, group: GroupId) -> bool {
         self.doubts_tables.load(Ordering::SeqCst)
-            || *self.restoring.lock() == Some(group)
+            || self.unreadable.lock().contains(&group)
             || group.as_shard().is_some_and(|shard| self.suspects.lock().contains(&shard.0))
     }
 

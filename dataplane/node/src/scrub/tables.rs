@@ -2,10 +2,13 @@
 
 use super::pace::{Pace, Throttle};
 use crate::limits::SCRUB_STEP_MS_MAX;
+use crate::machine::CLOCK_PARTITION;
 use phoenixmldb_engine::{RocksEngine, TableError};
-use phoenixmldb_protocol::threads::as_background;
+use phoenixmldb_protocol::threads::{as_background, run_in_background};
 use phoenixmldb_raft::blocking;
-use phoenixmldb_store::Cf;
+use phoenixmldb_store::{Cf, keyspace};
+use phoenixmldb_types::GroupId;
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::oneshot;
@@ -32,31 +35,42 @@ pub(super) async fn verify_step(
     verified.await.map_err(|_| TableError::Failed("the verification has panicked".to_owned()))?
 }
 
-/// Verifies all files as fast as possible, because something points to damage, and returns whether there is any.
-/// Families are not compacted until they are found intact.
-pub(super) async fn confirm_damage(engine: &Arc<RocksEngine>, throttle: &Throttle) -> bool {
+/// Verifies all files as fast as possible, because something points to damage, and returns the damaged families.
+/// Families are not compacted until they are found intact. `None`: no damage was found, but not every file could be read.
+pub(super) async fn confirm_damage(engine: &Arc<RocksEngine>, throttle: &Throttle) -> Option<Vec<Cf>> {
     let suspend = |family: Cf, is_suspended| {
         if let Err(error) = blocking(|| engine.suspend_compactions(family, is_suspended)) {
             tracing::warn!(%error, family = family.name(), "failed to suspend or resume compactions");
         }
     };
     Cf::ALL.into_iter().for_each(|family| suspend(family, true));
-    let mut is_damaged = false;
+    let mut damaged = Vec::new();
+    let mut is_complete = true;
     for family in Cf::ALL {
         match verify_family(engine, family, throttle).await {
             Ok(()) => suspend(family, false),
             Err(TableError::Damaged(reason)) => {
                 tracing::error!(family = family.name(), "a table file is corrupt; suspending compactions: {reason}");
                 engine.record_corruption(&reason);
-                is_damaged = true;
+                damaged.push(family);
             }
             Err(TableError::Failed(reason)) => {
                 tracing::warn!(family = family.name(), "cannot verify table files until the next scrub pass: {reason}");
+                is_complete = false;
                 suspend(family, false);
             }
         }
     }
-    is_damaged
+    (is_complete || !damaged.is_empty()).then_some(damaged)
+}
+
+/// Those of the groups that cannot read their keys in these families.
+pub(super) fn unreadable(engine: &RocksEngine, families: &[Cf], groups: Vec<GroupId>) -> BTreeSet<GroupId> {
+    let is_unreadable = |group: &GroupId| {
+        let keys = keyspace::shard_range(group.as_shard().unwrap_or(CLOCK_PARTITION));
+        families.iter().any(|family| !engine.is_readable(*family, keys.clone()))
+    };
+    run_in_background(|| groups.into_iter().filter(is_unreadable).collect())
 }
 
 async fn verify_family(engine: &Arc<RocksEngine>, family: Cf, throttle: &Throttle) -> Result<(), TableError> {

@@ -11,7 +11,7 @@
 //! appears later commits above the reader's timestamp.
 
 use crate::error::failed;
-use crate::limits::{DECISION_WAIT_MS_MAX, LOCK_WAIT_MS, LOCKS_RESOLVED_AT_ONCE_MAX};
+use crate::limits::{DECISION_WAIT_MS_MAX, LOCK_WAIT_MS, LOCKS_RESOLVED_AT_ONCE_MAX, PATIENCE_DOUBLINGS_MAX};
 use crate::replicas::Replicas;
 use crate::timestamps::Timestamps;
 use futures::{StreamExt, TryStreamExt};
@@ -40,6 +40,23 @@ pub(crate) enum LockScope<'a> {
 
 fn record_unreachable(txn: TxnId, error: &CoordinatorError) -> TransportError {
     TransportError::Unreachable(format!("blocked by transaction {txn}, whose record is unavailable: {error}"))
+}
+
+/// Asks for a transaction record, with twice the time whenever the time has run out. A shard without a quorum fails much
+/// sooner, so that one is only busy.
+async fn patiently<T, Fut>(ask: impl Fn(Duration) -> Fut) -> Result<T, CoordinatorError>
+where
+    Fut: Future<Output = Result<T, CoordinatorError>>,
+{
+    let mut limit = Duration::from_millis(LOCK_WAIT_MS);
+    for _ in 0..PATIENCE_DOUBLINGS_MAX {
+        let begun = Instant::now();
+        match ask(limit).await {
+            Err(_) if begun.elapsed() >= limit * 9 / 10 => limit *= 2,
+            answer => return answer,
+        }
+    }
+    ask(limit).await
 }
 
 impl Replicas {
@@ -163,15 +180,18 @@ impl Replicas {
         {
             return Ok(true);
         }
-        let (coordinator, limit) = (self.coordinator()?, Duration::from_millis(LOCK_WAIT_MS));
-        let mut status =
-            coordinator.transaction_status(txn, limit).await.map_err(|error| record_unreachable(txn, &error))?;
+        let coordinator = self.coordinator()?;
+        let mut status = patiently(|limit| coordinator.transaction_status(txn, limit))
+            .await
+            .map_err(|error| record_unreachable(txn, &error))?;
         loop {
             let step = match action_on_lock(promise, status, requester, now) {
                 LockAction::Ignore => return Ok(true),
                 LockAction::AwaitDecision if planted::on(Bug::GetPastDecision) => return Ok(true),
                 LockAction::AwaitDecision => {
-                    now = coordinator.now(limit).await.map_err(|error| TransportError::Clock(error.to_string()))?;
+                    now = patiently(|limit| coordinator.now(limit))
+                        .await
+                        .map_err(|error| TransportError::Clock(error.to_string()))?;
                     requester = Requester::ReaderAt(now);
                     status = self.await_decision(txn).await?;
                     continue;
@@ -189,7 +209,7 @@ impl Replicas {
                     return self.resolve_on_shard(shard, group, txn, None).await;
                 }
             };
-            status = match coordinator.run_transaction_step(txn.anchor, step, limit).await {
+            status = match patiently(|limit| coordinator.run_transaction_step(txn.anchor, step.clone(), limit)).await {
                 // A sealed anchor commits nothing more, and has left no committed transaction with locks.
                 Err(CoordinatorError::ShardSplit { .. }) if now >= promise.deadline => TxnStatus::Aborted,
                 Err(CoordinatorError::ShardSplit { .. }) => TxnStatus::Absent,
@@ -204,7 +224,7 @@ impl Replicas {
         let coordinator = self.coordinator()?;
         let begun = Instant::now();
         loop {
-            let asked = coordinator.transaction_status(txn, Duration::from_millis(LOCK_WAIT_MS)).await;
+            let asked = patiently(|limit| coordinator.transaction_status(txn, limit)).await;
             let status = asked.map_err(|error| record_unreachable(txn, &error))?;
             let waited = begun.elapsed();
             if !matches!(status, TxnStatus::Pending { .. }) || waited >= Duration::from_millis(DECISION_WAIT_MS_MAX) {

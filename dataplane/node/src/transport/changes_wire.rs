@@ -19,16 +19,22 @@ pub(crate) fn position_from_wire(wire: Option<CommitPosition>) -> Result<Positio
 pub(crate) fn version_to_wire(version: &Version) -> ShardVersion {
     let info = match version {
         Version::Put(stored) => stored_to_wire(stored),
-        Version::Delete { name, at } => StoredInfo { name: name.to_string(), version: at.0, ..StoredInfo::default() },
+        Version::Delete { name, at, .. } => {
+            StoredInfo { name: name.to_string(), version: at.0, ..StoredInfo::default() }
+        }
     };
-    ShardVersion { info: Some(info), is_deletion: version.as_put().is_none() }
+    ShardVersion {
+        info: Some(info),
+        is_deletion: version.as_put().is_none(),
+        is_expiry: matches!(version, Version::Delete { is_expiry: true, .. }),
+    }
 }
 
 pub(super) fn versions_from_wire(wire: Vec<ShardVersion>) -> Result<Vec<Version>, TransportError> {
     let version = |wire: ShardVersion| {
         let stored = stored_from_wire(wire.info.unwrap_or_default())?;
         Ok(if wire.is_deletion {
-            Version::Delete { name: stored.name, at: stored.version }
+            Version::Delete { name: stored.name, at: stored.version, is_expiry: wire.is_expiry }
         } else {
             Version::Put(stored)
         })

@@ -2,7 +2,7 @@
 
 use super::peers::Peers;
 use super::wire::error_from_wire;
-use crate::limits::CONNECT_TIMEOUT_MS;
+use crate::limits::CLOCK_ELECTIONS_MS_MAX;
 use crate::oracle_search::OracleMembers;
 use crate::replicas::Replicas;
 use phoenixmldb_proto::internal::{GrantRequest, RequestContext};
@@ -40,7 +40,7 @@ impl OracleMembers for ClockGroup {
             cluster_id: self.cluster_id.clone(),
             incarnation: self.replicas.incarnation(),
             from: self.own.to_string(),
-            remaining_ms: CONNECT_TIMEOUT_MS * 2,
+            remaining_ms: CLOCK_ELECTIONS_MS_MAX,
         };
         let mut client = self.peers.urgent_client(&member.peer_address)?;
         let request = GrantRequest { context: Some(context), count };

@@ -31,7 +31,7 @@ pub(crate) use wire::{
 };
 
 use crate::error::failed;
-use crate::limits::{CUT_OFF_GRACE_MS, STALE_WAIT_MS};
+use crate::limits::CUT_OFF_GRACE_MS;
 use crate::replicas::{Reader, Replicas};
 use crate::statistics::statistics_from_wire;
 use crate::timestamps::Timestamps;
@@ -53,7 +53,7 @@ use phoenixmldb_shard::txn::{ReadSet, TxnStatus};
 use phoenixmldb_shard::{Outcome, Refusal, ShardCommand};
 use phoenixmldb_store::EncodedDocument;
 use phoenixmldb_store::statistics::ContainerStatistics;
-use phoenixmldb_types::{ContainerId, DocumentName, IndexKey, MapNode, NodeName, ShardId, Timestamp, TxnId};
+use phoenixmldb_types::{ContainerId, Digest, DocumentName, IndexKey, MapNode, NodeName, ShardId, Timestamp, TxnId};
 use std::future::Future;
 use std::sync::Arc;
 use std::time::Duration;
@@ -68,11 +68,6 @@ pub struct NodeTransport {
     replicas: Arc<Replicas>,
     timestamps: Timestamps,
     peers: Arc<Peers>,
-}
-
-/// Shortens the wait for a stale read: other replicas can serve it just as well.
-fn stale_limit(read: Read, limit: Duration) -> Duration {
-    if read.is_stale() { limit.min(Duration::from_millis(STALE_WAIT_MS)) } else { limit }
 }
 
 impl NodeTransport {
@@ -112,6 +107,25 @@ impl NodeTransport {
             }
         }
     }
+
+    /// As [`Self::call_remote`]. A stale read needs no group, and is given up only when the node is silent.
+    async fn read_remote<T>(
+        &self,
+        node: &MapNode,
+        shard: ShardId,
+        read: Read,
+        limit: Duration,
+        attempt: impl Future<Output = Result<T, TransportError>>,
+    ) -> Result<T, TransportError> {
+        if !read.is_stale() {
+            return self.call_remote(shard, limit, attempt).await;
+        }
+        tokio::select! {
+        biased;
+        answer = with_limit(limit, attempt) => answer,
+        () = self.replicas.wait_silent(node) => Err(TransportError::Lost("no response to the read or to a ping".to_owned())),
+        }
+    }
 }
 
 #[phoenixmldb_types::boxed]
@@ -148,7 +162,6 @@ impl ShardTransport for NodeTransport {
         if node.name == self.own {
             return with_limit(limit, self.replicas.get(shard, container, name, read, content)).await;
         }
-        let limit = stale_limit(read, limit);
         let (read_timestamp, stale) = read_to_wire(read);
         let with_content = content != ContentWanted::Nothing;
         let request = ShardGetRequest {
@@ -162,7 +175,7 @@ impl ShardTransport for NodeTransport {
             beginning_is_enough: content == ContentWanted::Beginning,
         };
         let mut client = self.peers.client(&node.peer_address)?;
-        self.call_remote(shard, limit, async move {
+        self.read_remote(node, shard, read, limit, async move {
             let answer = client.get(request).await.map_err(|status| error_from_wire(&status))?.into_inner();
             let served = served_from_wire(answer.read);
             let Some(info) = answer.info else { return Ok((None, served)) };
@@ -187,7 +200,7 @@ impl ShardTransport for NodeTransport {
         if node.name == self.own {
             return with_limit(limit, self.replicas.get_many(shard, request)).await;
         }
-        let limit = stale_limit(request.read, limit);
+        let read = request.read;
         let (read_timestamp, stale) = read_to_wire(request.read);
         let request = ShardGetManyRequest {
             context: self.context(limit),
@@ -205,7 +218,7 @@ impl ShardTransport for NodeTransport {
         };
         // On the connections of queries, so that no write waits behind megabytes of documents.
         let mut client = self.peers.query_client(&node.peer_address)?;
-        self.call_remote(shard, limit, async move {
+        self.read_remote(node, shard, read, limit, async move {
             match client.get_many(request).await {
                 Ok(answer) => answer.into_inner().documents.into_iter().map(document).collect(),
                 Err(status) if status.code() == tonic::Code::Unimplemented => Err(TransportError::OlderRelease),
@@ -225,8 +238,6 @@ impl ShardTransport for NodeTransport {
         if node.name == self.own {
             return with_limit(limit, self.replicas.changes(shard, request)).await;
         }
-        // A request for versions may need a scan.
-        let limit = if request.count == 0 { stale_limit(Read::Stale, limit) } else { limit };
         let request = internal::ShardChangesRequest {
             context: self.context(limit),
             shard: shard.0,
@@ -237,7 +248,7 @@ impl ShardTransport for NodeTransport {
             limit: request.count,
         };
         let mut client = self.peers.query_client(&node.peer_address)?;
-        with_limit(limit, async move {
+        self.read_remote(node, shard, Read::Stale, limit, async move {
             let answer = client.changes(request).await.map_err(|status| error_from_wire(&status))?.into_inner();
             Ok(ShardChanges {
                 versions: changes_wire::versions_from_wire(answer.versions)?,
@@ -320,7 +331,6 @@ impl ShardTransport for NodeTransport {
         if node.name == self.own {
             return with_limit(limit, self.replicas.list(shard, request)).await;
         }
-        let limit = stale_limit(read, limit);
         let (read_timestamp, stale) = read_to_wire(read);
         let request = ShardListRequest {
             context: self.context(limit),
@@ -334,7 +344,7 @@ impl ShardTransport for NodeTransport {
             stale,
         };
         let mut client = self.peers.client(&node.peer_address)?;
-        self.call_remote(shard, limit, async move {
+        self.read_remote(node, shard, read, limit, async move {
             let answer = client.list(request).await.map_err(|status| error_from_wire(&status))?.into_inner();
             let documents = answer.documents.into_iter().map(stored_from_wire).collect::<Result<_, _>>()?;
             Ok(ShardPage { documents, more: answer.more, served: served_from_wire(answer.read) })
@@ -359,10 +369,11 @@ impl ShardTransport for NodeTransport {
         };
         let start = fragment_wire::start_to_wire(self.context(limit), shards, request);
         let call = |requests| async move { client.fragments(requests).await.map(tonic::Response::into_inner) };
-        let opening = stale_limit(request.read, limit);
+        let read = request.read;
         let limited = |(start, &shard): (FragmentStart, &ShardId)| {
             let transport = self.clone();
-            async move { transport.call_remote(shard, opening, start).await }.boxed()
+            let node = node.clone();
+            async move { transport.read_remote(&node, shard, read, limit, start).await }.boxed()
         };
         multiplex::request(start, call).into_iter().zip(shards).map(limited).collect()
     }
@@ -377,10 +388,10 @@ impl ShardTransport for NodeTransport {
         if node.name == self.own {
             return with_limit(limit, self.replicas.fragments(&[shard], request, limit, Reader::Local).remove(0)).await;
         }
-        let opening = stale_limit(request.read, limit);
+        let read = request.read;
         let wire = fragment_wire::request_to_wire(self.context(limit), shard, &request);
         let mut client = self.peers.query_client(&node.peer_address)?;
-        self.call_remote(shard, opening, async move {
+        self.read_remote(node, shard, read, limit, async move {
             let stream = open_stream(async move { client.fragment(wire).await })
                 .await
                 .map_err(|status| error_from_wire(&status))?
@@ -406,12 +417,11 @@ impl ShardTransport for NodeTransport {
         if node.name == self.own {
             return with_limit(limit, self.replicas.scan(shard, container, names.map(<[_]>::to_vec), read)).await;
         }
-        let opening = stale_limit(read, limit);
         let (read_timestamp, stale) = read_to_wire(read);
         let (context, names) = (self.context(limit), names.into_iter().flatten().map(ToString::to_string).collect());
         let request = ScanRequest { context, shard: shard.0, container: container.0, read_timestamp, stale, names };
         let mut client = self.peers.query_client(&node.peer_address)?;
-        self.call_remote(shard, opening, async move {
+        self.read_remote(node, shard, read, limit, async move {
             let stream = open_stream(async move { client.scan(request).await })
                 .await
                 .map_err(|status| error_from_wire(&status))?
@@ -445,6 +455,34 @@ impl ShardTransport for NodeTransport {
         self.call_remote(shard, limit, async move {
             let answer = client.count(request).await.map_err(|status| error_from_wire(&status))?.into_inner();
             Ok((answer.documents, answer.bytes))
+        })
+        .await
+    }
+
+    async fn digest(
+        &self,
+        node: &MapNode,
+        shard: ShardId,
+        container: ContainerId,
+        at: Timestamp,
+        limit: Duration,
+    ) -> Result<Digest, TransportError> {
+        if node.name == self.own {
+            return with_limit(limit, self.replicas.digest(shard, container, at)).await;
+        }
+        let request = internal::ShardDigestRequest {
+            context: self.context(limit),
+            shard: shard.0,
+            container: container.0,
+            read_timestamp: at.0,
+        };
+        let mut client = self.peers.client(&node.peer_address)?;
+        self.call_remote(shard, limit, async move {
+            match client.digest(request).await {
+                Ok(answer) => Ok(Digest(answer.into_inner().digest)),
+                Err(status) if status.code() == tonic::Code::Unimplemented => Err(TransportError::OlderRelease),
+                Err(status) => Err(error_from_wire(&status)),
+            }
         })
         .await
     }
@@ -496,10 +534,9 @@ impl ShardTransport for NodeTransport {
         if node.name == self.own {
             return self.replicas.resolved(shard);
         }
-        let limit = stale_limit(Read::Stale, limit);
         let request = ShardResolvedRequest { context: self.context(limit), shard: shard.0 };
         let mut client = self.peers.client(&node.peer_address)?;
-        self.call_remote(shard, limit, async move {
+        self.read_remote(node, shard, Read::Stale, limit, async move {
             let answer = client.resolved(request).await.map_err(|status| error_from_wire(&status))?.into_inner();
             Ok(served_from_wire(answer.read))
         })

@@ -23,7 +23,7 @@ use phoenixmldb_proto::internal::{
 };
 use phoenixmldb_protocol::transport::{FragmentStart, FragmentStream, TransportError};
 use prost::Message;
-use std::collections::HashMap;
+use std::collections::BTreeMap;
 use tokio::sync::{mpsc, watch};
 use tokio_stream::wrappers::UnboundedReceiverStream;
 use tonic::Status;
@@ -47,7 +47,7 @@ pub(crate) fn respond(
     requests: impl Stream<Item = Result<FragmentsRequest, Status>> + Send + 'static,
     account: Account,
 ) -> BoxStream<'static, FragmentsResponse> {
-    let mut controls = HashMap::new();
+    let mut controls = BTreeMap::new();
     let mut responses = stream::SelectAll::new();
     for (shard, start) in shards {
         let (consumed, window) = watch::channel(0);
@@ -105,7 +105,7 @@ where
     Responses: Stream<Item = Result<FragmentsResponse, Status>> + Send + Unpin + 'static,
 {
     let (requests, outgoing) = mpsc::unbounded_channel();
-    let mut inboxes = HashMap::new();
+    let mut inboxes = BTreeMap::new();
     let mut starts = Vec::new();
     for &shard in &start.shards {
         let (inbox, events) = mpsc::unbounded_channel();

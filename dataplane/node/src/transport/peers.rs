@@ -15,47 +15,58 @@ use phoenixmldb_proto::internal::forward_service_client::ForwardServiceClient;
 use phoenixmldb_proto::internal::shard_service_client::ShardServiceClient;
 use phoenixmldb_protocol::transport::TransportError;
 use phoenixmldb_raft::encryption;
+use phoenixmldb_raft::peer_channel::PeerChannel;
 use phoenixmldb_raft::peer_connection::connect_lazily;
 use std::collections::HashMap;
 use std::future::Future;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 use tonic::Status;
-use tonic::transport::{Channel, Endpoint};
+use tonic::transport::Endpoint;
+
+type Dial = Box<dyn Fn(&str) -> PeerChannel + Send + Sync>;
 
 /// Opens a connection when it is first used, and again after it has broken.
 #[derive(Default)]
 pub struct Peers {
     /// With the generation of encryption that they were opened in, by address and number. Number 0 is for writes and
     /// reads, number 1 for urgent calls, and the others are for fragments and scans.
-    channels: Mutex<HashMap<(String, usize), (Channel, u64)>>,
+    channels: Mutex<HashMap<(String, usize), (PeerChannel, u64)>>,
     next_query: AtomicUsize,
+    /// Takes the place of TCP.
+    dial: Option<Dial>,
 }
 
 impl Peers {
-    pub(super) fn client(&self, address: &str) -> Result<ShardServiceClient<Channel>, TransportError> {
+    /// Reaches addresses over another network than TCP, such as that of the simulation.
+    #[must_use]
+    pub fn over(dial: impl Fn(&str) -> PeerChannel + Send + Sync + 'static) -> Self {
+        Self { dial: Some(Box::new(dial)), ..Self::default() }
+    }
+
+    pub(super) fn client(&self, address: &str) -> Result<ShardServiceClient<PeerChannel>, TransportError> {
         self.connection(address, 0)
     }
 
     /// For small calls with short time limits.
-    pub(super) fn urgent_client(&self, address: &str) -> Result<ShardServiceClient<Channel>, TransportError> {
+    pub(super) fn urgent_client(&self, address: &str) -> Result<ShardServiceClient<PeerChannel>, TransportError> {
         self.connection(address, 1)
     }
 
     /// For fragments and scans, which are spread over their connections in turn.
-    pub(super) fn query_client(&self, address: &str) -> Result<ShardServiceClient<Channel>, TransportError> {
+    pub(super) fn query_client(&self, address: &str) -> Result<ShardServiceClient<PeerChannel>, TransportError> {
         self.connection(address, self.next_query_connection())
     }
 
     /// For forwarded calls of clients. Like fragments, they are cancelled whenever their clients go away.
-    pub(super) fn forward_client(&self, address: &str) -> Result<ForwardServiceClient<Channel>, TransportError> {
+    pub(super) fn forward_client(&self, address: &str) -> Result<ForwardServiceClient<PeerChannel>, TransportError> {
         Ok(ForwardServiceClient::new(self.channel(address, self.next_query_connection())?)
             .max_decoding_message_size(MESSAGE_BYTES_MAX)
             .max_encoding_message_size(MESSAGE_BYTES_MAX))
     }
 
     /// For pings, which must not queue behind the calls that they watch.
-    pub(super) fn ping_client(&self, address: &str) -> Result<ForwardServiceClient<Channel>, TransportError> {
+    pub(super) fn ping_client(&self, address: &str) -> Result<ForwardServiceClient<PeerChannel>, TransportError> {
         self.channel(address, 1).map(ForwardServiceClient::new)
     }
 
@@ -63,13 +74,16 @@ impl Peers {
         2 + self.next_query.fetch_add(1, Ordering::Relaxed) % QUERY_CONNECTIONS_MAX
     }
 
-    fn connection(&self, address: &str, number: usize) -> Result<ShardServiceClient<Channel>, TransportError> {
+    fn connection(&self, address: &str, number: usize) -> Result<ShardServiceClient<PeerChannel>, TransportError> {
         Ok(ShardServiceClient::new(self.channel(address, number)?)
             .max_decoding_message_size(MESSAGE_BYTES_MAX)
             .max_encoding_message_size(MESSAGE_BYTES_MAX))
     }
 
-    fn channel(&self, address: &str, number: usize) -> Result<Channel, TransportError> {
+    fn channel(&self, address: &str, number: usize) -> Result<PeerChannel, TransportError> {
+        if let Some(dial) = &self.dial {
+            return Ok(dial(address));
+        }
         let mut channels = self.channels.lock();
         let key = (address.to_owned(), number);
         let encryption = *encryption::generation().borrow();
@@ -86,7 +100,7 @@ impl Peers {
                     .keep_alive_timeout(Duration::from_millis(KEEP_ALIVE_TIMEOUT_MS))
                     .initial_stream_window_size(STREAM_WINDOW_BYTES)
                     .initial_connection_window_size(CONNECTION_WINDOW_BYTES);
-                let channel = connect_lazily(&endpoint);
+                let channel = PeerChannel::from(connect_lazily(&endpoint));
                 channels.insert(key, (channel.clone(), encryption));
                 channel
             }

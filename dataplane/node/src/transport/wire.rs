@@ -15,6 +15,7 @@ use phoenixmldb_protocol::query_info::{QueryId, QueryInfo};
 use phoenixmldb_protocol::transport::{Read, Served, Stored, TransportError, Unfinished};
 use phoenixmldb_shard::Outcome;
 use phoenixmldb_store::outline::WantedNames;
+use phoenixmldb_types::planted::{self, Bug};
 use phoenixmldb_types::{Code, ContainerId, DocumentName, Epoch, NodeName, ShardId, Timestamp, TxnHandle, TxnId};
 use std::time::Duration;
 use tonic::Status;
@@ -57,7 +58,11 @@ pub(super) fn error_from_wire(status: &Status) -> TransportError {
     // A status without our details comes from the connection. A connection that breaks during a request reports one of
     // several codes, and none of them tells whether the request has arrived.
     if status.get_details_error_info().is_none() {
-        let kind = if never_sent(status) { TransportError::Unreachable } else { TransportError::Lost };
+        let kind = if never_sent(status) || planted::on(Bug::LostIsUnreachable) {
+            TransportError::Unreachable
+        } else {
+            TransportError::Lost
+        };
         return kind(error.message);
     }
     match error.code {

@@ -528,6 +528,7 @@ mod tests {
             index_changes: IndexChanges { version, added, ..IndexChanges::default() },
             original_name: None,
             restored_at: None,
+            name_vacated_at: None,
             retention: Default::default(),
             rules: Default::default(),
         }

@@ -1,6 +1,7 @@
 //! The log entries of a split, and their encoding.
 
 use super::state::{Fence, Progress};
+use crate::containers::ContainerList;
 use crate::encoding::{read_document, read_list, write_document};
 use phoenixmldb_store::codec::{Reader, Writer};
 use phoenixmldb_store::index_state::IndexState;
@@ -56,6 +57,8 @@ pub enum Item {
         container: ContainerId,
         state: IndexState,
     },
+    /// Takes the place of [`Item::Containers`] once a container has been retained after its deletion.
+    ContainerList(ContainerList),
     /// The last item: the child begins to serve.
     Open {
         epoch: Epoch,
@@ -114,6 +117,7 @@ impl Item {
                 live.iter().fold(writer, |writer, container| writer.u64(container.0))
             }
             Self::Indexes { container, state } => writer.u8(5).u64(container.0).bytes(&state.encode()),
+            Self::ContainerList(list) => list.write(writer.u8(7)),
             Self::Open { epoch, range, inheritance } => {
                 let Inheritance { resolved, safe_point, last_commit, record_watermark } = inheritance;
                 let writer = writer.u8(6).u64(epoch.0).u64(range.first).u64(range.last);
@@ -141,6 +145,7 @@ impl Item {
                 live: read_list(reader, |reader| Ok(ContainerId(reader.u64()?)))?.into_iter().collect(),
             },
             5 => Self::Indexes { container: ContainerId(reader.u64()?), state: IndexState::decode(reader.bytes()?)? },
+            7 => Self::ContainerList(ContainerList::read(reader)?),
             6 => Self::Open {
                 epoch: Epoch(reader.u64()?),
                 range: HashRange { first: reader.u64()?, last: reader.u64()? },

@@ -12,7 +12,7 @@
 
 use super::command::{Inheritance, Item};
 use super::dirty_keys::KeySet;
-use crate::containers;
+use crate::containers::ContainerList;
 use crate::limits::{SPLIT_CHUNK_BYTES, SPLIT_PAGE_KEYS_MAX};
 use crate::meta::timestamp;
 use phoenixmldb_store::codec::Writer;
@@ -257,14 +257,18 @@ impl PageBuilder<'_> {
         self.page.push(child, item(version), key.len() + bytes);
         self.page.text_bytes += text_bytes;
         if before.is_some() && former_child != child && !planted::on(Bug::SplitWithoutTombstone) {
-            self.page.push(former_child, item(CopiedVersion::bare(Record::Delete { writer, commit_ts })), key.len());
+            self.page.push(
+                former_child,
+                item(CopiedVersion::bare(Record::Delete { writer, commit_ts, is_expiry: false })),
+                key.len(),
+            );
         }
         Ok(true)
     }
 
-    /// `None` if the map says that the container is deleted. The children are then told so.
+    /// `None` if the map says that the container is gone for good. The children are then told so.
     fn name_hash(&mut self, container: ContainerId, name: &DocumentName) -> Result<Option<u64>, ExportError> {
-        match self.map.containers.iter().find(|known| known.id == container.base()) {
+        match self.map.stored_containers().find(|known| known.id == container.base()) {
             Some(known) if planted::on(Bug::SplitByCurrentName) => Ok(Some(document_hash(&known.name, name))),
             Some(known) => Ok(Some(document_hash(known.placement_name(), name))),
             None if container.base().0 >= self.map.next_container => Err(ExportError::UnknownContainer(container)),
@@ -281,8 +285,11 @@ impl PageBuilder<'_> {
 
 /// What every child needs before the versions of a pass: which containers and indexes exist.
 pub fn shared_items(view: &dyn Snapshot, parent: ShardId) -> Result<Vec<Item>, KvError> {
-    let (below, live) = containers::served(view, parent)?;
-    let mut items = vec![Item::Containers { below, live: live.into_iter().collect() }];
+    let list = ContainerList::load(view, parent)?;
+    let mut items = vec![match list.revision {
+        0 => Item::Containers { below: list.below, live: list.stored },
+        _ => Item::ContainerList(list),
+    }];
     for pair in view.scan(Cf::Meta, keyspace::all_indexes(parent)) {
         let (key, value) = pair?;
         let number = key.last_chunk().ok_or_else(|| KvError::damaged("index state", "the key has no container"))?;

@@ -101,6 +101,7 @@ fn apply_item(overlay: &mut Overlay<'_>, shard: ShardId, item: &Item) -> Result<
             raise_last_commit(overlay, shard, version.record.commit_ts())?;
         }
         Item::Containers { below, live } => containers::retain(overlay, shard, *below, live)?,
+        Item::ContainerList(list) => containers::set(overlay, shard, list)?,
         Item::Indexes { container, state } => {
             let is_empty = timestamp(overlay, shard, MetaTag::LastCommit)? == Timestamp::ZERO;
             transfer::import_indexes(overlay, shard, *container, state.clone(), is_empty)?;

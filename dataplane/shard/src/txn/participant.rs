@@ -194,7 +194,9 @@ fn follow_anchor(overlay: &mut Overlay<'_>, shard: ShardId, txn: TxnId) -> Resul
 fn stage(overlay: &mut Overlay<'_>, document: &[u8], change: &Change, txn: TxnId) -> Result<Record, KvError> {
     Ok(match change {
         Change::Put(content) => Record::Put(mvcc::stage(overlay, document, content, txn.start_ts)?),
-        Change::Delete => Record::Delete { writer: txn.start_ts, commit_ts: Timestamp::ZERO },
+        deletion @ (Change::Delete | Change::Expire) => {
+            Record::Delete { writer: txn.start_ts, commit_ts: Timestamp::ZERO, is_expiry: *deletion == Change::Expire }
+        }
     })
 }
 
@@ -217,8 +219,8 @@ fn publish(
         }
         // Deleting a document that does not exist writes nothing.
         (Record::Delete { .. }, None) => Written { existed: false, created_ts: Timestamp::ZERO },
-        (Record::Delete { writer, .. }, Some(before)) => {
-            mvcc::delete(overlay, document, &before, writer, commit_ts)?;
+        (Record::Delete { writer, is_expiry, .. }, Some(before)) => {
+            mvcc::delete(overlay, document, &before, &Record::Delete { writer, commit_ts, is_expiry })?;
             Written { existed: true, created_ts: before.created_ts }
         }
     };

@@ -5,7 +5,7 @@
 //! it has read ([`refresh`]).
 
 use crate::change::{Change, SessionStamp};
-use crate::containers::is_dropped;
+use crate::containers::is_deleted;
 use crate::meta::{configuration, timestamp};
 use crate::outcome::Refusal;
 use crate::safe_point;
@@ -45,7 +45,7 @@ pub(crate) fn check_changes(
         return Ok(Some(Refusal::Expired));
     }
     for Intent { container, name, change } in intents {
-        if is_dropped(overlay, shard, *container)? {
+        if is_deleted(overlay, shard, *container)? {
             return Ok(Some(Refusal::ContainerDropped(*container)));
         }
         if schema_fence::rejects(overlay, shard, *container, [change])? {
@@ -170,7 +170,7 @@ pub fn refresh(
     let containers = reads.documents.iter().map(|(container, _)| container);
     let containers = containers.chain(ranges.iter().map(|range| &range.container));
     for container in containers.collect::<BTreeSet<_>>() {
-        if is_dropped(snapshot, shard, *container)? {
+        if is_deleted(snapshot, shard, *container)? {
             return Ok(Some(Refusal::ContainerDropped(*container)));
         }
     }
@@ -241,7 +241,7 @@ mod tests {
         let (kv, shard, container) = (MemoryKv::default(), ShardId(0), ContainerId(1));
         let mut batch = Batch::default();
         let document = keyspace::document(shard, container, &DocumentName::parse("2026/05/a.xml").unwrap());
-        let deletion = Record::Delete { commit_ts: Timestamp(20), writer: Timestamp(15) };
+        let deletion = Record::Delete { commit_ts: Timestamp(20), writer: Timestamp(15), is_expiry: false };
         batch.put(Cf::Write, keyspace::version(&document, Timestamp(20)), deletion.encode());
         batch.put(Cf::Meta, keyspace::meta(shard, MetaTag::LastCommit), Writer::new().u8(FORMAT).u64(20).finish());
         kv.write(batch).unwrap();

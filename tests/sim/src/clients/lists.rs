@@ -11,8 +11,7 @@
 use super::Clients;
 use super::transactions::{ClientTransaction, STEP_MS};
 use crate::invariants::Broken;
-use crate::world::LISTS_CONTAINER;
-use crate::world::links::run_to_end;
+use crate::world::{LISTS_CONTAINER, run_to_end};
 use parking_lot::Mutex;
 use phoenixmldb_checker::append::{self, Isolation as Promised};
 use phoenixmldb_checker::history::{Op, Outcome, Txn};

@@ -5,7 +5,7 @@
 
 use super::Clients;
 use super::transactions::{ClientTransaction, STEP_MS};
-use crate::world::links::run_to_end;
+use crate::world::run_to_end;
 use phoenixmldb_coordinator::{Coordinator, QueryRequest, ResultPart};
 use phoenixmldb_raft::testing::Dice;
 use phoenixmldb_types::ContainerOptions;

@@ -1,12 +1,15 @@
 //! All copies of a shard have the same content at the same log position.
 
 use crate::world::World;
-use phoenixmldb_types::{NodeName, ShardId};
+use phoenixmldb_types::{NodeName, Shard, ShardId};
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 /// Longest wait until a copy has caught up in a cluster without faults, in milliseconds.
 const CATCH_UP_MS: u64 = 30_000;
+
+/// Further attempts to hash all copies at one log position.
+const ATTEMPTS: usize = 10;
 
 /// The content's hash at each log position, and the node that had it first.
 #[derive(Default)]
@@ -26,23 +29,41 @@ impl Copies {
 /// Compares all copies of all shards. Nobody may write at the same time. Error: what differs.
 pub async fn check(world: &World) -> Result<(), String> {
     for shard in &world.map().shards.shards {
-        let mut found: Vec<(NodeName, u64, u64)> = Vec::new();
-        let last = shard.replicas.iter().filter_map(|replica| world.running_named(&replica.node));
-        let group = phoenixmldb_types::GroupId::shard(shard.id);
-        let last = last.filter_map(|running| Some(running.groups.get(group)?.status().last_index)).max().unwrap_or(0);
-        for replica in &shard.replicas {
-            let Some(running) = world.running_named(&replica.node) else {
-                return Err(format!("{} is down", replica.node));
-            };
-            let hash = running.replicas.hash(shard.id, last, Duration::from_millis(CATCH_UP_MS)).await;
-            let (hash, keys, _) = hash.map_err(|error| format!("shard {} on {}: {error}", shard.id, replica.node))?;
-            found.push((replica.node.clone(), hash, keys));
+        // Background work may append to the log between two hashes.
+        let mut found = hashes(world, shard).await?;
+        for _ in 0..ATTEMPTS {
+            if found.windows(2).any(|pair| pair[0].index != pair[1].index) {
+                found = hashes(world, shard).await?;
+            }
         }
-        if found.windows(2).any(|pair| (pair[0].1, pair[0].2) != (pair[1].1, pair[1].2)) {
-            return Err(format!("copies of shard {} differ at {last}: {found:?}", shard.id));
+        if found.windows(2).any(|pair| (pair[0].hash, pair[0].keys) != (pair[1].hash, pair[1].keys)) {
+            return Err(format!("copies of shard {} on {:?} differ: {found:?}", shard.id, shard.replicas));
         }
     }
     Ok(())
+}
+
+#[derive(Debug)]
+struct Content {
+    hash: u64,
+    keys: u64,
+    index: u64,
+}
+
+async fn hashes(world: &World, shard: &Shard) -> Result<Vec<Content>, String> {
+    let running = shard.replicas.iter().filter_map(|replica| world.running_named(&replica.node));
+    let group = phoenixmldb_types::GroupId::shard(shard.id);
+    let last = running.filter_map(|running| Some(running.groups.get(group)?.status().last_index)).max().unwrap_or(0);
+    let mut found = Vec::new();
+    for replica in &shard.replicas {
+        let Some(running) = world.running_named(&replica.node) else {
+            return Err(format!("{} is down", replica.node));
+        };
+        let hash = running.replicas.hash(shard.id, last, Duration::from_millis(CATCH_UP_MS)).await;
+        let (hash, keys, index) = hash.map_err(|error| format!("shard {} on {}: {error}", shard.id, replica.node))?;
+        found.push(Content { hash, keys, index });
+    }
+    Ok(found)
 }
 
 #[cfg(test)]

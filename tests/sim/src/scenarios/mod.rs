@@ -9,6 +9,7 @@ mod catch_up;
 mod changes;
 mod cluster_map;
 mod leases;
+mod losses;
 mod splits;
 pub mod steps;
 mod storage;
@@ -109,6 +110,8 @@ pub fn run(bug: Bug) -> Option<Vec<String>> {
         Bug::AcceptOlderMap => play_with_controllers(cluster_map::a_controller_that_is_behind_does_not_set_a_map_back),
         Bug::UseUnstoredMap => play_with_controllers(cluster_map::a_map_is_not_used_before_it_is_stored),
         Bug::AdmitOtherDisk => play_with_controllers(cluster_map::an_empty_disk_does_not_inherit_a_membership),
+        Bug::LostIsUnreachable => play(PLAIN_SEED, losses::a_write_whose_connection_breaks_is_not_sent_again),
+        Bug::LossWithoutOracle | Bug::LossWithoutRepair => losses::two_of_three_data_nodes_are_lost(),
         _ => return None,
     })
 }

@@ -7,6 +7,9 @@ use phoenixmldb_types::{
 };
 use std::collections::BTreeSet;
 
+/// The first nodes found the control group. Later its votes move to others.
+pub(crate) const CONTROLLERS: u64 = 3;
+
 /// The container that most clients use.
 pub const CONTAINER: &str = "sim";
 
@@ -35,6 +38,8 @@ pub struct ClusterConfig {
     /// Whether there is a control plane. Without it, shards are placed from the start, and the simulation itself
     /// changes the map.
     pub controllers: bool,
+    /// The first three nodes are dedicated controllers, and the others only hold data.
+    pub dedicated: bool,
     /// Further nodes that a scenario can let join.
     pub spare_nodes: u64,
     /// Changes the settings with which the cluster forms.
@@ -52,6 +57,7 @@ impl Default for ClusterConfig {
             max_log_entries: 120,
             purge_margin_entries: 40,
             controllers: false,
+            dedicated: false,
             spare_nodes: 0,
             settings: |_| {},
             history_ms: 4_000,
@@ -66,6 +72,12 @@ const LOG_MARGIN_MIN: u64 = 5;
 const QUICK_REPAIR_MS: u64 = 5_000;
 
 impl ClusterConfig {
+    /// Whether the node with this disk has the data role.
+    pub(crate) const fn has_data(self, id: u64) -> bool {
+        let number = if id > self.nodes { id - self.nodes } else { id };
+        !self.dedicated || number > CONTROLLERS
+    }
+
     /// Half of the seeds have the shortest possible logs, which shows sooner if entries are purged too early.
     pub(super) const fn for_seed(self, seed: u64) -> Self {
         if seed.is_multiple_of(2) {
@@ -85,7 +97,7 @@ impl ClusterConfig {
             replication_factor: self.copies as u32,
             snapshot_threshold: self.snapshot_threshold,
             max_log_entries: self.max_log_entries,
-            expect_data_nodes: self.nodes as u32,
+            expect_data_nodes: (1..=self.nodes).filter(|id| self.has_data(*id)).count() as u32,
             ..Settings::default()
         };
         if seed % 5 >= 3 {
@@ -134,6 +146,7 @@ pub(super) fn container(id: u64, name: ContainerName, shard_key_path: Option<Sha
         index_changes,
         original_name: None,
         restored_at: None,
+        name_vacated_at: None,
         retention: Default::default(),
         rules: Default::default(),
     }
@@ -172,6 +185,7 @@ pub(super) fn cluster_map(config: ClusterConfig, settings: Settings) -> ClusterM
         security: Default::default(),
         access: std::sync::Arc::default(),
         restores: Default::default(),
+        deleted: Default::default(),
         generation: phoenixmldb_types::GENERATION,
     }
 }

@@ -5,8 +5,8 @@ use phoenixmldb_controller::link::Link;
 use phoenixmldb_coordinator::{ControlPlane, CoordinatorError};
 use phoenixmldb_proto::PublicError;
 use phoenixmldb_types::{
-    CallId, ClusterMap, ContainerId, ContainerName, ContainerOptions, IndexChange, MapContainer, RetentionChange,
-    RulesUpdate,
+    CallId, ClusterMap, ContainerId, ContainerName, ContainerOptions, ControlRequest, IndexChange, MapContainer,
+    RetentionChange, RulesUpdate,
 };
 use std::sync::{Arc, Weak};
 
@@ -72,6 +72,11 @@ impl ControlPlane for Linked {
         call_id: Option<CallId>,
     ) -> Result<(MapContainer, bool), CoordinatorError> {
         self.0.then_fetch_map(self.0.client().change_indexes(name, change, call_id)).await.map_err(refused)
+    }
+
+    async fn call(&self, request: &ControlRequest) -> Result<(), CoordinatorError> {
+        self.0.client().call(request).await.map_err(refused)?;
+        self.refresh().await
     }
 
     async fn refresh(&self) -> Result<(), CoordinatorError> {
@@ -162,6 +167,10 @@ impl ControlPlane for Scripted {
         _: Option<CallId>,
     ) -> Result<(MapContainer, bool), CoordinatorError> {
         Err(not_simulated("changing indexes through a coordinator"))
+    }
+
+    async fn call(&self, _: &ControlRequest) -> Result<(), CoordinatorError> {
+        Err(not_simulated("calling the control leader"))
     }
 
     async fn refresh(&self) -> Result<(), CoordinatorError> {

@@ -3,7 +3,7 @@
 //! This file supplies only what a process would: a disk, a report for heartbeats, and the outcome of the greetings by
 //! which the first three nodes found the cluster. Greetings and certificates are not simulated.
 
-use super::config::{cluster_id, node_name};
+use super::config::{CONTROLLERS, cluster_id, node_name};
 use super::peer_port::{Caller, SimDialer};
 use super::{ClusterConfig, Node, World};
 use parking_lot::Mutex;
@@ -30,9 +30,6 @@ use std::{fmt, io};
 use tokio::sync::watch;
 use tokio::time::Instant;
 use tonic::Status;
-
-/// The first nodes found the control group. Later its votes move to others.
-pub const CONTROLLERS: u64 = 3;
 
 const NO_ROOM: &str = "the disk has no room or no power";
 
@@ -72,14 +69,15 @@ fn membership(config: ClusterConfig, own: u64) -> Membership {
         name: node_name(id),
         raft_id: RaftId(id),
         peer_address: format!("{}:5433", node_name(id)),
-        data: true,
+        data: config.has_data(id),
     };
     Membership {
         cluster_id: cluster_id(),
         incarnation: "sim".to_owned(),
         voters: (1..=CONTROLLERS.min(config.nodes)).map(voter).collect(),
         founder: own == 1,
-        wants_vote: false,
+        // A dedicated controller with a new disk.
+        wants_vote: own > config.nodes && !config.has_data(own),
         settings: None,
     }
 }
@@ -101,7 +99,9 @@ pub(super) fn client(dialer: SimDialer, config: ClusterConfig, own: u64, number:
 }
 
 /// There is one cluster, and every node can be reached at its address.
-struct SimIdentities;
+struct SimIdentities {
+    disk: u64,
+}
 
 #[phoenixmldb_types::boxed]
 impl Identities for SimIdentities {
@@ -113,8 +113,8 @@ impl Identities for SimIdentities {
         Err(Status::unimplemented("greetings are not simulated"))
     }
 
-    fn recall(&self, _: RecallRequest) -> RecallResponse {
-        RecallResponse::default()
+    fn recall(&self, request: RecallRequest) -> RecallResponse {
+        RecallResponse { has_lost_identity: request.raft_id != self.disk, needs_join: false }
     }
 
     async fn check_registration(&self, _: &Controller, _: &NodeDescription) -> Result<(), Status> {
@@ -206,8 +206,11 @@ impl ControlRole {
         };
         let link = Link::new(LinkConfig {
             client: client(dialer, world.config, node.id, boot_id),
-            node: description(node, boot_id, controller.get().is_some()),
-            can_vote: true,
+            node: NodeDescription {
+                data: world.config.has_data(node.id),
+                ..description(node, boot_id, controller.get().is_some())
+            },
+            can_vote: !world.config.dedicated || !world.config.has_data(node.id),
             stored_map,
             has_lost_map: false,
             store: Arc::new(store),
@@ -216,8 +219,8 @@ impl ControlRole {
         Ok(Self { controller, link })
     }
 
-    pub(super) fn service(&self) -> ControlRpc {
-        ControlRpc::new(Arc::new(SimIdentities), self.controller.clone(), self.link.clone())
+    pub(super) fn service(&self, disk: u64) -> ControlRpc {
+        ControlRpc::new(Arc::new(SimIdentities { disk }), self.controller.clone(), self.link.clone())
     }
 }
 
@@ -228,7 +231,6 @@ fn description(node: &Node, boot_id: u64, controller: bool) -> NodeDescription {
         client_address: format!("{}:5432", node.name),
         peer_address: node.peer().address,
         controller,
-        data: true,
         boot_id,
         ..NodeDescription::default()
     }

@@ -2,7 +2,7 @@
 //! networks, disks and clocks.
 //!
 //! ```text
-//!  client ─► Coordinator ─► Links ──── SimNetwork ────► Replicas ─► RaftGroup ─► SimLog (raftdb), MemoryKv (datadb)
+//!  client ─► Coordinator ─► Peers ──── SimNetwork ────► Replicas ─► RaftGroup ─► SimLog (raftdb), MemoryKv (datadb)
 //!            (any node)     delays, losses          (leader)      └── SimNetwork ──► other replicas
 //! ```
 //!
@@ -18,17 +18,17 @@
 //! | `disks` | checks of disks, and disks that go back in time |
 //! | `lost_disks` | disks that are lost for good |
 //! | `lost_logs` | write-ahead logs that are deleted or cut short |
-//! | [`links`] | the network between the nodes |
+//! | `checked_clock` | watches the timestamps that nodes receive |
 //! | `map` | how the cluster map changes, and how nodes learn of it |
 //! | `process` | starts and ends nodes |
 
+mod checked_clock;
 pub mod clock;
 mod config;
 mod control_plane;
 pub mod controllers;
 mod disks;
 mod index_builds;
-pub mod links;
 mod lost_disks;
 mod lost_logs;
 mod map;
@@ -36,7 +36,7 @@ mod peer_port;
 mod process;
 
 pub use config::{CONTAINER, ClusterConfig};
-pub(crate) use config::{KEYED_CONTAINER, LISTS_CONTAINER};
+pub(crate) use config::{CONTROLLERS, KEYED_CONTAINER, LISTS_CONTAINER};
 pub(crate) use disks::DiskCopy;
 
 use crate::history::History;
@@ -110,6 +110,8 @@ impl Running {
 
 /// A node with a certain disk: its clock, and its process if it runs.
 pub struct Node {
+    /// How long calls to its shards wait before they are served, as on a busy node. Heartbeats are not delayed.
+    pub shard_call_delay_ms: AtomicU64,
     pub name: NodeName,
     /// The Raft identity of the disk, which is also the address in the network.
     pub id: u64,
@@ -214,6 +216,7 @@ impl World {
                 log,
                 map: watch::Sender::new(map.clone()),
                 refusal: Mutex::default(),
+                shard_call_delay_ms: AtomicU64::new(0),
                 datadb: Mutex::default(),
                 running: Mutex::default(),
                 process_lock: tokio::sync::Mutex::default(),
@@ -383,4 +386,10 @@ impl World {
     pub fn leader_of(&self, group: GroupId) -> Option<RaftGroup> {
         self.leading(group)?.groups.get(group)
     }
+}
+
+/// Runs work on other threads to its end, while the simulation stands still. Otherwise the results of a run would
+/// depend on how fast the threads are.
+pub(crate) fn run_to_end<T>(work: impl Future<Output = T>) -> T {
+    futures::executor::block_on(tokio::task::coop::unconstrained(work))
 }

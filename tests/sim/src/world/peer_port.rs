@@ -1,6 +1,6 @@
-//! Carries the gRPC calls of the control plane over the simulated network, from the real clients to the real services.
+//! Carries the gRPC calls between nodes over the simulated network, from the real clients to the real services.
 //!
-//! Requests are delayed, lost, repeated and delivered late, as in [`super::links`]. A stream breaks when its server dies or
+//! Requests are delayed, lost, repeated and delivered seconds late. A stream breaks when its server dies or
 //! its keep-alive pings go unanswered.
 
 use super::{Running, World};
@@ -12,6 +12,7 @@ use phoenixmldb_controller::peers::{Dialer, PeerChannel};
 use phoenixmldb_proto::PublicError;
 use phoenixmldb_raft::testing::SimNetwork;
 use std::io::{Error, ErrorKind};
+use std::sync::atomic::Ordering;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 use tokio::sync::watch;
@@ -41,9 +42,7 @@ pub(super) struct SimDialer {
 
 impl Dialer for SimDialer {
     fn channel(&self, address: &str) -> Result<PeerChannel, PublicError> {
-        let dialer = self.clone();
-        let address = address.to_owned();
-        Ok(PeerChannel::new(move |request| dialer.clone().call(address.clone(), request).boxed()))
+        Ok(self.connect(address, CONNECT_TIMEOUT_MS))
     }
 
     fn plain_channel(&self, address: &str) -> Result<PeerChannel, PublicError> {
@@ -64,11 +63,12 @@ async fn until_ended(mut has_ended: watch::Receiver<bool>) {
 }
 
 /// The handler stops when its process dies, or when its caller stops waiting.
-async fn serve(server: Arc<Running>, request: Request<Bytes>) -> Result<Response<Body>, Status> {
-    let served = server.services.clone().oneshot(request.map(|bytes| Body::new(Full::new(bytes))));
+async fn serve(server: Arc<Running>, request: Request<Body>) -> Result<Response<Body>, Status> {
+    let served = server.services.clone().oneshot(request);
+    let has_ended = server.has_ended.subscribe();
     tokio::select! {
         biased;
-        () = until_ended(server.has_ended.subscribe()) => Err(reset()),
+        () = until_ended(has_ended) => Err(reset()),
         Ok(response) = served => Ok(response),
     }
 }
@@ -130,7 +130,13 @@ fn deliver(body: Body, route: Option<Route>, server_ended: watch::Receiver<bool>
 }
 
 impl SimDialer {
-    async fn call(self, address: String, request: Request<Body>) -> Result<Response<Body>, Status> {
+    pub(super) fn connect(&self, address: &str, timeout_ms: u64) -> PeerChannel {
+        let dialer = self.clone();
+        let address = address.to_owned();
+        PeerChannel::new(move |request| dialer.clone().call(address.clone(), timeout_ms, request).boxed())
+    }
+
+    async fn call(self, address: String, connect_ms: u64, request: Request<Body>) -> Result<Response<Body>, Status> {
         let world = self.world.upgrade().ok_or_else(refused)?;
         let at = world.place_of_address(&address).ok_or_else(refused)?;
         let server = world.nodes[at].id;
@@ -142,17 +148,27 @@ impl SimDialer {
             Caller::Process { .. } | Caller::Operator => None,
         };
         let (head, body) = request.into_parts();
-        let request = Request::from_parts(head, body.collect().await?.to_bytes());
+        // This request stays open for as long as its response, so it cannot be recorded and repeated.
+        let (request, recorded) = if head.uri.path().ends_with("/Fragments") {
+            (Request::from_parts(head, body), None)
+        } else {
+            let recorded = Request::from_parts(head, body.collect().await?.to_bytes());
+            (replay(recorded.clone()), Some(recorded))
+        };
         if let Some(Route { network, client, .. }) = &route {
-            timeout(Duration::from_millis(CONNECT_TIMEOUT_MS), network.connect(server)).await.map_err(|_| refused())?;
+            timeout(Duration::from_millis(connect_ms), network.connect(server)).await.map_err(|_| refused())?;
             let arrives = network.arrives(*client, server).await;
-            if let Some(delay) = if arrives { network.again() } else { network.late() } {
+            if let Some((recorded, delay)) = recorded.zip(if arrives { network.again() } else { network.late() }) {
                 world.expect_late_request(delay);
-                tokio::spawn(send_later(self.world.clone(), *client, at, delay, request.clone()));
+                tokio::spawn(send_later(self.world.clone(), *client, at, delay, recorded));
             }
             if !arrives {
                 return std::future::pending().await;
             }
+        }
+        let delay_ms = world.nodes[at].shard_call_delay_ms.load(Ordering::Relaxed);
+        if delay_ms > 0 && request.uri().path().contains("ShardService") {
+            sleep(Duration::from_millis(delay_ms)).await;
         }
         let running = world.running(at).ok_or_else(refused)?;
         let server_ended = running.has_ended.subscribe();
@@ -165,6 +181,10 @@ impl SimDialer {
     }
 }
 
+fn replay(request: Request<Bytes>) -> Request<Body> {
+    request.map(|bytes| Body::new(Full::new(bytes)))
+}
+
 /// Nobody receives the answer.
 async fn send_later(world: Weak<World>, client: u64, at: usize, delay: Duration, request: Request<Bytes>) {
     sleep(delay).await;
@@ -172,6 +192,6 @@ async fn send_later(world: Weak<World>, client: u64, at: usize, delay: Duration,
     if world.network.arrives(client, world.nodes[at].id).await
         && let Some(running) = world.running(at)
     {
-        drop(serve(running, request).await);
+        drop(serve(running, replay(request)).await);
     }
 }

@@ -1,13 +1,18 @@
 //! Starts and ends the processes of nodes.
 
+use super::checked_clock::CheckedClock;
 use super::control_plane::{Linked, Scripted};
 use super::controllers::{ControlRole, SimReporter};
-use super::links::Links;
+use super::peer_port::{Caller, SimDialer};
 use super::{Running, World};
 use phoenixmldb_controller::link::{follow_settings, tuning};
 use phoenixmldb_coordinator::{ControlPlane, Coordinator, Router};
+use phoenixmldb_node::limits::CONNECT_TIMEOUT_MS;
+use phoenixmldb_node::oracle_search::OracleSearch;
 use phoenixmldb_node::replicas::{Replicas, ReplicasConfig};
 use phoenixmldb_node::rpc::ShardRpc;
+use phoenixmldb_node::timestamps::Timestamps;
+use phoenixmldb_node::transport::{ClockGroup, NodeTransport, Peers};
 use phoenixmldb_raft::testing::{Dice, SimLog};
 use phoenixmldb_raft::{ClusterClock, Groups, GroupsConfig};
 use phoenixmldb_store::{Batch, Kv, KvError, MemoryKv, Snapshot};
@@ -139,15 +144,23 @@ impl World {
             recent_commits_bytes_max: 2_048,
         };
         let replicas = Replicas::new(config);
-        let links =
-            Links::new(Arc::downgrade(self), node.name.clone(), node.id, replicas.clone(), has_ended.subscribe());
-        let timestamps = links.start();
+        let dialer = SimDialer {
+            world: Arc::downgrade(self),
+            caller: Caller::Process { id: node.id, has_ended: has_ended.subscribe() },
+        };
+        let peers = Arc::new(Peers::over(move |address| dialer.connect(address, CONNECT_TIMEOUT_MS)));
+        let members = ClockGroup::new(node.name.clone(), "sim".to_owned(), replicas.clone(), peers.clone());
+        let search = OracleSearch::new(node.name.clone(), replicas.clone(), Box::new(members));
+        let source = Arc::new(CheckedClock { world: Arc::downgrade(self), search });
+        let timestamps = Timestamps::start(source, &tokio::runtime::Handle::current());
+        let transport =
+            NodeTransport::new(node.name.clone(), "sim".to_owned(), replicas.clone(), timestamps.clone(), peers);
         let router = Arc::new(Router::new(node.name.clone(), map.clone()));
         let control_plane: Arc<dyn ControlPlane> = match &control {
             Some(control) => Arc::new(Linked(control.link.clone())),
             None => Arc::new(Scripted { world: Arc::downgrade(self), at }),
         };
-        let coordinator = Coordinator::new(router, Arc::new(links), control_plane).pausing_for_engine();
+        let coordinator = Coordinator::new(router, transport, control_plane).pausing_for_engine();
         replicas.set_coordinator(coordinator.clone());
         let (tended, asked) = (replicas.clone(), timestamps.clone());
         tasks.push(tokio::spawn(async move {
@@ -156,10 +169,10 @@ impl World {
             }
         }));
         let mut services = RoutesBuilder::default();
+        ShardRpc::new("sim".to_owned(), replicas.clone(), timestamps.clone(), Arc::default(), coordinator.clone())
+            .add_to(&mut services);
         let link_task = control.as_ref().map(|control| {
-            control.service().add_to(&mut services);
-            ShardRpc::new("sim".to_owned(), replicas.clone(), timestamps.clone(), Arc::default(), coordinator.clone())
-                .add_to(&mut services);
+            control.service(node.id).add_to(&mut services);
             tasks.push(tokio::spawn(control.controller.clone().run(map.clone())));
             let reporter =
                 SimReporter { world: Arc::downgrade(self), at, replicas: replicas.clone(), started: Instant::now() };

@@ -1,5 +1,6 @@
 //! The control group continues from one controller after its majority is lost for good.
 
+use crate::data_loss::loss_of;
 use crate::operated::{Cluster, SHARDS, nodes, operate, voters};
 use crate::{LIMIT, eventually, put, text};
 use phoenixmldb_proto::PublicError;
@@ -34,7 +35,7 @@ async fn accept_the_loss_of_all_shards(cluster: &Cluster) {
     for name in LOST {
         cluster.until_down(name).await;
     }
-    cluster.world.operator.accept_data_loss(&Vec::from_iter(0..SHARDS)).await.unwrap();
+    cluster.world.operator.accept_data_loss(&loss_of(&Vec::from_iter(0..SHARDS))).await.unwrap();
 }
 
 #[test]

@@ -2,12 +2,14 @@
 
 #![allow(clippy::unwrap_used)] // a step that fails is a failed test
 
+mod busy;
 mod clocks;
 mod conflicts;
 mod connectivity;
 mod containers;
 mod control_recovery;
 mod data_loss;
+mod deletions;
 mod discarded_replicas;
 mod failover;
 mod feed;

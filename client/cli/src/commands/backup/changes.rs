@@ -1,15 +1,18 @@
-//! Learns from the change feed what an incremental backup has to contain, so that it costs in proportion to the changes
+//! Learns from the change feed what an incremental backup has to contain, so that it transfers only the changes
 //! and needs nothing of its base but the totals.
+//!
+//! A feed cannot report commits that have vanished, for example with a disk that was rolled back. So the digest of the base,
+//! updated by the changes, has to equal that of the cluster.
 
 use super::containers::{chosen, confirmed};
 use crate::error::CliError;
 use crate::exit::Exit;
 use phoenixmldb_backup::repository::{Record, Totals};
 use phoenixmldb_client::documents::ListOptions;
-use phoenixmldb_client::v1::{ChangeKind, Consistency, DocumentVersion, ListChangesRequest};
+use phoenixmldb_client::v1::{ChangeKind, Consistency, DocumentInfo, DocumentVersion, ListChangesRequest};
 use phoenixmldb_client::{Client, ClientError, Code, RetryPolicy};
-use phoenixmldb_types::ContainerName;
 use phoenixmldb_types::limits::BATCH_DOCUMENTS_MAX;
+use phoenixmldb_types::{ContainerName, Digest};
 use std::collections::BTreeMap;
 use tokio::time::Instant;
 
@@ -39,9 +42,17 @@ pub(super) struct ContainerChanges {
     pub(super) totals: Totals,
 }
 
-enum Stop {
-    /// The feed cannot tell the changes, for this reason.
+/// Why the changes have to be found in another way.
+pub(super) enum Untold {
+    /// The feed cannot tell them, for this reason.
     Unknown(String),
+    /// The base has versions of this container that the cluster has lost or purged.
+    Diverged(String),
+}
+
+enum Stop {
+    Unknown(String),
+    Diverged,
     Failed(CliError),
 }
 
@@ -63,33 +74,37 @@ impl From<ClientError> for Stop {
     }
 }
 
-struct Collector<'a> {
-    client: &'a Client,
+struct Collector {
+    /// Bound to the container that is being read.
+    client: Client,
     since: u64,
     until: u64,
     documents: usize,
     content_bytes: u64,
 }
 
-/// The changes from `base` to the timestamp `until`. The inner error says why they have to be found in another way.
+/// The changes from `base` to the timestamp `until`.
 pub(super) async fn collect(
     client: &Client,
     base: &Record,
     wanted: &[ContainerName],
     until: u64,
-) -> Result<Result<Changes, String>, CliError> {
+) -> Result<Result<Changes, Untold>, CliError> {
     let cluster = confirmed(client).await?;
-    let mut collector = Collector { client, since: base.timestamp, until, documents: 0, content_bytes: 0 };
+    let mut collector =
+        Collector { client: client.clone(), since: base.timestamp, until, documents: 0, content_bytes: 0 };
     let known: BTreeMap<u64, Totals> = base.containers.iter().map(|totals| (totals.id, *totals)).collect();
     let mut changes = Changes::new();
     for container in chosen(client, &cluster, wanted, until).await?.containers {
+        collector.client = client.for_container_id(container.id);
         let collected = match known.get(&container.id) {
             Some(before) => collector.changes(&container.name, *before).await.map(Some),
             None => collector.count_new(&container.name).await.map(|()| None),
         };
         match collected {
             Ok(found) => changes.extend(found.map(|found| (container.id, found))),
-            Err(Stop::Unknown(why)) => return Ok(Err(why)),
+            Err(Stop::Unknown(why)) => return Ok(Err(Untold::Unknown(why))),
+            Err(Stop::Diverged) => return Ok(Err(Untold::Diverged(container.name))),
             Err(Stop::Failed(error)) => return Err(error),
         }
     }
@@ -98,7 +113,7 @@ pub(super) async fn collect(
     let names: BTreeMap<u64, &str> = now.containers.iter().map(|it| (it.id, it.name.as_str())).collect();
     if cluster.containers.iter().any(|it| changes.contains_key(&it.id) && names.get(&it.id) != Some(&it.name.as_str()))
     {
-        return Ok(Err("a container was renamed or deleted meanwhile".to_owned()));
+        return Ok(Err(Untold::Unknown("a container was renamed or deleted meanwhile".to_owned())));
     }
     Ok(Ok(changes))
 }
@@ -121,7 +136,7 @@ where
     }
 }
 
-impl Collector<'_> {
+impl Collector {
     fn add_content(&mut self, bytes: u64) -> Result<(), Stop> {
         self.content_bytes = self.content_bytes.saturating_add(bytes);
         if self.content_bytes > CONTENT_BYTES_MAX {
@@ -135,20 +150,60 @@ impl Collector<'_> {
     }
 
     async fn changes(&mut self, container: &str, before: Totals) -> Result<ContainerChanges, Stop> {
+        let Some(digest) = before.digest else {
+            return Err(Stop::Unknown("the last backup was taken by an earlier release".to_owned()));
+        };
         let last = self.last_changes(container).await?;
         let puts = last.values().filter(|change| change.kind() == ChangeKind::Put);
         let added_bytes = puts.clone().map(|put| put.bytes).sum();
         self.add_content(added_bytes)?;
+        let mut digest = puts
+            .clone()
+            .fold(Digest(digest), |all, put| all.with(Digest::of(&put.name, put.version, put.content_hash)));
         let mut totals =
             Totals { documents: before.documents + puts.count() as u64, bytes: before.bytes + added_bytes, ..before };
         let names: Vec<&String> = last.keys().collect();
         for batch in names.chunks(BATCH_DOCUMENTS_MAX) {
-            for bytes in self.sizes_in_base(container, batch.iter().copied().cloned().collect()).await? {
+            for replaced in self.versions_in_base(container, batch.iter().copied().cloned().collect()).await? {
                 totals.documents = totals.documents.saturating_sub(1);
-                totals.bytes = totals.bytes.saturating_sub(bytes);
+                totals.bytes = totals.bytes.saturating_sub(replaced.bytes);
+                digest = digest.without(Digest::of(&replaced.name, replaced.version, replaced.content_hash));
             }
         }
-        Ok(ContainerChanges { last, totals })
+        match self.digest(container).await {
+            Ok(actual) if actual == digest.0 => {
+                Ok(ContainerChanges { last, totals: Totals { digest: Some(actual), ..totals } })
+            }
+            Ok(_) => Err(Stop::Diverged),
+            Err(error) => {
+                Err(Stop::Unknown(format!("the cluster cannot confirm the last backup of {container}: {error}")))
+            }
+        }
+    }
+
+    async fn digest(&self, container: &str) -> Result<u64, ClientError> {
+        if let Ok(digest) = self.client.digest_container(container, self.until).await {
+            return Ok(digest);
+        }
+        // The cluster runs an earlier release, or the container is too large for one call.
+        let mut digest = Digest::default();
+        let mut token = Some(String::new());
+        while let Some(page_token) = token {
+            let options = ListOptions {
+                page_token,
+                consistency: Consistency::Strong,
+                at_timestamp: Some(self.until),
+                ..ListOptions::default()
+            };
+            let page = self.client.list_documents_with(container, options).await?;
+            digest = page
+                .documents
+                .iter()
+                .map(|it| Digest::of(&it.name, it.version, it.content_hash))
+                .fold(digest, Digest::with);
+            token = Some(page.next_page_token).filter(|next| !next.is_empty());
+        }
+        Ok(digest.0)
     }
 
     async fn last_changes(&mut self, container: &str) -> Result<BTreeMap<String, DocumentVersion>, Stop> {
@@ -189,14 +244,14 @@ impl Collector<'_> {
         }
     }
 
-    /// The size of each of these documents that the base has.
-    async fn sizes_in_base(&self, container: &str, mut names: Vec<String>) -> Result<Vec<u64>, Stop> {
+    /// Those of these documents that existed at the time of the base.
+    async fn versions_in_base(&self, container: &str, mut names: Vec<String>) -> Result<Vec<DocumentInfo>, Stop> {
         let at_timestamp = Some(self.since);
-        let mut sizes = Vec::new();
+        let mut versions = Vec::new();
         while !names.is_empty() {
             let asked = names.len();
             let read = self.client.get_documents(container, names, Consistency::Strong, at_timestamp).await?;
-            sizes.extend(read.documents.into_iter().filter_map(|got| got.document).map(|info| info.bytes));
+            versions.extend(read.documents.into_iter().filter_map(|got| got.document));
             names = read.omitted;
             if names.len() == asked {
                 break;
@@ -208,9 +263,9 @@ impl Collector<'_> {
             let options =
                 ListOptions { prefix: name.clone(), page_size: 1, consistency, at_timestamp, ..ListOptions::default() };
             let listed = self.client.list_documents_with(container, options).await?.documents;
-            sizes.extend(listed.into_iter().filter(|info| info.name == name).map(|info| info.bytes));
+            versions.extend(listed.into_iter().filter(|info| info.name == name));
         }
-        Ok(sizes)
+        Ok(versions)
     }
 }
 
@@ -231,6 +286,7 @@ mod tests {
         let once = || ready(left.borrow_mut().next().map_or(Ok("once"), refused));
         unless_overloaded(once, || ready(Ok("patiently"))).await.map_err(|stop| match stop {
             Stop::Unknown(why) => why,
+            Stop::Diverged => unreachable!(),
             Stop::Failed(error) => panic!("the backup has failed: {}", error.why),
         })
     }

@@ -19,6 +19,7 @@
 //! | `secrets` | users, roles and keys; also for `restore` |
 //! | `inspect` | `backup ls` and `backup verify` |
 //! | `containers` | which containers there are; also for `restore` |
+//! | `earlier_time` | the names and settings that containers had at `--at` |
 //! | `calls` | calls side by side, within a bound of memory; also for `restore` |
 //! | `interruption` | Ctrl-C; also for `restore` |
 //! | `progress` | how far a long command is; also for `restore` |
@@ -28,6 +29,7 @@ pub(crate) mod calls;
 mod changes;
 pub(crate) mod containers;
 pub(crate) mod download;
+mod earlier_time;
 mod inspect;
 pub(crate) mod interruption;
 mod keys;

@@ -11,6 +11,7 @@ use crate::global::Global;
 use crate::output::{Out, quoted};
 use crate::values::moment;
 use phoenixmldb_backup::{Archive, Input};
+use phoenixmldb_types::ContainerName;
 use std::path::{Path, PathBuf};
 
 #[derive(clap::Args)]
@@ -29,6 +30,26 @@ impl OriginFlags {
     /// Reads only manifests. Error: the archive lacks its base.
     pub(crate) fn open(&self, global: &Global, from: &Path) -> Result<Archive<Input>, CliError> {
         self.open_in(&global.out()?, &Storage::new(global, &self.identities)?, from)
+    }
+
+    /// As [`Self::open`]. Without `--at`, a repository supplies its last backup up to the timestamp `until`.
+    pub(crate) fn open_until(
+        &mut self,
+        global: &Global,
+        from: &Path,
+        until: Option<u64>,
+    ) -> Result<Archive<Input>, CliError> {
+        let storage = Storage::new(global, &self.identities)?;
+        if until.is_some() && self.repository(&storage, from)?.is_some() {
+            self.at = self.at.or(until);
+        }
+        self.open_in(&global.out()?, &storage, from)
+    }
+
+    /// The time of the last backup with this container, if `from` is a repository that has one.
+    pub(crate) fn last_with(&self, global: &Global, from: &Path, container: &ContainerName) -> Option<String> {
+        let storage = Storage::new(global, &self.identities).ok()?;
+        self.repository(&storage, from).ok()??.last_with(container).ok()?
     }
 
     pub(super) fn open_in(&self, out: &Out, storage: &Storage, from: &Path) -> Result<Archive<Input>, CliError> {

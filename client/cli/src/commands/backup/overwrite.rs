@@ -37,17 +37,21 @@ impl<'a> Existing<'a> {
         };
         match opened.map_err(|error| unchecked(&error.why, KEEP_IT))? {
             Ok(archive) => Ok(Some(Self { path, manifest: archive.manifest().clone() })),
-            Err(error @ (BackupError::Io(_) | BackupError::Newer { .. } | BackupError::Armored)) => {
-                Err(unchecked(&error.to_string(), KEEP_IT))
-            }
+            // Such as the file that mktemp has made for the backup.
+            Err(BackupError::CutShort(why)) if why == phoenixmldb_backup::EMPTY_FILE => Ok(None),
+            Err(
+                error @ (BackupError::Io(_)
+                | BackupError::Newer { .. }
+                | BackupError::Armored
+                | BackupError::CutShort(_)
+                | BackupError::Damaged { .. }),
+            ) => Err(unchecked(&error.to_string(), KEEP_IT)),
             Err(error @ (BackupError::Encrypted | BackupError::WrongKey)) => {
                 Err(unchecked(&error.to_string(), "pass its key with --identity FILE, or use --repository"))
             }
             Err(
                 BackupError::NotBackup(_)
                 | BackupError::Compressed(_)
-                | BackupError::CutShort(_)
-                | BackupError::Damaged { .. }
                 | BackupError::Base { .. }
                 | BackupError::Order { .. }
                 | BackupError::Passphrase

@@ -25,7 +25,7 @@ use phoenixmldb_backup::{BackupError, Container, Document, Earlier, Input, Versi
 use phoenixmldb_client::documents::{ListOptions, ReadOptions};
 use phoenixmldb_client::v1::{ChangeKind, Consistency, DocumentInfo, GetDocumentResponse};
 use phoenixmldb_client::{Client, ClientError, Code};
-use phoenixmldb_types::DocumentName;
+use phoenixmldb_types::{Digest, DocumentName};
 use std::collections::VecDeque;
 use std::io::Write;
 use std::time::Duration;
@@ -35,7 +35,7 @@ use tokio::time::Instant;
 const PAGE_ENTRIES: u32 = 10_000;
 
 pub(super) struct Pass<'a, 'o, W: Write> {
-    pub(super) client: &'a Client,
+    pub(super) client: Client,
     pub(super) at: u64,
     /// When that timestamp was chosen.
     pub(super) chosen: Instant,
@@ -57,7 +57,7 @@ pub(super) struct Pass<'a, 'o, W: Write> {
 /// How a container came to its end.
 pub(super) enum End {
     /// The archive has all documents that were listed.
-    Whole { documents: u64, bytes: u64 },
+    Whole { documents: u64, bytes: u64, digest: Option<u64> },
     /// The container does not exist any more.
     Deleted,
 }
@@ -114,6 +114,7 @@ struct Listing {
 impl<W: Write> Pass<'_, '_, W> {
     /// Adds what has changed in a container. Error: one of its documents cannot be read at all.
     pub(super) async fn copy(&mut self, container: &Container) -> Result<End, CliError> {
+        self.client = self.client.for_container_id(container.id);
         let copied = match self.changes.get(&container.id) {
             Some(changes) => Box::pin(self.known_changes(container, changes)).await,
             None => Box::pin(self.listed_changes(container)).await,
@@ -123,8 +124,8 @@ impl<W: Write> Pass<'_, '_, W> {
             Err(Unread::Deleted) => End::Deleted,
             Err(Unread::Late(error) | Unread::Missing(error) | Unread::Failed(error)) => return Err(error),
         };
-        // Documents are read by the container's name, so another container may have been read in its place.
-        let cluster = known(self.client, self.is_stale).await?;
+        // Earlier releases find a container by its name alone, so another one may have been read in its place.
+        let cluster = known(&self.client, self.is_stale).await?;
         match cluster.containers.iter().find(|now| now.id == container.id) {
             None => Ok(End::Deleted),
             Some(now) if now.name == container.name.as_str() && matches!(end, End::Whole { .. }) => Ok(end),
@@ -136,7 +137,8 @@ impl<W: Write> Pass<'_, '_, W> {
     }
 
     async fn known_changes(&mut self, container: &Container, changes: &ContainerChanges) -> Result<End, Unread> {
-        let reader = BatchReader::new(self.client);
+        let client = self.client.clone();
+        let reader = BatchReader::new(&client);
         self.writer.begin(container.clone())?;
         let mut calls = Calls::new(READS_MAX);
         let mut open = Batch::default();
@@ -160,11 +162,16 @@ impl<W: Write> Pass<'_, '_, W> {
             self.start(&mut calls, &reader, batch).await?;
         }
         while self.write_oldest(&mut calls).await? {}
-        Ok(End::Whole { documents: changes.totals.documents, bytes: changes.totals.bytes })
+        Ok(End::Whole {
+            documents: changes.totals.documents,
+            bytes: changes.totals.bytes,
+            digest: changes.totals.digest,
+        })
     }
 
     async fn listed_changes(&mut self, container: &Container) -> Result<End, Unread> {
-        let reader = BatchReader::new(self.client);
+        let client = self.client.clone();
+        let reader = BatchReader::new(&client);
         self.writer.begin(container.clone())?;
         let mut known = self.earlier.begin(container.id).peekable();
         let ReadOptions { consistency, at_timestamp, .. } = self.read_options();
@@ -173,11 +180,13 @@ impl<W: Write> Pass<'_, '_, W> {
         let mut calls = Calls::new(READS_MAX);
         let mut open = Batch::default();
         let mut documents = 0;
+        let mut digest = Digest::default();
         let mut bytes = 0;
         while !listing.has_ended {
             for info in self.next_page(container.name.as_str(), &mut listing).await? {
                 documents += 1;
                 bytes += info.bytes;
+                digest = digest.with(Digest::of(&info.name, info.version, info.content_hash));
                 let listed = Version { name: parse(&info.name)?, version: info.version };
                 self.earlier.record(&listed)?;
                 while let Some(gone) = known.next_if(|known| !matches!(known, Ok(known) if known.name >= listed.name)) {
@@ -204,7 +213,7 @@ impl<W: Write> Pass<'_, '_, W> {
             self.add(&Document::deletion(gone?.name))?;
         }
         self.earlier.end(container.id)?;
-        Ok(End::Whole { documents, bytes })
+        Ok(End::Whole { documents, bytes, digest: Some(digest.0) })
     }
 
     fn read_options(&self) -> ReadOptions {
@@ -213,7 +222,7 @@ impl<W: Write> Pass<'_, '_, W> {
     }
 
     async fn renew(&mut self) -> Result<(), CliError> {
-        self.at = Box::pin(new_timestamp(self.client)).await?;
+        self.at = Box::pin(new_timestamp(&self.client)).await?;
         self.chosen = Instant::now();
         self.is_mixed = true;
         Ok(())
@@ -301,7 +310,7 @@ impl<W: Write> Pass<'_, '_, W> {
 
     async fn add_streamed(&mut self, info: &DocumentInfo) -> Result<(), Unread> {
         let failed = |error| unread(error, &path(info));
-        let opened = in_chunks(self.client, &info.container, &info.name, self.read_options()).await;
+        let opened = in_chunks(&self.client, &info.container, &info.name, self.read_options()).await;
         let mut reader = opened.map_err(failed)?;
         let head = line(info, reader.head())?;
         let is_binary = head.media_type.is_some();

@@ -10,7 +10,7 @@ use phoenixmldb_backup::chain::Chain;
 use phoenixmldb_backup::repository::{Catalog, Name, Record, Stored};
 use phoenixmldb_backup::{Archive, Input, sha256_of};
 use phoenixmldb_bucket::Object;
-use phoenixmldb_types::Timestamp;
+use phoenixmldb_types::{ContainerName, Timestamp};
 use std::path::{Path, PathBuf};
 
 pub(super) struct Repository<'a> {
@@ -50,19 +50,51 @@ impl<'a> Repository<'a> {
     /// The last backup whose snapshot is not after `at`.
     pub(super) fn choose(&self, at: Option<u64>) -> Result<Name, CliError> {
         let at = at.unwrap_or(u64::MAX);
-        for stored in self.catalog.archives().rev().filter(|stored| stored.name.time_ms <= Timestamp(at).ms()) {
+        let is_by_then = |record: &Record| {
+            // Timestamps may have been ahead of the time of day.
+            let taken_ms =
+                record.time.parse::<jiff::Timestamp>().ok().and_then(|time| u64::try_from(time.as_millisecond()).ok());
+            record.timestamp <= at
+                || taken_ms.is_some_and(|ms| Timestamp(at).is_time_of_day() && Timestamp::end_of_ms(ms).0 <= at)
+        };
+        let names = self.catalog.archives().rev().map(|stored| stored.name);
+        let (later, earlier): (Vec<Name>, Vec<Name>) = names.partition(|name| name.time_ms > Timestamp(at).ms());
+        // Names never go back, so one wrong clock dates all that follow it ahead.
+        let records = self.storage.records(self.folder, &later)?;
+        if let Some(found) = records.iter().position(|record| record.as_ref().is_some_and(is_by_then)) {
+            return Ok(later[found]);
+        }
+        for name in earlier {
             // A long backup ends at a later snapshot than the one in its name.
-            let timestamp = match self.record(stored.name)? {
-                Some(record) => record.timestamp,
-                None if at == u64::MAX => 0,
-                None => self.open(stored.name)?.manifest().source.timestamp,
+            let record = match self.record(name)? {
+                Some(record) => record,
+                None if at == u64::MAX => return Ok(name),
+                None => Record::of(self.open(name)?.manifest(), ""),
             };
-            if timestamp <= at {
-                return Ok(stored.name);
+            if is_by_then(&record) {
+                return Ok(name);
             }
         }
         let why = format!("the repository has no backup from {} or earlier", time(at));
         Err(CliError::new(Exit::Failed, why).next(self.list_command()))
+    }
+
+    /// The time of the last backup that has a container of this name. Records list only the numbers of containers, so it
+    /// opens the last archive before each change of those.
+    pub(super) fn last_with(&self, container: &ContainerName) -> Result<Option<String>, CliError> {
+        let names: Vec<Name> = self.catalog.archives().rev().map(|stored| stored.name).collect();
+        let mut seen = None;
+        for (name, record) in names.iter().zip(self.storage.records(self.folder, &names)?) {
+            let ids: Option<Vec<u64>> = record.map(|record| record.containers.iter().map(|totals| totals.id).collect());
+            if ids.is_none() || ids != seen || name.base_ms.is_none() {
+                let archive = self.open(*name)?;
+                if archive.manifest().containers.iter().any(|known| known.name == *container) {
+                    return Ok(Some(archive.manifest().source.time.clone()));
+                }
+            }
+            seen = ids;
+        }
+        Ok(None)
     }
 
     /// Error: a backup in the chain is missing. An earlier backup is suggested, but never used in its place.

@@ -1,6 +1,6 @@
 //! `backup --repository`: takes the backup that is due, full or incremental, and deletes those that have expired.
 
-use super::changes::collect;
+use super::changes::{Untold, collect};
 use super::containers::known;
 use super::keys::recipients;
 use super::new_file::{NewFile, PARTIAL};
@@ -13,8 +13,10 @@ use crate::error::CliError;
 use crate::exit::Exit;
 use crate::global::Global;
 use crate::output::Out;
+use crate::time_of_day::real_time_ms;
 use phoenixmldb_backup::encryption::Recipients;
 use phoenixmldb_backup::repository::{Name, Policy, Record, Stored};
+use phoenixmldb_client::Code;
 use phoenixmldb_client::admin_v1::ClusterSnapshot;
 use phoenixmldb_types::Timestamp;
 use std::io::Write;
@@ -100,7 +102,7 @@ pub(super) async fn run(
     let full_reason = (retention.full || what.stale).then_some("it was requested");
     let mut run = Run { out: global.out()?, repository, what, retention, recipients, snapshot, full_reason };
     let taken = Box::pin(run.take()).await?;
-    let (taken, failure) = match run.expire(&taken.written) {
+    let (taken, failure) = match run.expire(&taken.written).await {
         Ok(Expiry::Deleted(backups)) => return Ok(Taken { expired: Some(backups), ..taken }),
         // The backup that was just taken depends on the damaged one.
         Ok(Expiry::Blocked(damage)) => {
@@ -119,6 +121,39 @@ pub(super) async fn run(
 }
 
 impl Run<'_> {
+    /// The time in the name of the new backup. A backup of the present is the newest, whatever the clocks say.
+    fn time_ms(&self) -> u64 {
+        let now_ms = real_time_ms(self.snapshot.at);
+        if self.what.at.is_some() || self.what.stale { now_ms } else { self.repository.catalog.next_time_ms(now_ms) }
+    }
+
+    /// The time before which backups have expired. A backup must be old by this machine's clock and by the time that the
+    /// cluster has measured, so that no wrong clock deletes it early.
+    async fn cutoff_ms(&self, keep_ms: u64) -> Result<u64, CliError> {
+        let now_ms = real_time_ms(self.snapshot.at);
+        let names = || self.repository.catalog.archives().map(|stored| stored.name);
+        // A name in the future stems from a wrong clock, and says nothing about age.
+        let may_be_old = |name: &Name| !(now_ms.saturating_sub(keep_ms)..=now_ms).contains(&name.time_ms);
+        let candidates: Vec<Name> = names().take_while(may_be_old).collect();
+        if candidates.is_empty() {
+            return Ok(0);
+        }
+        let unmeasured = Timestamp::from_ms(Timestamp(self.snapshot.at).ms().saturating_sub(keep_ms)).0;
+        let cutoff = match self.snapshot.client.age_cutoff(keep_ms).await {
+            Ok(measured) => measured.min(unmeasured),
+            Err(error) if error.code() == Some(Code::Unsupported) => unmeasured,
+            // A stale backup works without the timestamp oracle.
+            Err(_) if self.what.stale => return Ok(0),
+            Err(error) => return Err(error.into()),
+        };
+        let records = self.repository.storage.records(self.repository.folder, &candidates)?;
+        let is_old = |(name, record): &(Name, Option<Record>)| {
+            record.as_ref().map_or(name.time_ms < now_ms, |record| record.timestamp <= cutoff)
+        };
+        let old = candidates.into_iter().zip(records).take_while(is_old).count();
+        Ok(names().nth(old).map_or(u64::MAX, |recent| recent.time_ms.saturating_sub(1)))
+    }
+
     async fn take(&mut self) -> Result<Taken, CliError> {
         let mut selection: Vec<String> = self.what.containers.iter().map(ToString::to_string).collect();
         selection.sort();
@@ -129,7 +164,7 @@ impl Run<'_> {
         let base = base.inspect_err(|why| self.out.note(&format!("taking a full backup: {why}"))).ok();
         let extended = newest.filter(|_| base.is_some());
         let name = Name {
-            time_ms: Timestamp(self.snapshot.at).ms(),
+            time_ms: self.time_ms(),
             base_ms: extended.as_ref().map(|(name, _)| name.time_ms),
             is_encrypted: !self.recipients.keys().is_empty(),
         };
@@ -150,9 +185,12 @@ impl Run<'_> {
             let mut record_file = storage.create(&self.repository.folder.join(name.record_file()), false)?;
             record_file.write_all(&record.to_bytes()).map_err(|error| CliError::io(&error))?;
             record_file.publish(storage)?;
-            destination.publish(storage)
+            // Without its record, no backup builds on an archive that could not be read back.
+            destination
+                .publish(storage)
+                .inspect_err(|_| drop(storage.remove(self.repository.folder, &[name.record_file()])))
         };
-        publish().map_err(|error| CliError { why: format!("the backup was not stored: {}", error.why), ..error })?;
+        publish().map_err(|error| CliError { why: format!("the backup failed:  {}", error.why), ..error })?;
         self.repository.catalog.add(&name.to_string(), written.file_bytes);
         Ok(Taken { path, written, expired: None, failure: None })
     }
@@ -194,14 +232,31 @@ impl Run<'_> {
         let full_every_ms = milliseconds(self.retention.full_every.unwrap_or(FULL_EVERY_DEFAULT));
         let policy = Policy { full_every_ms, recipients: self.recipients.keys() };
         let record = newest.map(|(_, record)| record);
-        let planned = self.repository.catalog.base(record, policy, Timestamp(self.snapshot.at).ms());
-        let (Ok(_), Some((name, record))) = (&planned, newest) else {
+        let planned = self.repository.catalog.base(record, policy, self.time_ms());
+        let (Ok(chain), Some((name, record))) = (&planned, newest) else {
             return Ok(Err(planned.err().unwrap_or_default().to_owned()));
         };
+        if record.timestamp > self.snapshot.at {
+            return Ok(Err("the last backup is not older than this one".to_owned()));
+        }
+        // After a wrong clock, names advance by one millisecond per backup.
+        if name.time_ms > real_time_ms(self.snapshot.at)
+            && let Some(full) = self.repository.record(chain[0].name)?
+            && Timestamp(self.snapshot.at).ms_since(Timestamp(full.timestamp)) >= full_every_ms
+        {
+            return Ok(Err("a full backup is due".to_owned()));
+        }
         let method = match collect(&self.snapshot.client, record, &self.what.containers, self.snapshot.at).await? {
             Ok(changes) => Method::Feed(changes),
-            Err(why) if name.is_encrypted && !self.repository.storage.can_decrypt() => return Ok(Err(why)),
-            Err(why) => match self.repository.open_chain(*name) {
+            Err(Untold::Diverged(container)) => {
+                return Ok(Err(format!(
+                    "the last backup has versions in {container} that the cluster has lost or purged"
+                )));
+            }
+            Err(Untold::Unknown(why)) if name.is_encrypted && !self.repository.storage.can_decrypt() => {
+                return Ok(Err(why));
+            }
+            Err(Untold::Unknown(why)) => match self.repository.open_chain(*name) {
                 Ok(archive) => {
                     self.out.note(&format!("comparing all documents with the last backup: {why}"));
                     Method::Comparison(Box::new(archive))
@@ -213,10 +268,9 @@ impl Run<'_> {
     }
 
     /// Deletes expired backups, after reading back the newest full one, which outlives them.
-    fn expire(&self, written: &Written) -> Result<Expiry, CliError> {
+    async fn expire(&self, written: &Written) -> Result<Expiry, CliError> {
         let Some(keep) = self.retention.keep else { return Ok(Expiry::Deleted(0)) };
-        let now_ms = Timestamp(self.snapshot.at).ms();
-        let files = self.repository.catalog.expired(now_ms.saturating_sub(milliseconds(keep)));
+        let files = self.repository.catalog.expired(self.cutoff_ms(milliseconds(keep)).await?);
         let backups = files.iter().filter(|file| Name::parse(file).is_some()).count();
         if backups > 0 {
             if written.manifest.documents() == 0 || unfinished_restores(&written.cluster).is_some() {

@@ -16,13 +16,13 @@ use super::overwrite::Existing;
 use super::pass::{End, Pass};
 use super::progress::Progress;
 use super::storage::Destination;
-use super::{What, refused};
+use super::{What, earlier_time, refused};
 use crate::commands::import::patient;
 use crate::error::CliError;
 use crate::exit::Exit;
 use crate::output::Out;
 use crate::rules;
-use crate::time_of_day::check_clocks;
+use crate::time_of_day::{check_clocks, real_time_ms};
 use phoenixmldb_backup::encryption::Recipients;
 use phoenixmldb_backup::limits::LAYERS_MAX;
 use phoenixmldb_backup::manifest::{Node, SavedRules, Shard};
@@ -128,7 +128,7 @@ pub(super) async fn write(
             existing.check_cluster(&cluster)?;
         }
         let mut pass = Pass {
-            client,
+            client: client.clone(),
             at,
             chosen: Instant::now(),
             is_stale: what.stale,
@@ -144,15 +144,23 @@ pub(super) async fn write(
         for name in chosen.restoring {
             out.note(&format!("container {name} is skipped, because its restore had not finished"));
         }
+        if what.at.is_some() {
+            earlier_time::note_deleted(out, client, &what.containers, at).await;
+        }
         let mut containers = Vec::new();
         for info in chosen.containers {
             // Only a moment that was asked for can be that early.
             let is_later = is_fixed && info.created_ms > Timestamp(at).ms();
             let rules = rules::saved(client, &info, what.stale).await?;
             let mut container = settings(info, rules)?;
+            earlier_time::rewind_expiry(&cluster, &mut container, at);
             match pass.copy(&container).await? {
                 End::Whole { documents: 0, .. } if is_later => {}
-                End::Whole { documents, bytes } => {
+                End::Whole { documents, bytes, digest } => {
+                    if what.at.is_some() {
+                        earlier_time::check_name(client, &container, at).await?;
+                    }
+                    container.digest = digest;
                     (container.documents, container.bytes) = (documents, bytes);
                     containers.push(container);
                 }
@@ -195,7 +203,7 @@ fn source(cluster: &ClusterSnapshot, timestamp: u64) -> Source {
         cluster_id: cluster.cluster_id.clone(),
         incarnation: cluster.incarnation.clone(),
         timestamp,
-        time: time(timestamp),
+        time: time(Timestamp::from_ms(real_time_ms(timestamp)).0),
         nodes: cluster.nodes.iter().map(node).collect(),
         shards: cluster.shards.iter().map(shard).collect(),
     }
@@ -222,6 +230,7 @@ fn settings(container: ContainerInfo, rules: SavedRules) -> Result<Container, Cl
         rules,
         documents: 0,
         bytes: 0,
+        digest: None,
         layers: Vec::new(),
     })
 }

@@ -1,5 +1,6 @@
 //! `container`: creates, lists, shows, configures, validates, renames and deletes containers.
 
+mod mistakes;
 mod rule_flags;
 mod validate;
 
@@ -57,7 +58,11 @@ Examples:
 Examples:
   phoenixmldb-cluster container ls
   phoenixmldb-cluster container ls -o wide")]
-    Ls,
+    Ls {
+        /// List the deleted containers that can be brought back
+        #[arg(long)]
+        deleted: bool,
+    },
     /// Show a container's size, options and settings
     #[command(after_help = "\
 Examples:
@@ -118,7 +123,7 @@ Examples:
         /// New container name, which must not be in use
         new_name: String,
     },
-    /// Delete a container and its documents
+    /// Delete a container; it can be undeleted for as long as its history, or 20 minutes
     #[command(after_help = "\
 Examples:
   phoenixmldb-cluster container delete orders
@@ -129,6 +134,24 @@ Examples:
         /// Succeed if the container does not exist
         #[arg(long)]
         if_exists: bool,
+        /// Erase it for good, together with deleted containers of that name
+        #[arg(long)]
+        purge: bool,
+    },
+    /// Bring a deleted container back
+    #[command(after_help = "\
+Examples:
+  phoenixmldb-cluster container undelete orders
+  phoenixmldb-cluster container undelete orders --as orders-before")]
+    Undelete {
+        /// The name that it had
+        name: String,
+        /// Give it this name
+        #[arg(long = "as", value_name = "NAME")]
+        new_name: Option<String>,
+        /// Choose among deleted containers of that name [default: the last one deleted]
+        #[arg(long)]
+        id: Option<u64>,
     },
 }
 
@@ -136,7 +159,8 @@ impl Command for Container {
     fn aim(&self) -> String {
         match self {
             Self::Create { name, .. } => format!("create container {name}"),
-            Self::Ls => "list containers".to_owned(),
+            Self::Undelete { name, .. } => format!("undelete container {name}"),
+            Self::Ls { .. } => "list containers".to_owned(),
             Self::Info { name, .. } => format!("show container {name}"),
             Self::Set { name, .. } => format!("change the settings of container {name}"),
             Self::Validate { name, .. } => format!("validate container {name}"),
@@ -158,13 +182,18 @@ impl Command for Container {
                     out.value("Container", &json!({ "name": name, "created": answer.created }))?;
                 }
             }
-            Self::Ls => return list_containers(&out, &client, Reads::Auto).await,
+            Self::Undelete { name, new_name, id } => {
+                mistakes::undelete(&out, &client, &name, new_name.as_deref().unwrap_or(&name), id).await?
+            }
+            Self::Ls { deleted: true } => mistakes::list_deleted(&out, &client).await?,
+            Self::Ls { deleted: false } => return list_containers(&out, &client, Reads::Auto).await,
             Self::Info { name, shards } => info(&out, &client, &name, shards).await?,
             Self::Validate { name, prefix, start_after } => {
                 let (prefix, after) = (prefix.unwrap_or_default(), start_after.unwrap_or_default());
                 return validate::run(&out, &client, &name, &prefix, after).await;
             }
             Self::Set { name, history, expire_after, rules, removal } => {
+                mistakes::confirm_expiry(&global, &client, &name, expire_after.unwrap_or(0)).await?;
                 let settings = ContainerSettings { history_ms: history, expire_after_ms: expire_after };
                 let updated = set(&client, &name, rules.into_change(&removal), settings).await?;
                 if out.json() {
@@ -180,9 +209,18 @@ impl Command for Container {
                     out.value("Container", &json!({ "name": new_name, "renamedFrom": name }))?;
                 }
             }
-            Self::Delete { name, if_exists } => {
-                global.confirm("container", &name, "deletes the container and all its documents")?;
-                let deleted = client.delete_container(&name, if_exists).await?;
+            Self::Delete { name, if_exists, purge } => {
+                let deleted = if purge {
+                    global.confirm(
+                        "container",
+                        &name,
+                        "erases the container, its documents and their history for good",
+                    )?;
+                    mistakes::purge(&client, &name, if_exists).await?
+                } else {
+                    global.confirm("container", &name, "deletes the container and all its documents")?;
+                    client.delete_container(&name, if_exists).await?
+                };
                 if out.json() {
                     out.value("Container", &json!({ "name": name, "deleted": deleted }))?;
                 }

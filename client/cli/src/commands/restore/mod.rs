@@ -34,8 +34,10 @@ use crate::rules;
 use crate::table::table;
 use phoenixmldb_backup::{Archive, Input, Manifest};
 use phoenixmldb_client::Client;
+use phoenixmldb_client::v1::ContainerSettings;
 use phoenixmldb_status::format::plural;
 use phoenixmldb_types::ContainerName;
+use phoenixmldb_types::xquery_module::ENDPOINTS_CONTAINER;
 use serde_json::{Value, json};
 use std::path::PathBuf;
 use store::Done;
@@ -67,6 +69,9 @@ pub(crate) struct Restore {
     /// Finish the restore even if the cluster rejects some documents
     #[arg(long)]
     allow_partial: bool,
+    /// Turn the expiry of the restored containers off
+    #[arg(long)]
+    no_expiry: bool,
     #[command(flatten)]
     secrets: SecretFlags,
 }
@@ -84,7 +89,13 @@ impl Command for Restore {
         check_one_input(&[Some(self.from.as_path()), self.origin.base.as_deref(), self.secrets.passphrase_file()])?;
         let archive = self.origin.open(&global, &self.from)?;
         let manifest = archive.manifest().clone();
-        let mut targets = targets::choose(&manifest, self.container.as_ref(), self.new_name.as_ref())?;
+        let chosen = targets::choose(&manifest, self.container.as_ref(), self.new_name.as_ref());
+        let mut targets = chosen.map_err(|error| {
+            match self.container.as_ref().and_then(|name| self.origin.last_with(&global, &self.from, name)) {
+                Some(time) => error.next(format!("the last backup that has it: --at {time}")),
+                None => error,
+            }
+        })?;
         let users = self.secrets.open(&global, &manifest)?;
         let client = &patient(&client).await?;
         if let Some(users) = &users {
@@ -107,7 +118,7 @@ impl Command for Restore {
         let incomplete: Vec<&Target> = targets.iter().filter(|target| !target.is_complete(&manifest)).collect();
         let is_marked = marks::begin(&out, client, &archive, &incomplete).await?;
         let is_marked = is_marked || targets.iter().any(|target| target.is_marked);
-        let stored = store_all(client, &archive, &targets, is_marked, self.allow_partial, &mut progress);
+        let stored = store_all(client, &archive, &mut targets, is_marked, &self, &mut progress);
         let done = unless_interrupted(Box::pin(stored)).await.map_err(|error| {
             // Some of it is stored, whatever the reason was.
             let exit = if error.exit == Exit::Interrupted { Exit::Interrupted } else { Exit::Partial };
@@ -119,6 +130,9 @@ impl Command for Restore {
         })?;
         if is_marked && done.refused > 0 && !self.allow_partial {
             out.note("the restore stays unfinished; to do without the rejected documents, add --allow-partial");
+        }
+        if targets.iter().any(|target| target.name.as_str() == ENDPOINTS_CONTAINER) {
+            out.note("in another cluster, endpoints that run with a role answer 500 until you deploy them again: phoenixmldb-cluster deploy FOLDER");
         }
         // Last of all: from then on the cluster may want a login that this command does not have.
         let told = match &users {
@@ -133,25 +147,27 @@ impl Command for Restore {
 async fn store_all(
     client: &Client,
     archive: &Archive<Input>,
-    targets: &[Target],
+    targets: &mut [Target],
     is_marked: bool,
-    allow_partial: bool,
+    flags: &Restore,
     progress: &mut Progress<'_>,
 ) -> Result<Done, CliError> {
     let manifest = archive.manifest();
-    let create = async |target: &Target| {
+    let create = async |target: &mut Target| {
         let options = targets::options(&manifest.containers[target.place]);
-        client.create_container(target.name.as_str(), options, true).await
+        let created = client.create_container(target.name.as_str(), options, true).await?;
+        target.id = created.container.map(|container| container.id);
+        Ok::<(), CliError>(())
     };
     // A mark is visible only on a container that exists. Without marks, an interruption should leave as few incomplete
     // containers as possible.
     if is_marked {
-        for target in targets.iter().filter(|target| !target.exists) {
+        for target in targets.iter_mut().filter(|target| !target.exists) {
             create(target).await?;
         }
     }
     let mut done = Done::default();
-    for target in targets {
+    for target in &mut *targets {
         if target.is_complete(manifest) {
             done.containers += 1;
             done.there += target.there;
@@ -162,13 +178,18 @@ async fn store_all(
         }
         done.store(client, archive, target, |_, _| true, progress).await?;
     }
+    targets::check_present(client, targets).await?;
     // After the documents, so that none expires during the restore; before the marks end, so that a failure is resumed.
     for target in targets.iter().filter(|target| !target.exists || target.is_marked) {
         rules::restore(client, target.name.as_str(), &manifest.containers[target.place].rules).await?;
-        apply_settings(client, target.name.as_str(), settings_of(&manifest.containers[target.place])).await?;
+        let saved = settings_of(&manifest.containers[target.place]);
+        let settings =
+            ContainerSettings { expire_after_ms: saved.expire_after_ms.filter(|_| !flags.no_expiry), ..saved };
+        apply_settings(client, target.name.as_str(), settings).await?;
     }
-    if is_marked && (done.refused == 0 || allow_partial) {
+    if is_marked && (done.refused == 0 || flags.allow_partial) {
         marks::end(client, archive, targets).await?;
+        targets::check_present(client, targets).await?;
     }
     Ok(done)
 }

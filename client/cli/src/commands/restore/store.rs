@@ -78,6 +78,7 @@ impl Done {
     ) -> Result<(), CliError> {
         let container = &archive.manifest().containers[target.place];
         self.containers += 1;
+        let client = &target.bind(client);
         let takes_batches = &AtomicBool::new(true);
         let mut calls = Calls::new(CALLS_MAX);
         let mut batch = Vec::new();

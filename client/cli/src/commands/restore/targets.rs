@@ -8,6 +8,7 @@ use phoenixmldb_client::Client;
 use phoenixmldb_client::admin_v1::ContainerView;
 use phoenixmldb_client::v1::ContainerOptions;
 use phoenixmldb_types::ContainerName;
+use std::collections::HashSet;
 use std::io::{Read, Seek};
 
 /// A container to restore.
@@ -19,6 +20,8 @@ pub(crate) struct Target {
     pub(super) name: ContainerName,
     /// It is in the cluster already.
     pub(super) exists: bool,
+    /// Its number in the cluster, once it is there. The name may pass to another container during the restore.
+    pub(super) id: Option<u64>,
     /// The cluster marks it as an unfinished restore of this backup.
     pub(super) is_marked: bool,
     /// Nothing but that restore has been able to use it.
@@ -29,8 +32,13 @@ pub(crate) struct Target {
 
 impl Target {
     /// A container that the cluster has, for the one at this place in the manifest.
-    pub(crate) const fn existing(place: usize, name: ContainerName) -> Self {
-        Self { place, name, exists: true, is_marked: false, is_hidden: false, there: 0 }
+    pub(crate) const fn existing(place: usize, name: ContainerName, id: Option<u64>) -> Self {
+        Self { place, name, id, exists: true, is_marked: false, is_hidden: false, there: 0 }
+    }
+
+    /// A client that reaches only this container.
+    pub(super) fn bind(&self, client: &Client) -> Client {
+        self.id.map_or_else(|| client.clone(), |id| client.for_container_id(id))
     }
 
     /// Whether the cluster has the container with all documents of the backup.
@@ -49,7 +57,7 @@ pub(super) fn choose(
     let chosen = all.filter(|(_, container)| only.is_none_or(|only| *only == container.name));
     let target = |(place, container): (usize, &Container)| {
         let name = new_name.unwrap_or(&container.name).clone();
-        Target { exists: false, ..Target::existing(place, name) }
+        Target { exists: false, ..Target::existing(place, name, None) }
     };
     let targets: Vec<Target> = chosen.map(target).collect();
     match only {
@@ -109,10 +117,23 @@ pub(super) async fn find<R: Read + Seek>(
             return Err(occupied(&target.name, &how).next(next));
         }
         target.exists = true;
+        target.id = Some(found.id);
         target.is_hidden = found.unfinished_restore.as_ref().is_some_and(|restore| restore.atomic);
         target.is_marked = found.unfinished_restore.is_some();
     }
     Ok(())
+}
+
+/// Error: a container of the restore has been deleted or replaced.
+pub(super) async fn check_present(client: &Client, targets: &[Target]) -> Result<(), CliError> {
+    let cluster = confirmed(client).await?;
+    let present: HashSet<u64> = cluster.containers.iter().map(|container| container.id).collect();
+    match targets.iter().find(|target| target.id.is_some_and(|id| !present.contains(&id))) {
+        Some(gone) => {
+            Err(CliError::new(Exit::Failed, format!("container {} was deleted during the restore", gone.name)))
+        }
+        None => Ok(()),
+    }
 }
 
 /// The error for a container in the cluster that is not what an interrupted restore has left.

@@ -6,12 +6,13 @@
 //! ```
 
 mod in_place;
+mod missing;
 mod refill;
 mod stage;
 
 use super::backup::origin::{OriginFlags, read_whole};
 use super::backup::storage::shown;
-use super::data_loss::{LostShard, accept};
+use super::data_loss::{LostGroup, LostShard, accept, request, wait_for_repair};
 use super::rebuild_node::wait_for_rebuild;
 use super::restore::store::Done;
 use crate::cluster::snapshot;
@@ -23,7 +24,8 @@ use crate::output::Out;
 use bytesize::ByteSize;
 use phoenixmldb_backup::{Archive, Input};
 use phoenixmldb_client::Client;
-use phoenixmldb_client::admin_v1::{ClusterSnapshot, RebuildNodeResponse};
+use phoenixmldb_client::admin_v1::{AcceptDataLossRequest, ClusterSnapshot, RebuildNodeResponse};
+use phoenixmldb_client::states::{NodeStatus, ShardStatus};
 use phoenixmldb_client::v1::EndRestoreResponse;
 use phoenixmldb_status::format::plural;
 use phoenixmldb_types::NodeName;
@@ -51,12 +53,11 @@ pub(crate) struct RestoreNode {
     from: PathBuf,
     #[command(flatten)]
     origin: OriginFlags,
-    /// Recover these shards (shard=7,9) from a permanent loss of quorum; one without a surviving replica is refilled
+    /// Recover these shards (shard=7,9), or only the timestamp oracle (clock), from a permanent loss of quorum; one without a surviving replica is refilled
     /// from the backup
     #[arg(long, value_name = "SHARDS", value_delimiter = ',')]
-    accept_data_loss: Vec<LostShard>,
-    /// Resume refilling these shards, which have already restarted empty; may bring back documents deleted since the
-    /// backup
+    accept_data_loss: Vec<LostGroup>,
+    /// Refill these shards after their loss was accepted; may bring back documents deleted since the backup
     #[arg(long, value_name = "SHARDS", value_delimiter = ',')]
     refill: Vec<LostShard>,
 }
@@ -66,9 +67,12 @@ impl Command for RestoreNode {
         format!("restore {} from {}", self.node, shown(&self.from))
     }
 
-    async fn run(self, global: Global) -> Result<Exit, CliError> {
+    async fn run(mut self, global: Global) -> Result<Exit, CliError> {
         let (out, client, node) = (global.out()?, global.client()?, self.node.as_str());
-        let archive = self.origin.open(&global, &self.from)?;
+        let lost = request(&self.accept_data_loss);
+        let named: Vec<u32> = self.refill.iter().map(|shard| shard.0).chain(lost.shards.iter().copied()).collect();
+        let earlier_loss = if named.is_empty() { None } else { earlier_loss(&snapshot(&client).await?, &named) };
+        let archive = self.origin.open_until(&global, &self.from, earlier_loss)?;
         let cluster = snapshot(&client).await?;
         let source = &archive.manifest().source;
         if source.incarnation != cluster.incarnation {
@@ -76,19 +80,37 @@ impl Command for RestoreNode {
             let next = format!("phoenixmldb-cluster rebuild-node {node} needs no backup");
             return Err(CliError::new(Exit::Failed, why).next(next));
         }
+        if earlier_loss.is_some_and(|lost_at| source.timestamp > lost_at) {
+            let why =
+                format!("the backup of {} was taken after the loss, so it lacks the lost documents too", source.time);
+            return Err(CliError::new(Exit::Refused, why).next("use an earlier backup; in a repository, omit --at"));
+        }
         // Before anything changes: a node that is given up cannot be taken back.
         read_whole(&archive)?;
-        let mut emptied = accept(&out, &client, &self.accept_data_loss).await?;
+        let is_running = cluster.nodes.iter().any(|known| known.name == node && known.state() != NodeStatus::Down);
+        let is_confirmed = is_running && !self.accept_data_loss.is_empty();
+        if is_confirmed {
+            confirm_replacement(&global, node)?;
+        }
+        let rebuilt_nodes = Vec::from_iter((!is_running).then(|| node.to_owned()));
+        let mut emptied = accept(&out, &client, AcceptDataLossRequest { rebuilt_nodes, ..lost }).await?;
         emptied.extend(self.refill.iter().map(|shard| shard.0));
         emptied.sort_unstable();
         emptied.dedup();
         let refilled = self.refill_shards(&out, &client, &cluster, &archive, &emptied).await?;
 
-        let Rebuilt { copies, seeded } = Box::pin(rebuild(&global, &client, node, &archive)).await?;
+        let survivors: Vec<u32> = named.into_iter().filter(|shard| !emptied.contains(shard)).collect();
+        let lacking = Box::pin(missing::report(&out, &client, &archive, &survivors)).await;
+        wait_for_repair(&out, &client, &self.accept_data_loss).await;
+        let Rebuilt { copies, seeded } = match is_running && !is_confirmed && !self.refill.is_empty() {
+            // The node has been restored already.
+            true => Rebuilt::default(),
+            false => Box::pin(rebuild(&global, &client, node, &archive, is_confirmed)).await?,
+        };
         seeded.problems.iter().for_each(|problem| out.note(&format!("replicated in full: {problem}")));
 
         let accounted = [&seeded.shards[..], &emptied].concat();
-        let from_nodes = seeded.bytes_from_peers + bytes_on(&cluster, node, &accounted);
+        let from_nodes = if copies == 0 { 0 } else { seeded.bytes_from_peers + bytes_on(&cluster, node, &accounted) };
         let from_backup = seeded.bytes_from_backup + refilled.bytes;
         if out.json() {
             let value = serde_json::json!({
@@ -106,17 +128,36 @@ impl Command for RestoreNode {
                 ByteSize(from_nodes),
             ))?;
         }
-        Ok(if refilled.refused == 0 { Exit::Ok } else { Exit::Partial })
+        lacking.map(|()| if refilled.refused == 0 { Exit::Ok } else { Exit::Partial })
     }
 }
 
+fn confirm_replacement(global: &Global, node: &str) -> Result<(), CliError> {
+    global.confirm("node", node, &format!("replaces the replicas of {node}, which is running with its disk"))
+}
+
+/// The timestamp at which the loss of these shards was accepted, if that has already happened.
+fn earlier_loss(cluster: &ClusterSnapshot, shards: &[u32]) -> Option<u64> {
+    let serving =
+        cluster.shards.iter().filter(|shard| shards.contains(&shard.id) && shard.state() != ShardStatus::Unavailable);
+    let losses = serving.filter_map(|shard| cluster.data_losses.iter().rfind(|loss| loss.shards.contains(&shard.id)));
+    losses.map(|loss| loss.resumed_timestamp).min()
+}
+
+#[derive(Default)]
 struct Rebuilt {
     copies: u32,
     seeded: EndRestoreResponse,
 }
 
 /// Gives up the node's disk and waits for its rebuild, or replaces its replicas if it is running with that disk.
-async fn rebuild(global: &Global, client: &Client, node: &str, archive: &Archive<Input>) -> Result<Rebuilt, CliError> {
+async fn rebuild(
+    global: &Global,
+    client: &Client,
+    node: &str,
+    archive: &Archive<Input>,
+    is_confirmed: bool,
+) -> Result<Rebuilt, CliError> {
     let out = global.out()?;
     let postponed = client.postpone_rebuild(node, POSTPONEMENT).await;
     let replaced = client.rebuild_node(node).await;
@@ -127,7 +168,9 @@ async fn rebuild(global: &Global, client: &Client, node: &str, archive: &Archive
     };
     drop(client.postpone_rebuild(node, Duration::ZERO).await);
     if replaced.as_ref().is_err_and(in_place::is_running) {
-        global.confirm("node", node, &format!("replaces the replicas of {node}, which is running with its disk"))?;
+        if !is_confirmed {
+            confirm_replacement(global, node)?;
+        }
         let address = stage(&out, client, node, archive, global.timeout).await;
         drop(client.postpone_rebuild(node, Duration::ZERO).await);
         let address = address?;

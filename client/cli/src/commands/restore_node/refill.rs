@@ -1,19 +1,16 @@
-//! Refills shards that have restarted empty with the documents that the backup has for them.
+//! Refills shards that have lost data with the documents that the backup has for them.
 
+use super::missing::{Affected, Difference, is_keyed, ranges};
 use crate::commands::backup::progress::Progress;
 use crate::commands::restore::store::Done;
 use crate::commands::restore::targets::Target;
 use crate::error::CliError;
-use crate::exit::Exit;
 use crate::output::Out;
 use phoenixmldb_backup::{Archive, Container, Entry, Input};
-use phoenixmldb_client::Client;
 use phoenixmldb_client::admin_v1::ClusterSnapshot;
 use phoenixmldb_client::v1::RepairDirectoryRequest;
-use phoenixmldb_types::ContainerName;
-use phoenixmldb_types::shard_map::document_hash;
+use phoenixmldb_client::{Client, Code};
 use std::collections::HashSet;
-use std::ops::RangeInclusive;
 
 pub(super) struct Refill<'a> {
     pub(super) shards: &'a [u32],
@@ -21,12 +18,28 @@ pub(super) struct Refill<'a> {
     pub(super) is_repeated: bool,
 }
 
-fn parse(name: &str) -> Result<ContainerName, CliError> {
-    ContainerName::parse(name).map_err(|error| CliError::new(Exit::Failed, error.to_string()))
+/// Makes room for the newer versions in the backup. A document that a client changes meanwhile stays.
+async fn delete_outdated(client: &Client, archive: &Archive<Input>, container: &Affected) -> Result<(), CliError> {
+    let mut outdated = Vec::new();
+    container
+        .compare(client, archive, 0, |name, difference| {
+            if let Difference::Outdated { version } = difference {
+                outdated.push((name, version));
+            }
+        })
+        .await?;
+    for (name, version) in outdated {
+        match client.delete_document_if_version(container.name.as_str(), name.as_str(), version).await {
+            Err(error) if error.code() != Some(Code::VersionConflict) => return Err(error.into()),
+            Ok(_) | Err(_) => {}
+        }
+    }
+    Ok(())
 }
 
 impl Refill<'_> {
-    /// Stores the missing documents. It never replaces one, and skips containers that were deleted since the backup.
+    /// Stores the missing documents. It replaces only versions that are older than those of the backup, and
+    /// skips containers that were deleted since the backup.
     pub(super) async fn run(
         &self,
         out: &Out,
@@ -34,38 +47,33 @@ impl Refill<'_> {
         cluster: &ClusterSnapshot,
         archive: &Archive<Input>,
     ) -> Result<Done, CliError> {
-        let ranges = self.ranges(cluster)?;
+        let ranges = ranges(cluster, self.shards)?;
         let mut done = Done::default();
         let mut progress = Progress::new(out, "restored", 0);
+        // For all containers first, because the cluster remembers these names only as long as it keeps history.
+        let mut affected = Vec::new();
         for live in client.list_containers(false).await? {
-            let is_keyed = live.options.as_ref().is_some_and(|options| !options.shard_key_path.is_empty());
-            let lost = if is_keyed { self.repair_directory(client, &live.name).await? } else { HashSet::new() };
-            let containers = &archive.manifest().containers;
-            let Some(place) = containers.iter().position(|container| container.id == live.id) else { continue };
-            // The container may have been renamed, before or after the backup.
-            let placement_name = parse(&client.original_container_name(&live.name).await?)?;
+            let lost = if is_keyed(&live) { self.repair_directory(client, &live.name).await? } else { HashSet::new() };
+            let may_be_outdated = self.is_repeated && live.unfinished_restore.is_none();
+            affected.extend(
+                Affected::of(client, &live, archive, &ranges)
+                    .await?
+                    .map(|container| (container, lost, may_be_outdated)),
+            );
+        }
+        for (container, lost, may_be_outdated) in affected {
+            if may_be_outdated {
+                delete_outdated(&client.for_container_id(container.id), archive, &container).await?;
+            }
             let was_lost = |_: &Container, entry: &Entry<Input>| {
-                let hash = document_hash(&placement_name, &entry.name);
-                ranges.iter().any(|range| range.contains(&hash))
+                container.has(&entry.name)
                     || lost.contains(entry.name.as_str())
-                    || (is_keyed && self.is_repeated)
+                    || (container.is_keyed && self.is_repeated)
             };
-            let target = Target::existing(place, parse(&live.name)?);
+            let target = Target::existing(container.place, container.name.clone(), Some(container.id));
             done.store(client, archive, &target, was_lost, &mut progress).await?;
         }
         Ok(done)
-    }
-
-    fn ranges(&self, cluster: &ClusterSnapshot) -> Result<Vec<RangeInclusive<u64>>, CliError> {
-        let range = |id: &u32| {
-            let shard = cluster.shards.iter().find(|shard| shard.id == *id);
-            let ends = shard.and_then(|shard| shard.range.split_once('-'));
-            let hash = |text| u64::from_str_radix(text, 16).ok();
-            let range = ends.and_then(|(first, last)| Some(hash(first)?..=hash(last)?));
-            range
-                .ok_or_else(|| CliError::usage(format!("shard {id} does not exist")).next("phoenixmldb-cluster shards"))
-        };
-        self.shards.iter().map(range).collect()
     }
 
     /// Returns the names of the documents that were on the shards.

@@ -81,6 +81,7 @@ impl Coordinator {
         let job = self.bulk_job(request, now, deadline).await?;
         token.check_request(job.fingerprint)?;
         token.check_age(now)?;
+        token.check_timeline(&self.router().map()?.shards)?;
         let position = self.later_position(token, &Position::default(), limits.batch).await?.unwrap_or_default();
         let running = self.running_queries().begin(&Beginning {
             text: &job.update.request.text,

@@ -4,7 +4,7 @@ use crate::fingerprint::Fingerprint;
 use phoenixmldb_protocol::error::CoordinatorError;
 use phoenixmldb_shard::SessionStamp;
 use phoenixmldb_shard::limits::BULK_UPDATE_LIFETIME_MS;
-use phoenixmldb_types::{SessionId, Timestamp};
+use phoenixmldb_types::{SessionId, ShardMap, Timestamp};
 use std::fmt;
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -59,6 +59,17 @@ impl Token {
         let days = BULK_UPDATE_LIFETIME_MS / 86_400_000;
         Err(CoordinatorError::BulkUpdate {
             reason: format!("the bulk update began more than {days} days ago, and its progress is no longer stored"),
+            help: "begin a new bulk update whose condition excludes the documents that have already been changed",
+        })
+    }
+
+    /// Error: the record of a committed batch may have been lost, so that it would run again.
+    pub(super) fn check_timeline(self, map: &ShardMap) -> Result<(), CoordinatorError> {
+        if map.is_continuous_since(self.prepared) {
+            return Ok(());
+        }
+        Err(CoordinatorError::BulkUpdate {
+            reason: "a loss of data was accepted after the bulk update began, so its progress is unknown".to_owned(),
             help: "begin a new bulk update whose condition excludes the documents that have already been changed",
         })
     }

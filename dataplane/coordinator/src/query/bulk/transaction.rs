@@ -100,6 +100,7 @@ impl Batch<'_> {
         let transaction = coordinator.active_transaction(coordinator.begin(begin, limit).await?.handle)?;
         let _rollback = RollbackOnDrop(transaction.clone());
         self.token.check_age(transaction.read_ts())?;
+        self.token.check_timeline(&self.coordinator.router().map()?.shards)?;
         let batch = match tokio::time::timeout_at(deadline, Box::pin(self.evaluate(&transaction, deadline))).await {
             Ok(Ok(batch)) => batch,
             Ok(Err(error)) if Instant::now() < deadline => return Err(error),

@@ -1,0 +1,144 @@
+//! Undoes deletions, or makes them final.
+
+use super::containers::check_renamable;
+use crate::coordinator::Coordinator;
+use crate::limits::FAN_OUT_MAX;
+use phoenixmldb_protocol::error::CoordinatorError;
+use phoenixmldb_protocol::transport::{PageRequest, Read};
+use phoenixmldb_shard::ShardCommand;
+use phoenixmldb_shard::purge::Purge;
+use phoenixmldb_types::limits::DOCUMENT_NAME_BYTES_MAX;
+use phoenixmldb_types::{
+    Code, ContainerId, ContainerName, ControlRequest, DeletedContainer, DocumentName, Feature, MapContainer, boxed,
+};
+use std::time::Duration;
+use tokio::time::Instant;
+
+/// The documents whose history is erased.
+#[derive(Clone, Copy, Debug)]
+pub enum Purged<'a> {
+    Name(&'a str),
+    Prefix(&'a str),
+}
+
+impl Coordinator {
+    /// The deleted containers that the caller can see, oldest deletion first.
+    #[boxed]
+    pub async fn deleted_containers(&self) -> Result<Vec<DeletedContainer>, CoordinatorError> {
+        self.control().refresh().await?;
+        let mut deleted = self.router().map()?.deleted.containers.clone();
+        let call = self.call();
+        deleted.retain(|one| matches!(call.caller.check_container(one.container.name.as_str(), call.needed), Ok(true)));
+        Ok(deleted)
+    }
+
+    /// When this returns, every shard serves the container again.
+    #[boxed]
+    pub async fn undelete_container(
+        &self,
+        id: ContainerId,
+        name: &str,
+        limit: Duration,
+    ) -> Result<(), CoordinatorError> {
+        let deadline = Instant::now() + limit;
+        let name = ContainerName::parse(name)?;
+        self.call().note(name.as_str());
+        self.call().caller.check_container_right(name.as_str(), self.call().needed)?;
+        self.require(Feature::Undeletion).await?;
+        self.check_majority_side().await?;
+        self.control().refresh().await?;
+        let map = self.router().map()?;
+        let stored =
+            map.stored_containers().find(|container| container.id == id).map(|container| container.name.clone());
+        if !stored.as_ref().map_or(Ok(false), |stored| self.call().sees(stored.as_str()))? {
+            return Err(CoordinatorError::Control {
+                code: Code::ContainerNotFound,
+                message: format!("no deleted container with the ID {} is retained", id.0),
+                help: "phoenixmldb-cluster container ls --deleted".to_owned(),
+            });
+        }
+        if stored.is_some_and(|stored| stored != name) {
+            check_renamable("name", &name)?;
+        }
+        self.control().call(&ControlRequest::Undelete { container: id, name }).await?;
+        self.tell_shards_which_containers_exist(deadline).await
+    }
+
+    /// Erases the deleted containers of a name, and returns their number.
+    #[boxed]
+    pub async fn purge_container(&self, name: &str, limit: Duration) -> Result<usize, CoordinatorError> {
+        let deadline = Instant::now() + limit;
+        let name = ContainerName::parse(name)?;
+        if !self.call().sees(name.as_str())? {
+            return Ok(0);
+        }
+        let deleted = self.deleted_containers().await?;
+        let deletions: Vec<u64> =
+            deleted.iter().filter(|one| one.container.name == name).map(|one| one.map_version).collect();
+        let purged = deletions.len();
+        if purged > 0 {
+            self.control().call(&ControlRequest::Purge(deletions)).await?;
+        }
+        self.tell_shards_which_containers_exist(deadline).await.map(|()| purged)
+    }
+
+    /// Erases the earlier versions of deleted documents. A repeated call continues where the last one has stopped.
+    #[boxed]
+    pub async fn purge_history<'a>(
+        &'a self,
+        container: &'a str,
+        documents: Purged<'a>,
+        limit: Duration,
+    ) -> Result<(), CoordinatorError> {
+        let deadline = Instant::now() + limit;
+        let (names, prefix) = &match documents {
+            Purged::Name(name) => {
+                let name = DocumentName::parse(name)?;
+                (name.in_normal_form().into_iter().chain([name]).collect(), None)
+            }
+            Purged::Prefix(prefix) if prefix.len() > DOCUMENT_NAME_BYTES_MAX => {
+                let rule = format!("is longer than the {DOCUMENT_NAME_BYTES_MAX} bytes of the longest name");
+                return Err(CoordinatorError::Field { field: "prefix", rule });
+            }
+            Purged::Prefix(prefix) => (Vec::new(), Some(prefix.to_owned())),
+        };
+        let purge = |container: MapContainer| async move {
+            self.require(Feature::Undeletion).await?;
+            let until = self.now(limit).await?;
+            // The directory comes first, so that no entry ever leads to a version that is gone.
+            for id in container.is_keyed().then_some(container.id.directory()).into_iter().chain([container.id]) {
+                let purge = Purge { container: id, until, names: names.clone(), prefix: prefix.clone() };
+                self.check_deleted(&purge, deadline).await?;
+                // Earlier shard keys may have placed a document anywhere.
+                let command = &ShardCommand::Purge(purge);
+                self.ask_every_shard(FAN_OUT_MAX, |shard| self.send_idempotent(shard, command, deadline)).await?;
+            }
+            Ok(())
+        };
+        self.with_container(&ContainerName::parse(container)?, purge).await
+    }
+
+    /// Reading also turns the locks of committed deletions into tombstones, which a purge needs.
+    async fn check_deleted(&self, purge: &Purge, deadline: Instant) -> Result<(), CoordinatorError> {
+        let prefixes: Vec<&str> = purge.names.iter().map(DocumentName::as_str).chain(purge.prefix.as_deref()).collect();
+        for prefix in prefixes {
+            let first = PageRequest {
+                container: purge.container,
+                prefix,
+                delimiter: "",
+                after: None,
+                count: 1,
+                read: Read::At(purge.until),
+            };
+            let mut found = self.pages(first, deadline).await?.into_iter().flat_map(|(_, page)| page.documents);
+            if found.any(|stored| purge.prefix.is_some() || stored.name.as_str() == prefix) {
+                return Err(CoordinatorError::Control {
+                    code: Code::Refused,
+                    message: format!("a document exists at {prefix:?}, and only deleted ones can be purged"),
+                    help: "delete and purge it: phoenixmldb-cluster rm --purge".to_owned(),
+                });
+            }
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,67 @@
+//! Rejects reads at a timestamp whose answer would differ from what a reader saw at that time.
+
+use crate::coordinator::Coordinator;
+use crate::restores;
+use phoenixmldb_protocol::error::{CoordinatorError, utc_text};
+use phoenixmldb_protocol::transport::Read;
+use phoenixmldb_types::shard_map::{DataLoss, document_hash};
+use phoenixmldb_types::{Code, DocumentName, MapContainer, Timestamp};
+
+fn incomplete(loss: &DataLoss, is_given: bool) -> CoordinatorError {
+    let accepted = utc_text(loss.accepted_ms);
+    let message = format!("the snapshot may lack commits, because a loss of data was accepted at {accepted}");
+    if !is_given {
+        return CoordinatorError::Control {
+            code: Code::TxnAborted,
+            message,
+            help: "retry in a new transaction".to_owned(),
+        };
+    }
+    let earlier = match loss.intact_until {
+        Timestamp::ZERO => String::new(),
+        intact => format!(" or up to timestamp {}", intact.0),
+    };
+    let help = format!("read at a later time{earlier}, or restore a backup from before the loss");
+    CoordinatorError::Control { code: Code::TimestampTooOld, message, help }
+}
+
+impl Coordinator {
+    /// `document` is the only one that is read, if there is one.
+    pub(crate) fn check_snapshot(
+        &self,
+        container: &MapContainer,
+        read: Read,
+        document: Option<&DocumentName>,
+    ) -> Result<(), CoordinatorError> {
+        restores::check_snapshot(container, read)?;
+        let at = match (self.given_timestamp(), read) {
+            (Some(at), _) => self.check_name_at(container, at).map(|()| at)?,
+            (None, Read::At(at)) => at,
+            (None, Read::Newest | Read::Stale | Read::StaleAt(_)) => return Ok(()),
+        };
+        let hash =
+            document.filter(|_| !container.is_keyed()).map(|name| document_hash(container.placement_name(), name));
+        let map = self.router().map()?;
+        map.shards.loss_at(at, hash).map_or(Ok(()), |loss| Err(incomplete(loss, self.given_timestamp().is_some())))
+    }
+
+    /// Error: a transaction that began at this timestamp may have read commits that have been lost since.
+    pub(crate) fn check_timeline(&self, read_ts: Timestamp) -> Result<(), CoordinatorError> {
+        self.router().map()?.shards.loss_at(read_ts, None).map_or(Ok(()), |loss| Err(incomplete(loss, false)))
+    }
+
+    /// Error: the container's name belonged to another container at this timestamp, or later.
+    pub(crate) fn check_name_at(&self, container: &MapContainer, at: Timestamp) -> Result<(), CoordinatorError> {
+        let vacated = container.name_vacated_at.filter(|vacated| at < *vacated && self.meant_container().is_none());
+        let Some(vacated) = vacated else { return Ok(()) };
+        let name = &container.name;
+        Err(CoordinatorError::Control {
+            code: Code::ContainerNotFound,
+            message: format!("until {}, the name {name} belonged to another container", utc_text(vacated.ms())),
+            help: format!(
+                "choose a later time, or read that container under its new name; if it was deleted: phoenixmldb-cluster \
+                 container undelete {name} --as NAME"
+            ),
+        })
+    }
+}

@@ -1,0 +1,38 @@
+//! Erases the history of deleted documents on a shard that is led here, in log entries of bounded size.
+
+use super::{Leading, Replicas};
+use crate::error::failed;
+use phoenixmldb_protocol::transport::TransportError;
+use phoenixmldb_raft::blocking;
+use phoenixmldb_shard::purge::Purge;
+use phoenixmldb_shard::split::SplitState;
+use phoenixmldb_shard::{Outcome, ShardCommand};
+
+impl Replicas {
+    pub(super) async fn purge(&self, leading: Leading<'_>, request: Purge) -> Result<Outcome, TransportError> {
+        let Leading { shard, group, token, .. } = leading;
+        group.read_barrier().await.map_err(|error| self.group_error(group, &error))?;
+        let guard = self.state_changes(shard).guard();
+        let mut page = Purge { prefix: None, ..request.clone() };
+        let mut after = None;
+        loop {
+            self.check_serving(shard)?;
+            while blocking(|| page.is_pending(&*self.kv.snapshot(), shard)).map_err(|error| failed(&error))? {
+                // The children may already have the versions, so the parent ignores the command.
+                if SplitState::load(&*self.kv.snapshot(), shard).map_err(|error| failed(&error))?.is_some() {
+                    return Err(TransportError::Overloaded(format!(
+                        "shard {shard} cannot be purged until its split has ended"
+                    )));
+                }
+                self.propose(group, token, &ShardCommand::Purge(page.clone())).await?;
+            }
+            page.names = blocking(|| request.page(&*self.kv.snapshot(), shard, after.as_ref()))
+                .map_err(|error| failed(&error))?;
+            after = page.names.last().cloned();
+            if after.is_none() {
+                return guard.check().map(|()| Outcome::Done);
+            }
+            tokio::task::yield_now().await;
+        }
+    }
+}
