@@ -139,7 +139,7 @@ pub struct ClusterState {
     /// Names that no container has any more, in the order in which they were vacated.
     #[serde(default, skip_serializing_if = "VecDeque::is_empty")]
     pub former_names: VecDeque<FormerName>,
-    /// Oldest first.
+    /// The oldest come first, and are dropped first.
     #[serde(default, skip_serializing_if = "VecDeque::is_empty")]
     pub former_expiries: VecDeque<FormerExpiry>,
     /// The latest calls that created or deleted a container, oldest first, with their outcomes: a repeated call gets

@@ -29,18 +29,9 @@ pub struct CompleteIndexes {
 #[serde(rename_all = "camelCase")]
 pub enum Command {
     /// Gives the cluster its name and its settings. The first command of every log; refused later on.
-    Form {
-        cluster_id: ClusterId,
-        incarnation: String,
-        settings: Settings,
-        now_ms: u64,
-    },
+    Form { cluster_id: ClusterId, incarnation: String, settings: Settings, now_ms: u64 },
     /// A node registers: a new one, or a known one with another address, zone, role or version.
-    Register {
-        node: MapNode,
-        version: String,
-        now_ms: u64,
-    },
+    Register { node: MapNode, version: String, now_ms: u64 },
     /// Places all shards. Happens once.
     Place {
         /// Copies by shard number, the preferred leader first.
@@ -85,15 +76,9 @@ pub enum Command {
         now_ms: u64,
     },
     /// Groups have new leaders.
-    LeadersChanged {
-        changes: Vec<LeaderChange>,
-        now_ms: u64,
-    },
+    LeadersChanged { changes: Vec<LeaderChange>, now_ms: u64 },
     /// Replaces all settings. The initial number of shards is fixed once they are placed.
-    SetSettings {
-        settings: Settings,
-        now_ms: u64,
-    },
+    SetSettings { settings: Settings, now_ms: u64 },
     Record {
         level: Level,
         /// What the event is about: `node3`, `shard 7`, `control`.
@@ -104,10 +89,7 @@ pub enum Command {
         now_ms: u64,
     },
     /// Reserves a name for a node that will join. Refused when a member has the name.
-    Announce {
-        node: NodeName,
-        now_ms: u64,
-    },
+    Announce { node: NodeName, now_ms: u64 },
     /// The result of comparing the copies of shards. It is remembered until a later comparison finds something else.
     ShardsChecked {
         /// One for each shard that was compared.
@@ -133,23 +115,12 @@ pub enum Command {
         now_ms: u64,
     },
     /// The group has agreed on members without the old copy, so that the map loses it too.
-    EndMove {
-        group: GroupId,
-        from: Replica,
-        now_ms: u64,
-    },
+    EndMove { group: GroupId, from: Replica, now_ms: u64 },
     /// A data node is to be removed once other nodes have its copies; or is to stay after all.
-    SetDraining {
-        node: NodeName,
-        draining: bool,
-        now_ms: u64,
-    },
+    SetDraining { node: NodeName, draining: bool, now_ms: u64 },
     /// Removes a node that holds no copies, or releases a name that was reserved. The disk of a removed node may not
     /// come back.
-    Forget {
-        node: NodeName,
-        now_ms: u64,
-    },
+    Forget { node: NodeName, now_ms: u64 },
     /// Begins, ends, pauses or resumes the balancing of the nodes.
     SetBalancing {
         balancing: Balancing,
@@ -183,17 +154,10 @@ pub enum Command {
     },
     /// As [`Command::SetDraining`], for a node that may also vote in the control group. Its vote goes to another node if
     /// there is one.
-    Drain {
-        node: NodeName,
-        now_ms: u64,
-    },
+    Drain { node: NodeName, now_ms: u64 },
     /// The disk of a node is lost. The node becomes one that is being removed, under the name `former`. Its own name is free
     /// for a node with another disk.
-    ReplaceDisk {
-        node: NodeName,
-        former: NodeName,
-        now_ms: u64,
-    },
+    ReplaceDisk { node: NodeName, former: NodeName, now_ms: u64 },
     /// Nodes go into maintenance, or come back from it: until then they lead no shard. Without nodes it changes nothing.
     SetMaintenance {
         nodes: Vec<NodeName>,
@@ -202,10 +166,7 @@ pub enum Command {
         now_ms: u64,
     },
     /// A backup of all containers is whole.
-    RecordBackup {
-        backup: Backup,
-        now_ms: u64,
-    },
+    RecordBackup { backup: Backup, now_ms: u64 },
     /// The majority of these shards is lost for good, and each goes on from one copy. What only the others had is lost. Without
     /// shards it changes nothing.
     AcceptDataLoss {
@@ -238,15 +199,9 @@ pub enum Command {
         now_ms: u64,
     },
     /// Nodes show these certificates to clients behind their own ones; none if the text is empty.
-    SetChain {
-        chain: String,
-        now_ms: u64,
-    },
+    SetChain { chain: String, now_ms: u64 },
     /// Closes the cluster, or opens it again.
-    SetSecurityLevel {
-        level: SecurityLevel,
-        now_ms: u64,
-    },
+    SetSecurityLevel { level: SecurityLevel, now_ms: u64 },
     /// Changes who may do what.
     ChangeAccess {
         change: AccessChange,
@@ -255,11 +210,7 @@ pub enum Command {
         now_ms: u64,
     },
     /// Marks the containers that a restore is about to create or resume. Refused if one of them exists without this mark.
-    BeginRestore {
-        containers: Vec<ContainerName>,
-        restore: UnfinishedRestore,
-        now_ms: u64,
-    },
+    BeginRestore { containers: Vec<ContainerName>, restore: UnfinishedRestore, now_ms: u64 },
     /// Removes this mark from the containers that have it.
     EndRestore {
         containers: Vec<ContainerName>,
@@ -281,9 +232,7 @@ pub enum Command {
         now_ms: u64,
     },
     /// Every data node has stored this version of the cluster map, so the names that were vacated up to it are free.
-    ReleaseNames {
-        map_version: u64,
-    },
+    ReleaseNames { map_version: u64 },
     /// Changes the history or expiry of a container.
     UpdateContainer {
         name: ContainerName,
@@ -304,10 +253,7 @@ pub enum Command {
         now_ms: u64,
     },
     /// An operator asks for splits. The control leader begins them one by one.
-    RequestSplit {
-        goal: SplitGoal,
-        now_ms: u64,
-    },
+    RequestSplit { goal: SplitGoal, now_ms: u64 },
     /// Plans the children of a shard. The shard's leader does the rest.
     BeginSplit {
         shard: ShardId,
@@ -319,43 +265,19 @@ pub enum Command {
         now_ms: u64,
     },
     /// Asks the parent of the running split to stop, unless it is sealed.
-    CancelSplit {
-        by_operator: bool,
-        reason: String,
-        now_ms: u64,
-    },
+    CancelSplit { by_operator: bool, reason: String, now_ms: u64 },
     /// All children of the split that began in `epoch` are open, or else its parent has stopped.
-    EndSplit {
-        epoch: Epoch,
-        is_complete: bool,
-        now_ms: u64,
-    },
+    EndSplit { epoch: Epoch, is_complete: bool, now_ms: u64 },
     /// As [`Command::CancelSplit`], for a split that would fail again: the request is withdrawn, and automatic splits pause.
-    GiveUpSplit {
-        reason: String,
-        now_ms: u64,
-    },
+    GiveUpSplit { reason: String, now_ms: u64 },
     /// Begins a new timeline. It replaces [`Command::AcceptDataLoss`] once the cluster is upgraded.
-    RecordLoss {
-        loss: Loss,
-        now_ms: u64,
-    },
+    RecordLoss { loss: Loss, now_ms: u64 },
     /// What spans shards is consistent again, after all losses up to this timeline.
-    RecordRepair {
-        timeline: u64,
-        now_ms: u64,
-    },
-    UndeleteContainer {
-        container: ContainerId,
-        name: ContainerName,
-        now_ms: u64,
-    },
+    RecordRepair { timeline: u64, now_ms: u64 },
+    /// Lists a retained container again, under any free name.
+    UndeleteContainer { container: ContainerId, name: ContainerName, now_ms: u64 },
     /// Erases the deleted containers with these map versions for good.
-    PurgeContainers {
-        deletions: Vec<u64>,
-        lacks_space: bool,
-        now_ms: u64,
-    },
+    PurgeContainers { deletions: Vec<u64>, lacks_space: bool, now_ms: u64 },
 }
 
 /// A loss of commits, and how the affected groups continue.
@@ -369,7 +291,7 @@ pub struct Loss {
     pub oracle: Option<Replica>,
     /// Disks that must never take part again.
     pub abandoned: BTreeSet<RaftId>,
-    /// As in [`phoenixmldb_types::shard_map::DataLoss`].
+    /// Commits between this timestamp and `resumed_at` may be missing.
     pub intact_until: Timestamp,
     pub resumed_at: Timestamp,
 }

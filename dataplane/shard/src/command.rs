@@ -33,32 +33,18 @@ pub enum ShardCommand {
         ops: Vec<WriteOp>,
     },
     /// Raises the resolved timestamp: nothing will commit at or below `ts` any more.
-    AdvanceResolved {
-        ts: Timestamp,
-    },
+    AdvanceResolved { ts: Timestamp },
     /// From this epoch on, documents with these hashes belong to the shard.
-    Configure {
-        epoch: Epoch,
-        range: HashRange,
-    },
+    Configure { epoch: Epoch, range: HashRange },
     /// Of the containers with numbers below `below`, only `live` exist. The shard removes what it has of the others,
     /// and refuses everything that still comes for them.
-    RetainContainers {
-        below: ContainerId,
-        live: BTreeSet<ContainerId>,
-    },
+    RetainContainers { below: ContainerId, live: BTreeSet<ContainerId> },
     /// One step of a transaction.
     Transaction(TxnCommand),
     /// Raises the safe point to `below`, and removes the versions of these documents that only older readers could see.
-    CollectGarbage {
-        below: Timestamp,
-        documents: Vec<(ContainerId, DocumentName)>,
-    },
+    CollectGarbage { below: Timestamp, documents: Vec<(ContainerId, DocumentName)> },
     /// Forgets the outcomes of those of these sessions that were not used since a timestamp.
-    ForgetSessions {
-        unused_since: Timestamp,
-        sessions: Vec<SessionId>,
-    },
+    ForgetSessions { unused_since: Timestamp, sessions: Vec<SessionId> },
     /// Stores `outcome` as the answer of a write that has not been applied. From then on no late attempt can apply the
     /// write, and every repetition gets this answer.
     ///
@@ -95,13 +81,10 @@ pub enum ShardCommand {
     Compare,
     /// Rejects puts with a lower schema revision from now on. The outcome is [`Refusal::Locked`](crate::Refusal::Locked)
     /// while a transaction that began below `drain_below` has locks in the container; the fence is raised regardless.
-    FenceSchemas {
-        container: ContainerId,
-        revision: u64,
-        drain_below: Timestamp,
-    },
+    FenceSchemas { container: ContainerId, revision: u64, drain_below: Timestamp },
     /// As [`ShardCommand::RetainContainers`], and says which of the stored containers are deleted.
     SetContainers(ContainerList),
+    /// Erases the earlier versions of deleted documents.
     Purge(Purge),
 }
 

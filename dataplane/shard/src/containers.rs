@@ -30,7 +30,7 @@ const DELETED: [u8; 2] = [FORMAT, 1];
 /// Which containers are stored, and which of those are deleted.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct ContainerList {
-    /// As in [`phoenixmldb_types::Deletions`].
+    /// The map version of the last deletion, undeletion or purge, which orders the lists.
     pub revision: u64,
     pub below: ContainerId,
     pub stored: BTreeSet<ContainerId>,

@@ -84,6 +84,12 @@ impl ShardMap {
         self.placed(id).map(|shard| shard.range).or_else(|| self.retired.get(&id).copied())
     }
 
+    /// Whether this was a child of a dropped split. It may have served requests, if the split ended with a loss of data.
+    #[must_use]
+    pub fn is_discarded(&self, id: ShardId) -> bool {
+        self.next_shard.is_some_and(|next| id < next) && self.range_of(id).is_none()
+    }
+
     /// The shards that have the documents of this one now: itself, unless it is retired.
     #[must_use]
     pub fn successors(&self, id: ShardId) -> Vec<ShardId> {

@@ -60,8 +60,7 @@ impl ShardMap {
 
     /// Describes the loss with which the current timeline has begun.
     pub fn record_loss(&mut self, shards: Vec<ShardId>, intact_until: Timestamp, resumed_at: Timestamp) {
-        let range = |id: &ShardId| self.placed(*id).map(|shard| shard.range).or(self.retired.get(id).copied());
-        let ranges = shards.iter().filter_map(range).collect();
+        let ranges = shards.iter().filter_map(|id| self.range_of(*id)).collect();
         let accepted_ms = self.timeline();
         self.losses.push(DataLoss { accepted_ms, shards, ranges, intact_until, resumed_at, is_repaired: false });
         if self.losses.len() > LOSSES_MAX {

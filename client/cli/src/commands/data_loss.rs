@@ -25,7 +25,7 @@ impl FromStr for LostShard {
 #[derive(Clone, Copy, Debug)]
 pub(super) enum LostGroup {
     Shard(LostShard),
-    /// The timestamp oracle.
+
     Clock,
 }
 

@@ -123,6 +123,12 @@ impl Router {
         self.map().is_ok_and(|map| map.shards.retired.contains_key(&shard))
     }
 
+    /// Whether the shard is gone with all of its transaction records and locks.
+    #[must_use]
+    pub fn is_discarded(&self, shard: ShardId) -> bool {
+        self.map().is_ok_and(|map| map.shards.is_discarded(shard))
+    }
+
     /// The shards that have the documents of this one now: itself, unless it has been split.
     #[must_use]
     pub fn successors(&self, shard: ShardId) -> Vec<ShardId> {

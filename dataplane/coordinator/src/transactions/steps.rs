@@ -91,6 +91,9 @@ impl Coordinator {
     /// split is never committed: the transaction has to give it a new anchor first.
     #[boxed]
     pub async fn transaction_status(&self, txn: TxnId, limit: Duration) -> Result<TxnStatus, CoordinatorError> {
+        if self.router().is_discarded(txn.anchor) {
+            return Ok(TxnStatus::Aborted);
+        }
         match self.status_on_shard(txn.anchor, txn, Instant::now() + limit).await {
             Err(CoordinatorError::ShardSplit { .. }) => Ok(TxnStatus::Absent),
             answer => Ok(answer?.0),

@@ -1,7 +1,7 @@
 //! `/v1/containers`.
 
 use super::rules::{self, RuleMembers};
-use super::{deletions, with_header};
+use super::with_header;
 use crate::body::RequestBody;
 use crate::conditions::{exists_as_precondition, only_creates};
 use crate::context::Context;
@@ -156,13 +156,6 @@ pub(crate) async fn rename(context: Context, mut body: RequestBody) -> Result<Re
     request.call_id = call_id(&context, &request).await?;
     let outcome = context.services.containers().rename_container(request).await?.into_inner();
     Ok(json::ok(&view(outcome.container.unwrap_or_default(), false)))
-}
-
-pub(crate) async fn delete(context: Context, _: RequestBody) -> Result<Response, Problem> {
-    if context.parameters.flag("purge")? {
-        return Ok(json::ok(&Box::pin(deletions::purge_container(&context)).await?));
-    }
-    Ok(json::ok(&delete_named(&context).await?))
 }
 
 pub(super) async fn delete_named(context: &Context) -> Result<Value, Problem> {

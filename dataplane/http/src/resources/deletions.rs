@@ -1,4 +1,4 @@
-//! `/v1/deleted-containers`, and deletions with `purge=true`.
+//! `/v1/deleted-containers`, and the deletion of containers and documents.
 
 use super::{containers, documents};
 use crate::body::RequestBody;
@@ -50,6 +50,20 @@ pub(crate) async fn undelete(context: Context, mut body: RequestBody) -> Result<
     Ok(json::ok(&json!({ "name": name, "id": id.to_string() })))
 }
 
+pub(crate) async fn delete_container(context: Context, _: RequestBody) -> Result<Response, Problem> {
+    Ok(json::ok(&match context.parameters.flag("purge")? {
+        true => Box::pin(purge_container(&context)).await?,
+        false => containers::delete_named(&context).await?,
+    }))
+}
+
+pub(crate) async fn delete_document(context: Context, _: RequestBody) -> Result<Response, Problem> {
+    Ok(json::ok(&match context.parameters.flag("purge")? {
+        true => Box::pin(purge_document(&context)).await?,
+        false => documents::delete_named(&context, context.container(), context.name()).await?,
+    }))
+}
+
 fn unfinished(status: tonic::Status) -> Problem {
     let mut problem = Problem::from(status);
     problem.error.message = format!("the deletion is done, but the purge is not: {}", problem.error.message);
@@ -57,7 +71,7 @@ fn unfinished(status: tonic::Status) -> Problem {
 }
 
 /// Deletes a container unless it is already deleted, and erases all deleted containers of its name.
-pub(super) async fn purge_container(context: &Context) -> Result<Value, Problem> {
+async fn purge_container(context: &Context) -> Result<Value, Problem> {
     let name = context.container();
     let is_retained = retained(context).await?.iter().any(|deleted| deleted.name == name);
     let outcome = match containers::delete_named(context).await {
@@ -75,7 +89,7 @@ async fn has_history(context: &Context) -> Result<bool, Problem> {
 }
 
 /// Deletes a document unless it is already deleted, and erases its history.
-pub(super) async fn purge_document(context: &Context) -> Result<Value, Problem> {
+async fn purge_document(context: &Context) -> Result<Value, Problem> {
     if context.transaction()?.is_some() {
         return Err(not_in_transaction("purge").help("commit the deletion, then repeat it with purge=true"));
     }

@@ -1,6 +1,6 @@
 //! `/v1/containers/{container}/documents`: lists, reads, writes and deletes documents.
 
-use super::{bulk, deletions, with_header};
+use super::{bulk, with_header};
 use crate::body::RequestBody;
 use crate::conditions::{EntityTags, check_read, exists_as_precondition, only_creates, required_version, set_etag};
 use crate::context::Context;
@@ -407,11 +407,4 @@ pub(super) async fn delete_named(context: &Context, container: String, name: Str
     let outcome = context.services.documents().delete_document(request).await?.into_inner();
     let version = outcome.deleted.then(|| outcome.version.to_string());
     Ok(without_nulls(json!({ "deleted": outcome.deleted, "version": version })))
-}
-
-pub(crate) async fn delete(context: Context, _: RequestBody) -> Result<Response, Problem> {
-    if context.parameters.flag("purge")? {
-        return Ok(json::ok(&Box::pin(deletions::purge_document(&context)).await?));
-    }
-    Ok(json::ok(&delete_named(&context, context.container(), context.name()).await?))
 }

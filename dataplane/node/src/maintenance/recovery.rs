@@ -123,7 +123,8 @@ async fn finish_transaction(coordinator: &Coordinator, silent: &SilentShards, op
         Some(TxnStatus::Pending { .. } | TxnStatus::Absent) | None => return,
     };
     let mut others_resolved = true;
-    let others = open.participants.iter().filter(|shard| **shard != txn.anchor);
+    let others =
+        open.participants.iter().filter(|shard| **shard != txn.anchor && !coordinator.router().is_discarded(**shard));
     // A participant that was split before it prepared has left its part to its children.
     let successors = |shard: &ShardId| match planted::on(Bug::ResolveRetiredParticipant) {
         true => vec![*shard],
