@@ -478,30 +478,15 @@ impl Client {
         name: &str,
         if_exists: bool,
     ) -> Result<DeleteDocumentResponse, ClientError> {
-        let container = container.to_owned();
-        self.delete(DeleteDocumentRequest { container, name: name.to_owned(), if_exists, ..Default::default() }).await
-    }
-
-    /// Deletes a document if it still has this version. Errors: `VERSION_CONFLICT` otherwise.
-    pub async fn delete_document_if_version(
-        &self,
-        container: &str,
-        name: &str,
-        version: u64,
-    ) -> Result<DeleteDocumentResponse, ClientError> {
-        let container = container.to_owned();
-        self.delete(DeleteDocumentRequest {
-            container,
-            name: name.to_owned(),
-            if_version: Some(version),
-            ..Default::default()
-        })
-        .await
-    }
-
-    async fn delete(&self, message: DeleteDocumentRequest) -> Result<DeleteDocumentResponse, ClientError> {
         let ticket = self.inner.session.begin();
-        let leader = self.leader_of(&message.container, &message.name);
+        let message = DeleteDocumentRequest {
+            container: container.to_owned(),
+            name: name.to_owned(),
+            if_version: None,
+            if_exists,
+            write_id: None,
+        };
+        let leader = self.leader_of(container, name);
         self.run_write(leader.as_deref(), |channel| {
             let write_id = Some(ticket.write_id());
             let request = self.request(DeleteDocumentRequest { write_id, ..message.clone() });

@@ -37,6 +37,9 @@ fn main() -> Result<(), Box<dyn Error>> {
         .type_attribute(".phoenixmldb.admin.v1", "#[derive(serde::Serialize, serde::Deserialize)]")
         .type_attribute(".phoenixmldb.admin.v1", "#[serde(default, rename_all = \"camelCase\")]")
         .field_attribute(".phoenixmldb.admin.v1.ShardView.resolved_timestamp", "#[serde(with = \"crate::json\")]")
+        .field_attribute(".phoenixmldb.admin.v1.DataLossView.intact_timestamp", "#[serde(with = \"crate::json\")]")
+        .field_attribute(".phoenixmldb.admin.v1.DataLossView.resumed_timestamp", "#[serde(with = \"crate::json\")]")
+        .field_attribute(".phoenixmldb.admin.v1.FormerExpiry.until_timestamp", "#[serde(with = \"crate::json\")]")
         .compile_fds(descriptors)?;
     Ok(())
 }

@@ -216,7 +216,31 @@ impl Observations<'_> {
         let Some((node, record)) = needed.min_by_key(|(node, record)| (is_gone(node), record.draining)) else {
             return self.log_advice();
         };
-        let groups = lost_on(node);
+        let mut groups = lost_on(node);
+        // Repairs and refills need every shard, so all that cannot return are given up together.
+        let is_beyond_hope = |group: &GroupId| {
+            self.lacks_majority(*group)
+                && self
+                    .state
+                    .shards
+                    .copies(*group)
+                    .iter()
+                    .all(|replica| !self.is_down(&replica.node) || is_gone(&replica.node))
+        };
+        let text = format!("{} has no quorum without it", listed(&groups));
+        groups = self.leaderless().filter(|group| groups.contains(group) || is_beyond_hope(group)).collect();
+        let has_no_replica = |group: &GroupId| {
+            group.as_shard().is_some()
+                && self.state.shards.copies(*group).iter().all(|replica| self.is_down(&replica.node))
+        };
+        let emptied: Vec<GroupId> = groups.iter().copied().filter(has_no_replica).collect();
+        let text = match emptied.is_empty() {
+            true => text,
+            false => format!(
+                "{text}; {} would restart empty, unless restore-node refills it from a backup",
+                listed(&emptied)
+            ),
+        };
         let verb = if record.draining { "remove-node" } else { "rebuild-node" };
         let command = match groups.iter().try_for_each(|group| self.last_replica(*group).map(drop)) {
             Ok(()) => format!("phoenixmldb-cluster {verb} {node} --no-wait {}", flag(&groups)),
@@ -226,7 +250,7 @@ impl Observations<'_> {
             true => command,
             false => format!("start {node}; if its disk is lost: {command}"),
         };
-        Some(problem("quorum", "error", node, format!("{} has no quorum without it", listed(&groups)), next))
+        Some(problem("quorum", "error", node, text, next))
     }
 
     fn log_advice(&self) -> Option<Problem> {

@@ -171,7 +171,7 @@ impl Observations<'_> {
                 .to_owned()
         } else if is_retrying {
             format!(
-                "the node keeps retrying; if this persists while the other nodes are healthy, stop it, check its disk, \
+                "the node keeps retrying; if this persists while all nodes are running, stop only this one, check its disk, \
                  start it with an empty data directory, and run: phoenixmldb-cluster rebuild-node {name}"
             )
         } else {

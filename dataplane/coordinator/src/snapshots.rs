@@ -4,10 +4,10 @@ use crate::coordinator::Coordinator;
 use crate::restores;
 use phoenixmldb_protocol::error::{CoordinatorError, utc_text};
 use phoenixmldb_protocol::transport::Read;
-use phoenixmldb_types::shard_map::{DataLoss, document_hash};
+use phoenixmldb_types::shard_map::{DataLoss, ShardMap, document_hash};
 use phoenixmldb_types::{Code, DocumentName, MapContainer, Timestamp};
 
-fn incomplete(loss: &DataLoss, is_given: bool) -> CoordinatorError {
+fn incomplete(map: &ShardMap, loss: &DataLoss, is_given: bool) -> CoordinatorError {
     let accepted = utc_text(loss.accepted_ms);
     let message = format!("the snapshot may lack commits, because a loss of data was accepted at {accepted}");
     if !is_given {
@@ -17,7 +17,9 @@ fn incomplete(loss: &DataLoss, is_given: bool) -> CoordinatorError {
             help: "retry in a new transaction".to_owned(),
         };
     }
-    let earlier = match loss.intact_until {
+    // The intervals of several losses may overlap.
+    let intact = std::iter::successors(Some(loss.intact_until), |at| Some(map.loss_at(*at, None)?.intact_until));
+    let earlier = match intact.last().unwrap_or_default() {
         Timestamp::ZERO => String::new(),
         intact => format!(" or up to timestamp {}", intact.0),
     };
@@ -42,12 +44,15 @@ impl Coordinator {
         let hash =
             document.filter(|_| !container.is_keyed()).map(|name| document_hash(container.placement_name(), name));
         let map = self.router().map()?;
-        map.shards.loss_at(at, hash).map_or(Ok(()), |loss| Err(incomplete(loss, self.given_timestamp().is_some())))
+        map.shards
+            .loss_at(at, hash)
+            .map_or(Ok(()), |loss| Err(incomplete(&map.shards, loss, self.given_timestamp().is_some())))
     }
 
     /// Error: a transaction that began at this timestamp may have read commits that have been lost since.
     pub(crate) fn check_timeline(&self, read_ts: Timestamp) -> Result<(), CoordinatorError> {
-        self.router().map()?.shards.loss_at(read_ts, None).map_or(Ok(()), |loss| Err(incomplete(loss, false)))
+        let map = self.router().map()?;
+        map.shards.loss_at(read_ts, None).map_or(Ok(()), |loss| Err(incomplete(&map.shards, loss, false)))
     }
 
     /// Error: the container's name belonged to another container at this timestamp, or later.

@@ -97,4 +97,9 @@ async fn shards_without_any_replica_are_refilled_from_a_backup() {
         assert_eq!(stored(&client, "keyed", &name).await, Some(format!("<k key=\"{number}\">{round}</k>")));
     }
     assert_eq!(ok(&cli(&at, &["query", "count(collection('keyed'))"])), "40\n");
+
+    // A repeated refill respects what clients have deleted since.
+    ok(&cli(&at, &["rm", "keyed", "--prefix", "", "--purge", "--yes"])).clear();
+    let said = ok(&cli(&at, &["restore-node", &dead, "--from", &file, "--refill", &typed]));
+    assert!(said.contains(": 0 documents restored"), "{said}");
 }

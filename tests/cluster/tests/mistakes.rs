@@ -30,8 +30,7 @@ async fn deletions_are_undone_confirmed_or_made_final() {
     assert!(!read_earlier());
 
     until("the document is a second old", || async {
-        let now =
-            client.get_document("old", "kept.xml", Consistency::Strong).await.unwrap().read.unwrap().read_timestamp;
+        let now = client.query("1 + count(collection('old'))").await.unwrap().summary.read.unwrap().read_timestamp;
         phoenixmldb_types::Timestamp(now).ms_since(phoenixmldb_types::Timestamp(before)) > 1_000
     })
     .await;

@@ -5,6 +5,7 @@ use crate::error::CliError;
 use crate::output::Out;
 use phoenixmldb_client::Client;
 use phoenixmldb_client::admin_v1::{AcceptDataLossRequest, ClusterSnapshot};
+use phoenixmldb_client::states::NodeStatus;
 use std::num::ParseIntError;
 use std::str::FromStr;
 use tokio::time::Instant;
@@ -70,6 +71,16 @@ pub(super) async fn accept(out: &Out, client: &Client, request: AcceptDataLossRe
         out.note(&format!("the timestamp oracle restarts on {}", accepted.oracle));
     }
     Ok(emptied)
+}
+
+/// The shards that would restart empty.
+pub(super) fn without_replica(cluster: &ClusterSnapshot) -> impl Iterator<Item = u32> {
+    let is_down = |name: &str| cluster.nodes.iter().any(|node| node.name == name && node.state() == NodeStatus::Down);
+    cluster
+        .shards
+        .iter()
+        .filter(move |shard| shard.replicas.iter().all(|replica| is_down(&replica.node)))
+        .map(|shard| shard.id)
 }
 
 /// Waits until documents with a shard key can be found by name again, unless other shards are still without a quorum.

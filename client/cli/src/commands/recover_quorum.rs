@@ -1,5 +1,6 @@
 //! `recover-quorum`: restarts the control group after the permanent loss of its majority, and says what is left to do.
 
+use super::data_loss::without_replica;
 use crate::cluster::{POLL, snapshot};
 use crate::command::Command;
 use crate::error::CliError;
@@ -54,6 +55,10 @@ impl Command for RecoverQuorum {
             });
             out.value("QuorumRecovery", &value)?;
         } else {
+            let emptied: Vec<String> = without_replica(&cluster).map(|shard| shard.to_string()).collect();
+            if !emptied.is_empty() {
+                out.line(&format!("shards without any replica: {}; they restart empty, unless you run restore-node --from BACKUP in place of the first command below", emptied.join(", ")))?;
+            }
             out.line(&next_steps(&lost, &unavailable))?;
         }
         Ok(Exit::Ok)

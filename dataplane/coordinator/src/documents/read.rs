@@ -164,7 +164,8 @@ impl Coordinator {
         let (entry, served) = self.directory_entry(document, read, deadline).await?;
         let Some(entry) = entry else { return Ok(ReadAnswer { document: None, served }) };
         let answer = self.read_at_hash(entry.hash, document, read, content, deadline).await?;
-        if answer.document.is_none() {
+        // After a loss of data, entries outlive their documents until the directory is repaired.
+        if answer.document.is_none() && self.router().map()?.shards.timeline() == 0 {
             return Err(self.error_of_dangling_entry(document).await);
         }
         Ok(answer)

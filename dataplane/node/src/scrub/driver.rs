@@ -366,29 +366,41 @@ impl Scrubber {
             }
         }
         let urgency = if self.tables == Tables::Damaged { Urgency::Urgent } else { Urgency::Paced };
-        let mut confirmed = Vec::new();
+        let mut compared = Vec::new();
         for group in damaged {
             let Some(shard) = group.as_shard() else {
-                confirmed.push((group, others(group)));
+                compared.push((group, Ok(others(group))));
                 continue;
             };
-            let in_group = |reason| format!("{}: {reason}", name(group));
-            let answers = self.comparer.digests(map, group, urgency).await.map_err(in_group)?;
-            if !is_whole && !unreadable.contains(&group) && is_in_majority(own, &answers) {
+            let answers = self.comparer.digests(map, group, urgency).await;
+            if !is_whole
+                && !unreadable.contains(&group)
+                && answers.as_ref().is_ok_and(|answers| is_in_majority(own, answers))
+            {
                 self.replicas.scrub().suspects.lock().remove(&shard.0);
-            } else {
-                confirmed.push((group, sources(own, &answers).map_err(in_group)?));
+                continue;
+            }
+            match answers
+                .and_then(|answers| sources(own, &answers))
+                .map_err(|reason| format!("{}: {reason}", name(group)))
+            {
+                Err(obstacle) if is_whole => return Err(obstacle),
+                sources => compared.push((group, sources)),
             }
         }
         self.replicas.scrub().is_erasing.store(is_whole, Ordering::SeqCst);
+        let mut confirmed = Vec::new();
+        let mut obstacle = (is_whole && compared.is_empty()).then(|| "the node holds no replicas".to_owned());
         // The comparisons may have taken hours.
-        for (group, sources) in &confirmed {
-            self.check_peers(map, *group, sources).await?;
+        for (group, sources) in compared {
+            match async { self.check_peers(map, group, &sources?).await }.await {
+                Ok(()) => confirmed.push(group),
+                Err(reason) if is_whole => return Err(reason),
+                // A replica that cannot be repaired does not hold up the others.
+                Err(reason) => obstacle = obstacle.or(Some(reason)),
+            }
         }
-        if is_whole && confirmed.is_empty() {
-            return Err("the node holds no replicas".to_owned());
-        }
-        Ok(confirmed.into_iter().map(|(group, _)| group).collect())
+        obstacle.filter(|_| confirmed.is_empty()).map_or(Ok(confirmed), Err)
     }
 
     /// Checks that a group can do without the replica here, because `sources` have everything that it has committed.

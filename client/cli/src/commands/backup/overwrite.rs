@@ -124,11 +124,13 @@ mod tests {
     }
 
     #[test]
-    fn a_file_that_cannot_be_restored_is_not_protected() {
+    fn a_truncated_archive_is_protected_and_other_files_are_not() {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("daily.tar");
         let whole = std::fs::read(Path::new(env!("CARGO_MANIFEST_DIR")).join("../backup/golden/format-1.tar")).unwrap();
-        for content in [&b""[..], b"text", &whole[..700]] {
+        std::fs::write(&path, &whole[..700]).unwrap();
+        assert!(read(&path).is_err_and(|error| error.exit == Exit::Refused));
+        for content in [&b""[..], b"text"] {
             std::fs::write(&path, content).unwrap();
             assert!(read(&path).unwrap().is_none(), "{} bytes", content.len());
         }

@@ -17,6 +17,7 @@ use super::pass::{End, Pass};
 use super::progress::Progress;
 use super::storage::Destination;
 use super::{What, earlier_time, refused};
+use crate::cluster::POLL;
 use crate::commands::import::patient;
 use crate::error::CliError;
 use crate::exit::Exit;
@@ -45,6 +46,19 @@ pub(super) struct Snapshot {
     is_fixed: bool,
 }
 
+/// After a loss of data, a name may have several documents until the cluster has repaired its directories.
+async fn until_repaired(client: &Client) -> Result<(), CliError> {
+    let deadline = tokio::time::Instant::now() + client.options().request_timeout;
+    while client.get_cluster().await.is_ok_and(|seen| seen.data_losses.iter().any(|loss| !loss.repaired)) {
+        if tokio::time::Instant::now() >= deadline {
+            let why = "name directories are still being repaired after a loss of data";
+            return Err(CliError::new(Exit::Unhealthy, why).next("phoenixmldb-cluster status --wait healthy"));
+        }
+        tokio::time::sleep(POLL).await;
+    }
+    Ok(())
+}
+
 impl Snapshot {
     pub(super) async fn choose(client: &Client, what: &What) -> Result<Self, CliError> {
         let client = patient(client).await?;
@@ -52,7 +66,10 @@ impl Snapshot {
         let fixed = if what.stale { Some(last_common(&client).await?) } else { what.at };
         let at = match fixed {
             Some(at) => at,
-            None => new_timestamp(&client).await?,
+            None => {
+                until_repaired(&client).await?;
+                new_timestamp(&client).await?
+            }
         };
         Ok(Self { client, at, is_fixed: fixed.is_some() })
     }

@@ -39,11 +39,16 @@ pub(super) async fn undelete(
     id: Option<u64>,
 ) -> Result<(), CliError> {
     let mut deleted = client.list_deleted_containers().await?.into_iter();
-    let Some(DeletedContainer { id, .. }) = deleted.rfind(|one| one.name == name && id.is_none_or(|id| id == one.id))
+    let Some(DeletedContainer { id, deleted_timestamp, .. }) =
+        deleted.rfind(|one| one.name == name && id.is_none_or(|id| id == one.id))
     else {
         let next =
             "phoenixmldb-cluster container ls --deleted; if it was purged or its retention has ended, restore a backup";
-        return Err(CliError::new(Exit::Failed, "no such deleted container is retained").next(next));
+        return Err(CliError::new(
+            Exit::Failed,
+            "no such deleted container is retained, or you have no permission on it",
+        )
+        .next(next));
     };
     client.undelete_container(id, new_name).await.map_err(|error| match error.code() {
         Some(Code::ContainerExists) => {
@@ -51,6 +56,15 @@ pub(super) async fn undelete(
         }
         _ => error.into(),
     })?;
+    if client
+        .get_cluster()
+        .await
+        .is_ok_and(|seen| seen.data_losses.iter().any(|loss| loss.resumed_timestamp > deleted_timestamp))
+    {
+        out.note(&format!(
+            "the cluster has lost data since the deletion, so {new_name} may lack documents; compare it with a backup"
+        ));
+    }
     if out.json() {
         out.value("Container", &json!({ "name": new_name, "id": id, "undeleted": true }))?;
     }

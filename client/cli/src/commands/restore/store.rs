@@ -10,7 +10,7 @@ use crate::output::Out;
 use futures::future::Either;
 use futures::{StreamExt, TryStreamExt};
 use phoenixmldb_backup::{Archive, Container, Entry};
-use phoenixmldb_client::documents::{NewDocument, PutOptions};
+use phoenixmldb_client::documents::NewDocument;
 use phoenixmldb_client::{Client, ClientError, Code};
 use phoenixmldb_status::format::plural;
 use phoenixmldb_types::limits::DOCUMENT_BYTES_MAX;
@@ -66,7 +66,7 @@ impl<R: Read + Unpin> AsyncRead for Blocking<R> {
 }
 
 impl Done {
-    /// Stores the documents of the target that `accepts` selects, without replacing any. The container has to exist.
+    /// Stores the documents of the target that `accepts` selects, and replaces only outdated ones. The container has to exist.
     /// Errors: the archive is damaged; the cluster accepts no documents at all any more.
     pub(crate) async fn store<R: Read + Seek>(
         &mut self,
@@ -207,7 +207,7 @@ async fn store_batch(
 async fn store(client: &Client, target: &Target, document: NewDocument) -> Result<Stored, CliError> {
     let NewDocument { name, content, metadata } = document;
     let bytes = content.len() as u64;
-    let options = PutOptions { no_overwrite: true, metadata, ..PutOptions::default() };
+    let options = target.put_options(&name, metadata);
     outcome(
         target,
         &name,
@@ -230,7 +230,7 @@ async fn store_alone<R: Read + Seek>(
         return Ok(vec![store(client, target, in_memory(entry)?).await?]);
     }
     let Entry { name, metadata, content, .. } = entry;
-    let options = PutOptions { no_overwrite: true, metadata: Some(metadata), ..PutOptions::default() };
+    let options = target.put_options(name.as_str(), Some(metadata));
     let open = || content.reader().map(Blocking);
     let stored = Box::pin(client.restore_document_from(target.name.as_str(), name.as_str(), open, options)).await;
     Ok(vec![outcome(target, name.as_str(), bytes, stored)?])
@@ -244,7 +244,7 @@ async fn store_binary<R: Read + Seek>(
 ) -> Result<Stored, CliError> {
     let Entry { name, metadata, content, .. } = entry;
     let bytes = content.bytes();
-    let options = PutOptions { no_overwrite: true, metadata: Some(metadata), ..PutOptions::default() };
+    let options = target.put_options(name.as_str(), Some(metadata));
     let stored = if bytes <= DOCUMENT_BYTES_MAX as u64 {
         let content = content.into_bytes().map_err(|error| CliError::io(&error))?;
         client.restore_binary(target.name.as_str(), name.as_str(), media_type, content, options).await
@@ -259,7 +259,9 @@ async fn store_binary<R: Read + Seek>(
 fn outcome<T>(target: &Target, name: &str, bytes: u64, stored: Result<T, ClientError>) -> Result<Stored, CliError> {
     match stored {
         Ok(_) => Ok(Stored::Now(bytes)),
-        Err(error) if target.exists && error.code() == Some(Code::DocumentExists) => Ok(Stored::Before),
+        Err(error) if target.exists && matches!(error.code(), Some(Code::DocumentExists | Code::VersionConflict)) => {
+            Ok(Stored::Before)
+        }
         Err(ClientError::Refused { error, .. }) if error.code.concerns_one_document() => {
             Ok(Stored::Refused { what: format!("{}/{name}", target.name), why: error.message })
         }

@@ -6,9 +6,10 @@ use crate::exit::Exit;
 use phoenixmldb_backup::{Archive, Container, Manifest};
 use phoenixmldb_client::Client;
 use phoenixmldb_client::admin_v1::ContainerView;
+use phoenixmldb_client::documents::PutOptions;
 use phoenixmldb_client::v1::ContainerOptions;
 use phoenixmldb_types::ContainerName;
-use std::collections::HashSet;
+use std::collections::{BTreeMap, HashSet};
 use std::io::{Read, Seek};
 
 /// A container to restore.
@@ -28,12 +29,23 @@ pub(crate) struct Target {
     pub(super) is_hidden: bool,
     /// So many of its documents are in the cluster already.
     pub(super) there: u64,
+    /// The documents to replace, each only while it has this version.
+    outdated: BTreeMap<String, u64>,
 }
 
 impl Target {
     /// A container that the cluster has, for the one at this place in the manifest.
     pub(crate) const fn existing(place: usize, name: ContainerName, id: Option<u64>) -> Self {
-        Self { place, name, id, exists: true, is_marked: false, is_hidden: false, there: 0 }
+        Self { place, name, id, exists: true, is_marked: false, is_hidden: false, there: 0, outdated: BTreeMap::new() }
+    }
+
+    pub(crate) fn replacing(self, outdated: BTreeMap<String, u64>) -> Self {
+        Self { outdated, ..self }
+    }
+
+    pub(super) fn put_options(&self, name: &str, metadata: Option<BTreeMap<String, String>>) -> PutOptions {
+        let if_version = self.outdated.get(name).copied();
+        PutOptions { no_overwrite: if_version.is_none(), if_version, metadata }
     }
 
     /// A client that reaches only this container.

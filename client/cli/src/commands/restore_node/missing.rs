@@ -150,6 +150,18 @@ impl Listing<'_> {
     }
 }
 
+/// A container of the backup that the cluster has, and that the user has no permission to see.
+pub(super) async fn hidden_container(
+    client: &Client,
+    cluster: &ClusterSnapshot,
+    archive: &Archive<Input>,
+) -> Result<Option<String>, CliError> {
+    let visible = client.list_containers(false).await?;
+    let saved = &archive.manifest().containers;
+    let is_hidden = |id: u64| saved.iter().any(|one| one.id == id) && !visible.iter().any(|one| one.id == id);
+    Ok(cluster.containers.iter().find(|one| is_hidden(one.id)).map(|one| one.name.clone()))
+}
+
 /// Error: the backup is newer than the replicas from which these shards have recovered.
 pub(super) async fn report(
     out: &Out,
@@ -168,10 +180,22 @@ pub(super) async fn report(
     }
     let client = &patient(client).await?;
     let ranges = ranges(&cluster, shards)?;
+    let shards: Vec<String> = shards.iter().map(ToString::to_string).collect();
+    let next = format!(
+        "to restore its documents, repeat the command with --refill {} in place of --accept-data-loss",
+        shards.join(",")
+    );
     let mut lacking = 0;
     let mut reappeared = 0;
     for live in client.list_containers(false).await?.iter().filter(|live| live.unfinished_restore.is_none()) {
         let Some(container) = Affected::of(client, live, archive, &ranges).await? else { continue };
+        if container.is_keyed && cluster.data_losses.iter().any(|loss| !loss.repaired) {
+            // Until then, a name may be listed with both an old and a current document.
+            let why = format!("{} cannot be compared with the backup until its name directory is repaired", live.name);
+            return Err(
+                CliError::new(Exit::Partial, why).next(format!("wait until the cluster is healthy; then, {next}"))
+            );
+        }
         let note = |name: DocumentName, difference: Difference| {
             let (what, count) = match difference {
                 Difference::Missing => ("missing", &mut lacking),
@@ -193,12 +217,8 @@ pub(super) async fn report(
     if lacking == 0 {
         return Ok(());
     }
-    let shards: Vec<String> = shards.iter().map(ToString::to_string).collect();
+
     let why =
         format!("the surviving replicas are older than the backup, and lack {} of it", plural(lacking, "document"));
-    let next = format!(
-        "to restore them, repeat the command with --refill {} in place of --accept-data-loss",
-        shards.join(",")
-    );
     Err(CliError::new(Exit::Partial, why).next(next))
 }

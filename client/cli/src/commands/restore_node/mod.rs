@@ -12,7 +12,7 @@ mod stage;
 
 use super::backup::origin::{OriginFlags, read_whole};
 use super::backup::storage::shown;
-use super::data_loss::{LostGroup, LostShard, accept, request, wait_for_repair};
+use super::data_loss::{LostGroup, LostShard, accept, request, wait_for_repair, without_replica};
 use super::rebuild_node::wait_for_rebuild;
 use super::restore::store::Done;
 use crate::cluster::snapshot;
@@ -87,7 +87,22 @@ impl Command for RestoreNode {
         }
         // Before anything changes: a node that is given up cannot be taken back.
         read_whole(&archive)?;
-        let is_running = cluster.nodes.iter().any(|known| known.name == node && known.state() != NodeStatus::Down);
+        if !named.is_empty()
+            && let Some(container) = missing::hidden_container(&client, &cluster, &archive).await?
+        {
+            if !self.refill.is_empty() || without_replica(&cluster).any(|shard| named.contains(&shard)) {
+                let why = format!("you have no permission to refill container {container}");
+                return Err(CliError::new(Exit::Refused, why)
+                    .next("repeat the command as a user with get, put and delete on all containers"));
+            }
+            out.note(&format!(
+                "containers that you cannot read, such as {container}, are not compared with the backup"
+            ));
+        }
+        let is_running = cluster
+            .nodes
+            .iter()
+            .any(|known| known.name == node && !matches!(known.state(), NodeStatus::Down | NodeStatus::Joining));
         let is_confirmed = is_running && !self.accept_data_loss.is_empty();
         if is_confirmed {
             confirm_replacement(&global, node)?;
@@ -100,8 +115,9 @@ impl Command for RestoreNode {
         let refilled = self.refill_shards(&out, &client, &cluster, &archive, &emptied).await?;
 
         let survivors: Vec<u32> = named.into_iter().filter(|shard| !emptied.contains(shard)).collect();
-        let lacking = Box::pin(missing::report(&out, &client, &archive, &survivors)).await;
         wait_for_repair(&out, &client, &self.accept_data_loss).await;
+        let lacking = Box::pin(missing::report(&out, &client, &archive, &survivors)).await;
+
         let Rebuilt { copies, seeded } = match is_running && !is_confirmed && !self.refill.is_empty() {
             // The node has been restored already.
             true => Rebuilt::default(),
@@ -208,7 +224,13 @@ impl RestoreNode {
         out.note(&format!("refilling from the backup; if this is interrupted, {resume}"));
         let refill = Refill { shards, is_repeated: !self.refill.is_empty() };
         let done = refill.run(out, client, cluster, archive).await;
-        let done = done.map_err(|error| if error.exit == Exit::Usage { error } else { error.next(resume) })?;
+        let done = done.map_err(|error| match error.exit {
+            Exit::Usage => error,
+            Exit::Unhealthy => {
+                error.next(format!("follow phoenixmldb-cluster status until all shards have a quorum; then {resume}"))
+            }
+            _ => error.next(resume),
+        })?;
         done.named.iter().for_each(|(what, why)| out.note(&format!("rejected: {what}: {why}")));
         let subject =
             if shards.len() == 1 { format!("shard {list} reflects") } else { format!("shards {list} reflect") };

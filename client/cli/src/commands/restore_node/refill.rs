@@ -1,16 +1,23 @@
 //! Refills shards that have lost data with the documents that the backup has for them.
 
 use super::missing::{Affected, Difference, is_keyed, ranges};
+use crate::commands::backup::containers::new_timestamp;
 use crate::commands::backup::progress::Progress;
 use crate::commands::restore::store::Done;
 use crate::commands::restore::targets::Target;
 use crate::error::CliError;
+use crate::exit::Exit;
 use crate::output::Out;
 use phoenixmldb_backup::{Archive, Container, Entry, Input};
+use phoenixmldb_client::Client;
 use phoenixmldb_client::admin_v1::ClusterSnapshot;
-use phoenixmldb_client::v1::RepairDirectoryRequest;
-use phoenixmldb_client::{Client, Code};
-use std::collections::HashSet;
+use phoenixmldb_client::v1::{ChangeKind, ListChangesRequest, RepairDirectoryRequest};
+use phoenixmldb_types::DocumentName;
+use std::collections::{BTreeMap, HashSet};
+use tokio::time::Instant;
+
+/// Longest wait for a page of the feed, in milliseconds. A feed without events does not end a wait early.
+const FEED_WAIT_MS: u32 = 100;
 
 pub(super) struct Refill<'a> {
     pub(super) shards: &'a [u32],
@@ -18,23 +25,30 @@ pub(super) struct Refill<'a> {
     pub(super) is_repeated: bool,
 }
 
-/// Makes room for the newer versions in the backup. A document that a client changes meanwhile stays.
-async fn delete_outdated(client: &Client, archive: &Archive<Input>, container: &Affected) -> Result<(), CliError> {
-    let mut outdated = Vec::new();
-    container
-        .compare(client, archive, 0, |name, difference| {
-            if let Difference::Outdated { version } = difference {
-                outdated.push((name, version));
-            }
-        })
-        .await?;
-    for (name, version) in outdated {
-        match client.delete_document_if_version(container.name.as_str(), name.as_str(), version).await {
-            Err(error) if error.code() != Some(Code::VersionConflict) => return Err(error.into()),
-            Ok(_) | Err(_) => {}
+/// The documents that clients have deleted after this timestamp.
+async fn deleted_since(client: &Client, container: &str, since: u64) -> Result<HashSet<String>, CliError> {
+    let until = new_timestamp(client).await?;
+    let mut request = ListChangesRequest {
+        container: container.to_owned(),
+        since_timestamp: Some(since),
+        ..ListChangesRequest::default()
+    };
+    let mut deleted = HashSet::new();
+    let mut advanced = Instant::now();
+    loop {
+        let page = client.list_changes(request.clone()).await?;
+        let changes = page.events.into_iter().filter_map(|event| event.change);
+        deleted.extend(changes.filter(|change| change.kind() == ChangeKind::Delete).map(|change| change.name));
+        if page.complete_timestamp >= until {
+            return Ok(deleted);
         }
+        if page.cursor != request.after {
+            advanced = Instant::now();
+        } else if advanced.elapsed() > client.options().request_timeout {
+            return Err(CliError::new(Exit::Timeout, "its change feed does not advance"));
+        }
+        request = ListChangesRequest { after: page.cursor, since_timestamp: None, wait_ms: FEED_WAIT_MS, ..request };
     }
-    Ok(())
 }
 
 impl Refill<'_> {
@@ -49,7 +63,7 @@ impl Refill<'_> {
     ) -> Result<Done, CliError> {
         let ranges = ranges(cluster, self.shards)?;
         let mut done = Done::default();
-        let mut progress = Progress::new(out, "restored", 0);
+        let mut progress = Progress::new(out, "processed", 0);
         // For all containers first, because the cluster remembers these names only as long as it keeps history.
         let mut affected = Vec::new();
         for live in client.list_containers(false).await? {
@@ -62,15 +76,34 @@ impl Refill<'_> {
             );
         }
         for (container, lost, may_be_outdated) in affected {
+            let mut outdated = BTreeMap::new();
+            let mut deleted = HashSet::new();
             if may_be_outdated {
-                delete_outdated(&client.for_container_id(container.id), archive, &container).await?;
+                let note = |name: DocumentName, difference| {
+                    if let Difference::Outdated { version } = difference {
+                        outdated.insert(name.to_string(), version);
+                    }
+                };
+                container.compare(client, archive, 0, note).await?;
+                let since = cluster
+                    .data_losses
+                    .last()
+                    .map_or(archive.manifest().source.timestamp, |loss| loss.resumed_timestamp);
+                match deleted_since(client, container.name.as_str(), since).await {
+                    Ok(names) => deleted = names,
+                    Err(error) => out.note(&format!(
+                        "documents deleted from {} since the loss may return: {}",
+                        container.name, error.why
+                    )),
+                }
             }
             let was_lost = |_: &Container, entry: &Entry<Input>| {
-                container.has(&entry.name)
-                    || lost.contains(entry.name.as_str())
-                    || (container.is_keyed && self.is_repeated)
+                let name = entry.name.as_str();
+                (container.has(&entry.name) || lost.contains(name) || container.is_keyed && self.is_repeated)
+                    && !deleted.contains(name)
             };
-            let target = Target::existing(container.place, container.name.clone(), Some(container.id));
+            let target =
+                Target::existing(container.place, container.name.clone(), Some(container.id)).replacing(outdated);
             done.store(client, archive, &target, was_lost, &mut progress).await?;
         }
         Ok(done)
