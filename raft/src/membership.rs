@@ -15,6 +15,7 @@ use crate::limits::{CHANGE_PAUSE_MS, NEWCOMER_LAG_ENTRIES_MAX, PROPOSAL_WAIT_MS_
 use crate::openraft_errors::{raft_error, write_error};
 use crate::peer::Peer;
 use crate::status::GroupStatus;
+use futures::stream::{FuturesUnordered, StreamExt};
 use openraft::async_runtime::WatchReceiver;
 use openraft::{ChangeMembers, ServerState};
 use phoenixmldb_types::boxed;
@@ -76,6 +77,10 @@ impl RaftGroup {
             if !voters.contains(&self.own().raft_id) {
                 return self.move_leadership(&status, &voters).await.map(|()| false);
             }
+            // Joint consensus cannot be undone, and stops the group until a majority of the new voters responds.
+            if !self.has_responding_majority(&voters).await {
+                return Err(GroupError::Refused { reason: "no majority of the new voters is responding".to_owned() });
+            }
             tracing::info!(group = %self.id(), from = status.voters.len(), to = voters.len(), "voters changed");
             self.change_voters(voters).await?;
         }
@@ -91,6 +96,19 @@ impl RaftGroup {
         self.settled(token).await;
         self.read_barrier().await?;
         Ok(self.leadership() == Some(token))
+    }
+
+    async fn has_responding_majority(&self, voters: &BTreeSet<u64>) -> bool {
+        let others = voters.iter().filter(|id| **id != self.own().raft_id);
+        let mut asked: FuturesUnordered<_> = others.map(|id| self.has_member_applied(*id, 0)).collect();
+        // This replica is one of the voters.
+        let mut needed = voters.len() / 2;
+        while needed > 0
+            && let Some(responds) = asked.next().await
+        {
+            needed -= usize::from(responds);
+        }
+        needed == 0
     }
 
     /// The wanted learners that have received and applied the log.

@@ -27,6 +27,8 @@ impl Groups {
     pub async fn make_only_member(&self, id: GroupId, state: &mut dyn ReplicatedState) -> Result<(), StateFault> {
         let fault =
             |error: &dyn std::fmt::Display| StateFault::new(format!("reducing group {id} to one replica"), error);
+        // This process may have had the group open, and opening it again takes all of its state for durable.
+        state.flush()?;
         let applied = position_log_id(state.position()?.as_deref()).map_err(|error| fault(&error))?;
         self.repair_lost_log(id, applied, Recovery::Forced).await.map_err(|error| fault(&error))?;
         let log = LogStore::open(self.shared_engine(), id, Arc::default()).map_err(|error| fault(&error))?;

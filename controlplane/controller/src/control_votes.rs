@@ -58,11 +58,13 @@ impl Controller {
             let free = nodes.iter().filter(other).find(|one| !one.votes && one.is_ready).map(|one| one.name.clone());
             (others, silent, free)
         };
+        // The group already does without a node that is down.
+        let is_down = self.heartbeats.lock().health(node, self.clock.monotonic()) == Health::Down;
         if others.is_empty() {
             let Some(free) = free else { return Ok(()) };
             let (reason, now_ms) = (format!("{node} is being removed"), self.clock.wall_ms());
             self.propose(&Command::SetControllers { added: vec![free], removed: Vec::new(), reason, now_ms }).await?;
-        } else if silent.len() * 2 >= others.len() {
+        } else if silent.len() * 2 >= others.len() && !is_down {
             let message =
                 format!("the control group has no quorum without {node}: no response from {}", silent.join(", "));
             return Err(PublicError::new(Code::Refused, message).help(format!("start {} first", silent.join(", "))));

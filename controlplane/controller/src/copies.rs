@@ -59,7 +59,7 @@ pub(crate) fn steps(
         if let (Some(leader), Some(report)) = (leader, report) {
             let waiting = state.voters(*group).filter(|copy| !has_vote(report, copy.raft_id)).count();
             arriving += waiting;
-            changes.extend(planner.change(*group, leader, report, waiting));
+            changes.extend(planner.change(*group, leader, report));
         }
     }
     let room = COPIES_ARRIVING_MAX.saturating_sub(arriving);
@@ -221,7 +221,7 @@ impl Planner<'_> {
         if self.is_blocked_by_disk(report, copy) {
             return format!("{} {LACKS_SPACE}", copy.node);
         }
-        let unaware = self.unaware(placed.group, report);
+        let unaware = self.unaware(placed.group, report, self.state.voters(placed.group));
         unaware
             .map(|name| format!("{name} has not yet received the shard map with its new replica"))
             .unwrap_or_default()
@@ -243,23 +243,40 @@ impl Planner<'_> {
 
     /// The node of a new copy that does not know the map which places it. It may still have to delete an earlier copy, and
     /// would delete what the leader already counts on.
-    fn unaware(&self, group: GroupId, report: &GroupReport) -> Option<&NodeName> {
+    fn unaware<'v>(
+        &self,
+        group: GroupId,
+        report: &GroupReport,
+        voters: impl IntoIterator<Item = &'v Replica>,
+    ) -> Option<&'v NodeName> {
         let placed = self.state.shards.epoch_of(group);
         let knows = |copy: &Replica| self.heartbeats.get(&copy.node).is_some_and(|heartbeat| heartbeat.epoch >= placed);
-        let mut new = self.state.voters(group).filter(|copy| !has_vote(report, copy.raft_id));
+        let mut new = voters.into_iter().filter(|copy| !has_vote(report, copy.raft_id));
         new.find(|copy| !knows(copy)).map(|copy| &copy.node)
     }
 
-    /// The change of a group in which `waiting` copies have no vote yet, or an old copy still has one. Waits until the nodes
+    /// The change of a group in which some copies have no vote yet, or an old copy still has one. Waits until the nodes
     /// of new copies know the map that places them.
-    fn change(&self, group: GroupId, leader: &NodeName, report: &GroupReport, waiting: usize) -> Option<Change> {
-        let voters: Vec<Replica> = self.state.voters(group).cloned().collect();
-        if self.unaware(group, report).is_some() || voters.iter().any(|copy| self.is_blocked_by_disk(report, copy)) {
+    fn change(&self, group: GroupId, leader: &NodeName, report: &GroupReport) -> Option<Change> {
+        let mut voters: Vec<Replica> = self.state.voters(group).cloned().collect();
+        let moves = self.state.moves.get(&group);
+        // Lost replicas are replaced only after the running move, so it must not wait for them, or for their part in a majority.
+        if let Some(running) = moves {
+            let is_lost = |copy: &Replica| self.is_given_up(&copy.node) && running.to.as_ref() != Some(copy);
+            let lost = voters.iter().filter(|copy| is_lost(copy)).count();
+            let lacks_majority = lost * 2 >= voters.len();
+            if lost < voters.len() {
+                voters.retain(|copy| !is_lost(copy) || has_vote(report, copy.raft_id) && !lacks_majority);
+            }
+        }
+        if self.unaware(group, report, &voters).is_some()
+            || voters.iter().any(|copy| self.is_blocked_by_disk(report, copy))
+        {
             return None;
         }
-        let moves = self.state.moves.get(&group);
+        let all_vote = voters.iter().all(|copy| has_vote(report, copy.raft_id));
         // While a change is under way, the old voters are needed too.
-        let is_as_wanted = waiting == 0 && !report.joint && report.voters.len() <= voters.len();
+        let is_as_wanted = all_vote && !report.joint && report.voters.len() <= voters.len();
         // The old copy leaves the map only after heartbeats show the new voters: `status` would miss a copy in between.
         // The move lasts until the new replica has applied its log, so that no further move or leadership goes to it.
         let is_applying = |to: &Replica| {

@@ -2,7 +2,7 @@
 //! Pure: `data_loss.rs` carries it out.
 
 use crate::copies::Planner;
-use crate::heartbeats::Health;
+use crate::heartbeats::{Health, has_vote};
 use crate::limits::{DOWN_AFTER_MS, LEADERLESS_ELECTIONS_MAX};
 use crate::problems::{Observations, lost_logs, problem, subject};
 use phoenixmldb_proto::PublicError;
@@ -62,10 +62,30 @@ impl Observations<'_> {
         self.heartbeats.get(&replica.node)?.groups.get(&group.0)
     }
 
+    /// A leader notices the loss of its majority with a delay, and never if that majority has not responded to it before.
+    fn has_leader(&self, group: GroupId) -> bool {
+        let Some((_, report)) = self.heartbeats.leader(group, self.now) else { return false };
+        let has_majority_without = |left_out: Option<&Replica>| {
+            let voters = self
+                .state
+                .shards
+                .copies(group)
+                .iter()
+                .filter(|replica| has_vote(report, replica.raft_id) && Some(*replica) != left_out);
+            voters.clone().filter(|replica| self.is_down(&replica.node)).count() * 2 < voters.count().max(1)
+        };
+        let is_confirmed = report.quorum_age_ms.is_some_and(|age_ms| age_ms < DOWN_AFTER_MS / 4);
+        let moving = self.state.moves.get(&group).filter(|_| report.joint);
+        is_confirmed
+            || [moving.and_then(|one| one.to.as_ref()), moving.map(|one| &one.from)]
+                .into_iter()
+                .all(has_majority_without)
+    }
+
     /// The children of a running split are left out: they share the fate of their parent.
     fn leaderless(&self) -> impl Iterator<Item = GroupId> {
         let shards = self.state.shards.shards.iter().map(|shard| GroupId::shard(shard.id));
-        shards.chain([GroupId::CLOCK]).filter(|group| self.heartbeats.leader(*group, self.now).is_none())
+        shards.chain([GroupId::CLOCK]).filter(|group| !self.has_leader(*group))
     }
 
     fn leaderless_on(&self, node: &NodeName) -> Vec<GroupId> {
@@ -78,9 +98,7 @@ impl Observations<'_> {
     /// old one or the new one votes, so the group may need either.
     fn lacks_majority(&self, group: GroupId) -> bool {
         let replicas = self.state.shards.copies(group);
-        if self.heartbeats.leader(group, self.now).is_some()
-            || !replicas.iter().any(|replica| self.is_down(&replica.node))
-        {
+        if self.has_leader(group) || !replicas.iter().any(|replica| self.is_down(&replica.node)) {
             return false;
         }
         let is_lost_without = |left_out: Option<&Replica>| {

@@ -136,9 +136,6 @@ impl Controller {
             let now = self.clock.monotonic();
             let is_down = self.heartbeats.lock().health(node, now) == Health::Down;
             let record = state.nodes.get(node);
-            if is_down && record.is_some_and(|record| record.node.controller) {
-                self.prepare_to_lose_vote(state, node).await?;
-            }
             if accepted.removed.contains(node) {
                 commands.push(Command::Drain { node: node.clone(), now_ms });
             } else if is_down || record.is_none() {

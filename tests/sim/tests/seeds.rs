@@ -80,9 +80,11 @@ fn a_seed_always_gives_the_same_history() {
 
 #[test]
 fn the_advice_leads_out_of_every_disaster() {
-    let seeds = if std::env::var_os("PHOENIXMLDB_LONG").is_some() { 500 } else { 12 };
+    // The later ones lose disks at the end of a split, and while votes or replicas leave a node.
+    let sample = vec![1, 3, 30, 145, 178, 179, 183, 192];
+    let seeds = if std::env::var_os("PHOENIXMLDB_LONG").is_some() { (1..=500).collect() } else { sample };
     let mut reports = Vec::new();
-    run_in_order((1..=seeds).collect(), cores(), |seed| disasters::run(seed, false), |report| reports.push(report));
+    run_in_order(seeds, cores(), |seed| disasters::run(seed, false), |report| reports.push(report));
     let broken: Vec<_> = reports.iter().filter(|report| !report.violations.is_empty()).collect();
     assert!(broken.is_empty(), "./check --sim SEED --disasters: {broken:#?}");
     assert!(reports.iter().any(|report| report.control_recoveries > 0 && report.lost_writes > 0));

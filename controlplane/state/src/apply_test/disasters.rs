@@ -13,6 +13,7 @@ fn placed() -> ClusterState {
 #[test]
 fn commands_keep_their_encoding_and_an_undeletion_is_repaired() {
     let mut state = placed();
+    apply(&mut state, &Command::CompleteIndexes { all: Vec::new(), known_by_all: 13, now_ms: 20 });
     for (line, awaits_repair) in [
         (
             r#"{"recordLoss":{"loss":{"shards":[1],"restarts":[],"oracle":null,"abandoned":[],"intact_until":5,"resumed_at":9},"now_ms":30}}"#,

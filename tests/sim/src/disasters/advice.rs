@@ -49,7 +49,11 @@ pub(super) async fn follow(world: &Arc<World>) -> Result<(), String> {
 
 async fn rejoin_removed(world: &Arc<World>) {
     for at in world.places().into_iter().filter(|at| world.map().removed.contains(&RaftId(world.nodes[*at].id))) {
-        world.empty_disk(at).await;
+        if world.has_spare_disk(at) {
+            world.empty_disk(at).await;
+        } else {
+            world.retire(at).await;
+        }
     }
 }
 

@@ -89,6 +89,12 @@ impl World {
         self.boot(again).await;
     }
 
+    /// Switches a removed node off for good.
+    pub(crate) async fn retire(&self, at: usize) {
+        self.nodes[at].is_used.store(false, Ordering::Relaxed);
+        self.crash(at).await;
+    }
+
     /// Starts the next spare node, which joins the cluster.
     pub async fn join(self: &Arc<Self>) {
         let spare = (2 * self.config.nodes as usize..self.nodes.len()).find(|at| !self.nodes[*at].is_used());
