@@ -148,7 +148,16 @@ async fn assert_calls(row: &'static Row) {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_list_names_the_calls_of_every_command() {
     let asking = COMMANDS.iter().filter(|row| !row.calls.is_empty());
-    let running: Vec<_> = asking.map(|row| tokio::spawn(assert_calls(row))).collect();
+    // All at once would starve the recording nodes, and `ready` tries only once.
+    let turns = Arc::new(tokio::sync::Semaphore::new(4));
+    let mut running = Vec::new();
+    for row in asking {
+        let turn = turns.clone().acquire_owned().await.unwrap();
+        running.push(tokio::spawn(async move {
+            assert_calls(row).await;
+            drop(turn);
+        }));
+    }
     for row in running {
         row.await.unwrap();
     }

@@ -1,6 +1,8 @@
 //! A backup schedule that keeps running through seeded disasters. Every backup that succeeds restores to what an export at
 //! its timestamp gave.
 
+#![allow(clippy::print_stdout)] // a failure shows the disasters that led to it
+
 use phoenixmldb_client::Client;
 use phoenixmldb_client::v1::ContainerOptions;
 use phoenixmldb_cluster_tests::random::seed;
