@@ -141,7 +141,8 @@ impl Run<'_> {
         let unmeasured = Timestamp::from_ms(Timestamp(self.snapshot.at).ms().saturating_sub(keep_ms)).0;
         let cutoff = match self.snapshot.client.age_cutoff(keep_ms).await {
             Ok(measured) => measured.min(unmeasured),
-            Err(error) if error.code() == Some(Code::Unsupported) => unmeasured,
+            // An earlier release requires the admin permission for a call that it does not know.
+            Err(error) if matches!(error.code(), Some(Code::Unsupported | Code::PermissionDenied)) => unmeasured,
             // A stale backup works without the timestamp oracle.
             Err(_) if self.what.stale => return Ok(0),
             Err(error) => return Err(error.into()),
@@ -190,7 +191,7 @@ impl Run<'_> {
                 .publish(storage)
                 .inspect_err(|_| drop(storage.remove(self.repository.folder, &[name.record_file()])))
         };
-        publish().map_err(|error| CliError { why: format!("the backup failed:  {}", error.why), ..error })?;
+        publish().map_err(|error| CliError { why: format!("the backup failed: {}", error.why), ..error })?;
         self.repository.catalog.add(&name.to_string(), written.file_bytes);
         Ok(Taken { path, written, expired: None, failure: None })
     }
