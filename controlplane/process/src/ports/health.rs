@@ -5,13 +5,9 @@ use crate::error::StartError;
 use crate::readiness::Readiness;
 use axum::extract::Request;
 use axum::response::Response;
+use phoenixmldb_access::calls::CALLS;
 use phoenixmldb_proto::PublicError;
 use phoenixmldb_proto::admin::{access_service_server, cluster_service_server};
-use phoenixmldb_proto::v1::{
-    application_service_server, change_service_server, container_service_server, document_service_server,
-    index_service_server, multiplex_service_server, query_service_server, restore_service_server, rule_service_server,
-    transaction_service_server,
-};
 use phoenixmldb_types::{ClusterMap, Code};
 use std::future::{Ready, ready};
 use std::sync::Arc;
@@ -20,25 +16,17 @@ use tokio::sync::watch;
 use tonic::service::RoutesBuilder;
 use tonic_health::ServingStatus;
 
-/// The services that only nodes with the data role have.
-const DATA_SERVICES: [&str; 10] = [
-    application_service_server::SERVICE_NAME,
-    change_service_server::SERVICE_NAME,
-    container_service_server::SERVICE_NAME,
-    document_service_server::SERVICE_NAME,
-    index_service_server::SERVICE_NAME,
-    multiplex_service_server::SERVICE_NAME,
-    query_service_server::SERVICE_NAME,
-    restore_service_server::SERVICE_NAME,
-    rule_service_server::SERVICE_NAME,
-    transaction_service_server::SERVICE_NAME,
-];
+/// The services that only nodes with the data role have. They come from the table of permissions, which is checked against
+/// the descriptors, so that a new service cannot be left out.
+fn data_services() -> impl Iterator<Item = &'static str> {
+    CALLS.iter().map(|(service, _)| *service).filter(|service| service.starts_with("phoenixmldb.v1."))
+}
 
 /// The names of the public services of a node.
 fn services(data_role: bool) -> Vec<&'static str> {
     let mut names = vec![cluster_service_server::SERVICE_NAME, access_service_server::SERVICE_NAME];
     if data_role {
-        names.extend(DATA_SERVICES);
+        names.extend(data_services());
     }
     names
 }
@@ -84,7 +72,7 @@ pub(crate) fn redirect_to_data_nodes(
     let data_nodes = DataNodes::new(map);
     move |request| {
         let service = request.uri().path().split('/').nth(1).unwrap_or_default();
-        let error = if DATA_SERVICES.contains(&service) {
+        let error = if data_services().any(|known| known == service) {
             data_nodes.redirect()
         } else {
             PublicError::new(Code::Unsupported, format!("this node has no service {service:?}"))
