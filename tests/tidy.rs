@@ -47,7 +47,8 @@ const IMPORTS: &[(&str, &[&str])] = &[
     ("shard", &["store", "xdm", "types"]),
     ("protocol", &["access", "shard", "store", "xquery", "xdm", "memory", "types"]),
     ("coordinator", &["access", "protocol", "schema", "shard", "store", "xquery", "xdm", "memory", "types"]),
-    ("executor", &["protocol", "shard", "store", "xquery", "xdm", "memory", "types"]),
+    ("columns", &["store", "xquery", "xdm"]),
+    ("executor", &["columns", "protocol", "shard", "store", "xquery", "xdm", "memory", "types"]),
     (
         "node",
         &[

@@ -339,6 +339,9 @@ pub const REPLAYED_STEPS_MAX: u64 = 10_000;
 /// How long `explain` waits for the estimates of the shards, in milliseconds. A plan without them is still of use.
 pub const ESTIMATE_MS_MAX: u64 = 2_000;
 
+/// Expected documents from which a plan says why they are read, in documents: a smaller container may have no columns.
+pub const EXPLAINED_DOCUMENTS_MIN: u64 = 5_000;
+
 /// Depth of a page from which each shard is first asked for only its share, in items: fewer cost less than a second request.
 pub const SHARED_PAGE_ITEMS_MIN: u64 = 256;
 

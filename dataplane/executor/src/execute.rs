@@ -7,13 +7,14 @@ use crate::access::projection::{self, ProjectionLookup};
 use crate::access::scan::{Scan, Scanned};
 use crate::access::text_matches::IndexedSearch;
 use crate::access::word_positions::{self, PositionsLookup};
-use crate::access::{cached_values, index_lookup, index_order, path_summary};
+use crate::access::{cached_values, columns, index_lookup, index_order};
 use crate::cache::word_positions::PositionsEntry;
 use crate::error::Result;
 use crate::error::lacks_memory;
 use crate::fragment::{Access, AccessObserver, IndexCondition};
-use crate::limits::{POSTINGS_READ_MAX, PROJECTED_PART_MIN, SELECTED_DOCUMENTS_MIN};
+use crate::limits::{COLUMNAR_PART_MIN, POSTINGS_READ_MAX, PROJECTED_PART_MIN, SELECTED_DOCUMENTS_MIN};
 use crate::operators::aggregate::{aggregate, distinct, partial_groups};
+use crate::operators::columnar::over_columns;
 use crate::operators::join::JoinedContainers;
 use crate::operators::projected::{Outcome, Reducer};
 use crate::operators::searched::{over_positions, over_text_index};
@@ -27,6 +28,7 @@ use phoenixmldb_types::{DeclaredIndex, DocumentName};
 use phoenixmldb_xdm::Atomic;
 use phoenixmldb_xquery::distribute::index_predicates::Condition;
 use phoenixmldb_xquery::distribute::typed_values::ComparedAs;
+use phoenixmldb_xquery::distribute::value_order::{ValueOrder, WantedValues};
 use phoenixmldb_xquery::distribute::{Needs, Reduction};
 
 /// What a shard has for a fragment.
@@ -52,16 +54,23 @@ pub(crate) fn execute(
         let survey = survey(run, &declined)?;
         let path = choose(&survey.situation);
         run.summary.borrow_mut().found_by = describe(run, path, &survey);
-        if run.is_estimate() {
+        // Only running them tells whether columns decline.
+        if run.is_estimate() && path != AccessPath::Columns {
             return estimate(run, &survey.situation).map(|()| Vec::new());
         }
-        if let Some(observer) = observer.filter(|_| declined.is_empty()) {
+        if let Some(observer) = observer.filter(|_| declined.is_empty() && !run.is_estimate()) {
             report(run, path, &survey, observer)?;
+        }
+        if matches!(path, AccessPath::Columns | AccessPath::Projection | AccessPath::FullScan) {
+            run.reader.caches.columns.record_demand(run.reader.replica.shard, run.reader.container);
         }
         match follow(run, path, survey, joined)? {
             Outcome::Answered(values) => return Ok(values),
             Outcome::Selected(names) => {
                 run.summary.borrow_mut().expected_documents = Some(names.len() as u64);
+                if run.is_estimate() {
+                    return Ok(Vec::new());
+                }
                 if names.is_empty() {
                     return joined.check_placement(run).map(|()| Vec::new());
                 }
@@ -103,7 +112,24 @@ fn survey<'a>(run: &ShardRun<'a>, declined: &[AccessPath]) -> Result<Survey<'a>>
             return Ok(survey);
         }
     }
-    situation.is_covered = !run.fragment.covering_indexes.is_empty();
+    situation.has_ordering_index = run.fragment.ordering_index.is_some() && !declined.contains(&AccessPath::IndexOrder);
+    let wants_columns = run.fragment.plan.columnar.is_some()
+        && !run.fragment.plan.selects_all
+        && !situation.has_positions
+        && !declined.contains(&AccessPath::Columns);
+    situation.has_columns = wants_columns && columns::journal(run, &view)?.is_some();
+    if situation.has_columns {
+        if !conditions.is_empty() {
+            let documents = run.reader.approximate_count()?.map_or(0, |(documents, _)| documents);
+            let postings_max = scaled(SELECTED_DOCUMENTS_MIN).max((documents / COLUMNAR_PART_MIN) as usize);
+            index_lookup::narrow(run, &view, &conditions, postings_max, candidates)?;
+        }
+        situation.candidates =
+            candidates.count().map(|count| CandidateCount { documents: count as u64, is_from_index: true });
+
+        situation.has_ordering_index &= run.fragment.value_order().is_some_and(is_shallow);
+        return Ok(survey);
+    }
     if let Some(projected) = run.fragment.projected()
         && !declined.contains(&AccessPath::Projection)
         && (run.may_cache() || !run.fragment.plan.without_indexes && run.is_large()?)
@@ -130,10 +156,12 @@ fn survey<'a>(run: &ShardRun<'a>, declined: &[AccessPath]) -> Result<Survey<'a>>
     }
     let is_from_index = !candidates.indexes.is_empty();
     situation.candidates = candidates.count().map(|count| CandidateCount { documents: count as u64, is_from_index });
-    situation.has_ordering_index = run.fragment.ordering_index.is_some() && !declined.contains(&AccessPath::IndexOrder);
-    situation.summary_answers =
-        !candidates.are_final() && !declined.contains(&AccessPath::PathSummary) && path_summary::may_answer(run);
     Ok(survey)
+}
+
+/// Whether the first few documents in the order of an index are likely to be enough.
+fn is_shallow(order: &ValueOrder) -> bool {
+    !order.is_filtered && !matches!(order.wanted, WantedValues::First(items) if items > SELECTED_DOCUMENTS_MIN as u64)
 }
 
 const fn is_of_words(condition: &Condition) -> bool {
@@ -145,13 +173,7 @@ fn describe(run: &ShardRun<'_>, path: AccessPath, survey: &Survey<'_>) -> String
     let named = |index: &DeclaredIndex| format!("the index {}", index.definition.name());
     match path {
         AccessPath::KeysOnly => "document names only".to_owned(),
-        AccessPath::PathSummary => "path summary".to_owned(),
-        AccessPath::Projection
-            if survey.situation.is_covered && survey.situation.projection != ProjectionState::Cached =>
-        {
-            let names: Vec<&str> = run.fragment.covering_indexes.iter().map(|index| index.definition.name()).collect();
-            format!("the covering index {}", names.join(" and "))
-        }
+        AccessPath::Columns => "columns".to_owned(),
         AccessPath::Projection if survey.projection.is_partial() => "partly cached projection".to_owned(),
         AccessPath::Projection if run.may_cache() => "cached projection".to_owned(),
         AccessPath::IndexLookup | AccessPath::CachedValues => survey.candidates.found_by(),
@@ -167,8 +189,8 @@ fn describe(run: &ShardRun<'_>, path: AccessPath, survey: &Survey<'_>) -> String
 fn estimate(run: &ShardRun<'_>, situation: &Situation) -> Result<()> {
     let all = situation.documents.map_or_else(|| run.reader.count().map(|(documents, _)| documents), Ok)?;
     let mut summary = run.summary.borrow_mut();
-    let bounds = summary.expected_documents.into_iter().chain(situation.candidates.map(|named| named.documents));
-    summary.expected_documents = Some(bounds.fold(all, u64::min));
+
+    summary.expected_documents = Some(situation.candidates.map_or(all, |named| named.documents.min(all)));
     Ok(())
 }
 
@@ -178,17 +200,16 @@ fn report(run: &ShardRun<'_>, path: AccessPath, survey: &Survey<'_>, observer: &
         return Ok(());
     }
     let conditions = &run.fragment.conditions[..];
-    let reads_all = path == AccessPath::Projection && run.is_large()?;
-    let read_values = if reads_all { run.fragment.read_values() } else { Vec::new() };
     let mut indexes = match run.fragment.ordering_index.as_ref().filter(|_| path == AccessPath::IndexOrder) {
         Some(ordering) => vec![ordering.key],
         None => survey.candidates.indexes.clone(),
     };
     indexes.extend(survey.indexed.iter().map(|search| search.index.key));
-    if survey.situation.is_large {
-        indexes.extend(run.fragment.covering_indexes.iter().map(|index| index.key));
+    if path == AccessPath::Columns {
+        // They serve other values of the same conditions, and must not be dropped as unused.
+        indexes.extend(run.fragment.index_conditions.iter().map(|condition| condition.index.key));
     }
-    if !conditions.is_empty() || !indexes.is_empty() || !read_values.is_empty() {
+    if !conditions.is_empty() || !indexes.is_empty() {
         let (shard, container) = run.reader.place();
         observer.observe(&Access {
             shard,
@@ -198,7 +219,6 @@ fn report(run: &ShardRun<'_>, path: AccessPath, survey: &Survey<'_>, observer: &
             indexes: &indexes,
             candidates: survey.situation.candidates.map(|named| named.documents),
             documents: survey.situation.documents,
-            read_values: &read_values,
         });
     }
     Ok(())
@@ -215,16 +235,15 @@ fn follow<'a>(run: &ShardRun<'a>, path: AccessPath, survey: Survey<'a>, joined: 
             }
             _ => Outcome::Answered(evaluate(run, Scanned::default(), joined)?),
         },
-        AccessPath::PathSummary => path_summary::answer(run)?.map_or(Outcome::Declined, Outcome::Answered),
+        AccessPath::Columns => over_columns(run, joined)?,
         AccessPath::Projection => {
             let Some(projected) = run.fragment.projected() else { return Ok(Outcome::Declined) };
             run.task.turn.recruit();
-            run.summary.borrow_mut().expected_documents = None;
-            // Learning takes the documents, which the cache or the covers spare.
-            let learns = situation.projection != ProjectionState::Cached && !situation.is_covered;
-            let learns = learns && !unchecked.is_cache_full;
-            let learner = if learns { Learner::new(run, &unchecked.conditions)? } else { Learner::default() };
-            let mut reducer = Reducer::new(run, projected, &joined.sides(run)?.containers);
+
+            // Learning takes the documents, which the cache spares.
+            let learns = situation.projection != ProjectionState::Cached && !unchecked.is_cache_full;
+            let learner = if learns { Learner::new(run, &unchecked.conditions) } else { Learner::default() };
+            let mut reducer = Reducer::new(run, &joined.sides(run)?.containers);
             match projection::of_all(run, &projected.parts, projection, learner, &mut |piece| reducer.add(piece)) {
                 // The candidates may not include the large document for which memory is lacking.
                 Err(error) if lacks_memory(&error) && candidates.names.is_some() && !reducer.has_sent() => {
@@ -259,7 +278,7 @@ fn follow<'a>(run: &ShardRun<'a>, path: AccessPath, survey: Survey<'a>, joined: 
         AccessPath::FullScan => {
             run.task.turn.recruit();
             let Unchecked { conditions, is_cache_full, prefix } = unchecked;
-            let learner = if is_cache_full { Learner::filter(&conditions) } else { Learner::new(run, &conditions)? };
+            let learner = if is_cache_full { Learner::filter(&conditions) } else { Learner::new(run, &conditions) };
             Outcome::Answered(evaluate(run, Scanned { names: None, prefix, learner }, joined)?)
         }
     })
@@ -276,7 +295,7 @@ fn over_candidates(run: &ShardRun<'_>, names: Vec<DocumentName>, joined: &Joined
         return Ok(Outcome::Selected(names));
     }
     run.summary.borrow_mut().expected_documents = Some(names.len() as u64);
-    let mut reducer = Reducer::new(run, projected, &joined.sides(run)?.containers);
+    let mut reducer = Reducer::new(run, &joined.sides(run)?.containers);
     projection::of_named(run, &projected.parts, &names, &mut |piece| reducer.add(piece))?;
     Ok(match reducer.finish()? {
         Outcome::Declined => Outcome::Selected(names),

@@ -10,7 +10,6 @@ use crate::fragment::{AccessObserver, BoundFragment, Invocation};
 use crate::limits::FRAGMENT_BYTES_BUFFERED;
 use crate::metrics::increment;
 use crate::operators::join::{Fetches, JoinedContainers};
-use crate::replica::inline_covers::InlineCovers;
 use crate::replica::reader::{ReadyReplica, Selection, ShardReader};
 use crate::schedule::byte_channel::{self, Sender};
 use crate::schedule::task::{IsCanceled, Task};
@@ -154,7 +153,7 @@ impl Executor {
 
     #[must_use]
     pub fn metrics(&self) -> Vec<Family> {
-        let Caches { counters, documents, values, projections, positions, .. } = &*self.caches;
+        let Caches { counters, documents, values, projections, positions, columns, .. } = &*self.caches;
         let counter =
             |name, help, value: &AtomicU64| Family::counter(name, help).with(&[], value.load(Ordering::Relaxed));
         let gauge = |name, help, value: u64| Family::gauge(name, help).with(&[], value);
@@ -200,6 +199,7 @@ impl Executor {
                 values.bytes(),
             ),
             gauge("phoenixmldb_projections_bytes", "Memory used by cached projections.", projections.bytes()),
+            gauge("phoenixmldb_decoded_columns_bytes", "Memory used by cached columns.", columns.parts.bytes()),
             gauge("phoenixmldb_word_positions_bytes", "Memory used by cached word positions.", positions.bytes()),
             counter(
                 "phoenixmldb_skipped_blocks_total",
@@ -247,10 +247,7 @@ impl SharedRequest {
         let fragment = fragment.as_ref().map_err(Clone::clone)?;
         let summary = RefCell::new(FragmentSummary { node: invocation.node.clone(), ..FragmentSummary::default() });
         let shards = self.shards.load(Ordering::Relaxed).max(1);
-        let is_covered = !fragment.covering_indexes.is_empty() && fragment.projected().is_some();
-        let covers = RefCell::new(InlineCovers::new(is_covered.then_some(reader.replica.read_ts)));
-        let run =
-            ShardRun { invocation, fragment, reader, task, sender, summary, shards, covers, size: OnceCell::new() };
+        let run = ShardRun { invocation, fragment, reader, task, sender, summary, shards, size: OnceCell::new() };
         let values = execute(&run, &self.joined, self.executor.observer.get().map(Arc::as_ref))?;
         let mut summary = run.summary.into_inner();
         summary.items += values.len() as u64;

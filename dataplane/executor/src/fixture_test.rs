@@ -1,12 +1,13 @@
 //! A replica in memory, and the little of a coordinator that tests need to compare results.
 
 use crate::error::Result;
-use crate::{Executor, Invocation, ReadyReplica, SegmentSource, StateChanges};
+use crate::{Executor, Invocation, ReadyReplica, SegmentContents, SegmentSource, StateChanges};
 use phoenixmldb_protocol::indexing::indexer::Indexer;
 use phoenixmldb_protocol::items::Style;
 use phoenixmldb_protocol::transport::{
     FragmentPart, FragmentRequest, FragmentStream, FragmentSummary, Output, Read, TransportError,
 };
+use phoenixmldb_shard::columns::ColumnCommand;
 use phoenixmldb_shard::indexes::{IndexList, ListedIndex};
 use phoenixmldb_shard::{Change, Precondition, ShardCommand, WriteOp, apply};
 use phoenixmldb_store::kv::Overlay;
@@ -91,7 +92,7 @@ pub(crate) fn without_indexes(request: &FragmentRequest) -> FragmentRequest {
 }
 
 pub(crate) struct Replica {
-    kv: Arc<MemoryKv>,
+    pub(crate) kv: Arc<MemoryKv>,
     pub(crate) changes: Arc<StateChanges>,
     pub(crate) executor: Arc<Executor>,
     container: MapContainer,
@@ -155,8 +156,11 @@ impl Replica {
     /// The next update of each text index, as the leader would propose it.
     pub(crate) fn segment_updates(&self) -> Vec<ShardCommand> {
         let view = self.kv.snapshot();
-        let step =
-            |index| SegmentSource { view: &*view, shard: PLACE.0, container: PLACE.1, index }.next_step(true).unwrap();
+        let step = |index| {
+            SegmentSource { view: &*view, shard: PLACE.0, container: PLACE.1, contents: SegmentContents::Words(index) }
+                .next_step(true)
+                .unwrap()
+        };
         let steps = self.container.index_changes.added.iter().filter_map(step);
         steps.map(|step| ShardCommand::UpdateSegments(step.update)).collect()
     }
@@ -171,6 +175,24 @@ impl Replica {
             .take_while(|all| !all.is_empty())
             .map(|all| self.apply(&all))
             .count()
+    }
+
+    /// The next update of the columns, as the leader would propose it.
+    pub(crate) fn column_update(&self) -> Option<ShardCommand> {
+        let view = self.kv.snapshot();
+        let source =
+            SegmentSource { view: &*view, shard: PLACE.0, container: PLACE.1, contents: SegmentContents::Columns };
+        source.next_step(true).unwrap().map(|step| ShardCommand::Columns(ColumnCommand::Update(step.update)))
+    }
+
+    pub(crate) fn update_columns(&self) {
+        std::iter::from_fn(|| self.column_update()).for_each(|update| self.apply(&[update]));
+    }
+
+    pub(crate) fn with_columns(self) -> Self {
+        self.apply(&[ShardCommand::Columns(ColumnCommand::Build(PLACE.1))]);
+        self.update_columns();
+        self
     }
 
     pub(crate) fn with_cache_bytes(mut self, decoded_bytes: u64) -> Self {

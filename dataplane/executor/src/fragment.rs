@@ -3,21 +3,19 @@
 use crate::cache::value_keys::{ValueSource, accepted_keys};
 use crate::error::{Result, query_error};
 use crate::key_ranges::KeyRanges;
-use crate::limits::COVERED_VALUES_MAX;
 use crate::plan::AccessPath;
 use phoenixmldb_protocol::cluster_access::ClusterAccess;
-use phoenixmldb_protocol::indexing::indexer::{compared_name, indexed_names};
+use phoenixmldb_protocol::indexing::indexer::compared_name;
 use phoenixmldb_protocol::indexing::marks::has_marks;
 use phoenixmldb_protocol::indexing::order::ordering_index;
 use phoenixmldb_protocol::indexing::values::indexed_conditions;
 use phoenixmldb_protocol::transport::{FragmentRequest, Output};
-use phoenixmldb_store::cover::KeptName;
 use phoenixmldb_store::posting::{self, Mark, Posting};
-use phoenixmldb_store::projector::Kept;
+use phoenixmldb_store::projector::KeptName;
 use phoenixmldb_types::{ContainerId, DeclaredIndex, IndexKey, ShardId};
 use phoenixmldb_xdm::{Atomic, Item, QName, Sequence, ValueRange};
 use phoenixmldb_xquery::distribute::index_predicates::Condition;
-use phoenixmldb_xquery::distribute::projection::{Parts, Projected, Run};
+use phoenixmldb_xquery::distribute::projection::{Projected, Run};
 use phoenixmldb_xquery::distribute::text_search::BoundSearch;
 use phoenixmldb_xquery::distribute::typed_values::{ANY_ELEMENT, ComparedAs};
 use phoenixmldb_xquery::distribute::value_order::ValueOrder;
@@ -55,8 +53,6 @@ pub struct Access<'a> {
     pub candidates: Option<u64>,
     /// The number of documents in the shard, if it was needed for the choice.
     pub documents: Option<u64>,
-    /// The values that the fragment has sorted, grouped or aggregated in all documents of a large container.
-    pub read_values: &'a [Condition],
 }
 
 /// A condition that an index can check.
@@ -109,28 +105,6 @@ impl IndexCondition {
     }
 }
 
-/// The local names in the parts.
-pub(crate) fn kept_names(parts: &Parts) -> Vec<KeptName> {
-    let lists = [(&parts.places, Kept::PLACE), (&parts.contents, Kept::CONTENT), (&parts.attributes, Kept::ATTRIBUTE)];
-    let named = |name: &QName, kept| KeptName { local: name.local.clone(), kept };
-    lists.into_iter().flat_map(|(names, kept)| names.iter().map(move |name| named(name, kept))).collect()
-}
-
-/// The indexes that put the values of these parts into covers. Empty if they lack one.
-fn covering_indexes(indexes: &[DeclaredIndex], parts: &Parts) -> Vec<DeclaredIndex> {
-    let mut covering: Vec<DeclaredIndex> = Vec::new();
-    for value in kept_names(parts).iter().filter(|name| name.kept != Kept::PLACE) {
-        let Some(index) = indexes.iter().find(|index| has_marks(index) && indexed_names([*index]).contains(value))
-        else {
-            return Vec::new();
-        };
-        if !covering.contains(index) {
-            covering.push(index.clone());
-        }
-    }
-    covering
-}
-
 /// A condition that cached values can check.
 pub(crate) struct ValueCondition {
     pub(crate) source: ValueSource,
@@ -149,8 +123,6 @@ pub(crate) struct BoundFragment {
     /// Computed by the first shard that needs it.
     pub(crate) bound_search: OnceLock<Option<BoundSearch>>,
     pub(crate) ordering_index: Option<DeclaredIndex>,
-    /// Not empty if the covers of documents may have all parts that the fragment projects.
-    pub(crate) covering_indexes: Vec<DeclaredIndex>,
     /// The request asks for whole documents, so no access path may leave out one that matches.
     pub(crate) selects_documents: bool,
     may_follow_order: bool,
@@ -174,9 +146,7 @@ impl BoundFragment {
         let may_follow_order =
             !selects_documents && request.current.zone.unwrap_or(0) == 0 && request.joined.is_empty();
         let order = plan.value_order.as_ref().filter(|_| may_follow_order);
-        let projected = plan.projected.as_ref().filter(|_| !plan.without_indexes);
         Ok(Self {
-            covering_indexes: projected.map(|found| covering_indexes(indexes, &found.parts)).unwrap_or_default(),
             variables: request.variables.iter().map(|(name, values)| (name.clone(), sequence(values))).collect(),
             index_conditions: index_conditions(indexes, &conditions),
             value_conditions: OnceLock::new(),
@@ -207,33 +177,6 @@ impl BoundFragment {
             })
         };
         self.value_conditions.get_or_init(|| self.conditions.iter().filter_map(bind).collect())
-    }
-
-    /// For each value that the fragment projects, a condition whose index would cover it, and serve the fragment's order
-    /// or filter as well. Empty if the values are many or searched, so that covers would save little.
-    pub(crate) fn read_values(&self) -> Vec<Condition> {
-        let Some(Projected { parts, .. }) = self.projected().filter(|_| self.plan.text_search.is_none()) else {
-            return Vec::new();
-        };
-        let condition = |name: &QName, is_attribute: bool| {
-            let mut known = self.value_order().map(|order| &order.nodes).into_iter().chain(&self.conditions);
-            let is_same = |known: &&Condition| known.name == *name && known.is_attribute == is_attribute;
-            known.find(is_same).cloned().unwrap_or_else(|| Condition {
-                name: name.clone(),
-                any_namespace: false,
-                is_attribute,
-                is_text_node: false,
-                parents: Vec::new(),
-                is_rooted: false,
-                is_metadata: false,
-                compared_as: ComparedAs::Untyped,
-                values: vec![ValueRange::Texts(None, None)],
-            })
-        };
-        let elements = parts.contents.iter().map(|name| condition(name, false));
-        let all: Vec<Condition> = elements.chain(parts.attributes.iter().map(|name| condition(name, true))).collect();
-        let is_searched = |value: &Condition| value.compared_as.is_searched();
-        if all.len() > COVERED_VALUES_MAX || all.iter().any(is_searched) { Vec::new() } else { all }
     }
 
     pub(crate) fn value_order(&self) -> Option<&ValueOrder> {

@@ -64,36 +64,6 @@ fn a_scan_filters_by_ids_and_text_nodes_of_any_name() {
 }
 
 #[test]
-fn covering_indexes_answer_without_documents() {
-    let replica = orders(&["o/v as number", "s as string"]);
-    let page = |key, modifiers| request(&first(300, "for $o in $D/o", &[(key, modifiers)], "1"), Output::Keys);
-    for (request, found_by) in [
-        (items("count($D/o[v >= 100 and v < 300])"), "the index o/v"),
-        (items("sum($D/o[s = 's1']/v, ())"), "the index s"),
-        (items("max($D/o[v > 1 or s = 's1']/(v * 2))"), "the covering index s and o/v"),
-        (page("number($o/v[1])", "descending"), "the index o/v"),
-        (page("xs:decimal($o/v)", ""), "the index o/v"),
-    ] {
-        assert_eq!(cost(&replica, &request), (found_by.to_owned(), 0), "{}", request.query);
-    }
-}
-
-#[test]
-fn covers_in_postings_follow_writes_and_timestamps() {
-    let mut replica = orders(&["o/v as number", "s as string"]);
-    let sum = items("sum($D/o[s = 's1']/v, ())");
-    let before = replica.now;
-    replica.write(1, Some(&order(2)));
-    replica.write(6, Some(&order(11)));
-    replica.write(16, None);
-    replica.write(ORDERS, Some(&order(21)));
-    for at in before..=replica.now {
-        let answer = replica.answer(&sum, at);
-        assert_eq!((answer.result, answer.summary.documents), (replica.answer(&without_indexes(&sum), at).result, 0));
-    }
-}
-
-#[test]
 fn a_range_reads_its_hits_and_the_documents_with_several_values() {
     let mut replica = orders(&["v as number"]);
     let range = items("$D/o[v >= 1000 and v < 1010]/@id/string()");
@@ -130,7 +100,7 @@ fn outcome(replica: &Replica, request: &FragmentRequest, at: u64) -> Result<Stri
     Ok(format!("{groups:?}"))
 }
 
-/// Long enough to get a cover.
+/// Long enough to make the container large.
 fn padded(document: &str) -> String {
     format!("{document}<!--{}-->", " ".repeat(800))
 }

@@ -11,11 +11,11 @@
 //! | `execute` | runs a fragment on one shard |
 //! | `plan` | chooses the access path; a pure function |
 //! | `operators/` | aggregates, top-N, distinct values, joins, and writing results |
-//! | `access/` | the access paths: scan, index lookup, index order, cached values, path summary, projection, word positions, text index |
+//! | `access/` | the access paths: scan, index lookup, index order, columns, cached values, projection, word positions, text index |
 //! | `fragment`, `shard_run` | what all shards of a request share, and the state of one shard's run |
 //! | `replica/` | reads documents at a timestamp, and knows what has changed in a replica |
-//! | `cache/` | what queries reuse: documents, counts, values, path summaries, projections, word positions, outlines |
-//! | `indexing/` | computes postings and the segments of text indexes from stored documents |
+//! | `cache/` | what queries reuse: documents, counts, values, columns, projections, word positions, outlines |
+//! | `indexing/` | computes postings and the segments of text indexes and columns from stored documents |
 //! | `schedule/` | threads, admission and backpressure |
 //! | `scale` | lowers thresholds and cache sizes for tests |
 //!
@@ -44,6 +44,8 @@ mod shard_run;
 mod tuples;
 
 #[cfg(test)]
+mod columns_test;
+#[cfg(test)]
 mod execute_test;
 #[cfg(test)]
 mod fixture_test;
@@ -65,7 +67,7 @@ mod words_test;
 pub use cache::Caches;
 pub use executor::{Execution, Executor};
 pub use fragment::{Access, AccessObserver, Invocation};
-pub use indexing::{IndexingError, SegmentSource, SegmentStep, postings_of};
+pub use indexing::{IndexingError, SegmentContents, SegmentSource, SegmentStep, check_columns, postings_of};
 pub use metrics::Counters;
 pub use plan::AccessPath;
 pub use replica::feed::{FeedReader, FeedWindows, version_of};

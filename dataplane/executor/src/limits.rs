@@ -1,5 +1,7 @@
 //! Bounds of the executor, each with its unit and reason.
 
+pub use phoenixmldb_columns::limits::SHREDDED_BYTES_MAX;
+
 /// Unsent results of one fragment, or unsent documents of one scan, in bytes; beyond it the thread waits. Multiplied by
 /// the shards of a query, this is the memory that a slow reader occupies. One item may be larger.
 pub const FRAGMENT_BYTES_BUFFERED: usize = 1 << 20;
@@ -36,18 +38,12 @@ pub const SWEPT_CACHED_DOCUMENTS_MAX: usize = 1_024;
 /// database keeps its old files and write buffers.
 pub const SWEPT_PAGE_DOCUMENTS: usize = 32_768;
 
-/// Candidates from which their covers are read through a cursor, in documents: fewer are usually far apart.
-pub const SWEPT_COVERS_MIN: usize = 2_048;
-
 /// Documents that a scan filters behind its first match before it evaluates the matches, in documents: a page of results. The
 /// number doubles with each turn.
 pub const FILTERED_DOCUMENTS_MIN: usize = 16;
 
 /// The most that this number grows to, in documents: some milliseconds of work.
 pub const FILTERED_DOCUMENTS_MAX: usize = 8_192;
-
-/// Values of a fragment for which covering indexes are proposed, in names: each needs an index of its own.
-pub const COVERED_VALUES_MAX: usize = 4;
 
 /// Memory that is announced for a document too large for one message, in bytes for each byte of its text: the blocks, and the tree.
 /// Decoding cannot be interrupted.
@@ -103,30 +99,8 @@ pub const POSITIONS_RETRIED_MS: u64 = 600_000;
 /// day or a status. Beyond it the kept parts are faster.
 pub const ORDERED_DOCUMENTS_MAX: usize = 256;
 
-/// Part of a projection that a fragment takes in the order of its values, in rows of the projection for each of them: they are
-/// copied and evaluated twice.
-pub const ORDERED_PART_MAX: usize = 6;
-
 /// Fewest documents that are evaluated together on the way to a deep page, in documents: fewer are faster from their cached trees.
 pub const ORDERED_BATCH_DOCUMENTS_MIN: usize = 16;
-
-/// Rows that a fragment may take in that order from any projection, in rows: they take a millisecond.
-pub const ORDERED_ROWS_MIN: usize = 256;
-
-/// Orders of values that a segment of a projection keeps, in orders: few applications sort the same parts by more keys. Each takes a tenth
-/// of the segment at most.
-pub const SORTED_COLUMNS_MAX: usize = 4;
-
-/// Different paths in the summary of a container on one shard, in paths. Where keys of objects are data there are more, and a summary
-/// would be as large as the documents.
-pub const SUMMARY_PATHS_MAX: usize = 16_384;
-
-/// Largest container whose path summary is built during another scan, in bytes of text on one node: that takes some tens of
-/// milliseconds.
-pub const SUMMARIZED_BYTES_MAX: u64 = 16 << 20;
-
-/// Longest value of which a path summary notes whether it is a number, in bytes: longer ones are taken for none.
-pub const SUMMARY_NUMBER_BYTES_MAX: usize = 40;
 
 /// Fewest blocks of a document for a fragment to keep their outlines, in blocks: of fewer it would seldom leave one out.
 pub const OUTLINED_BLOCKS_MIN: usize = 16;
@@ -166,8 +140,24 @@ pub const DECODED_PER_POSITION_BYTES: u64 = 2;
 /// Part of their cache that the positions of one path in one shard may take, in bytes of the cache for each of theirs.
 pub const POSITIONS_PART_MAX: u64 = 4;
 
-/// Memory of decoded documents for each byte of path summaries, in bytes: most have a few kilobytes.
-pub const DECODED_PER_SUMMARY_BYTES: u64 = 32;
+/// Memory of decoded documents for each byte of decoded columns, in bytes: with 2 GiB, two columns of a million unique values fit.
+pub const DECODED_PER_COLUMN_BYTES: u64 = 3;
+
+/// Expected size of a decoded part of a column, in bytes.
+pub const COLUMN_PART_BYTES: u64 = 8 << 10;
+
+/// Documents of a segment that the scrub compares with their columns, in documents: a fault of the writer affects many.
+pub const CHECKED_COLUMN_DOCUMENTS_MAX: usize = 32;
+
+/// Part of the documents from which columns are preferred to an index, in documents of a container for each one that the index
+/// names: reading a document costs about as much as passing so many in a column.
+pub const COLUMNAR_PART_MIN: u64 = 512;
+
+/// Documents that a run over columns reads in any container, in bytes of text: that takes about ten milliseconds.
+pub const UNDECIDED_BYTES_MIN: u64 = 4 << 20;
+
+/// Longest journal that waits while values are erased from segments, in entries: some seconds of steady writes.
+pub const COMPACTION_JOURNAL_ENTRIES_MAX: u64 = 4_096;
 
 /// Memory of decoded documents for each byte of the outlines of blocks, in bytes: an outline takes a fiftieth of its block.
 pub const DECODED_PER_OUTLINE_BYTES: u64 = 16;
@@ -249,7 +239,7 @@ pub const RECENT_VALUES_DOCUMENTS_MAX: usize = 256;
 /// Largest document that an index build decodes at once, in bytes. A larger one is read block by block.
 pub const INDEXED_WHOLE_BYTES_MAX: usize = 4 << 20;
 
-/// Size at which a segment of a text index ends, in bytes: about a million words. It travels in one log entry.
+/// Size at which a segment ends, in bytes: about a million words or nodes. It travels in one log entry.
 pub const SEGMENT_BYTES_MAX: u64 = 3 << 20;
 
 /// Documents at which it ends, in documents: a search that hits a segment decodes the lengths of all its texts.
@@ -261,7 +251,7 @@ pub const SEGMENT_READ_BYTES_MAX: u64 = 64 << 20;
 /// Segments of similar size that are merged, in segments. With fewer, documents would be tokenized more often.
 pub const MERGED_SEGMENTS_MIN: usize = 4;
 
-/// Documents that a text index may lack for a search to use it, in documents: the search tokenizes them itself.
+/// Documents that segments may lack for a query to use them, in documents: the query reads these itself.
 pub const STALE_DOCUMENTS_MAX: usize = 50_000;
 
 /// Memory for the positions of their words, in bytes: that of the most stale documents with some dozen words each.
@@ -272,9 +262,6 @@ pub const LISTED_HITS_MAX: usize = 200_000;
 
 /// Growth of the number of best hits that a ranking looks at when other conditions have rejected too many, as a factor.
 pub const RANKED_HITS_GROWTH_FACTOR: usize = 8;
-
-/// Covers that a run keeps from the postings it reads, in bytes: those of [`POSTINGS_READ_MAX`] typical postings.
-pub const INLINE_COVERS_KEPT_BYTES_MAX: usize = 12 << 20;
 
 /// Containers for which a replica remembers how far its list of recent commits reaches, in containers: more than are written
 /// to at one time.

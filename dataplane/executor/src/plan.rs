@@ -10,8 +10,8 @@ use crate::scale::scaled;
 pub enum AccessPath {
     /// Reads the names of the documents, or only their number.
     KeysOnly,
-    /// The path summary has the result, or shows that no document can match.
-    PathSummary,
+    /// Evaluates the fragment on columns, and reads the documents that they select or cannot decide.
+    Columns,
     /// Runs over the parts of all documents: the cached ones, and then those that it reads.
     Projection,
     /// Reads the documents that an index names.
@@ -36,8 +36,8 @@ pub(crate) struct Situation {
     pub(crate) has_positions: bool,
     /// A text index has all fields and terms of the search.
     pub(crate) has_text_index: bool,
-    /// The fragment counts the nodes on a path and a summary can be used, or the summary rules out every document.
-    pub(crate) summary_answers: bool,
+    /// The columns are complete. There are then candidates only if an index names few.
+    pub(crate) has_columns: bool,
     pub(crate) projection: ProjectionState,
     pub(crate) candidates: Option<CandidateCount>,
     /// An index has the values in the order that the fragment wants.
@@ -48,8 +48,6 @@ pub(crate) struct Situation {
     pub(crate) is_large: bool,
     /// The run can afford to read all documents for the sake of later ones.
     pub(crate) may_build: bool,
-    /// Indexes cover the parts that the fragment reads, so a candidate costs no more than a document in a scan.
-    pub(crate) is_covered: bool,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
@@ -76,7 +74,7 @@ pub(crate) fn choose(situation: &Situation) -> AccessPath {
     let Situation {
         ignores_content,
         has_positions,
-        summary_answers,
+        has_columns,
         projection,
         candidates,
         has_ordering_index,
@@ -84,7 +82,6 @@ pub(crate) fn choose(situation: &Situation) -> AccessPath {
         has_text_index,
         is_large,
         may_build,
-        is_covered,
     } = *situation;
     if ignores_content {
         return AccessPath::KeysOnly;
@@ -95,8 +92,8 @@ pub(crate) fn choose(situation: &Situation) -> AccessPath {
     if has_text_index && candidates.is_none_or(|named| named.documents > scaled(SELECTED_DOCUMENTS_MIN) as u64) {
         return AccessPath::TextIndex;
     }
-    if summary_answers {
-        return AccessPath::PathSummary;
+    if has_columns && candidates.is_none() {
+        return if has_ordering_index { AccessPath::IndexOrder } else { AccessPath::Columns };
     }
     let Some(CandidateCount { documents: named, is_from_index }) = candidates else {
         return match projection {
@@ -114,7 +111,7 @@ pub(crate) fn choose(situation: &Situation) -> AccessPath {
         _ if named <= scaled(SELECTED_DOCUMENTS_MIN) as u64 => lookup,
         _ if has_ordering_index => AccessPath::IndexOrder,
         ProjectionState::Missing { .. }
-            if is_large && !is_covered && documents.is_some_and(|all| named * SELECTED_PART_MAX >= all) =>
+            if is_large && documents.is_some_and(|all| named * SELECTED_PART_MAX >= all) =>
         {
             AccessPath::Projection
         }
@@ -169,7 +166,8 @@ mod tests {
                 ..Situation::default()
             };
             assert_eq!(choose(&situation), expected, "{situation:?}");
-            assert_eq!(choose(&Situation { summary_answers: true, ..situation }), PathSummary);
+            let with_columns = choose(&Situation { has_columns: true, ..situation });
+            assert_eq!(with_columns == Columns, candidates.is_none() && !has_ordering_index);
             assert_eq!(choose(&Situation { has_positions: true, ..situation }), WordPositions);
             let is_few = candidates.is_some_and(|named| named.documents < 2);
             assert_eq!(
@@ -182,15 +180,12 @@ mod tests {
 
     #[test]
     fn a_large_container_is_scanned_only_if_that_is_faster_at_once() {
-        for (named, is_covered, expected) in
-            [(1_000, false, IndexLookup), (3_000, false, Projection), (3_000, true, IndexLookup)]
-        {
+        for (named, expected) in [(1_000, IndexLookup), (3_000, Projection)] {
             let situation = Situation {
                 projection: Missing { documents_read: 9_000 },
                 candidates: Some(CandidateCount { documents: named, is_from_index: true }),
                 documents: Some(10_000),
                 is_large: true,
-                is_covered,
                 ..Situation::default()
             };
             assert_eq!(choose(&situation), expected, "{situation:?}");

@@ -1,8 +1,9 @@
-//! Queries over a projection or a path summary give what they give over the documents themselves.
+//! Queries over a projection give what they give over the documents themselves.
 
 use crate::fixture_test::{Replica, first, request, without_indexes};
 use crate::limits::OPTIONAL_BUILD_MS_MIN;
 use phoenixmldb_protocol::transport::Output;
+use phoenixmldb_xquery::distribute::FragmentPlan;
 use proptest::prelude::*;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -130,8 +131,9 @@ fn an_entry_that_is_newer_than_the_view_of_a_reader_is_not_used() {
     let view = reader.view().unwrap();
     replica.write(7, Some("<o><v>1000</v></o>"));
     assert_eq!(replica.answer(&asked, 501).result.unwrap(), "1000");
-    let entry = reader.cached(&reader.caches.summaries, &()).unwrap();
-    assert_eq!(view.changes_since(&reader.caches.summaries, &(), &entry).unwrap(), None);
+    let parts = FragmentPlan::analyze(&asked.query).unwrap().projected.unwrap().parts;
+    let entry = reader.cached(&reader.caches.projections, &parts).unwrap();
+    assert_eq!(view.changes_since(&reader.caches.projections, &parts, &entry).unwrap(), None);
 }
 
 #[test]

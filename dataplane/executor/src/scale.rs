@@ -18,3 +18,10 @@ pub fn scaled_cache_bytes() -> Option<u64> {
 pub fn scaled(threshold: usize) -> usize {
     if scaled_cache_bytes().is_some() { threshold.max(2).ilog2() as usize } else { threshold }
 }
+
+/// The documents from which a shard gets columns, if a test has set `PHOENIXMLDB_SCALE_COLUMNS`. It is a separate setting, because
+/// columns displace most other access paths.
+#[must_use]
+pub fn scaled_column_documents() -> Option<usize> {
+    std::env::var("PHOENIXMLDB_SCALE_COLUMNS").ok()?.parse().ok()
+}

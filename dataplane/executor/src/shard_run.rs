@@ -4,7 +4,6 @@ use crate::cache::counts::DocumentsAndBytes;
 use crate::error::Result;
 use crate::fragment::{BoundFragment, Invocation};
 use crate::limits::OPTIONAL_BUILD_MS_MIN;
-use crate::replica::inline_covers::InlineCovers;
 use crate::replica::reader::{Document, ShardReader};
 use crate::schedule::byte_channel::Sender;
 use crate::schedule::task::Task;
@@ -30,7 +29,6 @@ pub(crate) struct ShardRun<'a> {
     /// The shards of the request on this node, which share its caches. At least one.
     pub(crate) shards: usize,
     pub(crate) size: OnceCell<DocumentsAndBytes>,
-    pub(crate) covers: RefCell<InlineCovers>,
 }
 
 impl ShardRun<'_> {
@@ -42,7 +40,7 @@ impl ShardRun<'_> {
         self.request().output == Output::Estimate
     }
 
-    /// Whether the run may use and fill the caches of values, summaries and projections.
+    /// Whether the run may use and fill the caches of values and projections.
     pub(crate) fn may_cache(&self) -> bool {
         self.reader.may_cache() && !self.fragment.plan.without_indexes
     }

@@ -22,6 +22,7 @@ use crate::timestamps::Timestamps;
 use crate::transport::{ClockGroup, Forwarder, NodeTransport, Peers, ScrubPeers};
 use phoenixmldb_coordinator::{ControlPlane, Coordinator, Router, SpillSpace, start_validator_threads};
 use phoenixmldb_engine::{EngineLimits, RocksEngine};
+use phoenixmldb_executor::scale::scaled_column_documents;
 use phoenixmldb_proto::internal::forward_service_server::ForwardServiceServer;
 use phoenixmldb_proto::internal::seed_service_server::SeedServiceServer;
 use phoenixmldb_proto::v1::change_service_server::ChangeServiceServer;
@@ -123,6 +124,7 @@ impl DataNode {
             spool,
             history_ms: HISTORY_MS,
             auto_index: config.auto_index,
+            column_documents_min: scaled_column_documents().unwrap_or(crate::limits::COLUMN_DOCUMENTS_MIN),
             recent_commits_bytes_max: RECENT_COMMITS_BYTES_MAX,
         });
         let document_counts = Arc::new(DocumentCounts::default());

@@ -561,3 +561,19 @@ pub const PATIENCE_DOUBLINGS_MAX: u32 = 3;
 
 /// Longest pause after the repair of a loss of data has failed, in milliseconds: it usually waits for another shard to return.
 pub const LOSS_REPAIR_PAUSE_MS_MAX: u64 = 8_000;
+
+/// Documents of a container on a shard from which it gets columns, in documents: fewer are read in about a millisecond.
+pub const COLUMN_DOCUMENTS_MIN: usize = 256;
+
+/// Size from which fewer documents get columns too, in bytes of text: reading it takes about ten milliseconds.
+pub const COLUMN_TEXT_BYTES_MIN: u64 = 4 << 20;
+
+/// Fewest documents that get columns by their size, in documents: each write to fewer would replace much of a segment.
+pub const COLUMN_LARGE_DOCUMENTS_MIN: u64 = 16;
+
+/// Time without a write after which columns are brought up to date, in milliseconds: just under one round.
+pub const COLUMN_QUIET_MS_MIN: u64 = 700;
+
+/// Longest that continuous writes postpone this while no query uses the columns, in milliseconds: a load fills whole segments
+/// meanwhile, which need no merge. A failed build is retried after the same time.
+pub const COLUMN_DELAY_MS_MAX: u64 = 30_000;

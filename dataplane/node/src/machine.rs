@@ -108,6 +108,7 @@ fn is_slow(command: &ShardCommand) -> bool {
         | ShardCommand::DefineIndexes(_)
         | ShardCommand::IndexDocuments(_)
         | ShardCommand::UpdateSegments(_)
+        | ShardCommand::Columns(_)
         | ShardCommand::StartTallies
         | ShardCommand::FenceSchemas { .. }
         | ShardCommand::Split(_)
@@ -165,7 +166,7 @@ impl ReplicatedState for ShardMachine {
                     participant::is_large(&overlay, self.shard, step).map_err(&broken)?
                 }
                 ShardCommand::Split(SplitCommand::Import(import)) => !import.is_urgent,
-                ShardCommand::IndexDocuments(_) | ShardCommand::UpdateSegments(_) => true,
+                ShardCommand::IndexDocuments(_) | ShardCommand::UpdateSegments(_) | ShardCommand::Columns(_) => true,
                 _ => false,
             };
             has_large_step |= is_large;

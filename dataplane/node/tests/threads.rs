@@ -142,6 +142,7 @@ fn replicas(kv: Arc<dyn Kv>, spool: &std::path::Path) -> Arc<Replicas> {
         spool: spool.to_owned(),
         history_ms: HISTORY_MS,
         auto_index: true,
+        column_documents_min: phoenixmldb_node::limits::COLUMN_DOCUMENTS_MIN,
         recent_commits_bytes_max: phoenixmldb_node::limits::RECENT_COMMITS_BYTES_MAX,
     })
 }

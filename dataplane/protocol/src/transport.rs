@@ -286,6 +286,7 @@ pub struct FragmentRequest {
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct FragmentSummary {
     pub documents: u64,
+    /// For an estimate: the documents that are known to match, which may be fewer than do.
     pub items: u64,
     pub elapsed_us: u64,
     /// The node that ran the fragment.

@@ -58,6 +58,7 @@ pub fn apply(overlay: &mut Overlay<'_>, shard: ShardId, command: &ShardCommand) 
         }
         ShardCommand::SetContainers(list) => containers::set(overlay, shard, list).map(|()| Outcome::Done),
         ShardCommand::Purge(purge) => purge.apply(overlay, shard).map(|()| Outcome::Done),
+        ShardCommand::Columns(step) => step.apply(overlay, shard).map(|()| Outcome::Done),
         ShardCommand::Transaction(step) => participant::apply(overlay, shard, step),
         ShardCommand::CollectGarbage { below, documents } => {
             safe_point::advance(overlay, shard, *below, documents)?;
@@ -114,7 +115,8 @@ pub fn apply(overlay: &mut Overlay<'_>, shard: ShardId, command: &ShardCommand) 
 /// The outcome of a command that a split keeps from being carried out.
 fn outcome_during_split(state: &SplitState, command: &ShardCommand) -> Option<Outcome> {
     match (state, command) {
-        (_, ShardCommand::Split(_)) | (SplitState::Closed(_), ShardCommand::UpdateSegments(_)) => None,
+        (_, ShardCommand::Split(_))
+        | (SplitState::Closed(_), ShardCommand::UpdateSegments(_) | ShardCommand::Columns(_)) => None,
         (SplitState::Frozen { .. }, ShardCommand::CollectGarbage { .. }) if planted::on(Bug::CollectWhileCopying) => {
             None
         }

@@ -4,6 +4,7 @@
 //! The encoding is written out by hand and begins with its version, so that later releases can read old logs.
 
 use crate::change::{SessionStamp, WriteOp};
+use crate::columns::ColumnCommand;
 use crate::containers::ContainerList;
 use crate::encoding::{ENCODING, read_document, read_list, write_document, write_documents};
 use crate::indexes::{IndexList, IndexPage};
@@ -86,6 +87,8 @@ pub enum ShardCommand {
     SetContainers(ContainerList),
     /// Erases the earlier versions of deleted documents.
     Purge(Purge),
+    /// Maintains the columns of a container.
+    Columns(ColumnCommand),
 }
 
 impl ShardCommand {
@@ -145,6 +148,7 @@ impl ShardCommand {
             Self::Compare => writer.u8(17).finish(),
             Self::SetContainers(list) => list.write(writer.u8(19)).finish(),
             Self::Purge(purge) => purge.write(writer.u8(20)).finish(),
+            Self::Columns(step) => step.write(writer.u8(21)).finish(),
             Self::FenceSchemas { container, revision, drain_below } => {
                 writer.u8(18).u64(container.0).u64(*revision).u64(drain_below.0).finish()
             }
@@ -210,6 +214,7 @@ impl ShardCommand {
             },
             19 => Self::SetContainers(ContainerList::read(&mut reader)?),
             20 => Self::Purge(Purge::read(&mut reader)?),
+            21 => Self::Columns(ColumnCommand::read(&mut reader)?),
             kind => return Err(KvError::damaged("command", format!("unknown kind {kind}"))),
         };
         if reader.is_empty() { Ok(command) } else { Err(KvError::damaged("command", "unexpected trailing bytes")) }

@@ -183,10 +183,15 @@ pub(crate) fn retain(
         }
         overlay.put(Cf::Meta, bound_key(shard), Writer::new().u8(FORMAT).u64(below.0).finish());
     }
+    let with_columns =
+        overlay.scan(Cf::Meta, keyspace::all_columns(shard)).map(|pair| Ok(container_of_setting(&pair?.0)));
+    let with_columns = with_columns.collect::<Result<Vec<_>, KvError>>()?;
     forget_settings(overlay, shard)?;
     // A document that is only prepared has a lock and no version yet.
     let mut present = mvcc::containers(overlay, shard, Cf::Write)?;
     present.extend(mvcc::containers(overlay, shard, Cf::Lock)?);
+    // The manifest of the columns outlives the last document.
+    present.extend(with_columns.into_iter().flatten());
     for container in present {
         if is_dropped(overlay, shard, container)? {
             if tally::are_kept(overlay, shard)? {
@@ -200,19 +205,27 @@ pub(crate) fn retain(
     Ok(())
 }
 
-/// Forgets the indexes, retention and schema fences of containers that the shard no longer serves.
+/// Forgets the indexes, columns, retention and schema fences of containers that the shard no longer serves.
 fn forget_settings(overlay: &mut Overlay<'_>, shard: ShardId) -> Result<(), KvError> {
-    let ranges = [keyspace::all_indexes(shard), keyspace::all_retentions(shard), keyspace::all_schema_fences(shard)];
+    let ranges = [
+        keyspace::all_indexes(shard),
+        keyspace::all_retentions(shard),
+        keyspace::all_schema_fences(shard),
+        keyspace::all_columns(shard),
+    ];
     let keys = ranges.into_iter().flat_map(|range| overlay.scan(Cf::Meta, range)).map(|pair| Ok(pair?.0));
     for key in keys.collect::<Result<Vec<_>, KvError>>()? {
-        let container = key.last_chunk().map(|number| ContainerId(u64::from_be_bytes(*number)));
-        if let Some(container) = container
+        if let Some(container) = container_of_setting(&key)
             && is_dropped(overlay, shard, container)?
         {
             overlay.delete(Cf::Meta, key.to_vec());
         }
     }
     Ok(())
+}
+
+fn container_of_setting(key: &[u8]) -> Option<ContainerId> {
+    key.last_chunk().map(|number| ContainerId(u64::from_be_bytes(*number)))
 }
 
 #[cfg(test)]

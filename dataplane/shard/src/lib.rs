@@ -18,6 +18,7 @@
 //! | [`safe_point`] | the oldest timestamp that can be read |
 //! | [`retention`] | containers with a longer history, or with an expiry |
 //! | [`purge`] | erases the history of deleted documents |
+//! | [`columns`] | installs and removes the columns of a container |
 //! | [`schema_fence`] | rejects puts that were validated against earlier schemas |
 //! | [`age`] | how old a version certainly is, whatever clocks have done |
 //! | [`containers`] | a deleted container stays deleted |
@@ -37,6 +38,7 @@ pub mod age;
 pub mod apply;
 pub mod change;
 pub mod clock;
+pub mod columns;
 pub mod command;
 pub mod containers;
 mod encoding;

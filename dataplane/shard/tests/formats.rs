@@ -3,6 +3,7 @@
 //! Logs and sessions of released versions hold these bytes, so a difference here means that a new release cannot read the
 //! data of an old one.
 
+use phoenixmldb_shard::columns::ColumnCommand;
 use phoenixmldb_shard::containers::ContainerList;
 use phoenixmldb_shard::indexes::{IndexList, IndexPage, IndexedDocument, ListedIndex};
 use phoenixmldb_shard::purge::Purge;
@@ -118,6 +119,8 @@ fn commands_keep_their_bytes() {
     );
     check(&ShardCommand::StartTallies, "01 0E");
     check(&ShardCommand::Compare, "01 11");
+    check(&ShardCommand::Columns(ColumnCommand::Build(ContainerId(7))), "01 15 01 0000000000000007");
+    check(&ShardCommand::Columns(ColumnCommand::Compact(ContainerId(7))), "01 15 02 0000000000000007");
     assert!(ShardCommand::is_compare(&ShardCommand::Compare.to_bytes()));
     assert!(!ShardCommand::is_compare(&ShardCommand::StartTallies.to_bytes()));
     let settings = Retention { revision: 2, history_ms: 3, expire_after_ms: 4 };

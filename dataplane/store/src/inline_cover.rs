@@ -1,5 +1,5 @@
-//! Copies of a small [cover](crate::cover) in the values of postings. A query that reads a range of an index then needs no
-//! lookup for each hit, neither of its version nor of its cover.
+//! The values of postings. Release 0.4 puts a *cover*, a copy of the indexed nodes, into them. This release neither makes nor
+//! reads covers, but must store them identically while it shares a shard with that one.
 //!
 //! ```text
 //!  value of a posting = nothing, or commit timestamp (u64) | cover, or the timestamp (u64) at which it was retired
@@ -13,13 +13,6 @@ use crate::kv::{Cf, KvError, Overlay, Snapshot};
 use crate::limits::{INLINE_COVER_BYTES_MAX, INLINE_COVERS_BYTES_MAX};
 use crate::posting::{Attachment, Posting, Postings};
 use phoenixmldb_types::Timestamp;
-
-/// The cover in the value of a posting, if a reader at `at` sees its version.
-#[must_use]
-pub fn visible(value: &[u8], at: Timestamp) -> Option<&[u8]> {
-    let (commit_ts, cover) = value.split_first_chunk()?;
-    (u64::from_be_bytes(*commit_ts) <= at.0 && !cover.is_empty()).then_some(cover)
-}
 
 /// Whether the value of a posting shows that the version which a reader at `at` sees does not have it.
 #[must_use]

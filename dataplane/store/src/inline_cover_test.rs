@@ -105,8 +105,7 @@ proptest! {
                 let info = newest().unwrap();
                 let entries = mvcc::postings(&*view, &document, &info).unwrap().entries;
                 prop_assert!(entries.iter().any(|posting| posting.key(&document) == key));
-                prop_assert_eq!(inline_cover::visible(&value, info.commit_ts), Some(&[7][..]));
-                prop_assert_eq!(inline_cover::visible(&value, Timestamp(info.commit_ts.0 - 1)), None);
+                prop_assert_eq!(value.to_vec(), [&info.commit_ts.0.to_be_bytes()[..], &[7]].concat());
             }
         }
     }

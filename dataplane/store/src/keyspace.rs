@@ -9,6 +9,7 @@
 //! | `index` | container, index (u32), value, name | none, or a [copy of a cover](crate::inline_cover) |
 //! | `index` | container, 0 (u32), attachment (u8), name, commit timestamp | see [`crate::posting::Attachment`] |
 //! | `index` | container, index (u32), part of a text index | see [`crate::words`] |
+//! | `index` | container, 0 (u32), 255 (u8), part of the columns | see [`crate::columns`] |
 //! | `txn` | part (u8), start timestamp (u64) | see [`TxnPart`] |
 //! | `session` | session (u128), number of a write (u64) | outcome of the write |
 //! | `meta` | tag (u8) | see [`MetaTag`] |
@@ -63,6 +64,8 @@ pub enum MetaTag {
     SchemaFence = 14,
     /// The revision of the list of deleted containers that the shard has last received.
     Deletions = 15,
+    /// The state of the [columns](crate::columns) of a container, whose number follows.
+    Columns = 16,
 }
 
 /// What the family `txn` holds for each transaction, under its start timestamp.
@@ -240,6 +243,17 @@ pub fn schema_fence(id: ShardId, container: ContainerId) -> Vec<u8> {
 #[must_use]
 pub fn all_schema_fences(id: ShardId) -> Range<Vec<u8>> {
     meta(id, MetaTag::SchemaFence)..shard(id).u8(MetaTag::SchemaFence as u8 + 1).finish()
+}
+
+#[must_use]
+pub fn columns(id: ShardId, container: ContainerId) -> Vec<u8> {
+    shard(id).u8(MetaTag::Columns as u8).u64(container.0).finish()
+}
+
+/// As [`columns`], of all containers of the shard.
+#[must_use]
+pub fn all_columns(id: ShardId) -> Range<Vec<u8>> {
+    meta(id, MetaTag::Columns)..shard(id).u8(MetaTag::Columns as u8 + 1).finish()
 }
 
 /// What the shard knows of the upload that began at this timestamp.

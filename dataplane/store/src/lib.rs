@@ -28,8 +28,8 @@
 //! | `doctype` | the blocks with a document type declaration |
 //! | `block` | format and checksum of a block |
 //! | `metadata`, [`posting`] | the blocks with a document's metadata and with its index entries |
-//! | [`cover`] | copies of a version's indexed nodes, which spare queries the document |
-//! | [`inline_cover`] | copies of small covers in postings |
+//! | [`inline_cover`] | the values of postings: when they were retired, and the covers that release 0.4 writes |
+//! | [`columns`] | whether a container has columns, and their journal |
 //! | [`words`] | text indexes: the positions of words, in segments |
 //! | [`tally`] | the number and size of a container's documents |
 //! | [`index_state`] | which indexes a shard has completed; entries of documents that are older than an index |
@@ -48,9 +48,10 @@ pub mod apply_cache;
 pub mod binary;
 mod block;
 pub mod codec;
+pub mod columns;
 pub mod commit_order;
 pub mod content;
-pub mod cover;
+
 pub mod cursor;
 mod doctype;
 pub mod document;

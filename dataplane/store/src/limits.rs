@@ -57,15 +57,6 @@ pub const REMEMBERED_NAME_BYTES_MAX: usize = 160;
 /// Names of a block that the encoder finds by comparing, in names: hashing is faster only for more.
 pub const SEARCHED_NAMES_MAX: usize = 32;
 
-/// Largest cover, in bytes: some dozen values with their names. Every write stores one.
-pub const COVER_BYTES_MAX: usize = 2 << 10;
-
-/// Size of a document for each byte of its cover, in bytes: a smaller document is read about as fast as its cover.
-pub const DOCUMENT_PER_COVER_BYTES_MIN: usize = 2;
-
-/// Names of ancestors that a cover lists, in names: more than the depth of most documents.
-pub const COVER_NAMES_MAX: usize = 32;
-
 /// Documents on one page of a segment of a text index, in documents: a page is read to name one hit. Stored segments
 /// depend on it, so it cannot change.
 pub const PAGE_DOCUMENTS: usize = 128;

@@ -18,6 +18,7 @@
 //! without a record nobody sees them. Committing then writes the record ([`publish`]), and rolling back removes the
 //! blocks ([`discard`]).
 
+use crate::columns;
 use crate::content;
 use crate::document::EncodedDocument;
 use crate::index_state;
@@ -159,7 +160,7 @@ pub fn start_tallies(overlay: &mut Overlay<'_>, shard: ShardId) -> Result<(), Kv
     Ok(())
 }
 
-/// Tells the container's tally and its text indexes that the newest version of a document has changed.
+/// Tells the container's tally, its columns and its text indexes that the newest version of a document has changed.
 pub(crate) fn record_change(
     overlay: &mut Overlay<'_>,
     document: &[u8],
@@ -171,6 +172,7 @@ pub(crate) fn record_change(
         counted.replace(old, new);
         tally::put(overlay, shard, container, counted);
     }
+    columns::append_to_journal(overlay, document)?;
     index_state::append_to_journals(overlay, document)
 }
 
@@ -365,8 +367,11 @@ pub(crate) fn clear_inline_covers(
         return Ok(());
     }
     let has_cover = overlay.get(Cf::Index, &Attachment::Cover.key(document, old.commit_ts))?.is_some();
-    // Without history the version is collected soon, and replicas of earlier releases would not retire its postings.
-    if !has_cover && overlay.get(Cf::Meta, &keyspace::retention(shard, container))?.is_none() {
+    // Replicas of earlier releases would not retire the postings. Each of these shows that the shard has none.
+    if !has_cover
+        && overlay.get(Cf::Meta, &keyspace::retention(shard, container))?.is_none()
+        && columns::get(overlay, shard, container)?.is_none()
+    {
         return Ok(());
     }
     let entries = postings(overlay, document, old)?.entries;

@@ -54,7 +54,7 @@ pub enum Mark {
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 #[repr(u8)]
 pub enum Attachment {
-    /// A copy of the indexed nodes, in the format of [`crate::cover`].
+    /// A copy of the indexed nodes, which only release 0.4 makes and reads.
     Cover = 0xF0,
     /// The [`Postings`] that index builds have added.
     Backfill = 0xF1,

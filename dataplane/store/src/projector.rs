@@ -11,7 +11,7 @@ use crate::codec::Reader;
 use crate::encode::Tag;
 use crate::kv::KvError;
 use crate::name_table::{Names, read_names};
-use phoenixmldb_xdm::{EventSink, QName, SinkError};
+use phoenixmldb_xdm::{EventSink, QName, SinkError, Str};
 use std::sync::Arc;
 
 /// What a reader keeps of the nodes with one name.
@@ -43,6 +43,19 @@ impl Kept {
             attribute: self.attribute || other.attribute,
         }
     }
+}
+
+/// What is kept of the nodes with a local name.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct KeptName {
+    pub local: Str,
+    pub kept: Kept,
+}
+
+/// What a list keeps of a name, which it may mention several times.
+#[must_use]
+pub fn kept_in(names: &[KeptName], name: &QName) -> Kept {
+    names.iter().filter(|known| known.local == name.local).fold(Kept::default(), |all, known| all.union(known.kept))
 }
 
 /// A namespace declaration of an element that has not been sent yet.

@@ -37,8 +37,15 @@ pub const PICTURE_WIDTH_MAX: usize = 4_096;
 /// Other containers that the shards get for one join, in containers: each node fetches all of them.
 pub const JOINED_CONTAINERS_MAX: usize = 4;
 
-/// Steps of a path that a shard looks up in its path summary, in steps: each is one bit of a word.
-pub const SUMMARY_STEPS_MAX: usize = 63;
+/// Deepest expression that is evaluated over columns, in levels of nesting. That evaluation recurses on a fixed stack.
+pub const COLUMN_DEPTH_MAX: usize = 64;
+
+/// Largest fragment that is translated for columns, in operations: the translation analyses each once per level.
+pub const COLUMN_OPERATIONS_MAX: usize = 2_000;
+
+/// Documents of a shared variable after which the shards are asked whether their columns select many more, in documents: fetching
+/// these costs about as much as asking.
+pub const PROBED_DOCUMENTS_MAX: usize = 64;
 
 /// Values of one condition that an index looks up, in values: each is a search. A longer list gives no condition.
 pub const CONDITION_VALUES_MAX: usize = 100_000;

@@ -119,6 +119,11 @@ pub trait Shards {
     /// Whether the host takes the fragment's results as those of the query. The evaluation then ends without items.
     fn deliver(&self, request: &ShardRequest, sort_keys: usize) -> Result<bool>;
 
+    /// A lower bound of the number of documents that [`Self::select`] would give, for which none is read.
+    fn known_matches(&self, _request: &ShardRequest) -> u64 {
+        0
+    }
+
     /// The size of a collection in bytes, if it is known.
     fn size_bytes(&self, collection: &str) -> Option<u64>;
 

@@ -83,6 +83,8 @@ pub enum Feature {
     Undeletion,
     /// Tombstones that tell expiry from deletion.
     ExpiryMarks,
+    /// Segments with a column for every path.
+    Columns,
 }
 
 impl Feature {
@@ -107,7 +109,7 @@ impl Feature {
             Self::Changes | Self::Retention => 12,
             Self::CallGrants | Self::ContainerRules => 12,
             Self::TextSegments | Self::StoredTallies | Self::ShardSplits => 12,
-            Self::ExhaustiveIndexes | Self::Timelines | Self::Undeletion | Self::ExpiryMarks => 13,
+            Self::ExhaustiveIndexes | Self::Timelines | Self::Undeletion | Self::ExpiryMarks | Self::Columns => 13,
         }
     }
 
@@ -145,6 +147,7 @@ impl Feature {
             Self::Timelines => "recording a loss of data",
             Self::Undeletion => "undeleting or purging",
             Self::ExpiryMarks => "marking a deletion as an expiry",
+            Self::Columns => "storing columns",
             Self::CallGrants => "a call grant",
             Self::ContainerRules => "a schema or default namespace",
             Self::ExhaustiveIndexes => "repairing the indexes of an earlier release",

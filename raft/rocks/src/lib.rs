@@ -209,7 +209,8 @@ impl RocksLog {
         family_options.set_target_file_size_base(buffer_bytes);
         family_options.set_max_bytes_for_level_base(4 * buffer_bytes);
         family_options.set_max_write_buffer_number(4);
-        family_options.set_compression_type(rocksdb::DBCompressionType::None);
+        // Most entries are purged before they fill a level when compressed, so compactions rewrite few of them.
+        family_options.set_compression_type(rocksdb::DBCompressionType::Lz4);
         let open = |options: &Options| {
             let descriptors = [LOG, META].map(|name| ColumnFamilyDescriptor::new(name, family_options.clone()));
             DB::open_cf_descriptors(options, path, descriptors)

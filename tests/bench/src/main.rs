@@ -111,9 +111,9 @@ struct Args {
     /// Measurements of each kind; the median counts
     #[arg(long, default_value_t = 3)]
     rounds: usize,
-    /// Which systems; etcd, BaseX and PostgreSQL are left out when they are not installed; tls is phoenixmldb with encrypted
+    /// Which systems; etcd, BaseX, PostgreSQL and DuckDB are left out when they are not installed; tls is phoenixmldb with encrypted
     /// connections, unary is phoenixmldb without the multiplexed stream, and one-shard is phoenixmldb with one shard
-    #[arg(long, value_delimiter = ',', default_value = "phoenixmldb,etcd,basex,postgresql")]
+    #[arg(long, value_delimiter = ',', default_value = "phoenixmldb,etcd,basex,postgresql,duckdb")]
     systems: Vec<String>,
     /// Folder for the data, on the disk to measure [default: a temporary one]
     #[arg(long)]
@@ -238,6 +238,7 @@ async fn main() -> Result<()> {
                 phoenixmldb::ONE_SHARD,
                 encrypted::Encrypted::NAME,
                 etcd::Etcd::NAME,
+                large::DUCKDB,
                 basex::NAME,
                 postgresql::NAME
             ]

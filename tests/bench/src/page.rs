@@ -461,7 +461,7 @@ fn xmark(report: &Value) -> Result<Vec<String>> {
             "Figures are milliseconds of CPU time on the querying thread to compile, evaluate and serialize a query, \
              which excludes JVM garbage collection and JIT compilation. Each query repeats for {seconds} s, and the \
              median of the second half is reported; a slower query runs once. The first run in PhoenixmlDb also \
-             builds the path summary and value maps that later runs reuse."
+             builds the caches that later runs reuse."
         )),
         table(&["Query", "PhoenixmlDb, first", "PhoenixmlDb, repeated", "Saxon-HE", "BaseX"], 1, &rows),
         paragraph(&format!(

@@ -17,6 +17,7 @@ mod bulk_updates;
 mod changes;
 mod client;
 mod closed;
+mod columns;
 mod compose;
 mod conformance_equivalence;
 mod consistency_check;

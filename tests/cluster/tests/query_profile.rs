@@ -28,8 +28,7 @@ async fn each_shard_says_how_it_found_its_documents() {
         ),
         (by_id, "full scan", None, 40, all),
         (by_id, "cached values of @id", Some(1), 1, one),
-        // These documents are too small to have covers, so they are read.
-        ("sum(collection('orders')/o/total)", "the covering index total", None, 40, all),
+        ("sum(collection('orders')/o/total)", "cached projection", None, 40, all),
         ("max(collection('orders')/o/total)", "cached projection", None, 0, 0),
         ("count(collection('orders'))", "document names only", None, 40, 0),
         ("count(uri-collection('orders'))", "document names only", None, 40, 0),

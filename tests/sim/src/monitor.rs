@@ -16,10 +16,13 @@ use crate::invariants::splits::Splits;
 use crate::invariants::{lease, postings, voters, votes};
 use crate::world::CONTROLLERS;
 use crate::world::World;
+use phoenixmldb_executor::check_columns;
 use phoenixmldb_raft::testing::{Glance, SimWrite, glance, is_bound_to, unchallenged_term, voter_sets};
 use phoenixmldb_raft::{RaftGroup, position_index};
 use phoenixmldb_shard::{meta, snapshot};
 use phoenixmldb_store::keyspace::{self, MetaTag};
+use phoenixmldb_store::words::IndexKeys;
+use phoenixmldb_store::words::manifest::Manifest;
 use phoenixmldb_store::{Cf, KvError};
 use phoenixmldb_types::GroupId;
 use std::sync::Arc;
@@ -193,13 +196,15 @@ fn check_lease(world: &World, leader: u64, group: &RaftGroup) -> Result<(), Stri
     lease::check(leader, &voter_sets(group), is_bound)
 }
 
-/// Looks at the leaders only: the other copies have the same.
+/// Checks postings and columns. Looks at the leaders only: the other copies have the same.
 pub fn check_postings(world: &World) -> Result<(), String> {
     let map = world.map();
     for shard in map.shards.shards.iter().map(|shard| shard.id) {
         let Some(leading) = world.leading(GroupId::shard(shard)) else { continue };
         let view = leading.replicas.kv().snapshot();
         for container in &map.containers {
+            check_columns(&*view, shard, container.id, 0)
+                .map_err(|error| format!("{} in shard {shard}: {error}", container.name))?;
             let found =
                 postings::unposted(&*view, shard, container).map_err(|error| format!("shard {shard}: {error}"))?;
             if let Some(name) = found {
@@ -208,4 +213,19 @@ pub fn check_postings(world: &World) -> Result<(), String> {
         }
     }
     Ok(())
+}
+
+/// How often the columns of all shards have been updated.
+pub(crate) fn column_updates(world: &World) -> u64 {
+    let map = world.map();
+    let revision = |shard, container| {
+        let leading = world.leading(GroupId::shard(shard))?;
+        let manifest = Manifest::get(&*leading.replicas.kv().snapshot(), &IndexKeys::of_columns(shard, container));
+        manifest.ok().map(|manifest| manifest.revision)
+    };
+    map.shards
+        .shards
+        .iter()
+        .flat_map(|shard| map.containers.iter().filter_map(|container| revision(shard.id, container.id)))
+        .sum()
 }

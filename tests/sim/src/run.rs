@@ -72,6 +72,8 @@ pub struct Report {
     pub splits: usize,
     /// Events of change feeds that were checked.
     pub feed_events: u64,
+    /// Updates of columns on the shards that exist at the end.
+    pub column_updates: u64,
     /// The cluster generation at the end.
     pub generation: u32,
     pub violations: Vec<String>,
@@ -125,6 +127,8 @@ pub fn in_simulated_time<T>(seed: u64, work: impl Future<Output = T>) -> T {
 async fn history_of(seed: u64, config: RunConfig) -> Report {
     let RunConfig { faults, cluster, pause_ms_max, verbose } = config;
     let history = Arc::new(History::new(verbose));
+    // Columns displace the caches, which need testing too.
+    let cluster = if seed % 3 == 1 { ClusterConfig { column_documents_min: 1, ..cluster } } else { cluster };
     let world = World::start(seed, cluster, history.clone()).await;
     let watched = Arc::new(AtomicBool::new(false));
     let watching = tokio::spawn(monitor(world.clone(), watched.clone()));
@@ -171,6 +175,7 @@ async fn history_of(seed: u64, config: RunConfig) -> Report {
     if answered == 0 {
         history.violation("activity", "no operation was answered: nothing was tested");
     }
+    let column_updates = crate::monitor::column_updates(&world);
     for at in 0..world.nodes.len() {
         world.crash(at).await;
     }
@@ -192,6 +197,7 @@ async fn history_of(seed: u64, config: RunConfig) -> Report {
         lost_logs: world.lost_logs.load(Ordering::Relaxed),
         splits: world.map().shards.retired.len(),
         feed_events: clients.feed_events.load(Ordering::Relaxed),
+        column_updates,
         generation,
         violations,
         digest: format!("{digest:016x}"),

@@ -14,7 +14,7 @@ const PAUSE_MS_MAX: u64 = 500;
 #[track_caller]
 fn check_every_rule(seeds: u64, faults: u64, cluster: ClusterConfig, again: &str) {
     let seeds = if std::env::var_os("PHOENIXMLDB_LONG").is_some() { 1_000 } else { seeds };
-    let (mut broken, mut total, mut lost_disks, mut moved_votes) = (Vec::new(), [0_u64; 7], 0, 0);
+    let (mut broken, mut total, mut lost_disks, mut moved_votes) = (Vec::new(), [0_u64; 8], 0, 0);
     let mut splits = 0;
     let work = |seed| run(seed, RunConfig { faults, cluster, pause_ms_max: PAUSE_MS_MAX, ..RunConfig::default() });
     run_in_order((1..=seeds).collect(), cores(), work, |report| {
@@ -26,6 +26,7 @@ fn check_every_rule(seeds: u64, faults: u64, cluster: ClusterConfig, again: &str
             report.snapshots,
             report.lost_logs,
             report.feed_events,
+            report.column_updates,
         ];
         total.iter_mut().zip(figures).for_each(|(total, figure)| *total += figure);
         (lost_disks, moved_votes) = (lost_disks + report.lost_disks, moved_votes + report.moved_votes);
@@ -37,11 +38,11 @@ fn check_every_rule(seeds: u64, faults: u64, cluster: ClusterConfig, again: &str
             ));
         }
     });
-    let [faults, answers, transactions, changes, snapshots, lost_logs, feed_events] = total;
+    let [faults, answers, transactions, changes, snapshots, lost_logs, feed_events, column_updates] = total;
     println!(
         "{seeds} seeds, {faults} faults, {answers} answers, {transactions} transactions, {changes} changes of members, \
          {snapshots} snapshots installed, {lost_logs} lost logs, {lost_disks} lost disks, {moved_votes} moved votes, \
-         {splits} splits, {feed_events} feed events"
+         {splits} splits, {feed_events} feed events, {column_updates} updates of columns"
     );
     assert_eq!(broken, Vec::<String>::new());
     let has_happened =

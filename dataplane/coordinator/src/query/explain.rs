@@ -1,7 +1,7 @@
 //! Prints the operator tree of a query: with the estimates of the shards before it runs, or with what has happened.
 
 use crate::coordinator::Coordinator;
-use crate::limits::ESTIMATE_MS_MAX;
+use crate::limits::{ESTIMATE_MS_MAX, EXPLAINED_DOCUMENTS_MIN};
 use crate::query::compiled::CompiledQuery;
 use crate::query::evaluate::{dynamic_context, run_engine};
 use crate::query::explain_indexes::describe_indexes;
@@ -16,6 +16,7 @@ use phoenixmldb_protocol::uris::document_uri;
 use phoenixmldb_types::xquery_module::MODULES_CONTAINER;
 use phoenixmldb_xdm::limits::INDENTED_LEVELS_MAX;
 use phoenixmldb_xdm::{QName, QueryBudget};
+use phoenixmldb_xquery::distribute::columnar::ColumnPlan;
 use phoenixmldb_xquery::distribute::projection::Parts;
 use phoenixmldb_xquery::shards::ShardRequest;
 use phoenixmldb_xquery::{NoResolver, PlanLine};
@@ -122,9 +123,9 @@ async fn describe_request(reader: &ClusterReader, request: &ShardRequest) -> Fet
         details.push(format!("restricted to {restriction}"));
         details.push(format!("shards_queried={} of {total}, restricted_by=shard_key", target.shards.len()));
     }
-    if let Some(plan) =
-        request.fragment.as_ref().and_then(|fragment| reader.coordinator.fragment_plan(&fragment.text(Some(1))).ok())
-    {
+    let plan =
+        request.fragment.as_ref().and_then(|fragment| reader.coordinator.fragment_plan(&fragment.text(Some(1))).ok());
+    if let Some(plan) = &plan {
         details.extend(
             plan.projected
                 .iter()
@@ -133,22 +134,37 @@ async fn describe_request(reader: &ClusterReader, request: &ShardRequest) -> Fet
         );
         details.extend(describe_indexes(
             &target.container,
-            &plan,
+            plan,
             &plan.conditions(&request.variables, reader.scope.current),
         ));
     }
-    details.push(estimate(reader, &target).await.unwrap_or_else(|error| format!("estimate: not available: {error}")));
+    let estimated = estimate(reader, &target, plan.as_ref().and_then(|plan| plan.columnar.as_ref())).await;
+    details.extend(estimated.unwrap_or_else(|error| vec![format!("estimate: not available: {error}")]));
     Ok(details)
 }
 
-async fn estimate(reader: &ClusterReader, target: &Target) -> Fetched<String> {
+/// Why a fragment reads documents. `has_matches` says that columns have found some that it selects.
+fn reason_for_reading(plan: &ColumnPlan, has_matches: bool) -> String {
+    match &plan.obstacle {
+        Some(obstacle) => format!("columns cannot evaluate {obstacle}"),
+        None if has_matches => "they match, and the result is made from them".to_owned(),
+        None => "their columns are not built yet, or lack a long or structured value that the query needs".to_owned(),
+    }
+}
+
+async fn estimate(reader: &ClusterReader, target: &Target, plan: Option<&ColumnPlan>) -> Fetched<Vec<String>> {
     let request = reader.fragment_request(target, Output::Estimate, Some(1));
     let shards = reader.each_part(target, request, |_, _| Ok(())).await?.shards;
     let paths = access_paths(shards.iter().map(|(_, summary)| summary));
     let documents: Option<u64> = shards.iter().map(|(_, summary)| summary.expected_documents).sum();
+    let has_matches = shards.iter().any(|(_, summary)| summary.items > 0);
+    let reason = plan
+        .filter(|_| documents >= Some(EXPLAINED_DOCUMENTS_MIN))
+        .map(|plan| format!("reads documents because {}", reason_for_reading(plan, has_matches)));
     let documents = documents
         .map_or_else(|| "an unknown number of documents".to_owned(), |documents| counted(documents, "document"));
-    Ok(format!("estimate: {documents} on {}, by {paths}", counted(shards.len() as u64, "shard")))
+    let estimate = format!("estimate: {documents} on {}, by {paths}", counted(shards.len() as u64, "shard"));
+    Ok([estimate].into_iter().chain(reason).collect())
 }
 
 fn actual(statistics: &OperatorStatistics) -> String {

@@ -14,6 +14,7 @@ use crate::query::selection::Selection;
 use crate::query::statistics::Work;
 use parking_lot::Mutex;
 use phoenixmldb_protocol::error::CoordinatorError;
+use phoenixmldb_protocol::transport::Output;
 use phoenixmldb_xdm::error::Result;
 use phoenixmldb_xdm::{Atomic, Limit, Node, Tree};
 use phoenixmldb_xquery::Sources;
@@ -176,6 +177,13 @@ impl Shards for ClusterShards {
     fn deliver(&self, request: &ShardRequest, sort_keys: usize) -> Result<bool> {
         let target = if self.may_deliver.load(Ordering::Relaxed) { self.pushed_target(request)? } else { None };
         Ok(target.map(|target| *self.handover.lock() = Some(Handover::Result { target, sort_keys })).is_some())
+    }
+
+    fn known_matches(&self, request: &ShardRequest) -> u64 {
+        let Ok(Some(target)) = self.pushed_target(request) else { return 0 };
+        let estimate = self.reader.fragment_request(&target, Output::Estimate, None);
+        let summary = self.reader.runtime.block_on(self.reader.each_part(&target, estimate, |_, _| Ok(())));
+        summary.map_or(0, |summary| summary.shards.iter().map(|(_, shard)| shard.items).sum())
     }
 
     fn size_bytes(&self, collection: &str) -> Option<u64> {

@@ -70,12 +70,11 @@ impl Buffer {
         self.memory.bytes()
     }
 
-    /// Makes room for the entries that a change has in the automatic indexes with these keys, and for its cover. Once the
-    /// allowance is used up, replaces them by entries that match every condition, and drops the cover.
+    /// Makes room for the entries that a change has in the automatic indexes with these keys. Once the
+    /// allowance is used up, replaces them by entries that match every condition.
     pub(crate) fn allow_for_automatic(&mut self, change: &mut Change, keys: &[IndexKey]) {
         let Change::Put(document) = change else { return };
         let all_bytes = document.posting_bytes();
-        let cover = document.postings.cover.take();
         let entries = &mut document.postings.entries;
         let automatic: Vec<Posting> = entries.extract_if(.., |posting| keys.contains(&posting.index())).collect();
         let declared_bytes = document.posting_bytes();
@@ -83,7 +82,6 @@ impl Buffer {
             self.automatic_bytes + (all_bytes - declared_bytes) as u64 <= TRANSACTION_AUTOMATIC_POSTING_BYTES_MAX;
         let kept = automatic.into_iter().map(|posting| if fits { posting } else { Posting::any(posting.index()) });
         document.postings.entries.extend(kept);
-        document.postings.cover = cover.filter(|_| fits);
         self.automatic_bytes += (document.posting_bytes() - declared_bytes) as u64;
     }
 

@@ -1,7 +1,7 @@
 //! Finds candidate documents in the indexes of a container.
 
 use super::candidates::Candidates;
-use super::text_index::TextIndex;
+use super::segments::SegmentSet;
 use crate::error::{Result, failed};
 use crate::fragment::IndexCondition;
 use crate::key_ranges::KeyRanges;
@@ -9,7 +9,6 @@ use crate::limits::{
     FOLDER_POSTINGS_MIN, POSTINGS_PER_FOLDER_DOCUMENT_MAX, POSTINGS_SKIPPED_MAX, RETIRED_POSTINGS_PER_HIT_MAX,
     SELECTED_DOCUMENTS_MIN,
 };
-use crate::replica::inline_covers::InlineCovers;
 use crate::replica::reader::View;
 use crate::scale::scaled;
 use crate::shard_run::ShardRun;
@@ -72,7 +71,7 @@ fn narrow_by(
     let mut text_indexes = BTreeMap::new();
     for IndexCondition { index, .. } in open.iter().filter(|condition| condition.index.is_segmented) {
         if let Entry::Vacant(entry) = text_indexes.entry(index.key) {
-            entry.insert(TextIndex::open(run, view, index)?);
+            entry.insert(SegmentSet::of_text_index(run, view, index)?);
         }
     }
     // A short first round finds a selective condition wherever it stands, which then limits the reading of the others.
@@ -87,7 +86,7 @@ fn narrow_by(
             let found = match text_indexes.get(&index.key) {
                 Some(Some(text)) => text.documents(terms, most),
                 Some(None) => Ok(None),
-                None => documents(&*view.snapshot, &prefix, postings, read_ts, most, &mut run.covers.borrow_mut()),
+                None => documents(&*view.snapshot, &prefix, postings, read_ts, most),
             };
             match found.map_err(failed)? {
                 Some(mut names) => {
@@ -111,7 +110,6 @@ fn documents(
     ranges: &KeyRanges,
     read_ts: Timestamp,
     most: usize,
-    covers: &mut InlineCovers,
 ) -> std::result::Result<Option<BTreeSet<DocumentName>>, KvError> {
     let mut names = Vec::new();
     let Some((first, last)) = ranges.all().first().zip(ranges.all().last()) else { return Ok(Some(BTreeSet::new())) };
@@ -128,9 +126,7 @@ fn documents(
             if inline_cover::is_retired(value, read_ts) {
                 retired += 1;
             } else {
-                let name = posting::document_of(key)?;
-                covers.keep(&name, value);
-                names.push(name);
+                names.push(posting::document_of(key)?);
             }
             if names.len() + retired / RETIRED_POSTINGS_PER_HIT_MAX > most {
                 return Ok(None);

@@ -7,23 +7,23 @@
 //!                   970 o9.xml    cannot be the result: the fragment runs over o3.xml and o7.xml
 //! ```
 //!
-//! The order comes from a declared index, or from a projection. Neither decides a result: only what the fragment itself finds in a document
+//! The order comes from an index, which never decides a result: only what the fragment itself finds in a document
 //! counts. Documents in which the key may fail, or come first without a value, are always chosen.
 
 use super::json_order::{escaped_before, is_one_value, is_ranked, may_have_numbers, ranked};
 use super::projection;
 use crate::cache::projection::Projection;
-use crate::cache::sorted_column::rank;
 use crate::error::{Result, failed};
-use crate::limits::{ORDERED_BATCH_DOCUMENTS_MIN, ORDERED_DOCUMENTS_MAX, ORDERED_PART_MAX, ORDERED_ROWS_MIN};
+use crate::limits::{ORDERED_BATCH_DOCUMENTS_MIN, ORDERED_DOCUMENTS_MAX};
 use crate::scale::scaled;
 use crate::shard_run::ShardRun;
 use crate::tuples::{run_over, tuple};
 use phoenixmldb_protocol::indexing::order::exceptional_marks;
+use phoenixmldb_store::kv::Scan;
 use phoenixmldb_store::posting::{self, Posting, Rank};
-use phoenixmldb_store::{Cf, Snapshot, index_state, inline_cover, keyspace};
-use phoenixmldb_types::DocumentName;
+use phoenixmldb_store::{Cf, index_state, inline_cover, keyspace};
 use phoenixmldb_types::limits::DOCUMENT_BYTES_MAX;
+use phoenixmldb_types::{DocumentName, Timestamp};
 use phoenixmldb_xdm::{Tree, ValueRange};
 use phoenixmldb_xquery::distribute::Runner;
 use phoenixmldb_xquery::distribute::projection::{Projected, Run};
@@ -37,18 +37,17 @@ use std::sync::Arc;
 type Keys = Vec<(Rank, u64)>;
 
 /// The documents that are chosen so far.
-struct Chosen<'a> {
+struct Chosen {
     names: BTreeSet<DocumentName>,
-    /// What it costs to take a document, and how much is left of that before another way is faster.
-    cost: &'a dyn Fn(&DocumentName) -> usize,
+    /// How many more may be taken before another way is faster.
     left: usize,
 }
 
-impl Chosen<'_> {
+impl Chosen {
     /// `None`: it is too much.
     fn add(&mut self, name: &DocumentName) -> Option<()> {
         if self.names.insert(name.clone()) {
-            self.left = self.left.checked_sub((self.cost)(name))?;
+            self.left = self.left.checked_sub(1)?;
         }
         Some(())
     }
@@ -123,14 +122,14 @@ impl Chosen<'_> {
     }
 
     /// Takes the first document of each text in a range of postings. `look` is as for [`Self::add_first`]. False: it is too much.
-    fn add_distinct(
+    fn add_distinct<'s>(
         &mut self,
-        view: &dyn Snapshot,
+        scan: impl Fn(Range<Vec<u8>>) -> Scan<'s>,
         mut texts: Range<Vec<u8>>,
         mut look: impl FnMut(&[DocumentName]) -> Result<Option<Keys>>,
     ) -> Result<bool> {
         let mut seen = BTreeMap::<DocumentName, BTreeSet<Rank>>::new();
-        let mut postings = view.scan(Cf::Index, texts.clone());
+        let mut postings = scan(texts.clone());
         while let Some(pair) = postings.next() {
             let key = pair.map_err(failed)?.0;
             let (value, name) = ranked(&key)?;
@@ -142,11 +141,26 @@ impl Chosen<'_> {
             }
             if is_one_value(&value) && seen[&name].contains(&value) {
                 texts.start = posting::behind_value(&key).map_err(failed)?;
-                postings = view.scan(Cf::Index, texts.clone());
+                postings = scan(texts.clone());
             }
         }
         Ok(true)
     }
+}
+
+/// The place of a value among those of its type. `None`: it is NaN, or no value of the type.
+fn rank(key_type: KeyType, text: &str) -> Option<Rank> {
+    match key_type {
+        KeyType::Text => Some(Rank::text(text)),
+        _ => key_type.number(text).filter(|number| !number.is_nan()).map(Rank::number),
+    }
+}
+
+/// Skips the postings that only earlier versions have. A container with a long history has many.
+fn current(postings: Scan<'_>, read_ts: Timestamp) -> Scan<'_> {
+    Box::new(
+        postings.filter(move |pair| !pair.as_ref().is_ok_and(|(_, value)| inline_cover::is_retired(value, read_ts))),
+    )
 }
 
 /// The texts that may be NaN: it may have white space around it.
@@ -200,6 +214,8 @@ pub(crate) fn by_index_order(run: &ShardRun<'_>) -> Result<Option<Vec<DocumentNa
     if !index_state::is_usable(state.as_ref(), index.key, index.since, run.reader.replica.read_ts) {
         return Ok(None);
     }
+    let read_ts = run.reader.replica.read_ts;
+    let scan = |range| current(snapshot.scan(Cf::Index, range), read_ts);
     let ranges = |values: &ValueRange| posting::ranges(values, &keyspace::container(shard, container), index.key);
     let mut exceptions: Vec<_> = order.nodes.values.iter().flat_map(ranges).collect();
     let Some(values) = exceptions.pop() else { return Ok(None) };
@@ -216,8 +232,8 @@ pub(crate) fn by_index_order(run: &ShardRun<'_>) -> Result<Option<Vec<DocumentNa
     }
     let items = if let WantedValues::First(items) = order.wanted { items as usize } else { 0 };
     let left = ORDERED_DOCUMENTS_MAX.saturating_add(items.saturating_mul(2));
-    let mut chosen = Chosen { names: BTreeSet::new(), cost: &|_| 1, left };
-    let exceptions = exceptions.into_iter().flat_map(|range| snapshot.scan(Cf::Index, range));
+    let mut chosen = Chosen { names: BTreeSet::new(), left };
+    let exceptions = exceptions.into_iter().flat_map(scan);
     if !chosen.add_all(exceptions.map(|pair| posting::document_of(&pair?.0)).map(|name| name.map_err(failed)))? {
         return Ok(None);
     }
@@ -259,7 +275,7 @@ pub(crate) fn by_index_order(run: &ShardRun<'_>) -> Result<Option<Vec<DocumentNa
         Ok(all)
     };
     let is_enough = if order.wanted == WantedValues::Distinct {
-        chosen.add_distinct(snapshot, values, look)?
+        chosen.add_distinct(scan, values, look)?
     } else {
         let postings = if order.descending {
             snapshot.scan_backwards(Cf::Index, values)
@@ -267,59 +283,14 @@ pub(crate) fn by_index_order(run: &ShardRun<'_>) -> Result<Option<Vec<DocumentNa
             snapshot.scan(Cf::Index, values)
         };
         let mut last = None;
-        let read_ts = run.reader.replica.read_ts;
-        let postings =
-            postings.filter(|pair| !pair.as_ref().is_ok_and(|(_, value)| inline_cover::is_retired(value, read_ts)));
-        let postings = postings.map(|pair| {
-            let (key, value) = pair.map_err(failed)?;
-            ranked(&key).inspect(|(_, name)| run.covers.borrow_mut().keep(name, &value))
-        });
+        let postings = current(postings, read_ts).map(|pair| ranked(&pair.map_err(failed)?.0));
         let postings = postings.inspect(|found| last = found.as_ref().ok().map(|(rank, _)| rank.clone()));
         if !chosen.add_first(order, postings, look)? {
             return Ok(None);
         }
         let Some(escaped) = escaped_before(order, last) else { return Ok(None) };
-        let escaped = escaped.iter().flat_map(ranges).flat_map(|range| snapshot.scan(Cf::Index, range));
+        let escaped = escaped.iter().flat_map(ranges).flat_map(scan);
         chosen.add_all(escaped.map(|pair| posting::document_of(&pair?.0)).map(|name| name.map_err(failed)))?
     };
     Ok(is_enough.then(|| chosen.names.into_iter().collect()))
-}
-
-/// The part of a projection that is enough for the fragment; `runner` is what runs over it. `None` if all is needed.
-pub(crate) fn by_projection_order(
-    run: &ShardRun<'_>,
-    projection: &Projection,
-    runner: &mut Runner,
-) -> Result<Option<Projection>> {
-    // Conditions may leave out so much that running over all rows is faster.
-    let is_wanted = |order: &&ValueOrder| !order.is_filtered && order.wanted != WantedValues::Distinct;
-    let Some(order) = run.fragment.value_order().filter(is_wanted) else { return Ok(None) };
-    let segments = &projection.segments;
-    let name = |at: usize, row: u32| DocumentName::parse(segments[at].document_of(row)).map_err(failed);
-    let rows: usize = segments.iter().map(|segment| segment.tree.len() as usize).sum();
-    let (cost, left) = (&|name: &DocumentName| projection.rows_of(name), ORDERED_ROWS_MIN.max(rows / ORDERED_PART_MAX));
-    if matches!(order.wanted, WantedValues::First(items) if items > left as u64) {
-        return Ok(None);
-    }
-    let columns: Vec<_> = segments.iter().map(|segment| segment.columns.get(&segment.tree, order)).collect();
-    let mut chosen = Chosen { names: BTreeSet::new(), cost, left };
-    let exceptions =
-        columns.iter().enumerate().flat_map(|(at, column)| column.exceptions(order).map(move |row| (at, row)));
-    if !chosen.add_all(exceptions.map(|(at, row)| name(at, row)))? {
-        return Ok(None);
-    }
-    // The next value of each segment, and the rows behind it.
-    let mut rest: Vec<_> = columns.iter().map(|column| column.ranked.iter().copied()).collect();
-    let mut advance = |at: usize| {
-        let row = if order.descending { rest[at].next_back() } else { rest[at].next() }?;
-        Some((rank(order.key_type, segments[at].tree.string_value(row))?, at, row))
-    };
-    let mut next: BTreeSet<(Rank, usize, u32)> = (0..segments.len()).filter_map(&mut advance).collect();
-    let ranked = std::iter::from_fn(|| {
-        let (rank, at, row) = if order.descending { next.pop_last() } else { next.pop_first() }?;
-        next.extend(advance(at));
-        Some(name(at, row).map(|name| (rank, name)))
-    });
-    let look = |names: &[DocumentName]| projected_keys(run, order, runner, &projection.only(names)?);
-    chosen.add_first(order, ranked, look)?.then(|| projection.only(&chosen.names)).transpose()
 }

@@ -1,14 +1,13 @@
 //! Checks the conditions of a fragment on the events of each document, before any tree is built. While all documents are
-//! being read anyway, it also builds cached values and the path summary.
+//! being read anyway, it also builds cached values.
 
 use super::parts::PartsReader;
 use crate::cache::container::{Allowance, HeapSize};
-use crate::cache::path_summary::PathSummary;
 use crate::cache::value_keys::KeyCollector;
 use crate::cache::values::{CachedValues, SortedRun};
 use crate::error::Result;
 use crate::fragment::ValueCondition;
-use crate::limits::{LEARNED_CONDITIONS_MAX, SUMMARIZED_BYTES_MAX};
+use crate::limits::LEARNED_CONDITIONS_MAX;
 use crate::replica::reader::Document;
 use crate::shard_run::ShardRun;
 use phoenixmldb_types::DocumentName;
@@ -17,7 +16,6 @@ use phoenixmldb_xdm::{EventSink, QName, SinkError};
 /// The default checks and learns nothing.
 #[derive(Default)]
 pub(crate) struct Learner<'a> {
-    summary: Option<PathSummary>,
     values: Vec<LearnedValues<'a>>,
     /// Reads the nodes of all conditions.
     reader: Option<PartsReader<'a>>,
@@ -50,37 +48,25 @@ impl<'a> Learner<'a> {
         Self { values, reader, ..Self::default() }
     }
 
-    /// Also learns the values of the conditions, and the path summary unless it is cached. Only a very small container gets
-    /// a summary on the side, because that takes every event of every document, and so doubles the time of the scan.
-    pub(crate) fn new(run: &ShardRun<'a>, conditions: &[&'a ValueCondition]) -> Result<Self> {
-        let mut learner = Self::filter(conditions);
-        if run.may_cache() {
-            let caches = &run.reader.caches;
-            let lacks_summary = run.reader.cached(&caches.summaries, &()).is_none()
-                && !run.is_large()?
-                && run.size()?.1.saturating_mul(run.shards as u64) <= SUMMARIZED_BYTES_MAX;
-            learner.summary = lacks_summary.then(PathSummary::default);
-            learner.allowance = learner.reader.as_ref().map(|_| caches.values.allowance(run.shards));
-        }
-        Ok(learner)
+    /// Also learns the values of the conditions.
+    pub(crate) fn new(run: &ShardRun<'a>, conditions: &[&'a ValueCondition]) -> Self {
+        let learner = Self::filter(conditions);
+        let learns = run.may_cache() && learner.is_active();
+        Self { allowance: learns.then(|| run.reader.caches.values.allowance(run.shards)), ..learner }
     }
 
     /// Whether it has a use for the next document even if nobody asks for its verdict.
     pub(crate) fn is_learning(&self) -> bool {
-        self.allowance.is_some() || self.summary.as_ref().is_some_and(|summary| !summary.is_full)
+        self.allowance.is_some()
     }
 
     /// Whether it has a use for the next document.
     pub(crate) fn is_active(&self) -> bool {
-        self.reader.is_some() || self.is_learning()
+        self.reader.is_some()
     }
 
     /// Reads a document. Returns false if it cannot satisfy the conditions.
     pub(crate) fn observe(&mut self, run: &ShardRun<'_>, document: &Document<'_>) -> Result<bool> {
-        if let Some(summary) = self.summary.as_mut().filter(|summary| !summary.is_full) {
-            run.examine(document)?;
-            document.send(&mut summary.adding())?;
-        }
         let Some(reader) = &mut self.reader else { return Ok(true) };
         reader.send(run, document, &mut Collectors(&mut self.values))?;
         let mut may_match = true;
@@ -104,9 +90,6 @@ impl<'a> Learner<'a> {
     /// Caches what was learned. Call it only after all documents have been observed.
     pub(crate) fn finish(self, run: &ShardRun<'_>) {
         let caches = &run.reader.caches;
-        if let Some(summary) = self.summary {
-            run.reader.store(&caches.summaries, &(), summary);
-        }
         if self.allowance.is_some() || self.last.is_some() {
             for LearnedValues { condition, run: sorted, .. } in self.values {
                 let values = CachedValues::new(sorted, self.documents, self.last.clone());

@@ -3,26 +3,28 @@
 //! | file | what |
 //! |---|---|
 //! | `scan` | hands all documents, or the selected ones, to an operator |
-//! | `learner` | filters documents by their events, and builds cached values and the path summary on the way |
-//! | `parts` | reads only some nodes of each document, from its cover or its blocks |
+//! | `learner` | filters documents by their events, and builds cached values on the way |
+//! | `parts` | reads only some nodes of each document, from its blocks |
 //! | `candidates`, `index_lookup`, `cached_values` | the documents that may satisfy the conditions |
 //! | `index_order` | the documents with the first values in some order |
 //! | `json_order` | where the order of an index differs from that of JSON values |
-//! | `path_summary` | counts nodes, or rules out every document |
 //! | `projection` | streams the parts of documents in segments, and caches those that fit |
+//! | `segments` | corrects the segments of a text index or of columns to the timestamp of a reader |
+//! | `columns` | opens the columns of a container, and reads their parts through the cache |
 //! | `text_index`, `text_matches` | the documents that a text index names, and the searches that it answers alone |
 //! | `word_positions` | builds and updates the cached positions of words |
 
 pub(crate) mod cached_values;
 pub(crate) mod candidates;
+pub(crate) mod columns;
 pub(crate) mod index_lookup;
 pub(crate) mod index_order;
 mod json_order;
 pub(crate) mod learner;
 pub(crate) mod parts;
-pub(crate) mod path_summary;
 pub(crate) mod projection;
 pub(crate) mod scan;
+pub(crate) mod segments;
 pub(crate) mod text_index;
 pub(crate) mod text_matches;
 pub(crate) mod word_positions;

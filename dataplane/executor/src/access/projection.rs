@@ -15,6 +15,7 @@ use crate::plan::ProjectionState;
 use crate::replica::reader::{Document, Selection, View};
 use crate::scale::scaled;
 use crate::shard_run::ShardRun;
+use phoenixmldb_columns::Reassembly;
 use phoenixmldb_protocol::projecting::Grafting;
 use phoenixmldb_types::DocumentName;
 use phoenixmldb_xquery::distribute::projection::Parts;
@@ -115,31 +116,29 @@ pub(crate) fn of_all(
 /// Visits the projection of the documents with these sorted names. It is not cached.
 pub(crate) fn of_named(run: &ShardRun<'_>, parts: &Parts, names: &[DocumentName], visit: Visit<'_>) -> Result<()> {
     let mut pieces = Pieces::new(run, parts, visit);
-    let inline = run.covers.borrow();
-    let mut covered = Vec::new();
-    let mut others = Vec::new();
-    for name in names {
-        match inline.get(name).and_then(|cover| pieces.reader.block_of(cover)) {
-            Some(block) => covered.push((name, block)),
-            None => others.push(name.clone()),
-        }
-    }
-    let mut covered = covered.into_iter().peekable();
-    let mut add_covered = |pieces: &mut Pieces<'_, '_>, before: Option<&DocumentName>| -> Result<bool> {
-        while let Some((name, block)) = covered.next_if(|(name, _)| before.is_none_or(|before| *name < before)) {
-            if !pieces.add(name, |reader, sink| reader.send_cover(run, block, sink))? {
-                return Ok(false);
-            }
-        }
-        Ok(true)
-    };
-    let add = |document: &Document<'_>| {
-        Ok(add_covered(&mut pieces, Some(document.name))? && pieces.add_document(run, document)?)
-    };
-    if run.reader.sweep(Selection::Named(&others), add)? && add_covered(&mut pieces, None)? {
+    if run.reader.sweep(Selection::Named(names), |document| pieces.add_document(run, document))? {
         pieces.finish()?;
     }
     Ok(())
+}
+
+/// As [`of_named`], from the columns of a segment in which the documents have these numbers, and are complete.
+pub(crate) fn of_columns(
+    run: &ShardRun<'_>,
+    parts: &Parts,
+    mut reassembly: Reassembly<'_>,
+    numbers: &[u32],
+    names: &[DocumentName],
+    visit: Visit<'_>,
+) -> Result<()> {
+    let mut pieces = Pieces::new(run, parts, visit);
+    for (number, name) in numbers.iter().zip(names) {
+        reassembly.load(*number);
+        if !pieces.add(name, |_, sink| reassembly.send(sink).map_err(failed))? {
+            return Ok(());
+        }
+    }
+    pieces.finish()
 }
 
 fn updated(
@@ -149,7 +148,7 @@ fn updated(
     changed: &BTreeSet<DocumentName>,
 ) -> Result<Projection> {
     let view = run.reader.view()?;
-    let mut reader = PartsReader::new(run, parts);
+    let mut reader = PartsReader::new(parts);
     cached.updated(run.reader.caches.segment_bytes, changed, |name, sink| {
         let Some(version) = view.version(name)? else { return Ok(()) };
         let document = view.document(&version);
@@ -168,7 +167,7 @@ struct Pieces<'p, 'v> {
 impl<'p, 'v> Pieces<'p, 'v> {
     fn new(run: &ShardRun<'_>, parts: &'p Parts, visit: Visit<'v>) -> Self {
         Self {
-            reader: PartsReader::new(run, parts),
+            reader: PartsReader::new(parts),
             builder: ProjectionBuilder::new(run.reader.caches.segment_bytes),
             visit,
         }

@@ -3,7 +3,7 @@
 //! Only the positions of the search's own terms are read. Texts are counted and scored by their numbers, and documents are
 //! named only when they are wanted.
 
-use super::text_index::TextIndex;
+use super::segments::SegmentSet;
 use crate::cache::word_positions::{Hit, subject_among};
 use crate::error::{Result, failed};
 use crate::shard_run::ShardRun;
@@ -78,7 +78,7 @@ fn best_score(matches: &[Match]) -> f64 {
 
 /// What a search has found in the current documents of the segments.
 pub(crate) struct StoredMatches<'a> {
-    index: &'a TextIndex<'a>,
+    index: &'a SegmentSet<'a>,
     subject: Subject,
     /// In the order of the texts. Empty if the search asks for statistics.
     segments: Vec<(&'a Segment, Vec<Match>)>,
@@ -87,7 +87,7 @@ pub(crate) struct StoredMatches<'a> {
 }
 
 impl<'a> StoredMatches<'a> {
-    pub(crate) fn find(run: &ShardRun<'_>, index: &'a TextIndex<'a>, wanted: &IndexedSearch<'_>) -> Result<Self> {
+    pub(crate) fn find(run: &ShardRun<'_>, index: &'a SegmentSet<'a>, wanted: &IndexedSearch<'_>) -> Result<Self> {
         let mut this =
             Self { index, subject: wanted.search.subject, segments: Vec::new(), statistics: Statistics::default() };
         let mut reader = index.reader();

@@ -114,10 +114,6 @@ impl<K: Clone + Eq + Hash + HeapSize, T: HeapSize> ContainerCache<K, T> {
         }
     }
 
-    pub(crate) fn remove(&self, place: Place, key: &K) {
-        self.entries.remove(&(place, key.clone()));
-    }
-
     pub(crate) fn evict_containers(&self, is_deleted: &dyn Fn(ContainerId) -> bool) {
         self.entries.retain(|((_, container), _)| !is_deleted(*container));
     }

@@ -6,35 +6,34 @@
 //! | `outlines` | which names a block contains | always: a block never changes |
 //! | `counts` | the number of documents in a container | see `container` |
 //! | `values`, `value_keys` | which documents have a value | see `container` |
-//! | `path_summary` | which paths occur, and how often | see `container` |
-//! | `projection`, `sorted_column` | the parts of all documents that a query reads | see `container` |
+//! | `columns` | decoded parts of segments | always: a segment never changes |
+//! | `projection` | the parts of all documents that a query reads | see `container` |
 //! | `word_positions` | where each word occurs in the searched nodes | see `container` |
 //!
 //! Writes never touch a cache. A reader checks that an entry fits what it sees.
 
+pub(crate) mod columns;
 pub(crate) mod container;
 pub(crate) mod counts;
 pub(crate) mod documents;
 pub(crate) mod outlines;
-pub(crate) mod path_summary;
 pub(crate) mod projection;
 mod shared_names;
-pub(crate) mod sorted_column;
 pub(crate) mod value_keys;
 pub(crate) mod values;
 pub(crate) mod word_positions;
 
 use crate::limits::{
-    DECODED_PER_OUTLINE_BYTES, DECODED_PER_POSITION_BYTES, DECODED_PER_PROJECTION_BYTES,
-    DECODED_PER_SMALL_CONTAINER_BYTES, DECODED_PER_SUMMARY_BYTES, DECODED_PER_VALUE_BYTES,
-    PROJECTION_SEGMENT_BYTES_MAX, PROJECTION_SEGMENTS_MIN, SMALL_CONTAINER_BYTES_MAX,
+    DECODED_PER_COLUMN_BYTES, DECODED_PER_OUTLINE_BYTES, DECODED_PER_POSITION_BYTES, DECODED_PER_PROJECTION_BYTES,
+    DECODED_PER_SMALL_CONTAINER_BYTES, DECODED_PER_VALUE_BYTES, PROJECTION_SEGMENT_BYTES_MAX, PROJECTION_SEGMENTS_MIN,
+    SMALL_CONTAINER_BYTES_MAX,
 };
 use crate::metrics::Counters;
+use columns::ColumnCache;
 use container::ContainerCache;
 use counts::Counts;
 use documents::{CachedDocument, DocumentCache, DocumentRef};
 use outlines::Outlines;
-use path_summary::PathSummary;
 use phoenixmldb_protocol::kept_trees::{KeptTree, KeptTrees};
 use phoenixmldb_types::{ContainerId, DocumentName, ShardId};
 use phoenixmldb_xquery::distribute::projection::Parts;
@@ -53,7 +52,7 @@ pub struct Caches {
     pub outlines: Outlines,
     pub counts: Counts,
     pub(crate) values: ContainerCache<ValueSource, CachedValues>,
-    pub(crate) summaries: ContainerCache<(), PathSummary>,
+    pub columns: ColumnCache,
     pub(crate) projections: ContainerCache<Parts, ProjectionEntry>,
     pub(crate) positions: ContainerCache<PositionsKey, PositionsEntry>,
     /// Text of a container on this node up to which its trees are expected to fit into the document cache.
@@ -76,7 +75,7 @@ impl Caches {
             outlines: Outlines::new(if auto_index { decoded_bytes / DECODED_PER_OUTLINE_BYTES } else { 0 }),
             counts: Counts::default(),
             values: ContainerCache::new(decoded_bytes / DECODED_PER_VALUE_BYTES),
-            summaries: ContainerCache::new(decoded_bytes / DECODED_PER_SUMMARY_BYTES),
+            columns: ColumnCache::new(decoded_bytes / DECODED_PER_COLUMN_BYTES),
             projections: ContainerCache::new(projection_bytes),
             positions: ContainerCache::new(decoded_bytes / DECODED_PER_POSITION_BYTES),
         }
@@ -87,7 +86,7 @@ impl Caches {
         self.documents.evict_containers(is_deleted);
         self.outlines.evict_containers(is_deleted);
         self.values.evict_containers(is_deleted);
-        self.summaries.evict_containers(is_deleted);
+        self.columns.evict_containers(is_deleted);
         self.projections.evict_containers(is_deleted);
         self.positions.evict_containers(is_deleted);
     }

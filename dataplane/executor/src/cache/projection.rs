@@ -10,9 +10,8 @@
 //! several such trees, segments, so that a changed document leaves most of them as they are.
 
 use super::container::HeapSize;
-use super::sorted_column::SortedColumns;
 use crate::error::failed;
-use crate::limits::{PROJECTION_SEGMENT_BYTES_MAX, PROJECTION_SUMMARY_FACTOR};
+use crate::limits::PROJECTION_SUMMARY_FACTOR;
 use phoenixmldb_protocol::projecting::Grafting;
 use phoenixmldb_protocol::transport::TransportError;
 use phoenixmldb_types::DocumentName;
@@ -57,7 +56,7 @@ pub(crate) struct Projection {
 #[derive(Debug)]
 pub(crate) struct Segment {
     pub(crate) tree: Arc<Tree>,
-    pub(crate) columns: SortedColumns,
+
     documents: Places,
 }
 
@@ -136,31 +135,6 @@ impl Projection {
     /// The number of documents that have any of the parts.
     pub(crate) fn documents(&self) -> usize {
         self.segments.iter().map(|segment| segment.documents.ends.len()).sum()
-    }
-
-    /// The segment with a document, and the document's place in it.
-    fn find(&self, name: &str) -> Option<(&Segment, usize)> {
-        let segment =
-            &self.segments[self.segments.partition_point(|segment| segment.first() <= name).checked_sub(1)?];
-        let place = segment.documents.from(name);
-        segment.documents.has_at(place, name).then_some((segment, place))
-    }
-
-    /// How many rows a document has.
-    pub(crate) fn rows_of(&self, name: &DocumentName) -> usize {
-        let rows = |(segment, place): (&Segment, usize)| {
-            segment.documents.ends[place].1 + 1 - segment.documents.first_row(place)
-        };
-        self.find(name.as_str()).map_or(0, rows) as usize
-    }
-
-    /// The projection of some of its documents, which are given in the order of their names.
-    pub(crate) fn only<'n>(&self, names: impl IntoIterator<Item = &'n DocumentName>) -> Result<Self, TransportError> {
-        let mut builder = ProjectionBuilder::new(PROJECTION_SEGMENT_BYTES_MAX as usize);
-        for (segment, place) in names.into_iter().filter_map(|name| self.find(name.as_str())) {
-            builder.copy(segment, place..place + 1).map_err(failed)?;
-        }
-        Ok(builder.finish())
     }
 
     /// The projection after some documents have changed. `read` sends the events of a document as it is now; none for one
@@ -285,11 +259,7 @@ impl ProjectionBuilder {
         }
         let mut tree = std::mem::replace(&mut self.tree, opened());
         tree.end_document().expect("the root is open");
-        let segment = Segment {
-            tree: tree.finish(),
-            columns: SortedColumns::default(),
-            documents: std::mem::take(&mut self.documents),
-        };
+        let segment = Segment { tree: tree.finish(), documents: std::mem::take(&mut self.documents) };
         self.done.push(Arc::new(segment));
     }
 

@@ -1,8 +1,10 @@
 //! Computes index entries from stored documents. The leader of a shard puts them into the log.
 
+mod column_check;
 mod segment_plan;
 mod segments;
 mod stored_postings;
 
-pub use segments::{SegmentSource, SegmentStep};
+pub use column_check::check_columns;
+pub use segments::{SegmentContents, SegmentSource, SegmentStep};
 pub use stored_postings::{IndexingError, postings_of};

@@ -7,6 +7,7 @@
 //! | `aggregate` | partial aggregates, partial groups and distinct values |
 //! | `top_n` | the first tuples of a sorted result |
 //! | `projected` | the same results from a projection, thousands of documents at a time |
+//! | `columnar` | the same results from columns, with the documents that those leave undecided |
 //! | `searched` | the results of a full-text search from the positions of words |
 //! | `join` | the other side of a join |
 //! | `writer` | turns results into the parts of the response |
@@ -14,6 +15,7 @@
 //! A fragment's `Reduction` says which results the coordinator does not need.
 
 pub(crate) mod aggregate;
+pub(crate) mod columnar;
 pub(crate) mod join;
 pub(crate) mod projected;
 pub(crate) mod searched;

@@ -9,8 +9,7 @@
 use super::aggregate::accumulate;
 use super::top_n::TopN;
 use super::writer::{Writer, truncated};
-use crate::access::index_order::by_projection_order;
-use crate::access::projection::documents_of;
+use crate::access::projection::{documents_of, of_named};
 use crate::cache::projection::{Projection, Segment};
 use crate::error::{Result, failed};
 use crate::limits::{DISTINCT_REMEMBERED_MAX, FIRST_TUPLES_KEPT_MIN, PROJECTED_ROWS_HELD_MAX};
@@ -18,12 +17,13 @@ use crate::replica::reader::Selection;
 use crate::scale::scaled;
 use crate::shard_run::ShardRun;
 use crate::tuples::{last_member, run_over, tuple};
+use phoenixmldb_columns::{Batch, ResultRow};
 use phoenixmldb_protocol::transport::{Output, TransportError};
 use phoenixmldb_types::DocumentName;
 use phoenixmldb_xdm::item::atomize_node;
 use phoenixmldb_xdm::json_values::JsonValue;
-use phoenixmldb_xdm::{Atomic, Node, Sequence};
-use phoenixmldb_xquery::distribute::projection::{Projected, Run};
+use phoenixmldb_xdm::{Atomic, Item, Node, Sequence};
+use phoenixmldb_xquery::distribute::projection::Run;
 use phoenixmldb_xquery::distribute::{Kinds, Reduction, Runner, SortKeys};
 use std::collections::HashSet;
 use std::sync::Arc;
@@ -45,7 +45,8 @@ struct Row {
     items: u64,
 }
 
-/// Computes the result of a fragment from the pieces of a projection, in memory that does not grow with their number.
+/// Computes the result of a fragment from the pieces of a projection, from batches of columns and from single documents,
+/// in memory that does not grow with their number.
 pub(crate) struct Reducer<'a> {
     run: &'a ShardRun<'a>,
     runner: Runner,
@@ -61,10 +62,10 @@ pub(crate) struct Reducer<'a> {
 }
 
 impl<'a> Reducer<'a> {
-    pub(crate) fn new(run: &'a ShardRun<'a>, projected: &Projected, joined: &[Sequence]) -> Self {
-        let query = match &projected.run {
-            Run::Fragment => &run.fragment.plan.query,
-            Run::Nodes(query) | Run::Tuples(query) => query,
+    pub(crate) fn new(run: &'a ShardRun<'a>, joined: &[Sequence]) -> Self {
+        let query = match run.fragment.projected().map(|projected| &projected.run) {
+            None | Some(Run::Fragment) => &run.fragment.plan.query,
+            Some(Run::Nodes(query) | Run::Tuples(query)) => query,
         };
         Self {
             run,
@@ -83,12 +84,83 @@ impl<'a> Reducer<'a> {
         self.has_sent
     }
 
+    pub(crate) const fn has_declined(&self) -> bool {
+        self.has_declined
+    }
+
+    /// Announces documents that may precede earlier ones. The coordinator keeps the first document of each value.
+    pub(crate) fn rewind(&mut self) {
+        self.seen.clear();
+    }
+
+    /// Takes what columns have computed for an aggregate. Returns false if it has declined.
+    pub(crate) fn add_partial_results(&mut self, rows: Vec<ResultRow>) -> Result<bool> {
+        let values = rows.into_iter().flat_map(|row| row.keys).flatten().map(Item::Atomic).collect();
+        self.has_declined |= accumulate(self.run, &mut self.partial, &values).is_err();
+        Ok(!self.has_declined)
+    }
+
+    /// The same for any other fragment, with the document of each row.
+    pub(crate) fn add_rows(&mut self, batch: Batch, names: Vec<DocumentName>) -> Result<bool> {
+        self.kinds.add(&batch.kinds);
+        let rows = batch.rows.into_iter().zip(names);
+        self.rows.extend(rows.map(|(row, name)| Row {
+            document: name.as_str().to_owned(),
+            keys: row.keys,
+            items: row.items,
+        }));
+        self.bound_rows().map(|()| !self.has_declined)
+    }
+
+    /// Reads documents from their blocks.
+    pub(crate) fn add_documents(&mut self, mut names: Vec<DocumentName>) -> Result<()> {
+        let run = self.run;
+        names.sort_unstable();
+        self.rewind();
+        if let Some(projected) = run.fragment.projected().filter(|_| !names.is_empty()) {
+            return of_named(run, &projected.parts, &names, &mut |piece| self.add(piece));
+        }
+        let visited = run.reader.for_each(Selection::Named(&names), |document| {
+            run.examine(document)?;
+            let results = run_over(&mut self.runner, &document.tree(&run.request().container_name, document.open()?)?)?;
+            if run.request().aggregate {
+                return accumulate(run, &mut self.partial, &results).map(|()| true);
+            }
+            for result in results.iter() {
+                let (mut keys, last) = tuple(&result, run.request().sort_keys)?;
+                let mut items = 1;
+                if matches!(run.fragment.plan.reduction, Reduction::First(..)) {
+                    self.kinds.add(&keys);
+                    keys = truncated(keys);
+                    items = last.len() as u64;
+                }
+                self.rows.extend((items > 0).then(|| Row { document: document.name.as_str().to_owned(), keys, items }));
+            }
+            self.bound_rows().map(|()| !self.has_declined)
+        });
+        visited.map(drop)
+    }
+
+    /// Sends the rows, or drops those that cannot be among the first, once they are many.
+    fn bound_rows(&mut self) -> Result<()> {
+        let Reduction::First(items, sorting) = &self.run.fragment.plan.reduction else {
+            return if self.rows.len() >= scaled(PROJECTED_ROWS_HELD_MAX) { self.send_rows() } else { Ok(()) };
+        };
+        // How keys of several kinds compare depends on all of them.
+        self.has_declined |= !self.kinds.are_uniform();
+        let rows_max = items.saturating_mul(2).max(scaled(FIRST_TUPLES_KEPT_MIN) as u64);
+        if !self.has_declined && self.rows.len() as u64 >= rows_max {
+            self.has_declined =
+                self.drop_losers(TopN { items: *items, sorting, current: self.run.request().current }).is_err();
+        }
+        Ok(())
+    }
+
     /// Takes the next piece. Returns false if it has declined, and needs no more.
     ///
     /// It declines after a query error, so that the fragment runs over the documents and the message names the one to blame.
     pub(crate) fn add(&mut self, piece: &Projection) -> Result<bool> {
-        let narrowed = by_projection_order(self.run, piece, &mut self.runner)?;
-        for segment in &narrowed.as_ref().unwrap_or(piece).segments {
+        for segment in &piece.segments {
             self.run.task.checkpoint()?;
             match self.add_segment(segment) {
                 Err(error @ TransportError::Query { .. }) if self.has_sent => {
@@ -122,13 +194,10 @@ impl<'a> Reducer<'a> {
         match &self.run.fragment.plan.reduction {
             Reduction::Merge => self.add_groups(segment, &results)?,
             Reduction::Distinct => self.add_distinct(segment, &results),
-            Reduction::First(items, sorting) => {
-                let wanted = TopN { items: *items, sorting, current: self.run.request().current };
-                return self.add_first(segment, &results, wanted);
-            }
+            Reduction::First(items, _) => self.add_first(segment, &results, *items)?,
             Reduction::None | Reduction::Stop(_) => accumulate(self.run, &mut self.partial, &results)?,
         }
-        if self.rows.len() >= scaled(PROJECTED_ROWS_HELD_MAX) { self.send_rows() } else { Ok(()) }
+        self.bound_rows()
     }
 
     fn add_groups(&mut self, segment: &Segment, groups: &Sequence) -> Result<()> {
@@ -167,12 +236,12 @@ impl<'a> Reducer<'a> {
         }
     }
 
-    fn add_first(&mut self, segment: &Segment, sorted: &Sequence, wanted: TopN<'_>) -> Result<()> {
+    fn add_first(&mut self, segment: &Segment, sorted: &Sequence, wanted: u64) -> Result<()> {
         let mut found = 0;
         for result in sorted.iter() {
             let (keys, items) = tuple(&result, self.run.request().sort_keys)?;
             self.kinds.add(&keys);
-            if found < wanted.items && !items.is_empty() {
+            if found < wanted && !items.is_empty() {
                 // The loop variable can also be an atomic value or a constructed node, which identifies no document.
                 let node = last_member(&result).filter(|node| Arc::ptr_eq(&node.tree, &segment.tree));
                 let Some(node) = node else {
@@ -188,14 +257,12 @@ impl<'a> Reducer<'a> {
                 });
             }
         }
-        // How keys of several kinds compare depends on all of them.
-        self.has_declined = !self.kinds.are_uniform();
-        let rows_max = wanted.items.saturating_mul(2).max(scaled(FIRST_TUPLES_KEPT_MIN) as u64);
-        if !self.has_declined && self.rows.len() as u64 >= rows_max { self.drop_losers(wanted) } else { Ok(()) }
+        Ok(())
     }
 
-    /// Rows with equal keys are in the order of their documents, and stay in it.
+    /// Leaves the rows in the order of their documents, which decides among equal keys.
     fn drop_losers(&mut self, wanted: TopN<'_>) -> Result<()> {
+        self.rows.sort_by(|one, other| one.document.cmp(&other.document));
         let keys = self.rows.iter().map(|row| row.keys.clone()).collect();
         let mut is_winner = wanted.winners(keys, |row| self.rows[row].items)?.into_iter();
         self.rows.retain(|_| is_winner.next() == Some(true));
@@ -218,7 +285,7 @@ impl<'a> Reducer<'a> {
                 Err(TransportError::Query { .. }) => return Ok(Outcome::Declined),
                 dropped => dropped?,
             }
-            self.rows.sort_by(|one, other| one.document.cmp(&other.document));
+
             if self.run.request().output != Output::Keys {
                 let names = self.rows.chunk_by(|one, other| one.document == other.document);
                 let names = names.map(|rows| DocumentName::parse(&rows[0].document).map_err(failed));

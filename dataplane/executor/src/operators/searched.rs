@@ -10,7 +10,7 @@ use super::aggregate::accumulate;
 use super::projected::Outcome;
 use super::writer::Writer;
 use crate::access::candidates::Candidates;
-use crate::access::text_index::TextIndex;
+use crate::access::segments::SegmentSet;
 use crate::access::text_matches::{IndexedSearch, StoredMatches};
 use crate::access::word_positions::{self, PositionsLookup};
 use crate::cache::word_positions::{Hit, WordPositions};
@@ -149,7 +149,7 @@ pub(crate) fn over_text_index(
 ) -> Result<Outcome> {
     let IndexedSearch { search, bound, .. } = *wanted;
     let view = run.reader.view()?;
-    let Some(mut index) = TextIndex::open(run, &view, wanted.index)? else { return Ok(Outcome::Declined) };
+    let Some(mut index) = SegmentSet::of_text_index(run, &view, wanted.index)? else { return Ok(Outcome::Declined) };
     let inexact = index.inexact().map_err(failed)?;
     // These documents are large. Scores need all of them, but other searches only those that have their terms.
     if !inexact.is_empty() && matches!(search.goal, Goal::Count | Goal::Hits(_)) {

@@ -3,14 +3,12 @@
 //! | file | what |
 //! |---|---|
 //! | `reader` | reads the documents of a container at a timestamp, through the caches |
-//! | `inline_covers` | the covers that came with the postings of a run |
 //! | `state` | detects that a snapshot has replaced the replica's state, or that versions have been removed |
 //! | `recent_commits` | which documents have changed since a timestamp |
 //! | `feed` | the versions of a container in commit order |
 //! | `repair` | replaces a damaged block with that of another replica |
 
 pub(crate) mod feed;
-pub(crate) mod inline_covers;
 pub(crate) mod reader;
 pub(crate) mod recent_commits;
 pub(crate) mod repair;

@@ -10,7 +10,7 @@ use crate::cache::documents::{CachedDocument, DocumentRef};
 use crate::error::{Result, failed};
 use crate::limits::TREE_PER_TEXT_BYTES;
 use crate::limits::{
-    ANNOUNCED_PER_TEXT_BYTES, OUTLINED_BLOCKS_MIN, SCAN_PAGE_DOCUMENTS, SWEPT_CACHED_DOCUMENTS_MAX, SWEPT_COVERS_MIN,
+    ANNOUNCED_PER_TEXT_BYTES, OUTLINED_BLOCKS_MIN, SCAN_PAGE_DOCUMENTS, SWEPT_CACHED_DOCUMENTS_MAX,
     SWEPT_PAGE_DOCUMENTS,
 };
 use crate::metrics::increment;
@@ -26,7 +26,6 @@ use phoenixmldb_store::keyspace::MetaTag;
 use phoenixmldb_store::kv::Caching;
 use phoenixmldb_store::mvcc::VersionInfo;
 use phoenixmldb_store::outline::WantedNames;
-use phoenixmldb_store::posting::Attachment;
 use phoenixmldb_store::visible::VisibleVersions;
 use phoenixmldb_store::{Cf, EncodedDocument, Kv, Snapshot, keyspace, mvcc, tally};
 use phoenixmldb_types::limits::DOCUMENT_BYTES_MAX;
@@ -35,7 +34,6 @@ use phoenixmldb_xdm::{EventSink, Tree};
 use std::cell::Cell;
 use std::collections::BTreeSet;
 use std::hash::Hash;
-use std::ops::Deref;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -154,6 +152,11 @@ impl ShardReader {
         !self.folder.is_empty()
     }
 
+    /// The prefix of the names that the reader sees.
+    pub(crate) fn folder(&self) -> &str {
+        &self.folder
+    }
+
     pub(crate) fn sees(&self, name: &DocumentName) -> bool {
         name.as_str().starts_with(self.folder.as_str())
     }
@@ -258,8 +261,7 @@ impl ShardReader {
         mut visit: impl FnMut(&Document<'_>) -> Result<bool>,
     ) -> Result<bool> {
         let families: &[Cf] = match selection {
-            Selection::After(_) => &[Cf::Block, Cf::Index],
-            Selection::Named(names) if names.len() >= scaled(SWEPT_COVERS_MIN) => &[Cf::Index],
+            Selection::After(_) => &[Cf::Block],
             Selection::Named(_) => &[],
         };
         let (shard, container) = self.place();
@@ -340,6 +342,13 @@ impl<'a> View<'a> {
         guard.commits().between(&*self.snapshot, last_commit, self.reader.place(), (*read_ts, until)).map_err(failed)
     }
 
+    /// Whether [`Self::changes_until`] can do without a scan of all keys.
+    pub(crate) fn has_recent_changes(&self) -> Result<bool> {
+        let ReadyReplica { shard, read_ts, guard, .. } = &self.reader.replica;
+        let last_commit = meta::timestamp(&*self.snapshot, *shard, MetaTag::LastCommit).map_err(failed)?;
+        Ok(guard.commits().listed(last_commit, self.reader.place(), (*read_ts, *read_ts)).map_err(failed)?.is_some())
+    }
+
     pub(crate) fn count(&self) -> Result<DocumentsAndBytes> {
         let ShardReader { replica, container, folder, caches, .. } = self.reader;
         let tally = if self.reader.has_folder() {
@@ -352,15 +361,11 @@ impl<'a> View<'a> {
 
     /// The version that the reader sees; `None` if the document does not exist.
     pub(crate) fn version(&self, name: &DocumentName) -> Result<Option<DocumentVersion>> {
-        self.version_at(name, self.reader.replica.read_ts)
-    }
-
-    pub(crate) fn version_at(&self, name: &DocumentName, at: Timestamp) -> Result<Option<DocumentVersion>> {
         if !self.reader.sees(name) {
             return Ok(None);
         }
         let (shard, container) = self.reader.place();
-        let info = read::info(&*self.snapshot, shard, container, name, at).map_err(failed)?;
+        let info = read::info(&*self.snapshot, shard, container, name, self.reader.replica.read_ts).map_err(failed)?;
         let info = info.filter(|info| info.media_type.is_none());
         Ok(info.map(|info| DocumentVersion { name: name.clone(), info }))
     }
@@ -453,13 +458,6 @@ impl Document<'_> {
         if !self.is_read.replace(true) {
             increment(&self.reader.caches.counters.fragment_documents);
         }
-    }
-
-    /// The stored cover of this version. A reader that gets none, for whatever reason, reads the blocks.
-    pub(crate) fn cover(&self) -> Option<impl Deref<Target = [u8]>> {
-        let (shard, container) = self.reader.place();
-        let key = Attachment::Cover.key(&keyspace::document(shard, container, self.name), self.info.commit_ts);
-        self.source.get(Cf::Index, &key).ok().flatten()
     }
 
     /// Reads the encoded content. Beyond `bytes_max` it only refers to most of its blocks.

@@ -43,28 +43,19 @@ pub(super) fn definition_for(condition: &Condition) -> Option<IndexDefinition> {
     IndexDefinition::parse(&format!("auto: {path}{value_type}{language}")).ok()
 }
 
-/// What queries would use an index for.
-#[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
-pub(super) enum Purpose {
-    /// To find the documents that satisfy a condition.
-    Filter,
-    /// To sort, group or aggregate the condition's nodes without reading the documents.
-    Cover,
-}
-
 /// Identifies the conditions on a container that differ only in their values.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 pub(super) struct Shape(u64);
 
 impl Shape {
-    fn of(container: ContainerId, condition: &Condition, purpose: Purpose) -> Self {
+    fn of(container: ContainerId, condition: &Condition) -> Self {
         let mut hasher = DefaultHasher::new();
         for name in [&condition.name].into_iter().chain(&condition.parents) {
             (&*name.uri, &*name.local).hash(&mut hasher);
         }
         let Condition { is_attribute, is_rooted, is_metadata, is_text_node, any_namespace, .. } = condition;
         (container.0, is_attribute, is_rooted, is_metadata, is_text_node, any_namespace).hash(&mut hasher);
-        (index_type(condition), purpose).hash(&mut hasher);
+        index_type(condition).hash(&mut hasher);
         Self(hasher.finish())
     }
 }
@@ -86,7 +77,7 @@ fn example_of(condition: &Condition) -> Option<Condition> {
 
 struct Usage {
     container: ContainerId,
-    purpose: Purpose,
+
     /// Counted by shard, because one query uses the condition on many.
     uses: BTreeMap<ShardId, u64>,
     examples: VecDeque<Condition>,
@@ -101,7 +92,7 @@ struct Usage {
 pub(super) struct Candidate {
     pub(super) shape: Shape,
     pub(super) container: ContainerId,
-    pub(super) purpose: Purpose,
+
     /// The shard on which it was used most, and how often.
     pub(super) shard: ShardId,
     pub(super) uses: u64,
@@ -116,18 +107,11 @@ pub(super) struct Advisor {
 }
 
 impl Advisor {
-    pub(super) fn record(
-        &mut self,
-        shard: ShardId,
-        container: ContainerId,
-        condition: &Condition,
-        purpose: Purpose,
-        now_ms: u64,
-    ) {
+    pub(super) fn record(&mut self, shard: ShardId, container: ContainerId, condition: &Condition, now_ms: u64) {
         if !condition.is_indexable() {
             return;
         }
-        let shape = Shape::of(container, condition, purpose);
+        let shape = Shape::of(container, condition);
         if self.conditions.len() >= TRACKED_CONDITIONS_MAX
             && !self.conditions.contains_key(&shape)
             && let Some(oldest) = self.conditions.iter().min_by_key(|(_, usage)| usage.used_ms).map(|(shape, _)| *shape)
@@ -136,7 +120,6 @@ impl Advisor {
         }
         let usage = self.conditions.entry(shape).or_insert_with(|| Usage {
             container,
-            purpose,
             uses: BTreeMap::new(),
             examples: VecDeque::new(),
             used_ms: now_ms,
@@ -164,14 +147,7 @@ impl Advisor {
             let is_due = usage.is_pending && usage.paused_until_ms <= now_ms && !usage.examples.is_empty();
             let (shard, uses) = usage.uses.iter().max_by_key(|(_, uses)| **uses).filter(|_| is_due)?;
             let examples = usage.examples.iter().cloned().collect();
-            Some(Candidate {
-                shape: *shape,
-                container: usage.container,
-                purpose: usage.purpose,
-                shard: *shard,
-                uses: *uses,
-                examples,
-            })
+            Some(Candidate { shape: *shape, container: usage.container, shard: *shard, uses: *uses, examples })
         };
         let mut due: Vec<Candidate> = self.conditions.iter().filter_map(candidate).collect();
         due.sort_by_key(|candidate| (std::cmp::Reverse(candidate.uses), candidate.shape.0));
@@ -201,7 +177,7 @@ pub(super) struct Estimate {
     pub(super) index_bytes: u64,
     /// Documents in the sample.
     pub(super) sampled: u64,
-    /// Those of them that the index names for the most selective example or, for [`Purpose::Cover`], does not cover.
+    /// Those of them that the index names for the most selective example.
     pub(super) selected: u64,
 }
 
@@ -280,8 +256,7 @@ pub(super) mod tests {
         let mut advisor = Advisor::default();
         let query = |advisor: &mut Advisor, id: u64, now_ms: u64| {
             let condition = condition(&format!("/o[@id = '{id}']"));
-            (0..4)
-                .for_each(|shard| advisor.record(ShardId(shard), ContainerId(1), &condition, Purpose::Filter, now_ms));
+            (0..4).for_each(|shard| advisor.record(ShardId(shard), ContainerId(1), &condition, now_ms));
         };
         (0..3).for_each(|id| query(&mut advisor, id, 0));
         let due = advisor.due(0);
@@ -299,8 +274,7 @@ pub(super) mod tests {
     fn the_least_recently_used_condition_makes_room() {
         let mut advisor = Advisor::default();
         let condition = condition("/o[@id = 'a']");
-        (0..=TRACKED_CONDITIONS_MAX as u64)
-            .for_each(|n| advisor.record(ShardId(0), ContainerId(n), &condition, Purpose::Filter, n));
+        (0..=TRACKED_CONDITIONS_MAX as u64).for_each(|n| advisor.record(ShardId(0), ContainerId(n), &condition, n));
         let due = advisor.due(u64::MAX);
         assert!(due.len() == TRACKED_CONDITIONS_MAX && due.iter().all(|candidate| candidate.container.0 > 0));
     }

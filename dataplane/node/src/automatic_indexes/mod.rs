@@ -13,18 +13,14 @@ use crate::limits::{
     AUTOMATIC_INDEX_USES_MIN, INDEX_REPORT_MS_MAX, INDEX_REVIEW_INTERVAL_MS, WELL_INDEXED_DOCUMENTS_MAX,
 };
 use crate::replicas::Replicas;
-use advisor::{Advisor, Candidate, Purpose, definition_for, is_worthwhile};
+use advisor::{Advisor, Candidate, definition_for, is_worthwhile};
 use parking_lot::Mutex;
 use phoenixmldb_coordinator::ControlPlane;
 use phoenixmldb_executor::{Access, AccessObserver};
 use phoenixmldb_protocol::blocking::run_at_process_priority;
-use phoenixmldb_protocol::indexing::indexer::indexed_names;
-use phoenixmldb_protocol::indexing::marks::has_marks;
 use phoenixmldb_protocol::indexing::values::indexed_conditions;
 use phoenixmldb_store::{KvError, Snapshot};
 use phoenixmldb_types::{ClusterMap, ContainerId, Feature, IndexChange, IndexDefinition, IndexKey, MapContainer};
-use phoenixmldb_xdm::ValueRange;
-use phoenixmldb_xquery::distribute::index_predicates::Condition;
 use phoenixmldb_xquery::fulltext::WORDS_VERSION;
 use sample::Sample;
 use std::collections::{BTreeMap, BTreeSet};
@@ -56,27 +52,14 @@ impl AccessObserver for AutomaticIndexes {
         let now_ms = self.now_ms();
         let mut advisor = self.advisor.lock();
         for condition in access.conditions {
-            advisor.record(access.shard, access.container, condition, Purpose::Filter, now_ms);
-        }
-        for values in access.read_values {
-            advisor.record(access.shard, access.container, values, Purpose::Cover, now_ms);
+            advisor.record(access.shard, access.container, condition, now_ms);
         }
     }
 }
 
-/// The indexes that serve the purpose of a candidate.
+/// The indexes that answer the condition of a candidate.
 fn answering(container: &MapContainer, candidate: &Candidate) -> Vec<IndexKey> {
-    let mut indexes = container.all_indexes();
-    indexes.retain(|index| candidate.purpose == Purpose::Filter || has_marks(index));
-    // Unlike an order or a filter, the mere reading of values depends on neither the type nor the parents in a path.
-    let is_only_read =
-        |values: &&Condition| candidate.purpose == Purpose::Cover && values.values == [ValueRange::Texts(None, None)];
-    match candidate.examples.first().filter(is_only_read).map(phoenixmldb_protocol::indexing::indexer::compared_name) {
-        Some(name) => {
-            indexes.iter().filter(|index| indexed_names([*index]).contains(&name)).map(|index| index.key).collect()
-        }
-        None => indexed_conditions(&indexes, &candidate.examples).iter().map(|(index, _)| index.key).collect(),
-    }
+    indexed_conditions(&container.all_indexes(), &candidate.examples).iter().map(|(index, _)| index.key).collect()
 }
 
 /// The proposed indexes that are worth building. Blocks.
@@ -94,7 +77,7 @@ fn worthwhile(
             && is_worthwhile(candidate.uses, &sample.best_case(shards))
             && is_worthwhile(
                 candidate.uses,
-                &sample.estimate(view, container, definition, &candidate.examples, candidate.purpose, shards)?,
+                &sample.estimate(view, container, definition, &candidate.examples, shards)?,
             )
         {
             wanted.push(definition.clone());
@@ -138,8 +121,6 @@ impl AutomaticIndexes {
         let due = self.advisor.lock().due(self.now_ms());
         for candidate in due {
             let container = map.containers.iter().find(|container| container.id == candidate.container);
-            let container =
-                container.filter(|_| candidate.purpose == Purpose::Filter || map.supports(Feature::CoveringIndexes));
             match container.and_then(|container| self.missing_index(container, &candidate)) {
                 Some(definition) => {
                     proposals.entry(candidate.container).or_default().push(Proposal { candidate, definition })

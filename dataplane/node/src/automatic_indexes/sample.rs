@@ -1,11 +1,10 @@
 //! Estimates the selectivity and size of indexes by building their entries for a random sample of one shard.
 
-use super::advisor::{Estimate, Purpose};
+use super::advisor::Estimate;
 use crate::limits::{SAMPLED_BYTES_MAX, SAMPLED_DOCUMENTS_MAX};
 use phoenixmldb_executor::postings_of;
-use phoenixmldb_protocol::indexing::indexer::{Indexer, compared_name};
+use phoenixmldb_protocol::indexing::indexer::Indexer;
 use phoenixmldb_protocol::indexing::values::indexed_conditions;
-use phoenixmldb_store::cover::Cover;
 use phoenixmldb_store::mvcc::{self, VersionInfo};
 use phoenixmldb_store::posting::{self, Posting};
 use phoenixmldb_store::{KvError, Snapshot, keyspace};
@@ -76,31 +75,20 @@ impl Sample {
         container: &MapContainer,
         definition: &IndexDefinition,
         examples: &[Condition],
-        purpose: Purpose,
         shards: u64,
     ) -> Result<Estimate, KvError> {
         let index = DeclaredIndex::new(definition.clone(), IndexKey(1), 1);
-        let index = DeclaredIndex {
-            words_version: WORDS_VERSION,
-            is_exhaustive: true,
-            is_extended: true,
-            is_covering: purpose == Purpose::Cover,
-            ..index
-        };
+        let index = DeclaredIndex { words_version: WORDS_VERSION, is_exhaustive: true, is_extended: true, ..index };
         let prefix = keyspace::container(self.shard, container.id);
         let searches = indexed_conditions(from_ref(&index), examples);
         let index_changes = IndexChanges { added: vec![index], ..IndexChanges::default() };
         let trial = MapContainer { indexes: BTreeSet::new(), index_changes, ..container.clone() };
         let mut selected: Vec<u64> = vec![0; searches.len()];
         let mut index_bytes: u64 = 0;
-        let mut uncovered: u64 = 0;
         let mut indexer = Indexer::new(&trial);
         for (name, info) in &self.chosen {
             let document = keyspace::document(self.shard, container.id, name);
             let (postings, _) = postings_of(view, &document, info, &mut indexer).map_err(|damaged| damaged.error)?;
-            let cover = postings.cover.as_deref().map(Cover::decode).transpose()?;
-            let is_covered = |example| cover.is_some_and(|cover| cover.has(&compared_name(example)) == Ok(true));
-            uncovered += u64::from(!examples.iter().all(is_covered));
             let keys: Vec<Vec<u8>> = postings.entries.iter().map(|entry| Posting::key(entry, &document)).collect();
             index_bytes += keys.iter().map(|key| key.len() as u64).sum::<u64>();
             for (count, (index, values)) in selected.iter_mut().zip(&searches) {
@@ -111,10 +99,7 @@ impl Sample {
         let estimate = self.best_case(shards);
         Ok(Estimate {
             index_bytes: (index_bytes / estimate.sampled.max(1)).saturating_mul(estimate.documents),
-            selected: match purpose {
-                Purpose::Filter => selected.into_iter().min().unwrap_or(estimate.sampled),
-                Purpose::Cover => uncovered,
-            },
+            selected: selected.into_iter().min().unwrap_or(estimate.sampled),
             ..estimate
         })
     }
@@ -170,15 +155,9 @@ mod tests {
         ] {
             let example = condition(path);
             let definition = definition_for(&example).unwrap();
-            let estimate = sample.estimate(&*view, &container, &definition, &[example], Purpose::Filter, 4).unwrap();
+            let estimate = sample.estimate(&*view, &container, &definition, &[example], 4).unwrap();
             assert!(percent.contains(&(estimate.selected * 100 / estimate.sampled)), "{path}: {estimate:?}");
             assert!(estimate.documents == 4_000 && estimate.index_bytes > 4_000, "{path}: {estimate:?}");
-        }
-        for (path, uncovered) in [("/o[@n]", 0), ("/o[p]", SAMPLED_DOCUMENTS_MAX as u64)] {
-            let example = condition(path);
-            let definition = definition_for(&example).unwrap();
-            let estimate = sample.estimate(&*view, &container, &definition, &[example], Purpose::Cover, 4).unwrap();
-            assert_eq!(estimate.selected, uncovered, "{path}");
         }
     }
 }

@@ -13,7 +13,7 @@ use crate::replicas::Replicas;
 use crate::replicas::index_builds::{BuildFailure, IndexBuilds};
 use crate::replicas::serving::served_outcome;
 use bytes::Bytes;
-use phoenixmldb_executor::{IndexingError, SegmentSource, SegmentStep, postings_of};
+use phoenixmldb_executor::{IndexingError, SegmentContents, SegmentSource, SegmentStep, postings_of};
 use phoenixmldb_proto::internal::IndexBuildReport;
 use phoenixmldb_protocol::blocking::catch_panic_async;
 use phoenixmldb_protocol::indexing::indexer::Indexer;
@@ -115,7 +115,8 @@ fn next_command(
         if resting.contains(&index.key) {
             continue;
         }
-        let step = SegmentSource { view, shard, container: container.id, index }.next_step(may_build)?;
+        let step = SegmentSource { view, shard, container: container.id, contents: SegmentContents::Words(index) }
+            .next_step(may_build)?;
         if step.as_ref().is_none_or(|step| !step.has_sequel) {
             resting.push(index.key);
         }

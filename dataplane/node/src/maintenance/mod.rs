@@ -8,11 +8,13 @@
 //! | `expiry` | deletes expired documents, in one task for all shards |
 //! | `cluster` | work that spans all shards, on one node |
 //! | `index_build` | builds indexes of containers that had documents before |
+//! | `columns` | builds, updates and checks the columns of containers |
 //! | `progress` | how far this work has got on each shard |
 //!
 //! A shard that does not answer delays only what needs it.
 
 pub(crate) mod cluster;
+mod columns;
 pub(crate) mod expiry;
 pub(crate) mod index_build;
 pub(crate) mod progress;

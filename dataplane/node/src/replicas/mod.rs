@@ -20,6 +20,7 @@
 //! | `contact` | missed heartbeats and full disks that keep a group from committing |
 //! | `in_flight` | writes that are not decided yet, and latches |
 //! | `index_builds` | which shards this node builds indexes for |
+//! | `column_pace` | when the columns of a container are due for an update |
 //! | `inventory` | the timestamps and containers that a recovered control group must respect |
 //! | `clock_leader` | gives out timestamps while this node leads the clock group |
 //! | `distortion` | which times of day the timestamps do not match |
@@ -29,6 +30,7 @@
 
 mod changes;
 mod clock_leader;
+pub(crate) mod column_pace;
 mod contact;
 mod discard;
 mod distortion;
@@ -61,6 +63,7 @@ use crate::metrics::counters::NodeCounters;
 use crate::scrub::state::ScrubState;
 use crate::seed::Seeds;
 use crate::split::Splits;
+use column_pace::ColumnBuilds;
 use failback::Failback;
 use in_flight::InFlight;
 use index_builds::IndexBuilds;
@@ -97,8 +100,10 @@ pub struct ReplicasConfig {
     /// How far back reads at a timestamp go, in milliseconds; [`phoenixmldb_shard::limits::HISTORY_MS`] except in
     /// tests.
     pub history_ms: u64,
-    /// Whether queries keep values, parts and paths of documents for later ones.
+    /// Whether queries keep values and parts of documents for later ones, and containers without indexes get columns.
     pub auto_index: bool,
+    /// Documents of a container on a shard from which it gets columns; [`crate::limits::COLUMN_DOCUMENTS_MIN`] except in tests.
+    pub column_documents_min: usize,
     /// Memory for the list of each replica's recent commits; [`crate::limits::RECENT_COMMITS_BYTES_MAX`] except in tests.
     pub recent_commits_bytes_max: usize,
 }
@@ -117,6 +122,7 @@ pub struct Replicas {
     pub(crate) foreground: foreground::Foreground,
     opened_at: Mutex<HashMap<GroupId, tokio::time::Instant>>,
     executor: Arc<Executor>,
+    pub(crate) column_builds: ColumnBuilds,
     feed_windows: FeedWindows,
     counters: Arc<NodeCounters>,
     state_changes: Mutex<HashMap<ShardId, Arc<StateChanges>>>,
@@ -174,6 +180,7 @@ impl Replicas {
             spool,
             history_ms,
             auto_index,
+            column_documents_min,
             recent_commits_bytes_max,
         } = config;
         Arc::new(Self {
@@ -190,6 +197,7 @@ impl Replicas {
             in_flight: Mutex::default(),
             opened_at: Mutex::default(),
             executor: Executor::new(decoded_bytes_max(), auto_index),
+            column_builds: ColumnBuilds { documents_min: column_documents_min as u64, ..ColumnBuilds::default() },
             feed_windows: FeedWindows::new(feed_windows_bytes_max()),
             counters,
             state_changes: Mutex::default(),

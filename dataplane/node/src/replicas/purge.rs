@@ -4,9 +4,11 @@ use super::{Leading, Replicas};
 use crate::error::failed;
 use phoenixmldb_protocol::transport::TransportError;
 use phoenixmldb_raft::blocking;
+use phoenixmldb_shard::columns::ColumnCommand;
 use phoenixmldb_shard::purge::Purge;
 use phoenixmldb_shard::split::SplitState;
 use phoenixmldb_shard::{Outcome, ShardCommand};
+use phoenixmldb_store::columns;
 
 impl Replicas {
     pub(super) async fn purge(&self, leading: Leading<'_>, request: Purge) -> Result<Outcome, TransportError> {
@@ -30,7 +32,16 @@ impl Replicas {
                 .map_err(|error| failed(&error))?;
             after = page.names.last().cloned();
             if after.is_none() {
-                return guard.check().map(|()| Outcome::Done);
+                guard.check()?;
+                // Columns keep values after garbage collection has removed their versions.
+                if columns::get(&*self.kv.snapshot(), shard, request.container)
+                    .map_err(|error| failed(&error))?
+                    .is_some()
+                {
+                    self.propose(group, token, &ShardCommand::Columns(ColumnCommand::Compact(request.container)))
+                        .await?;
+                }
+                return Ok(Outcome::Done);
             }
             tokio::task::yield_now().await;
         }

@@ -299,13 +299,19 @@ impl Replicas {
         let was_unresolved = self.log_resolved(shard, group, token, map, timestamps).await;
         if let Some(split) = map.shards.split.as_ref().filter(|split| split.parent == shard && !split.is_canceled) {
             // Later rounds return from here at once, so they keep the shard maintained meanwhile.
-            futures::join!(self.drive_split(leading, split), self.build_indexes(shard, group, token));
+            futures::join!(self.drive_split(leading, split), self.build_derived_data(shard, group, token));
             return false;
         }
-        let was_indexed = self.build_indexes(shard, group, token).await;
+        let was_indexed = self.build_derived_data(shard, group, token).await;
         let is_preferred = placed.replicas.first().is_some_and(|first| first.node == self.own);
         let is_building = map.containers.iter().any(|container| container.index_changes.is_building());
         is_maintained && !was_unresolved && is_preferred && was_indexed && !is_building
+    }
+
+    /// Returns whether there was nothing to do.
+    async fn build_derived_data(&self, shard: ShardId, group: &RaftGroup, token: LeaderToken) -> bool {
+        let has_columns = self.build_columns(shard, group, token).await;
+        self.build_indexes(shard, group, token).await && has_columns
     }
 
     /// False for a sealed parent, and for a child that its parent has not opened. Only the parent may configure a child.
@@ -320,7 +326,7 @@ impl Replicas {
         let Leading { shard, group, token, .. } = leading;
         match map.shards.split.as_ref().filter(|split| split.involves(shard)) {
             Some(split) if split.parent == shard => self.drive_split(leading, split).await,
-            Some(_) => drop(self.build_indexes(shard, group, token).await),
+            Some(_) => drop(self.build_derived_data(shard, group, token).await),
             // The operator has accepted the loss of the other replicas, so nobody will complete the split. The seal may
             // also belong to a split that this node's map does not have yet.
             None => {

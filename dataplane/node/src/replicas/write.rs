@@ -138,6 +138,7 @@ impl Replicas {
             | ShardCommand::DefineIndexes(_)
             | ShardCommand::IndexDocuments(_)
             | ShardCommand::UpdateSegments(_)
+            | ShardCommand::Columns(_)
             | ShardCommand::StartTallies
             | ShardCommand::Compare
             | ShardCommand::Split(_)

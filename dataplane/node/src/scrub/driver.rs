@@ -293,13 +293,18 @@ impl Scrubber {
                 // Exactly one node compares each shard, whichever replica leads.
                 let own = self.replicas.own();
                 let shards = map.shards.shards.iter();
-                let ours = shards.filter(|shard| matches!(&shard.replicas[..], [first, _, ..] if first.node == *own));
+                let ours = shards.filter(|shard| matches!(&shard.replicas[..], [first, ..] if first.node == *own));
                 let Some(shard) = ours.map(|shard| shard.id).filter(|id| id.0 >= from).min() else { return Ok(None) };
                 // A node that has just started would skip all of its shards.
                 while !self.replicas.is_voting(GroupId::shard(shard)) && self.replicas.has_copy(GroupId::shard(shard)) {
                     self.replicas.ticker().tick(SCRUB_POLL_MS).await;
                 }
-                if let Err(reason) = self.comparer.compare(map, shard).await {
+                if let Err(error) = self.replicas.scrub_columns(map, shard, self.clock.wall_ms()).await {
+                    tracing::info!(%shard, "the scrub skips the columns of this shard until its next pass: {error}");
+                }
+                if map.shards.copies(GroupId::shard(shard)).len() > 1
+                    && let Err(reason) = self.comparer.compare(map, shard).await
+                {
                     increment(&self.replicas.counters().scrub_skipped_shards);
                     tracing::info!(%shard, "the scrub skips this shard until its next pass: {reason}");
                 }

@@ -1,11 +1,10 @@
-//! Computes the postings and the cover of documents that are completely in memory, decoding only their indexed nodes.
+//! Computes the postings of documents that are completely in memory, decoding only their indexed nodes.
 
 use crate::error::CoordinatorError;
-use crate::indexing::marks::has_marks;
 use crate::indexing::values::{ValueCollector, posted_indexes, unreadable};
-use phoenixmldb_store::cover::{self, KeptName, kept_in};
 use phoenixmldb_store::posting::{Posting, Postings};
 use phoenixmldb_store::projector::{Kept, Projector};
+use phoenixmldb_store::projector::{KeptName, kept_in};
 use phoenixmldb_store::{DecodeError, EncodedDocument};
 use phoenixmldb_types::{DeclaredIndex, IndexPath, MapContainer, Metadata};
 use phoenixmldb_xquery::distribute::index_predicates::Condition;
@@ -35,7 +34,7 @@ pub fn inherit_metadata(container: Option<&MapContainer>, document: &mut Encoded
 }
 
 /// The nodes that indexes read, and their parents.
-pub fn indexed_names<'a>(indexes: impl IntoIterator<Item = &'a DeclaredIndex>) -> Vec<KeptName> {
+fn indexed_names<'a>(indexes: impl IntoIterator<Item = &'a DeclaredIndex>) -> Vec<KeptName> {
     let mut names: Vec<KeptName> = Vec::new();
     for path in indexes.into_iter().flat_map(|index| index.definition.paths()) {
         let IndexPath::Nodes { parents, node, .. } = path else { continue };
@@ -59,7 +58,6 @@ pub fn compared_name(condition: &Condition) -> KeptName {
 pub struct Indexer {
     values: ValueCollector,
     projector: Projector<'static>,
-    covered: Vec<KeptName>,
 }
 
 impl Indexer {
@@ -68,25 +66,23 @@ impl Indexer {
         Self::of_some(container, |_| true)
     }
 
-    /// Computes the entries of only some indexes. A cover is always that of all.
+    /// Computes the entries of only some indexes.
     pub fn of_some(container: &MapContainer, is_wanted: impl Fn(&DeclaredIndex) -> bool) -> Self {
         let mut indexes = posted_indexes(container);
-        let has_new_names = indexes.iter().any(|index| has_marks(index) && is_wanted(index));
-        let covered = indexed_names(indexes.iter().filter(|index| has_new_names && has_marks(index)));
         indexes.retain(is_wanted);
-        Self::of_indexes(indexes, container.index_changes.version, covered)
+        Self::of_indexes(indexes, container.index_changes.version)
     }
 
     /// Computes the terms of a segmented index as postings, for a document that is too large for their positions.
     #[must_use]
     pub fn of_terms(index: &DeclaredIndex) -> Self {
-        Self::of_indexes(vec![index.clone()], 0, Vec::new())
+        Self::of_indexes(vec![index.clone()], 0)
     }
 
-    fn of_indexes(indexes: Vec<DeclaredIndex>, index_version: u64, covered: Vec<KeptName>) -> Self {
+    fn of_indexes(indexes: Vec<DeclaredIndex>, index_version: u64) -> Self {
         let read = indexed_names(&indexes);
         let values = ValueCollector::of_indexes(indexes, index_version);
-        Self { values, projector: Projector::new(move |name| kept_in(&read, name)), covered }
+        Self { values, projector: Projector::new(move |name| kept_in(&read, name)) }
     }
 
     /// Error: a block is damaged. The indexer must not be used again then.
@@ -97,11 +93,10 @@ impl Indexer {
             return Ok(self.values.take());
         }
         document.project(&mut self.projector, &mut self.values)?;
-        let cover = if self.covered.is_empty() { None } else { cover::encode(document, &self.covered)? };
-        Ok(Postings { cover, ..self.values.take() })
+        Ok(self.values.take())
     }
 
-    /// For the events of a document that is read block by block, and gets no cover.
+    /// For the events of a document that is read block by block.
     pub const fn collector(&mut self) -> &mut ValueCollector {
         &mut self.values
     }

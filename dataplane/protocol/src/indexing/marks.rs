@@ -7,7 +7,7 @@ use phoenixmldb_types::{DeclaredIndex, IndexPath, IndexType, KeyName};
 use phoenixmldb_xdm::QName;
 use phoenixmldb_xdm::atomic::parse_double;
 
-/// Whether an index marks its documents, and puts its nodes into their covers.
+/// Whether an index marks the documents that the order of its values says nothing about.
 #[must_use]
 pub fn has_marks(index: &DeclaredIndex) -> bool {
     index.is_covering && !matches!(index.definition.value_type(), IndexType::Text { .. })

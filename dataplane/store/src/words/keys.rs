@@ -1,4 +1,4 @@
-//! The keys of one text index on one shard.
+//! The keys of one text index, or of the columns of one container, on one shard.
 
 use crate::codec::Writer;
 use crate::keyspace;
@@ -9,6 +9,9 @@ use std::ops::Range;
 const JOURNAL: u8 = 7;
 const MANIFEST: u8 = 8;
 const SEGMENT: u8 = 9;
+
+/// Follows index number 0, behind the [attachments](crate::posting::Attachment).
+const COLUMNS: u8 = u8::MAX;
 
 /// The parts of a segment.
 #[derive(Clone, Copy)]
@@ -23,6 +26,8 @@ pub(super) enum Part {
     Documents = 3,
     /// The last term of the block follows.
     Terms = 4,
+    /// The key of a part of the columns follows.
+    Column = 5,
 }
 
 impl Part {
@@ -39,6 +44,11 @@ impl IndexKeys {
     #[must_use]
     pub fn new(shard: ShardId, container: ContainerId, index: IndexKey) -> Self {
         Self(Writer::new().raw(&keyspace::container(shard, container)).u32(index.0))
+    }
+
+    #[must_use]
+    pub fn of_columns(shard: ShardId, container: ContainerId) -> Self {
+        Self(Self::new(shard, container, IndexKey(0)).0.u8(COLUMNS))
     }
 
     pub(super) fn journal(&self, sequence: u64) -> Vec<u8> {

@@ -13,7 +13,7 @@ pub struct Segment {
     pub documents: u32,
     /// How many of them have changed since.
     pub removed: u32,
-    /// How many of them have their terms, but no positions.
+    /// How many of them have their terms but no positions, or have no columns.
     pub inexact: u32,
     /// The work that it took, in millionths of the most that one segment may take.
     pub fill_ppm: u32,

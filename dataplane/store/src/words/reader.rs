@@ -9,6 +9,7 @@ use crate::block;
 use crate::codec::Reader;
 use crate::kv::{Caching, Cf, Cursor, KvError, Snapshot};
 use crate::limits::PAGE_DOCUMENTS;
+use bytes::Bytes;
 use phoenixmldb_types::DocumentName;
 use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
@@ -149,6 +150,22 @@ impl<'a> SegmentReader<'a> {
         Ok(names)
     }
 
+    /// How many documents of a segment have a name below this one.
+    pub fn rank(&mut self, segment: &Segment, name: &[u8]) -> Result<u32, KvError> {
+        let mut directory = block::decode(self.part(segment, Part::Directory, &[])?)?;
+        let mut page: u32 = 0;
+        while !directory.is_empty() {
+            if name <= directory.bytes()? {
+                let documents = documents_in(self.part(segment, Part::Documents, &page.to_be_bytes())?)?;
+                return Ok(
+                    page * PAGE_DOCUMENTS as u32 + documents.partition_point(|document| document.name < name) as u32
+                );
+            }
+            page += 1;
+        }
+        Ok(segment.documents)
+    }
+
     /// The documents that have been removed from a segment, and those with these names.
     pub fn removed(&mut self, segment: &Segment, names: &BTreeSet<DocumentName>) -> Result<DocumentSet, KvError> {
         let mut removed = DocumentSet::default();
@@ -183,4 +200,11 @@ pub fn unspecific(snapshot: &dyn Snapshot, keys: &IndexKeys) -> Result<u64, KvEr
     let mut reader = SegmentReader::new(snapshot, keys);
     let segments = Manifest::get(snapshot, keys)?.segments.into_iter().filter(|segment| segment.inexact > 0);
     segments.map(|segment| Ok(u64::from(reader.documents_with(&segment, &[ANY_TERM..=ANY_TERM])?.count()))).sum()
+}
+
+/// The verified content of one of the [`column_parts`](super::writer::column_parts) of a segment.
+pub fn column_part(snapshot: &dyn Snapshot, keys: &IndexKeys, segment: u64, key: &[u8]) -> Result<Bytes, KvError> {
+    let stored = snapshot.get(Cf::Index, &keys.part(segment, &Part::Column.key(key)))?;
+    let stored = stored.ok_or_else(|| KvError::damaged("column", "a part of a segment is missing"))?;
+    Ok(stored.slice_ref(block::decode(&stored)?.rest()))
 }

@@ -121,16 +121,7 @@ impl SegmentWriter {
     pub fn finish(mut self) -> Vec<EncodedPart> {
         self.texts.starts.push(self.word);
         let mut parts = vec![(Part::Texts.key(&[]), self.texts.encode())];
-        let mut directory = Writer::new();
-        for (number, page) in (0_u32..).zip(self.documents.chunks(PAGE_DOCUMENTS)) {
-            directory = directory.bytes(page[page.len() - 1].0.as_str().as_bytes());
-            let add = |page: Writer, (name, rows): &(DocumentName, Writer)| {
-                page.bytes(name.as_str().as_bytes()).bytes(rows.as_bytes())
-            };
-            let page = page.iter().fold(Writer::new(), add);
-            parts.push((Part::Documents.key(&number.to_be_bytes()), block::encode(page.as_bytes())));
-        }
-        parts.push((Part::Directory.key(&[]), block::encode(directory.as_bytes())));
+        parts.extend(document_parts(&self.documents));
         let mut terms: Vec<(Box<str>, Occurrences)> = self.terms.into_iter().collect();
         terms.sort_unstable_by(|one, other| one.0.cmp(&other.0));
         let mut entries = Writer::new();
@@ -143,4 +134,28 @@ impl SegmentWriter {
         }
         parts
     }
+}
+
+/// The pages of documents, and their directory.
+fn document_parts(documents: &[(DocumentName, Writer)]) -> Vec<EncodedPart> {
+    let mut parts = Vec::new();
+    let mut directory = Writer::new();
+    for (number, page) in (0_u32..).zip(documents.chunks(PAGE_DOCUMENTS)) {
+        directory = directory.bytes(page[page.len() - 1].0.as_str().as_bytes());
+        let add = |page: Writer, (name, rows): &(DocumentName, Writer)| {
+            page.bytes(name.as_str().as_bytes()).bytes(rows.as_bytes())
+        };
+        let page = page.iter().fold(Writer::new(), add);
+        parts.push((Part::Documents.key(&number.to_be_bytes()), block::encode(page.as_bytes())));
+    }
+    parts.push((Part::Directory.key(&[]), block::encode(directory.as_bytes())));
+    parts
+}
+
+/// The parts of a segment with the columns of these documents. The keys and the contents of `columns` are opaque here.
+#[must_use]
+pub fn column_parts(documents: Vec<DocumentName>, columns: Vec<EncodedPart>) -> Vec<EncodedPart> {
+    let mut parts = document_parts(&Vec::from_iter(documents.into_iter().map(|name| (name, Writer::new()))));
+    parts.extend(columns.into_iter().map(|(key, content)| (Part::Column.key(&key), block::encode(&content))));
+    parts
 }

@@ -35,6 +35,8 @@ pub(crate) struct KeyedAggregate {
     /// The index of the key among the parameters.
     pub(crate) parameter: usize,
     pub(crate) column: Column,
+    /// The key is a token, which loops announce without its white space.
+    pub(crate) is_token: bool,
 }
 
 #[derive(Debug, Clone)]

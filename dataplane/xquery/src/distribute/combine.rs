@@ -9,9 +9,11 @@ use crate::context::{DynamicContext, NoResolver, Options};
 use crate::eval::sorting::sorted_order;
 use crate::functions::ranking::{STATISTICS, arguments_of};
 use crate::query::Query;
+use phoenixmldb_xdm::atomic::compare::Comparison;
 use phoenixmldb_xdm::atomic::{Atomic, AtomicType, Moment};
 use phoenixmldb_xdm::error::{Error, Result, fail};
 use phoenixmldb_xdm::{Item, QName, Sequence};
+use std::cmp::Ordering;
 use std::sync::{Arc, OnceLock};
 
 /// How partial results become the result.
@@ -103,6 +105,31 @@ impl Sorting {
         self.keys.len()
     }
 
+    /// Whether the key at this position sorts its largest value first.
+    #[must_use]
+    pub fn is_descending(&self, key: usize) -> bool {
+        self.keys[key].descending
+    }
+
+    /// Whether the key at this position compares texts other than by codepoints.
+    #[must_use]
+    pub fn is_collated(&self, key: usize) -> bool {
+        self.keys[key].collation.is_some()
+    }
+
+    /// The ascending order of two values of a key, which are of one [kind](Kinds) and not untyped. Error: they have no order.
+    pub fn compare(
+        &self,
+        key: usize,
+        one: &Option<Atomic>,
+        other: &Option<Atomic>,
+        current: Moment,
+    ) -> Result<Ordering> {
+        let key = &self.keys[key];
+        let how = Comparison { implicit_zone: current.zone.unwrap_or(0), collation: key.collation.clone() };
+        crate::eval::sorting::order(one, other, key.empty_greatest, &how)
+    }
+
     /// Returns the indexes of the tuples in sorted order. Tuples with equal keys keep their order. Error: XPTY0004,
     /// without a place, for keys that cannot be compared.
     pub fn order(&self, tuples: Vec<SortKeys>, current: Moment) -> Result<Vec<usize>> {
@@ -127,7 +154,8 @@ impl Sorting {
 
 /// The kind of a sort key, for [`Kinds`]. Keys of one kind can be compared with each other, and need no conversion for
 /// that.
-fn kind_of(value: &Atomic) -> AtomicType {
+#[must_use]
+pub fn kind_of(value: &Atomic) -> AtomicType {
     match value {
         Atomic::Untyped(_) | Atomic::String(..) | Atomic::AnyUri(_) => AtomicType::String,
         other => other.type_of().primitive(),

@@ -1,9 +1,9 @@
 //! Compiles a fragment and runs all analyses on it.
 
+use super::columnar::ColumnPlan;
 use super::combine::Combine;
 use super::document_query::{Compiled, DocumentQuery};
 use super::index_predicates::{Condition, conditions};
-use super::leading_path::{LeadingPath, leading_path};
 use super::needs::{Needs, needs};
 use super::pragmas::is_without_indexes;
 use super::projection::{Projected, projected};
@@ -31,13 +31,13 @@ pub struct FragmentPlan {
     pub reduction: Reduction,
     /// How it runs on a projection. `None`: it needs whole documents, or no content at all.
     pub projected: Option<Projected>,
-    /// A path without which a document contributes nothing.
-    pub leading_path: Option<LeadingPath>,
+    /// How it runs on columns. `None`: it needs no content.
+    pub columnar: Option<ColumnPlan>,
     /// The order of values on whose beginning the result depends.
     pub value_order: Option<ValueOrder>,
     /// How it runs on the positions of words.
     pub text_search: Option<TextSearch>,
-    /// Whether the text has the comment that turns indexes off. There are then no conditions, path or order.
+    /// Whether the text has the comment that turns indexes off. There are then no conditions, columns or order.
     pub without_indexes: bool,
     /// Whether the body is only the documents variable, so that it selects every document.
     pub selects_all: bool,
@@ -62,7 +62,7 @@ impl FragmentPlan {
             combine,
             needs,
             projected: (needs == Needs::Content).then(|| projected(&compiled, &reduction)).flatten(),
-            leading_path: indexed.and_then(|compiled| leading_path(compiled, is_partial)),
+            columnar: indexed.filter(|_| needs == Needs::Content).map(|compiled| ColumnPlan::of(compiled, &reduction)),
             value_order: indexed.and_then(|compiled| value_order(compiled, &reduction)),
             text_search: indexed.and_then(|compiled| text_search(compiled, &reduction)),
             requirements: indexed.map(|compiled| Requirements::of(compiled, is_partial)),

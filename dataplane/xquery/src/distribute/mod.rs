@@ -7,7 +7,7 @@
 //! | question | analysis |
 //! |---|---|
 //! | Which documents can an index rule out? | `requirements.rs`, evaluated by `index_predicates.rs` |
-//! | Which path must a document have? | `leading_path.rs` |
+//! | How much of it can columns evaluate? | `columnar/` |
 //! | Do only the first values in some order matter? | `value_order.rs` |
 //! | Which parts of a document are read, if any? | `usage.rs`, interpreted by `needs.rs` and `projection.rs`, after `root_elements.rs` |
 //! | Can the positions of words answer a search? | `text_search.rs` |
@@ -16,6 +16,7 @@
 //! `nodes.rs` tells them which nodes of the document an expression selects. Every analysis is sound rather than
 //! complete: an expression that it does not know costs time, and never changes a result.
 
+pub mod columnar;
 mod combine;
 mod compared_values;
 mod document_query;
@@ -26,7 +27,7 @@ pub mod index_predicates;
 #[cfg(test)]
 mod index_predicates_test;
 mod infallible;
-pub mod leading_path;
+
 mod needs;
 mod nodes;
 pub mod pragmas;
@@ -42,7 +43,7 @@ pub mod value_order;
 mod variables;
 
 pub use crate::eval::Runner;
-pub use combine::{Combine, Kinds, SortKeys, Sorting};
+pub use combine::{Combine, Kinds, SortKeys, Sorting, kind_of};
 pub use document_query::DocumentQuery;
 pub use fragment_plan::FragmentPlan;
 pub use needs::{Counting, Needs};

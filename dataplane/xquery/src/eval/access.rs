@@ -16,7 +16,8 @@ use crate::fragment::Fragment;
 use crate::functions::documents::collection_uri;
 use crate::limits::{
     BATCH_BYTES_MAX, FEW_DOCUMENTS_MAX, HELD_BATCHES_MAX, HELD_DOCUMENTS_BYTES_MAX, HELD_DOCUMENTS_MIN,
-    PARAMETER_BYTES_MAX, PARAMETER_VALUES_MAX, PUSHED_LOOP_ITEMS_MAX, REQUEST_COST_DOCUMENTS, SEMI_JOIN_DOCUMENTS_MAX,
+    PARAMETER_BYTES_MAX, PARAMETER_VALUES_MAX, PROBED_DOCUMENTS_MAX, PUSHED_LOOP_ITEMS_MAX, REQUEST_COST_DOCUMENTS,
+    SEMI_JOIN_DOCUMENTS_MAX,
 };
 use crate::shards::{ShardRequest, Shards};
 use hashbrown::{HashMap, HashSet};
@@ -122,8 +123,10 @@ fn held_bytes_max(shards: &dyn Shards) -> u64 {
 
 /// What [`Evaluator::fetch`] does about documents that exceed its memory.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Overflow {
+pub(super) enum Overflow {
     GiveUp,
+    /// Also gives up as soon as the shards can tell that many documents would follow.
+    Anticipate,
     /// Keeps their keys and addresses, if the access has keys.
     Release,
 }
@@ -319,6 +322,12 @@ impl Evaluator {
             if position >= documents_max || is_too_large {
                 return Ok(false);
             }
+            if overflow == Overflow::Anticipate
+                && position == PROBED_DOCUMENTS_MAX
+                && shards.known_matches(&selection.request) > 2 * PROBED_DOCUMENTS_MAX as u64
+            {
+                return Ok(false);
+            }
             self.charge(1)?;
             self.add_keys(access, &mut tables, position, Item::Node(document), env)?;
         }
@@ -440,14 +449,14 @@ impl Evaluator {
     }
 
     /// Holds the documents of a filter if they are few.
-    fn fetch_few(&mut self, access: &Access, filter: Filter, env: &mut Env) -> Result<bool> {
+    fn fetch_few(&mut self, access: &Access, filter: Filter, overflow: Overflow, env: &mut Env) -> Result<bool> {
         if self.state(access).not_few.contains(&filter) {
             return Ok(false);
         }
         let probes = self.probes(access, env)?;
         let selection = self.selection(access, filter, probes, env)?;
         let is_new = !self.state(access).not_few.contains(&selection.filter);
-        let is_few = is_new && self.fetch(access, &selection, FEW_DOCUMENTS_MAX, Overflow::GiveUp, env)?;
+        let is_few = is_new && self.fetch(access, &selection, FEW_DOCUMENTS_MAX, overflow, env)?;
         if !is_few {
             self.state(access).not_few.extend([filter, selection.filter]);
         }
@@ -455,11 +464,11 @@ impl Evaluator {
     }
 
     /// Whether the access selects few documents, which it then holds.
-    pub(super) fn is_few(&mut self, access: &Access, env: &mut Env) -> Result<bool> {
+    pub(super) fn is_few(&mut self, access: &Access, overflow: Overflow, env: &mut Env) -> Result<bool> {
         let has_semi_join = access.semi_join.is_some();
         Ok(self.held_documents(access, env)?.is_some()
-            || (access.has_condition || !has_semi_join) && self.fetch_few(access, Filter::Full, env)?
-            || has_semi_join && self.fetch_few(access, Filter::SemiJoin, env)?)
+            || (access.has_condition || !has_semi_join) && self.fetch_few(access, Filter::Full, overflow, env)?
+            || has_semi_join && self.fetch_few(access, Filter::SemiJoin, Overflow::GiveUp, env)?)
     }
 
     /// The documents for the current evaluation of an access.
@@ -488,8 +497,9 @@ impl Evaluator {
             return Ok(Documents::Held(self.dynamic.resolver.collection(collection.as_deref())?));
         }
         // The access's own condition may make it the smaller side of its join.
-        let mut is_held =
-            access.semi_join.is_some() && access.has_condition && self.fetch_few(access, Filter::Full, env)?;
+        let mut is_held = access.semi_join.is_some()
+            && access.has_condition
+            && self.fetch_few(access, Filter::Full, Overflow::GiveUp, env)?;
         if !is_held {
             let probes = self.probes(access, env)?;
             let selection = self.selection(access, Filter::SemiJoin, probes, env)?;

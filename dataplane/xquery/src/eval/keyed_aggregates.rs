@@ -6,6 +6,7 @@
 
 use super::Evaluator;
 use super::access::{is_same_value, variables};
+use super::builder::collapse;
 use super::context::Env;
 use crate::compile::operators::{Access, KeyedAggregate, Remote};
 use crate::shards::{Column, PartialResults, Row, Shape, ShardRequest};
@@ -97,7 +98,11 @@ impl Evaluator {
         let key = if key.len() <= 1 { key.atomize().ok() } else { None };
         let place = match key.as_deref() {
             // Nothing equals the empty sequence.
-            Some([]) => return Ok(Outcome::Found(Vec::new())),
+            Some([]) if !keyed.is_token => return Ok(Outcome::Found(Vec::new())),
+            Some([key]) if keyed.is_token => {
+                let announced = key.as_text().map(|text| Atomic::string(collapse(text)));
+                announced.and_then(|key| batch.places.get(&key.identity()).copied())
+            }
             Some([key]) => batch.places.get(&key.identity()).copied(),
             _ => return Ok(Outcome::Declined),
         };

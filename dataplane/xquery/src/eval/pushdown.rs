@@ -1,6 +1,7 @@
 //! Lets the shards compute for an operator: partial aggregates, the documents of a page, or the whole result.
 
 use super::Evaluator;
+use super::access::Overflow;
 use super::context::Env;
 use super::group_partitions::{partitions_value, rows_as_arrays};
 use super::sorting::sorted_order;
@@ -54,7 +55,7 @@ impl Evaluator {
         // For a few documents, looking up their keys is cheaper than broadcasting the other inputs of the join.
         let is_local = match remote.fragment.joined().is_empty() {
             true => self.held_documents(access, env)?.is_some(),
-            false => self.is_few(access, env)?,
+            false => self.is_few(access, Overflow::GiveUp, env)?,
         };
         if is_local { Ok(None) } else { self.request(access, remote, env) }
     }

@@ -3,7 +3,7 @@
 
 use super::context::{Env, Evaluator};
 use super::errors::with_document_in_message;
-use crate::compile::plan::{Plan, Program, Slot};
+use crate::compile::plan::{Op, Plan, Program, Slot};
 use crate::context::DynamicContext;
 use crate::fault::guarded;
 use crate::stack::deeper;
@@ -47,6 +47,20 @@ impl Runner {
             Ok(value)
         });
         result.map_err(|error| with_document_in_message(self.evaluator.placed(error, 0)))
+    }
+
+    /// Evaluates one of the [calls](crate::distribute::columnar::ColumnPlan::calls) of a plan for columns.
+    pub fn call(&mut self, call: usize, arguments: impl IntoIterator<Item = Sequence>) -> Result<Sequence> {
+        self.evaluator.dynamic.budget.shrink_to(0);
+        let program = self.evaluator.program.clone();
+        guarded(|| {
+            let Op::SquareArray(calls) = &program.body.op else {
+                unreachable!("the calls are the members of an array")
+            };
+            let mut env = self.frame(&program)?;
+            env.slots[self.documents..].iter_mut().zip(arguments).for_each(|(slot, value)| *slot = value);
+            self.evaluator.eval(&calls[call], &mut env)
+        })
     }
 
     /// Evaluates a part of the body that does not read the documents, once for each tuple of the bindings.

@@ -1,7 +1,7 @@
 //! Evaluates scans on the coordinator, with one batch of documents in memory at a time.
 
 use super::Evaluator;
-use super::access::{Documents, batch_bytes_max, size_bytes};
+use super::access::{Documents, Overflow, batch_bytes_max, size_bytes};
 use super::context::Env;
 use crate::compile::operators::{Choice, Mode, Scan, Test};
 use crate::compile::plan::{Clause, Op, Plan};
@@ -160,7 +160,9 @@ impl Evaluator {
 
     pub(super) fn choose<'p>(&mut self, choice: &'p Choice, env: &mut Env) -> Result<&'p Plan> {
         let holds = match &choice.test {
-            Test::Few(access) => self.dynamic.resolver.shards().is_none() || self.is_few(access, env)?,
+            Test::Few(access) => {
+                self.dynamic.resolver.shards().is_none() || self.is_few(access, Overflow::Anticipate, env)?
+            }
             Test::Smaller(one, other) => {
                 let sizes = self.dynamic.resolver.shards().and_then(|shards| {
                     let one = shards.size_bytes(one)?;

@@ -54,7 +54,12 @@ pub(crate) fn sorted_order(
 }
 
 /// The order of two sort keys. The empty sequence is least or greatest, with NaN next to it.
-fn order(a: &Option<Atomic>, b: &Option<Atomic>, empty_greatest: bool, how: &compare::Comparison) -> Result<Ordering> {
+pub(crate) fn order(
+    a: &Option<Atomic>,
+    b: &Option<Atomic>,
+    empty_greatest: bool,
+    how: &compare::Comparison,
+) -> Result<Ordering> {
     let is_nan = |value: &Atomic| match value {
         Atomic::Double(value) => value.is_nan(),
         Atomic::Float(value) => value.is_nan(),

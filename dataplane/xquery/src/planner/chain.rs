@@ -57,7 +57,7 @@ fn keeps_focus(plan: &Plan) -> bool {
 }
 
 /// An equality that holds if a call of `contains-token` is true. Unlike the call, it can be the key of a lookup.
-fn token_equality(condition: &Plan) -> Option<Plan> {
+pub(super) fn token_equality(condition: &Plan) -> Option<Plan> {
     let Op::CallBuiltin(_, arguments, context) = &condition.op else { return None };
     let [lists, token] = &arguments[..] else { return None };
     if !is_call_of(condition, "contains-token") || context.default_collation != CODEPOINT_COLLATION {

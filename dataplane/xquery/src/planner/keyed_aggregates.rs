@@ -13,6 +13,7 @@
 //! without a group selects none. The comparison now also sees items that other conditions would have rejected first, so
 //! the evaluator discards an error of this fragment and computes the aggregates itself.
 
+use super::chain::token_equality;
 use super::expressions::{
     are_conditions, bind_focus, call, count_where, each_plan_mut, each_slot, empty, flwor, for_clause, integer, local,
     take, uses_focus,
@@ -49,6 +50,10 @@ impl Splitting {
 
     /// Takes an equality out of a condition that requires it. `is_own` has to accept what the key is compared with.
     fn take_comparison(self, condition: &mut Plan, is_own: &dyn Fn(&Plan) -> bool) -> Option<Plan> {
+        if matches!(&condition.op, Op::CallBuiltin(_, arguments, _) if matches!(&arguments[..], [lists, token] if self.is_key(token) && is_own(lists)))
+        {
+            return token_equality(condition).inspect(|_| *condition = Plan::from(Op::Const(true.into())));
+        }
         let is_wanted = match &mut condition.op {
             Op::And(parts) => return parts.iter_mut().find_map(|part| deeper(|| self.take_comparison(part, is_own))),
             Op::GeneralCompare(compare::Op::Eq, left, right, None)
@@ -167,6 +172,7 @@ impl Planner {
             return None;
         }
         let Selection { items, mut comparison } = splitting.take_selection(&mut partial)?;
+        let is_token = matches!(&comparison.op, Op::GeneralCompare(_, left, right, _) if !splitting.is_key(left) && !splitting.is_key(right));
         each_plan_mut(&mut comparison, &mut |plan| {
             if splitting.is_key(plan) {
                 *plan = call("subsequence", vec![local(keys), local(position), integer(1)], &self.declarations.context);
@@ -192,6 +198,6 @@ impl Planner {
         parts.body = Some(flwor(clauses, Plan::from(Op::SquareArray(vec![local(group), partial, empty()]))));
         let shipment = Shipment { probes: &[keys], reduction: Some("merge"), ..Shipment::of(shipment.documents) };
         let fragment = Arc::new(print(&parts, &self.declarations, shipment, without_indexes)?);
-        Some(KeyedAggregate { fragment, parameter, column })
+        Some(KeyedAggregate { fragment, parameter, column, is_token })
     }
 }

@@ -10,8 +10,10 @@
 //! outside of `try`. An expression that constructs nodes is moved only to a place that is evaluated at most once. A
 //! binding moves outwards only from an operand that is always evaluated, under the same focus.
 
-use super::expressions::{are_conditions, flwor, integer, is_pinned, take, uses_focus, uses_position};
-use super::state::Planner;
+use super::aggregates::Aggregate;
+use super::distributive::Yields;
+use super::expressions::{are_conditions, each_plan_mut, flwor, integer, is_pinned, take, uses_focus, uses_position};
+use super::state::{Planner, Site};
 use super::static_types::is_nodes;
 use crate::compile::plan::{Clause, Op, Plan, Predicate, Slot, Step};
 use crate::compile::{Scope, children, children_mut, dependencies, reads};
@@ -123,7 +125,34 @@ impl Planner {
         is_wanted && self.substitute(body, slot, value)
     }
 
-    /// The same for the `let` clauses within a FLWOR expression.
+    /// Whether clauses of the coordinator loop, but not over a collection, which would make a lookup a join.
+    fn loops_over_values(&self, clauses: &[Clause]) -> bool {
+        let mut inputs = clauses
+            .iter()
+            .filter_map(|clause| if let Clause::For { input, .. } = clause { Some(input) } else { None })
+            .peekable();
+        self.site != Site::Shard
+            && inputs.peek().is_some()
+            && inputs.all(|input| !self.is_driven(input) && !is_nodes(&self.type_of(input)))
+    }
+
+    /// Whether a variable is used, and only as the input of aggregates that shards can compute for many keys at once.
+    fn is_only_aggregated(&self, slot: Slot, body: &mut Plan) -> bool {
+        let input = |plan: &Plan| matches!(plan.op, Op::Local(read) if read == slot).then_some(Yields::OwnNodes);
+        let mut aggregates = 0;
+        each_plan_mut(body, &mut |plan| {
+            if let Some((aggregate, operand)) = Aggregate::of(&mut plan.op)
+                && aggregate != Aggregate::Distinct
+                && self.distributes(operand, &input).is_some()
+                && dependencies(operand).free.len() == 1
+            {
+                aggregates += 1;
+            }
+        });
+        aggregates > 0 && aggregates == reads(body, slot).0
+    }
+
+    /// Replaces the variables of `let` clauses within a FLWOR expression.
     fn substitute_clauses(&mut self, clauses: &mut Vec<Clause>, result: &mut Plan) {
         let mut at = 0;
         while at < clauses.len() {
@@ -131,12 +160,24 @@ impl Planner {
             let Clause::Let { slot, declared_type: None, value } = &clauses[at - 1] else { continue };
             // Grouping changes the values of the variables that the expression reads.
             let is_regrouped = || clauses[at..].iter().any(|clause| matches!(clause, Clause::GroupBy { .. }));
-            if !self.is_whole_collection(value) || !dependencies(value).free.is_empty() && is_regrouped() {
+            let is_whole = self.is_whole_collection(value);
+            // As in a facet: the shards can then aggregate for all keys of the loop, and send no documents.
+            let may_be_aggregated =
+                || self.is_driven(value) && dependencies(value).pure && self.loops_over_values(&clauses[..at]);
+            if !is_whole && !may_be_aggregated() || !dependencies(value).free.is_empty() && is_regrouped() {
                 continue;
             }
             let (slot, value) = (*slot, value.clone());
             let mut rest = Plan::from(Op::Flwor(clauses.split_off(at), Box::new(take(result))));
-            if self.substitute_collection(slot, &value, &mut rest) {
+            let is_substituted = match is_whole {
+                true => self.substitute_collection(slot, &value, &mut rest),
+                false => {
+                    self.is_movable(slot, &value, &rest)
+                        && self.is_only_aggregated(slot, &mut rest)
+                        && self.substitute(&mut rest, slot, &value)
+                }
+            };
+            if is_substituted {
                 clauses.pop();
                 at -= 1;
             }

@@ -12,19 +12,20 @@
 //! Placeholders fill the positions before the range, and the query fails if the consumer selects one.
 
 use super::delivery::with_sort_keys;
-use super::expressions::{integer, is_call_of, simple_map, take, uses_focus};
+use super::expressions::{integer, is_call_of, simple_map, size, take, uses_focus};
 use super::shipment::Shipment;
 use super::state::Planner;
 use crate::compile::dependencies;
 use crate::compile::operators::{Last, Mode, Page};
 use crate::compile::plan::{Builtin, Calling, Clause, Op, Plan, Predicate, Slot};
 use crate::functions::placeholders;
+use crate::stack::deeper;
 use phoenixmldb_xdm::AtomicType;
-use phoenixmldb_xdm::atomic::compare;
+use phoenixmldb_xdm::atomic::{arithmetic, compare};
 use phoenixmldb_xdm::types::{ItemType, Occurrence, SequenceType};
 use std::sync::Arc;
 
-#[derive(Default)]
+#[derive(Clone, Default)]
 struct Bounds {
     first: Option<Plan>,
     last: Option<Last>,
@@ -33,6 +34,16 @@ struct Bounds {
 impl Bounds {
     fn at(position: &Plan) -> Self {
         Self { first: Some(position.clone()), last: Some(Last::Position(position.clone())) }
+    }
+
+    /// A position at or behind the last one.
+    fn end(self) -> Option<Plan> {
+        Some(match self.last? {
+            Last::Position(last) => last,
+            Last::Length(length) => {
+                Plan::from(Op::Arithmetic(arithmetic::Op::Add, Box::new(self.first?), Box::new(length)))
+            }
+        })
     }
 
     /// The bounds of a predicate without a comparison. Any value but a number counts as a condition, even an untyped
@@ -126,6 +137,25 @@ impl Planner {
             return true;
         }
         let Some((sequence, bounds)) = sliced(plan) else { return false };
+        let may_skip = bounds.first.is_some();
+        if self.plan_range(sequence, bounds) && may_skip {
+            self.check_page(plan);
+        }
+        // The scan has been planned, and the other operands are next.
+        false
+    }
+
+    /// Returns whether the sequence itself has become a page. No member of a concatenation is needed beyond the end of the range.
+    fn plan_range(&mut self, sequence: &mut Plan, bounds: Bounds) -> bool {
+        if let Op::Sequence(members) = &mut sequence.op {
+            if let Some(end) = bounds.end().filter(|end| self.afford(members.len().saturating_mul(size(end)))) {
+                let prefix = Bounds { first: None, last: Some(Last::Position(end)) };
+                for member in members {
+                    deeper(|| self.plan_range(member, prefix.clone()));
+                }
+            }
+            return false;
+        }
         let sorted_at = if let Op::Flwor(clauses, _) = &sequence.op { self.blocking_clause(clauses) } else { None };
         let is_sorted = |at: usize| {
             matches!(&sequence.op, Op::Flwor(clauses, _) if matches!(clauses[at], Clause::OrderBy { .. })
@@ -134,12 +164,7 @@ impl Planner {
         if !sorted_at.map_or_else(|| self.is_driven(sequence), is_sorted) {
             return false;
         }
-        let may_skip = bounds.first.is_some();
-        if self.page_of(sequence, bounds, sorted_at, false) && may_skip {
-            self.check_page(plan);
-        }
-        // The scan has been planned, and the other operands are next.
-        false
+        self.page_of(sequence, bounds, sorted_at, false)
     }
 
     /// Checks the items that an expression takes from a page, before any further predicate sees them.

@@ -22,8 +22,8 @@ fn count(orders: &Orders, matches: impl Fn(u32) -> bool) -> Vec<String> {
     vec![(0..orders.count).filter(|number| matches(*number)).count().to_string()]
 }
 
-fn sorted_by_total(orders: &Orders, offset: usize, limit: usize) -> Vec<String> {
-    let totals = (0..orders.count).map(|number| (orders::total_cents(number), number));
+fn sorted_by_total(numbers: impl Iterator<Item = u32>, offset: usize, limit: usize) -> Vec<String> {
+    let totals = numbers.map(|number| (orders::total_cents(number), number));
     largest(totals, offset + limit).into_iter().skip(offset).map(|(_, number)| orders::id(number)).collect()
 }
 
@@ -58,8 +58,14 @@ pub(super) fn expected(orders: &Orders, query: Query, run: u32) -> Vec<String> {
             let range = range_euros(run);
             count(orders, |number| range.contains(&(orders::total_cents(number) / 100)))
         }
-        Query::TopTen => sorted_by_total(orders, 0, 10),
-        Query::Page => sorted_by_total(orders, page_offset(run), PAGE_ITEMS),
+        Query::TopTen => sorted_by_total(0..orders.count, 0, 10),
+        Query::FilteredTopTen => {
+            let matches = |number: &u32| {
+                STATUSES[orders::status(*number)] == "paid" && COUNTRIES[orders::country(*number)] == "DE"
+            };
+            sorted_by_total((0..orders.count).filter(matches), 0, 10)
+        }
+        Query::Page => sorted_by_total(0..orders.count, page_offset(run), PAGE_ITEMS),
         Query::TenGroups => groups(orders, &COUNTRIES, orders::country),
         Query::ManyGroups => best_customers(orders),
         Query::Distinct => vec![STATUSES.len().to_string()],

@@ -6,7 +6,7 @@
 //! | file | what |
 //! |---|---|
 //! | [`orders`], [`queries`], [`answers`] | the data, the queries and their expected results |
-//! | [`database`], [`node`], [`postgres`], [`psql`] | the systems under test |
+//! | [`database`], [`node`], [`postgres`], [`duckdb`], [`psql`] | the systems under test |
 //! | [`confinement`], [`cgroup`] | limits, CPU time and memory |
 //! | [`steps`], [`writes`] | the measurements |
 //! | [`work`], [`report`], [`section`] | what a run keeps, and what it prints |
@@ -15,6 +15,7 @@ mod answers;
 mod cgroup;
 mod confinement;
 mod database;
+mod duckdb;
 mod node;
 mod orders;
 mod postgres;
@@ -26,7 +27,7 @@ mod steps;
 mod work;
 mod writes;
 
-pub(crate) use report::Report;
+pub(crate) use report::{DUCKDB, Report};
 
 use crate::machine::{self, Machine};
 use crate::postgresql::Server;
@@ -115,6 +116,12 @@ fn subject<'a>(
 ) -> Result<Option<Subject<'a>>> {
     let database: Box<dyn Database + 'a> = match system {
         System::PhoenixmlDb => Box::new(node::Node::new(&work.join(system.name()), &options.binaries()?, confinement)?),
+        System::DuckDb => {
+            let Some(found) = duckdb::DuckDb::new(work.join(system.name()), confinement, options.memory) else {
+                return Ok(None);
+            };
+            Box::new(found)
+        }
         System::PostgreSql => {
             let Some(server) = Server::in_folder(work)? else { return Ok(None) };
             Box::new(postgres::Postgres::new(server, confinement, options.memory))
@@ -138,7 +145,7 @@ pub(crate) fn measure(
 ) -> Result<Report> {
     options.check(documents)?;
     // PostgreSQL goes first, so that each of our figures can be printed with its ratio.
-    let mut chosen = vec![System::PostgreSql, System::PhoenixmlDb];
+    let mut chosen = vec![System::PostgreSql, System::DuckDb, System::PhoenixmlDb];
     chosen.retain(|system| systems.iter().any(|name| name == system.name()));
     let work = WorkDirectory::open(options.work.as_deref().unwrap_or(folder), documents)?;
     let confinements = confine(&chosen, options, say)?;
@@ -146,7 +153,7 @@ pub(crate) fn measure(
     for (&system, confinement) in chosen.iter().zip(&confinements) {
         match subject(system, confinement, &work.path, options)? {
             Some(subject) => subjects.push(subject),
-            None => say("postgresql is not installed (Debian: postgresql); measuring without it"),
+            None => say(&format!("{} is not installed; measuring without it", system.name())),
         }
     }
     let confinement = subjects.first().context("--large needs phoenixmldb or postgresql in --systems")?.confinement;
@@ -165,6 +172,7 @@ pub(crate) fn measure(
                     continue;
                 }
                 Step::Load => work.set_loaded(system, false)?,
+                Step::Indexes | Step::Text if system == System::DuckDb => continue,
                 _ if is_loaded && is_wanted => {}
                 _ => continue,
             }

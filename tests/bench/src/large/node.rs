@@ -28,6 +28,9 @@ const CONCURRENT_BATCHES: usize = 4;
 /// Long enough that polling adds little to the CPU time of an index build.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
+/// Each poll reads the journals of the columns.
+const COLUMN_POLL_INTERVAL: Duration = Duration::from_secs(2);
+
 /// A failed index build is retried forever, so it is abandoned after this much time per document plus [`TIMEOUT`].
 const BUILD_TIME_PER_DOCUMENT_MAX: Duration = Duration::from_millis(5);
 
@@ -134,6 +137,21 @@ impl Database for Node {
             Ok::<(), anyhow::Error>(())
         });
         self.runtime.block_on(futures::stream::iter(batches).buffer_unordered(CONCURRENT_BATCHES).try_collect())
+    }
+
+    /// A load is complete when the columns have all documents, so that a query expects to read none.
+    fn flush(&mut self) -> Result<()> {
+        let started = Instant::now();
+        let query = format!("count(collection('{CONTAINER}')/order[absent = 1])");
+        while !self
+            .runtime
+            .block_on(self.client()?.explain(&query, Vec::new(), Default::default()))?
+            .contains("estimate: 0 documents")
+        {
+            ensure!(started.elapsed() < TIMEOUT, "the columns were not built; see {NODE}.log");
+            sleep(COLUMN_POLL_INTERVAL);
+        }
+        Ok(())
     }
 
     fn indexes(&mut self) -> Result<Vec<StoredIndex>> {

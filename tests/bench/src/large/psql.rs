@@ -1,4 +1,4 @@
-//! A session of `psql` that stays open, so that connecting is not part of any measurement.
+//! A session of `psql`, or of DuckDB's shell, that stays open, so that connecting is not part of any measurement.
 
 use anyhow::{Context, Result, bail};
 use std::io::{BufRead, BufReader, BufWriter, Read, Write};
@@ -11,7 +11,9 @@ const END_MARKER: &str = "end-of-rows";
 const INPUT_BUFFER_BYTES: usize = 1 << 16;
 
 pub(super) struct Session {
-    process: Child,
+    pub(super) process: Child,
+    /// The shell's command that prints its argument.
+    echo: &'static str,
     input: BufWriter<ChildStdin>,
     output: BufReader<ChildStdout>,
 }
@@ -22,13 +24,19 @@ impl Session {
         let mut command = Command::new(programs.join("psql"));
         // Variables such as `PGHOSTADDR` would redirect the session to another server.
         command.env_clear().args(["-XAtq", "-U", "postgres", "-v", "ON_ERROR_STOP=1", "-h"]).arg(socket_directory);
-        command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
-        let mut process = command.spawn().context("starting psql")?;
-        let input = BufWriter::with_capacity(INPUT_BUFFER_BYTES, process.stdin.take().context("the input of psql")?);
-        let output = BufReader::new(process.stdout.take().context("the output of psql")?);
-        let mut session = Self { process, input, output };
+        let mut session = Self::spawn(command, "\\echo")?;
         session.run("set client_min_messages = error")?;
         Ok(session)
+    }
+
+    /// Starts a shell that prints one line for each row, and exits at the first error.
+    pub(super) fn spawn(mut command: Command, echo: &'static str) -> Result<Self> {
+        command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
+        let mut process = command.spawn().context("starting the SQL shell")?;
+        let input =
+            BufWriter::with_capacity(INPUT_BUFFER_BYTES, process.stdin.take().context("the input of the SQL shell")?);
+        let output = BufReader::new(process.stdout.take().context("the output of the SQL shell")?);
+        Ok(Self { process, echo, input, output })
     }
 
     /// Runs statements, and returns their rows.
@@ -48,7 +56,7 @@ impl Session {
 
     fn request(&mut self, send: impl FnOnce(&mut dyn Write) -> std::io::Result<()>) -> Result<Vec<String>> {
         let sent = send(&mut self.input)
-            .and_then(|()| writeln!(self.input, "\\echo {END_MARKER}"))
+            .and_then(|()| writeln!(self.input, "{} {END_MARKER}", self.echo))
             .and_then(|()| self.input.flush());
         if sent.is_ok() {
             let mut rows = Vec::new();
@@ -60,12 +68,12 @@ impl Session {
                 rows.push(line);
             }
         }
-        // A pipe closes only when psql exits, which it does at the first error.
+        // A pipe closes only when the SQL shell exits, which it does at the first error.
         let mut message = String::new();
         if let Some(errors) = &mut self.process.stderr {
             errors.read_to_string(&mut message)?;
         }
-        bail!("psql exited: {}", message.trim())
+        bail!("the SQL shell exited: {}", message.trim())
     }
 }
 

@@ -8,7 +8,7 @@ pub(super) const RUNS_MAX: u32 = 7;
 pub(super) const PAGE_ITEMS: usize = 20;
 
 const ORDERS: &str = "collection('orders')/order";
-const SQL_TOTAL: &str = "(doc->'total')::numeric";
+pub(super) const SQL_TOTAL: &str = "(doc->'total')::numeric";
 const SQL_WORDS: &str = "to_tsvector('simple', doc->>'note')";
 
 pub(super) struct Index {
@@ -40,6 +40,7 @@ pub(super) enum Query {
     Lookup,
     Range,
     TopTen,
+    FilteredTopTen,
     Page,
     TenGroups,
     ManyGroups,
@@ -52,11 +53,12 @@ pub(super) enum Query {
 }
 
 /// All queries in the order of the report. The steps each run a slice of them.
-pub(super) static QUERIES: [Query; 13] = [
+pub(super) static QUERIES: [Query; 14] = [
     Query::Count,
     Query::Lookup,
     Query::Range,
     Query::TopTen,
+    Query::FilteredTopTen,
     Query::Page,
     Query::TenGroups,
     Query::ManyGroups,
@@ -69,15 +71,15 @@ pub(super) static QUERIES: [Query; 13] = [
 ];
 
 pub(super) fn scans() -> &'static [Query] {
-    &QUERIES[..8]
+    &QUERIES[..9]
 }
 
 pub(super) fn indexed() -> &'static [Query] {
-    &QUERIES[..10]
+    &QUERIES[..11]
 }
 
 pub(super) fn searches() -> &'static [Query] {
-    &QUERIES[10..]
+    &QUERIES[11..]
 }
 
 /// One run of a query. Both texts return the same list of strings.
@@ -142,6 +144,7 @@ impl Query {
             Self::Lookup => "lookup",
             Self::Range => "range of 1%",
             Self::TopTen => "top ten",
+            Self::FilteredTopTen => "filtered top ten",
             Self::Page => "page 500",
             Self::TenGroups => "ten groups",
             Self::ManyGroups => "n/10 groups",
@@ -175,6 +178,16 @@ impl Query {
                 )
             }
             Self::TopTen => sorted_by_total(0, 10),
+            Self::FilteredTopTen => Statement {
+                xquery: format!(
+                    "subsequence(for $o in {ORDERS}[status = 'paid'][shipTo/@country = 'DE'] \
+                     order by number($o/total[1]) descending return string($o/@id), 1, 10)"
+                ),
+                sql: format!(
+                    "select doc->>'id' from orders where doc->>'status' = 'paid' and doc->'shipTo'->>'country' = 'DE' \
+                     order by {SQL_TOTAL} desc limit 10"
+                ),
+            },
             Self::Page => sorted_by_total(page_offset(run), PAGE_ITEMS),
             Self::TenGroups => count_by("shipTo/@country", "doc->'shipTo'->>'country'"),
             Self::ManyGroups => Statement {

@@ -19,7 +19,10 @@ pub(super) enum Step {
 pub(super) enum System {
     PhoenixmlDb,
     PostgreSql,
+    DuckDb,
 }
+
+pub(crate) const DUCKDB: &str = "duckdb";
 
 impl System {
     /// The name in `--systems`, which is also that of its directory.
@@ -27,6 +30,7 @@ impl System {
         match self {
             Self::PhoenixmlDb => "phoenixmldb",
             Self::PostgreSql => crate::postgresql::NAME,
+            Self::DuckDb => DUCKDB,
         }
     }
 }

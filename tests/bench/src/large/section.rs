@@ -137,6 +137,7 @@ impl Report {
                 self.versions(false)
             )));
         }
+        let has_limit = self.figures.iter().any(|figure| figure.system == System::DuckDb);
         let mut times = Vec::new();
         let mut sizes = Vec::new();
         for row in self.rows() {
@@ -144,7 +145,11 @@ impl Report {
                 sizes.push([&[label(row)][..], &self.cells(row, megabytes)].concat());
             } else {
                 let labels = [label(row), phase_label(row.phase)];
-                times.push([&labels[..], &self.cells(row, cpu_s), &self.cells(row, wall_s)].concat());
+                let limit = self
+                    .get(System::DuckDb, row)
+                    .and_then(|found| Some(number(cpu_s(&found.outcome)?) + self.mark(&[found])));
+                let limit = has_limit.then(|| limit.unwrap_or_default());
+                times.push([&labels[..], &self.cells(row, cpu_s), &self.cells(row, wall_s), limit.as_slice()].concat());
             }
         }
         let head = [
@@ -157,7 +162,7 @@ impl Report {
             "PostgreSQL wall (s)",
             "Wall ratio",
         ];
-        blocks.push(table(&head, 2, &times));
+        blocks.push(table(&[&head, has_limit.then_some("DuckDB CPU (s)").as_slice()].concat(), 2, &times));
         if !sizes.is_empty() {
             blocks.push(table(&["Size", "PhoenixmlDb (MB)", "PostgreSQL (MB)", "Ratio"], 1, &sizes));
         }

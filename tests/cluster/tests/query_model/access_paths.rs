@@ -8,13 +8,12 @@ const DESCRIBED: &[&str] = &[
     "full scan",
     "folder scan",
     "document names only",
-    "path summary",
+    "columns",
     "cached values",
     "partly cached values",
     "cached projection",
     "partly cached projection",
     "cached word positions",
-    "the covering index",
 ];
 
 // These are all described as "the index NAME".

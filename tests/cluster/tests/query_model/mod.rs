@@ -91,7 +91,8 @@ async fn take(step: Step, client: &Client, container: &mut Container, comparison
     comparisons.of_committed(client, container).await;
 }
 
-/// Takes a new cluster through one round for each cache size. Each round begins with a restart, and includes a split.
+/// Takes a new cluster through one round for each cache size, and one with columns. Each round begins with a restart, and
+/// includes a split.
 async fn run(seed: u64, comparisons: &mut Comparisons) {
     let nodes = if seed.is_multiple_of(4) { 3 } else { 1 };
     println!("seed {seed}, nodes: {nodes}");
@@ -101,7 +102,12 @@ async fn run(seed: u64, comparisons: &mut Comparisons) {
     let mut containers = Vec::new();
     let mut cache_sizes = CACHE_BYTES;
     cache_sizes.shuffle(&mut random);
-    for cache_bytes in cache_sizes {
+    let first_with_columns = if is_long_run() && seed.is_multiple_of(2) { 0 } else { cache_sizes.len() };
+    for (round, cache_bytes) in cache_sizes.into_iter().chain([cache_sizes[0]]).enumerate() {
+        if round == first_with_columns {
+            servers.enable_columns();
+        }
+
         println!("restart with a cache of {cache_bytes} bytes");
         servers.restart(cache_bytes).await;
         if containers.is_empty() {

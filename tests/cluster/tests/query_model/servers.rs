@@ -30,6 +30,11 @@ impl Servers {
         Self { cluster, shards, client }
     }
 
+    /// From the next restart on, even the smallest containers get columns.
+    pub(super) fn enable_columns(&mut self) {
+        self.cluster.nodes.iter_mut().for_each(|node| node.set_variable("PHOENIXMLDB_SCALE_COLUMNS", "1"));
+    }
+
     /// Kills all nodes, and starts them with a document cache of this size.
     pub(super) async fn restart(&mut self, cache_bytes: u64) {
         for node in &mut self.cluster.nodes {

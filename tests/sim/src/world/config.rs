@@ -42,6 +42,8 @@ pub struct ClusterConfig {
     pub dedicated: bool,
     /// Further nodes that a scenario can let join.
     pub spare_nodes: u64,
+    /// Documents of a container on a shard from which it gets columns.
+    pub column_documents_min: usize,
     /// Changes the settings with which the cluster forms.
     pub settings: fn(&mut Settings),
 }
@@ -59,6 +61,7 @@ impl Default for ClusterConfig {
             controllers: false,
             dedicated: false,
             spare_nodes: 0,
+            column_documents_min: phoenixmldb_node::limits::COLUMN_DOCUMENTS_MIN,
             settings: |_| {},
             history_ms: 4_000,
         }

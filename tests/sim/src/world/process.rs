@@ -140,6 +140,7 @@ impl World {
             spool,
             history_ms,
             auto_index: true,
+            column_documents_min: self.config.column_documents_min,
             // Small, so that caches often have to do without the list.
             recent_commits_bytes_max: 2_048,
         };

@@ -1,0 +1,134 @@
+//! Finds the documents that may satisfy a condition: first the entries of each dictionary, then the rows with their codes.
+
+use crate::paths::ROOT;
+use crate::segment::Segment;
+use crate::values::{UNKNOWN, ValueKind, Values};
+use fixedbitset::FixedBitSet;
+use phoenixmldb_xdm::ValueRange;
+use phoenixmldb_xquery::distribute::index_predicates::Condition;
+use phoenixmldb_xquery::distribute::typed_values::{ComparedAs, number_of, tokens};
+use std::ops::RangeInclusive;
+
+/// A condition, prepared for any number of segments.
+pub struct ColumnCondition<'a> {
+    condition: &'a Condition,
+    /// Disjoint and ascending, so that thousands cost a binary search.
+    numbers: Vec<RangeInclusive<f64>>,
+    /// The single texts or tokens, sorted for the same reason.
+    listed: Vec<&'a str>,
+    /// The other ranges of texts.
+    ranges: Vec<&'a ValueRange>,
+}
+
+impl<'a> ColumnCondition<'a> {
+    /// `None` if columns cannot check it.
+    #[must_use]
+    pub fn new(condition: &'a Condition) -> Option<Self> {
+        let mut numbers = Vec::new();
+        let mut listed = Vec::new();
+        let mut ranges = Vec::new();
+        for range in &condition.values {
+            match (range, condition.compared_as) {
+                (ValueRange::Numbers(from, to), kind) if !kind.is_searched() => numbers.push(*from..=*to),
+                (ValueRange::Texts(Some(from), Some(to)), ComparedAs::Token | ComparedAs::Untyped) if from == to => {
+                    listed.push(from.as_str())
+                }
+                (ValueRange::Texts(..), ComparedAs::Untyped) => ranges.push(range),
+                _ => return None,
+            }
+        }
+        listed.sort_unstable();
+        numbers.sort_by(|one, other| one.start().total_cmp(other.start()));
+        numbers.dedup_by(|next, before| {
+            let overlaps = next.start() <= before.end();
+            if overlaps {
+                *before = *before.start()..=before.end().max(*next.end());
+            }
+            overlaps
+        });
+        (!condition.is_metadata).then_some(Self { condition, numbers, listed, ranges })
+    }
+
+    fn is_about(&self, segment: &Segment<'_>, path: u32) -> bool {
+        let Condition { name, any_namespace, is_attribute, parents, .. } = self.condition;
+        let own = segment.path(path);
+        let ancestors = segment.paths.upwards(path).skip(1).map(|path| &segment.path(path).name);
+        own.is_attribute == *is_attribute
+            && own.name.local == name.local
+            && (*any_namespace || own.name.uri == name.uri)
+            && ancestors.take(parents.len()).eq(parents)
+    }
+
+    /// Comparing a value that is not a number is an error, which the query has to raise.
+    #[inline]
+    fn accepts_number(&self, number: f64) -> bool {
+        let range = self.numbers.get(self.numbers.partition_point(|range| *range.end() < number));
+        number.is_nan() || range.is_some_and(|range| *range.start() <= number)
+    }
+
+    /// For each code, whether a row with it may satisfy the condition.
+    fn codes(&self, values: &Values) -> Vec<bool> {
+        let Condition { compared_as, is_text_node, .. } = *self.condition;
+        let dictionary = &values.dictionary;
+        let mut codes = vec![false; dictionary.len() as usize + 1];
+        codes[UNKNOWN as usize] = values.has_unknown;
+        let entries = &mut codes[1..];
+        if compared_as == ComparedAs::Untyped {
+            if !self.numbers.is_empty() {
+                entries
+                    .iter_mut()
+                    .zip(values.numbers())
+                    .for_each(|(entry, number)| *entry = self.accepts_number(*number));
+            }
+            if self.listed.len() > entries.len() {
+                (0..)
+                    .zip(&mut *entries)
+                    .for_each(|(at, entry)| *entry |= self.listed.binary_search(&dictionary.text(at)).is_ok());
+            } else {
+                for wanted in &self.listed {
+                    let from = dictionary.partition_point(|text| text < *wanted)..dictionary.len();
+                    from.take_while(|at| dictionary.text(*at) == *wanted).for_each(|at| entries[at as usize] = true);
+                }
+            }
+            for range in &self.ranges {
+                let ValueRange::Texts(from, to) = range else { continue };
+                let start = dictionary.partition_point(|text| from.as_deref().is_some_and(|from| text < from));
+                let end = dictionary.partition_point(|text| to.as_deref().is_none_or(|to| text <= to));
+                entries[start as usize..end.max(start) as usize].fill(true);
+            }
+        } else {
+            for (entry, text) in entries.iter_mut().zip((0..).map(|entry| dictionary.text(entry))) {
+                *entry = match compared_as {
+                    ComparedAs::Token => tokens(text).any(|token| self.listed.binary_search(&token).is_ok()),
+                    _ => self.accepts_number(number_of(text, compared_as).unwrap_or(f64::NAN)),
+                };
+            }
+        }
+        if is_text_node {
+            entries.iter_mut().zip(&dictionary.kinds).for_each(|(entry, kind)| *entry |= *kind == ValueKind::Mixed);
+        }
+        codes
+    }
+
+    /// Removes the documents that cannot satisfy the condition.
+    pub fn narrow(&self, segment: &Segment<'_>, documents: &mut FixedBitSet) {
+        if documents.is_clear() {
+            return;
+        }
+        let takes_any = self.condition.values == [ValueRange::Texts(None, None)];
+        let mut found = segment.irregular().clone();
+        for path in (1..segment.paths.all.len() as u32).filter(|path| self.is_about(segment, *path)) {
+            let Some(route) = segment.route(ROOT, path) else { return };
+            let mut add = |row: u32| found.insert(route.up(row) as usize);
+            let Some(values) = (!takes_any).then(|| segment.values(path)).flatten() else {
+                (0..segment.path(path).rows).for_each(add);
+                continue;
+            };
+            let accepted = self.codes(values);
+            if accepted.iter().fold(false, |any, code| any | code) {
+                (0..).zip(&values.codes).filter(|(_, code)| accepted[**code as usize]).for_each(|(row, _)| add(row));
+            }
+        }
+        documents.intersect_with(&found);
+    }
+}

@@ -1,0 +1,56 @@
+//! The results of some documents, and what collects them.
+
+use super::cells::{Cell, Cells};
+use phoenixmldb_xquery::distribute::SortKeys;
+
+/// A partial group with its first document, a tuple of a page, or a document in which the fragment finds something.
+#[derive(Debug)]
+pub struct ResultRow {
+    pub document: u32,
+    pub keys: SortKeys,
+    pub items: u64,
+}
+
+#[derive(Debug, Default)]
+pub struct Batch {
+    /// In document order.
+    pub rows: Vec<ResultRow>,
+    /// The documents that the fragment itself has to run over, in ascending order. They have no part in the rows.
+    pub undecided: Vec<u32>,
+    /// For a page, a value of each sort key that had any. All others were of the same kind.
+    pub kinds: SortKeys,
+}
+
+/// Turns the items of each document into the rows of a batch.
+pub(super) trait Collector {
+    /// `None` leaves the document undecided, and must have added nothing.
+    fn add(&mut self, document: u32, items: &[Cell], cells: &Cells<'_>) -> Option<()>;
+
+    fn is_full(&self) -> bool;
+
+    /// `None` leaves all documents undecided.
+    fn finish(self, cells: &mut Cells<'_>) -> Option<Batch>;
+}
+
+/// Finds the documents with any item, until there are enough items.
+pub(super) struct Matches {
+    pub(super) rows: Vec<ResultRow>,
+    pub(super) missing: u64,
+}
+
+impl Collector for Matches {
+    fn add(&mut self, document: u32, items: &[Cell], _: &Cells<'_>) -> Option<()> {
+        let items = items.len() as u64;
+        self.missing = self.missing.saturating_sub(items);
+        self.rows.extend((items > 0).then(|| ResultRow { document, keys: SortKeys::new(), items }));
+        Some(())
+    }
+
+    fn is_full(&self) -> bool {
+        self.missing == 0
+    }
+
+    fn finish(self, _: &mut Cells<'_>) -> Option<Batch> {
+        Some(Batch { rows: self.rows, ..Batch::default() })
+    }
+}

@@ -1,0 +1,255 @@
+//! Items that refer to columns instead of owning their values, and the remembered results of the engine.
+
+use crate::limits::{BATCH_MEMO_BYTES_MAX, CALL_ITEMS_MAX};
+use crate::segment::Segment;
+use crate::values::ValueKind;
+use hashbrown::HashMap;
+use phoenixmldb_xdm::{Atomic, AtomicType, Item, Sequence, Str, size};
+use phoenixmldb_xquery::distribute::Runner;
+use std::hash::{Hash, Hasher};
+use std::ops::Range;
+
+/// A row of a path, or an entry of its dictionary. It is one word, so that a cell is passed in two registers.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(super) struct Address(u64);
+
+impl Address {
+    #[inline]
+    pub(super) const fn new(path: u32, index: u32) -> Self {
+        Self((path as u64) << 32 | index as u64)
+    }
+
+    #[inline]
+    pub(super) const fn path(self) -> u32 {
+        (self.0 >> 32) as u32
+    }
+
+    #[inline]
+    pub(super) const fn index(self) -> u32 {
+        self.0 as u32
+    }
+
+    /// Whether both are rows of one path, and this is the earlier one.
+    #[inline]
+    pub(super) const fn precedes(self, other: Self) -> bool {
+        self.path() == other.path() && self.0 < other.0
+    }
+}
+
+/// Equal cells are identical items. Different ones may still be equal.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(super) enum Cell {
+    /// Ends a member of a row, or an argument.
+    End,
+    Node(Address),
+    /// The only child of the element in this row.
+    Text(Address),
+    Untyped(Address),
+    JsonNumber(Address),
+    String(Address),
+    /// As bits, so that cells can be hashed.
+    Double(u64),
+    Integer(i64),
+    True,
+    False,
+    /// An index into the pool of values.
+    Pooled(u64),
+}
+
+impl Hash for Cell {
+    #[inline]
+    fn hash<H: Hasher>(&self, state: &mut H) {
+        match *self {
+            Self::Node(at) | Self::Text(at) | Self::Untyped(at) | Self::JsonNumber(at) | Self::String(at) => {
+                state.write_u64(at.0)
+            }
+            Self::Double(bits) | Self::Pooled(bits) => state.write_u64(bits),
+            Self::Integer(number) => state.write_i64(number),
+            Self::True | Self::False => state.write_u8(u8::from(*self == Self::True)),
+            Self::End => {}
+        }
+    }
+}
+
+impl From<bool> for Cell {
+    #[inline]
+    fn from(value: bool) -> Self {
+        if value { Self::True } else { Self::False }
+    }
+}
+
+/// The lists that [`Cell::End`] terminates.
+pub(super) fn members(cells: &[Cell]) -> impl Iterator<Item = &[Cell]> {
+    cells.split_inclusive(|cell| matches!(cell, Cell::End)).map(|member| &member[..member.len() - 1])
+}
+
+/// Splits off the first members, with their ends.
+#[inline]
+pub(super) fn take_members<'c>(cells: &mut &'c [Cell], mut count: usize) -> &'c [Cell] {
+    let mut length = 0;
+    while count > 0 {
+        count -= usize::from(matches!(cells[length], Cell::End));
+        length += 1;
+    }
+    let (taken, rest) = cells.split_at(length);
+    *cells = rest;
+    taken
+}
+
+/// Splits off the first member, and drops its end.
+#[inline]
+pub(super) fn take_member<'c>(cells: &mut &'c [Cell]) -> &'c [Cell] {
+    let member = take_members(cells, 1);
+    &member[..member.len() - 1]
+}
+
+/// For the arguments of one call, where its result is. `None`: it has failed.
+type Memo = HashMap<Box<[Cell]>, Option<Range<usize>>>;
+
+/// Gives cells their meaning during one batch. Every `None` leaves a document undecided.
+pub(super) struct Cells<'s> {
+    pub(super) segment: &'s Segment<'s>,
+    runner: &'s mut Runner,
+    /// Enough documents are evaluated that converting whole dictionaries pays.
+    is_dense: bool,
+    pool: Vec<Atomic>,
+    strings: HashMap<Str, u64>,
+    memos: Vec<Memo>,
+    results: Vec<Cell>,
+    pub(super) bytes: usize,
+}
+
+impl<'s> Cells<'s> {
+    pub(super) fn new(segment: &'s Segment<'s>, runner: &'s mut Runner, is_dense: bool) -> Self {
+        Self {
+            segment,
+            runner,
+            is_dense,
+            pool: Vec::new(),
+            strings: HashMap::new(),
+            memos: Vec::new(),
+            results: Vec::new(),
+            bytes: 0,
+        }
+    }
+
+    /// The dictionary entry of a row.
+    #[inline]
+    pub(super) fn entry(&self, row: Address) -> Option<(Address, ValueKind)> {
+        let values = self.segment.values(row.path())?;
+        let entry = values.entry(row.index())?;
+        Some((Address::new(row.path(), entry), values.dictionary.kinds[entry as usize]))
+    }
+
+    #[inline]
+    pub(super) fn text(&self, entry: Address) -> Option<&'s str> {
+        Some(self.segment.values(entry.path())?.dictionary.text(entry.index()))
+    }
+
+    #[inline]
+    pub(super) fn number(&self, entry: Address) -> Option<f64> {
+        let values = self.segment.values(entry.path())?;
+        Some(if self.is_dense { values.numbers()[entry.index() as usize] } else { values.number(entry.index()) })
+    }
+
+    /// The typed value of an item, which is empty for a JSON `null`.
+    #[inline]
+    pub(super) fn atomized(&self, cell: Cell) -> Option<Option<Cell>> {
+        let (Cell::Node(row) | Cell::Text(row)) = cell else { return Some(Some(cell)) };
+        Some(match self.entry(row)? {
+            (entry, ValueKind::Text | ValueKind::Mixed) => Some(Cell::Untyped(entry)),
+            (entry, ValueKind::JsonNumber) => Some(Cell::JsonNumber(entry)),
+            (_, ValueKind::JsonNull) => None,
+        })
+    }
+
+    pub(super) fn pooled(&self, index: u64) -> &Atomic {
+        &self.pool[index as usize]
+    }
+
+    /// `None` for a node.
+    pub(super) fn value(&self, cell: Cell) -> Option<Atomic> {
+        Some(match cell {
+            Cell::End | Cell::Node(_) | Cell::Text(_) => return None,
+            Cell::Untyped(entry) => Atomic::Untyped(self.text(entry)?.into()),
+            Cell::JsonNumber(entry) => Atomic::JsonNumber(self.text(entry)?.into()),
+            Cell::String(entry) => Atomic::string(self.text(entry)?),
+            Cell::Double(bits) => Atomic::Double(f64::from_bits(bits)),
+            Cell::Integer(number) => Atomic::integer(number),
+            Cell::True | Cell::False => Atomic::Boolean(cell == Cell::True),
+            Cell::Pooled(index) => self.pooled(index).clone(),
+        })
+    }
+
+    pub(super) fn values(&self, cells: &[Cell]) -> Option<Vec<Atomic>> {
+        cells.iter().map(|cell| self.value(*cell)).collect()
+    }
+
+    /// `None` for a name, which a shard cannot send.
+    pub(super) fn cell(&mut self, value: Atomic) -> Option<Cell> {
+        let next = self.pool.len() as u64;
+        match &value {
+            Atomic::QName(_) | Atomic::Notation(_) => return None,
+            Atomic::Boolean(value) => return Some((*value).into()),
+            Atomic::Double(value) => return Some(Cell::Double(value.to_bits())),
+            Atomic::Integer(number, AtomicType::Integer) if number.to_i64().is_some() => {
+                return number.to_i64().map(Cell::Integer);
+            }
+            // Equal strings share a cell, and thereby a group.
+            Atomic::String(text, AtomicType::String) => {
+                let known = *self.strings.entry(text.clone()).or_insert(next);
+                if known != next {
+                    return Some(Cell::Pooled(known));
+                }
+            }
+            _ => {}
+        }
+        self.bytes += size_of::<Atomic>() + size::of_atomic(&value) as usize;
+        self.pool.push(value);
+        Some(Cell::Pooled(next))
+    }
+
+    fn sequence(&self, cells: &[Cell]) -> Option<Sequence> {
+        match cells {
+            [only] => self.value(*only).map(Sequence::from),
+            _ => cells.iter().map(|cell| self.value(*cell).map(Item::Atomic)).collect(),
+        }
+    }
+
+    /// The result of a call with one argument. It is not remembered.
+    pub(super) fn aggregate(&mut self, call: usize, operand: &[Cell]) -> Option<Vec<Atomic>> {
+        let operand = self.sequence(operand)?;
+        self.runner.call(call, [operand]).ok()?.atomize().ok()
+    }
+
+    /// The result of a call, whose arguments are the members of a row.
+    pub(super) fn call(&mut self, call: usize, arguments: &[Cell]) -> Option<&[Cell]> {
+        if self.memos.len() <= call {
+            self.memos.resize_with(call + 1, Memo::default);
+        }
+        if let Some(known) = self.memos[call].get(arguments) {
+            return Some(&self.results[known.clone()?]);
+        }
+        if self.bytes > 2 * BATCH_MEMO_BYTES_MAX {
+            return None;
+        }
+        let values: Vec<Sequence> =
+            members(arguments).map(|argument| self.sequence(argument)).collect::<Option<_>>()?;
+        let result = self.compute(call, values);
+        self.bytes += size_of_val(arguments) + size_of::<(Box<[Cell]>, Option<Range<usize>>)>();
+        self.memos[call].insert(arguments.into(), result.clone());
+        Some(&self.results[result?])
+    }
+
+    fn compute(&mut self, call: usize, arguments: Vec<Sequence>) -> Option<Range<usize>> {
+        let items = self.runner.call(call, arguments).ok().filter(|items| items.len() <= CALL_ITEMS_MAX)?;
+        let start = self.results.len();
+        for item in items.iter() {
+            let Item::Atomic(value) = item else { return None };
+            let cell = self.cell(value)?;
+            self.results.push(cell);
+            self.bytes += size_of::<Cell>();
+        }
+        Some(start..self.results.len())
+    }
+}

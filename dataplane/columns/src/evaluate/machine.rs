@@ -1,0 +1,395 @@
+//! Evaluates the expressions of a plan for one document. Every `None` leaves the document undecided.
+
+use super::cells::{Address, Cell, Cells};
+use super::specialize::SpecializedPlan;
+use super::steps::{Steps, put_in_order};
+use crate::limits::BATCH_WORK_MAX;
+
+use crate::values::ValueKind;
+use phoenixmldb_xdm::atomic::compare;
+use phoenixmldb_xdm::{Atomic, AtomicType, Str};
+use phoenixmldb_xquery::distribute::columnar::Expression;
+use std::ops::Range;
+
+/// The constant operand of a comparison.
+#[derive(Clone)]
+enum Comparand {
+    Text(Str),
+    Number(f64),
+    Other,
+}
+
+/// An expression appends its items to the stack, and a variable is a range of the stack.
+pub(super) struct Machine<'s> {
+    pub(super) cells: Cells<'s>,
+    steps: Steps<'s>,
+    plan: &'s SpecializedPlan,
+    stack: Vec<Cell>,
+    variables: Vec<Range<usize>>,
+    /// By the call that computes them.
+    comparands: Vec<Option<Comparand>>,
+    /// The items that have been visited so far, and how many there may be after the current document.
+    pub(super) work: usize,
+    work_max: usize,
+}
+
+impl<'s> Machine<'s> {
+    pub(super) fn new(plan: &'s SpecializedPlan, steps: Steps<'s>, cells: Cells<'s>) -> Self {
+        let mut variables = vec![0..0; plan.variables];
+        variables.extend((0..plan.singletons.len()).map(|at| at..at + 1));
+        Self { cells, steps, plan, stack: Vec::new(), variables, comparands: Vec::new(), work: 0, work_max: 0 }
+    }
+
+    /// The items of the plan's body for a document, and what they refer to.
+    #[inline]
+    pub(super) fn run(&mut self, document: u32) -> Option<(&[Cell], &Cells<'s>)> {
+        self.stack.clear();
+        self.stack.extend(self.plan.singletons.iter().map(|path| Cell::Node(Address::new(*path, document))));
+        self.work += 1 + self.stack.len();
+        self.work_max = self.work + BATCH_WORK_MAX;
+        self.push(&self.plan.body)?;
+        Some((&self.stack[self.plan.singletons.len()..], &self.cells))
+    }
+
+    #[inline]
+    fn charge(&mut self, items: usize) -> Option<()> {
+        self.work += items;
+        (self.work <= self.work_max).then_some(())
+    }
+
+    /// Where the items of an expression are. Those of a variable are not copied.
+    #[inline]
+    fn operand(&mut self, expression: &Expression) -> Option<Range<usize>> {
+        if let Expression::Variable(variable) = expression {
+            return Some(self.variables[*variable].clone());
+        }
+        let start = self.stack.len();
+        self.push(expression)?;
+        Some(start..self.stack.len())
+    }
+
+    /// Removes operands from beneath a result. Most results are too short for a call of `memmove` to pay.
+    #[inline]
+    fn discard(&mut self, operands: Range<usize>) {
+        if !operands.is_empty() {
+            for at in operands.end..self.stack.len() {
+                self.stack[at - operands.len()] = self.stack[at];
+            }
+            self.stack.truncate(self.stack.len() - operands.len());
+        }
+    }
+
+    /// Replaces the items of `input` with what `each` appends for their indexes in the stack.
+    #[inline]
+    fn flat_map(&mut self, input: &Expression, mut each: impl FnMut(&mut Self, usize) -> Option<()>) -> Option<()> {
+        let start = self.stack.len();
+        let items = self.operand(input)?;
+        let results = self.stack.len();
+        self.charge(items.len())?;
+        for at in items {
+            each(self, at)?;
+        }
+        self.discard(start..results);
+        Some(())
+    }
+
+    /// Computes something from the items of an expression, which do not stay on the stack.
+    #[inline]
+    fn reduce<T>(&mut self, input: &Expression, reduce: impl FnOnce(&[Cell]) -> Option<T>) -> Option<T> {
+        let start = self.stack.len();
+        let items = self.operand(input)?;
+        let result = reduce(&self.stack[items]);
+        self.stack.truncate(start);
+        result
+    }
+
+    #[inline]
+    fn optional(&mut self, input: &Expression) -> Option<Option<Cell>> {
+        match input {
+            Expression::String(input) => self.string(input).map(Some),
+            Expression::Number(input) => self.number(input).map(|number| Some(Cell::Double(number.to_bits()))),
+            _ => self.reduce(input, |items| (items.len() <= 1).then(|| items.first().copied())),
+        }
+    }
+
+    #[inline]
+    fn optional_value(&mut self, input: &Expression) -> Option<Option<Cell>> {
+        self.optional(input)?.map_or(Some(None), |item| self.cells.atomized(item))
+    }
+
+    /// Appends the items of an expression. The most frequent ones need no call.
+    #[inline]
+    fn push(&mut self, expression: &Expression) -> Option<()> {
+        match expression {
+            Expression::End => self.stack.push(Cell::End),
+            Expression::Integer(number) => self.stack.push(Cell::Integer(*number)),
+            Expression::Step(input, step) => self.push_step(input, *step, true)?,
+            Expression::Variable(variable) if self.variables[*variable].len() == 1 => {
+                self.stack.push(self.stack[self.variables[*variable].start])
+            }
+            _ => self.push_compound(expression)?,
+        }
+        Some(())
+    }
+
+    fn push_compound(&mut self, expression: &Expression) -> Option<()> {
+        let start = self.stack.len();
+        let item = match expression {
+            Expression::Unknown => return None,
+            Expression::End | Expression::Integer(_) | Expression::Step(..) => return self.push(expression),
+            Expression::Variable(_) => {
+                return self.flat_map(expression, |this, at| this.push_item(Some(this.stack[at])));
+            }
+            Expression::Sequence(parts) => {
+                self.charge(parts.len())?;
+                return parts.iter().try_for_each(|part| self.push(part));
+            }
+            Expression::Text(input) => {
+                self.flat_map(input, |this, at| this.push_item(this.text_node(this.stack[at])?))?;
+                return self.order_from(start);
+            }
+            Expression::Ordered(input) => return self.push(input).and_then(|()| self.order_from(start)),
+            Expression::Nth(input, index) => self.reduce(input, |items| Some(items.get(*index).copied()))?,
+            Expression::Last(input) => self.reduce(input, |items| Some(items.last().copied()))?,
+            Expression::Filter(input, variable, condition) => {
+                return self.flat_map(input, |this, at| {
+                    this.variables[*variable] = at..at + 1;
+                    let is_kept = this.truth(condition)?;
+                    this.push_item(is_kept.then_some(this.stack[at]))
+                });
+            }
+            Expression::Map(input, variable, each) => {
+                return self.flat_map(input, |this, at| {
+                    this.variables[*variable] = at..at + 1;
+                    this.push(each)
+                });
+            }
+            Expression::Let(value, variable, body) => {
+                self.variables[*variable] = self.operand(value)?;
+                let results = self.stack.len();
+                return self.push(body).map(|()| self.discard(start..results));
+            }
+            Expression::If(condition, then, otherwise) => {
+                let holds = self.truth(condition)?;
+                return self.push(if holds { then } else { otherwise });
+            }
+            Expression::Boolean(_) | Expression::Compare { .. } | Expression::NotPositional(_) => {
+                Some(self.truth(expression)?.into())
+            }
+            Expression::Checked(input, occurrence, test) => {
+                self.push(input)?;
+                let items = &self.stack[start..];
+                let passes = |step| items.iter().all(|item| self.steps.accepts(step, *item));
+                return (occurrence.accepts(items.len()) && test.is_none_or(passes)).then_some(());
+            }
+            Expression::Count(input) => Some(Cell::Integer(self.count(input)? as i64)),
+            Expression::Data(input) => {
+                return self.flat_map(input, |this, at| this.push_item(this.cells.atomized(this.stack[at])?));
+            }
+            Expression::Summands(input) => {
+                return self.flat_map(input, |this, at| this.push_item(this.summand(this.stack[at])?));
+            }
+            Expression::String(input) => Some(self.string(input)?),
+            Expression::Number(input) => Some(Cell::Double(self.number(input)?.to_bits())),
+            Expression::Key(input) => self.key(input)?,
+            Expression::Call(call, arguments) => return self.push_call(*call, arguments),
+        };
+        self.push_item(item)
+    }
+
+    #[inline]
+    fn push_item(&mut self, item: Option<Cell>) -> Option<()> {
+        if let Some(item) = item {
+            self.stack.push(item);
+        }
+        Some(())
+    }
+
+    #[inline]
+    fn order_from(&mut self, start: usize) -> Option<()> {
+        if self.stack.len() > start + 1 { put_in_order(self.cells.segment, &mut self.stack, start) } else { Some(()) }
+    }
+
+    fn count(&mut self, input: &Expression) -> Option<usize> {
+        // Any item has one string value, so its column need not be read.
+        if let Expression::String(item) = input {
+            return self.optional(item).map(|_| 1);
+        }
+        let start = self.stack.len();
+        self.push_unordered(input)?;
+        Some(self.stack.drain(start..).len())
+    }
+
+    fn push_unordered(&mut self, expression: &Expression) -> Option<()> {
+        if let Expression::Step(input, step) = expression {
+            self.push_step(input, *step, false)
+        } else {
+            self.push(expression)
+        }
+    }
+
+    fn push_step(&mut self, input: &Expression, step: usize, is_ordered: bool) -> Option<()> {
+        let start = self.stack.len();
+        let mut contexts = 0;
+        self.flat_map(input, |this, at| {
+            let Cell::Node(node) = this.stack[at] else { return None };
+            let before = this.stack.len();
+            let targets = this.steps.targets(step, node.path())?;
+            targets.iter().for_each(|target| target.follow(node.index(), &mut this.stack));
+            contexts += 1;
+            let visited = targets.len() + this.stack.len() - before;
+            this.charge(visited)
+        })?;
+        // Several context nodes may lead to the same node.
+        if is_ordered || contexts > 1 { self.order_from(start) } else { Some(()) }
+    }
+
+    #[inline(never)]
+    fn push_call(&mut self, call: usize, arguments: &[Expression]) -> Option<()> {
+        let start = self.stack.len();
+        for argument in arguments {
+            self.push(argument)?;
+            self.stack.push(Cell::End);
+        }
+        let result = self.cells.call(call, &self.stack[start..])?;
+        self.stack.truncate(start);
+        self.stack.extend_from_slice(result);
+        self.charge(self.stack.len() - start)
+    }
+
+    fn text_node(&self, parent: Cell) -> Option<Option<Cell>> {
+        let Cell::Node(row) = parent else { return None };
+        let (entry, _) = self.cells.entry(row).filter(|(_, kind)| *kind != ValueKind::Mixed)?;
+        let has_child = !self.cells.segment.path(row.path()).is_attribute && !self.cells.text(entry)?.is_empty();
+        Some(has_child.then_some(Cell::Text(row)))
+    }
+
+    fn summand(&self, item: Cell) -> Option<Option<Cell>> {
+        match self.cells.atomized(item)? {
+            Some(Cell::Untyped(entry)) => self
+                .cells
+                .number(entry)
+                .filter(|number| !number.is_nan())
+                .map(|number| Some(Cell::Double(number.to_bits()))),
+            value => Some(value),
+        }
+    }
+
+    fn string(&mut self, input: &Expression) -> Option<Cell> {
+        match self.optional(input)? {
+            Some(Cell::Node(row) | Cell::Text(row)) => Some(Cell::String(self.cells.entry(row)?.0)),
+            Some(Cell::Untyped(entry) | Cell::JsonNumber(entry) | Cell::String(entry)) => Some(Cell::String(entry)),
+            value => self.pooled_string(value),
+        }
+    }
+
+    #[inline(never)]
+    fn pooled_string(&mut self, value: Option<Cell>) -> Option<Cell> {
+        let text = value.map_or_else(|| Some(Str::new()), |value| Some(self.cells.value(value)?.to_str()))?;
+        self.cells.cell(Atomic::string(text))
+    }
+
+    fn number(&mut self, input: &Expression) -> Option<f64> {
+        match self.optional_value(input)? {
+            None => Some(f64::NAN),
+            Some(Cell::Untyped(entry) | Cell::JsonNumber(entry) | Cell::String(entry)) => self.cells.number(entry),
+            Some(value) => self
+                .cells
+                .value(value)?
+                .cast_as(AtomicType::Double, &|_| None)
+                .map_or(Some(f64::NAN), |cast| cast.to_double()),
+        }
+    }
+
+    fn key(&mut self, input: &Expression) -> Option<Option<Cell>> {
+        match self.optional_value(input)? {
+            Some(Cell::Untyped(entry)) => Some(Some(Cell::String(entry))),
+            value @ Some(Cell::Pooled(index)) if matches!(self.cells.pooled(index), Atomic::Untyped(_)) => {
+                self.pooled_string(value).map(Some)
+            }
+            value => Some(value),
+        }
+    }
+
+    /// The effective boolean value.
+    fn truth(&mut self, expression: &Expression) -> Option<bool> {
+        let (expression, may_be_number) = match expression {
+            Expression::Boolean(value) => return Some(*value),
+            Expression::If(condition, then, otherwise) => {
+                let holds = self.truth(condition)?;
+                return self.truth(if holds { then } else { otherwise });
+            }
+            Expression::Compare { values, op, other, test } => return self.compare(values, *op, *other, *test),
+            Expression::NotPositional(predicate) => (&**predicate, false),
+            expression => (expression, true),
+        };
+        let decisive = self.reduce(expression, |items| match items {
+            [] => Some(Cell::False),
+            [Cell::Node(_) | Cell::Text(_), ..] => Some(Cell::True),
+            [only] => Some(*only),
+            _ => None,
+        })?;
+        match decisive {
+            Cell::True => Some(true),
+            Cell::False => Some(false),
+            Cell::Integer(number) if may_be_number => Some(number != 0),
+            value => {
+                let is_number = |value: &Atomic| value.type_of().is_numeric() || value.as_json_number().is_some();
+                self.cells
+                    .value(value)
+                    .filter(|value| may_be_number || !is_number(value))?
+                    .effective_boolean_value()
+                    .ok()
+            }
+        }
+    }
+
+    #[cold]
+    fn learn_comparand(&mut self, call: usize) {
+        let only = self.cells.call(call, &[]).and_then(|items| <[Cell; 1]>::try_from(items).ok());
+        let comparand = match only.and_then(|[item]| self.cells.value(item)) {
+            Some(Atomic::String(text, _) | Atomic::Untyped(text)) => Comparand::Text(text),
+            Some(number @ (Atomic::Integer(..) | Atomic::Decimal(_) | Atomic::Double(_))) => {
+                number.to_double().map_or(Comparand::Other, Comparand::Number)
+            }
+            _ => Comparand::Other,
+        };
+        self.comparands.resize(self.comparands.len().max(call + 1), None);
+        self.comparands[call] = Some(comparand);
+    }
+
+    fn compare(&mut self, values: &Expression, op: compare::Op, other: usize, test: usize) -> Option<bool> {
+        if !matches!(self.comparands.get(other), Some(Some(_))) {
+            self.learn_comparand(other);
+        }
+        let start = self.stack.len();
+        self.push_unordered(values)?;
+        let comparand = self.comparands[other].as_ref()?;
+        if matches!(comparand, Comparand::Other) {
+            // It may fail even if there is nothing to compare it with.
+            self.cells.call(test, &[Cell::End])?;
+        }
+        let mut holds = false;
+        for item in self.stack.drain(start..) {
+            let Some(value) = self.cells.atomized(item)? else { continue };
+            // Rounding never reverses the order of two numbers, but it can make them equal.
+            let strictly = |one: f64, other: &f64| one.partial_cmp(other).filter(|order| order.is_ne());
+            let order = match (value, comparand) {
+                (Cell::Untyped(entry) | Cell::String(entry), Comparand::Text(text)) => {
+                    Some(self.cells.text(entry)?.cmp(text.as_str()))
+                }
+                (Cell::Untyped(entry) | Cell::JsonNumber(entry), Comparand::Number(number)) => {
+                    strictly(self.cells.number(entry)?, number)
+                }
+                (Cell::Double(bits), Comparand::Number(number)) => strictly(f64::from_bits(bits), number),
+                _ => None,
+            };
+            holds |= if order.is_some() {
+                op.holds(order)
+            } else {
+                self.cells.call(test, &[value, Cell::End])? == [Cell::True]
+            };
+        }
+        Some(holds)
+    }
+}

@@ -1,0 +1,110 @@
+//! Simplifies a plan for one segment. Where every document has exactly one node of a path, the row of that node is the number
+//! of the document, so neither the steps that lead to it nor the loops over it have to run.
+
+use super::cells::{Address, Cell};
+use super::steps::Steps;
+use crate::paths::ROOT;
+use phoenixmldb_xquery::distribute::columnar::{ColumnPlan, DOCUMENT, Expression};
+
+pub(super) struct SpecializedPlan {
+    pub(super) body: Expression,
+    /// How many variables the body binds itself. Those that follow hold the only node of each of `singletons`.
+    pub(super) variables: usize,
+    pub(super) singletons: Vec<u32>,
+}
+
+impl SpecializedPlan {
+    pub(super) fn new(plan: &ColumnPlan, steps: &mut Steps<'_>) -> Self {
+        let mut specializer = Specializer { steps, bindings: vec![None; plan.variables], singletons: Vec::new() };
+        specializer.bindings[DOCUMENT] = Some(ROOT);
+        let mut body = plan.body.clone();
+        specializer.rewrite(&mut body);
+        Self { body, variables: plan.variables, singletons: specializer.singletons }
+    }
+}
+
+struct Specializer<'a, 's> {
+    steps: &'a mut Steps<'s>,
+    /// For each variable of the plan, the path whose only node it holds.
+    bindings: Vec<Option<u32>>,
+    singletons: Vec<u32>,
+}
+
+fn take(expression: &mut Expression) -> Expression {
+    std::mem::replace(expression, Expression::Unknown)
+}
+
+impl Specializer<'_, '_> {
+    fn node(&mut self, path: u32) -> Expression {
+        let index = self.singletons.iter().position(|known| *known == path).unwrap_or_else(|| {
+            self.singletons.push(path);
+            self.singletons.len() - 1
+        });
+        Expression::Variable(self.bindings.len() + index)
+    }
+
+    fn rewrite(&mut self, expression: &mut Expression) {
+        if let Some(path) = self.singleton(expression) {
+            *expression = self.node(path);
+        }
+    }
+
+    /// The path whose only node an expression yields, which the caller has to substitute. Otherwise rewrites the expression.
+    fn singleton(&mut self, expression: &mut Expression) -> Option<u32> {
+        match expression {
+            Expression::Unknown | Expression::End | Expression::Integer(_) | Expression::Boolean(_) => {}
+            Expression::Variable(variable) => return self.bindings[*variable],
+            Expression::Ordered(input) | Expression::Last(input) | Expression::Nth(input, 0) => {
+                return self.singleton(input);
+            }
+            Expression::Step(input, step) => {
+                let from = self.singleton(input)?;
+                match self.steps.one_to_one(*step, from) {
+                    None => **input = self.node(from),
+                    target => return target,
+                }
+            }
+            Expression::Checked(input, occurrence, test) => {
+                let path = self.singleton(input)?;
+                let passes = |step| self.steps.accepts(step, Cell::Node(Address::new(path, 0)));
+                if occurrence.accepts(1) && test.is_none_or(passes) {
+                    return Some(path);
+                }
+                **input = self.node(path);
+            }
+            Expression::Count(input) => *expression = self.singleton(input).map(|_| Expression::Integer(1))?,
+            Expression::Map(input, variable, body) | Expression::Let(input, variable, body) => {
+                self.bindings[*variable] = self.singleton(input);
+                if self.bindings[*variable].is_some() {
+                    *expression = take(body);
+                    return self.singleton(expression);
+                }
+                self.rewrite(body);
+            }
+            Expression::Filter(input, variable, condition) => {
+                let path = self.singleton(input);
+                self.bindings[*variable] = path;
+                self.rewrite(condition);
+                let node = self.node(path?);
+                *expression =
+                    Expression::If(take(condition).into(), node.into(), Expression::Sequence(Vec::new()).into());
+            }
+            Expression::Sequence(parts) | Expression::Call(_, parts) => {
+                parts.iter_mut().for_each(|part| self.rewrite(part))
+            }
+            Expression::If(condition, then, otherwise) => {
+                [condition, then, otherwise].into_iter().for_each(|part| self.rewrite(part));
+            }
+            Expression::Text(input)
+            | Expression::Nth(input, _)
+            | Expression::NotPositional(input)
+            | Expression::Data(input)
+            | Expression::String(input)
+            | Expression::Number(input)
+            | Expression::Summands(input)
+            | Expression::Key(input)
+            | Expression::Compare { values: input, .. } => self.rewrite(input),
+        }
+        None
+    }
+}

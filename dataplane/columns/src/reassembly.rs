@@ -1,0 +1,136 @@
+//! Puts the nodes of a document back together from their columns.
+
+use crate::parents::Route;
+use crate::paths::ROOT;
+use crate::segment::Segment;
+use crate::values::ValueKind;
+use phoenixmldb_xdm::{EventSink, SinkError};
+use phoenixmldb_xquery::distribute::projection::Parts;
+
+struct KeptPath<'s> {
+    number: u32,
+    /// How many elements are around its nodes.
+    depth: usize,
+    has_content: bool,
+    route: Route<'s>,
+    positions: &'s [u32],
+}
+
+struct KeptNode<'s> {
+    position: u32,
+    /// An index into the kept paths.
+    path: usize,
+    value: Option<(&'s str, ValueKind)>,
+}
+
+/// Rebuilds some paths of one document after the other.
+pub struct Reassembly<'s> {
+    segment: &'s Segment<'s>,
+    paths: Vec<KeptPath<'s>>,
+    nodes: Vec<KeptNode<'s>>,
+    is_json: bool,
+}
+
+impl<'s> Reassembly<'s> {
+    /// For a projection. It gets all elements on the paths that lead to its parts, which are more than it needs. `None` if a
+    /// column is damaged, or if the paths are so many that reading a document is faster.
+    #[must_use]
+    pub fn new(segment: &'s Segment<'s>, parts: &Parts) -> Option<Self> {
+        let all = &segment.paths.all;
+        let mut kept: Vec<Option<bool>> = vec![None; all.len()];
+        for (number, path) in all.iter().enumerate().skip(1).rev() {
+            let has_content = match path.is_attribute {
+                true => {
+                    parts.attributes.contains(&path.name) || parts.contents.contains(&all[path.parent as usize].name)
+                }
+                false => parts.contents.contains(&path.name),
+            };
+            if has_content || kept[number].is_some() || !path.is_attribute && parts.places.contains(&path.name) {
+                kept[number] = Some(has_content);
+                kept[path.parent as usize] = Some(false);
+            }
+        }
+        (kept.iter().flatten().count() <= segment.document_work_max()).then(|| Self::of_paths(segment, &kept))?
+    }
+
+    /// `kept` says of each path whether it is kept, and if so, whether with its values.
+    fn of_paths(segment: &'s Segment<'s>, kept: &[Option<bool>]) -> Option<Self> {
+        let mut paths = Vec::new();
+        for (number, kept) in (0..).zip(kept).skip(1) {
+            let Some(has_content) = *kept else { continue };
+            let depth = segment.paths.upwards(number).count() - 2;
+            paths.push(KeptPath {
+                number,
+                depth,
+                has_content,
+                route: segment.route(ROOT, number)?,
+                positions: segment.positions(number)?,
+            });
+        }
+        Some(Self { segment, paths, nodes: Vec::new(), is_json: false })
+    }
+
+    /// Collects the nodes of a document for [`Self::send`]. Returns false if the columns lack some of their content.
+    pub fn load(&mut self, document: u32) -> bool {
+        let segment = self.segment;
+        let mut is_complete = !segment.irregular().contains(document as usize);
+        self.is_json = segment.paths.json.contains(document as usize);
+        self.nodes.clear();
+        for (path, kept) in self.paths.iter().enumerate() {
+            for row in kept.route.down(document) {
+                let values = kept.has_content.then(|| segment.values(kept.number)).flatten();
+                let value = values.and_then(|values| Some(values.dictionary.value(values.entry(row)?)));
+                is_complete &= !kept.has_content || value.is_some_and(|(_, kind)| kind != ValueKind::Mixed);
+                self.nodes.push(KeptNode { position: kept.positions[row as usize], path, value });
+            }
+        }
+        self.nodes.sort_unstable_by_key(|node| node.position);
+        is_complete
+    }
+
+    /// Sends the events of the loaded document, without those of its document node and without namespace declarations.
+    pub fn send(&self, sink: &mut impl EventSink) -> Result<(), SinkError> {
+        if self.is_json {
+            sink.start_json()?;
+        }
+        let mut open = 0;
+        // The text of an element follows its attributes.
+        let mut text = "";
+        for node in &self.nodes {
+            let KeptPath { number, depth, .. } = self.paths[node.path];
+            let path = self.segment.path(number);
+            let value = node.value.map_or("", |(value, _)| value);
+            if path.is_attribute {
+                sink.attribute(&path.name, value, false)?;
+                continue;
+            }
+            sink.text(std::mem::replace(&mut text, value))?;
+            (depth..open).try_for_each(|_| sink.end_element())?;
+            open = open.min(depth) + 1;
+            sink.start_element(&path.name)?;
+        }
+        sink.text(text)?;
+        (0..open).try_for_each(|_| sink.end_element())
+    }
+
+    /// All that the columns say about the loaded document, in a form that does not depend on the segment.
+    fn facts(&self) -> impl Iterator<Item = impl PartialEq + use<'s>> + use<'_, 's> {
+        self.nodes.iter().map(|node| {
+            let kept = &self.paths[node.path];
+            let path = self.segment.path(kept.number);
+            (self.is_json, node.position, kept.depth, path.is_attribute, &path.name, &path.name.prefix, node.value)
+        })
+    }
+}
+
+/// Whether some documents of `stored` have the same nodes and values as the documents of `fresh`, in this order.
+#[must_use]
+pub fn are_equal(stored: &Segment<'_>, documents: &[u32], fresh: &Segment<'_>) -> bool {
+    let whole = |segment| Reassembly::of_paths(segment, &vec![Some(true); segment.paths.all.len()]);
+    let Some((mut one, mut other)) = whole(stored).zip(whole(fresh)) else { return false };
+    (0..).zip(documents).all(|(number, document)| {
+        one.load(*document);
+        other.load(number);
+        one.facts().eq(other.facts())
+    })
+}

@@ -1,0 +1,88 @@
+//! The stored form of segments. The executor's tests compare queries over them with queries over documents.
+
+use crate::limits::{NAME_BYTES_MAX, PATH_DEPTH_MAX, PATHS_MAX};
+use crate::packing::{pack, unpack};
+use crate::{ColumnWriter, EncodedParts, Segment, are_equal};
+use phoenixmldb_store::EncodedDocument;
+use phoenixmldb_store::codec::{Reader, Writer};
+use phoenixmldb_store::encode::decode_block;
+use phoenixmldb_xdm::ParseOptions;
+use proptest::prelude::*;
+
+fn shredded(documents: &[&str]) -> EncodedParts {
+    let mut writer = ColumnWriter::default();
+    for text in documents {
+        let document = EncodedDocument::from_text(text.as_bytes(), &ParseOptions::default()).unwrap();
+        document.blocks.iter().for_each(|block| decode_block(block, &mut writer).unwrap());
+        writer.add();
+    }
+    writer.finish()
+}
+
+#[test]
+fn the_format_is_stable() {
+    let parts = shredded(&["<o><t>7</t></o>", "<o><t>5</t><t>7</t></o>"]);
+    let expected: [([u8; 3], &[u8]); 5] = [
+        ([0, 0, 2], &[2, 2, b'5', b'7', 1, 1, 0, 0, 2, 1, 2]),
+        ([1, 0, 1], &[0, 0]),
+        ([1, 0, 2], &[1, 1, 2]),
+        ([2, 0, 2], &[0, 1, 0]),
+        ([3, 0, 0], &[2, 0, 0, 2, 0, 2, 1, b'o', 4, 1, 3, 1, b't']),
+    ];
+    assert_eq!(parts.0, expected.map(|(key, bytes)| (key, bytes.to_vec())).into());
+    // Number n of a block is in lane n mod 4.
+    let packed = pack(Writer::new(), &[9, 10, 9, 9].repeat(32)).finish();
+    assert_eq!(packed, [9, 16, 0, 0, 0, 0, 255, 255, 255, 255, 0, 0, 0, 0, 0, 0, 0, 0]);
+}
+
+#[test]
+fn an_irregular_document_leaves_no_trace_in_the_columns() {
+    let wide = format!("<o>{}</o>", String::from_iter((0..PATHS_MAX).map(|key| format!("<k{key}/>"))));
+    let deep = "<o>".repeat(PATH_DEPTH_MAX + 1) + &"</o>".repeat(PATH_DEPTH_MAX + 1);
+    let long = format!("<o xmlns='{}'/>", "u".repeat(NAME_BYTES_MAX));
+    let regular = ["<o><t>1</t></o>", "<o><k7 a='b'/></o>"];
+    let parts = shredded(&[&wide, regular[0], &deep, &long, regular[1]]);
+    let segment = Segment::open(&parts, 5).unwrap();
+    assert_eq!(Vec::from_iter(segment.irregular().ones()), [0, 2, 3]);
+    assert_eq!(segment.paths.all.len(), 5);
+    assert!(are_equal(&segment, &[1, 4], &Segment::open(&shredded(&regular), 2).unwrap()));
+}
+
+#[test]
+fn a_comparison_finds_other_values_names_and_structure() {
+    let documents = [
+        "<o><a/><b>1</b></o>",
+        "<o><a/><b>2</b></o>",
+        "<o><b>1</b><a/></o>",
+        "<o a=''><b>1</b></o>",
+        "<o><a><b>1</b></a></o>",
+    ];
+    let (all, first) = (shredded(&documents), shredded(&documents[..1]));
+    let is_first = |number| are_equal(&Segment::open(&all, 5).unwrap(), &[number], &Segment::open(&first, 1).unwrap());
+    assert_eq!([0, 1, 2, 3, 4].map(is_first), [true, false, false, false, false]);
+}
+
+proptest! {
+    #[test]
+    fn packed_numbers_are_read_back(numbers in prop::collection::vec(any::<u32>(), 0..400), shift in 0..32) {
+        let numbers: Vec<u32> = numbers.into_iter().map(|number| number >> shift).collect();
+        let packed = pack(Writer::new(), &numbers).finish();
+        prop_assert_eq!(unpack(&mut Reader::new("test", &packed), numbers.len() as u32), Ok(numbers));
+    }
+
+    #[test]
+    fn a_changed_part_never_panics_and_a_cut_one_is_noticed(part: prop::sample::Index, at: prop::sample::Index, byte: u8) {
+        let intact = shredded(&["<o k='é'><t>7</t><t>ü</t></o>", "{\"n\": [1, null]}"].repeat(70));
+        let key = *intact.0.keys().nth(part.index(intact.0.len())).unwrap();
+        let at = at.index(intact.0[&key].len());
+        let is_intact = |parts: &EncodedParts| {
+            let fresh = Segment::open(&intact, 140).unwrap();
+            Segment::open(parts, 140).is_ok_and(|stored| are_equal(&stored, &Vec::from_iter(0..140), &fresh))
+        };
+        let mut parts = intact.clone();
+        parts.0.get_mut(&key).unwrap()[at] = byte;
+        prop_assert!(is_intact(&parts) || parts.0 != intact.0);
+        parts.0.get_mut(&key).unwrap().truncate(at);
+        prop_assert!(!is_intact(&parts));
+    }
+}

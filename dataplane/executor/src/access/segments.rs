@@ -1,0 +1,39 @@
+//! Corrects the segments of a text index, or of columns, to the timestamp of a reader.
+
+use crate::error::{Result, failed};
+use crate::limits::STALE_DOCUMENTS_MAX;
+use crate::replica::reader::View;
+use phoenixmldb_store::Snapshot;
+use phoenixmldb_store::words::IndexKeys;
+use phoenixmldb_store::words::journal::{self, Journal};
+use phoenixmldb_store::words::manifest::{Manifest, Segment};
+use phoenixmldb_store::words::reader::SegmentReader;
+use phoenixmldb_types::DocumentName;
+use std::collections::BTreeSet;
+
+/// The segments as one view has them.
+pub(crate) struct SegmentSet<'a> {
+    pub(super) snapshot: &'a dyn Snapshot,
+    pub(super) keys: IndexKeys,
+    pub(crate) segments: Vec<Segment>,
+    /// The documents that the segments may have in another version than the reader sees, or not at all.
+    pub(crate) stale: BTreeSet<DocumentName>,
+}
+
+impl<'a> SegmentSet<'a> {
+    /// `journal` has to come from the same view. `None` if the segments are too far from the reader's timestamp.
+    pub(super) fn open(view: &'a View<'_>, keys: IndexKeys, journal: Journal) -> Result<Option<Self>> {
+        if journal.entries() > STALE_DOCUMENTS_MAX as u64 {
+            return Ok(None);
+        }
+        let snapshot = &*view.snapshot;
+        let Manifest { newest, segments, .. } = Manifest::get(snapshot, &keys).map_err(failed)?;
+        let Some(mut stale) = view.changes_until(newest)? else { return Ok(None) };
+        stale.extend(journal::names(snapshot, &keys, journal.start..journal.end).map_err(failed)?);
+        Ok((stale.len() <= STALE_DOCUMENTS_MAX).then_some(Self { snapshot, keys, segments, stale }))
+    }
+
+    pub(crate) fn reader(&self) -> SegmentReader<'_> {
+        SegmentReader::new(self.snapshot, &self.keys)
+    }
+}

@@ -1,0 +1,404 @@
+//! Queries over columns give what the engine gives over the documents, and read only the documents of their results.
+
+use crate::fixture_test::{PLACE, Replica, first, request, rows, without_indexes};
+use crate::{check_columns, index_order_test, projection_test};
+use phoenixmldb_columns::limits::{PATHS_MAX, SHREDDED_BYTES_MAX, VALUE_BYTES_MAX};
+use phoenixmldb_protocol::transport::{FragmentRequest, Output};
+use phoenixmldb_shard::ShardCommand;
+use phoenixmldb_shard::columns::ColumnCommand;
+use phoenixmldb_store::{Batch, Cf, Kv, keyspace};
+use phoenixmldb_types::ContainerId;
+use phoenixmldb_xdm::atomic::Moment;
+use phoenixmldb_xdm::{Array, Function, Item, QName, Sequence};
+use phoenixmldb_xquery::distribute::{FragmentPlan, Reduction};
+use phoenixmldb_xquery::{DynamicContext, NoResolver, Options, Query};
+use proptest::prelude::*;
+use proptest::sample::select;
+use std::sync::Arc;
+
+const ORDERS: usize = 1_000;
+
+fn order(number: usize) -> String {
+    let (status, total, day) = (number % 5, number * 7_919 % ORDERS, 10 + number % 19);
+    let note = "pen ".repeat(40);
+    format!(
+        "<o id='k{number}' tags='a t{number}'><s>S{status}</s><v>{total}</v><d>2024-01-{day}</d><l q='1'/><l q='2'/><n>{note}</n></o>"
+    )
+}
+
+/// A container that is too large for the caches.
+fn orders(indexes: &[&str]) -> Replica {
+    Replica::with_indexes(indexes, true)
+        .covering()
+        .with_cache_bytes(100_000)
+        .with_documents(ORDERS, order)
+        .with_columns()
+}
+
+fn asking(fragment: &str) -> FragmentRequest {
+    request(fragment, if fragment.ends_with("(1)] }") { Output::Keys } else { Output::Items })
+}
+
+fn groups(input: &str, key: &str, sum: &str) -> String {
+    format!("(# merge #) {{ for $o in {input} group by $k := {key} return [$k, {sum}, head($o)] }}")
+}
+
+fn distinct(values: &str) -> String {
+    format!("(# distinct #) {{ distinct-values({values}) ! [., ()] }}")
+}
+
+/// The result of a fragment, with partial groups and distinct values combined as the coordinator does.
+fn outcome(replica: &Replica, request: &FragmentRequest, at: u64) -> Result<String, String> {
+    let combination = match FragmentPlan::analyze(&request.query).unwrap().reduction {
+        Reduction::Merge => "for $row in $rows group by $key := $row?1 return [$key, sum($row?2)]",
+        Reduction::Distinct => "distinct-values($rows?1)",
+        _ => return replica.answer(request, at).result,
+    };
+    let mut rows = rows(&replica.parts(request, at).map_err(|error| error.to_string())?);
+    rows.sort_by(|one, other| one.0.cmp(&other.0));
+    let member = |values: Vec<_>| values.into_iter().map(Item::Atomic).collect::<Sequence>();
+    let arrays = rows
+        .into_iter()
+        .map(|(_, keys, _)| Item::Function(Function::Array(Array::new(keys.into_iter().map(member).collect()).into())));
+    let mut context = DynamicContext::new(Moment::DEFAULT, Arc::new(NoResolver));
+    context.variables.insert(QName::local("rows"), arrays.collect());
+    let text = format!("declare variable $rows external; serialize(({combination}), map {{ 'method': 'adaptive' }})");
+    let combined = Query::compile(&text, &Options::default(), &NoResolver).unwrap().run(&context);
+    combined.map(|text| format!("{text:?}")).map_err(|error| error.message)
+}
+
+/// How a fragment finds its documents, and how many it reads. Checks the result.
+fn cost(replica: &Replica, request: &FragmentRequest) -> (String, u64) {
+    let summary = replica.answer(request, replica.now).summary;
+    let expected = outcome(replica, &without_indexes(request), replica.now).unwrap();
+    assert_eq!(outcome(replica, request, replica.now), Ok(expected), "{}", request.query);
+    (summary.found_by, summary.documents)
+}
+
+fn by_columns(documents: u64) -> (String, u64) {
+    ("columns".to_owned(), documents)
+}
+
+fn check(replica: &Replica) -> bool {
+    check_columns(&*replica.kv.snapshot(), PLACE.0, PLACE.1, 0).is_ok()
+}
+
+/// The keys in the index family whose values contain a text.
+fn keys_with(replica: &Replica, text: &str) -> Vec<Vec<u8>> {
+    let view = replica.kv.snapshot();
+    let pairs = view.scan(Cf::Index, keyspace::shard_range(PLACE.0)).map(Result::unwrap);
+    pairs.filter(|(_, value)| String::from_utf8_lossy(value).contains(text)).map(|(key, _)| key.to_vec()).collect()
+}
+
+#[test]
+fn only_the_documents_of_the_result_are_read() {
+    let replica = orders(&[]);
+    for (fragment, documents) in [
+        ("$D/o[@id = 'k7']/s".to_owned(), 1),
+        ("$D/o[contains-token(@tags, 't7')]".to_owned(), 1),
+        ("$D/o[upper-case(@id) = 'K7' or v * 2 = 4]/<a>{n}</a>".to_owned(), 2),
+        ("$D//none".to_owned(), 0),
+        ("(# first 3 #) { $D/o[s != 'S1'] }".to_owned(), 3),
+        ("count($D//*)".to_owned(), 0),
+        ("count($D/o[v >= 100 and v < 300][d > xs:date('2024-01-20')][n])".to_owned(), 0),
+        ("count($D//l[last()][../s/text() = 'S1']/root())".to_owned(), 0),
+        ("sum(for $d in $D return $d/*:o/*:v, ())".to_owned(), 0),
+        ("max($D/o[every $l in l satisfies $l/@q < v]/xs:date(d))".to_owned(), 0),
+        ("sum($D/o ! (switch (s) case 'S1' return v default return 1), ())".to_owned(), 0),
+        (distinct("$D//s/lower-case(.)"), 0),
+        (groups("$D/o", "substring($o/d, 1, 9)", "sum($o/v/xs:decimal(.), ())"), 0),
+        (groups("$D//l", "1", "count($o/parent::o)"), 0),
+        (first(300, "for $o in $D/o[s = 'S1']", &[("$o/d", "descending"), ("number($o/v)", "")], "1"), 0),
+        (first(4, "for $o in $D/o", &[("xs:decimal($o/v)", "")], "$o/@id/string()"), 4),
+    ] {
+        assert_eq!(cost(&replica, &asking(&fragment)), by_columns(documents), "{fragment}");
+    }
+    let in_folder = FragmentRequest { folder: "03".to_owned(), ..asking("count($D/o[s = 'S1'])") };
+    assert_eq!(replica.answer(&in_folder, replica.now).result.unwrap(), "20");
+    assert_eq!(cost(&replica, &in_folder), by_columns(0));
+}
+
+#[test]
+fn an_index_or_a_scan_is_chosen_where_it_is_faster() {
+    let replica = orders(&["o/v as number", "s as string"]);
+    let top = |filter: &str| first(3, &format!("for $o in $D/o{filter}"), &[("number($o/v[1])", "descending")], "1");
+    for (fragment, found_by) in [
+        ("count($D/o[v = 7])".to_owned(), "the index o/v"),
+        ("count($D/o[s = 'S1'])".to_owned(), "columns"),
+        (top(""), "the index o/v"),
+        (top("[s = 'S1']"), "columns"),
+        ("$D/o[contains(n, 'ink')]".to_owned(), "full scan"),
+        ("$D/o/s".to_owned(), "full scan"),
+    ] {
+        assert_eq!(cost(&replica, &asking(&fragment)).0, found_by, "{fragment}");
+    }
+}
+
+#[test]
+fn an_estimate_counts_matches_without_reading_them() {
+    let replica = orders(&[]);
+    let summary = replica.answer(&request("$D/o[lower-case(s) = 's1']", Output::Estimate), replica.now).summary;
+    assert_eq!((summary.items, summary.expected_documents, summary.documents), (200, Some(200), 0));
+}
+
+#[test]
+fn irregular_and_changed_documents_are_read_one_by_one() {
+    let mut replica = orders(&[]);
+    replica.write(
+        1,
+        Some(&format!("<o><v>1</v>{}</o>", String::from_iter((0..PATHS_MAX).map(|key| format!("<k{key}/>"))))),
+    );
+    replica.write(2, Some(&format!("<o><v>2</v><n>{}</n></o>", "x".repeat(SHREDDED_BYTES_MAX as usize))));
+    replica.write(3, Some(&format!("<o><v>{}3</v></o>", "0".repeat(VALUE_BYTES_MAX))));
+    replica.write(4, Some("<o><v>4<b>4</b></v></o>"));
+    replica.write(5, None);
+    let sum = asking("sum($D/o/v, ())");
+    assert_eq!(cost(&replica, &sum), by_columns(4));
+    replica.update_columns();
+    assert_eq!(cost(&replica, &sum), by_columns(3));
+    assert!(check(&replica));
+}
+
+#[test]
+fn what_columns_lack_is_left_to_an_index_or_to_the_caches() {
+    let text = |number: usize| {
+        format!(
+            "<o u='{}'/>",
+            match number % 10 {
+                0 => "a".to_owned(),
+                1 => "b".repeat(VALUE_BYTES_MAX + 1),
+                _ => "c".to_owned(),
+            }
+        )
+    };
+    let replica = Replica::with_indexes(&["@u"], true).covering().with_documents(ORDERS, text).with_columns();
+    assert_eq!(cost(&replica, &asking("$D/o[@u = 'a']")), by_columns(100));
+    let replica = Replica::new()
+        .covering()
+        .with_documents(3, |_| format!("<o k='a'>{}</o>", "x".repeat(SHREDDED_BYTES_MAX as usize)))
+        .with_columns();
+    assert_eq!([(); 2].map(|()| cost(&replica, &asking("$D/o[@k = 'b']")).1), [3, 0]);
+}
+
+#[test]
+fn a_document_that_takes_too_much_work_is_left_to_the_engine() {
+    let replica = Replica::new().with_documents(1, |_| format!("<o>{}</o>", "<e/>".repeat(40))).with_columns();
+    let count = |literals| {
+        asking(&format!("count(for $d in $D, $a in $d//e, $b in $d//e return ($a{}))", ", 1".repeat(literals)))
+    };
+    assert_eq!([10, 1_000].map(|literals| cost(&replica, &count(literals)).1), [0, 1]);
+}
+
+#[test]
+fn a_value_raises_its_error_only_while_it_is_visible() {
+    let mut replica = Replica::new()
+        .with_documents(9, |number| format!("<v>{}</v>", if number == 4 { "x" } else { "1" }))
+        .with_columns();
+    replica.write(4, None);
+    replica.update_columns();
+    let sum = asking("sum($D/v, ())");
+    assert_eq!(cost(&replica, &sum), by_columns(0));
+    assert_eq!(replica.answer(&sum, 9).result, Err("FORG0001".to_owned()));
+}
+
+#[test]
+fn a_damaged_column_is_bypassed_found_and_rebuilt() {
+    let replica = orders(&[]);
+    let mut damage = Batch::default();
+    damage.put(Cf::Index, keys_with(&replica, "S0S1S2").remove(0), vec![1; 20]);
+    replica.kv.write(damage).unwrap();
+    let count = asking("count($D/o[s = 'S1'])");
+    assert_eq!(cost(&replica, &count).1, ORDERS as u64);
+    assert!(!check(&replica));
+    let replica = replica.with_columns();
+    assert_eq!(cost(&replica, &count), by_columns(0));
+    assert!(check(&replica));
+}
+
+#[test]
+fn the_check_finds_intact_columns_of_other_documents() {
+    let built = |count, text: &str| {
+        let replica = Replica::new().covering().with_documents(count, |_| text.to_owned());
+        replica.apply(&[ShardCommand::Columns(ColumnCommand::Build(PLACE.1))]);
+        replica
+    };
+    for (count, text, is_right) in
+        [(3, "<v>1</v>", true), (3, "<v>2</v>", false), (2, "<v>1</v>", false), (4, "<v>1</v>", false)]
+    {
+        let replica = built(3, "<v>1</v>");
+        replica.apply(built(count, text).column_update().as_slice());
+        assert_eq!(check(&replica), is_right, "{count} of {text}");
+    }
+}
+
+#[test]
+fn compacted_segments_and_dropped_containers_keep_no_old_values() {
+    let mut replica = orders(&[]);
+    replica.write(777, None);
+    replica.update_columns();
+    assert_eq!(keys_with(&replica, "k777").len(), 1);
+    replica.apply(&[ShardCommand::Columns(ColumnCommand::Compact(PLACE.1))]);
+    replica.update_columns();
+    assert_eq!((keys_with(&replica, "k777").len(), keys_with(&replica, "k778").len()), (0, 1));
+    replica.apply(&[ShardCommand::RetainContainers { below: ContainerId(9), live: [].into() }]);
+    assert!(keys_with(&replica.with_columns(), "").is_empty());
+}
+
+/// All of these have exactly one node of each path.
+fn regular_document() -> impl Strategy<Value = String> {
+    (0..4, 0..3).prop_map(|(v, w)| format!("<o k='{w}'><w>{w}</w><o><v>{w}</v></o><v>{v}</v></o>"))
+}
+
+fn document() -> impl Strategy<Value = String> {
+    let long = format!("\"{}1\"", "0".repeat(VALUE_BYTES_MAX));
+    let value = || prop_oneof![9 => select(&["1", "1.0", "2", "2e0", "-3", "\"1\"", "\"2\"", "null", "null", "\"a\\u0007\"", "true", "{}", "[1]"][..]).prop_map(str::to_owned), 1 => Just(long.clone())];
+    prop_oneof![
+        projection_test::document(),
+        index_order_test::document(),
+        (value(), value()).prop_map(|(v, w)| format!(r#"{{"o": {{"v": {v}, "w": {w}}}}}"#)),
+        regular_document(),
+    ]
+}
+
+/// Fills each `X` of a template with one operand, and each `Y` with another.
+fn filled(
+    templates: &'static [&'static str],
+    x: BoxedStrategy<String>,
+    y: BoxedStrategy<String>,
+) -> BoxedStrategy<String> {
+    (select(templates), x, y).prop_map(|(template, x, y)| template.replace('X', &x).replace('Y', &y)).boxed()
+}
+
+/// Some nodes around `$o`.
+fn nodes() -> BoxedStrategy<String> {
+    const PATHS: &[&str] = &[
+        "v",
+        "v",
+        "w",
+        "@k",
+        "*",
+        "@*",
+        "*:v",
+        "/v",
+        "/v[1]",
+        "/@k",
+        "v[last()]",
+        "*[2]",
+        "v/text()",
+        "/v/text()",
+        "(w | v)",
+        "../v",
+        "ancestor::*[1]/@k",
+        "ancestor-or-self::o[last()]/v",
+        "descendant-or-self::o/w",
+        "root()//w",
+        "v/following-sibling::*",
+        "*[. = '1']",
+        "*[string()]",
+        "*[count(*) + 1]",
+        "*[position() > 1]",
+        "/*/parent::o/@k",
+        "self::o/w",
+    ];
+    select(PATHS).prop_map(|path| format!("$o/{path}")).boxed()
+}
+
+/// Mostly a single value.
+fn value() -> BoxedStrategy<String> {
+    const VALUES: &[&str] = &[
+        "(X)[1]",
+        "(X)[last()]",
+        "string(head(X))",
+        "number((X)[1])",
+        "count(X)",
+        "string-join(X, '-')",
+        "upper-case((X)[1]) || count(Y)",
+        "(X)[. castable as xs:decimal][1]/xs:decimal(.)",
+        "(X, Y, 'none')[1]",
+        "(X)[1]/normalize-space()",
+        "exists(X)",
+        "zero-or-one(X)",
+        "(if (X) then count(Y) else 0.5)",
+        "(let $e as element()* := X return count($e))",
+        "map { '1': 'one' }?((X)[1])",
+        "count(distinct-values(X))",
+        "(X)[1]/name()",
+        "data((X)[1]) instance of xs:untypedAtomic",
+    ];
+    filled(VALUES, nodes(), nodes())
+}
+
+fn condition() -> BoxedStrategy<String> {
+    const TESTS: &[&str] = &[
+        "X",
+        "X = '1'",
+        "X != '2'",
+        "'1' < X",
+        "X = ('2', 'a')",
+        "X[. castable as xs:double] >= 2",
+        "X = 1",
+        "X/number() < 1.5",
+        "string(Y) = X",
+        "(Y)",
+        "starts-with(string(Y), '1')",
+        "(some $n in X satisfies $n eq '2')",
+        "(every $n in X satisfies $n = '1')",
+        "true()",
+    ];
+    let test = || filled(TESTS, nodes(), value());
+    filled(&["X", "X", "not(X)", "X and Y", "X or Y"], test(), test())
+}
+
+fn fragment() -> impl Strategy<Value = String> {
+    let modifiers = select(
+        &["", "descending", "empty greatest", "descending collation 'http://www.w3.org/2013/collation/UCA'"][..],
+    );
+    (0..10, condition(), nodes(), value(), value(), modifiers).prop_map(
+        |(form, condition, nodes, value, other, modifiers)| {
+            let input = format!("$D//o where {condition}");
+            match form {
+                0 => format!("for $o in {input} return {nodes}/string()"),
+                1 => format!("count(for $o in {input} return {nodes})"),
+                2 => format!("max(for $o in {input} return string({value}))"),
+                3 => distinct(&format!("for $o in {input} return {nodes}")),
+                4 => distinct(&format!("for $o in {input} return {value}")),
+                5 => groups(&input, &value, &format!("count({nodes})")),
+                6 => groups(&input, &value, &format!("sum({nodes}/string-length(), ())")),
+                7 => first(3, &format!("for $o in {input}"), &[(&value, modifiers)], &format!("{nodes} ! 1")),
+                _ => first(2, &format!("for $o in {input}"), &[(&value, modifiers), (&other, "")], "1"),
+            }
+        },
+    )
+}
+
+proptest! {
+    // Each case compares 180 results.
+    #![proptest_config(ProptestConfig::with_cases(if std::env::var_os("PHOENIXMLDB_LONG").is_some() { 400 } else { 16 }))]
+
+    #[test]
+    fn columns_change_no_result_at_any_timestamp(
+        documents in prop_oneof![2 => prop::collection::vec(document(), 1..12), 1 => prop::collection::vec(regular_document(), 1..12)],
+        writes in prop::collection::vec((0usize..14, prop::option::weighted(0.8, document()), any::<bool>()), 0..10),
+        fragments in prop::collection::vec(fragment(), 50).no_shrink(),
+        listed in prop::sample::subsequence([projection_test::fragments(), index_order_test::fragments()].concat(), 10).no_shrink(),
+    ) {
+        let mut replica = Replica::new().covering().with_documents(documents.len(), |number| documents[number].clone()).with_columns();
+        let before = replica.now;
+        for (number, text, is_flushed) in &writes {
+            // The write overtakes the update in the log.
+            let update = replica.column_update().filter(|_| *is_flushed);
+            replica.write(*number, text.as_deref());
+            replica.apply(update.as_slice());
+        }
+        prop_assert!(check(&replica));
+        for fragment in fragments.iter().chain(&listed) {
+            let request = asking(fragment);
+            let may_skip_errors = !FragmentPlan::analyze(&request.query).unwrap().conditions(&[], Moment::DEFAULT).is_empty();
+            for at in [before, before.midpoint(replica.now), replica.now] {
+                let expected = outcome(&replica, &without_indexes(&request), at).ok();
+                let found = outcome(&replica, &request, at).ok();
+                prop_assert!(found == expected || expected.is_none() && may_skip_errors, "{} at {}: {:?}, not {:?}", fragment, at, found, expected);
+            }
+        }
+    }
+}

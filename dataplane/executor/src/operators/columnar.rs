@@ -1,0 +1,250 @@
+//! Runs a fragment over the columns of a container. Each stage takes the documents that the one before has left.
+//!
+//! ```text
+//!  conditions, as bitmaps ─► evaluation on the columns ─► projections rebuilt from the columns ─► blocks
+//! ```
+//!
+//! A fragment that returns items only has its documents selected. If too many have to be read, another access path is faster.
+
+use super::join::JoinedContainers;
+use super::projected::{Outcome, Reducer};
+use crate::access::candidates::Candidates;
+use crate::access::columns::{self, StoredSegment};
+use crate::access::{index_lookup, projection};
+use crate::error::Result;
+use crate::limits::{
+    POSTINGS_READ_MAX, PROJECTED_PART_MIN, SELECTED_DOCUMENTS_MIN, SELECTED_PART_MAX, UNDECIDED_BYTES_MIN,
+};
+use crate::replica::reader::{Selection, View};
+use crate::scale::scaled;
+use crate::shard_run::ShardRun;
+use fixedbitset::FixedBitSet;
+use phoenixmldb_columns::{Batch, ColumnCondition, Evaluation, Reassembly, Segment};
+use phoenixmldb_protocol::transport::TransportError;
+use phoenixmldb_types::DocumentName;
+use phoenixmldb_xquery::distribute::Reduction;
+use phoenixmldb_xquery::distribute::columnar::Goal;
+
+/// Whether the results are values and keys, rather than items or documents.
+fn is_reduced(run: &ShardRun<'_>) -> bool {
+    let fragment = run.fragment;
+    let reduces = match fragment.plan.reduction {
+        Reduction::None => fragment.plan.combine.is_some() && (run.request().aggregate || run.is_estimate()),
+        Reduction::Stop(_) => false,
+        Reduction::Merge | Reduction::Distinct | Reduction::First(..) => true,
+    };
+    reduces && !fragment.selects_documents && (run.request().joined.is_empty() || fragment.projected().is_some())
+}
+
+/// How many more documents may take the slower stages before another access path wins.
+struct Allowance {
+    rebuilt: usize,
+    read: usize,
+}
+
+impl Allowance {
+    fn new(run: &ShardRun<'_>, documents: usize, checks_all_conditions: bool) -> Result<Self> {
+        let few = scaled(SELECTED_DOCUMENTS_MIN);
+        let part = |divisor: u64| (documents / divisor as usize).clamp(few, POSTINGS_READ_MAX);
+        Ok(if !checks_all_conditions {
+            // An index or cached values may know words, IDs and metadata.
+            Self { rebuilt: few, read: few }
+        } else if run.fragment.projected().is_some() && run.may_cache() && !run.is_large()? {
+            // The whole projection would stay cached.
+            Self { rebuilt: part(SELECTED_PART_MAX), read: part(PROJECTED_PART_MIN) }
+        } else {
+            Self { rebuilt: usize::MAX, read: part(SELECTED_PART_MAX) }
+        })
+    }
+}
+
+fn spend(left: &mut usize, documents: usize) -> bool {
+    left.checked_sub(documents).map(|rest| *left = rest).is_some()
+}
+
+struct ColumnScan<'a> {
+    run: &'a ShardRun<'a>,
+    conditions: Vec<ColumnCondition<'a>>,
+    evaluation: Option<Evaluation<'a>>,
+    /// `None` for a selection and for an estimate.
+    reducer: Option<Reducer<'a>>,
+    allowance: Allowance,
+    /// The documents whose blocks are needed, in any order.
+    unread: Vec<DocumentName>,
+}
+
+/// For an estimate, the outcome is the documents that would be read, and the summary counts known matches as items.
+pub(crate) fn over_columns(run: &ShardRun<'_>, joined: &JoinedContainers) -> Result<Outcome> {
+    let view = run.reader.view()?;
+    let fragment = run.fragment;
+    let Some((set, plan)) = columns::open(run, &view)?.zip(fragment.plan.columnar.as_ref()) else {
+        return Ok(Outcome::Declined);
+    };
+    let segments: Vec<_> =
+        set.segments.iter().map(|listed| StoredSegment { reader: run.reader, set: &set, listed }).collect();
+    let in_folder: Vec<FixedBitSet> = segments.iter().map(StoredSegment::in_folder).collect::<Result<_>>()?;
+    let documents: usize = in_folder.iter().map(|documents| documents.count_ones(..)).sum();
+    let few = scaled(SELECTED_DOCUMENTS_MIN);
+    if set.stale.len() > few.max(documents / SELECTED_PART_MAX as usize) || run.reader.has_folder() && documents <= few
+    {
+        return Ok(Outcome::Declined);
+    }
+    let conditions: Vec<_> = fragment.conditions.iter().filter_map(ColumnCondition::new).collect();
+    let has_own_goal = is_reduced(run) || matches!(plan.goal, Goal::Select);
+    let reduction = if fragment.selects_documents { &Reduction::None } else { &fragment.plan.reduction };
+    let mut scan = ColumnScan {
+        run,
+        allowance: Allowance::new(run, documents, conditions.len() == fragment.conditions.len())?,
+        conditions,
+        evaluation: (has_own_goal && run.request().joined.is_empty())
+            .then(|| Evaluation::new(plan, reduction, &run.context(&[]), run.request().current)),
+        reducer: if is_reduced(run) && !run.is_estimate() {
+            Some(Reducer::new(run, &joined.sides(run)?.containers))
+        } else {
+            None
+        },
+        unread: Vec::from_iter(set.stale.iter().cloned()),
+    };
+    for (stored, documents) in segments.iter().zip(in_folder).filter(|(_, documents)| !documents.is_clear()) {
+        match scan.add_segment(stored, documents) {
+            Ok(true) => {}
+            Ok(false) => return Ok(Outcome::Declined),
+            // The documents may be intact although a segment is not.
+            Err(TransportError::Failed(_)) if !scan.has_sent() => return Ok(Outcome::Declined),
+            Err(error) => return Err(error),
+        }
+    }
+    scan.narrow_unread(&view)?;
+    let has_irregular = set.segments.iter().any(|listed| listed.inexact > 0);
+    if !scan.has_sent() && scan.has_too_much_unread(has_irregular)? {
+        return Ok(Outcome::Declined);
+    }
+    scan.finish()
+}
+
+// The methods that add something return false if the scan declines.
+impl ColumnScan<'_> {
+    fn add_segment(&mut self, stored: &StoredSegment<'_>, documents: FixedBitSet) -> Result<bool> {
+        self.run.task.checkpoint()?;
+        let opened = Segment::open(stored, stored.listed.documents);
+        let segment = opened.as_ref().ok();
+        let candidates = stored.candidates(segment, documents, &self.conditions)?;
+        let mut rest = &candidates[..];
+        let mut goes_on = true;
+        while goes_on && !rest.is_empty() {
+            let batch = match self.evaluation.as_mut().zip(segment) {
+                Some((evaluation, segment)) => evaluation.next_batch(segment, &mut rest),
+                None => Batch { undecided: std::mem::take(&mut rest).to_vec(), ..Batch::default() },
+            };
+            self.run.task.checkpoint()?;
+            goes_on = self.add_undecided(stored, segment, &batch.undecided)? && self.add_rows(stored, batch)?;
+        }
+        if let Some(error) = opened.as_ref().map_or_else(Some, Segment::damage) {
+            let shard = self.run.reader.replica.shard;
+            tracing::warn!(%shard, %error, "a column is unreadable; queries read its documents until the scrub has repaired it");
+        }
+        Ok(goes_on)
+    }
+
+    fn has_sent(&self) -> bool {
+        self.reducer.as_ref().is_some_and(Reducer::has_sent)
+    }
+
+    fn add_rows(&mut self, stored: &StoredSegment<'_>, batch: Batch) -> Result<bool> {
+        let numbers: Vec<u32> = batch.rows.iter().map(|row| row.document).collect();
+        match &mut self.reducer {
+            Some(reducer) if self.run.request().aggregate => reducer.add_partial_results(batch.rows),
+            Some(reducer) => reducer.add_rows(batch, stored.names(&numbers)?),
+            None if is_reduced(self.run) => Ok(true),
+            None => {
+                if self.run.is_estimate() {
+                    self.run.count_items(numbers.len() as u64);
+                }
+                self.add_unread(stored, &numbers)
+            }
+        }
+    }
+
+    fn add_undecided(
+        &mut self,
+        stored: &StoredSegment<'_>,
+        segment: Option<&Segment<'_>>,
+        numbers: &[u32],
+    ) -> Result<bool> {
+        let run = self.run;
+        let projected = run.fragment.projected().filter(|_| is_reduced(run) && !numbers.is_empty());
+        let reassembly =
+            projected.zip(segment).and_then(|(projected, segment)| Reassembly::new(segment, &projected.parts));
+        let Some((projected, mut reassembly)) = projected.zip(reassembly) else {
+            return self.add_unread(stored, numbers);
+        };
+        if !spend(&mut self.allowance.rebuilt, numbers.len()) && !self.has_sent() {
+            return Ok(false);
+        }
+        let (complete, lacking): (Vec<u32>, Vec<u32>) = numbers.iter().partition(|number| reassembly.load(**number));
+        if !self.add_unread(stored, &lacking)? {
+            return Ok(false);
+        }
+        let Some(reducer) = &mut self.reducer else { return Ok(true) };
+        reducer.rewind();
+        projection::of_columns(
+            run,
+            &projected.parts,
+            reassembly,
+            &complete,
+            &stored.names(&complete)?,
+            &mut |piece| reducer.add(piece),
+        )?;
+        Ok(!reducer.has_declined())
+    }
+
+    fn add_unread(&mut self, stored: &StoredSegment<'_>, numbers: &[u32]) -> Result<bool> {
+        let is_allowed = spend(&mut self.allowance.read, numbers.len());
+        if !is_allowed && !self.has_sent() {
+            return Ok(false);
+        }
+        self.unread.extend(stored.names(numbers)?);
+        // It is too late to decline, and the names must not pile up.
+        if let Some(reducer) = self.reducer.as_mut().filter(|_| !is_allowed) {
+            reducer.add_documents(std::mem::take(&mut self.unread))?;
+        }
+        Ok(true)
+    }
+
+    /// Indexes also know the documents that are new or irregular, and long values.
+    fn narrow_unread(&mut self, view: &View<'_>) -> Result<()> {
+        let conditions = Vec::from_iter(&self.run.fragment.index_conditions);
+        if self.unread.len() > scaled(SELECTED_DOCUMENTS_MIN) && !conditions.is_empty() {
+            let mut candidates = Candidates::default();
+            index_lookup::narrow(self.run, view, &conditions, self.unread.len(), &mut candidates)?;
+            candidates.names.inspect(|named| self.unread.retain(|name| named.contains(name)));
+        }
+        Ok(())
+    }
+
+    /// A few documents can be most of a container. Other access paths would cache what they read of them.
+    fn has_too_much_unread(&mut self, has_irregular: bool) -> Result<bool> {
+        self.unread.sort_unstable();
+        if self.unread.is_empty() {
+            return Ok(false);
+        }
+        let Some((documents, bytes)) = self.run.reader.approximate_count()? else { return Ok(false) };
+        let mut left = UNDECIDED_BYTES_MIN.max(bytes / SELECTED_PART_MAX) as usize;
+        if !has_irregular {
+            return Ok(self.unread.len() * (bytes / documents.max(1)) as usize > left);
+        }
+        let fit = self.run.reader.for_each(Selection::Named(&self.unread), |document| {
+            Ok(spend(&mut left, document.info.text_bytes as usize))
+        })?;
+        Ok(!fit)
+    }
+
+    fn finish(mut self) -> Result<Outcome> {
+        let Some(mut reducer) = self.reducer else {
+            self.unread.sort_unstable();
+            return Ok(Outcome::Selected(self.unread));
+        };
+        reducer.add_documents(self.unread)?;
+        reducer.finish()
+    }
+}

@@ -1,0 +1,82 @@
+//! Decides when the columns of a container are brought up to date. Pure: time is a parameter.
+//!
+//! A document is read again by every merge of its segment, so small segments are made only if queries profit from them.
+
+use super::index_builds::IndexBuilds;
+use crate::limits::{COLUMN_DELAY_MS_MAX, COLUMN_QUIET_MS_MIN};
+use parking_lot::Mutex;
+use phoenixmldb_executor::limits::SEGMENT_DOCUMENTS_MAX;
+use phoenixmldb_types::{ContainerId, ShardId};
+use std::collections::BTreeMap;
+use std::time::Duration;
+use tokio::time::Instant;
+
+/// What the columns of a container lack on a shard.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) enum Backlog {
+    /// There are none yet, for so many documents.
+    Unbuilt(u64),
+    /// The journal has so many entries.
+    Journaled(u64),
+    /// A build or a compaction has begun.
+    Unfinished,
+}
+
+#[derive(Clone, Copy)]
+pub(crate) struct Pace {
+    backlog: Backlog,
+    since: Instant,
+    changed: Instant,
+    pub(crate) has_failed: bool,
+}
+
+impl Pace {
+    pub(crate) const fn new(backlog: Backlog, now: Instant) -> Self {
+        Self { backlog, since: now, changed: now, has_failed: false }
+    }
+
+    pub(crate) fn is_due(&mut self, backlog: Backlog, is_wanted: bool, now: Instant) -> bool {
+        if std::mem::replace(&mut self.backlog, backlog) != backlog {
+            self.changed = now;
+        }
+        let is_quiet = now >= self.changed + Duration::from_millis(COLUMN_QUIET_MS_MIN);
+        let is_ripe = matches!(backlog, Backlog::Unfinished | Backlog::Journaled(SEGMENT_DOCUMENTS_MAX..));
+        now >= self.since + Duration::from_millis(COLUMN_DELAY_MS_MAX)
+            || !self.has_failed && (is_wanted || is_quiet || is_ripe)
+    }
+}
+
+#[derive(Default)]
+pub(crate) struct ColumnBuilds {
+    /// From which a container gets columns.
+    pub(crate) documents_min: u64,
+    /// Apart from those of indexes, which can take hours.
+    pub(crate) running: IndexBuilds,
+    /// The containers with a backlog, as of the last round of each shard.
+    pub(crate) paces: Mutex<BTreeMap<ShardId, BTreeMap<ContainerId, Pace>>>,
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn writes_postpone_columns_until_they_pause_or_a_query_comes() {
+        let start = Instant::now();
+        let due_second = |entries: fn(u64) -> u64, queried_in, has_failed| {
+            let mut pace = Pace { has_failed, ..Pace::new(Backlog::Journaled(0), start) };
+            (1..99).find(|second| {
+                pace.is_due(
+                    Backlog::Journaled(entries(*second)),
+                    *second == queried_in,
+                    start + Duration::from_secs(*second),
+                )
+            })
+        };
+        assert_eq!(due_second(|second| second, 0, false), Some(30));
+        assert_eq!(due_second(|second| second.min(5), 0, false), Some(6));
+        assert_eq!(due_second(|second| second, 3, false), Some(3));
+        assert_eq!(due_second(|second| second * 10_000, 0, false), Some(4));
+        assert_eq!(due_second(|_| 1, 3, true), Some(30));
+    }
+}

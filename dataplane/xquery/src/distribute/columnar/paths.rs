@@ -1,0 +1,167 @@
+//! Translates steps, predicates and the types of nodes.
+
+use super::expression::{DOCUMENT, Direction, Expression, Move, NodeTest};
+use super::translate::Translator;
+use crate::compile::plan::{Op, Plan, Predicate, Step, StepTest};
+use crate::distribute::nodes::{is_position, name_test};
+use phoenixmldb_xdm::axes::Axis;
+use phoenixmldb_xdm::types::{ItemType, KindTest, Occurrence, SequenceType};
+
+/// Whether a step is the one that `//` abbreviates.
+fn is_double_slash(step: &Step) -> bool {
+    matches!(step, Step::Axis { axis: Axis::DescendantOrSelf, test: StepTest::Kind(KindTest::Node), predicates } if predicates.is_empty())
+}
+
+fn movement(axis: Axis, test: &StepTest) -> Result<Move, &'static str> {
+    let direction = match axis {
+        Axis::SelfNode => Direction::Here,
+        Axis::Child | Axis::Attribute => Direction::Child,
+        Axis::Descendant => Direction::Descendant,
+        Axis::DescendantOrSelf => Direction::DescendantOrSelf,
+        Axis::Parent => Direction::Parent,
+        Axis::Ancestor => Direction::Ancestor,
+        Axis::AncestorOrSelf => Direction::AncestorOrSelf,
+        _ => return Err("a step to preceding or following nodes"),
+    };
+    let descends = matches!(direction, Direction::Child | Direction::Descendant | Direction::DescendantOrSelf);
+    let test = match name_test(axis, test) {
+        Some(name) if axis == Axis::Attribute => NodeTest::Attribute(name.clone()),
+        Some(name) => NodeTest::Element(name.clone()),
+        None if matches!(test, StepTest::Kind(KindTest::Node)) && !descends => NodeTest::Any,
+        None => return Err("a step to text nodes, comments or processing instructions"),
+    };
+    Ok(Move { direction, test })
+}
+
+impl Translator<'_> {
+    fn add_move(&mut self, direction: Direction, test: NodeTest) -> usize {
+        self.moves.push(Move { direction, test });
+        self.moves.len() - 1
+    }
+
+    /// Requires nodes.
+    pub(super) fn nodes(&mut self, items: Expression, occurrence: Occurrence) -> Expression {
+        if matches!(items, Expression::Step(..) | Expression::Text(_)) && occurrence == Occurrence::Any {
+            return items;
+        }
+        Expression::Checked(items.into(), occurrence, Some(self.add_move(Direction::Here, NodeTest::Any)))
+    }
+
+    pub(super) fn root(&mut self, node: Expression) -> Expression {
+        Expression::Map(
+            self.nodes(node, Occurrence::Optional).into(),
+            self.variable(true),
+            Expression::Variable(DOCUMENT).into(),
+        )
+    }
+
+    /// An expression that has to match a type.
+    pub(super) fn typed(&mut self, plan: &Plan, wanted: Option<&SequenceType>) -> Expression {
+        let Some(wanted) = wanted else { return self.expression(plan) };
+        let test = match &wanted.item {
+            ItemType::Item => None,
+            ItemType::Kind(KindTest::Node) => Some(NodeTest::Any),
+            ItemType::Kind(KindTest::Element(name, None)) => Some(NodeTest::Element(name.clone())),
+            ItemType::Kind(KindTest::Attribute(name, None)) => Some(NodeTest::Attribute(name.clone())),
+            ItemType::Atomic(_) => {
+                // A number from a JSON variable passes for a double, and is then bound as one.
+                let checked = Plan::from(Op::TreatAs(Box::new(plan.clone()), wanted.clone()));
+                return self.expression(&Plan::from(Op::Convert(Box::new(checked), wanted.clone())));
+            }
+            _ => return self.unknown("a type other than that of values, elements or attributes"),
+        };
+        Expression::Checked(self.boxed(plan), wanted.occurrence, test.map(|test| self.add_move(Direction::Here, test)))
+    }
+
+    /// Leaves undecided only the documents in which there are items.
+    fn unknown_for(&mut self, items: Expression, obstacle: &str) -> Expression {
+        Expression::Map(items.into(), self.variable(true), self.unknown(obstacle).into())
+    }
+
+    pub(super) fn filtered(&mut self, items: Expression, predicates: &[Predicate], is_reverse: bool) -> Expression {
+        predicates.iter().fold(items, |items, predicate| match (predicate, is_reverse) {
+            (Predicate::Position(1), true) | (Predicate::Last, false) => Expression::Last(items.into()),
+            (Predicate::Last, true) => Expression::Nth(items.into(), 0),
+            (Predicate::Position(position @ 1..), false) => Expression::Nth(items.into(), *position as usize - 1),
+            (Predicate::Condition(condition), _) => {
+                let item = self.variable(true);
+                Expression::Filter(items.into(), item, self.with_focus(item, condition).into())
+            }
+            (Predicate::General(condition), _) => {
+                let item = self.variable(true);
+                let condition = Expression::NotPositional(self.with_focus(item, condition).into());
+                Expression::Filter(items.into(), item, condition.into())
+            }
+            (Predicate::Position(_) | Predicate::Lookup { .. }, _) => {
+                self.unknown_for(items, "this positional predicate")
+            }
+        })
+    }
+
+    pub(super) fn path(&mut self, base: Option<&Plan>, mut steps: &[Step]) -> Expression {
+        let levels = |step: &Step| if let Step::Axis { predicates, .. } = step { 1 + predicates.len() } else { 1 };
+        self.nested(steps.iter().map(levels).sum(), |this| {
+            let mut nodes = match base {
+                Some(base) => this.expression(base),
+                None => this.focus(),
+            };
+            while let Some(step) = steps.split_off_first() {
+                nodes = match (step, steps.first()) {
+                    (_, Some(Step::Axis { axis: axis @ (Axis::Child | Axis::Attribute), test, predicates }))
+                        if is_double_slash(step) =>
+                    {
+                        steps = &steps[1..];
+                        this.step_at_any_depth(nodes, *axis, test, predicates)
+                    }
+                    (Step::Axis { axis, test, predicates }, _) => this.step(nodes, *axis, test, predicates),
+                    (Step::Each(each), _) => {
+                        let node = this.variable(true);
+                        let nodes = this.nodes(nodes, Occurrence::Any);
+                        Expression::Ordered(
+                            Expression::Map(nodes.into(), node, this.with_focus(node, each).into()).into(),
+                        )
+                    }
+                    (Step::Route(..), _) => Expression::Unknown,
+                };
+            }
+            nodes
+        })
+    }
+
+    fn step_at_any_depth(
+        &mut self,
+        from: Expression,
+        axis: Axis,
+        test: &StepTest,
+        predicates: &[Predicate],
+    ) -> Expression {
+        let found = match movement(axis, test) {
+            Ok(step) => Expression::Step(from.into(), self.add_move(Direction::Descendant, step.test)),
+            Err(obstacle) => return self.unknown_for(from, obstacle),
+        };
+        if !predicates.iter().any(is_position) {
+            return self.filtered(found, predicates, false);
+        }
+        let parents = Expression::Step(found.into(), self.add_move(Direction::Parent, NodeTest::Any));
+        self.step(parents, axis, test, predicates)
+    }
+
+    fn step(&mut self, from: Expression, axis: Axis, test: &StepTest, predicates: &[Predicate]) -> Expression {
+        // Positions count from each context node.
+        if predicates.iter().any(is_position)
+            && !matches!(from, Expression::Variable(variable) if self.variables[variable])
+        {
+            let node = self.variable(true);
+            let each = self.step(Expression::Variable(node), axis, test, predicates);
+            return Expression::Ordered(Expression::Map(from.into(), node, each.into()).into());
+        }
+        let found = match movement(axis, test) {
+            Ok(step) => Expression::Step(from.into(), self.add_move(step.direction, step.test)),
+            Err(_) if axis == Axis::Child && matches!(test, StepTest::Kind(KindTest::Text)) => {
+                Expression::Text(from.into())
+            }
+            Err(obstacle) => return self.unknown_for(from, obstacle),
+        };
+        self.filtered(found, predicates, matches!(axis, Axis::Ancestor | Axis::AncestorOrSelf))
+    }
+}
