@@ -507,7 +507,7 @@ mod tests {
 
     const COUNTED: [PartialColumn; 2] = [PartialColumn::Key, PartialColumn::Combined(Combine::Sum)];
 
-    /// 5,000 partial groups with a count of 1, whose keys repeat after `keys`.
+    /// 50,000 partial groups with a count of 1, whose keys repeat after `keys`.
     async fn groups(keys: i64, space: Option<&Arc<SpillSpace>>) -> Result<Partials, CoordinatorError> {
         let group = |number: i64| Tuple {
             keys: vec![vec![Atomic::integer(number % keys)], vec![Atomic::integer(1)]],
@@ -517,8 +517,9 @@ mod tests {
             |at: i64| FragmentPart { tuples: (10 * at..10 * at + 10).map(group).collect(), ..Default::default() };
         let grouping = Grouping { columns: &COUNTED, current: utc(0), space };
         let mut summary = Summary::default();
-        Account::with_limit(200_000)
-            .scope(merge((0..500).map(part).collect()).partial_groups(grouping, &mut summary))
+        // Allocations are sampled, so a limit of only a few samples would be exceeded by chance.
+        Account::with_limit(2 << 20)
+            .scope(merge((0..5_000).map(part).collect()).partial_groups(grouping, &mut summary))
             .await
     }
 
@@ -526,17 +527,17 @@ mod tests {
     async fn repeated_groups_need_only_the_memory_of_distinct_ones() {
         let Ok(Partials::InMemory(groups)) = groups(10, None).await else { panic!("ten groups fit into memory") };
         let total: f64 = groups.iter().flat_map(|columns| &columns[1]).filter_map(Atomic::to_double).sum();
-        assert_eq!(total, 5_000.0);
+        assert_eq!(total, 50_000.0);
     }
 
     #[tokio::test]
     async fn groups_that_exceed_the_query_memory_are_partitioned_on_disk() {
         let full = Arc::new(SpillSpace::new(std::env::temp_dir(), 1));
-        assert!(matches!(groups(2_500, Some(&full)).await, Err(CoordinatorError::QueryLimit { .. })));
+        assert!(matches!(groups(25_000, Some(&full)).await, Err(CoordinatorError::QueryLimit { .. })));
         let space = Arc::new(SpillSpace::new(std::env::temp_dir(), u64::MAX));
-        let Ok(Partials::Spilled(spilled)) = groups(2_500, Some(&space)).await else { panic!("nothing was spilled") };
+        let Ok(Partials::Spilled(spilled)) = groups(25_000, Some(&space)).await else { panic!("nothing was spilled") };
         let groups = (0..crate::limits::GROUP_PARTITIONS_MAX).flat_map(|partition| spilled.load(partition).unwrap());
         let counts: Vec<String> = groups.map(|columns| columns[1][0].to_str().to_string()).collect();
-        assert_eq!(counts, vec!["2"; 2_500]);
+        assert_eq!(counts, vec!["2"; 25_000]);
     }
 }
