@@ -454,6 +454,7 @@ impl LogEngine for RocksLog {
         let log = family(&self.db, LOG);
         let keys = log_key(group, from)..log_key(group, to);
         let in_files: u64 = self.db.get_approximate_sizes_cf(&log, &[Range::new(&keys.start, &keys.end)]).iter().sum();
+        // This is their compressed size, which is enough to bound the disk space of the log.
         if in_files > 0 {
             return in_files;
         }
@@ -674,7 +675,9 @@ mod tests {
     fn purged_entries_return_their_disk_space() {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("raftdb");
-        let large = |index| LogOp::Append(vec![(index, Bytes::from(vec![7; 1 << 20]))]);
+        let states = std::iter::successors(Some(1_u64), |state| Some(state.wrapping_mul(0x5851_f42d_4c95_7f2d)));
+        let incompressible: Bytes = states.map(|state| (state >> 56) as u8).take(1 << 20).collect();
+        let large = |index| LogOp::Append(vec![(index, incompressible.clone())]);
         let log = RocksLog::open(&path).unwrap();
         (1..=12).for_each(|index| submit(&log, 16, large(index)).unwrap());
         assert_eq!(log.estimate_bytes(GroupId(16), 1, 13) >> 20, 12, "entries in the write buffer");
