@@ -287,6 +287,7 @@ fn nodes() -> BoxedStrategy<String> {
         "v/text()",
         "/v/text()",
         "(w | v)",
+        "/(w | o/v[1] | @k)",
         "../v",
         "ancestor::*[1]/@k",
         "ancestor-or-self::o[last()]/v",

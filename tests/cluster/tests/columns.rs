@@ -9,7 +9,7 @@ use phoenixmldb_cluster_tests::{healthy, single_with, turn, until};
 const ORDERS: usize = 5_000;
 
 /// Each with the most documents that the shards may read for it.
-const QUERIES: [(&str, u64); 9] = [
+const QUERIES: [(&str, u64); 12] = [
     ("ALL/o[lower-case(@id) = 'k7']/t/string()", 1),
     ("avg(ALL/o[t >= 100]/t), count(ALL//*)", 0),
     ("sum(for $d in ALL return $d/*:o/*:t)", 0),
@@ -18,6 +18,9 @@ const QUERIES: [(&str, u64); 9] = [
         0,
     ),
     ("distinct-values(ALL/o/tokenize(@tags))", 0),
+    ("for $v in ALL//s/normalize-space() group by $k := $v return ($k, count($v))", 0),
+    ("for $v in (data(ALL/o/@tags) ! tokenize(.))[. != 't3'] group by $k := $v return ($k, count($v))", 0),
+    ("count(ALL//(s | t))", 0),
     (
         "let $hits := for $o in ALL/o[s = 's3'] order by number($o/t) descending return $o
          return (count($hits), subsequence($hits, 21, 3) ! string(@id))",

@@ -13,7 +13,7 @@ pub struct ResultRow {
 
 #[derive(Debug, Default)]
 pub struct Batch {
-    /// In document order.
+    /// Their documents never descend, so that their names can be read in one pass.
     pub rows: Vec<ResultRow>,
     /// The documents that the fragment itself has to run over, in ascending order. They have no part in the rows.
     pub undecided: Vec<u32>,

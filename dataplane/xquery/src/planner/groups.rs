@@ -13,14 +13,16 @@
 use super::aggregates::Aggregate;
 use super::distributive::{Yields, input_of};
 use super::expressions::{bound_slots, call, flwor, for_clause, local, member, take, uses_focus};
+use super::normalize::first_operand;
 use super::shipment::Shipment;
 use super::state::Planner;
 use crate::compile::operators::{Choice, Mode, Test};
-use crate::compile::plan::{Clause, GroupKey, Op, Plan, Slot};
+use crate::compile::plan::{Clause, GroupKey, Op, Plan, Slot, Step};
 use crate::compile::{children_mut, dependencies, reads};
 use crate::context::CODEPOINT_COLLATION;
 use crate::shards::{Column, Shape};
 use crate::stack::deeper;
+use phoenixmldb_xdm::types::{Occurrence, SequenceType};
 use std::collections::HashSet;
 
 /// Collects the aggregates that follow a grouping.
@@ -47,11 +49,35 @@ impl Planner {
         true
     }
 
+    /// Turns `for $v in $nodes/f()` into `for $n in $nodes for $v in $n ! f()`, because a shard orders its groups by a node of
+    /// their first document.
+    fn begin_with_nodes(&mut self, clauses: &mut Vec<Clause>) -> Option<()> {
+        let Clause::For { input, .. } = clauses.first_mut()? else { return None };
+        if self.yields_stored_nodes(input) {
+            return Some(());
+        }
+        let mut nodes = input;
+        while !self.yields_stored_nodes(nodes) {
+            if let Op::Path(Some(base), steps) = &mut nodes.op {
+                let Step::Each(each) = steps.pop()? else { return None };
+                let before = if steps.is_empty() { take(base) } else { take(nodes) };
+                nodes.op = Op::SimpleMap(Box::new(before), Box::new(each));
+            }
+            nodes = first_operand(&mut nodes.op)?;
+        }
+        let slot = self.new_slot();
+        let nodes = std::mem::replace(nodes, local(slot));
+        self.record_type(slot, SequenceType::new(self.type_of(&nodes).item, Occurrence::One));
+        clauses.insert(0, for_clause(slot, nodes));
+        Some(())
+    }
+
     /// The computation of the partial groups, and the rest of the expression.
     fn split_groups(&mut self, original: &Plan) -> Option<(Test, Plan)> {
         let mut plan = self.copy(original).filter(|plan| !self.declarations.traits(plan).updates)?;
         let bound = bound_slots(&mut plan).into_iter().collect();
         let Op::Flwor(mut before, result) = plan.op else { return None };
+        self.begin_with_nodes(&mut before)?;
         let at = self.blocking_clause(&before)?;
         let own = self.own_variables(&before[..at], &self.collection_input())?;
         let behind = before.split_off(at + 1);
@@ -60,8 +86,7 @@ impl Planner {
         if keys.iter().any(|key| key.shadowed) {
             return None;
         }
-        // A shard orders its groups by a node of their first document.
-        let is_shipped = own.contains(&first);
+
         let column =
             |key: &GroupKey| (if key.collation.is_some() { Column::CollatedKey } else { Column::Key }, local(key.slot));
         let columns = keys.iter().map(column).collect();
@@ -93,7 +118,7 @@ impl Planner {
             members.push(call("head", vec![local(*slot)], &self.declarations.context));
         }
         let shipment = Shipment::computing(detached.documents, Some("merge"));
-        let remote = if is_shipped { self.remote(&shipped, shipment) } else { None };
+        let remote = self.remote(&shipped, shipment);
         let scan = self.scan(detached, Mode::Partial(Shape::Columns(shape), remote));
 
         let Op::Flwor(mut behind, mut result) = rest.op else { unreachable!("built above") };

@@ -26,7 +26,7 @@ use phoenixmldb_xdm::types::{ItemType, SequenceType};
 const PLANNED_FUNCTIONS: [&str; 8] = ["avg", "data", "distinct-values", "head", "max", "min", "subsequence", "sum"];
 
 /// The operand that an operation evaluates first, if the planner looks for a collection there.
-fn first_operand(op: &mut Op) -> Option<&mut Plan> {
+pub(super) fn first_operand(op: &mut Op) -> Option<&mut Plan> {
     match op {
         Op::Path(Some(first), _)
         | Op::Filter(first, _)

@@ -2,7 +2,7 @@
 
 use super::expression::{DOCUMENT, Direction, Expression, Move, NodeTest};
 use super::translate::Translator;
-use crate::compile::plan::{Op, Plan, Predicate, Step, StepTest};
+use crate::compile::plan::{Op, Plan, Predicate, SetOp, Step, StepTest};
 use crate::distribute::nodes::{is_position, name_test};
 use phoenixmldb_xdm::axes::Axis;
 use phoenixmldb_xdm::types::{ItemType, KindTest, Occurrence, SequenceType};
@@ -10,6 +10,18 @@ use phoenixmldb_xdm::types::{ItemType, KindTest, Occurrence, SequenceType};
 /// Whether a step is the one that `//` abbreviates.
 fn is_double_slash(step: &Step) -> bool {
     matches!(step, Step::Axis { axis: Axis::DescendantOrSelf, test: StepTest::Kind(KindTest::Node), predicates } if predicates.is_empty())
+}
+
+/// The steps of each operand of a union such as `a | b/c`.
+fn alternatives(step: &Step) -> Option<Vec<&[Step]>> {
+    let Step::Each(Plan { op: Op::Set(SetOp::Union, parts), .. }) = step else { return None };
+    parts
+        .iter()
+        .map(|part| match &part.op {
+            Op::Path(None, steps) if steps.iter().all(|step| matches!(step, Step::Axis { .. })) => Some(&steps[..]),
+            _ => None,
+        })
+        .collect()
 }
 
 fn movement(axis: Axis, test: &StepTest) -> Result<Move, &'static str> {
@@ -98,14 +110,36 @@ impl Translator<'_> {
         })
     }
 
-    pub(super) fn path(&mut self, base: Option<&Plan>, mut steps: &[Step]) -> Expression {
-        let levels = |step: &Step| if let Step::Axis { predicates, .. } = step { 1 + predicates.len() } else { 1 };
-        self.nested(steps.iter().map(levels).sum(), |this| {
-            let mut nodes = match base {
+    pub(super) fn path(&mut self, base: Option<&Plan>, steps: &[Step]) -> Expression {
+        self.steps(
+            &|this| match base {
                 Some(base) => this.expression(base),
                 None => this.focus(),
-            };
+            },
+            steps,
+        )
+    }
+
+    /// `a//(b | c)` as `a//b | a//c`, which does not visit every node.
+    fn union_at_any_depth(&mut self, from: Expression, double_slash: &Step, parts: &[&[Step]]) -> Expression {
+        let nodes = self.variable(false);
+        let part = |steps: &&[Step]| {
+            self.steps(&|_| Expression::Variable(nodes), &[std::slice::from_ref(double_slash), steps].concat())
+        };
+        let all = Expression::Sequence(parts.iter().map(part).collect());
+        Expression::Let(from.into(), nodes, Expression::Ordered(all.into()).into())
+    }
+
+    fn steps(&mut self, start: &dyn Fn(&mut Self) -> Expression, mut steps: &[Step]) -> Expression {
+        let levels = |step: &Step| if let Step::Axis { predicates, .. } = step { 1 + predicates.len() } else { 1 };
+        self.nested(steps.iter().map(levels).sum(), |this| {
+            let mut nodes = start(this);
             while let Some(step) = steps.split_off_first() {
+                if let Some(parts) = steps.first().filter(|_| is_double_slash(step)).and_then(alternatives) {
+                    steps = &steps[1..];
+                    nodes = this.union_at_any_depth(nodes, step, &parts);
+                    continue;
+                }
                 nodes = match (step, steps.first()) {
                     (_, Some(Step::Axis { axis: axis @ (Axis::Child | Axis::Attribute), test, predicates }))
                         if is_double_slash(step) =>
