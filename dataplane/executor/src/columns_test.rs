@@ -393,7 +393,8 @@ proptest! {
         }
         prop_assert!(check(&replica));
         for fragment in fragments.iter().chain(&listed) {
-            let request = asking(fragment);
+// Which of several equal dates is the extreme one is implementation-dependent.
+let request = asking(&fragment.replace("/xs:date(@d))", "/adjust-dateTime-to-timezone(xs:dateTime(xs:date(@d))))"));
             let may_skip_errors = !FragmentPlan::analyze(&request.query).unwrap().conditions(&[], Moment::DEFAULT).is_empty();
             for at in [before, before.midpoint(replica.now), replica.now] {
                 let expected = outcome(&replica, &without_indexes(&request), at).ok();
