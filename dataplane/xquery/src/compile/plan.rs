@@ -657,3 +657,14 @@ pub(crate) enum FunctionRef {
     /// The constructor function of a list type: name and item type.
     ListConstructor(QName, AtomicType),
 }
+
+/// The operator that gives the same result with the operands exchanged.
+pub(crate) const fn mirrored(op: compare::Op) -> compare::Op {
+    match op {
+        compare::Op::Lt => compare::Op::Gt,
+        compare::Op::Le => compare::Op::Ge,
+        compare::Op::Gt => compare::Op::Lt,
+        compare::Op::Ge => compare::Op::Le,
+        compare::Op::Eq | compare::Op::Ne => op,
+    }
+}

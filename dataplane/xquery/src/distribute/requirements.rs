@@ -9,7 +9,7 @@ use super::document_query::Compiled;
 use super::independent::{Independent, ValueId};
 use super::nodes::{Conversion, Items, Kind, Place, Scope, compares_codepoints, constant, standard_call};
 use crate::compile::builtins;
-use crate::compile::plan::{Clause, Op, Plan, Predicate, SetOp, Slot, Step};
+use crate::compile::plan::{Clause, Op, Plan, Predicate, SetOp, Slot, Step, mirrored};
 use crate::context::{FN_NAMESPACE, FULL_TEXT_NAMESPACE, MAP_NAMESPACE};
 use crate::limits::{CONDITION_TESTS_MAX, CONDITIONS_MAX};
 use crate::syntax::SELECT;
@@ -498,15 +498,4 @@ fn existence(mut items: Items) -> Required {
         items.is_single = false;
     }
     Required::node(&items, Vec::new())
-}
-
-/// The operator that gives the same result with the operands exchanged.
-const fn mirrored(op: compare::Op) -> compare::Op {
-    match op {
-        compare::Op::Lt => compare::Op::Gt,
-        compare::Op::Le => compare::Op::Ge,
-        compare::Op::Gt => compare::Op::Lt,
-        compare::Op::Ge => compare::Op::Le,
-        compare::Op::Eq | compare::Op::Ne => op,
-    }
 }

@@ -8,7 +8,7 @@ use super::Evaluator;
 use super::context::Env;
 use super::convert::convert;
 use super::path_summary::Single;
-use crate::compile::plan::{Calling, Clause, Op, Plan, Route, SharedCollation, Step, TextTest};
+use crate::compile::plan::{Calling, Clause, Op, Plan, Route, SharedCollation, Step, TextTest, mirrored};
 use crate::context::FN_NAMESPACE;
 use crate::stack::deeper;
 use phoenixmldb_xdm::atomic::compare::{self, Comparison};
@@ -129,7 +129,7 @@ impl Evaluator {
         let Some(view) = self.view(right, env) else { return Ok(None) };
         self.charge(view.range.len())?;
         let how = self.comparison(collation);
-        self.any_row(flipped(op), view.id, view.tree, view.range, value, &how).map(Some)
+        self.any_row(mirrored(op), view.id, view.tree, view.range, value, &how).map(Some)
     }
 
     /// The number in an operand that is a single untyped node, as a double. Makes no text. `None` for other operands.
@@ -321,17 +321,6 @@ fn text_argument(plan: &Plan) -> &Plan {
             &args[0]
         }
         _ => plan,
-    }
-}
-
-/// The operator for exchanged sides.
-fn flipped(op: compare::Op) -> compare::Op {
-    match op {
-        compare::Op::Lt => compare::Op::Gt,
-        compare::Op::Le => compare::Op::Ge,
-        compare::Op::Gt => compare::Op::Lt,
-        compare::Op::Ge => compare::Op::Le,
-        same => same,
     }
 }
 

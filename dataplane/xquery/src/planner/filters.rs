@@ -12,7 +12,7 @@ use super::shipment::Shipment;
 use super::state::{Planner, Site};
 use crate::compile::dependencies;
 use crate::compile::operators::{Access, Collection, LookupKey, Remote};
-use crate::compile::plan::{Clause, Op, Plan, Slot, Step, StepTest};
+use crate::compile::plan::{Clause, Op, Plan, Slot, Step, StepTest, mirrored};
 use crate::context::StaticContext;
 use crate::fragment::KeyPath;
 use crate::limits::CHAIN_LINKS_MAX;
@@ -102,7 +102,6 @@ fn bindings_for(clauses: &[Clause], plan: &Plan) -> Vec<Clause> {
 impl Links {
     /// Splits a condition that compares the documents with something else by codepoints.
     fn comparison(&self, condition: &Plan) -> Option<Comparison> {
-        use compare::Op::{Eq, Ge, Gt, Le, Lt, Ne};
         let is_split =
             |own: &Plan, other: &Plan| !reads_any(own, &self.foreign_slots) && !reads_any(other, &self.own_slots);
         if let Op::Exists(elements, true) = &condition.op
@@ -110,7 +109,7 @@ impl Links {
         {
             let id_context = Some(context.clone());
             return is_split(own, other).then(|| Comparison {
-                op: Eq,
+                op: compare::Op::Eq,
                 own: own.clone(),
                 other: other.clone(),
                 id_context,
@@ -120,14 +119,7 @@ impl Links {
         else {
             return None;
         };
-        let flipped = match op {
-            Lt => Gt,
-            Le => Ge,
-            Gt => Lt,
-            Ge => Le,
-            Eq | Ne => *op,
-        };
-        let sides = [(*op, left, right), (flipped, right, left)];
+        let sides = [(*op, left, right), (mirrored(*op), right, left)];
         let (op, own, other) = sides.into_iter().find(|(_, own, other)| is_split(own, other))?;
         Some(Comparison { op, own: Plan::clone(own), other: Plan::clone(other), id_context: None })
     }

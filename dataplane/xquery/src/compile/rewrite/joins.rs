@@ -7,7 +7,7 @@
 
 use super::dependencies::dependencies;
 use super::{Rewriter, bottom_up};
-use crate::compile::plan::{Clause, FocusUse, Join, Op, Plan, Slot};
+use crate::compile::plan::{Clause, FocusUse, Join, Op, Plan, Slot, mirrored};
 use phoenixmldb_xdm::atomic::compare;
 
 impl Rewriter {
@@ -93,14 +93,7 @@ fn splits(condition: &Plan, slot: Slot) -> Option<(&Plan, &Plan, compare::Op, bo
         return Some((left, right, op, general));
     }
     if is_key(left, slot) && is_probe(right, slot) {
-        let flipped = match op {
-            compare::Op::Lt => compare::Op::Gt,
-            compare::Op::Le => compare::Op::Ge,
-            compare::Op::Gt => compare::Op::Lt,
-            compare::Op::Ge => compare::Op::Le,
-            same => same,
-        };
-        return Some((right, left, flipped, general));
+        return Some((right, left, mirrored(op), general));
     }
     None
 }

@@ -3,7 +3,7 @@
 use super::expression::Expression;
 use super::translate::{Translator, is_constant};
 use crate::compile::children_mut;
-use crate::compile::plan::{Global, Op, Plan};
+use crate::compile::plan::{Global, Op, Plan, mirrored};
 use crate::context::FULL_TEXT_NAMESPACE;
 use crate::distribute::document_query::{Compiled, DocumentQuery};
 use crate::distribute::nodes::{function_conversion, reads_focus, standard_call};
@@ -55,16 +55,6 @@ fn atomizes(op: &Op, operand: usize) -> bool {
         Op::CallBuiltin(builtin, ..) => matches!(builtin.param(operand).item, ItemType::Atomic(_)),
         Op::Lookup(..) => operand == 1,
         op => !matches!(op, Op::TreatAs(..) | Op::InstanceOf(..)),
-    }
-}
-
-const fn mirrored(op: compare::Op) -> compare::Op {
-    match op {
-        compare::Op::Lt => compare::Op::Gt,
-        compare::Op::Le => compare::Op::Ge,
-        compare::Op::Gt => compare::Op::Lt,
-        compare::Op::Ge => compare::Op::Le,
-        compare::Op::Eq | compare::Op::Ne => op,
     }
 }
 
