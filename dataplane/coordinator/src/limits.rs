@@ -342,6 +342,9 @@ pub const ESTIMATE_MS_MAX: u64 = 2_000;
 /// Expected documents from which a plan says why they are read, in documents: a smaller container may have no columns.
 pub const EXPLAINED_DOCUMENTS_MIN: u64 = 5_000;
 
+/// Partial results of a group that are combined at once, in values: each combination costs as much as keeping several.
+pub const COMBINED_VALUES_MIN: usize = 4;
+
 /// Depth of a page from which each shard is first asked for only its share, in items: fewer cost less than a second request.
 pub const SHARED_PAGE_ITEMS_MIN: u64 = 256;
 

@@ -7,6 +7,7 @@
 //!
 //! Keys that are equal but spelled differently stay apart. The query groups them afterwards.
 
+use crate::limits::COMBINED_VALUES_MIN;
 use phoenixmldb_xdm::atomic::{Identity, Moment};
 use phoenixmldb_xdm::{Atomic, size};
 use phoenixmldb_xquery::distribute::{Combine, SortKeys};
@@ -41,8 +42,11 @@ pub(super) struct Partial {
 
 /// Estimate of the memory that a tuple without items takes, in bytes.
 pub(super) fn size_of_tuple(keys: &SortKeys) -> u64 {
-    let size = |value| size::ITEM_BYTES + size::of_atomic(value);
-    size::places(2 + keys.len()) + keys.iter().flatten().map(size).sum::<u64>()
+    size::places(2 + keys.len()) + keys.iter().map(|values| size_of_values(values)).sum::<u64>()
+}
+
+fn size_of_values(values: &[Atomic]) -> u64 {
+    values.iter().map(|value| size::ITEM_BYTES + size::of_atomic(value)).sum()
 }
 
 impl Partial {
@@ -61,34 +65,69 @@ fn identities(partial: &Partial, columns: &[PartialColumn]) -> Option<Vec<Option
     keys.map(|(values, _)| (values.len() <= 1).then(|| values.first().map(Atomic::identity))).collect()
 }
 
-/// One partial group for each spelling of the keys, in the order of their first documents.
+/// Replaces partial results with one. Those that cannot be combined stay, so that the query raises the error with its position.
+fn combine(values: &mut Vec<Atomic>, column: PartialColumn, current: Moment) {
+    if let PartialColumn::Combined(combine) = column
+        && values.len() > 1
+        && let Ok(combined) = combine.apply(values.clone(), current).and_then(|result| result.atomize())
+    {
+        *values = combined;
+    }
+}
+
+/// One partial group for each spelling of the keys.
+pub(super) struct FoldedGroups {
+    columns: Vec<PartialColumn>,
+    current: Moment,
+    groups: Vec<Partial>,
+    places: HashMap<Vec<Option<Identity>>, usize>,
+    pub(super) bytes: u64,
+}
+
+impl FoldedGroups {
+    pub(super) fn new(columns: &[PartialColumn], current: Moment) -> Self {
+        Self { columns: columns.to_vec(), current, groups: Vec::new(), places: HashMap::new(), bytes: 0 }
+    }
+
+    pub(super) fn add(&mut self, mut partial: Partial) {
+        let next = self.groups.len();
+        let place = identities(&partial, &self.columns).map_or(next, |keys| *self.places.entry(keys).or_insert(next));
+        let Some(group) = self.groups.get_mut(place) else {
+            self.bytes += partial.bytes();
+            return self.groups.push(partial);
+        };
+        if (&partial.document, partial.number) < (&group.document, group.number) {
+            std::mem::swap(&mut group.document, &mut partial.document);
+            group.number = partial.number;
+        }
+        let columns = group.columns.iter_mut().zip(partial.columns).zip(&self.columns);
+        for ((all, more), column) in columns.filter(|(_, column)| !column.is_key()) {
+            // Trying only when the list would grow keeps the cost linear if the values cannot be combined.
+            if all.len() >= COMBINED_VALUES_MIN && all.len() + more.len() > all.capacity() {
+                self.bytes -= size_of_values(all);
+                combine(all, *column, self.current);
+                self.bytes += size_of_values(all);
+            }
+            self.bytes += size_of_values(&more);
+            all.extend(more);
+        }
+    }
+
+    /// The groups in the order of their first documents.
+    pub(super) fn finish(mut self) -> Vec<Partial> {
+        for (values, column) in self.groups.iter_mut().flat_map(|group| group.columns.iter_mut().zip(&self.columns)) {
+            combine(values, *column, self.current);
+        }
+        sort_by_document(&mut self.groups);
+        self.groups
+    }
+}
+
 pub(super) fn folded(mut partials: Vec<Partial>, columns: &[PartialColumn], current: Moment) -> Vec<Partial> {
     sort_by_document(&mut partials);
-    let mut groups: Vec<Partial> = Vec::new();
-    let mut places = HashMap::new();
-    for partial in partials {
-        let next = groups.len();
-        let place = identities(&partial, columns).map_or(next, |keys| *places.entry(keys).or_insert(next));
-        let Some(group) = groups.get_mut(place) else {
-            groups.push(partial);
-            continue;
-        };
-        for ((all, more), column) in group.columns.iter_mut().zip(partial.columns).zip(columns) {
-            if !column.is_key() {
-                all.extend(more);
-            }
-        }
-    }
-    for (values, column) in groups.iter_mut().flat_map(|group| group.columns.iter_mut().zip(columns)) {
-        // Values that cannot be combined stay, so that the query raises the error with its position.
-        if let PartialColumn::Combined(combine) = column
-            && values.len() > 1
-            && let Ok(combined) = combine.apply(values.clone(), current).and_then(|result| result.atomize())
-        {
-            *values = combined;
-        }
-    }
-    groups
+    let mut groups = FoldedGroups::new(columns, current);
+    partials.into_iter().for_each(|partial| groups.add(partial));
+    groups.finish()
 }
 
 #[cfg(test)]

@@ -16,13 +16,14 @@ use crate::query::csv::{CsvRows, has_rows};
 use crate::query::evaluate::run_engine;
 use crate::query::group_spill::SpilledGroups;
 pub(crate) use crate::query::partial_groups::PartialColumn;
-use crate::query::partial_groups::{Partial, folded, size_of_tuple, sort_by_document};
+use crate::query::partial_groups::{FoldedGroups, Partial, size_of_tuple, sort_by_document};
 use crate::query::request::{ResultPart, Summary};
 use crate::query::spill::{Order, Row, SpilledRows};
 use crate::running_queries::Sent;
 use crate::spill_space::SpillSpace;
 use futures::StreamExt;
 use phoenixmldb_memory::ledger;
+use phoenixmldb_protocol::blocking::run_blocking;
 use phoenixmldb_protocol::error::CoordinatorError;
 use phoenixmldb_protocol::item_size;
 use phoenixmldb_protocol::items::{OutputForm, ResultItem};
@@ -222,8 +223,8 @@ impl Merge {
         Ok(in_document_order(found))
     }
 
-    /// Partial groups, which the caller still has to group. When they outgrow their share of memory, those with identical
-    /// keys are folded. If that does not help, they are partitioned on disk.
+    /// Partial groups, which the caller still has to group. Those with identical keys are folded. When they outgrow their share of
+    /// memory, they are partitioned on disk.
     pub(crate) async fn partial_groups(
         mut self,
         grouping: Grouping<'_>,
@@ -231,36 +232,26 @@ impl Merge {
     ) -> Result<Partials, CoordinatorError> {
         let Grouping { columns, current, space } = grouping;
         let space = space.filter(|_| columns.contains(&PartialColumn::Key));
-        let mut found: Vec<Partial> = Vec::new();
+        let mut found = FoldedGroups::new(columns, current);
         let mut spilled: Option<SpilledGroups> = None;
-        let mut bytes: u64 = 0;
-        let mut folded_bytes: u64 = 0;
         let mut number: u64 = 0;
         while let Some(part) = self.next(summary).await? {
-            for partial in partials_of(part, &mut number) {
-                bytes += partial.bytes();
-                found.push(partial);
-            }
-            let share = kept_bytes_max();
-            // Folding only after some growth keeps its total cost linear.
-            if bytes > share.max(2 * folded_bytes) {
-                let columns = columns.to_vec();
-                found = run_engine(move || folded(found, &columns, current)).await?;
-                bytes = found.iter().map(Partial::bytes).sum();
-                if let Some(space) = space.filter(|_| bytes > share / 2) {
-                    let groups = match spilled {
-                        Some(groups) => groups,
-                        None => SpilledGroups::new(space.create_file()?, grouping.columns.to_vec(), current),
-                    };
-                    spilled = Some(spill_groups(groups, std::mem::take(&mut found)).await?);
-                    bytes = 0;
-                }
-                folded_bytes = bytes;
+            partials_of(part, &mut number).for_each(|partial| found.add(partial));
+            if let Some(space) = space.filter(|_| found.bytes > kept_bytes_max()) {
+                let groups = match spilled {
+                    Some(groups) => groups,
+                    None => SpilledGroups::new(space.create_file()?, columns.to_vec(), current),
+                };
+                spilled = Some(spill_groups(groups, found).await?);
+                found = FoldedGroups::new(columns, current);
             }
         }
         Ok(match spilled {
             Some(groups) => Partials::Spilled(Box::new(spill_groups(groups, found).await?)),
-            None => Partials::InMemory(in_document_order(found)),
+            None => {
+                let groups = run_blocking(found.bytes as usize, || found.finish());
+                Partials::InMemory(groups.into_iter().map(|group| group.columns).collect())
+            }
         })
     }
 
@@ -357,8 +348,8 @@ fn in_document_order(mut partials: Vec<Partial>) -> Vec<SortKeys> {
     partials.into_iter().map(|partial| partial.columns).collect()
 }
 
-async fn spill_groups(mut groups: SpilledGroups, partials: Vec<Partial>) -> Result<SpilledGroups, CoordinatorError> {
-    run_engine(move || groups.add(partials).map(|()| groups)).await?
+async fn spill_groups(mut groups: SpilledGroups, found: FoldedGroups) -> Result<SpilledGroups, CoordinatorError> {
+    run_engine(move || groups.add(found.finish()).map(|()| groups)).await?
 }
 
 /// The rows of a sorted result that are in memory.
