@@ -138,7 +138,7 @@ async fn a_building_that_was_cancelled_goes_on() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn repeated_filters_get_indexes_that_survive_a_restart() {
+async fn repeated_searches_get_indexes_that_survive_a_restart() {
     let _turn = turn().await;
     let folder = tempfile::tempdir().unwrap();
     let (mut node, client) = single(folder.path()).await;
@@ -146,21 +146,22 @@ async fn repeated_filters_get_indexes_that_survive_a_restart() {
     put_many(&client, 0..OLD).await;
     let endpoints = [node.client.clone()];
     let run = |args: &[&str]| tokio::task::block_in_place(|| ok(&cli(&endpoints, args)));
-    let lookup = "collection('orders')/order[@id = '77'][line/price >= 0]/total/string()";
-    let by_text = "count(collection('orders')/order[*:total/text() = '7'])";
+    let lookup = "collection('orders')/order[@id contains text '77'][line/price >= 0]/total/string()";
+    let by_text = "count(collection('orders')/order[*:total/text() contains text '7'])";
     let complete = async || {
         let listed = client.list_all_indexes("orders", false).await.unwrap_or_default();
         let complete = listed.into_iter().filter(|index| index.state == "complete");
         complete.map(|index| index.definition).collect::<BTreeSet<String>>()
     };
-    let expected = ["auto-id: order/@id as string", "auto-total: order/total as string"].map(str::to_owned);
+    let expected = ["auto-id: order/@id as text", "auto-total: order/total as text"].map(str::to_owned);
     until("the selective conditions, and only they, have indexes", || async {
         client.query(lookup).await.unwrap();
+        client.query("collection('orders')/order[@id = '78']").await.unwrap();
         client.query(by_text).await.unwrap();
         complete().await == expected.clone().into()
     })
     .await;
-    assert!(run(&["index", "ls", "orders"]).contains("order/@id as string (automatic)"));
+    assert!(run(&["index", "ls", "orders"]).contains("order/@id as text (automatic)"));
     assert!(run(&["index", "ls", "orders", "--json"]).contains("\"automatic\""));
     assert_eq!(client.list_indexes("orders").await.unwrap(), []);
     assert!(!run(&["container", "info", "orders", "--json"]).contains("auto-"), "backups copy these options");
@@ -175,14 +176,14 @@ async fn repeated_filters_get_indexes_that_survive_a_restart() {
         assert_eq!((found.items[0].text.as_str(), looked_at), (result, documents), "{query}");
     }
 
-    let taken_over = client.create_index("orders", "order/@id as string", false).await.unwrap().index.unwrap();
+    let taken_over = client.create_index("orders", "order/@id as text", false).await.unwrap().index.unwrap();
     assert_eq!((taken_over.state.as_str(), taken_over.automatic), ("complete", false));
     run(&["index", "drop", "orders", "auto-total"]);
     // The dropped index would be back no later than another condition gets its first.
-    let expected = ["order/@id as string", "auto-price: line/price as string"].map(str::to_owned);
+    let expected = ["order/@id as text", "auto-price: line/price as text"].map(str::to_owned);
     until("a new condition has an index, and the dropped one has none", || async {
         client.query(by_text).await.unwrap();
-        client.query("collection('orders')/order[line/price = '5']").await.unwrap();
+        client.query("collection('orders')/order[line/price contains text '5']").await.unwrap();
         complete().await == expected.clone().into()
     })
     .await;

@@ -78,6 +78,12 @@ impl Condition {
         !self.is_metadata && self.compared_as == ComparedAs::Untyped
     }
 
+    /// Whether the string values of nodes decide it, as opposed to their words, IDs or metadata. Columns have those values.
+    #[must_use]
+    pub fn is_of_node_values(&self) -> bool {
+        !self.is_metadata && (self.compared_as == ComparedAs::Token || !self.compared_as.is_searched())
+    }
+
     /// Whether any index could list all documents that satisfy it. A text index has the words of each token of an
     /// attribute, but markup may divide the tokens of an element into other words.
     #[must_use]
