@@ -93,6 +93,13 @@ impl Client {
         .await
     }
 
+    /// Discards the columns of a container, and has them built again in the background. Queries read documents meanwhile.
+    ///
+    /// Errors: `CONTAINER_NOT_FOUND`.
+    pub async fn rebuild_columns(&self, container: &str) -> Result<(), ClientError> {
+        self.rebuild_indexes(container, Some(phoenixmldb_types::COLUMNS_NAME)).await.map(drop)
+    }
+
     /// Cancels a container's index builds. Incomplete indexes remain defined, but queries do not use them. Returns
     /// false if no build was running.
     ///

@@ -21,6 +21,9 @@ use crate::rules::Namespaces;
 use serde::{Deserialize, Serialize};
 use std::fmt;
 
+/// Stands for the columns of a container in a request to rebuild an index. No index can have this name.
+pub const COLUMNS_NAME: &str = ":columns";
+
 /// What an index is called, and whose values are in it. It is written as shown above.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, Debug)]
 #[serde(try_from = "String", into = "String")]

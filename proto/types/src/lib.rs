@@ -65,7 +65,7 @@ pub use code::{Code, Retry};
 pub use connection::{Connection, Identity, NEWCOMER, is_near};
 pub use control_request::ControlRequest;
 pub use declared_index::{
-    DeclaredIndex, DeclinedIndex, IndexChange, IndexChanges, IndexDefinition, IndexType, TEXT_LANGUAGES,
+    COLUMNS_NAME, DeclaredIndex, DeclinedIndex, IndexChange, IndexChanges, IndexDefinition, IndexType, TEXT_LANGUAGES,
 };
 pub use digest::Digest;
 pub use generation::{Feature, GENERATION};

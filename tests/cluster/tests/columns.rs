@@ -4,7 +4,7 @@ use phoenixmldb_client::Client;
 use phoenixmldb_client::admin_v1::SplitShardRequest;
 use phoenixmldb_client::documents::NewDocument;
 use phoenixmldb_client::v1::ContainerOptions;
-use phoenixmldb_cluster_tests::{healthy, single_with, turn, until};
+use phoenixmldb_cluster_tests::{cli, healthy, ok, single_with, turn, until};
 
 const ORDERS: usize = 5_000;
 
@@ -64,6 +64,12 @@ async fn columns_answer_in_any_spelling_across_a_restart_and_a_split() {
     node.kill().unwrap();
     node.start().unwrap();
     healthy(&client).await;
+    until_columns_are_current(&client, 1).await;
+    let rebuild = |container| {
+        tokio::task::block_in_place(|| cli(&[node.client.clone()], &["index", "rebuild", container, "--columns"]))
+    };
+    assert_eq!(ok(&rebuild("orders")), "the columns of orders are being rebuilt in the background\n");
+    assert!(!rebuild("none").status.success());
     until_columns_are_current(&client, 1).await;
     client.split_shard(SplitShardRequest { total: Some(2), ..SplitShardRequest::default() }).await.unwrap();
     until_columns_are_current(&client, 2).await;

@@ -78,6 +78,9 @@ Examples:
         container: String,
         /// Index name, as shown by `index ls` [default: all indexes of the container]
         name: Option<String>,
+        /// Rebuild the columns of the container instead, in the background
+        #[arg(long, conflicts_with = "name")]
+        columns: bool,
         /// Do not wait for the build to finish
         #[arg(long)]
         no_wait: bool,
@@ -90,6 +93,7 @@ impl Command for Index {
             Self::Create { container, definition, .. } => format!("create index {definition} on {container}"),
             Self::Drop { container, name, .. } => format!("drop index {name} on {container}"),
             Self::Ls { container } => format!("list the indexes of {container}"),
+            Self::Rebuild { container, columns: true, .. } => format!("rebuild the columns of {container}"),
             Self::Rebuild { container, name, .. } => match name {
                 Some(name) => format!("rebuild index {name} on {container}"),
                 None => format!("rebuild the indexes of {container}"),
@@ -124,7 +128,16 @@ impl Command for Index {
                 };
                 list(&out, &indexes)
             }
-            Self::Rebuild { container, name, no_wait } => {
+            Self::Rebuild { container, columns: true, .. } => {
+                client.rebuild_columns(&container).await?;
+                if out.json() {
+                    out.value("Columns", &json!({ "container": container, "state": "building" }))?;
+                } else {
+                    out.line(&format!("the columns of {container} are being rebuilt in the background"))?;
+                }
+                Ok(Exit::Ok)
+            }
+            Self::Rebuild { container, name, no_wait, .. } => {
                 let indexes = client.rebuild_indexes(&container, name.as_deref()).await?;
                 finish(&out, &client, &container, indexes, no_wait, global.timeout).await
             }

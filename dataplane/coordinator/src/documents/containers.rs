@@ -8,6 +8,7 @@ use crate::shards::splits::ask_successors;
 use futures::{StreamExt, TryStreamExt};
 use phoenixmldb_protocol::error::CoordinatorError;
 use phoenixmldb_protocol::transport::{Read, ReadConsistency};
+use phoenixmldb_shard::columns::ColumnCommand;
 use phoenixmldb_shard::containers::ContainerList;
 use phoenixmldb_shard::{Outcome, ShardCommand};
 use phoenixmldb_store::statistics::ContainerStatistics;
@@ -133,6 +134,17 @@ impl Coordinator {
         self.check_majority_side().await?;
         let changed = tokio::time::timeout(limit, self.control().change_indexes(&name, change, call_id)).await;
         changed.map_err(|_| CoordinatorError::Deadline { limit })?
+    }
+
+    /// Has every shard discard the columns of a container, and build them again in the background.
+    pub async fn rebuild_columns(&self, container: &str, limit: Duration) -> Result<(), CoordinatorError> {
+        let deadline = Instant::now() + limit;
+        let rebuild = |container: MapContainer| async move {
+            self.require(Feature::Columns).await?;
+            let command = &ShardCommand::Columns(ColumnCommand::Build(container.id));
+            self.ask_every_shard(FAN_OUT_MAX, |shard| self.send_idempotent(shard, command, deadline)).await.map(drop)
+        };
+        self.with_container(&ContainerName::parse(container)?, rebuild).await
     }
 
     /// The container as the map describes it.

@@ -62,8 +62,10 @@ impl Replicas {
         for &(container, backlog) in &backlogs {
             let known = earlier.as_ref().and_then(|earlier| earlier.get(&container.id).copied());
             let mut pace = known.unwrap_or_else(|| Pace::new(backlog, Instant::now()));
-            // What a restart has left over has waited long enough.
-            let is_wanted = self.executor().caches().columns.take_demand(shard, container.id) || earlier.is_none();
+            // What a restart has left over has waited long enough. The child of a split must be ready when it opens.
+            let is_wanted = self.executor().caches().columns.take_demand(shard, container.id)
+                || earlier.is_none()
+                || map.shards.shard(shard).is_none();
             if !pace.is_due(backlog, is_wanted, Instant::now()) {
                 waiting.insert(container.id, pace);
             } else if let Err(TransportError::Failed(reason)) =

@@ -23,11 +23,13 @@ use bytes::Bytes;
 use phoenixmldb_protocol::transport::TransportError;
 use phoenixmldb_raft::status::DiskState;
 use phoenixmldb_raft::{GroupError, LeaderToken, RaftGroup};
+use phoenixmldb_shard::columns::ColumnCommand;
 use phoenixmldb_shard::entry::Entry;
 use phoenixmldb_shard::split::{Import, SplitCommand};
 use phoenixmldb_shard::txn::TxnCommand;
 use phoenixmldb_shard::uploads::UploadCommand;
 use phoenixmldb_shard::{Change, Outcome, Refusal, SessionStamp, ShardCommand, WriteOp, apply, containers};
+use phoenixmldb_store::columns;
 use phoenixmldb_store::kv::Overlay;
 use phoenixmldb_types::planted::{self, Bug};
 use phoenixmldb_types::{GroupId, ShardId, Timestamp};
@@ -125,10 +127,18 @@ impl Replicas {
                 self.while_leading(leading, self.propose(&group, token, &command)).await
             }
             ShardCommand::Purge(purge) => self.while_leading(leading, Box::pin(self.purge(leading, purge))).await,
+            ShardCommand::Columns(ColumnCommand::Build(container))
+                if columns::get(&*self.kv.snapshot(), shard, container) == Ok(None) =>
+            {
+                Ok(Outcome::Done)
+            }
             ShardCommand::SetContainers(ref list) if list.is_applied(&*self.kv.snapshot(), shard) == Ok(true) => {
                 Ok(Outcome::Done)
             }
-            ShardCommand::SetContainers(_) | ShardCommand::SetRetention(_) | ShardCommand::FenceSchemas { .. } => {
+            ShardCommand::SetContainers(_)
+            | ShardCommand::SetRetention(_)
+            | ShardCommand::FenceSchemas { .. }
+            | ShardCommand::Columns(ColumnCommand::Build(_)) => {
                 self.while_leading(leading, self.propose(&group, token, &command)).await
             }
             ShardCommand::Upload(UploadCommand::Forget { .. })
@@ -138,7 +148,7 @@ impl Replicas {
             | ShardCommand::DefineIndexes(_)
             | ShardCommand::IndexDocuments(_)
             | ShardCommand::UpdateSegments(_)
-            | ShardCommand::Columns(_)
+            | ShardCommand::Columns(ColumnCommand::Compact(_) | ColumnCommand::Update(_))
             | ShardCommand::StartTallies
             | ShardCommand::Compare
             | ShardCommand::Split(_)

@@ -12,7 +12,7 @@ use phoenixmldb_proto::v1::{
     DropIndexResponse, IndexInfo, ListIndexesRequest, ListIndexesResponse, RebuildIndexesRequest,
     RebuildIndexesResponse,
 };
-use phoenixmldb_types::{IndexChange, IndexDefinition, MapContainer, NameError};
+use phoenixmldb_types::{COLUMNS_NAME, IndexChange, IndexDefinition, MapContainer, NameError};
 use phoenixmldb_xquery::fulltext::WORDS_VERSION;
 use std::sync::Arc;
 use tonic::{Request, Response, Status};
@@ -118,6 +118,10 @@ impl IndexRpc {
     ) -> Result<Response<RebuildIndexesResponse>, Status> {
         let (limit, coordinator) = (limit(&request), for_caller(&self.coordinator, &request)?);
         let RebuildIndexesRequest { container, name, call_id: id } = request.into_inner();
+        if name == COLUMNS_NAME {
+            coordinator.rebuild_columns(&container, limit).await.map_err(status)?;
+            return Ok(Response::new(RebuildIndexesResponse::default()));
+        }
         let name = stored_name(&coordinator, &container, name).await;
         let chosen = Some(name.clone()).filter(|name| !name.is_empty());
         let change = IndexChange::Rebuild { name: chosen, words_version: WORDS_VERSION, converts: None };
