@@ -110,6 +110,20 @@ impl<'a> ColumnCondition<'a> {
         codes
     }
 
+    /// Whether the Bloom filter of a path shows that none of its rows satisfies the condition.
+    fn is_ruled_out(&self, segment: &Segment<'_>, path: u32) -> bool {
+        // An equality also accepts the two neighbors of its number.
+        let members = |range: &RangeInclusive<f64>| [*range.start(), range.start().next_up(), *range.end()];
+        let is_lookup = self.condition.compared_as == ComparedAs::Untyped
+            && self.ranges.is_empty()
+            && self.numbers.iter().all(|range| range.start().next_up() >= range.end().next_down());
+        is_lookup
+            && segment.filter(path).is_some_and(|filter| {
+                !self.listed.iter().any(|text| filter.may_have_text(text))
+                    && !self.numbers.iter().flat_map(members).any(|number| filter.may_have_number(number))
+            })
+    }
+
     /// Removes the documents that cannot satisfy the condition.
     pub fn narrow(&self, segment: &Segment<'_>, documents: &mut FixedBitSet) {
         if documents.is_clear() {
@@ -117,7 +131,10 @@ impl<'a> ColumnCondition<'a> {
         }
         let takes_any = self.condition.values == [ValueRange::Texts(None, None)];
         let mut found = segment.irregular().clone();
-        for path in (1..segment.paths.all.len() as u32).filter(|path| self.is_about(segment, *path)) {
+        for path in 1..segment.paths.all.len() as u32 {
+            if !self.is_about(segment, path) || self.is_ruled_out(segment, path) {
+                continue;
+            }
             let Some(route) = segment.route(ROOT, path) else { return };
             let mut add = |row: u32| found.insert(route.up(row) as usize);
             let Some(values) = (!takes_any).then(|| segment.values(path)).flatten() else {

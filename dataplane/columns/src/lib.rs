@@ -11,7 +11,7 @@
 //! | where | what |
 //! |---|---|
 //! | `writer` | takes documents apart |
-//! | `paths`, `parents`, `values`, `packing` | the parts of a segment, and their encoding |
+//! | `paths`, `parents`, `values`, `filter`, `packing` | the parts of a segment, and their encoding |
 //! | `segment` | loads parts when they are first needed |
 //! | `conditions` | the documents that may satisfy a condition, as a bitmap |
 //! | `evaluate/` | runs a fragment without trees |
@@ -25,6 +25,7 @@
 
 mod conditions;
 mod evaluate;
+mod filter;
 pub mod limits;
 mod packing;
 mod parents;
@@ -38,7 +39,7 @@ mod writer;
 mod segment_test;
 
 pub use conditions::ColumnCondition;
-pub use evaluate::{Batch, Evaluation, ResultRow};
+pub use evaluate::{Batch, Evaluation, ResultRow, SearchedPath, SegmentEvaluation, TextMatch, TextMatches, TextSource};
 pub use reassembly::{Reassembly, are_equal};
 pub use segment::{Decode, DecodedPart, PartKey, PartSource, Segment};
 pub use writer::{ColumnWriter, EncodedParts};

@@ -41,3 +41,9 @@ pub const BATCH_MEMO_BYTES_MAX: usize = 4 << 20;
 
 /// Longest result of the engine that an evaluation takes, in items: the tokens of a value fit, and a loop over more is a join.
 pub const CALL_ITEMS_MAX: usize = 64;
+
+/// Size from which a dictionary gets a Bloom filter, in entries: a smaller one is read about as fast as its filter.
+pub const FILTERED_ENTRIES_MIN: u32 = 512;
+
+/// Size of a Bloom filter for each entry, in bytes: about one lookup in a thousand then opens the dictionary in vain.
+pub const FILTER_ENTRY_BYTES: usize = 2;

@@ -15,6 +15,7 @@ const IS_ONE_TO_ONE: u8 = 2;
 const HAS_VALUES: u8 = 4;
 /// The prefix and the namespace follow. Otherwise an element has those of its parent, and an attribute has none.
 const IS_QUALIFIED: u8 = 8;
+const HAS_FILTER: u8 = 16;
 
 /// Names that differ only in their prefix make different paths.
 #[derive(Clone, Debug, Default)]
@@ -27,6 +28,7 @@ pub(crate) struct Path {
     /// Each row belongs to the parent's row with the same number, so no parents are stored.
     pub(crate) is_one_to_one: bool,
     pub(crate) has_values: bool,
+    pub(crate) has_filter: bool,
     pub(crate) children: Vec<u32>,
 }
 
@@ -51,6 +53,7 @@ impl Paths {
             let flags = u8::from(path.is_attribute) * IS_ATTRIBUTE
                 + u8::from(path.is_one_to_one) * IS_ONE_TO_ONE
                 + u8::from(path.has_values) * HAS_VALUES
+                + u8::from(path.has_filter) * HAS_FILTER
                 + u8::from(is_qualified) * IS_QUALIFIED;
             writer = writer.u8(flags).varint(path.parent.into()).varint(path.rows.into());
             if is_qualified {
@@ -98,6 +101,7 @@ impl Paths {
                 rows,
                 is_one_to_one,
                 has_values: flags & HAS_VALUES != 0,
+                has_filter: flags & HAS_FILTER != 0,
                 children: Vec::new(),
             });
         }

@@ -16,6 +16,13 @@ struct KeptPath<'s> {
     positions: &'s [u32],
 }
 
+impl<'s> KeptPath<'s> {
+    fn value(&self, segment: &'s Segment<'s>, row: u32) -> Option<(&'s str, ValueKind)> {
+        let values = self.has_content.then(|| segment.values(self.number))??;
+        Some(values.dictionary.value(values.entry(row)?))
+    }
+}
+
 struct KeptNode<'s> {
     position: u32,
     /// An index into the kept paths.
@@ -70,22 +77,32 @@ impl<'s> Reassembly<'s> {
         Some(Self { segment, paths, nodes: Vec::new(), is_json: false })
     }
 
-    /// Collects the nodes of a document for [`Self::send`]. Returns false if the columns lack some of their content.
-    pub fn load(&mut self, document: u32) -> bool {
-        let segment = self.segment;
-        let mut is_complete = !segment.irregular().contains(document as usize);
-        self.is_json = segment.paths.json.contains(document as usize);
+    /// Whether the columns have all content of a document's nodes.
+    #[must_use]
+    pub fn is_complete(&self, document: u32) -> bool {
+        let has_texts = |kept: &KeptPath<'s>| {
+            kept.route
+                .down(document)
+                .all(|row| kept.value(self.segment, row).is_some_and(|(_, kind)| kind != ValueKind::Mixed))
+        };
+        !self.segment.irregular().contains(document as usize)
+            && self.paths.iter().filter(|kept| kept.has_content).all(has_texts)
+    }
+
+    /// Collects the nodes of a document for [`Self::send`].
+    pub fn load(&mut self, document: u32) {
+        self.is_json = self.segment.paths.json.contains(document as usize);
         self.nodes.clear();
         for (path, kept) in self.paths.iter().enumerate() {
             for row in kept.route.down(document) {
-                let values = kept.has_content.then(|| segment.values(kept.number)).flatten();
-                let value = values.and_then(|values| Some(values.dictionary.value(values.entry(row)?)));
-                is_complete &= !kept.has_content || value.is_some_and(|(_, kind)| kind != ValueKind::Mixed);
-                self.nodes.push(KeptNode { position: kept.positions[row as usize], path, value });
+                self.nodes.push(KeptNode {
+                    position: kept.positions[row as usize],
+                    path,
+                    value: kept.value(self.segment, row),
+                });
             }
         }
         self.nodes.sort_unstable_by_key(|node| node.position);
-        is_complete
     }
 
     /// Sends the events of the loaded document, without those of its document node and without namespace declarations.
@@ -118,7 +135,11 @@ impl<'s> Reassembly<'s> {
         self.nodes.iter().map(|node| {
             let kept = &self.paths[node.path];
             let path = self.segment.path(kept.number);
-            (self.is_json, node.position, kept.depth, path.is_attribute, &path.name, &path.name.prefix, node.value)
+            let is_in_filter = |(text, _): &(&str, ValueKind)| {
+                !path.has_filter || self.segment.filter(kept.number).is_some_and(|filter| filter.may_have_text(text))
+            };
+            let value = node.value.filter(is_in_filter);
+            (self.is_json, node.position, kept.depth, path.is_attribute, &path.name, &path.name.prefix, value)
         })
     }
 }

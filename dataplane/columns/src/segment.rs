@@ -1,5 +1,6 @@
 //! A segment whose parts are loaded when they are first needed.
 
+use crate::filter::ValueFilter;
 use crate::limits::WORK_PER_NODE_MAX;
 use crate::packing::{damaged, unpack};
 use crate::parents::{Parents, Route};
@@ -19,6 +20,7 @@ pub(crate) enum PartKind {
     Positions = 1,
     Parents = 2,
     Paths = 3,
+    Filter = 4,
 }
 
 /// The kind of a part, and the number of its path.
@@ -53,6 +55,7 @@ struct Column {
     parents: Lazy<Parents>,
     positions: Lazy<Vec<u32>>,
     values: Lazy<Values>,
+    filter: Lazy<ValueFilter>,
 }
 
 pub struct Segment<'a> {
@@ -126,6 +129,12 @@ impl<'a> Segment<'a> {
             ))
         };
         self.columns[path as usize].values.get_or_init(read).as_deref()
+    }
+
+    pub(crate) fn filter(&self, path: u32) -> Option<&ValueFilter> {
+        let read =
+            || self.intact(load(self.source, PartKind::Filter.key(path), ValueFilter::decode, ValueFilter::heap_bytes));
+        self.path(path).has_filter.then(|| self.columns[path as usize].filter.get_or_init(read))?.as_deref()
     }
 
     /// For each row, how many elements and attributes precede it in its document.

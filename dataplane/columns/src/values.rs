@@ -1,5 +1,7 @@
 //! The values of a path: a sorted dictionary, and a code for each row.
 
+use crate::filter::ValueFilter;
+use crate::limits::FILTERED_ENTRIES_MIN;
 use crate::packing::{damaged, pack, pack_ascending, read_u32, unpack, unpack_ascending};
 use hashbrown::{DefaultHashBuilder, HashTable};
 use phoenixmldb_store::KvError;
@@ -96,10 +98,7 @@ impl Values {
 
     /// An entry as `fn:number` reads it.
     pub(crate) fn number(&self, entry: u32) -> f64 {
-        let text = self.dictionary.text(entry);
-        // Rust and XML Schema agree on such texts, so these need no check of their syntax.
-        let is_plain = text.bytes().all(|byte| byte.is_ascii_digit() || byte == b'.');
-        if is_plain { text.parse().ok() } else { parse_double(text) }.unwrap_or(f64::NAN)
+        parse_double(self.dictionary.text(entry)).unwrap_or(f64::NAN)
     }
 
     /// As [`Self::number`], for all entries. Later queries share the result.
@@ -141,6 +140,15 @@ impl ValuesWriter {
         entries.insert_unique(hash, dictionary.len() - 1, |entry| hasher.hash_one(dictionary.text(*entry)));
         codes.push(dictionary.len());
         text.len() + 1
+    }
+
+    /// `None` if the dictionary is small, or does not rule out every other value.
+    pub(crate) fn filter(&self) -> Option<ValueFilter> {
+        let dictionary = &self.dictionary;
+        let is_useful = dictionary.len() >= FILTERED_ENTRIES_MIN
+            && !self.codes.contains(&UNKNOWN)
+            && !dictionary.kinds.contains(&ValueKind::Mixed);
+        is_useful.then(|| ValueFilter::of((0..dictionary.len()).map(|entry| dictionary.text(entry))))
     }
 
     /// `None` if no row has a value.

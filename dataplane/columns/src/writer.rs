@@ -164,6 +164,10 @@ impl ColumnWriter {
                 parts.insert(PartKind::Parents.key(number), pack_ascending(Writer::new(), &column.parents).finish());
             }
             parts.insert(PartKind::Positions.key(number), pack(Writer::new(), &column.positions).finish());
+            if let Some(filter) = column.values.filter() {
+                path.has_filter = true;
+                parts.insert(PartKind::Filter.key(number), filter.encode());
+            }
             if let Some(values) = column.values.encode() {
                 path.has_values = true;
                 parts.insert(PartKind::Values.key(number), values);

@@ -3,11 +3,11 @@
 use crate::fixture_test::{PLACE, Replica, first, request, rows, without_indexes};
 use crate::{check_columns, index_order_test, projection_test};
 use phoenixmldb_columns::limits::{PATHS_MAX, SHREDDED_BYTES_MAX, VALUE_BYTES_MAX};
-use phoenixmldb_protocol::transport::{FragmentRequest, Output};
+use phoenixmldb_protocol::transport::{FragmentRequest, Output, Read};
 use phoenixmldb_shard::ShardCommand;
 use phoenixmldb_shard::columns::ColumnCommand;
 use phoenixmldb_store::{Batch, Cf, Kv, keyspace};
-use phoenixmldb_types::ContainerId;
+use phoenixmldb_types::{ContainerId, Timestamp};
 use phoenixmldb_xdm::atomic::Moment;
 use phoenixmldb_xdm::{Array, Function, Item, QName, Sequence};
 use phoenixmldb_xquery::distribute::{FragmentPlan, Reduction};
@@ -99,6 +99,8 @@ fn only_the_documents_of_the_result_are_read() {
         ("$D/o[upper-case(@id) = 'K7' or v * 2 = 4]/<a>{n}</a>".to_owned(), 2),
         ("$D//none".to_owned(), 0),
         ("(# first 3 #) { $D/o[s != 'S1'] }".to_owned(), 3),
+        ("count($D/o[@tags contains text 'T7' or d contains text '11'])".to_owned(), 0),
+        (groups("$D//*", "name($o)", "count($o)"), 0),
         ("count($D//*)".to_owned(), 0),
         ("count($D/o[v >= 100 and v < 300][d > xs:date('2024-01-20')][n])".to_owned(), 0),
         ("count($D//l[last()][../s/text() = 'S1']/root())".to_owned(), 0),
@@ -132,6 +134,70 @@ fn an_index_or_a_scan_is_chosen_where_it_is_faster() {
     ] {
         assert_eq!(cost(&replica, &asking(&fragment)).0, found_by, "{fragment}");
     }
+}
+
+#[test]
+fn the_hits_of_a_text_index_are_filtered_and_grouped_unread() {
+    let text =
+        |n: usize| format!("<o s='{}'><p k='a'>w{} <b>x</b></p><p k='b'>w{} <b>x</b></p></o>", n % 5, n % 2, n % 3);
+    let replica = Replica::with_indexes(&["p as text"], true).covering().with_documents(ORDERS, text).with_columns();
+    for (fragment, documents) in [
+        (groups("$D/o[p contains text 'w1 x']", "$o/@s", "count($o)"), 0),
+        ("count($D/o[p[@k = 'b'][. contains text 'w0']][@s = '1'])".to_owned(), 0),
+        ("count($D/o[p[1] contains text 'w1' or not(p contains text 'w2')])".to_owned(), 0),
+        (first(5, "for $o in $D/o[ft:contains(p, 'w2')]", &[("$o/@s", "descending")], "1"), 0),
+        ("$D/o[p contains text 'w2'][@s = '1']".to_owned(), 66),
+    ] {
+        assert_eq!(cost(&replica, &asking(&fragment)), ("columns and the index p".to_owned(), documents), "{fragment}");
+    }
+}
+
+#[test]
+fn a_text_index_does_not_confuse_nodes_with_different_prefixes() {
+    let text = |_| "<o xmlns:a='u' xmlns:b='u'><a:p n='1'>x</a:p><b:p n='2'>y</b:p><a:p n='4'>x</a:p></o>".to_owned();
+    let replica = Replica::with_indexes(&["Q{u}p as text"], true).covering().with_documents(1, text).with_columns();
+    assert_eq!(replica.ask("sum($D/o/*[not(. contains text 'x')]/@n)").result.unwrap(), "2");
+}
+
+#[test]
+fn a_lookup_does_not_open_a_dictionary_that_lacks_its_value() {
+    let replica = orders(&[]);
+    let mut damage = Batch::default();
+    for text in ["k777k778", "777778779"] {
+        damage.put(Cf::Index, keys_with(&replica, text).remove(0), vec![1; 20]);
+    }
+    replica.kv.write(damage).unwrap();
+    for (condition, documents) in [("@id = ('x', 'y')", 0), ("v = 7000", 0), ("@id = 'k7'", ORDERS as u64)] {
+        assert_eq!(cost(&replica, &asking(&format!("count($D/o[{condition}])"))).1, documents, "{condition}");
+    }
+}
+
+#[test]
+fn former_versions_without_a_key_do_not_disable_an_ordered_index() {
+    let mut replica = Replica::with_indexes(&["o/v as number"], true)
+        .covering()
+        .with_documents(ORDERS, |_| "<o/>".to_owned())
+        .with_columns();
+    (0..ORDERS).for_each(|number| replica.write(number, Some(&order(number))));
+    let top = asking(&first(3, "for $o in $D/o", &[("number($o/v)", "")], "1"));
+    assert_eq!(cost(&replica, &top), ("the index o/v".to_owned(), 3));
+}
+
+#[test]
+fn a_shard_skips_the_keys_that_those_of_another_displace() {
+    let replica = orders(&["o/v as number"]);
+    let top = asking(&first(8, "for $o in $D/o", &[("number($o/v)", "descending")], "1"));
+    let tuples = |limit_spans_shards| {
+        let request = FragmentRequest { limit_spans_shards, read: Read::At(Timestamp(replica.now)), ..top.clone() };
+        let streams = replica.start(&request, vec![replica.ready(replica.now), replica.ready(replica.now)]);
+        streams
+            .into_iter()
+            .flat_map(futures::executor::block_on_stream)
+            .map(|part| part.unwrap().tuples.len())
+            .sum::<usize>()
+    };
+    // Both shards have the same keys, so the first four of the second are needed.
+    assert_eq!([false, true].map(tuples), [16, 12]);
 }
 
 #[test]
@@ -324,6 +390,7 @@ fn value() -> BoxedStrategy<String> {
         "map { '1': 'one' }?((X)[1])",
         "count(distinct-values(X))",
         "(X)[1]/name()",
+        "local-name((X)[last()])",
         "data((X)[1]) instance of xs:untypedAtomic",
     ];
     filled(VALUES, nodes(), nodes())
@@ -345,6 +412,7 @@ fn condition() -> BoxedStrategy<String> {
         "(some $n in X satisfies $n eq '2')",
         "(every $n in X satisfies $n = '1')",
         "true()",
+        "X contains text '1'",
     ];
     let test = || filled(TESTS, nodes(), value());
     filled(&["X", "X", "not(X)", "X and Y", "X or Y"], test(), test())

@@ -12,7 +12,7 @@ use crate::cache::word_positions::PositionsEntry;
 use crate::error::Result;
 use crate::error::lacks_memory;
 use crate::fragment::{Access, AccessObserver, IndexCondition};
-use crate::limits::{COLUMNAR_PART_MIN, POSTINGS_READ_MAX, PROJECTED_PART_MIN, SELECTED_DOCUMENTS_MIN};
+use crate::limits::{POSTINGS_READ_MAX, PROJECTED_PART_MIN, SELECTED_DOCUMENTS_MIN};
 use crate::operators::aggregate::{aggregate, distinct, partial_groups};
 use crate::operators::columnar::over_columns;
 use crate::operators::join::JoinedContainers;
@@ -21,7 +21,7 @@ use crate::operators::searched::{over_positions, over_text_index};
 use crate::operators::select::select;
 use crate::operators::stream::stream;
 use crate::operators::top_n::{TopN, top_n};
-use crate::plan::{AccessPath, CandidateCount, ProjectionState, Situation, choose};
+use crate::plan::{AccessPath, ProjectionState, Situation, choose};
 use crate::scale::scaled;
 use crate::shard_run::ShardRun;
 use phoenixmldb_types::{DeclaredIndex, DocumentName};
@@ -98,8 +98,7 @@ fn survey<'a>(run: &ShardRun<'a>, declined: &[AccessPath]) -> Result<Survey<'a>>
         // Other conditions may be more selective than the search.
         conditions.retain(|condition| condition.index.key != index.key);
         index_lookup::narrow(run, &view, &conditions, POSTINGS_READ_MAX, candidates)?;
-        situation.candidates =
-            candidates.count().map(|count| CandidateCount { documents: count as u64, is_from_index: true });
+        situation.candidates = candidates.count().map(|count| count as u64);
         situation.has_text_index = true;
         return Ok(survey);
     }
@@ -120,12 +119,9 @@ fn survey<'a>(run: &ShardRun<'a>, declined: &[AccessPath]) -> Result<Survey<'a>>
     situation.has_columns = wants_columns && columns::journal(run, &view)?.is_some();
     if situation.has_columns {
         if !conditions.is_empty() {
-            let documents = run.reader.approximate_count()?.map_or(0, |(documents, _)| documents);
-            let postings_max = scaled(SELECTED_DOCUMENTS_MIN).max((documents / COLUMNAR_PART_MIN) as usize);
-            index_lookup::narrow(run, &view, &conditions, postings_max, candidates)?;
+            index_lookup::narrow(run, &view, &conditions, columns::cost_in_documents(run)?, candidates)?;
         }
-        situation.candidates =
-            candidates.count().map(|count| CandidateCount { documents: count as u64, is_from_index: true });
+        situation.candidates = candidates.count().map(|count| count as u64);
 
         situation.has_ordering_index &= run.fragment.value_order().is_some_and(is_shallow);
         return Ok(survey);
@@ -154,8 +150,7 @@ fn survey<'a>(run: &ShardRun<'a>, declined: &[AccessPath]) -> Result<Survey<'a>>
         situation.is_large = run.is_large()?;
         situation.may_build = run.may_build()?;
     }
-    let is_from_index = !candidates.indexes.is_empty();
-    situation.candidates = candidates.count().map(|count| CandidateCount { documents: count as u64, is_from_index });
+    situation.candidates = candidates.count().map(|count| count as u64);
     Ok(survey)
 }
 
@@ -176,7 +171,7 @@ fn describe(run: &ShardRun<'_>, path: AccessPath, survey: &Survey<'_>) -> String
         AccessPath::Columns => "columns".to_owned(),
         AccessPath::Projection if survey.projection.is_partial() => "partly cached projection".to_owned(),
         AccessPath::Projection if run.may_cache() => "cached projection".to_owned(),
-        AccessPath::IndexLookup | AccessPath::CachedValues => survey.candidates.found_by(),
+        AccessPath::Lookup => survey.candidates.found_by(),
         AccessPath::TextIndex => survey.indexed.iter().map(|search| named(search.index)).collect(),
         AccessPath::IndexOrder => run.fragment.ordering_index.iter().map(named).collect(),
         AccessPath::FullScan | AccessPath::Projection if run.reader.has_folder() => "folder scan".to_owned(),
@@ -190,13 +185,13 @@ fn estimate(run: &ShardRun<'_>, situation: &Situation) -> Result<()> {
     let all = situation.documents.map_or_else(|| run.reader.count().map(|(documents, _)| documents), Ok)?;
     let mut summary = run.summary.borrow_mut();
 
-    summary.expected_documents = Some(situation.candidates.map_or(all, |named| named.documents.min(all)));
+    summary.expected_documents = Some(situation.candidates.map_or(all, |named| named.min(all)));
     Ok(())
 }
 
 fn report(run: &ShardRun<'_>, path: AccessPath, survey: &Survey<'_>, observer: &dyn AccessObserver) -> Result<()> {
     // The scan of a folder says nothing about what an index would save in the whole container.
-    if run.reader.has_folder() && path != AccessPath::IndexLookup {
+    if run.reader.has_folder() && path != AccessPath::Lookup {
         return Ok(());
     }
     let conditions = &run.fragment.conditions[..];
@@ -215,10 +210,8 @@ fn report(run: &ShardRun<'_>, path: AccessPath, survey: &Survey<'_>, observer: &
             shard,
             container,
             conditions,
-            path,
             indexes: &indexes,
-            candidates: survey.situation.candidates.map(|named| named.documents),
-            documents: survey.situation.documents,
+            candidates: survey.situation.candidates,
         });
     }
     Ok(())
@@ -252,7 +245,7 @@ fn follow<'a>(run: &ShardRun<'a>, path: AccessPath, survey: Survey<'a>, joined: 
                 read => read.and_then(|()| reducer.finish())?,
             }
         }
-        AccessPath::IndexLookup | AccessPath::CachedValues => {
+        AccessPath::Lookup => {
             let names = Vec::from_iter(candidates.names.into_iter().flatten());
             if names.len() > scaled(SELECTED_DOCUMENTS_MIN) && !situation.is_large {
                 projection::postpone(run, &projection, names.len());
@@ -268,7 +261,7 @@ fn follow<'a>(run: &ShardRun<'a>, path: AccessPath, survey: Survey<'a>, joined: 
             }
         }
         AccessPath::TextIndex => match indexed {
-            Some(search) => over_text_index(run, &search, &candidates)?,
+            Some(search) => over_text_index(run, &search, &candidates, joined)?,
             None => Outcome::Declined,
         },
         AccessPath::IndexOrder => match index_order::by_index_order(run)? {

@@ -72,6 +72,7 @@ pub(crate) fn request(fragment: &str, output: Output) -> FragmentRequest {
         aggregate: plan.combine.is_some() && matches!(plan.reduction, Reduction::None),
         sort_keys,
         names_in_tuples: true,
+        limit_spans_shards: false,
         output,
         joined: Vec::new(),
         variables: Vec::new(),

@@ -3,14 +3,14 @@
 use crate::cache::value_keys::{ValueSource, accepted_keys};
 use crate::error::{Result, query_error};
 use crate::key_ranges::KeyRanges;
-use crate::plan::AccessPath;
+use parking_lot::Mutex;
 use phoenixmldb_protocol::cluster_access::ClusterAccess;
 use phoenixmldb_protocol::indexing::indexer::compared_name;
 use phoenixmldb_protocol::indexing::marks::has_marks;
 use phoenixmldb_protocol::indexing::order::ordering_index;
 use phoenixmldb_protocol::indexing::values::indexed_conditions;
 use phoenixmldb_protocol::transport::{FragmentRequest, Output};
-use phoenixmldb_store::posting::{self, Mark, Posting};
+use phoenixmldb_store::posting::{self, Mark, Posting, Rank};
 use phoenixmldb_store::projector::KeptName;
 use phoenixmldb_types::{ContainerId, DeclaredIndex, IndexKey, ShardId};
 use phoenixmldb_xdm::{Atomic, Item, QName, Sequence, ValueRange};
@@ -20,6 +20,8 @@ use phoenixmldb_xquery::distribute::text_search::BoundSearch;
 use phoenixmldb_xquery::distribute::typed_values::{ANY_ELEMENT, ComparedAs};
 use phoenixmldb_xquery::distribute::value_order::ValueOrder;
 use phoenixmldb_xquery::distribute::{FragmentPlan, Needs, Reduction};
+use phoenixmldb_xquery::fulltext::inverted::WordQuery;
+use std::collections::BTreeMap;
 use std::slice::from_ref;
 use std::sync::{Arc, OnceLock};
 use tokio::time::Instant;
@@ -46,18 +48,17 @@ pub struct Access<'a> {
     pub shard: ShardId,
     pub container: ContainerId,
     pub conditions: &'a [Condition],
-    pub path: AccessPath,
     /// The indexes that have selected or ordered documents.
     pub indexes: &'a [IndexKey],
     /// The number of documents that indexes or cached values have named.
     pub candidates: Option<u64>,
-    /// The number of documents in the shard, if it was needed for the choice.
-    pub documents: Option<u64>,
 }
 
 /// A condition that an index can check.
 pub(crate) struct IndexCondition {
     pub(crate) index: DeclaredIndex,
+    /// Columns can check it as well.
+    pub(crate) is_in_columns: bool,
     /// Without the shard and the container, with which every key begins.
     pub(crate) postings: KeyRanges,
     /// For a segmented index, which has no postings.
@@ -81,7 +82,8 @@ fn index_conditions(indexes: &[DeclaredIndex], conditions: &[Condition]) -> Vec<
         let failing = casts_additional.then(|| Posting::additional_no_number(index.key).range(&[]));
         let postings = values.iter().flat_map(|range| posting::ranges(range, &[], index.key)).chain(failing).collect();
         let terms = if index.is_segmented { values } else { Vec::new() };
-        let new = IndexCondition { index, postings, terms, bounds: Vec::new() };
+        let new =
+            IndexCondition { index, is_in_columns: condition.is_of_node_values(), postings, terms, bounds: Vec::new() };
         match all
             .iter_mut()
             .find(|(known, its_kind)| known.index.key == new.index.key && kind.is_some() && *its_kind == kind)
@@ -99,7 +101,13 @@ impl IndexCondition {
         let both = self.postings.intersection(&other.postings).all().iter().cloned().chain([several]).collect();
         let postings = std::mem::replace(&mut self.postings, both);
         if self.bounds.is_empty() {
-            self.bounds.push(Self { index: self.index.clone(), postings, terms: Vec::new(), bounds: Vec::new() });
+            self.bounds.push(Self {
+                index: self.index.clone(),
+                postings,
+                terms: Vec::new(),
+                bounds: Vec::new(),
+                ..*self
+            });
         }
         self.bounds.push(other);
     }
@@ -122,6 +130,9 @@ pub(crate) struct BoundFragment {
     value_conditions: OnceLock<Vec<ValueCondition>>,
     /// Computed by the first shard that needs it.
     pub(crate) bound_search: OnceLock<Option<BoundSearch>>,
+    pub(crate) word_queries: OnceLock<Vec<Option<WordQuery>>>,
+    /// The keys that the shards have found so far in the order of an index, each with the number of its items.
+    pub(crate) ranked_keys: Mutex<BTreeMap<Rank, u64>>,
     pub(crate) ordering_index: Option<DeclaredIndex>,
     /// The request asks for whole documents, so no access path may leave out one that matches.
     pub(crate) selects_documents: bool,
@@ -151,6 +162,8 @@ impl BoundFragment {
             index_conditions: index_conditions(indexes, &conditions),
             value_conditions: OnceLock::new(),
             bound_search: OnceLock::new(),
+            word_queries: OnceLock::new(),
+            ranked_keys: Mutex::default(),
             // An index may list most of the container before the first document of a folder.
             ordering_index: order
                 .filter(|_| request.folder.is_empty())

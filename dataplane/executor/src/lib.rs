@@ -69,7 +69,6 @@ pub use executor::{Execution, Executor};
 pub use fragment::{Access, AccessObserver, Invocation};
 pub use indexing::{IndexingError, SegmentContents, SegmentSource, SegmentStep, check_columns, postings_of};
 pub use metrics::Counters;
-pub use plan::AccessPath;
 pub use replica::feed::{FeedReader, FeedWindows, version_of};
 pub use replica::reader::{ReadyReplica, ShardReader, stored};
 pub use replica::repair::StoredVersion;

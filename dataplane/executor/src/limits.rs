@@ -153,6 +153,10 @@ pub const CHECKED_COLUMN_DOCUMENTS_MAX: usize = 32;
 /// names: reading a document costs about as much as passing so many in a column.
 pub const COLUMNAR_PART_MIN: u64 = 512;
 
+/// Part of the documents up to which an index narrows a scan of columns, in documents of a container for each one that the index
+/// names: finding the number of a document costs as much as evaluating several.
+pub const NAMED_PART_MAX: usize = 16;
+
 /// Documents that a run over columns reads in any container, in bytes of text: that takes about ten milliseconds.
 pub const UNDECIDED_BYTES_MIN: u64 = 4 << 20;
 

@@ -2,24 +2,30 @@
 //!
 //! Every access path gives the same result, so a wrong choice only costs time. A path may also decline once it has
 //! looked at the data; the choice is then made again without it.
+//!
+//! | source | paths | cost grows with | exact |
+//! |---|---|---|---|
+//! | names | `KeysOnly` | the documents; nothing for a count | yes |
+//! | postings | `Lookup`, `IndexOrder` | the candidates | no: the fragment runs over them |
+//! | columns | `Columns` | the nodes on the paths that the fragment reads | yes, apart from undecided documents |
+//! | word positions | `TextIndex`, `WordPositions` | the occurrences of the terms | yes |
+//! | blocks | `Projection`, `FullScan` | the bytes of the documents that are not cached | yes |
 
 use crate::limits::{PROJECTED_PART_MIN, SELECTED_DOCUMENTS_MIN, SELECTED_PART_MAX};
 use crate::scale::scaled;
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum AccessPath {
+pub(crate) enum AccessPath {
     /// Reads the names of the documents, or only their number.
     KeysOnly,
     /// Evaluates the fragment on columns, and reads the documents that they select or cannot decide.
     Columns,
     /// Runs over the parts of all documents: the cached ones, and then those that it reads.
     Projection,
-    /// Reads the documents that an index names.
-    IndexLookup,
+    /// Reads the documents that indexes or cached values name.
+    Lookup,
     /// Follows an index in order until the first results are certain.
     IndexOrder,
-    /// Reads the documents that cached values name.
-    CachedValues,
     FullScan,
     /// Answers a full-text search from the cached positions of words, and builds them first if necessary.
     WordPositions,
@@ -39,7 +45,8 @@ pub(crate) struct Situation {
     /// The columns are complete. There are then candidates only if an index names few.
     pub(crate) has_columns: bool,
     pub(crate) projection: ProjectionState,
-    pub(crate) candidates: Option<CandidateCount>,
+    /// How many documents may satisfy the conditions of the fragment.
+    pub(crate) candidates: Option<u64>,
     /// An index has the values in the order that the fragment wants.
     pub(crate) has_ordering_index: bool,
     /// The number of documents in the shard. It is not counted just for the first run of a query.
@@ -62,14 +69,6 @@ pub(crate) enum ProjectionState {
     Cached,
 }
 
-/// How many documents may satisfy the conditions of the fragment.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct CandidateCount {
-    pub(crate) documents: u64,
-    /// The most selective source is an index rather than cached values.
-    pub(crate) is_from_index: bool,
-}
-
 pub(crate) fn choose(situation: &Situation) -> AccessPath {
     let Situation {
         ignores_content,
@@ -89,13 +88,13 @@ pub(crate) fn choose(situation: &Situation) -> AccessPath {
     if has_positions {
         return AccessPath::WordPositions;
     }
-    if has_text_index && candidates.is_none_or(|named| named.documents > scaled(SELECTED_DOCUMENTS_MIN) as u64) {
+    if has_text_index && candidates.is_none_or(|named| named > scaled(SELECTED_DOCUMENTS_MIN) as u64) {
         return AccessPath::TextIndex;
     }
     if has_columns && candidates.is_none() {
         return if has_ordering_index { AccessPath::IndexOrder } else { AccessPath::Columns };
     }
-    let Some(CandidateCount { documents: named, is_from_index }) = candidates else {
+    let Some(named) = candidates else {
         return match projection {
             ProjectionState::Cached => AccessPath::Projection,
             _ if has_ordering_index => AccessPath::IndexOrder,
@@ -103,12 +102,11 @@ pub(crate) fn choose(situation: &Situation) -> AccessPath {
             ProjectionState::Unusable => AccessPath::FullScan,
         };
     };
-    let lookup = if is_from_index { AccessPath::IndexLookup } else { AccessPath::CachedValues };
     let projection_is_faster = documents.is_some_and(|all| named * PROJECTED_PART_MIN >= all);
     match projection {
         ProjectionState::Cached if projection_is_faster => AccessPath::Projection,
-        ProjectionState::Cached => lookup,
-        _ if named <= scaled(SELECTED_DOCUMENTS_MIN) as u64 => lookup,
+        ProjectionState::Cached => AccessPath::Lookup,
+        _ if named <= scaled(SELECTED_DOCUMENTS_MIN) as u64 => AccessPath::Lookup,
         _ if has_ordering_index => AccessPath::IndexOrder,
         ProjectionState::Missing { .. }
             if is_large && documents.is_some_and(|all| named * SELECTED_PART_MAX >= all) =>
@@ -123,7 +121,7 @@ pub(crate) fn choose(situation: &Situation) -> AccessPath {
         {
             AccessPath::Projection
         }
-        ProjectionState::Missing { .. } | ProjectionState::Unusable => lookup,
+        ProjectionState::Missing { .. } | ProjectionState::Unusable => AccessPath::Lookup,
     }
 }
 
@@ -135,26 +133,24 @@ mod tests {
 
     #[test]
     fn the_cheapest_access_path_is_chosen() {
-        let index = |documents| Some(CandidateCount { documents, is_from_index: true });
-        let values = |documents| Some(CandidateCount { documents, is_from_index: false });
         let new = Missing { documents_read: 0 };
         // The shard has 10,000 documents.
         for (projection, candidates, has_ordering_index, expected) in [
             (Unusable, None, false, FullScan),
             (Unusable, None, true, IndexOrder),
-            (Unusable, index(1), true, IndexLookup),
-            (Unusable, values(0), false, CachedValues),
-            (Unusable, index(5_000), false, IndexLookup),
-            (Unusable, index(5_000), true, IndexOrder),
+            (Unusable, Some(1), true, Lookup),
+            (Unusable, Some(0), false, Lookup),
+            (Unusable, Some(5_000), false, Lookup),
+            (Unusable, Some(5_000), true, IndexOrder),
             (new, None, false, Projection),
             (new, None, true, IndexOrder),
-            (new, values(1_000), false, CachedValues),
-            (Missing { documents_read: 2_000 }, index(1_000), false, IndexLookup),
-            (Missing { documents_read: 3_000 }, index(1_000), false, Projection),
-            (Missing { documents_read: 9_000 }, index(99), false, IndexLookup),
+            (new, Some(1_000), false, Lookup),
+            (Missing { documents_read: 2_000 }, Some(1_000), false, Lookup),
+            (Missing { documents_read: 3_000 }, Some(1_000), false, Projection),
+            (Missing { documents_read: 9_000 }, Some(99), false, Lookup),
             (Cached, None, true, Projection),
-            (Cached, index(99), false, IndexLookup),
-            (Cached, values(100), false, Projection),
+            (Cached, Some(99), false, Lookup),
+            (Cached, Some(100), false, Projection),
         ] {
             let documents = Some(10_000);
             let situation = Situation {
@@ -169,7 +165,7 @@ mod tests {
             let with_columns = choose(&Situation { has_columns: true, ..situation });
             assert_eq!(with_columns == Columns, candidates.is_none() && !has_ordering_index);
             assert_eq!(choose(&Situation { has_positions: true, ..situation }), WordPositions);
-            let is_few = candidates.is_some_and(|named| named.documents < 2);
+            let is_few = candidates.is_some_and(|named| named < 2);
             assert_eq!(
                 choose(&Situation { has_text_index: true, ..situation }),
                 if is_few { expected } else { TextIndex }
@@ -180,10 +176,10 @@ mod tests {
 
     #[test]
     fn a_large_container_is_scanned_only_if_that_is_faster_at_once() {
-        for (named, expected) in [(1_000, IndexLookup), (3_000, Projection)] {
+        for (named, expected) in [(1_000, Lookup), (3_000, Projection)] {
             let situation = Situation {
                 projection: Missing { documents_read: 9_000 },
-                candidates: Some(CandidateCount { documents: named, is_from_index: true }),
+                candidates: Some(named),
                 documents: Some(10_000),
                 is_large: true,
                 ..Situation::default()

@@ -106,6 +106,39 @@ proptest! {
     }
 }
 
+proptest! {
+    #![proptest_config(ProptestConfig { cases: 8, rng_seed: RngSeed::Fixed(71), ..ProptestConfig::default() })]
+
+    #[test]
+    fn columns_find_the_same_nodes_whichever_segments_lag_behind(
+        documents in prop::collection::vec(document(), 30),
+        writes in prop::collection::vec((0_usize..34, prop::option::weighted(0.8, document()), 0..4), 0..10),
+        word in select(WORDS),
+    ) {
+        for indexes in [&[][..], &["t as text in fr"], &["o/t as text"]] {
+            let replica = Replica::with_indexes(indexes, false).covering();
+            let mut replica = replica.with_documents(30, |number| documents[number].clone()).with_columns();
+            for (number, text, flushed) in &writes {
+                replica.write(*number, text.as_deref());
+                match flushed {
+                    0 => replica.update_columns(),
+                    1 => drop(replica.update_segments()),
+                    _ => {}
+                }
+            }
+            for search in SEARCHES.iter().chain(&[". contains text WORD", "t[last()] contains text WORD ftor 'the'"]) {
+                let condition = search.replace("WORD", &format!("'{word}'"));
+                let request = request(&format!("sum($D//*[not({condition})]/(1 + 100 * count(*)))"), Output::Items);
+                for at in [30, replica.now] {
+                    let found = replica.answer(&request, at);
+                    prop_assert_eq!(&found.result, &replica.answer(&without_indexes(&request), at).result, "{}", condition);
+                    prop_assert!(found.result.is_ok() && found.summary.found_by.starts_with("columns"));
+                }
+            }
+        }
+    }
+}
+
 #[test]
 fn an_index_selects_the_words_that_markup_separates() {
     let text = |number: usize| format!("<o><t><_>brass</_><_>n{number}</_></t></o>");

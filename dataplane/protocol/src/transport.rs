@@ -273,6 +273,8 @@ pub struct FragmentRequest {
     pub sort_keys: usize,
     /// One part may have tuples of several documents, each with the name of its own.
     pub names_in_tuples: bool,
+    /// The fragment's limit applies to all shards together, so one may omit the tuples that those of others displace.
+    pub limit_spans_shards: bool,
     pub output: Output,
     /// The containers whose documents it gets in the variables `joined1`, `joined2` and so on.
     pub joined: Vec<String>,

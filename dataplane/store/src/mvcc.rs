@@ -176,14 +176,16 @@ pub(crate) fn record_change(
     index_state::append_to_journals(overlay, document)
 }
 
-/// The documents of a container on this shard with a commit above `from` and not above `to`.
+/// The documents of a container on this shard with a commit above `from` and not above `to`; `None` if they
+/// are more than `most`.
 pub fn changed(
     snapshot: &dyn Snapshot,
     shard: ShardId,
     container: ContainerId,
     from: Timestamp,
     to: Timestamp,
-) -> Result<BTreeSet<DocumentName>, KvError> {
+    most: usize,
+) -> Result<Option<BTreeSet<DocumentName>>, KvError> {
     let mut found = BTreeSet::new();
     let range = keyspace::container_range(shard, container);
     let mut records = snapshot.cursor(Cf::Write, range.clone(), Caching::Keep);
@@ -193,9 +195,12 @@ pub fn changed(
         if commit_ts > from && commit_ts <= to {
             found.insert(keyspace::parse_version(key)?.1);
         }
+        if found.len() > most {
+            return Ok(None);
+        }
         records.advance();
     }
-    Ok(found)
+    Ok(Some(found))
 }
 
 /// The containers that have a key in a family, in ascending order. The family is one of [`keyspace::BY_CONTAINER`].

@@ -1,11 +1,13 @@
 //! Items that refer to columns instead of owning their values, and the remembered results of the engine.
 
 use crate::limits::{BATCH_MEMO_BYTES_MAX, CALL_ITEMS_MAX};
+use crate::paths::ROOT;
 use crate::segment::Segment;
 use crate::values::ValueKind;
 use hashbrown::HashMap;
 use phoenixmldb_xdm::{Atomic, AtomicType, Item, Sequence, Str, size};
 use phoenixmldb_xquery::distribute::Runner;
+use phoenixmldb_xquery::distribute::columnar::NamePart;
 use std::hash::{Hash, Hasher};
 use std::ops::Range;
 
@@ -114,6 +116,7 @@ pub(super) struct Cells<'s> {
     is_dense: bool,
     pool: Vec<Atomic>,
     strings: HashMap<Str, u64>,
+    names: HashMap<(u32, NamePart), Cell>,
     memos: Vec<Memo>,
     results: Vec<Cell>,
     pub(super) bytes: usize,
@@ -127,6 +130,7 @@ impl<'s> Cells<'s> {
             is_dense,
             pool: Vec::new(),
             strings: HashMap::new(),
+            names: HashMap::new(),
             memos: Vec::new(),
             results: Vec::new(),
             bytes: 0,
@@ -161,6 +165,31 @@ impl<'s> Cells<'s> {
             (entry, ValueKind::JsonNumber) => Some(Cell::JsonNumber(entry)),
             (_, ValueKind::JsonNull) => None,
         })
+    }
+
+    /// A value with the same words as an item. Markup and the escapes of JSON divide words differently.
+    pub(super) fn searched_text(&self, item: Cell) -> Option<Cell> {
+        let (Cell::Node(row) | Cell::Text(row)) = item else { return Some(item) };
+        let (entry, kind) = self.entry(row)?;
+        (kind != ValueKind::Mixed && !self.text(entry)?.contains('\\')).then_some(Cell::String(entry))
+    }
+
+    pub(super) fn name(&mut self, node: Option<Cell>, part: NamePart) -> Option<Cell> {
+        let path = match node {
+            Some(Cell::Node(row)) => row.path(),
+            Some(Cell::Text(_)) | None => ROOT,
+            Some(_) => return None,
+        };
+        if let Some(known) = self.names.get(&(path, part)) {
+            return Some(*known);
+        }
+        let name = &self.segment.path(path).name;
+        let cell = self.cell(match part {
+            NamePart::Lexical => Atomic::string(name.lexical()),
+            NamePart::Local => Atomic::string(name.local.clone()),
+        })?;
+        self.names.insert((path, part), cell);
+        Some(cell)
     }
 
     pub(super) fn pooled(&self, index: u64) -> &Atomic {

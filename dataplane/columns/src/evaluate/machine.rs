@@ -1,6 +1,7 @@
 //! Evaluates the expressions of a plan for one document. Every `None` leaves the document undecided.
 
 use super::cells::{Address, Cell, Cells};
+use super::searches::Searches;
 use super::specialize::SpecializedPlan;
 use super::steps::{Steps, put_in_order};
 use crate::limits::BATCH_WORK_MAX;
@@ -20,10 +21,11 @@ enum Comparand {
 }
 
 /// An expression appends its items to the stack, and a variable is a range of the stack.
-pub(super) struct Machine<'s> {
-    pub(super) cells: Cells<'s>,
-    steps: Steps<'s>,
-    plan: &'s SpecializedPlan,
+pub(super) struct Machine<'b, 's> {
+    pub(super) cells: Cells<'b>,
+    steps: &'b mut Steps<'s>,
+    searches: &'b mut Searches<'s>,
+    plan: &'b SpecializedPlan,
     stack: Vec<Cell>,
     variables: Vec<Range<usize>>,
     /// By the call that computes them.
@@ -33,16 +35,31 @@ pub(super) struct Machine<'s> {
     work_max: usize,
 }
 
-impl<'s> Machine<'s> {
-    pub(super) fn new(plan: &'s SpecializedPlan, steps: Steps<'s>, cells: Cells<'s>) -> Self {
+impl<'b, 's> Machine<'b, 's> {
+    pub(super) fn new(
+        plan: &'b SpecializedPlan,
+        steps: &'b mut Steps<'s>,
+        searches: &'b mut Searches<'s>,
+        cells: Cells<'b>,
+    ) -> Self {
         let mut variables = vec![0..0; plan.variables];
         variables.extend((0..plan.singletons.len()).map(|at| at..at + 1));
-        Self { cells, steps, plan, stack: Vec::new(), variables, comparands: Vec::new(), work: 0, work_max: 0 }
+        Self {
+            cells,
+            steps,
+            searches,
+            plan,
+            stack: Vec::new(),
+            variables,
+            comparands: Vec::new(),
+            work: 0,
+            work_max: 0,
+        }
     }
 
     /// The items of the plan's body for a document, and what they refer to.
     #[inline]
-    pub(super) fn run(&mut self, document: u32) -> Option<(&[Cell], &Cells<'s>)> {
+    pub(super) fn run(&mut self, document: u32) -> Option<(&[Cell], &Cells<'b>)> {
         self.stack.clear();
         self.stack.extend(self.plan.singletons.iter().map(|path| Cell::Node(Address::new(*path, document))));
         self.work += 1 + self.stack.len();
@@ -173,9 +190,10 @@ impl<'s> Machine<'s> {
                 let holds = self.truth(condition)?;
                 return self.push(if holds { then } else { otherwise });
             }
-            Expression::Boolean(_) | Expression::Compare { .. } | Expression::NotPositional(_) => {
-                Some(self.truth(expression)?.into())
-            }
+            Expression::Boolean(_)
+            | Expression::Compare { .. }
+            | Expression::Search { .. }
+            | Expression::NotPositional(_) => Some(self.truth(expression)?.into()),
             Expression::Checked(input, occurrence, test) => {
                 self.push(input)?;
                 let items = &self.stack[start..];
@@ -191,6 +209,7 @@ impl<'s> Machine<'s> {
             }
             Expression::String(input) => Some(self.string(input)?),
             Expression::Number(input) => Some(Cell::Double(self.number(input)?.to_bits())),
+            Expression::Name(input, part) => Some(self.optional(input).and_then(|node| self.cells.name(node, *part))?),
             Expression::Key(input) => self.key(input)?,
             Expression::Call(call, arguments) => return self.push_call(*call, arguments),
         };
@@ -320,6 +339,7 @@ impl<'s> Machine<'s> {
                 return self.truth(if holds { then } else { otherwise });
             }
             Expression::Compare { values, op, other, test } => return self.compare(values, *op, *other, *test),
+            Expression::Search { items, search, test } => return self.search(items, *search, *test),
             Expression::NotPositional(predicate) => (&**predicate, false),
             expression => (expression, true),
         };
@@ -342,6 +362,25 @@ impl<'s> Machine<'s> {
                     .ok()
             }
         }
+    }
+
+    #[inline(never)]
+    fn search(&mut self, items: &Expression, search: usize, test: usize) -> Option<bool> {
+        let start = self.stack.len();
+        self.push_unordered(items)?;
+        // An invalid search fails even if there is nothing to search.
+        let mut holds = self.stack.len() == start && self.cells.call(test, &[Cell::End])? == [Cell::True];
+        for item in self.stack.drain(start..) {
+            if let Cell::Node(node) = item
+                && let Some(matches) = self.searches.matches(search, node)
+            {
+                holds |= matches;
+                continue;
+            }
+            let text = self.cells.searched_text(item)?;
+            holds |= self.cells.call(test, &[text, Cell::End])? == [Cell::True];
+        }
+        Some(holds)
     }
 
     #[cold]

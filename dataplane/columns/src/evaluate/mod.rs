@@ -5,6 +5,7 @@
 //! | `cells` | items, and calls of the engine |
 //! | `steps` | from the rows of one path to those of others |
 //! | `specialize` | drops the steps whose result the segment determines |
+//! | `searches` | the rows that match a full-text search |
 //! | `machine` | expressions |
 //! | `batch`, `groups`, `ranking` | what becomes of the items |
 
@@ -13,10 +14,12 @@ mod cells;
 mod groups;
 mod machine;
 mod ranking;
+mod searches;
 mod specialize;
 mod steps;
 
 pub use batch::{Batch, ResultRow};
+pub use searches::{SearchedPath, TextMatch, TextMatches, TextSource};
 
 use crate::limits::{BATCH_MEMO_BYTES_MAX, BATCH_WORK_MAX};
 use crate::segment::Segment;
@@ -29,6 +32,7 @@ use phoenixmldb_xquery::DynamicContext;
 use phoenixmldb_xquery::distribute::columnar::{ColumnPlan, Goal};
 use phoenixmldb_xquery::distribute::{Reduction, Runner};
 use ranking::Ranking;
+use searches::Searches;
 use specialize::SpecializedPlan;
 use steps::Steps;
 
@@ -46,18 +50,46 @@ impl<'p> Evaluation<'p> {
         Self { plan, reduction, runner: plan.calls.runner(context), current }
     }
 
+    pub fn of_segment<'s>(&'s mut self, segment: &'s Segment<'s>, texts: &'s dyn TextSource) -> SegmentEvaluation<'s> {
+        let mut steps = Steps::new(segment, &self.plan.moves);
+        SegmentEvaluation {
+            goal: &self.plan.goal,
+            reduction: self.reduction,
+            runner: &mut self.runner,
+            current: self.current,
+            segment,
+            plan: SpecializedPlan::new(self.plan, &mut steps),
+            steps,
+            searches: Searches::new(segment, texts),
+        }
+    }
+}
+
+/// What the batches of one segment share.
+pub struct SegmentEvaluation<'s> {
+    goal: &'s Goal,
+    reduction: &'s Reduction,
+    runner: &'s mut Runner,
+    current: Moment,
+    segment: &'s Segment<'s>,
+    plan: SpecializedPlan,
+    steps: Steps<'s>,
+    searches: Searches<'s>,
+}
+
+impl SegmentEvaluation<'_> {
     /// Takes at least one of the documents, whose numbers ascend. Those that cannot matter any more are taken as well.
-    pub fn next_batch(&mut self, segment: &Segment<'_>, documents: &mut &[u32]) -> Batch {
-        match (&self.plan.goal, self.reduction) {
+    pub fn next_batch(&mut self, documents: &mut &[u32]) -> Batch {
+        match (self.goal, self.reduction) {
             (Goal::Group { keys, guards, aggregates }, _) => {
-                self.collect(segment, documents, Groups::new(*keys, *guards, aggregates))
+                self.collect(documents, Groups::new(*keys, *guards, aggregates))
             }
             (Goal::Rank, Reduction::First(items, sorting)) => {
-                self.collect(segment, documents, Ranking::new(sorting, *items, self.current))
+                self.collect(documents, Ranking::new(sorting, *items, self.current))
             }
             (Goal::Select | Goal::Rank, reduction) => {
                 let missing = if let Reduction::Stop(items) = reduction { *items } else { u64::MAX };
-                let batch = self.collect(segment, documents, Matches { rows: Vec::new(), missing });
+                let batch = self.collect(documents, Matches { rows: Vec::new(), missing });
                 if batch.rows.iter().map(|row| row.items).sum::<u64>() >= missing {
                     *documents = &[];
                 }
@@ -66,12 +98,12 @@ impl<'p> Evaluation<'p> {
         }
     }
 
-    fn collect(&mut self, segment: &Segment<'_>, documents: &mut &[u32], mut collector: impl Collector) -> Batch {
+    fn collect(&mut self, documents: &mut &[u32], mut collector: impl Collector) -> Batch {
+        let segment = self.segment;
         let all = *documents;
         let is_dense = all.len() >= segment.documents() / 2;
-        let mut steps = Steps::new(segment, &self.plan.moves);
-        let plan = SpecializedPlan::new(self.plan, &mut steps);
-        let mut machine = Machine::new(&plan, steps, Cells::new(segment, &mut self.runner, is_dense));
+        let cells = Cells::new(segment, self.runner, is_dense);
+        let mut machine = Machine::new(&self.plan, &mut self.steps, &mut self.searches, cells);
         let mut undecided = Vec::new();
         while let Some(&document) = documents.split_off_first() {
             let is_decided = !segment.irregular().contains(document as usize)

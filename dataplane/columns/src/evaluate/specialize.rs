@@ -103,6 +103,8 @@ impl Specializer<'_, '_> {
             | Expression::Number(input)
             | Expression::Summands(input)
             | Expression::Key(input)
+            | Expression::Name(input, _)
+            | Expression::Search { items: input, .. }
             | Expression::Compare { values: input, .. } => self.rewrite(input),
         }
         None

@@ -16,7 +16,7 @@ use phoenixmldb_protocol::uris::document_uri;
 use phoenixmldb_types::xquery_module::MODULES_CONTAINER;
 use phoenixmldb_xdm::limits::INDENTED_LEVELS_MAX;
 use phoenixmldb_xdm::{QName, QueryBudget};
-use phoenixmldb_xquery::distribute::columnar::ColumnPlan;
+use phoenixmldb_xquery::distribute::columnar::{ColumnPlan, Goal};
 use phoenixmldb_xquery::distribute::projection::Parts;
 use phoenixmldb_xquery::shards::ShardRequest;
 use phoenixmldb_xquery::{NoResolver, PlanLine};
@@ -148,6 +148,9 @@ fn reason_for_reading(plan: &ColumnPlan, has_matches: bool) -> String {
     match &plan.obstacle {
         Some(obstacle) => format!("columns cannot evaluate {obstacle}"),
         None if has_matches => "they match, and the result is made from them".to_owned(),
+        None if matches!(plan.goal, Goal::Rank) => {
+            "their columns are not built yet, a value is long or structured, or a sort key has mixed types".to_owned()
+        }
         None => "their columns are not built yet, or lack a long or structured value that the query needs".to_owned(),
     }
 }

@@ -141,7 +141,9 @@ impl ClusterReader {
                 return Ok(tuples);
             }
         }
-        self.ranked_tuples(target, request(limit)).await
+        // A partial result may lack the very shard whose tuples have displaced others.
+        let limit_spans_shards = !self.scope.allow_partial;
+        self.ranked_tuples(target, FragmentRequest { limit_spans_shards, ..request(limit) }).await
     }
 
     /// The documents of some tuples in name order, each with its shard.

@@ -143,6 +143,7 @@ impl ClusterReader {
             aggregate: false,
             sort_keys: 0,
             names_in_tuples: false,
+            limit_spans_shards: false,
             joined: fragment.map(|fragment| fragment.joined().to_vec()).unwrap_or_default(),
             variables: target.request.variables.clone(),
             // Only a shard of an earlier release writes items that nobody reads, and this method can write any.

@@ -3,7 +3,9 @@
 use super::segments::SegmentSet;
 use crate::cache::columns::SegmentKey;
 use crate::error::{Result, failed};
+use crate::limits::{COLUMNAR_PART_MIN, SELECTED_DOCUMENTS_MIN};
 use crate::replica::reader::{ShardReader, View};
+use crate::scale::scaled;
 use crate::shard_run::ShardRun;
 use fixedbitset::FixedBitSet;
 use phoenixmldb_columns::{ColumnCondition, Decode, DecodedPart, PartKey, PartSource, Segment};
@@ -12,6 +14,7 @@ use phoenixmldb_store::words::reader::column_part;
 use phoenixmldb_store::words::{IndexKeys, manifest};
 use phoenixmldb_store::{KvError, columns};
 use phoenixmldb_types::DocumentName;
+use std::collections::BTreeSet;
 
 /// `None` unless the columns are complete on this shard.
 pub(crate) fn journal(run: &ShardRun<'_>, view: &View<'_>) -> Result<Option<Journal>> {
@@ -31,6 +34,12 @@ pub(crate) fn open<'a>(run: &ShardRun<'_>, view: &'a View<'_>) -> Result<Option<
     let mut set = SegmentSet::open(view, IndexKeys::of_columns(shard, container), journal)?;
     set.iter_mut().for_each(|set| set.stale.retain(|name| run.reader.sees(name)));
     Ok(set)
+}
+
+/// How many documents cost as much to read as a scan of the columns.
+pub(crate) fn cost_in_documents(run: &ShardRun<'_>) -> Result<usize> {
+    let documents = run.reader.approximate_count()?.map_or(0, |(documents, _)| documents);
+    Ok(scaled(SELECTED_DOCUMENTS_MIN).max((documents / COLUMNAR_PART_MIN) as usize))
 }
 
 /// One segment of a set. It holds no cursor, so its user may wait for a client.
@@ -86,6 +95,13 @@ impl StoredSegment<'_> {
             let removed = self.set.reader().removed(self.listed, &self.set.stale).map_err(failed)?;
             numbers.retain(|number| !removed.contains(*number));
         }
+        Ok(numbers)
+    }
+
+    /// The numbers of those documents that the segment has.
+    pub(crate) fn numbers(&self, names: &BTreeSet<DocumentName>) -> Result<Vec<u32>> {
+        let mut numbers = Vec::new();
+        self.set.reader().find(self.listed, names, |_, number| numbers.push(number)).map_err(failed)?;
         Ok(numbers)
     }
 

@@ -19,6 +19,7 @@ use crate::scale::scaled;
 use crate::shard_run::ShardRun;
 use crate::tuples::{run_over, tuple};
 use phoenixmldb_protocol::indexing::order::exceptional_marks;
+use phoenixmldb_protocol::transport::Read;
 use phoenixmldb_store::kv::Scan;
 use phoenixmldb_store::posting::{self, Posting, Rank};
 use phoenixmldb_store::{Cf, index_state, inline_cover, keyspace};
@@ -64,9 +65,11 @@ impl Chosen {
 
     /// Takes documents in the order of `ranked` until those that are left cannot have one of the first items. `look` gives the keys of
     /// documents with sorted names, or `None` if it cannot tell. False: it is too much, or there are not enough items.
+    /// `found` has the keys of other shards, which compete for the same places.
     fn add_first(
         &mut self,
         order: &ValueOrder,
+        mut found: BTreeMap<Rank, u64>,
         ranked: impl Iterator<Item = Result<(Rank, DocumentName)>>,
         mut look: impl FnMut(&[DocumentName]) -> Result<Option<Keys>>,
     ) -> Result<bool> {
@@ -79,7 +82,7 @@ impl Chosen {
             false => (one > other) == order.descending,
         };
         let (mut ranked, mut seen) = (ranked.peekable(), BTreeSet::new());
-        let (mut found, mut certain) = (BTreeMap::<Rank, u64>::new(), 0);
+        let mut certain = 0;
         let mut batch: Vec<DocumentName> = Vec::new();
         let mut looked_items = 0;
         while let Some((next, name)) = ranked.next().transpose()? {
@@ -249,7 +252,7 @@ pub(crate) fn by_index_order(run: &ShardRun<'_>) -> Result<Option<Vec<DocumentNa
         let tree = document.tree(&run.request().container_name, document.open()?)?;
         keys(run, order, &mut runner, &tree)
     };
-    let look = |names: &[DocumentName]| {
+    let mut look = |names: &[DocumentName]| {
         let mut all = Some(Keys::new());
         let mut add = |found: Option<Keys>| {
             all = all.take().zip(found).map(|(mut all, found)| {
@@ -285,7 +288,18 @@ pub(crate) fn by_index_order(run: &ShardRun<'_>) -> Result<Option<Vec<DocumentNa
         let mut last = None;
         let postings = current(postings, read_ts).map(|pair| ranked(&pair.map_err(failed)?.0));
         let postings = postings.inspect(|found| last = found.as_ref().ok().map(|(rank, _)| rank.clone()));
-        if !chosen.add_first(order, postings, look)? {
+        // A shard that is asked again has to find the same keys, so the timestamp must be fixed.
+        let is_shared =
+            run.request().limit_spans_shards && matches!(run.request().read, Read::At(_) | Read::StaleAt(_));
+        let others = run.fragment.ranked_keys.lock().clone();
+        let look_and_share = |names: &[DocumentName]| {
+            let keys = look(names)?;
+            for (rank, items) in keys.iter().flatten().filter(|_| is_shared) {
+                *run.fragment.ranked_keys.lock().entry(rank.clone()).or_default() += items;
+            }
+            Ok(keys)
+        };
+        if !chosen.add_first(order, others, postings, look_and_share)? {
             return Ok(None);
         }
         let Some(escaped) = escaped_before(order, last) else { return Ok(None) };

@@ -12,10 +12,12 @@
 //! | `segments` | corrects the segments of a text index or of columns to the timestamp of a reader |
 //! | `columns` | opens the columns of a container, and reads their parts through the cache |
 //! | `text_index`, `text_matches` | the documents that a text index names, and the searches that it answers alone |
+//! | `column_searches` | gives the matches of a text index the document numbers of columns |
 //! | `word_positions` | builds and updates the cached positions of words |
 
 pub(crate) mod cached_values;
 pub(crate) mod candidates;
+pub(crate) mod column_searches;
 pub(crate) mod columns;
 pub(crate) mod index_lookup;
 pub(crate) mod index_order;

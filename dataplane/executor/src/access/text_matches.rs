@@ -15,11 +15,53 @@ use phoenixmldb_store::{KvError, posting};
 use phoenixmldb_types::DeclaredIndex;
 use phoenixmldb_xdm::ValueRange;
 use phoenixmldb_xquery::distribute::field_path::FieldPath;
+use phoenixmldb_xquery::distribute::index_predicates::Condition;
 use phoenixmldb_xquery::distribute::text_search::{BoundSearch, Goal, Subject, TextSearch};
-use phoenixmldb_xquery::fulltext::inverted::Positions;
+use phoenixmldb_xquery::fulltext::inverted::{Positions, WordQuery};
 use phoenixmldb_xquery::fulltext::ranking::Statistics;
 use std::borrow::Cow;
 use std::slice::from_ref;
+
+/// Each term of a search, and how a text index spells it.
+pub(super) struct Terms<'a>(Vec<(&'a str, String)>);
+
+impl<'a> Terms<'a> {
+    /// `None` unless the index has all terms for all nodes of the condition, whose values are ignored.
+    pub(super) fn new(index: &DeclaredIndex, words: &'a WordQuery, nodes: &Condition) -> Option<Self> {
+        let spelled = |term: &'a str| {
+            let values = vec![ValueRange::Texts(Some(term.to_owned()), Some(term.to_owned()))];
+            let (_, mut ranges) =
+                indexed_conditions(from_ref(index), &[Condition { values, ..nodes.clone() }]).pop()?;
+            let ValueRange::Texts(Some(stored), _) = ranges.pop()? else { return None };
+            posting::is_stored_whole(&stored).then_some((term, stored))
+        };
+        let terms: Vec<_> = words.terms().into_iter().map(spelled).collect::<Option<_>>()?;
+        (!terms.is_empty()).then_some(Self(terms))
+    }
+
+    /// The texts of a segment, and the positions of the terms in them. `None` if no term occurs, unless it `needs_texts`.
+    pub(super) fn read(
+        &self,
+        reader: &mut SegmentReader<'_>,
+        segment: &Segment,
+        needs_texts: bool,
+    ) -> std::result::Result<Option<(Texts, Positions)>, KvError> {
+        let mut lists = Vec::new();
+        for (term, stored) in &self.0 {
+            lists.push(((*term).to_owned(), reader.occurrences(segment, stored..=stored)?));
+        }
+        let last = lists.iter().filter_map(|(_, words)| words.last().copied()).max();
+        if last.is_none() && !needs_texts {
+            return Ok(None);
+        }
+        let mut texts = reader.texts(segment)?;
+        if last >= Some(texts.words()) {
+            return Err(KvError::damaged("text index", "a word is outside of all texts"));
+        }
+        let positions = Positions::new(lists, std::mem::take(&mut texts.starts));
+        Ok(Some((texts, positions)))
+    }
+}
 
 /// A search whose fields and terms are all in one text index.
 pub(crate) struct IndexedSearch<'a> {
@@ -27,8 +69,7 @@ pub(crate) struct IndexedSearch<'a> {
     pub(crate) bound: &'a BoundSearch,
     pub(crate) index: &'a DeclaredIndex,
     path: &'a FieldPath,
-    /// Each term of the search, and how the index spells it.
-    terms: Vec<(&'a str, String)>,
+    terms: Terms<'a>,
 }
 
 impl<'a> IndexedSearch<'a> {
@@ -39,14 +80,8 @@ impl<'a> IndexedSearch<'a> {
         let path = search.field_path.as_ref()?;
         run.invocation.indexes.iter().filter(|index| index.is_segmented).find_map(|index| {
             let bound = fragment.bound_search.get_or_init(|| search.bind(&run.context(&[]))).as_ref()?;
-            let spelled = |term: &'a str| {
-                let (_, mut ranges) =
-                    indexed_conditions(from_ref(index), &[search.term_condition(bound, term)?]).pop()?;
-                let ValueRange::Texts(Some(stored), _) = ranges.pop()? else { return None };
-                posting::is_stored_whole(&stored).then_some((term, stored))
-            };
-            let terms: Vec<_> = bound.words.terms().into_iter().map(spelled).collect::<Option<_>>()?;
-            (!terms.is_empty()).then_some(Self { search, bound, index, path, terms })
+            let terms = Terms::new(index, &bound.words, &search.field_condition(bound)?)?;
+            Some(Self { search, bound, index, path, terms })
         })
     }
 
@@ -105,22 +140,9 @@ impl<'a> StoredMatches<'a> {
         wanted: &IndexedSearch<'_>,
     ) -> std::result::Result<(), KvError> {
         let is_statistics = matches!(wanted.search.goal, Goal::Statistics);
-        let mut lists = Vec::new();
-        for (term, stored) in &wanted.terms {
-            lists.push(((*term).to_owned(), reader.occurrences(segment, stored..=stored)?));
-        }
-        let Some(last) =
-            lists.iter().filter_map(|(_, words)| words.last().copied()).max().or(is_statistics.then_some(0))
-        else {
-            return Ok(());
-        };
+        let Some((texts, positions)) = wanted.terms.read(reader, segment, is_statistics)? else { return Ok(()) };
         let removed = reader.removed(segment, &self.index.stale)?;
-        let mut texts = reader.texts(segment)?;
-        if last >= texts.words() && lists.iter().any(|(_, words)| !words.is_empty()) {
-            return Err(KvError::damaged("text index", "a word is outside of all texts"));
-        }
         let selected = wanted.selected_paths(&texts);
-        let positions = Positions::new(lists, std::mem::take(&mut texts.starts));
         let is_field = |text: usize| selected[texts.paths[text] as usize] && !removed.contains(texts.document_of(text));
         if is_statistics {
             for text in (0..texts.paths.len()).filter(|text| is_field(*text)) {

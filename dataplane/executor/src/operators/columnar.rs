@@ -9,11 +9,13 @@
 use super::join::JoinedContainers;
 use super::projected::{Outcome, Reducer};
 use crate::access::candidates::Candidates;
+use crate::access::column_searches::{ColumnSearches, SegmentSearches};
 use crate::access::columns::{self, StoredSegment};
 use crate::access::{index_lookup, projection};
 use crate::error::Result;
 use crate::limits::{
-    POSTINGS_READ_MAX, PROJECTED_PART_MIN, SELECTED_DOCUMENTS_MIN, SELECTED_PART_MAX, UNDECIDED_BYTES_MIN,
+    NAMED_PART_MAX, POSTINGS_READ_MAX, PROJECTED_PART_MIN, SELECTED_DOCUMENTS_MIN, SELECTED_PART_MAX,
+    UNDECIDED_BYTES_MIN,
 };
 use crate::replica::reader::{Selection, View};
 use crate::scale::scaled;
@@ -26,7 +28,7 @@ use phoenixmldb_xquery::distribute::Reduction;
 use phoenixmldb_xquery::distribute::columnar::Goal;
 
 /// Whether the results are values and keys, rather than items or documents.
-fn is_reduced(run: &ShardRun<'_>) -> bool {
+pub(super) fn is_reduced(run: &ShardRun<'_>) -> bool {
     let fragment = run.fragment;
     let reduces = match fragment.plan.reduction {
         Reduction::None => fragment.plan.combine.is_some() && (run.request().aggregate || run.is_estimate()),
@@ -38,6 +40,7 @@ fn is_reduced(run: &ShardRun<'_>) -> bool {
 
 /// How many more documents may take the slower stages before another access path wins.
 struct Allowance {
+    undecided: usize,
     rebuilt: usize,
     read: usize,
 }
@@ -46,14 +49,13 @@ impl Allowance {
     fn new(run: &ShardRun<'_>, documents: usize, checks_all_conditions: bool) -> Result<Self> {
         let few = scaled(SELECTED_DOCUMENTS_MIN);
         let part = |divisor: u64| (documents / divisor as usize).clamp(few, POSTINGS_READ_MAX);
-        Ok(if !checks_all_conditions {
-            // An index or cached values may know words, IDs and metadata.
-            Self { rebuilt: few, read: few }
-        } else if run.fragment.projected().is_some() && run.may_cache() && !run.is_large()? {
+        // An index or cached values may know words, IDs and metadata.
+        let undecided = if checks_all_conditions { usize::MAX } else { few };
+        Ok(if run.fragment.projected().is_some() && run.may_cache() && !run.is_large()? {
             // The whole projection would stay cached.
-            Self { rebuilt: part(SELECTED_PART_MAX), read: part(PROJECTED_PART_MIN) }
+            Self { undecided, rebuilt: part(SELECTED_PART_MAX), read: part(PROJECTED_PART_MIN) }
         } else {
-            Self { rebuilt: usize::MAX, read: part(SELECTED_PART_MAX) }
+            Self { undecided, rebuilt: usize::MAX, read: part(SELECTED_PART_MAX) }
         })
     }
 }
@@ -65,7 +67,9 @@ fn spend(left: &mut usize, documents: usize) -> bool {
 struct ColumnScan<'a> {
     run: &'a ShardRun<'a>,
     conditions: Vec<ColumnCondition<'a>>,
-    evaluation: Option<Evaluation<'a>>,
+    /// What indexes name for the conditions that columns cannot check.
+    named: Candidates,
+    searches: &'a ColumnSearches<'a>,
     /// `None` for a selection and for an estimate.
     reducer: Option<Reducer<'a>>,
     allowance: Allowance,
@@ -92,12 +96,18 @@ pub(crate) fn over_columns(run: &ShardRun<'_>, joined: &JoinedContainers) -> Res
     let conditions: Vec<_> = fragment.conditions.iter().filter_map(ColumnCondition::new).collect();
     let has_own_goal = is_reduced(run) || matches!(plan.goal, Goal::Select);
     let reduction = if fragment.selects_documents { &Reduction::None } else { &fragment.plan.reduction };
+    let mut evaluation = (has_own_goal && run.request().joined.is_empty())
+        .then(|| Evaluation::new(plan, reduction, &run.context(&[]), run.request().current));
+    let mut named = Candidates::default();
+    let unchecked = Vec::from_iter(fragment.index_conditions.iter().filter(|condition| !condition.is_in_columns));
+    index_lookup::narrow(run, &view, &unchecked, POSTINGS_READ_MAX.min(documents / NAMED_PART_MAX), &mut named)?;
+    let searches = ColumnSearches::new(run, &view);
     let mut scan = ColumnScan {
         run,
         allowance: Allowance::new(run, documents, conditions.len() == fragment.conditions.len())?,
         conditions,
-        evaluation: (has_own_goal && run.request().joined.is_empty())
-            .then(|| Evaluation::new(plan, reduction, &run.context(&[]), run.request().current)),
+        named,
+        searches: &searches,
         reducer: if is_reduced(run) && !run.is_estimate() {
             Some(Reducer::new(run, &joined.sides(run)?.containers))
         } else {
@@ -106,7 +116,7 @@ pub(crate) fn over_columns(run: &ShardRun<'_>, joined: &JoinedContainers) -> Res
         unread: Vec::from_iter(set.stale.iter().cloned()),
     };
     for (stored, documents) in segments.iter().zip(in_folder).filter(|(_, documents)| !documents.is_clear()) {
-        match scan.add_segment(stored, documents) {
+        match scan.add_segment(stored, documents, evaluation.as_mut()) {
             Ok(true) => {}
             Ok(false) => return Ok(Outcome::Declined),
             // The documents may be intact although a segment is not.
@@ -119,21 +129,42 @@ pub(crate) fn over_columns(run: &ShardRun<'_>, joined: &JoinedContainers) -> Res
     if !scan.has_sent() && scan.has_too_much_unread(has_irregular)? {
         return Ok(Outcome::Declined);
     }
+    let used = searches.used_indexes();
+    let names = run
+        .invocation
+        .indexes
+        .iter()
+        .filter(|index| used.contains(&index.key) || scan.named.indexes.contains(&index.key));
+    run.summary.borrow_mut().found_by =
+        names.fold("columns".to_owned(), |all, index| format!("{all} and the index {}", index.definition.name()));
     scan.finish()
 }
 
 // The methods that add something return false if the scan declines.
 impl ColumnScan<'_> {
-    fn add_segment(&mut self, stored: &StoredSegment<'_>, documents: FixedBitSet) -> Result<bool> {
+    fn add_segment(
+        &mut self,
+        stored: &StoredSegment<'_>,
+        mut documents: FixedBitSet,
+        evaluation: Option<&mut Evaluation<'_>>,
+    ) -> Result<bool> {
         self.run.task.checkpoint()?;
+        if let Some(names) = &self.named.names {
+            documents.intersect_with(&stored.numbers(names)?.into_iter().map(|number| number as usize).collect());
+        }
         let opened = Segment::open(stored, stored.listed.documents);
         let segment = opened.as_ref().ok();
         let candidates = stored.candidates(segment, documents, &self.conditions)?;
+        let texts = SegmentSearches { searches: self.searches, stored };
+        let mut evaluation = evaluation
+            .zip(segment)
+            .filter(|_| !candidates.is_empty())
+            .map(|(all, segment)| all.of_segment(segment, &texts));
         let mut rest = &candidates[..];
         let mut goes_on = true;
         while goes_on && !rest.is_empty() {
-            let batch = match self.evaluation.as_mut().zip(segment) {
-                Some((evaluation, segment)) => evaluation.next_batch(segment, &mut rest),
+            let batch = match &mut evaluation {
+                Some(evaluation) => evaluation.next_batch(&mut rest),
                 None => Batch { undecided: std::mem::take(&mut rest).to_vec(), ..Batch::default() },
             };
             self.run.task.checkpoint()?;
@@ -172,16 +203,20 @@ impl ColumnScan<'_> {
         numbers: &[u32],
     ) -> Result<bool> {
         let run = self.run;
+        if !spend(&mut self.allowance.undecided, numbers.len()) && !self.has_sent() {
+            return Ok(false);
+        }
         let projected = run.fragment.projected().filter(|_| is_reduced(run) && !numbers.is_empty());
         let reassembly =
             projected.zip(segment).and_then(|(projected, segment)| Reassembly::new(segment, &projected.parts));
-        let Some((projected, mut reassembly)) = projected.zip(reassembly) else {
+        let Some((projected, reassembly)) = projected.zip(reassembly) else {
             return self.add_unread(stored, numbers);
         };
         if !spend(&mut self.allowance.rebuilt, numbers.len()) && !self.has_sent() {
             return Ok(false);
         }
-        let (complete, lacking): (Vec<u32>, Vec<u32>) = numbers.iter().partition(|number| reassembly.load(**number));
+        let (complete, lacking): (Vec<u32>, Vec<u32>) =
+            numbers.iter().partition(|number| reassembly.is_complete(**number));
         if !self.add_unread(stored, &lacking)? {
             return Ok(false);
         }

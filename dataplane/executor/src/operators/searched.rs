@@ -7,9 +7,12 @@
 //! ```
 
 use super::aggregate::accumulate;
+use super::columnar::{is_reduced, over_columns};
+use super::join::JoinedContainers;
 use super::projected::Outcome;
 use super::writer::Writer;
 use crate::access::candidates::Candidates;
+use crate::access::columns;
 use crate::access::segments::SegmentSet;
 use crate::access::text_matches::{IndexedSearch, StoredMatches};
 use crate::access::word_positions::{self, PositionsLookup};
@@ -22,6 +25,7 @@ use crate::shard_run::ShardRun;
 use crate::tuples::tuple;
 use phoenixmldb_types::DocumentName;
 use phoenixmldb_xdm::{Atomic, Item, Node, Sequence, Tree, size};
+use phoenixmldb_xquery::distribute::index_predicates::Condition;
 use phoenixmldb_xquery::distribute::text_search::{BoundSearch, Goal, TextSearch};
 use phoenixmldb_xquery::distribute::{Combine, DocumentQuery, Reduction};
 use std::sync::Arc;
@@ -142,10 +146,17 @@ pub(crate) fn over_positions(
     Words { search: lookup.search, bound: lookup.bound, stored: None, positions, candidates }.answer(run)
 }
 
+/// Whether columns can evaluate or rule out hits, whose documents then need not be read.
+fn may_spare_hits(run: &ShardRun<'_>) -> bool {
+    let is_translated = run.fragment.plan.columnar.as_ref().is_some_and(|plan| plan.obstacle.is_none());
+    is_reduced(run) && is_translated || run.fragment.conditions.iter().any(Condition::is_of_node_values)
+}
+
 pub(crate) fn over_text_index(
     run: &ShardRun<'_>,
     wanted: &IndexedSearch<'_>,
     candidates: &Candidates,
+    joined: &JoinedContainers,
 ) -> Result<Outcome> {
     let IndexedSearch { search, bound, .. } = *wanted;
     let view = run.reader.view()?;
@@ -156,10 +167,17 @@ pub(crate) fn over_text_index(
         return Ok(Outcome::Declined);
     }
     index.stale.extend(inexact);
+    let stored = StoredMatches::find(run, &index, wanted)?;
+    if matches!(search.goal, Goal::Hits(_)) && may_spare_hits(run) && stored.fields() > columns::cost_in_documents(run)?
+    {
+        match over_columns(run, joined)? {
+            Outcome::Declined => {}
+            outcome => return Ok(outcome),
+        }
+    }
     let stale = Vec::from_iter(index.stale.iter().cloned());
     let Some(positions) = word_positions::of_named(run, search, bound, &stale)? else { return Ok(Outcome::Declined) };
-    let stored = Some(StoredMatches::find(run, &index, wanted)?);
-    Words { search, bound, stored, positions: &positions, candidates }.answer(run)
+    Words { search, bound, stored: Some(stored), positions: &positions, candidates }.answer(run)
 }
 
 fn documents_of(hits: &[Hit<'_>]) -> Vec<DocumentName> {

@@ -1,6 +1,7 @@
 //! The commits that a replica has applied lately. What a query has learned of a container then stays useful: only the documents
 //! that changed since have to be looked at again.
 
+use crate::limits::STALE_DOCUMENTS_MAX;
 use crate::limits::{EVICTED_CONTAINERS_MAX, RECENT_COMMITS_BYTES_MAX};
 use parking_lot::Mutex;
 use phoenixmldb_shard::safe_point;
@@ -141,7 +142,7 @@ impl RecentCommits {
             None if !safe_point::is_readable(view, place.0, from)? && !planted::on(Bug::CacheOutlivesTombstones) => {
                 Ok(None)
             }
-            None => mvcc::changed(view, place.0, place.1, from, to).map(Some),
+            None => mvcc::changed(view, place.0, place.1, from, to, STALE_DOCUMENTS_MAX),
         }
     }
 
@@ -189,7 +190,10 @@ mod tests {
         let between = |last, from, to| {
             let range = (Timestamp(from), Timestamp(to));
             let found = commits.between(&*kv.snapshot(), Timestamp(last), PLACE, range).unwrap().unwrap();
-            assert_eq!(found, mvcc::changed(&*kv.snapshot(), PLACE.0, PLACE.1, range.0, range.1).unwrap());
+            assert_eq!(
+                found,
+                mvcc::changed(&*kv.snapshot(), PLACE.0, PLACE.1, range.0, range.1, usize::MAX).unwrap().unwrap()
+            );
             found.iter().map(|name| name.as_str()).collect::<Vec<_>>().concat()
         };
         // A commit of before the list began.

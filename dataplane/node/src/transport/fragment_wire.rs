@@ -89,6 +89,7 @@ pub(super) fn request_to_wire(
         current: Atomic::DateTime(request.current, AtomicType::DateTime).to_str().to_string(),
         sort_keys: u32::try_from(request.sort_keys).unwrap_or(u32::MAX),
         names_in_tuples: request.names_in_tuples,
+        limit_spans_shards: request.limit_spans_shards,
         joined: request.joined.clone(),
     }
 }
@@ -121,6 +122,7 @@ pub(crate) fn request_from_wire(request: &wire::FragmentRequest) -> Result<Fragm
         sort_keys: request.sort_keys as usize,
         output: Output::Items,
         names_in_tuples: request.names_in_tuples,
+        limit_spans_shards: request.limit_spans_shards,
         joined: request.joined.clone(),
     })
 }

@@ -172,26 +172,37 @@ impl<'a> SegmentReader<'a> {
         if segment.removed > 0 {
             removed.0 = block::decode(self.part(segment, Part::Removed, &[])?)?.rest().to_vec();
         }
-        let mut names = names.iter().map(|name| name.as_str().as_bytes()).peekable();
+        self.find(segment, names, |_, number| removed.insert(number))?;
+        Ok(removed)
+    }
+
+    /// Visits those of some sorted names that a segment has, each with its index among them and the number of its document.
+    pub fn find<'n>(
+        &mut self,
+        segment: &Segment,
+        names: impl IntoIterator<Item = &'n DocumentName>,
+        mut visit: impl FnMut(usize, u32),
+    ) -> Result<(), KvError> {
+        let mut names = names.into_iter().map(|name| name.as_str().as_bytes()).enumerate().peekable();
         if names.peek().is_none() {
-            return Ok(removed);
+            return Ok(());
         }
         let directory = self.part(segment, Part::Directory, &[])?.to_vec();
         let mut directory = block::decode(&directory)?;
         let mut page: u32 = 0;
-        while let Some(first) = names.peek().filter(|_| !directory.is_empty()) {
+        while let Some((_, first)) = names.peek().filter(|_| !directory.is_empty()) {
             let last = directory.bytes()?;
             if *first <= last {
                 let documents = documents_in(self.part(segment, Part::Documents, &page.to_be_bytes())?)?;
-                while let Some(name) = names.next_if(|name| *name <= last) {
+                while let Some((index, name)) = names.next_if(|(_, name)| *name <= last) {
                     if let Ok(place) = documents.binary_search_by(|document| document.name.cmp(name)) {
-                        removed.insert(page * PAGE_DOCUMENTS as u32 + place as u32);
+                        visit(index, page * PAGE_DOCUMENTS as u32 + place as u32);
                     }
                 }
             }
             page += 1;
         }
-        Ok(removed)
+        Ok(())
     }
 }
 

@@ -270,7 +270,9 @@ fn no_number(
 /// Parses a text as `xs:double`, with white space around it; `None` when it is not a double.
 #[must_use]
 pub fn parse_double(text: &str) -> Option<f64> {
-    double(text.trim_matches(is_space))?.parse().ok()
+    // Rust and XML Schema agree on such texts, so these need no check of their syntax.
+    let is_plain = text.bytes().all(|byte| byte.is_ascii_digit() || byte == b'.');
+    if is_plain { text } else { double(text.trim_matches(is_space))? }.parse().ok()
 }
 
 /// Parses a text as a number of type `target`. `None` for other types, and for texts that need a full cast, for

@@ -31,7 +31,7 @@ use crate::planner::expressions::{are_conditions, each_plan_mut, is_streaming, u
 use crate::syntax::parse_selection;
 use phoenixmldb_xdm::atomic::compare;
 use phoenixmldb_xdm::axes::Axis;
-use phoenixmldb_xdm::{Function, Item, Sequence, ValueRange};
+use phoenixmldb_xdm::{Function, Item, Sequence};
 
 /// How a fragment runs on the positions of words.
 #[derive(Debug)]
@@ -89,12 +89,10 @@ pub struct BoundSearch {
 }
 
 impl TextSearch {
-    /// What a document needs to contain a term of the search in a field. `None`: an index cannot tell.
+    /// The nodes that the search looks at, as a condition without values. `None`: an index cannot tell.
     #[must_use]
-    pub fn term_condition(&self, bound: &BoundSearch, term: &str) -> Option<Condition> {
-        let form = Some(bound.words.form()).filter(|form| !form.case_sensitive && !form.diacritics_sensitive)?;
-        let compared_as = form.stems_of.map_or(ComparedAs::Word, ComparedAs::Stem);
-        Condition::new(&self.place, compared_as, vec![ValueRange::Texts(Some(term.to_owned()), Some(term.to_owned()))])
+    pub fn field_condition(&self, bound: &BoundSearch) -> Option<Condition> {
+        Condition::new(&self.place, compared_words(&bound.words)?, Vec::new())
     }
 
     /// The score of a field of `length` words, which contains each scored phrase `counts` times. Zero without a ranking.
@@ -114,12 +112,7 @@ impl TextSearch {
         let mut arrays = arrays.iter().map(|array| texts_of(&array));
         let search = arrays.next()??;
         let scores: Vec<Vec<Vec<String>>> = arrays.collect::<Option<_>>()?;
-        let (selection, texts) = match (search.first()?.as_slice(), &search[1..]) {
-            ([selection], texts) => (parse_selection(selection).ok()?, texts.to_vec()),
-            ([], [text]) if text.len() == 1 => plain::parse(&text[0]).ok()?,
-            _ => return None,
-        };
-        let words = Search::new(&selection, &texts).ok()?.word_query()?;
+        let words = word_query(&search)?;
         let Some(score) = scores.first() else { return Some(BoundSearch { words, bm25: None }) };
         let [statistics] = score.first()?.as_slice() else { return None };
         let bm25 = Statistics::parse(statistics)?.bm25(words.scored_phrases());
@@ -128,8 +121,25 @@ impl TextSearch {
     }
 }
 
+/// How the terms of a search are compared. `None`: indexes lack their form.
+#[must_use]
+pub fn compared_words(words: &WordQuery) -> Option<ComparedAs> {
+    let form = Some(words.form()).filter(|form| !form.case_sensitive && !form.diacritics_sensitive)?;
+    Some(form.stems_of.map_or(ComparedAs::Word, ComparedAs::Stem))
+}
+
+/// Parses the arguments of a [`SearchCall`]. `None`: they are invalid, or positions cannot answer the search.
+pub(super) fn word_query(search: &[Vec<String>]) -> Option<WordQuery> {
+    let (selection, texts) = match (search.first()?.as_slice(), &search[1..]) {
+        ([selection], texts) => (parse_selection(selection).ok()?, texts.to_vec()),
+        ([], [text]) if text.len() == 1 => plain::parse(&text[0]).ok()?,
+        _ => return None,
+    };
+    Search::new(&selection, &texts).ok()?.word_query()
+}
+
 /// The members of an array, if they are strings of moderate size.
-fn texts_of(array: &Item) -> Option<Vec<Vec<String>>> {
+pub(super) fn texts_of(array: &Item) -> Option<Vec<Vec<String>>> {
     let Item::Function(Function::Array(members)) = array else { return None };
     let mut room_bytes = CONDITION_SEARCH_BYTES_MAX;
     let mut text = |item: Item| {

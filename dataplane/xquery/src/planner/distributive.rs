@@ -4,7 +4,7 @@
 //! Soundness: every operation on the way from the input handles each item on its own, without its position. A path also
 //! sorts its nodes and removes duplicates, so it distributes only if they stay within the documents of the batch.
 
-use super::expressions::{are_conditions, is_call_of, is_streaming, uses_position};
+use super::expressions::{are_conditions, first_operand, is_call_of, is_streaming, uses_position};
 use super::state::Planner;
 use super::static_types::is_nodes;
 use crate::compile::plan::{Clause, Op, Plan, Slot, Step};
@@ -39,17 +39,7 @@ pub(super) fn input_of(plan: &mut Plan) -> &mut Plan {
     if !has_operand {
         return plan;
     }
-    let operand = match &mut plan.op {
-        Op::Path(Some(first), _) | Op::Filter(first, _) | Op::SimpleMap(first, _) | Op::Convert(first, _) => {
-            &mut **first
-        }
-        Op::CallBuiltin(_, arguments, _) => &mut arguments[0],
-        Op::Flwor(clauses, _) => match &mut clauses[0] {
-            Clause::For { input, .. } => input,
-            _ => unreachable!("checked above"),
-        },
-        _ => unreachable!("checked above"),
-    };
+    let operand = first_operand(&mut plan.op).expect("checked above");
     deeper(|| input_of(operand))
 }
 

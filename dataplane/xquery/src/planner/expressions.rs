@@ -272,3 +272,28 @@ pub(crate) fn bound_slots(plan: &mut Plan) -> Vec<Slot> {
     });
     bound
 }
+
+/// The functions for whose first argument there is an operator.
+const PLANNED_FUNCTIONS: [&str; 8] = ["avg", "data", "distinct-values", "head", "max", "min", "subsequence", "sum"];
+
+/// The operand that an operation evaluates first, if the planner looks for a collection there.
+pub(super) fn first_operand(op: &mut Op) -> Option<&mut Plan> {
+    match op {
+        Op::Path(Some(first), _)
+        | Op::Filter(first, _)
+        | Op::SimpleMap(first, _)
+        | Op::Convert(first, _)
+        | Op::Count(first)
+        | Op::Exists(first, _) => Some(first),
+        Op::CallBuiltin(builtin, arguments, _)
+            if builtin.entry.namespace == FN_NAMESPACE && PLANNED_FUNCTIONS.contains(&builtin.entry.local) =>
+        {
+            arguments.first_mut()
+        }
+        Op::Flwor(clauses, _) | Op::Quantified(_, clauses, _) => match clauses.first_mut()? {
+            Clause::For { input, .. } => Some(input),
+            _ => None,
+        },
+        _ => None,
+    }
+}

@@ -12,8 +12,7 @@
 
 use super::aggregates::Aggregate;
 use super::distributive::{Yields, input_of};
-use super::expressions::{bound_slots, call, flwor, for_clause, local, member, take, uses_focus};
-use super::normalize::first_operand;
+use super::expressions::{bound_slots, call, first_operand, flwor, for_clause, local, member, take, uses_focus};
 use super::shipment::Shipment;
 use super::state::Planner;
 use crate::compile::operators::{Choice, Mode, Test};

@@ -12,40 +12,16 @@
 
 use super::aggregates::Aggregate;
 use super::distributive::Yields;
-use super::expressions::{are_conditions, each_plan_mut, flwor, integer, is_pinned, take, uses_focus, uses_position};
+use super::expressions::{
+    are_conditions, each_plan_mut, first_operand, flwor, integer, is_pinned, take, uses_focus, uses_position,
+};
 use super::state::{Planner, Site};
 use super::static_types::is_nodes;
 use crate::compile::plan::{Clause, Op, Plan, Predicate, Slot, Step};
 use crate::compile::{Scope, children, children_mut, dependencies, reads};
-use crate::context::FN_NAMESPACE;
 use crate::stack::deeper;
 use phoenixmldb_xdm::AtomicType;
 use phoenixmldb_xdm::types::{ItemType, SequenceType};
-
-/// The functions for whose first argument there is an operator.
-const PLANNED_FUNCTIONS: [&str; 8] = ["avg", "data", "distinct-values", "head", "max", "min", "subsequence", "sum"];
-
-/// The operand that an operation evaluates first, if the planner looks for a collection there.
-pub(super) fn first_operand(op: &mut Op) -> Option<&mut Plan> {
-    match op {
-        Op::Path(Some(first), _)
-        | Op::Filter(first, _)
-        | Op::SimpleMap(first, _)
-        | Op::Convert(first, _)
-        | Op::Count(first)
-        | Op::Exists(first, _) => Some(first),
-        Op::CallBuiltin(builtin, arguments, _)
-            if builtin.entry.namespace == FN_NAMESPACE && PLANNED_FUNCTIONS.contains(&builtin.entry.local) =>
-        {
-            arguments.first_mut()
-        }
-        Op::Flwor(clauses, _) | Op::Quantified(_, clauses, _) => match clauses.first_mut()? {
-            Clause::For { input, .. } => Some(input),
-            _ => None,
-        },
-        _ => None,
-    }
-}
 
 pub(super) fn is_read_under_try(plan: &Plan, slot: Slot) -> bool {
     let mut found = false;

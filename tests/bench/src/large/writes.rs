@@ -7,7 +7,7 @@ use std::sync::mpsc::{RecvTimeoutError, channel};
 use std::time::Duration;
 use tokio::time::Instant;
 
-pub(super) const WRITES_PER_S: u32 = 50;
+pub(super) const WRITES_PER_S: u32 = 500;
 
 /// Runs `work` while `writer` rewrites random orders among the first `documents`. Returns its result and the achieved
 /// writes per second, which fall short if the server cannot keep up.

@@ -1,9 +1,9 @@
 //! Cuts out the largest expressions that only compute with values, and leaves them to the engine.
 
-use super::expression::Expression;
+use super::expression::{Expression, NamePart};
 use super::translate::{Translator, is_constant};
-use crate::compile::children_mut;
 use crate::compile::plan::{Global, Op, Plan, mirrored};
+use crate::compile::{SearchCall, children_mut};
 use crate::context::FULL_TEXT_NAMESPACE;
 use crate::distribute::document_query::{Compiled, DocumentQuery};
 use crate::distribute::nodes::{function_conversion, reads_focus, standard_call};
@@ -14,8 +14,8 @@ use phoenixmldb_xdm::atomic::compare;
 use phoenixmldb_xdm::types::{ItemType, Occurrence, SequenceType};
 
 /// The functions that columns evaluate themselves, because they take nodes or cost less than remembering their result.
-const NATIVE_FUNCTIONS: [&str; 8] =
-    ["data", "exactly-one", "head", "number", "one-or-more", "root", "string", "zero-or-one"];
+const NATIVE_FUNCTIONS: [&str; 10] =
+    ["data", "exactly-one", "head", "local-name", "name", "number", "one-or-more", "root", "string", "zero-or-one"];
 
 /// Whether the result of an operation depends on nothing but its operands, which it evaluates under its own focus.
 fn is_computation(plan: &Plan) -> bool {
@@ -60,7 +60,9 @@ fn atomizes(op: &Op, operand: usize) -> bool {
 
 fn obstacle(op: &Op) -> String {
     match op {
-        Op::CallBuiltin(builtin, ..) if builtin.entry.namespace == FULL_TEXT_NAMESPACE => "full-text search",
+        Op::CallBuiltin(builtin, ..) if builtin.entry.namespace == FULL_TEXT_NAMESPACE => {
+            "this use of full-text search"
+        }
         Op::CallBuiltin(builtin, ..) => return format!("{}()", builtin.entry.local),
         Op::Construct(..) => "a node constructor",
         Op::Map(_) | Op::SquareArray(_) | Op::CurlyArray(_) => "a map or array constructor",
@@ -115,6 +117,9 @@ impl Translator<'_> {
             let wanted = SequenceType::new(ItemType::Atomic(target), occurrence);
             return self.expression(&Plan::from(Op::Convert(Box::new(operand.clone()), wanted)));
         }
+        if let Some(call) = SearchCall::of(plan).filter(|call| call.search.iter().all(is_constant)) {
+            return self.search(plan, &call);
+        }
         match (&plan.op, standard_call(plan)) {
             (_, Some((name, arguments))) if NATIVE_FUNCTIONS.contains(&name) => self.native(name, arguments.first()),
             (Op::CallBuiltin(builtin, _, context), Some(("normalize-space" | "string-length", []))) => {
@@ -146,6 +151,8 @@ impl Translator<'_> {
             "data" => Expression::Data(argument),
             "exactly-one" => Expression::Checked(argument, Occurrence::One, None),
             "head" => Expression::Nth(argument, 0),
+            "local-name" => Expression::Name(argument, NamePart::Local),
+            "name" => Expression::Name(argument, NamePart::Lexical),
             "number" => Expression::Number(argument),
             "one-or-more" => Expression::Checked(argument, Occurrence::AtLeastOne, None),
             "root" => self.root(*argument),
@@ -159,6 +166,20 @@ impl Translator<'_> {
         let other = self.hoisted(other);
         let test = Plan::from(Op::GeneralCompare(op, Box::new(self.parameter(0)), Box::new(other.clone()), None));
         Expression::Compare { values: self.boxed(values), op, other: self.add_call(other), test: self.add_call(test) }
+    }
+
+    fn search(&mut self, plan: &Plan, call: &SearchCall) -> Expression {
+        let items = self.boxed(&call.searched);
+        let mut test = plan.clone();
+        let Op::CallBuiltin(_, arguments, _) = &mut test.op else { unreachable!("a search is a call") };
+        if !arguments[1..].iter().all(is_constant) {
+            return self.unknown("a search without some content");
+        }
+        arguments[0] = self.parameter(0);
+        arguments[1..].iter_mut().for_each(|argument| *argument = self.hoisted(argument));
+        let listed = self.constant_call(&Plan::from(Op::SquareArray(call.search.clone())));
+        self.searches.push(listed);
+        Expression::Search { items, search: self.searches.len() - 1, test: self.add_call(test) }
     }
 
     /// A copy of a computation, with parameters in place of the operands that read the document.

@@ -18,6 +18,8 @@ pub struct ColumnPlan {
     pub calls: DocumentQuery,
     /// What each [`Expression::Step`] does.
     pub moves: Vec<Move>,
+    /// For each [`Expression::Search`], the call that gives an array of its arguments.
+    pub(super) searches: Vec<usize>,
     /// How many variables the body has.
     pub variables: usize,
     /// The first construct that needs a document, in words.
@@ -94,6 +96,15 @@ pub struct Move {
     pub test: NodeTest,
 }
 
+/// What [`Expression::Name`] yields.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
+pub enum NamePart {
+    /// `fn:name`
+    Lexical,
+    /// `fn:local-name`
+    Local,
+}
+
 /// An expression over one document. The context item is a variable like any other.
 #[derive(Clone, Debug)]
 pub enum Expression {
@@ -145,6 +156,17 @@ pub enum Expression {
     Key(Box<Self>),
     /// One of the plan's calls, with arguments that must be values.
     Call(usize, Vec<Self>),
+    /// A part of the name of an optional node.
+    Name(Box<Self>, NamePart),
+    /// A full-text search that is the same for all documents.
+    Search {
+        /// What is searched.
+        items: Box<Self>,
+        /// An index into [`ColumnPlan::word_queries`].
+        search: usize,
+        /// The call that searches its argument.
+        test: usize,
+    },
     /// A general comparison by codepoints with a value that is the same for all documents.
     Compare {
         /// The left operand.

@@ -4,10 +4,13 @@ use super::expression::{Aggregate, ColumnPlan, DOCUMENT, Direction, Expression, 
 use super::translate::{Translator, is_constant};
 use crate::compile::dependencies;
 use crate::compile::plan::{Clause, GroupKey, Op, Plan};
+use crate::context::DynamicContext;
 use crate::distribute::combine::Combine;
 use crate::distribute::document_query::Compiled;
 use crate::distribute::nodes::standard_call;
 use crate::distribute::reduction::Reduction;
+use crate::distribute::text_search::{texts_of, word_query};
+use crate::fulltext::inverted::WordQuery;
 use crate::limits::COLUMN_OPERATIONS_MAX;
 use crate::planner::expressions::size;
 
@@ -21,8 +24,16 @@ impl ColumnPlan {
         let (body, goal) =
             translated.unwrap_or_else(|| (translator.unknown("a query of this form or size"), Goal::Select));
         let calls = translator.take_calls();
-        let Translator { moves, variables, obstacle, .. } = translator;
-        Self { body, goal, calls, moves, variables: variables.len(), obstacle }
+        let Translator { moves, searches, variables, obstacle, .. } = translator;
+        Self { body, goal, calls, moves, searches, variables: variables.len(), obstacle }
+    }
+
+    /// Each full-text search of the plan, if the positions of words can answer it.
+    #[must_use]
+    pub fn word_queries(&self, context: &DynamicContext) -> Vec<Option<WordQuery>> {
+        let mut runner = self.calls.runner(context);
+        let bind = |call: &usize| word_query(&texts_of(&runner.call(*call, []).ok()?.iter().next()?)?);
+        self.searches.iter().map(bind).collect()
     }
 }
 
@@ -153,6 +164,7 @@ impl Translator<'_> {
                 Expression::Call(..)
                     | Expression::Count(_)
                     | Expression::Data(_)
+                    | Expression::Name(..)
                     | Expression::String(_)
                     | Expression::Number(_)
             ),

@@ -17,4 +17,4 @@ mod goals;
 mod paths;
 mod translate;
 
-pub use expression::{Aggregate, ColumnPlan, DOCUMENT, Direction, Expression, Goal, Move, NodeTest};
+pub use expression::{Aggregate, ColumnPlan, DOCUMENT, Direction, Expression, Goal, Move, NamePart, NodeTest};

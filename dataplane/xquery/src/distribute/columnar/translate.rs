@@ -13,6 +13,7 @@ pub(super) struct Translator<'c> {
     pub(super) compiled: &'c Compiled,
     pub(super) moves: Vec<Move>,
     pub(super) calls: Vec<Plan>,
+    pub(super) searches: Vec<usize>,
     pub(super) arguments_max: usize,
     /// Operands that are the same for all documents, and follow the fragment's own global variables.
     pub(super) constants: Vec<Global>,
@@ -39,6 +40,7 @@ impl<'c> Translator<'c> {
             compiled,
             moves: Vec::new(),
             calls: Vec::new(),
+            searches: Vec::new(),
             arguments_max: 1,
             constants: Vec::new(),
             variables: vec![true],
