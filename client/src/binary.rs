@@ -26,7 +26,7 @@ use phoenixmldb_types::{Code, MediaType};
 use std::io;
 use tokio::io::AsyncRead;
 
-fn refusal(error: PublicError) -> ClientError {
+pub(crate) fn refusal(error: PublicError) -> ClientError {
     ClientError::Refused { error: Box::new(error), node: String::new(), attempts: 0 }
 }
 

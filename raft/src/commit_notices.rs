@@ -7,7 +7,7 @@
 //!
 //! openraft sends such a notice after each commit, which would be half of all messages when writes come one by one. The
 //! next entry carries the commit index too, so a notice that an entry follows soon is left out. Followers apply entries
-//! a little later, which no strong read notices, because followers serve none.
+//! a little later, which no strong read notices, because it waits for no follower.
 //!
 //! While entries keep coming, only the first one after each tick carries a new commit index. A follower then applies the
 //! entries of several rounds in one batch, and those of all its groups in one turn.

@@ -9,7 +9,7 @@ namespace PhoenixmlDb.Cluster;
 /// </summary>
 public sealed class DistributedTransaction : DocumentOperations, IAsyncDisposable
 {
-    /// <summary>An abandoned transaction holds no locks and expires, so a rollback is not worth a long wait.</summary>
+    /// <summary>An abandoned transaction and its reservations expire, so a rollback gets little time.</summary>
     private static readonly TimeSpan DisposeTimeout = TimeSpan.FromSeconds(2);
 
     private readonly Node _coordinator;
@@ -36,6 +36,23 @@ public sealed class DistributedTransaction : DocumentOperations, IAsyncDisposabl
 
     /// <summary>The ID, which <c>phoenixmldb-cluster txn show</c> accepts.</summary>
     public string Id { get; }
+
+    /// <summary>
+    /// Reads a document as text and reserves it, even if it does not exist. Other writers wait or retry, and the commit
+    /// fails if one has changed it nevertheless. This requires the put permission, and is rejected in a read-only
+    /// transaction.
+    /// </summary>
+    /// <exception cref="DocumentNotFoundException">The document does not exist.</exception>
+    /// <exception cref="TransactionConflictException">
+    /// Another transaction has reserved the document, or it has changed since the snapshot. This transaction has ended;
+    /// <c>RunTransactionAsync</c> waits for the document, and retries.
+    /// </exception>
+    public Task<Document> GetDocumentForUpdateAsync(
+        string container, string name, CancellationToken cancellationToken = default)
+    {
+        Request request = Read(container, "documents", name, options: null).With("forUpdate", "true");
+        return ReadDocumentAsync(request, container, name, cancellationToken);
+    }
 
     /// <summary>Runs a query whose updates become part of the transaction.</summary>
     /// <exception cref="XQueryException">The query is invalid or failed.</exception>
@@ -95,9 +112,41 @@ public sealed class DistributedTransaction : DocumentOperations, IAsyncDisposabl
     }
 
     internal static Task<DistributedTransaction> BeginAsync(
-        Transport transport, TransactionOptions options, CancellationToken cancellationToken)
+        Transport transport, TransactionOptions options, CancellationToken cancellationToken) =>
+        SendBeginAsync(transport, BeginBody(options), null, cancellationToken);
+
+    /// <summary>
+    /// Begins an attempt of a retry loop. <paramref name="conflicted"/> is the previous one, if it has lost a conflict.
+    /// </summary>
+    internal static async Task<DistributedTransaction> BeginAttemptAsync(
+        Transport transport,
+        TransactionOptions options,
+        DistributedTransaction? conflicted,
+        CancellationToken cancellationToken)
     {
-        var body = new JsonObject
+        if (options.MaxRetries > 0)
+        {
+            JsonObject body = BeginBody(options);
+            body["willRetry"] = true;
+            body["retryOf"] = Json.String(conflicted?.Id);
+            try
+            {
+                // A retry runs on the node of its predecessor, so any other node would forward all of its requests.
+                return await SendBeginAsync(transport, body, conflicted?._coordinator, cancellationToken)
+                    .ConfigureAwait(false);
+            }
+            catch (PhoenixmlDbException error) when (error.Code == "INVALID_ARGUMENT")
+            {
+                // Nodes up to version 0.4 reject these members. Any other invalid argument is reported again below.
+            }
+        }
+
+        return await BeginAsync(transport, options, cancellationToken).ConfigureAwait(false);
+    }
+
+    private static JsonObject BeginBody(TransactionOptions options)
+    {
+        return new JsonObject
         {
             ["isolation"] = options.IsolationLevel switch
             {
@@ -110,8 +159,18 @@ public sealed class DistributedTransaction : DocumentOperations, IAsyncDisposabl
                 : null,
             ["readOnly"] = options.ReadOnly,
         };
+    }
+
+    private static Task<DistributedTransaction> SendBeginAsync(
+        Transport transport, JsonObject body, Node? preferred, CancellationToken cancellationToken)
+    {
+        var request = new Request(HttpMethod.Post, "/v1/transactions")
+        {
+            Body = Body.Of(body.WithoutNulls()),
+            Preferred = preferred,
+        };
         return transport.SendAsync(
-            new Request(HttpMethod.Post, "/v1/transactions") { Body = Body.Of(body.WithoutNulls()) },
+            request,
             (response, token) => response.ReadJsonAsync(
                 json => new DistributedTransaction(transport, json.Text("id"), response.Node), token),
             cancellationToken);

@@ -59,19 +59,8 @@ public abstract partial class DocumentOperations
     /// <summary>Reads a document into memory as text. See also <see cref="GetBinaryAsync"/>.</summary>
     /// <exception cref="DocumentNotFoundException">The document does not exist.</exception>
     public Task<Document> GetDocumentAsync(
-        string container, string name, ReadOptions? options = null, CancellationToken cancellationToken = default)
-    {
-        return SendAsync(Read(container, "documents", name, options), ReadAsync, cancellationToken);
-
-        async Task<Document> ReadAsync(Response response, CancellationToken token)
-        {
-            DocumentInfo info = InfoOf(response, container, name);
-            TimeSpan? staleness = long.TryParse(response.Header("Phoenixml-Stale-Ms"), out long staleMs)
-                ? TimeSpan.FromMilliseconds(staleMs)
-                : null;
-            return new Document(await response.ReadTextAsync(token).ConfigureAwait(false), info, staleness);
-        }
-    }
+        string container, string name, ReadOptions? options = null, CancellationToken cancellationToken = default) =>
+        ReadDocumentAsync(Read(container, "documents", name, options), container, name, cancellationToken);
 
     /// <summary>
     /// Opens a document as a stream of bytes, which the caller must dispose of within 10 minutes. If the download
@@ -161,6 +150,21 @@ public abstract partial class DocumentOperations
             request.With("ifExists", ifExists ? "true" : null),
             json => json.GetProperty("deleted").GetBoolean(),
             cancellationToken);
+
+    private protected Task<Document> ReadDocumentAsync(
+        Request request, string container, string name, CancellationToken cancellationToken)
+    {
+        return SendAsync(request, ReadAsync, cancellationToken);
+
+        async Task<Document> ReadAsync(Response response, CancellationToken token)
+        {
+            DocumentInfo info = InfoOf(response, container, name);
+            TimeSpan? staleness = long.TryParse(response.Header("Phoenixml-Stale-Ms"), out long staleMs)
+                ? TimeSpan.FromMilliseconds(staleMs)
+                : null;
+            return new Document(await response.ReadTextAsync(token).ConfigureAwait(false), info, staleness);
+        }
+    }
 
     private protected static DocumentInfo InfoOf(Response response, string container, string name)
     {

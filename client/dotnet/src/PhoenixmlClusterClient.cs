@@ -189,6 +189,7 @@ public sealed partial class PhoenixmlClusterClient : DocumentOperations, IDispos
     /// <summary>
     /// Runs <paramref name="work"/> in a transaction and commits it. After a conflict or the loss of a node, the work
     /// runs again in a new transaction, so it must have no other side effects. Any other exception rolls back.
+    /// A retry waits for its turn at the contended documents.
     /// </summary>
     /// <exception cref="TransactionConflictException">The retries are used up.</exception>
     /// <exception cref="OutcomeUnknownException">No node could report whether the commit succeeded.</exception>
@@ -201,10 +202,12 @@ public sealed partial class PhoenixmlClusterClient : DocumentOperations, IDispos
         options ??= new TransactionOptions();
         Backoff afterConflicts = Backoff.AfterConflicts(options.MaxRetries, Random.Shared);
         Backoff afterFailures = Backoff.After(Options.RetryPolicy, Random.Shared);
+        DistributedTransaction? conflicted = null;
         while (true)
         {
-            DistributedTransaction transaction =
-                await BeginDistributedTransactionAsync(options, cancellationToken).ConfigureAwait(false);
+            DistributedTransaction transaction = await DistributedTransaction
+                .BeginAttemptAsync(Transport, options, conflicted, cancellationToken)
+                .ConfigureAwait(false);
             TimeSpan? delay;
             try
             {
@@ -221,6 +224,7 @@ public sealed partial class PhoenixmlClusterClient : DocumentOperations, IDispos
                 }
 
                 delay = afterFailures.RespectingOverload(delay.Value, error.Problem);
+                conflicted = error is TransactionConflictException ? transaction : null;
             }
             finally
             {

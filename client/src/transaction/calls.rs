@@ -2,14 +2,16 @@
 
 use super::{Transaction, transactions};
 use crate::ClientError;
-use crate::binary::{check_is_binary, checked_media_type};
+use crate::binary::{check_is_binary, checked_media_type, refusal};
 use crate::documents::{MetadataChange, PutOptions, within_bound};
 use crate::query::QueryResult;
 use bytes::Bytes;
+use phoenixmldb_proto::PublicError;
 use phoenixmldb_proto::v1::{
     DocumentInfo, Metadata, QueryOptions, TransactionDeleteRequest, TransactionExecuteRequest, TransactionGetRequest,
     TransactionGetResponse, TransactionPutRequest, TransactionSetMetadataRequest, Variable,
 };
+use phoenixmldb_types::Code;
 use phoenixmldb_types::limits::DOCUMENT_BYTES_MAX;
 use std::collections::BTreeMap;
 
@@ -18,8 +20,27 @@ impl Transaction {
     ///
     /// Errors: `DOCUMENT_NOT_FOUND`.
     pub async fn get(&self, container: &str, name: &str) -> Result<TransactionGetResponse, ClientError> {
+        self.read(container, name, false).await
+    }
+
+    /// Like [`Transaction::get`], and reserves the document, even if it does not exist. Other writers wait or retry, and the commit
+    /// fails if one has changed it nevertheless.
+    ///
+    /// Errors: `DOCUMENT_NOT_FOUND`; `TXN_CONFLICT` if it is reserved already or has changed since the snapshot, which ends the
+    /// transaction. [`crate::Client::transaction`] then waits for the document, and retries.
+    pub async fn get_for_update(&self, container: &str, name: &str) -> Result<TransactionGetResponse, ClientError> {
+        let found = self.read(container, name, true).await?;
+        let unsupported = || {
+            PublicError::new(Code::Unsupported, "the node runs a release without reads for update")
+                .help("upgrade all nodes, or use serializable isolation")
+        };
+        if found.for_update { Ok(found) } else { Err(refusal(unsupported())) }
+    }
+
+    async fn read(&self, container: &str, name: &str, for_update: bool) -> Result<TransactionGetResponse, ClientError> {
         let message = TransactionGetRequest {
             transaction_id: self.info.transaction_id.clone(),
+            for_update,
             container: container.to_owned(),
             name: name.to_owned(),
             ..TransactionGetRequest::default()

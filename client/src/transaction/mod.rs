@@ -64,6 +64,15 @@ pub struct Transaction {
     open: AtomicBool,
 }
 
+fn begin_request(options: &TransactionOptions) -> BeginTransactionRequest {
+    BeginTransactionRequest {
+        isolation: options.isolation.into(),
+        timeout_ms: options.timeout.map(|timeout| u64::try_from(timeout.as_millis()).unwrap_or(u64::MAX)),
+        read_only: options.read_only,
+        ..BeginTransactionRequest::default()
+    }
+}
+
 fn transactions(channel: Channel) -> TransactionServiceClient<Channel> {
     TransactionServiceClient::new(channel)
         .max_decoding_message_size(MESSAGE_BYTES_MAX)
@@ -75,7 +84,7 @@ impl Client {
     ///
     /// Errors: `INVALID_ARGUMENT` if the timeout is out of range.
     pub async fn begin(&self, options: TransactionOptions) -> Result<Transaction, ClientError> {
-        self.begin_on(None, options).await
+        self.begin_on(None, begin_request(&options)).await
     }
 
     /// Like [`Client::begin`], on the leader of a document's shard if the client knows it. That saves a network hop for
@@ -86,17 +95,10 @@ impl Client {
         name: &str,
         options: TransactionOptions,
     ) -> Result<Transaction, ClientError> {
-        self.begin_on(self.leader_of(container, name).as_deref(), options).await
+        self.begin_on(self.leader_of(container, name).as_deref(), begin_request(&options)).await
     }
 
-    async fn begin_on(&self, node: Option<&str>, options: TransactionOptions) -> Result<Transaction, ClientError> {
-        let timeout_ms = options.timeout.map(|timeout| u64::try_from(timeout.as_millis()).unwrap_or(u64::MAX));
-        let message = BeginTransactionRequest {
-            isolation: options.isolation.into(),
-            timeout_ms,
-            read_only: options.read_only,
-            ..BeginTransactionRequest::default()
-        };
+    async fn begin_on(&self, node: Option<&str>, message: BeginTransactionRequest) -> Result<Transaction, ClientError> {
         let info = self
             .run(node, |channel| {
                 let request = self.request(message.clone());
@@ -119,7 +121,8 @@ impl Client {
     }
 
     /// Runs `work` in a transaction and commits it. After a conflict, or if the coordinator fails before the commit,
-    /// `work` runs again in a new transaction, so it must have no side effects outside the transaction.
+    /// `work` runs again in a new transaction, so it must have no side effects outside the transaction. A retry waits
+    /// for its turn at the contended documents.
     ///
     /// If `work` returns an error, the transaction is rolled back. Use [`ClientError::custom`] to return an application
     /// error:
@@ -165,8 +168,11 @@ impl Client {
     {
         let mut after_conflicts = Backoff::after_conflicts(options.max_retries);
         let mut after_failures = Backoff::new(&self.options().retry_policy);
+        let mut begin =
+            BeginTransactionRequest { will_retry: options.max_retries != Some(0), ..begin_request(&options) };
         loop {
-            let txn = Arc::new(self.begin(options.clone()).await?);
+            let txn = Arc::new(self.begin_on(None, begin.clone()).await?);
+            let transaction_id = txn.info.transaction_id.clone();
             let ended = match work(txn.clone()).await {
                 Ok(value) => match txn.end().await {
                     // The outcome is forgotten, because the transaction is too old. It may have been committed.
@@ -186,6 +192,7 @@ impl Client {
                 Err(error) => error,
             };
             let lost = error.code() == Some(Code::TxnConflict);
+            begin.retry_of = if lost { transaction_id } else { String::new() };
             let backoff = if lost { &mut after_conflicts } else { &mut after_failures };
             let lacks_quorum =
                 matches!(&error, ClientError::Refused { error, .. } if crate::retry::is_from_minority(error));

@@ -13,11 +13,13 @@ use crate::query_cache::QueryCache;
 use crate::restores;
 use crate::running_queries::RunningQueries;
 use crate::shape_statistics::ShapeStatistics;
+use crate::shards::remote_reads::RemoteReads;
 use crate::shards::retry::{LeaderWait, RequestKind, ask_any, ask_leader};
 use crate::shards::router::Router;
 use crate::slow_queries::SlowQueries;
 use crate::spill_space::SpillSpace;
 use crate::stylesheet_cache::StylesheetCache;
+use crate::transactions::attempt::RecentConflicts;
 use crate::transactions::table::TransactionTable;
 use parking_lot::Mutex;
 use phoenixmldb_access::{Call, Permission, Permissions};
@@ -48,6 +50,8 @@ pub struct Coordinator {
     transport: Arc<dyn ShardTransport>,
     control: Arc<dyn ControlPlane>,
     transactions: Arc<TransactionTable>,
+    pub(crate) conflicts: Arc<RecentConflicts>,
+    pub(crate) remote_reads: Arc<RemoteReads>,
     transaction_bytes_max: u64,
     queries: QueryAdmission,
     spill_space: Option<Arc<SpillSpace>>,
@@ -76,7 +80,7 @@ pub struct Coordinator {
     /// The container that the request means, whatever its name has stood for at other times.
     meant_container: Option<ContainerId>,
     /// The timestamp at which the client has asked to read.
-    given_timestamp: Option<Timestamp>,
+    pub(crate) given_timestamp: Option<Timestamp>,
     /// The shard that has the uploaded blocks of the put. Its children do not.
     upload_shard: Option<ShardId>,
     idempotency_key: Option<IdempotencyKey>,
@@ -92,6 +96,8 @@ impl Coordinator {
             transport,
             control,
             transactions: Arc::default(),
+            conflicts: Arc::default(),
+            remote_reads: Arc::default(),
             transaction_bytes_max: TRANSACTION_BYTES_MAX,
             queries: QueryAdmission::default(),
             spill_space: None,

@@ -114,7 +114,7 @@ impl Coordinator {
     }
 
     /// Fails unless every node understands the feature.
-    pub(crate) async fn require(&self, feature: Feature) -> Result<(), CoordinatorError> {
+    pub async fn require(&self, feature: Feature) -> Result<(), CoordinatorError> {
         self.obstacle_to(feature).await?.map_or(Ok(()), |obstacle| Err(obstacle.into_error(feature)))
     }
 

@@ -449,3 +449,36 @@ pub const HEAVY_SHAPES_MAX: usize = 256;
 
 /// Most attempts at repairing one name of a directory, in transactions: one for each duplicate, and some for conflicts.
 pub const NAME_REPAIRS_MAX: usize = 16;
+
+/// Remote reads of one snapshot from which its further reads use the followers on this node, in reads: preparing those costs as
+/// much as two.
+pub const REMOTE_READS_MAX: u32 = 3;
+
+/// Snapshots whose remote reads are counted, in snapshots: more than a node serves at once.
+pub const COUNTED_SNAPSHOTS_MAX: usize = 4_096;
+
+/// Longest preparation of followers, in milliseconds: a round trip, and the leader's wait for its writes in flight.
+pub const LOCAL_READ_PREPARATION_MS_MAX: u64 = 1_000;
+
+/// Shortest life of a reservation, in milliseconds: an ordinary transaction between continents. Writers wait this long for a client
+/// that has died.
+pub const RESERVATION_MS_MIN: u64 = 2_000;
+
+/// Longest wait for a release, in milliseconds: a round trip. The reservation expires anyway.
+pub const RELEASE_WAIT_MS_MAX: u64 = 500;
+
+/// Failures after which a retry reserves all its documents firmly, in attempts: that takes a round trip for each shard, and
+/// most transactions have only one contended document.
+pub const FIRM_ATTEMPTS_MIN: u64 = 2;
+
+/// Documents that a retry reserves, in documents: a larger change belongs in a bulk update.
+pub const RETRY_DOCUMENTS_MAX: usize = 10_000;
+
+/// Time after a conflict for which a document counts as contended, in milliseconds: longer than one turn in its queue.
+pub const CONTENDED_MS: u64 = 2_000;
+
+/// Memory for what failed attempts leave to their retries, and again for the contended documents, in bytes: thousands of each.
+pub const CONTENTION_BYTES_MAX: u64 = 8 << 20;
+
+/// Expected size of one such entry, in bytes.
+pub const CONTENTION_ENTRY_BYTES: u64 = 1_024;

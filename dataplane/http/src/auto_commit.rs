@@ -207,16 +207,18 @@ impl AutoCommit {
         let timeout = services.timeout().unwrap_or(Duration::from_millis(REQUEST_DEADLINE_MS_DEFAULT));
         let deadline = Instant::now() + timeout;
         let fingerprints = self.statements.iter().map(Statement::fingerprint);
-        let begin = BeginTransactionRequest {
+        let mut begin = BeginTransactionRequest {
             isolation: self.isolation.into(),
             timeout_ms: u64::try_from(timeout.as_millis()).ok(),
             read_only: false,
             request_digest: if write_id.is_some() { write_id::digest(fingerprints) } else { bytes::Bytes::new() },
             write_id,
+            will_retry: true,
+            retry_of: String::new(),
         };
         let mut wait_ms = CONFLICT_WAIT_MS_MIN;
         loop {
-            let problem = match Box::pin(self.attempt(services, begin.clone(), deadline)).await {
+            let problem = match Box::pin(self.attempt(services, &mut begin, deadline)).await {
                 Err(problem) if matches!(problem.error.code, Code::TxnConflict | Code::TxnAborted) => problem,
                 outcome => return outcome,
             };
@@ -246,19 +248,21 @@ impl AutoCommit {
         Committed { commit, warnings: output.warnings().to_vec(), output }
     }
 
+    /// Leaves its transaction in `begin`, as the predecessor of the next attempt.
     async fn attempt(
         &self,
         services: &Services,
-        begin: BeginTransactionRequest,
+        begin: &mut BeginTransactionRequest,
         deadline: Instant,
     ) -> Result<Committed, Problem> {
         let in_time = || services.with_timeout(deadline.saturating_duration_since(Instant::now()));
         let stores_result = begin.write_id.is_some() && self.has_result();
-        let (_, begun, extensions) = in_time().transactions().begin_transaction(begin).await?.into_parts();
+        let (_, begun, extensions) = in_time().transactions().begin_transaction(begin.clone()).await?.into_parts();
         if let Some(commit) = begun.earlier_commit {
             return Ok(self.replay(commit, &extensions));
         }
         let transaction_id = begun.transaction.unwrap_or_default().transaction_id;
+        begin.retry_of.clone_from(&transaction_id);
         let mut guard = RollbackGuard { services: services.clone(), transaction_id: Some(transaction_id.clone()) };
         let mut output = Output::None;
         let mut warnings = Vec::new();

@@ -81,6 +81,11 @@ impl Context {
     /// The open transaction that the request belongs to.
     pub(crate) fn transaction(&self) -> Result<Option<String>, Problem> {
         let transaction = self.parameters.string("transaction");
+        if self.parameters.flag("forUpdate")? && (transaction.is_none() || self.parameters.text("transform").is_some())
+        {
+            return Err(Problem::invalid("forUpdate requires a transaction, and cannot be combined with transform")
+                .help("begin one with POST /v1/transactions, and pass its ID as the transaction parameter"));
+        }
         let conflicting = ["at", "consistency"].into_iter().find(|name| self.parameters.text(name).is_some());
         match conflicting.filter(|_| transaction.is_some()) {
             Some(name) => Err(not_in_transaction(name)),

@@ -262,6 +262,17 @@ pub const LOCK_WAIT_MS: u64 = 2_000;
 /// above itself, in milliseconds: far longer than a commit takes, and short enough if its coordinator has failed.
 pub const DECISION_WAIT_MS_MAX: u64 = 200;
 
+/// Age of a commit up to which snapshot readers and queued writers wait for its decision, in milliseconds: its round trips between
+/// continents. An older one has probably lost its coordinator.
+pub const PREPARED_WAIT_MS_MAX: u64 = 1_000;
+
+/// Longest wait for the read index of one shard, and for a follower to apply it, in milliseconds: a write in flight between
+/// continents. The leader serves the reads of a slower shard.
+pub const READ_INDEX_WAIT_MS_MAX: u64 = 500;
+
+/// Round trip from which another node counts as distant, in milliseconds: more than an indexed query takes.
+pub const DISTANT_ROUND_TRIP_MS_MIN: u64 = 10;
+
 /// Transactions whose locks are resolved at the same time, in transactions.
 pub const LOCKS_RESOLVED_AT_ONCE_MAX: usize = 16;
 

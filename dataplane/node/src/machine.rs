@@ -118,6 +118,7 @@ fn is_slow(command: &ShardCommand) -> bool {
         | ShardCommand::AdvanceResolved { .. }
         | ShardCommand::Configure { .. }
         | ShardCommand::Recall(_)
+        | ShardCommand::Reservation(_)
         | ShardCommand::Compare
         | ShardCommand::SetRetention(_)
         | ShardCommand::GiveUp { .. } => false,

@@ -670,6 +670,27 @@ pub trait ShardTransport: Send + Sync + 'static {
     /// How the replica would serve a stale read now. `read_ts` is the timestamp that the replica has resolved.
     async fn resolved(&self, node: &MapNode, shard: ShardId, limit: Duration) -> Result<Served, TransportError>;
 
+    /// Asks the leader of some shards what the followers on this node need for a snapshot, and waits briefly until they have it.
+    async fn prepare_local_reads(
+        &self,
+        _node: &MapNode,
+        _shards: &[ShardId],
+        _at: Timestamp,
+        _limit: Duration,
+    ) -> Result<(), TransportError> {
+        Ok(())
+    }
+
+    /// Whether the follower on this node is prepared to serve [`Read::StaleAt`] this timestamp. It still declines locked documents.
+    fn may_read_locally(&self, _shard: ShardId, _at: Timestamp) -> bool {
+        false
+    }
+
+    /// Whether a round trip to another node takes longer than a short query.
+    fn has_distant_peers(&self) -> bool {
+        false
+    }
+
     /// The newest status of a transaction on a shard, and its participants where the shard knows them; answered by the
     /// leader.
     async fn transaction(

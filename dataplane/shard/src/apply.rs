@@ -91,7 +91,7 @@ pub fn apply(overlay: &mut Overlay<'_>, shard: ShardId, command: &ShardCommand) 
             })
         }
         ShardCommand::StartTallies => mvcc::start_tallies(overlay, shard).map(|()| Outcome::Done),
-        ShardCommand::Compare => Ok(Outcome::Done),
+        ShardCommand::Compare | ShardCommand::Reservation(_) => Ok(Outcome::Done),
         ShardCommand::Upload(step) => uploads::apply(overlay, shard, step),
         ShardCommand::Recall(stamp) => Ok(session::earlier_answer(overlay, shard, stamp)?.unwrap_or(Outcome::Done)),
         ShardCommand::GiveUp { container, name, at, session, outcome } => {

@@ -13,6 +13,7 @@ use crate::purge::Purge;
 use crate::retention::ContainerRetention;
 use crate::split::SplitCommand;
 use crate::txn::command::TxnCommand;
+use crate::txn::reservation::ReservationCommand;
 use crate::uploads::UploadCommand;
 use phoenixmldb_store::KvError;
 use phoenixmldb_store::codec::{Reader, Writer};
@@ -89,6 +90,8 @@ pub enum ShardCommand {
     Purge(Purge),
     /// Maintains the columns of a container.
     Columns(ColumnCommand),
+    /// Orders contending writers. Like [`Self::Recall`], it needs no log entry.
+    Reservation(ReservationCommand),
 }
 
 impl ShardCommand {
@@ -149,6 +152,7 @@ impl ShardCommand {
             Self::SetContainers(list) => list.write(writer.u8(19)).finish(),
             Self::Purge(purge) => purge.write(writer.u8(20)).finish(),
             Self::Columns(step) => step.write(writer.u8(21)).finish(),
+            Self::Reservation(request) => request.write(writer.u8(22)).finish(),
             Self::FenceSchemas { container, revision, drain_below } => {
                 writer.u8(18).u64(container.0).u64(*revision).u64(drain_below.0).finish()
             }
@@ -215,6 +219,7 @@ impl ShardCommand {
             19 => Self::SetContainers(ContainerList::read(&mut reader)?),
             20 => Self::Purge(Purge::read(&mut reader)?),
             21 => Self::Columns(ColumnCommand::read(&mut reader)?),
+            22 => Self::Reservation(ReservationCommand::read(&mut reader)?),
             kind => return Err(KvError::damaged("command", format!("unknown kind {kind}"))),
         };
         if reader.is_empty() { Ok(command) } else { Err(KvError::damaged("command", "unexpected trailing bytes")) }

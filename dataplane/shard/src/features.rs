@@ -76,6 +76,7 @@ impl ShardCommand {
             Self::IndexDocuments(page) if !page.additions.is_empty() => Some(Feature::CoveringIndexes),
             Self::UpdateSegments(_) => Some(Feature::TextSegments),
             Self::Columns(_) => Some(Feature::Columns),
+            Self::Reservation(_) => Some(Feature::Reservations),
             Self::StartTallies => Some(Feature::StoredTallies),
             Self::SetContainers(_) | Self::Purge(_) => Some(Feature::Undeletion),
             Self::Compare => Some(Feature::Scrub),

@@ -92,3 +92,9 @@ pub const CLOCK_GAP_MS_MIN: u64 = 250;
 
 /// Gaps that the oracle keeps apart, in gaps: each adds about ten bytes to its log entries.
 pub const CLOCK_GAPS_MAX: usize = 32;
+
+/// Reserved documents of a shard, in documents: a few megabytes. Further ones are written without a reservation.
+pub const RESERVED_DOCUMENTS_MAX: usize = 20_000;
+
+/// Longest life of a reservation, in milliseconds: a put that waits for it still has most of its default deadline left.
+pub const RESERVATION_MS_MAX: u64 = 10_000;

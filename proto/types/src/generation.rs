@@ -85,6 +85,10 @@ pub enum Feature {
     ExpiryMarks,
     /// Segments with a column for every path.
     Columns,
+    /// Requests that reserve documents for a transaction.
+    Reservations,
+    /// The `ReadIndexes` call, after which followers serve a snapshot.
+    LocalReads,
 }
 
 impl Feature {
@@ -110,6 +114,7 @@ impl Feature {
             Self::CallGrants | Self::ContainerRules => 12,
             Self::TextSegments | Self::StoredTallies | Self::ShardSplits => 12,
             Self::ExhaustiveIndexes | Self::Timelines | Self::Undeletion | Self::ExpiryMarks | Self::Columns => 13,
+            Self::Reservations | Self::LocalReads => 13,
         }
     }
 
@@ -148,6 +153,8 @@ impl Feature {
             Self::Undeletion => "undeleting or purging",
             Self::ExpiryMarks => "marking a deletion as an expiry",
             Self::Columns => "storing columns",
+            Self::Reservations => "reading a document for update",
+            Self::LocalReads => "reading a snapshot from a follower",
             Self::CallGrants => "a call grant",
             Self::ContainerRules => "a schema or default namespace",
             Self::ExhaustiveIndexes => "repairing the indexes of an earlier release",

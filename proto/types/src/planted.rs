@@ -65,6 +65,10 @@ bugs! {
     PrepareOverNewer = "prepare-over-newer",
     /// A serializable transaction commits without checking that what it has read is unchanged.
     CommitWithoutRefresh = "commit-without-refresh",
+    /// A follower serves a snapshot before it has applied the leader's read index.
+    LocalReadBeforeIndex = "local-read-before-index",
+    /// A follower serves a snapshot although the document is locked.
+    LocalReadPastLock = "local-read-past-lock",
     /// A writer ignores the lock of a transaction that is still alive.
     TakeLiveLock = "take-live-lock",
     /// An aborted transaction record can still become committed.

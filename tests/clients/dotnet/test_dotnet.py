@@ -44,7 +44,7 @@ def test_the_examples_print_what_the_manual_shows(variables: dict[str, str], tmp
 
 
 @pytest.mark.parametrize(
-    "tests", ["ClusterModeTests", "ClientTests", "ChangeTests", "DeletionTests", "ValidationTests"]
+    "tests", ["ClusterModeTests", "ClientTests", "ChangeTests", "ContentionTests", "DeletionTests", "ValidationTests"]
 )
 def test_against_three_nodes(tests: str, variables: dict[str, str]) -> None:
     run("Tests", tests, variables=variables)

@@ -28,6 +28,7 @@ PROBLEMS = {
     "DOCUMENT_NOT_FOUND": (404, "never"),
     "FORMING": (503, "after"),
     "FROM_A_LATER_RELEASE": (409, "never"),
+    "INVALID_ARGUMENT": (400, "never"),
     "NOT_LEADER": (503, "elsewhere"),
     "NO_QUORUM": (503, "elsewhere"),
     "OUTCOME_UNKNOWN": (504, "ask"),
@@ -213,6 +214,11 @@ class ScriptedNodes:
                 return _json(200, {**cluster, "nodes": nodes, "shards": []})
             case ["ok"]:
                 return _success(route, request, "committed")
+            case ["id", transaction_id]:
+                return _json(201, {**TRANSACTION, "id": transaction_id, "state": "open"})
+            case ["only", *members]:
+                has_others = json.loads(request.body).keys() - set(members)
+                return self._perform("INVALID_ARGUMENT" if has_others else "ok", node, route, request)
             case ["state", state]:
                 return _success(route, request, state)
             case ["slow"]:

@@ -1,5 +1,6 @@
 """Retry decisions and write IDs, against scripted nodes."""
 
+import json
 import re
 import tomllib
 from concurrent.futures import ThreadPoolExecutor
@@ -74,6 +75,22 @@ def test_a_transaction_begins_again_no_sooner_than_the_server_asks(driver: Drive
         assert outcome_of(driver, "transaction") == "ok"
     first, second = (received.arrived_s for received in nodes.received if received.route == "begin")
     assert second - first >= 1.49
+
+
+@pytest.mark.parametrize("op", ["transaction", "update"])
+def test_a_retry_names_its_predecessor_only_after_a_conflict(driver: Driver, op: str) -> None:
+    script = {
+        "begin": [f"id t{number}@node1" for number in range(1, 5)],
+        "commit": ["TXN_CONFLICT", "TXN_CONFLICT", "TXN_ABORTED", "ok"],
+    }
+    with ScriptedNodes(script) as nodes:
+        driver.call("connect", connection=f"Host={','.join(nodes.addresses)}")
+        assert outcome_of(driver, op) == "ok"
+    begins = [received for received in nodes.received if received.route == "begin"]
+    bodies = [json.loads(begin.request.body) for begin in begins]
+    assert all(body["willRetry"] for body in bodies)
+    assert [body.get("retryOf") for body in bodies] == [None, "t1@node1", "t2@node1", None]
+    assert begins[0].node == begins[1].node == begins[2].node
 
 
 def test_a_write_that_was_never_sent_is_not_in_doubt(driver: Driver) -> None:

@@ -257,7 +257,8 @@ async fn transaction_calls_are_forwarded(client: &Client, [first, second, third]
     second.put(&id, "forwarded.xml", "<f/>", write_id(3)).await.unwrap();
     assert_eq!(error(third.put(&id, "forwarded.xml", "<g/>", write_id(3)).await).code, Code::WriteIdReused);
     let (container, name) = ("c".to_owned(), "forwarded.xml".to_owned());
-    let get = TransactionGetRequest { transaction_id: id.clone(), container: container.clone(), name, format: 0 };
+    let get =
+        TransactionGetRequest { transaction_id: id.clone(), container: container.clone(), name, ..Default::default() };
     assert_eq!(third.transactions().transaction_get(get).await.unwrap().into_inner().content, "<f/>");
     let name = "counter.xml".to_owned();
     let delete = TransactionDeleteRequest {

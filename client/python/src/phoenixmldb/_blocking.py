@@ -318,7 +318,7 @@ class Client(_Wrapper[AsyncClient]):
         """Calls ``work`` in a transaction, commits, and returns its result.
 
         After a conflict (up to ``max_retries`` times) or the loss of a node, ``work`` runs again in a new transaction,
-        so it must have no other side effects.
+        so it must have no other side effects. A retry waits for its turn at the contended documents.
         """
         if inspect.iscoroutinefunction(work):
             raise TypeError("Client cannot run a coroutine function; use AsyncClient")

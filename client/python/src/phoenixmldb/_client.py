@@ -32,7 +32,7 @@ from ._retry import Effect, TransactionRetries
 from ._rules import ContainerRules, rule_members
 from ._transaction import AsyncTransaction, TransactionOptions
 from ._transfer import document_uri, transfer_query
-from .errors import PhoenixmlError, warn_of
+from .errors import PhoenixmlError, TransactionConflict, warn_of
 from .models import (
     Application,
     ContainerInfo,
@@ -335,13 +335,16 @@ class AsyncClient:
         """Calls ``work`` in a transaction, commits, and returns its result.
 
         After a conflict (up to ``max_retries`` times) or the loss of a node, ``work`` runs again in a new transaction,
-        so it must have no other side effects.
+        so it must have no other side effects. A retry waits for its turn at the contended documents.
         """
         retries = TransactionRetries(max_retries, self._connection.settings.max_retries)
+        conflicted: AsyncTransaction | None = None
         while True:
             # Beginning has retries of its own, so its failure is final.
             has_begun = False
             transaction = self.transaction(**options)
+            if max_retries > 0:
+                transaction._announce_retries(conflicted)
             try:
                 async with transaction:
                     has_begun = True
@@ -350,4 +353,5 @@ class AsyncClient:
                 may_run_again = has_begun and transaction.commit_timestamp is None
                 if not may_run_again or (delay_s := retries.delay_after(error)) is None:
                     raise
+                conflicted = transaction if isinstance(error, TransactionConflict) else None
             await self._connection.transport.sleep(delay_s)

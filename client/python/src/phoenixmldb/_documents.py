@@ -1,5 +1,6 @@
 """Requests for documents and their metadata, shared by containers and transactions."""
 
+import dataclasses
 import functools
 import json
 import mimetypes
@@ -79,13 +80,18 @@ def info_of(container: str, name: str, response: Response) -> DocumentInfo:
     return parse_document_info({"container": container, "name": name, **members})
 
 
-async def get(scope: Scope, container: str, name: str, options: Mapping[str, object] | None) -> Document:
+async def get(
+    scope: Scope, container: str, name: str, options: Mapping[str, object] | None, *, for_update: bool = False
+) -> Document:
     """Reads a document. In a transaction, which has its own snapshot, the options are None."""
 
     async def receive(response: Response) -> tuple[Response, DocumentInfo, bytes]:
         return response, info_of(container, name, response), await response.read()
 
-    response, info, content = await scope.call(read_request(container, "documents", name, options or {}), receive)
+    request = read_request(container, "documents", name, options or {})
+    if for_update:
+        request = dataclasses.replace(request, parameters={**request.parameters, "forUpdate": True})
+    response, info, content = await scope.call(request, receive)
     metadata = json.loads(response.headers.get("phoenixml-metadata", "{}"))
     if "phoenixml-metadata-omitted" in response.headers:
         same_snapshot = {} if options is None else {**options, "at": response.headers.get("phoenixml-read-timestamp")}

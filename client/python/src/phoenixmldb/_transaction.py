@@ -17,7 +17,7 @@ from ._queries import UpdateOptions, Variables, query_request, receive_result
 from ._result import Result
 from ._retry import TRANSACTION_LOST, Effect, is_retryable
 from ._session import Session
-from .errors import OutcomeUnknown, PhoenixmlError, TransactionAborted
+from .errors import InvalidArgument, OutcomeUnknown, PhoenixmlError, TransactionAborted
 from .models import Document, Isolation
 
 T = TypeVar("T")
@@ -32,7 +32,7 @@ class TransactionOptions(TypedDict, total=False):
     """Seconds after which the cluster rolls back an open transaction; 60 by default."""
 
 
-def begin_request(options: TransactionOptions) -> Request:
+def _begin_members(options: TransactionOptions) -> dict[str, object]:
     if unknown := sorted(options.keys() - TransactionOptions.__optional_keys__):
         raise TypeError(
             f"unknown option {unknown[0]!r}; valid options: {', '.join(TransactionOptions.__annotations__)}"
@@ -43,6 +43,10 @@ def begin_request(options: TransactionOptions) -> Request:
     }
     if "timeout" in options:
         members["timeoutMs"] = round(checked_timeout("timeout", options["timeout"]) * 1000)
+    return members
+
+
+def _begin_request(members: Mapping[str, object]) -> Request:
     headers = {"Content-Type": "application/json"}
     return Request("POST", "/v1/transactions", headers=headers, body=json.dumps(members).encode())
 
@@ -58,7 +62,7 @@ class _OpenTransaction:
         self._connection = connection
         self.transport = connection.transport
         self.id = transaction_id
-        self._node = node
+        self.node = node
         self._pid = os.getpid()
         self._session = Session()
         self._doubt: str | None = None
@@ -71,7 +75,7 @@ class _OpenTransaction:
             raise self._aborted(self._doubt)
         request = dataclasses.replace(request, parameters={**request.parameters, "transaction": self.id})
         try:
-            return await self._connection.call(request, receive, preferred=self._node, session=self._session)
+            return await self._connection.call(request, receive, preferred=self.node, session=self._session)
         except PhoenixmlError as error:
             if isinstance(error, OutcomeUnknown):
                 self._doubt = f"the response to one of its writes was lost: {error.message}"
@@ -100,10 +104,10 @@ class _OpenTransaction:
         return int(outcome["commitTimestamp"])
 
     async def abandon(self) -> None:
-        """Rolls back. A failure is harmless: the transaction holds no locks, and expires without a commit."""
+        """Rolls back. A failure is harmless: the transaction and its reservations expire without a commit."""
         if not self.has_ended and self._pid == os.getpid():
             self.has_ended = True
-            await self._connection.try_once(self._node, Request("DELETE", _path(self.id)))
+            await self._connection.try_once(self.node, Request("DELETE", _path(self.id)))
 
     async def _settle(self, cause: PhoenixmlError) -> dict[str, Any]:
         """Returns the state of the transaction if it has committed, and otherwise raises."""
@@ -132,7 +136,7 @@ class _OpenTransaction:
             return await self._connection.json(Request("GET", path, parameters={"settle": True}))
 
     async def _send(self, request: Request) -> dict[str, Any]:
-        return await self._connection.call(request, Response.json, preferred=self._node)
+        return await self._connection.call(request, Response.json, preferred=self.node)
 
     def _check_usable(self) -> None:
         if self._pid != os.getpid():
@@ -158,7 +162,9 @@ class AsyncTransaction:
 
     def __init__(self, connection: Connection, options: TransactionOptions) -> None:
         self._connection = connection
-        self._begin = begin_request(options)
+        self._members = _begin_members(options)
+        self._retry_members: dict[str, object] = {}
+        self._preferred: Address | None = None
         self._begun: _OpenTransaction | None = None
         self.commit_timestamp: int | None = None
 
@@ -169,7 +175,13 @@ class AsyncTransaction:
         async def receive(response: Response) -> _OpenTransaction:
             return _OpenTransaction(self._connection, (await response.json())["id"], response.node)
 
-        self._begun = await self._connection.call(self._begin, receive)
+        if self._retry_members:
+            # Nodes up to version 0.4 reject these members. Any other invalid argument is reported again below.
+            with contextlib.suppress(InvalidArgument):
+                request = _begin_request(self._members | self._retry_members)
+                self._begun = await self._connection.call(request, receive, preferred=self._preferred)
+        if self._begun is None:
+            self._begun = await self._connection.call(_begin_request(self._members), receive)
         return self
 
     async def __aexit__(self, error_type: type[BaseException] | None, *_: object) -> None:
@@ -177,6 +189,14 @@ class AsyncTransaction:
             await self.rollback()
         elif not self._open.has_ended:
             await self.commit()
+
+    def _announce_retries(self, conflicted: Self | None) -> None:
+        """Makes this an attempt of a retry loop. `conflicted` is the previous attempt, if it has lost a conflict."""
+        self._retry_members = {"willRetry": True}
+        if conflicted is not None:
+            self._retry_members["retryOf"] = conflicted.id
+            # A retry runs on the node of its predecessor, so any other node would forward all of its requests.
+            self._preferred = conflicted._open.node
 
     @property
     def _open(self) -> _OpenTransaction:
@@ -203,9 +223,18 @@ class AsyncTransaction:
         """Discards the transaction's writes. Does nothing if it has ended."""
         await self._open.abandon()
 
-    async def get(self, container: str, name: str) -> Document:
-        """Reads a document, or raises DocumentNotFound."""
-        return await documents.get(self._open, container, name, None)
+    async def get(self, container: str, name: str, *, for_update: bool = False) -> Document:
+        """Reads a document, or raises DocumentNotFound.
+
+        ``for_update`` also reserves the document, even if it does not exist. Other writers wait or retry, and the
+        commit fails if one has changed it nevertheless. This requires the put permission, and is rejected in a
+        read-only transaction.
+
+        Raises:
+            TransactionConflict: With ``for_update``: another transaction has reserved the document, or it has changed
+                since the snapshot. The transaction has ended; ``run_transaction`` waits for the document, and retries.
+        """
+        return await documents.get(self._open, container, name, None, for_update=for_update)
 
     async def put(
         self,

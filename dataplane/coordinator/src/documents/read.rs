@@ -241,11 +241,17 @@ impl Coordinator {
         };
         follow_splits(|| async {
             let shard = self.router().locate_hash(hash)?.id;
-            let (found, served) = self
-                .ask_reader(shard, deadline, request.read, |node, left| async move {
-                    transport.get(&node, shard, request, left).await
-                })
-                .await?;
+            if let Some(at) = self.snapshot_of(request.read)
+                && self.follows(shard)
+                && !transport.may_read_locally(shard, at)
+            {
+                self.record_remote_read(at);
+            }
+            let get = |node, read, left| async move {
+                transport.get(&node, shard, ReadRequest { read, ..request }, left).await
+            };
+            let (found, served) = self.ask_nearest(shard, deadline, request.read, get).await?;
+            let served = Served { stale: request.read.is_stale(), ..served };
             Ok((found.filter(|_| stand_in.is_none()), served, shard))
         })
         .await

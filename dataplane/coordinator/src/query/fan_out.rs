@@ -10,7 +10,8 @@ use futures::{FutureExt, StreamExt};
 use parking_lot::Mutex;
 use phoenixmldb_memory::Meter;
 use phoenixmldb_protocol::error::CoordinatorError;
-use phoenixmldb_protocol::transport::{FragmentRequest, FragmentStart, FragmentStream};
+use phoenixmldb_protocol::indexing::values::indexed_conditions;
+use phoenixmldb_protocol::transport::{FragmentRequest, FragmentStart, FragmentStream, Read};
 use phoenixmldb_types::{Feature, MapNode, NodeName, ShardId};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -42,13 +43,19 @@ impl Coordinator {
     ) -> Vec<(ShardId, Result<FragmentStream, CoordinatorError>)> {
         let left = deadline.saturating_duration_since(Instant::now());
         let mut first_attempts: BTreeMap<ShardId, (NodeName, FragmentStart)> = BTreeMap::new();
-        for (node, shards) in self.by_first_candidate(shards, request) {
+        let mut local = self.start_on_followers(shards, request, left).await;
+        let others = Vec::from_iter(shards.iter().copied().filter(|shard| !local.contains_key(shard)));
+        for (node, shards) in self.by_first_candidate(&others, request) {
             let starts = self.send_fragments(&node, &shards, request, left);
             first_attempts.extend(shards.into_iter().zip(starts.into_iter().map(|start| (node.name.clone(), start))));
         }
         let attempts = shards.iter().map(|&shard| {
             let first = Mutex::new(first_attempts.remove(&shard).map(|(node, start)| (node, shard, start)));
+            let local = local.remove(&shard);
             async move {
+                if let Some(parts) = local {
+                    return vec![(shard, Ok(parts))];
+                }
                 let first = &first;
                 let start_on = |shard: ShardId| {
                     let attempt = move |node: MapNode, left: Duration| {
@@ -65,6 +72,43 @@ impl Coordinator {
         });
         let started = join_all(attempts.collect::<Vec<_>>()).await.into_iter().flatten();
         started.map(|(shard, parts)| (shard, parts.map(until_canceled))).collect()
+    }
+
+    /// Starts a lookup on the followers of this node that have its snapshot, if their leaders are far away. Other fragments gain
+    /// more from the cores and caches of all nodes.
+    async fn start_on_followers(
+        &self,
+        shards: &[ShardId],
+        request: &FragmentRequest,
+        limit: Duration,
+    ) -> BTreeMap<ShardId, FragmentStream> {
+        let transport = self.transport();
+        let Some(at) = self.snapshot_of(request.read) else { return BTreeMap::new() };
+        let followed = shards.iter().copied().filter(|shard| self.follows(*shard));
+        let (ready, unprepared): (Vec<_>, Vec<_>) = followed.partition(|shard| transport.may_read_locally(*shard, at));
+        if ready.is_empty() && unprepared.is_empty() || !transport.has_distant_peers() {
+            return BTreeMap::new();
+        }
+        if !unprepared.is_empty() {
+            self.record_remote_read(at);
+        }
+        let Some(own) = self.own_node().filter(|_| !ready.is_empty() && self.is_lookup(request)) else {
+            return BTreeMap::new();
+        };
+        let request = Arc::new(FragmentRequest { read: Read::StaleAt(at), ..request.clone() });
+        let started = join_all(transport.clone().fragments(&own, &ready, &request, limit)).await;
+        ready.into_iter().zip(started).filter_map(|(shard, parts)| Some((shard, parts.ok()?))).collect()
+    }
+
+    /// Whether an index serves a condition of the fragment.
+    fn is_lookup(&self, request: &FragmentRequest) -> bool {
+        let Some((map, plan)) = self.router().map().ok().zip(self.fragment_plan(&request.query).ok()) else {
+            return false;
+        };
+        let conditions = plan.conditions(&request.variables, request.current);
+        let container = map.containers.iter().find(|known| known.id == request.container);
+        request.joined.is_empty()
+            && container.is_some_and(|known| !indexed_conditions(&known.usable_indexes(false), &conditions).is_empty())
     }
 
     /// Groups shards by the node that [`Self::ask_reader`] asks first.

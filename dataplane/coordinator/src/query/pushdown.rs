@@ -171,10 +171,10 @@ impl ClusterReader {
             let listed = &Vec::from_iter(names.iter().cloned());
             // After a split every child is asked for all names, and returns those that it has.
             let fetch = |shard| async move {
-                let scan = |node, left| async move {
+                let scan = |node, read, left| async move {
                     transport.scan(&node, shard, container.id, Some(listed), read, left).await
                 };
-                let mut stream = self.coordinator.ask_reader(shard, self.scope.deadline, read, scan).await?;
+                let mut stream = self.coordinator.ask_nearest(shard, self.scope.deadline, read, scan).await?;
                 let mut found = Vec::new();
                 while let Some((stored, content)) =
                     stream.next().await.ok_or_else(|| cut_off(shard))?.map_err(|error| error.for_query(shard))?

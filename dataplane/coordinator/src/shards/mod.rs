@@ -8,6 +8,7 @@
 //! | `router` | which shard holds a document, and who leads that shard |
 
 pub(crate) mod probes;
+pub(crate) mod remote_reads;
 pub(crate) mod retry;
 pub(crate) mod router;
 mod shared_probe;

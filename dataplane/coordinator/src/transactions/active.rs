@@ -1,5 +1,6 @@
 //! One transaction on the node that coordinates it: its state, and the lock that lets its calls work one after another.
 
+use crate::transactions::attempt::Attempt;
 use crate::transactions::buffer::Buffer;
 use crate::transactions::containers::Containers;
 use parking_lot::Mutex;
@@ -49,6 +50,8 @@ pub(crate) struct ActiveTransaction {
     pub(crate) result: Mutex<Vec<u8>>,
     pub(crate) begun: Instant,
     pub(crate) containers: Containers,
+    /// Set if it yields to reservations, or has some. The call that has the lock may take it.
+    pub(crate) attempt: Mutex<Option<Attempt>>,
     /// How many queries of each shape it has run, for the statistics of a conflict.
     pub(crate) calls_by_shape: Mutex<BTreeMap<u64, u64>>,
     state: Arc<tokio::sync::Mutex<TransactionState>>,
@@ -79,6 +82,15 @@ impl TransactionGuard {
         }
     }
 
+    /// As [`Self::end`], and waits until other writers can have its documents.
+    pub(crate) async fn end_and_release(&mut self, result: Result<Committed, CoordinatorError>) {
+        let attempt = self.transaction.attempt.lock().take();
+        self.end(result);
+        if let Some(attempt) = attempt {
+            attempt.release().await;
+        }
+    }
+
     /// Ends the transaction. Its buffer is dropped; its handle and the result are remembered for a while.
     pub(crate) fn end(&mut self, result: Result<Committed, CoordinatorError>) {
         *self.state = TransactionState::Ended(result);
@@ -104,6 +116,7 @@ impl ActiveTransaction {
             result: Mutex::default(),
             begun: Instant::now(),
             containers,
+            attempt: Mutex::default(),
             calls_by_shape: Mutex::default(),
             state: Arc::new(tokio::sync::Mutex::new(state)),
             written: Mutex::default(),

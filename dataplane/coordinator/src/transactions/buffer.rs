@@ -42,6 +42,8 @@ pub(crate) struct Buffer {
     /// The first document written. Its shard will keep the transaction's record.
     pub(crate) first_written: Option<DocumentKey>,
     pub(crate) reads: Reads,
+    /// The documents that were read for update. The commit validates them under any isolation.
+    pub(crate) locked: Reads,
     pub(crate) calls: Calls,
     /// The memory of `writes`, reserved as long as a copy of this buffer exists.
     memory: Arc<MemoryReservation>,
@@ -61,8 +63,8 @@ fn size(key: &DocumentKey, change: &Change) -> u64 {
 impl Buffer {
     /// An empty buffer, which takes its memory from a pool.
     pub(crate) fn new(pool: &Arc<MemoryPool>) -> Self {
-        let (writes, first_written, reads, calls) = Default::default();
-        Self { writes, first_written, reads, calls, memory: Arc::new(pool.reservation()), automatic_bytes: 0 }
+        let (writes, first_written, reads, locked, calls) = Default::default();
+        Self { writes, first_written, reads, locked, calls, memory: Arc::new(pool.reservation()), automatic_bytes: 0 }
     }
 
     /// The size of all changes.

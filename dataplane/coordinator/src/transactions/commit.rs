@@ -5,6 +5,7 @@ use crate::coordinator::Coordinator;
 use crate::documents::request::DocumentRef;
 use crate::limits::{COMMITTED_PER_MS_BYTES, COMMITTED_PER_MS_DOCUMENTS, FAN_OUT_MAX, LOCAL_CLOCK_MS_MAX};
 use crate::transactions::active::{ActiveTransaction, TransactionGuard, TransactionState};
+use crate::transactions::attempt::PlacedDocument;
 use crate::transactions::buffer::{Buffer, Reads};
 use crate::transactions::plan::Footprint;
 use crate::transactions::two_phase::{CommitDriver, Findings};
@@ -66,7 +67,7 @@ impl Coordinator {
         if buffer.writes.is_empty() && transaction.stamp.get().is_none() {
             let committed =
                 Committed { commit_ts: transaction.read_ts(), documents: 0, shards: Vec::new(), result: Vec::new() };
-            guard.end(Ok(committed.clone()));
+            guard.end_and_release(Ok(committed.clone())).await;
             return Ok(committed);
         }
         if let Err(error @ CoordinatorError::Control { .. }) = self.check_timeline(transaction.read_ts()) {
@@ -76,14 +77,32 @@ impl Coordinator {
         // If the plan fails, nothing has been sent, and the transaction stays open: the shard map may be there a moment
         // later.
         let driver = self.plan_commit(&transaction, &buffer, limit).await?;
+        let touched = driver.plan.documents();
+        let mut attempt = transaction.attempt.lock().take();
+        if let Some(own) = attempt.take() {
+            // Asking first spares the logs a commit that would probably lose.
+            let is_at_risk = |placed: &&PlacedDocument| {
+                buffer.writes.contains_key(&placed.key)
+                    && self.conflicts.is_contended(&placed.key)
+                    && !own.priority.documents.contains(placed)
+            };
+            let contended = Vec::from_iter(touched.iter().filter(is_at_risk).cloned());
+            attempt =
+                Some(Box::pin(self.reserve_at_once(&mut guard, own, &contended, &touched, driver.deadline)).await?);
+        }
+        // A shard that commits alone releases its reservations itself.
+        let only_shard = Some(driver.plan.anchor).filter(|anchor| {
+            driver.commit_stamp.is_none() && driver.plan.reads.is_empty() && driver.plan.changes.keys().eq([anchor])
+        });
         transaction.committing.store(true, Ordering::Relaxed);
         let (sender, receiver) = oneshot::channel();
         let (documents, shards) = (driver.plan.writes.len() as u64, driver.plan.changes.keys().copied().collect());
-        let statistics = self.shape_statistics().clone();
+        let this = self.clone();
         let answer = move |result: Result<Timestamp, CoordinatorError>| {
-            if let Err(CoordinatorError::TransactionConflict { container, document, .. }) = &result {
-                statistics.record_lost_calls(&transaction.calls_by_shape.lock());
-                statistics.record_contention(container, document);
+            if let Err(error) = &result {
+                this.record_failure(&transaction, attempt.as_ref(), error, &touched);
+            } else if let Some((attempt, shard)) = attempt.as_mut().zip(only_shard) {
+                attempt.releases.remove(&shard);
             }
             let result = result.map_err(|error| match error {
                 CoordinatorError::SchemaChanged => {
@@ -97,14 +116,19 @@ impl Coordinator {
             transaction.committing.store(false, Ordering::Relaxed);
             drop(guard);
             // Fails if the client has gone. The client can commit again, or ask for the outcome.
-            drop(sender.send(result));
+            drop(sender.send((result, attempt)));
         };
         // The driver releases the locks after it has answered, and a stopping node waits for that.
         let unfinished = self.transactions().delay_shutdown();
         tokio::spawn(driver.run(answer).map(move |()| drop(unfinished)));
-        receiver.await.unwrap_or_else(|_| {
-            Err(CoordinatorError::Internal { what: "committing", reason: "the commit ended without a response".into() })
-        })
+        let (result, attempt) = receiver.await.map_err(|_| CoordinatorError::Internal {
+            what: "committing",
+            reason: "the commit ended without a response".into(),
+        })?;
+        if let Some(attempt) = attempt {
+            attempt.release().await;
+        }
+        result
     }
 
     /// Works out what each shard has to change and to check.
@@ -117,9 +141,9 @@ impl Coordinator {
         let phase_ms = commit_phase_ms(buffer.writes.len(), buffer.bytes(), limit);
         let deadline = Instant::now() + limit.min(Duration::from_millis(phase_ms));
         self.check_names(buffer.writes.keys().map(|key| &key.name)).await?;
-        let (start_ts, is_serializable) = (transaction.read_ts(), transaction.is_serializable());
-        let documents_read = is_serializable.then_some(&buffer.reads.documents).into_iter().flat_map(BTreeMap::keys);
-        let documents = buffer.writes.keys().chain(documents_read);
+        let start_ts = transaction.read_ts();
+        let validated = if transaction.is_serializable() { &buffer.reads } else { &buffer.locked };
+        let documents = buffer.writes.keys().chain(validated.documents.keys());
         let entries = self.directory_entries(documents, start_ts, deadline).await?;
         let commit_stamp = transaction.stamp.get().copied();
         let footprint = Footprint {
@@ -128,7 +152,7 @@ impl Coordinator {
             first_written: buffer.first_written.clone(),
             anchor_hash: commit_stamp.map(|stamp| session_hash(stamp.session, stamp.sequence)),
             entries,
-            reads: if is_serializable && !buffer.writes.is_empty() { buffer.reads.clone() } else { Reads::default() },
+            reads: if buffer.writes.is_empty() { Reads::default() } else { validated.clone() },
         };
         let plan = self.plan(&footprint, deadline).await?;
         let open_ms = u64::try_from(transaction.begun.elapsed().as_millis()).unwrap_or(u64::MAX);
@@ -149,6 +173,7 @@ impl Coordinator {
             commit_stamp,
             result: std::mem::take(&mut *transaction.result.lock()),
             findings: Arc::default(),
+            claim: transaction.attempt.lock().as_ref().map(|attempt| attempt.priority.reservation.claim),
         })
     }
 
@@ -214,6 +239,7 @@ impl Coordinator {
             commit_stamp: None,
             result: Vec::new(),
             findings: findings.clone(),
+            claim: None,
         };
         let (sender, receiver) = oneshot::channel();
         // Fails if the caller has gone. The client can repeat the write with the same stamp.

@@ -13,6 +13,7 @@ use crate::fingerprint::Fingerprint;
 use crate::shards::retry::RequestKind;
 use crate::shards::splits::follow_splits;
 use crate::transactions::active::BeginRequest;
+use crate::transactions::attempt::Retry;
 use phoenixmldb_protocol::error::CoordinatorError;
 use phoenixmldb_protocol::transport::OpenTransaction;
 use phoenixmldb_shard::{Committed, Outcome, Refusal, SessionStamp, ShardCommand};
@@ -44,6 +45,7 @@ impl Coordinator {
     pub async fn begin_once(
         &self,
         request: BeginRequest,
+        retry: Retry,
         stamp: SessionStamp,
         digest: &[u8],
         limit: Duration,
@@ -58,7 +60,7 @@ impl Coordinator {
         if let Some(commit) = self.recall(stamp, deadline).await? {
             return Ok(Begun::AlreadyCommitted(commit));
         }
-        let open = self.begin(request, deadline.saturating_duration_since(Instant::now())).await?;
+        let open = self.begin_attempt(request, retry, deadline.saturating_duration_since(Instant::now())).await?;
         self.active_transaction(open.handle)?.stamp.get_or_init(|| stamp);
         Ok(Begun::Open(open))
     }

@@ -14,6 +14,7 @@
 //! | `commit` | starts the commit |
 //! | `plan` | which shard changes and checks what |
 //! | `idempotent` | transactions with a write id, of which at most one commits |
+//! | `attempt`, `reservations` | what a retry inherits, and how it queues for contended documents |
 //! | `outcome` | what became of a transaction, asked of the shards |
 //! | `two_phase` | drives a commit to its end, even if its client has gone |
 //! | `steps` | single steps of a transaction on one shard |
@@ -23,11 +24,12 @@
 //! | `containers` | what the names of containers stand for in a transaction |
 //! | `calls` | makes the calls of a transaction idempotent |
 //!
-//! Until the commit a transaction holds no lock, so a transaction whose client or node has gone blocks no other one. Its
+//! Until the commit a transaction holds no lock, and its reservations expire if its client or node has gone. Its
 //! changes are only in the memory of this node. What a serializable transaction has read is remembered and checked at
 //! the commit.
 
 pub(crate) mod active;
+pub(crate) mod attempt;
 pub(crate) mod buffer;
 pub(crate) mod calls;
 pub(crate) mod commit;
@@ -35,6 +37,7 @@ pub(crate) mod containers;
 pub(crate) mod idempotent;
 pub(crate) mod outcome;
 pub(crate) mod plan;
+pub(crate) mod reservations;
 pub(crate) mod steps;
 pub(crate) mod table;
 pub(crate) mod two_phase;

@@ -2,6 +2,7 @@
 
 use crate::change::{DocumentKey, ShardChange, Write, Writes, shard_changes};
 use crate::coordinator::Coordinator;
+use crate::transactions::attempt::PlacedDocument;
 use crate::transactions::buffer::Reads;
 use phoenixmldb_protocol::error::CoordinatorError;
 use phoenixmldb_protocol::indexing::indexer::inherit_metadata;
@@ -38,6 +39,33 @@ pub(crate) struct ShardPlan {
     /// What each shard changes of `writes`.
     pub(crate) changes: ChangesByShard,
     pub(crate) reads: BTreeMap<ShardId, ReadSet>,
+}
+
+impl ShardPlan {
+    /// The documents and directory entries that the commit changes or checks by name, sorted.
+    pub(crate) fn documents(&self) -> Vec<PlacedDocument> {
+        let mut all = Vec::new();
+        for (&shard, changes) in &self.changes {
+            let key = |change: &ShardChange| match change {
+                ShardChange::Document(key) | ShardChange::MoveIn(key, _) | ShardChange::MoveOut(key) => key.clone(),
+                ShardChange::DirectoryEntry(key, _) => {
+                    DocumentKey { container: key.container.directory(), ..key.clone() }
+                }
+            };
+            all.extend(changes.iter().map(|change| PlacedDocument { shard, key: key(change) }));
+        }
+        for (&shard, reads) in &self.reads {
+            all.extend(
+                reads
+                    .documents
+                    .iter()
+                    .cloned()
+                    .map(|(container, name)| PlacedDocument { shard, key: DocumentKey { container, name } }),
+            );
+        }
+        all.sort_unstable();
+        all
+    }
 }
 
 impl Coordinator {

@@ -99,6 +99,7 @@ impl TransactionTable {
             drop(tokio::time::timeout(watched.request.timeout, watched.ended.notified()).await);
             // After a timeout this lock ends the transaction, which drops its changes.
             drop(watched.lock().await);
+            drop(watched.attempt.lock().take());
             if let Some(table) = table.upgrade() {
                 table.entries.lock().end(watched.handle);
             }

@@ -20,8 +20,9 @@ use futures::stream::FuturesUnordered;
 use parking_lot::Mutex;
 use phoenixmldb_protocol::error::CoordinatorError;
 use phoenixmldb_shard::limits::{COMMIT_PHASE_MS, OUTCOME_LIFETIME_MS};
+use phoenixmldb_shard::txn::reservation::{Claim, ReservationCommand};
 use phoenixmldb_shard::txn::{Action, CommitProtocol, Event, Intent, TxnCommand, TxnStatus, Verdict};
-use phoenixmldb_shard::{Change, Committed, Outcome, Refusal, SessionStamp};
+use phoenixmldb_shard::{Change, Committed, Outcome, Refusal, SessionStamp, ShardCommand};
 use phoenixmldb_store::EncodedDocument;
 use phoenixmldb_types::limits::LEADER_WAIT_MS;
 use phoenixmldb_types::planted::{self, Bug};
@@ -50,6 +51,7 @@ pub(crate) struct CommitDriver {
     /// What the anchor stores with that decision.
     pub(crate) result: Vec<u8>,
     pub(crate) findings: Arc<Findings>,
+    pub(crate) claim: Option<Claim>,
 }
 
 /// What the driver learns besides the outcome of the commit.
@@ -210,18 +212,9 @@ impl CommitDriver {
     fn refusal_error(&self, refusal: Refusal) -> CoordinatorError {
         let txn = self.txn.handle();
         match refusal {
-            Refusal::Locked { container, name, holder } => CoordinatorError::TransactionConflict {
-                container: self.coordinator.container_name(container),
-                document: name.to_string(),
-                winner: Some(holder.handle()),
-                version: 0,
-            },
-            Refusal::Conflict { container, name, version, writer } => CoordinatorError::TransactionConflict {
-                container: self.coordinator.container_name(container),
-                document: name.to_string(),
-                winner: Some(TxnHandle(writer)).filter(|_| writer != version && writer != Timestamp::ZERO),
-                version: version.0,
-            },
+            Refusal::Locked { .. } | Refusal::Conflict { .. } => {
+                self.coordinator.conflict_of(&refusal).expect("these refusals are conflicts")
+            }
             Refusal::ContainerDropped(container) => CoordinatorError::ContainerDropped { container },
             Refusal::SchemaChanged(_) => CoordinatorError::SchemaChanged,
             Refusal::Ended => CoordinatorError::TransactionAborted {
@@ -311,7 +304,12 @@ impl CommitDriver {
         deadline: Instant,
     ) -> Result<Outcome, CoordinatorError> {
         loop {
-            let outcome = self.coordinator.step(shard, step(self.epoch(shard)), deadline).await?;
+            let step = step(self.epoch(shard));
+            let command = match self.claim {
+                Some(claim) => ShardCommand::Reservation(ReservationCommand::Step(claim, step)),
+                None => ShardCommand::Transaction(step),
+            };
+            let outcome = self.coordinator.send_idempotent(shard, &command, deadline).await?;
             let Outcome::Refused(Refusal::Epoch(epoch)) = outcome else { return Ok(outcome) };
             let left = deadline.saturating_duration_since(Instant::now());
             if !self.coordinator.router().wait_epoch(epoch, left).await {

@@ -6,8 +6,9 @@ use crate::documents::encode::{bounded_metadata, encode_binary, encode_document}
 use crate::documents::request::{DeleteRequest, DocumentInfo, DocumentRef, PutRequest, ReadAnswer};
 use crate::documents::validation::Admitted;
 use crate::fingerprint::{Fingerprint, stamped};
-use crate::limits::{TRANSACTION_TIMEOUT_MS_MAX, TRANSACTION_TIMEOUT_MS_MIN};
+use crate::limits::{RETRY_DOCUMENTS_MAX, TRANSACTION_TIMEOUT_MS_MAX, TRANSACTION_TIMEOUT_MS_MIN};
 use crate::transactions::active::{ActiveTransaction, BeginRequest, TransactionGuard, TransactionState};
+use crate::transactions::attempt::{Attempt, PlacedDocument, Priority, Retry};
 use crate::transactions::containers::Containers;
 use phoenixmldb_access::{Permission, Permissions};
 use phoenixmldb_protocol::error::CoordinatorError;
@@ -64,17 +65,37 @@ impl Coordinator {
     /// Opens a transaction on this node.
     #[boxed]
     pub async fn begin(&self, request: BeginRequest, limit: Duration) -> Result<OpenTransaction, CoordinatorError> {
+        self.begin_attempt(request, Retry::Unannounced, limit).await
+    }
+
+    /// As [`Coordinator::begin`]. A retry first waits for its contended documents, for at most half of `limit`.
+    #[boxed]
+    pub async fn begin_attempt(
+        &self,
+        request: BeginRequest,
+        retry: Retry,
+        limit: Duration,
+    ) -> Result<OpenTransaction, CoordinatorError> {
+        let deadline = Instant::now() + limit;
         let ms = u64::try_from(request.timeout.as_millis()).unwrap_or(u64::MAX);
         if !(TRANSACTION_TIMEOUT_MS_MIN..=TRANSACTION_TIMEOUT_MS_MAX).contains(&ms) {
             let rule = format!("{ms} ms is not between 1 ms and {} minutes", TRANSACTION_TIMEOUT_MS_MAX / 60_000);
             return Err(CoordinatorError::Field { field: "timeout", rule });
         }
+        let may_queue =
+            retry != Retry::Unannounced && !request.read_only && self.router().map()?.supports(Feature::Reservations);
+        let attempt = match retry {
+            Retry::Of(failed) if may_queue => Box::pin(self.queue_after(failed, deadline - limit / 2)).await,
+            Retry::Of(_) | Retry::Announced | Retry::Unannounced => None,
+        };
         // The map is taken before the timestamp. So a container that is replaced between the two is refused, and not
         // confused with its successor.
         let containers = Containers::new(self.router().map()?);
-        let point = self.strong_point(None, limit).await?;
+        let point = self.strong_point(None, deadline.saturating_duration_since(Instant::now())).await?;
         let owner = self.call().caller.user.clone();
         let transaction = self.transactions().insert(TxnHandle(point.served.read_ts), request, owner, containers)?;
+        *transaction.attempt.lock() =
+            attempt.or_else(|| may_queue.then(|| Attempt::new(Priority::of_first(transaction.handle))));
         Ok(transaction.describe(self.router().own()))
     }
 
@@ -211,6 +232,52 @@ impl Coordinator {
             shard,
             warnings: Vec::new(),
         })
+    }
+
+    /// Reserves a document, which need not exist, and has the commit check that it is unchanged. The caller has checked
+    /// [`Feature::Reservations`].
+    ///
+    /// Error: [`CoordinatorError::TransactionConflict`] if it is taken or has changed, which ends the transaction.
+    #[boxed]
+    pub async fn lock_in(
+        &self,
+        handle: TxnHandle,
+        container: &str,
+        name: &str,
+        limit: Duration,
+    ) -> Result<(), CoordinatorError> {
+        let deadline = Instant::now() + limit;
+        let transaction = self.active_transaction(handle)?;
+        let container = self.find_container_in(Some(&transaction), &ContainerName::parse(container)?).await?;
+        // It delays writers, so it takes the permission of one.
+        self.needing(Permissions::of(&[Permission::Put])).check_container(&container.name)?;
+        let name = self.meant_name(&container, name, deadline).await?;
+        let document = DocumentRef { container: &container, name: &name };
+        let mut guard = lock_for_write(&transaction).await?;
+        let mut placed = PlacedDocument { shard: self.router().locate(&container, &name)?.id, key: document.key() };
+        if container.is_keyed() {
+            match self.directory_entry(document, Read::At(transaction.read_ts()), deadline).await?.0 {
+                Some(entry) => placed.shard = self.router().locate_hash(entry.hash)?.id,
+                None => placed.key.container = container.id.directory(),
+            }
+        }
+        let buffer = guard.buffer();
+        if buffer.locked.documents.len() >= RETRY_DOCUMENTS_MAX {
+            let rule = format!(
+                "a transaction can read at most {RETRY_DOCUMENTS_MAX} documents for update; use serializable isolation instead"
+            );
+            return Err(CoordinatorError::Field { field: "for_update", rule });
+        }
+        for reads in [&mut buffer.reads, &mut buffer.locked] {
+            reads.documents.insert(document.key(), container.name.clone());
+        }
+        let mut attempt = transaction.attempt.lock().take().unwrap_or_else(|| Attempt::new(Priority::of_first(handle)));
+        let was_firm = std::mem::replace(&mut attempt.priority.reservation.is_firm, true);
+        if !was_firm || !attempt.priority.documents.contains(&placed) {
+            attempt = self.reserve_at_once(&mut guard, attempt, &[placed], &[], deadline).await?;
+        }
+        *transaction.attempt.lock() = Some(attempt);
+        Ok(())
     }
 
     /// Reads a document in a transaction.
@@ -437,7 +504,7 @@ impl Coordinator {
         match guard.state() {
             TransactionState::Open(_) => {
                 let reason = "its client asked for that".to_owned();
-                guard.end(Err(CoordinatorError::TransactionAborted { txn: handle, reason }));
+                guard.end_and_release(Err(CoordinatorError::TransactionAborted { txn: handle, reason })).await;
                 Ok(true)
             }
             TransactionState::Ended(Err(CoordinatorError::TransactionUnknown { txn, reason })) => {

@@ -93,8 +93,9 @@ impl Download {
     async fn open_range(context: &Context, format: DocumentFormat, range: Option<ByteRange>) -> Result<Self, Problem> {
         let container = context.container();
         let name = context.name();
+        let for_update = context.parameters.flag("forUpdate")?;
         if let Some(transaction_id) = context.transaction()? {
-            let request = TransactionGetRequest { transaction_id, container, name, format: format.into() };
+            let request = TransactionGetRequest { transaction_id, container, name, format: format.into(), for_update };
             let found = context.services.transactions().transaction_get(request).await?.into_inner();
             let head = GetDocumentResponse {
                 document: found.document,

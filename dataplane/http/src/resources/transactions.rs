@@ -22,6 +22,8 @@ struct Options {
     isolation: Option<String>,
     timeout_ms: Option<u64>,
     read_only: Option<bool>,
+    will_retry: Option<bool>,
+    retry_of: Option<String>,
 }
 
 fn view(info: &TransactionInfo) -> Value {
@@ -56,6 +58,8 @@ pub(crate) async fn begin(context: Context, mut body: RequestBody) -> Result<Res
         isolation: isolation(options.isolation.as_deref())?.into(),
         timeout_ms: options.timeout_ms,
         read_only: options.read_only.unwrap_or(false),
+        will_retry: options.will_retry.unwrap_or(false),
+        retry_of: options.retry_of.unwrap_or_default(),
         ..BeginTransactionRequest::default()
     };
     let begun = context.services.transactions().begin_transaction(request).await?.into_inner();

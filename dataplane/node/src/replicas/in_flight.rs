@@ -4,6 +4,7 @@
 //! registered write either has a larger timestamp or is decided. After that no write can commit at or below the
 //! reader's timestamp. A get without a timestamp waits for the registered write to its document.
 
+use super::reservations::Reservations;
 use parking_lot::Mutex;
 use phoenixmldb_types::planted::{self, Bug};
 use phoenixmldb_types::{ContainerId, DocumentName, Timestamp};
@@ -32,6 +33,7 @@ pub(crate) struct InFlight {
     waiting_for_latch: AtomicU64,
     /// A split locks this for writing while it waits for the unfinished transactions.
     admission: RwLock<()>,
+    pub(crate) reservations: Reservations,
 }
 
 #[derive(Default)]

@@ -19,6 +19,8 @@
 //! | `serving` | turns requests away from the parent and the children of a split while they cannot serve |
 //! | `contact` | missed heartbeats and full disks that keep a group from committing |
 //! | `in_flight` | writes that are not decided yet, and latches |
+//! | `reservations` | the queues of contending writers |
+//! | `local_reads` | lets followers serve a snapshot |
 //! | `index_builds` | which shards this node builds indexes for |
 //! | `column_pace` | when the columns of a container are due for an update |
 //! | `inventory` | the timestamps and containers that a recovered control group must respect |
@@ -40,11 +42,13 @@ mod grant_frames;
 pub(crate) mod in_flight;
 pub(crate) mod index_builds;
 mod inventory;
+mod local_reads;
 mod log_loss;
 mod purge;
 mod read;
 mod reconcile;
 mod remove;
+pub(crate) mod reservations;
 mod resolved;
 mod round_pace;
 mod scrub_steps;
@@ -118,6 +122,8 @@ pub struct Replicas {
     recent_commits_bytes_max: usize,
     seeds: Seeds,
     in_flight: Mutex<HashMap<ShardId, Arc<InFlight>>>,
+    /// For each follower, the newest snapshot that it can serve, and the leader's read index for it.
+    read_indexes: Mutex<HashMap<ShardId, phoenixmldb_raft::Watermark>>,
     write_queue: Arc<WriteQueue>,
     pub(crate) foreground: foreground::Foreground,
     opened_at: Mutex<HashMap<GroupId, tokio::time::Instant>>,
@@ -195,6 +201,7 @@ impl Replicas {
             seeds: Seeds::new(spool.join("staged")),
             foreground: foreground::Foreground::default(),
             in_flight: Mutex::default(),
+            read_indexes: Mutex::default(),
             opened_at: Mutex::default(),
             executor: Executor::new(decoded_bytes_max(), auto_index),
             column_builds: ColumnBuilds { documents_min: column_documents_min as u64, ..ColumnBuilds::default() },

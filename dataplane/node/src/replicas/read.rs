@@ -4,10 +4,12 @@
 //!  replica made ready for a timestamp ─► view of the database ─► check that the view has all versions of then ─► read
 //! ```
 //!
-//! Any copy serves stale reads, at its resolved timestamp, and its own hash. The leader serves all other reads.
+//! Any copy serves stale reads, at its resolved timestamp, and its own hash. The leader serves all other reads,
+//! except as in `local_reads.rs`.
 //! The crate `phoenixmldb-executor` checks views and runs fragments.
 
 use super::Replicas;
+use super::local_reads::position_of;
 use crate::error::failed;
 use crate::limits::BLOCKS_ANSWER_BYTES;
 use crate::transactions::locks::LockScope;
@@ -19,13 +21,13 @@ use phoenixmldb_protocol::transport::{
     BatchRead, BatchReadRequest, BlocksRequest, ContentWanted, DocumentStream, FragmentRequest, FragmentStart,
     PageRequest, Read, Served, ShardPage, Stored, TransportError,
 };
-use phoenixmldb_raft::{GroupError, RaftGroup, blocking, position_index};
+use phoenixmldb_raft::{GroupError, RaftGroup, blocking};
 use phoenixmldb_shard::{meta, retention, snapshot};
 use phoenixmldb_store::keyspace::{self, MetaTag};
 use phoenixmldb_store::mvcc::{self, VersionInfo};
 use phoenixmldb_store::statistics::ContainerStatistics;
 use phoenixmldb_store::words::{self, IndexKeys};
-use phoenixmldb_store::{Cf, EncodedDocument, KvError, Snapshot, content, posting};
+use phoenixmldb_store::{EncodedDocument, KvError, Snapshot, content, posting};
 use phoenixmldb_types::folders::Folders;
 use phoenixmldb_types::planted::{self, Bug};
 use phoenixmldb_types::{ContainerId, Digest, DocumentName, IndexKey, ShardId, Timestamp};
@@ -95,6 +97,7 @@ impl Replicas {
                 at
             }
             Read::Stale => self.resolved_ts(shard)?,
+            Read::StaleAt(at) if self.has_snapshot(shard, at, scope)? => at,
             Read::StaleAt(at) => {
                 let resolved = self.resolved_ts(shard)?;
                 if at > resolved {
@@ -441,9 +444,6 @@ impl Replicas {
         let mut hasher = xxhash_rust::xxh3::Xxh3::new();
         // Reads the whole shard.
         let keys = blocking(|| snapshot::content_hash(&*view, shard, &mut hasher)).map_err(|error| failed(&error))?;
-        // The position of the view: the group's own position moves on while the view is read.
-        let position = view.get(Cf::Meta, &keyspace::meta(shard, MetaTag::Position)).map_err(|error| failed(&error))?;
-        let applied = position.map_or(Ok(0), |position| position_index(&position));
-        Ok((hasher.digest(), keys, applied.map_err(|error| failed(&error))?))
+        Ok((hasher.digest(), keys, position_of(&*view, shard)?))
     }
 }

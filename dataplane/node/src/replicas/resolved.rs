@@ -4,6 +4,7 @@
 //! logs one after each commit. In between, its leader announces them with its heartbeats, which needs no entry and no
 //! sync. Garbage collection uses only the logged ones, because it must be the same on all replicas.
 
+use super::local_reads::position_of;
 use super::{Replicas, serving};
 use crate::error::failed;
 use crate::limits::RESOLVED_INTERVAL_MS;
@@ -11,11 +12,11 @@ use crate::timestamps::Timestamps;
 use bytes::Bytes;
 use phoenixmldb_protocol::transport::TransportError;
 use phoenixmldb_raft::status::DiskState;
-use phoenixmldb_raft::{LeaderToken, RaftGroup, Watermark, position_index};
+use phoenixmldb_raft::{LeaderToken, RaftGroup, Watermark};
 use phoenixmldb_shard::txn::lock;
 use phoenixmldb_shard::{ShardCommand, meta};
-use phoenixmldb_store::keyspace::{self, MetaTag};
-use phoenixmldb_store::{Cf, KvError};
+use phoenixmldb_store::KvError;
+use phoenixmldb_store::keyspace::MetaTag;
 use phoenixmldb_types::planted::{self, Bug};
 use phoenixmldb_types::{ClusterMap, Feature, GroupId, ShardId, Timestamp};
 use std::time::Duration;
@@ -98,9 +99,7 @@ impl Replicas {
             serving::check(&*view, shard)?;
         }
         let value = lock::lower_bound(&*view, shard).map_err(|error| failed(&error))?.min(ts).0;
-        // The position of the view, because the group may report its applied index a little later.
-        let position = view.get(Cf::Meta, &keyspace::meta(shard, MetaTag::Position)).map_err(|error| failed(&error))?;
-        let index = position.map_or(Ok(0), |position| position_index(&position)).map_err(|error| failed(&error))?;
+        let index = position_of(&*view, shard)?;
         Ok(Watermark { index, value })
     }
 }

@@ -27,6 +27,7 @@ use phoenixmldb_shard::columns::ColumnCommand;
 use phoenixmldb_shard::entry::Entry;
 use phoenixmldb_shard::split::{Import, SplitCommand};
 use phoenixmldb_shard::txn::TxnCommand;
+use phoenixmldb_shard::txn::reservation::ReservationCommand;
 use phoenixmldb_shard::uploads::UploadCommand;
 use phoenixmldb_shard::{Change, Outcome, Refusal, SessionStamp, ShardCommand, WriteOp, apply, containers};
 use phoenixmldb_store::columns;
@@ -76,6 +77,12 @@ impl Replicas {
         command: ShardCommand,
         timestamps: &Timestamps,
     ) -> Result<Outcome, TransportError> {
+        let (command, claim) = match command {
+            ShardCommand::Reservation(ReservationCommand::Step(claim, step)) => {
+                (ShardCommand::Transaction(step), Some(claim))
+            }
+            command => (command, None),
+        };
         let group = self.group(shard)?;
         let Some(token) = group.leadership() else {
             return Err(self.group_error(&group, &GroupError::NotLeader { leader: group.leader() }));
@@ -99,8 +106,16 @@ impl Replicas {
         match command {
             ShardCommand::Write { .. } => self.while_leading(leading, self.write_documents(leading, command)).await,
             ShardCommand::Transaction(step) => {
-                self.while_leading(leading, Box::pin(self.transaction_step(leading, step))).await
+                self.while_leading(leading, Box::pin(self.transaction_step(leading, step, claim))).await
             }
+            ShardCommand::Reservation(ReservationCommand::Reserve { reservation, documents, snapshot }) => {
+                self.while_leading(leading, Box::pin(self.reserve(leading, reservation, documents, snapshot))).await
+            }
+            ShardCommand::Reservation(ReservationCommand::Release(claim)) => {
+                self.in_flight(shard).reservations.release(claim);
+                Ok(Outcome::Done)
+            }
+            ShardCommand::Reservation(ReservationCommand::Step(..)) => unreachable!("unwrapped above"),
             // The node that deletes a container waits until no shard serves the container any more.
             ShardCommand::RetainContainers { below, ref live } => {
                 let others = containers::serves_dropped(&*self.kv.snapshot(), shard, below, live);
@@ -172,7 +187,10 @@ impl Replicas {
         let mut documents: Vec<_> = ops.iter().map(|op| (*container, op.name.clone())).collect();
         documents.sort();
         documents.dedup();
-        let mut latches = self.in_flight(shard).latch_all(&documents).await;
+        let in_flight = self.in_flight(shard);
+        let queued = in_flight.reservations.turn_of_write(&documents).await;
+        let mut latches = in_flight.latch_all(&documents).await;
+        drop(queued);
         // An earlier attempt of this write holds the same latches until it is decided, so its answer is stored by now.
         // Retries that pile up behind a slow attempt must not each add an entry, which would slow the shard further.
         let is_worth_lookup = bytes >= RECALLED_WRITE_BYTES_MIN || latches.iter().any(|latch| latch.was_contended);

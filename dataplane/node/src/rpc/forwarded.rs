@@ -95,6 +95,7 @@ impl ForwardService for ForwardedRpc {
             };
         }
         Ok(Response::new(match forwarded.method.as_str() {
+            "BeginTransaction" => serve!(begin),
             "TransactionGet" => serve!(get),
             "TransactionPut" => serve!(put),
             "TransactionSetMetadata" => serve!(set_metadata),

@@ -3,6 +3,7 @@
 //!
 //! | call | if that node is unreachable |
 //! |---|---|
+//! | `BeginTransaction` of a retry | it begins here, without its place in the queues |
 //! | `GetTransaction` | the shards are asked |
 //! | `CommitTransaction` | the transaction is settled on the shards: it has committed, or it is aborted now |
 //! | `TransactionExecute` without a write id | `OUTCOME_UNKNOWN` if the call may have arrived |
@@ -29,7 +30,7 @@ use phoenixmldb_proto::v1::{
     TransactionExecuteRequest, TransactionGetRequest, TransactionGetResponse, TransactionPutRequest,
     TransactionPutResponse, TransactionSetMetadataRequest, TransactionSetMetadataResponse,
 };
-use phoenixmldb_types::{Code, MapNode, TxnHandle};
+use phoenixmldb_types::{Code, Feature, MapNode, TxnHandle};
 use prost::Message;
 use tonic::{Request, Response, Status};
 
@@ -125,6 +126,15 @@ impl ForwardingRpc {
         self.forward_or_redirect(remote, "TransactionPut", request).await
     }
 
+    async fn begin(&self, request: Request<BeginTransactionRequest>) -> Answer<BeginTransactionResponse> {
+        if let Some(remote) = self.remote(&request.get_ref().retry_of)
+            && let Ok(Ok(begun)) = self.forward(&remote, "BeginTransaction", &request).await
+        {
+            return Ok(begun);
+        }
+        self.local.begin(request).await
+    }
+
     async fn execute(&self, request: Request<TransactionExecuteRequest>) -> Answer<ExecuteStream> {
         let Some(remote) = self.remote(&request.get_ref().transaction_id) else {
             return self.local.execute(request).await.map(Response::new);
@@ -194,11 +204,15 @@ impl TransactionService for ForwardingRpc {
     type TransactionExecuteStream = ExecuteStream;
 
     async fn begin_transaction(&self, request: Request<BeginTransactionRequest>) -> Answer<BeginTransactionResponse> {
-        self.local.counters.observe(Method::Transaction, self.local.begin(request)).await
+        self.local.counters.observe(Method::Transaction, self.begin(request)).await
     }
 
     async fn transaction_get(&self, request: Request<TransactionGetRequest>) -> Answer<TransactionGetResponse> {
         let answer = async {
+            // A coordinator of an earlier release would ignore the field.
+            if request.get_ref().for_update {
+                self.local.coordinator.require(Feature::Reservations).await.map_err(status)?;
+            }
             match self.remote(&request.get_ref().transaction_id) {
                 Some(remote) => self.forward_or_redirect(&remote, "TransactionGet", &request).await,
                 None => self.local.get(request).await,

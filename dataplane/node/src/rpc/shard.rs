@@ -21,14 +21,14 @@ use phoenixmldb_proto::internal::shard_service_server::{ShardService, ShardServi
 use phoenixmldb_proto::internal::{
     ChangeMembersRequest, ChangeMembersResponse, FragmentRequest, FragmentResponse, FragmentsRequest,
     FragmentsResponse, GrantRequest, GrantResponse, IndexCounts, KillQueryRequest, KillQueryResponse, QueriesRequest,
-    QueriesResponse, QueryTotalsResponse, RequestContext, ScanRequest, ScanResponse, ScrubRequest, ScrubResponse,
-    ShardBlocksRequest, ShardBlocksResponse, ShardChangesRequest, ShardChangesResponse, ShardCountRequest,
-    ShardCountResponse, ShardDigestRequest, ShardDigestResponse, ShardGetManyRequest, ShardGetManyResponse,
-    ShardGetRequest, ShardGetResponse, ShardHashRequest, ShardHashResponse, ShardIndexCountsRequest,
-    ShardIndexCountsResponse, ShardListRequest, ShardListResponse, ShardRefreshRequest, ShardRefreshResponse,
-    ShardResolvedRequest, ShardResolvedResponse, ShardStatisticsResponse, ShardTransactionRequest,
-    ShardTransactionResponse, ShardVersionsRequest, ShardVersionsResponse, ShardWriteRequest, ShardWriteResponse,
-    TransactionsRequest, TransactionsResponse, Voter,
+    QueriesResponse, QueryTotalsResponse, ReadIndexesRequest, ReadIndexesResponse, RequestContext, ScanRequest,
+    ScanResponse, ScrubRequest, ScrubResponse, ShardBlocksRequest, ShardBlocksResponse, ShardChangesRequest,
+    ShardChangesResponse, ShardCountRequest, ShardCountResponse, ShardDigestRequest, ShardDigestResponse,
+    ShardGetManyRequest, ShardGetManyResponse, ShardGetRequest, ShardGetResponse, ShardHashRequest, ShardHashResponse,
+    ShardIndexCountsRequest, ShardIndexCountsResponse, ShardListRequest, ShardListResponse, ShardRefreshRequest,
+    ShardRefreshResponse, ShardResolvedRequest, ShardResolvedResponse, ShardStatisticsResponse,
+    ShardTransactionRequest, ShardTransactionResponse, ShardVersionsRequest, ShardVersionsResponse, ShardWriteRequest,
+    ShardWriteResponse, TransactionsRequest, TransactionsResponse, Voter,
 };
 use phoenixmldb_proto::internal::{InventoryRequest, InventoryResponse};
 use phoenixmldb_protocol::blocking::catch_panic_async;
@@ -325,6 +325,17 @@ impl ShardService for ShardRpc {
         self.serve(request.context, async {
             let served = self.replicas.resolved(ShardId(request.shard))?;
             Ok(ShardResolvedResponse { read: Some(served_to_wire(served)) })
+        })
+        .await
+    }
+
+    async fn read_indexes(
+        &self,
+        request: Request<ReadIndexesRequest>,
+    ) -> Result<Response<ReadIndexesResponse>, Status> {
+        let ReadIndexesRequest { context, shards, read_timestamp } = request.into_inner();
+        self.serve(context, async {
+            Ok(ReadIndexesResponse { indexes: self.replicas.read_indexes(&shards, Timestamp(read_timestamp)).await })
         })
         .await
     }

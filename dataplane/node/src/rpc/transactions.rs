@@ -17,7 +17,7 @@ use futures::stream::BoxStream;
 use phoenixmldb_access::Permission;
 use phoenixmldb_coordinator::{
     BeginRequest, Begun, CommitAnswer, Committed, Coordinator, CoordinatorError, DeleteRequest, Isolation,
-    MetadataRequest, OpenTransaction, PutRequest, QueryRequest, TransactionOutcome,
+    MetadataRequest, OpenTransaction, PutRequest, QueryRequest, Retry, TransactionOutcome,
 };
 use phoenixmldb_proto::deadline::limit;
 use phoenixmldb_proto::v1::{
@@ -159,9 +159,18 @@ impl TransactionRpc {
         };
         let timeout = request.timeout_ms.map_or(TIMEOUT_DEFAULT, Duration::from_millis);
         let begin = BeginRequest { isolation, timeout, read_only: request.read_only };
+        let retry = match request.retry_of.as_str() {
+            "" if request.will_retry => Retry::Announced,
+            "" => Retry::Unannounced,
+            id => Retry::Of(
+                TransactionId::parse(id)
+                    .map_err(|_| invalid("retry_of", "must be the ID of a transaction, as its begin call returned it"))?
+                    .handle,
+            ),
+        };
         let begun = match session_stamp(request.write_id)? {
-            Some(stamp) => coordinator.begin_once(begin, stamp, &request.request_digest, limit).await,
-            None => coordinator.begin(begin, limit).await.map(Begun::Open),
+            Some(stamp) => coordinator.begin_once(begin, retry, stamp, &request.request_digest, limit).await,
+            None => coordinator.begin_attempt(begin, retry, limit).await.map(Begun::Open),
         };
         Ok(match begun.map_err(status)? {
             Begun::Open(open) => Response::new(BeginTransactionResponse {
@@ -183,6 +192,9 @@ impl TransactionRpc {
         let (limit, coordinator) = (limit(&request), for_caller(&self.coordinator, &request)?);
         let request = request.into_inner();
         let txn = self.own_transaction(&request.transaction_id)?;
+        if request.for_update {
+            coordinator.lock_in(txn, &request.container, &request.name, limit).await.map_err(status)?;
+        }
         let answer = coordinator.get_in(txn, &request.container, &request.name, limit).await.map_err(status)?;
         let Some((info, content)) = answer.document else {
             let (container, document) = (request.container, request.name);
@@ -194,6 +206,7 @@ impl TransactionRpc {
         let (text, format) =
             content.map(|content| document_text(&content, &name, wanted)).transpose()?.unwrap_or_default();
         Ok(Response::new(TransactionGetResponse {
+            for_update: request.for_update,
             document: Some(document_to_wire(info)),
             content: text.into(),
             format: format.into(),

@@ -11,14 +11,16 @@
 //! appears later commits above the reader's timestamp.
 
 use crate::error::failed;
-use crate::limits::{DECISION_WAIT_MS_MAX, LOCK_WAIT_MS, LOCKS_RESOLVED_AT_ONCE_MAX, PATIENCE_DOUBLINGS_MAX};
+use crate::limits::{
+    DECISION_WAIT_MS_MAX, LOCK_WAIT_MS, LOCKS_RESOLVED_AT_ONCE_MAX, PATIENCE_DOUBLINGS_MAX, PREPARED_WAIT_MS_MAX,
+};
 use crate::replicas::Replicas;
 use crate::timestamps::Timestamps;
 use futures::{StreamExt, TryStreamExt};
 use phoenixmldb_coordinator::CoordinatorError;
 use phoenixmldb_protocol::transport::TransportError;
 use phoenixmldb_raft::RaftGroup;
-use phoenixmldb_shard::limits::LARGE_STEP_DOCUMENTS_MIN;
+use phoenixmldb_shard::limits::{COMMIT_PHASE_MS, LARGE_STEP_DOCUMENTS_MIN};
 use phoenixmldb_shard::txn::lock::Locked;
 use phoenixmldb_shard::txn::recovery::{LockAction, Requester, action_on_lock};
 use phoenixmldb_shard::txn::{Lock, NameRange, Promise, TxnCommand, TxnStatus, lock};
@@ -59,8 +61,13 @@ where
     ask(limit).await
 }
 
+/// The pause between two looks at an undecided transaction. Most are decided within a few milliseconds.
+pub(super) async fn pause_after(waited: Duration) {
+    tokio::time::sleep((waited / 4).max(Duration::from_millis(1))).await;
+}
+
 impl Replicas {
-    fn locks_in(&self, shard: ShardId, scope: LockScope<'_>) -> Result<Vec<Locked>, TransportError> {
+    pub(crate) fn locks_in(&self, shard: ShardId, scope: LockScope<'_>) -> Result<Vec<Locked>, TransportError> {
         let view = self.kv().snapshot();
         let found = match scope {
             LockScope::Document(container, name) => {
@@ -74,7 +81,7 @@ impl Replicas {
     }
 
     /// Resolves the locks that may hide versions from a reader at `at`; [`Timestamp::MAX`] stands for the newest
-    /// versions. Only a get waits for an undecided transaction, and only briefly.
+    /// versions. It waits for an undecided transaction only briefly.
     pub(crate) async fn resolve_locks_for_reader(
         &self,
         shard: ShardId,
@@ -184,6 +191,11 @@ impl Replicas {
         let mut status = patiently(|limit| coordinator.transaction_status(txn, limit))
             .await
             .map_err(|error| record_unreachable(txn, &error))?;
+        // The deadline of an ordinary commit tells when it began. A large one has a later deadline, and is not waited for.
+        let left_ms = promise.deadline.ms_since(now);
+        let mut patience_ms = Some((left_ms + PREPARED_WAIT_MS_MAX).saturating_sub(COMMIT_PHASE_MS))
+            .filter(|wait_ms| *wait_ms <= 2 * PREPARED_WAIT_MS_MAX)
+            .map_or(0, |wait_ms| wait_ms.min(PREPARED_WAIT_MS_MAX));
         loop {
             let step = match action_on_lock(promise, status, requester, now) {
                 LockAction::Ignore => return Ok(true),
@@ -193,13 +205,18 @@ impl Replicas {
                         .await
                         .map_err(|error| TransportError::Clock(error.to_string()))?;
                     requester = Requester::ReaderAt(now);
-                    status = self.await_decision(txn).await?;
+                    status = self.await_decision(txn, DECISION_WAIT_MS_MAX).await?;
+                    patience_ms = 0;
                     continue;
                 }
                 LockAction::Conflict if planted::on(Bug::TakeLiveLock) => {
                     return self.resolve_on_shard(shard, group, txn, None).await;
                 }
                 LockAction::Conflict => return Ok(false),
+                LockAction::Push(_) if patience_ms > 0 => {
+                    status = self.await_decision(txn, std::mem::take(&mut patience_ms)).await?;
+                    continue;
+                }
                 LockAction::Push(min_commit_ts) => TxnCommand::Push { txn, min_commit_ts },
                 LockAction::Abort => TxnCommand::Abort { txn, now },
                 LockAction::Commit(commit_ts) => {
@@ -218,20 +235,19 @@ impl Replicas {
         }
     }
 
-    /// The status of a transaction once it is decided, or after [`DECISION_WAIT_MS_MAX`]. Pushing it at once would be
-    /// correct too, but a stream of gets could then keep it from ever committing.
-    async fn await_decision(&self, txn: TxnId) -> Result<TxnStatus, TransportError> {
+    /// The status of a transaction once it is decided, or after `wait_ms`. Pushing it at once would be
+    /// correct too, but a stream of readers could then keep it from ever committing.
+    async fn await_decision(&self, txn: TxnId, wait_ms: u64) -> Result<TxnStatus, TransportError> {
         let coordinator = self.coordinator()?;
         let begun = Instant::now();
         loop {
             let asked = patiently(|limit| coordinator.transaction_status(txn, limit)).await;
             let status = asked.map_err(|error| record_unreachable(txn, &error))?;
             let waited = begun.elapsed();
-            if !matches!(status, TxnStatus::Pending { .. }) || waited >= Duration::from_millis(DECISION_WAIT_MS_MAX) {
+            if !matches!(status, TxnStatus::Pending { .. }) || waited >= Duration::from_millis(wait_ms) {
                 return Ok(status);
             }
-            // Most transactions are decided within a few milliseconds.
-            tokio::time::sleep((waited / 2).max(Duration::from_millis(1))).await;
+            pause_after(waited).await;
         }
     }
 

@@ -6,6 +6,7 @@
 //! | `locks` | resolves locks of other transactions that are in the way |
 //! | `records` | reads what a shard knows of a transaction |
 
+mod contention;
 pub(crate) mod locks;
 mod records;
 mod steps;

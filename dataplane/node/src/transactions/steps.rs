@@ -7,6 +7,7 @@
 //! | commit last, on the anchor | yes | yes | as for a single write; lookups of the record wait for it |
 //! | decide, abort, push, resolve | no | no | each is a compare-and-set, evaluated when it is applied |
 
+use super::contention::reserved_by;
 use crate::error::failed;
 use crate::replicas::serving::served_outcome;
 use crate::replicas::write_queue::Guards;
@@ -17,6 +18,7 @@ use phoenixmldb_coordinator::crash_point::reach;
 use phoenixmldb_protocol::transport::TransportError;
 use phoenixmldb_raft::{GroupError, LeaderToken, RaftGroup, blocking};
 use phoenixmldb_shard::entry::Entry;
+use phoenixmldb_shard::txn::reservation::Claim;
 use phoenixmldb_shard::txn::{Intent, ReadSet, TxnCommand, participant, proposal, validation};
 use phoenixmldb_shard::{Outcome, Refusal, ShardCommand};
 use phoenixmldb_types::planted::{self, Bug};
@@ -36,6 +38,7 @@ impl Replicas {
         &self,
         leading: Leading<'_>,
         mut step: TxnCommand,
+        claim: Option<Claim>,
     ) -> Result<Outcome, TransportError> {
         let Leading { shard, group, timestamps, .. } = leading;
         let in_flight = self.in_flight(shard);
@@ -49,6 +52,17 @@ impl Replicas {
         {
             let documents = documents(intents);
             guards.latches = in_flight.latch_all(&documents).await;
+            // A single write may have the answer of an earlier attempt instead.
+            let has_stamp = matches!(
+                step,
+                TxnCommand::Prepare { stamp: Some(_), .. } | TxnCommand::CommitOnePhase { stamp: Some(_), .. }
+            );
+            if !has_stamp && let Some(conflict) = self.certain_conflict(shard, *txn, &documents)? {
+                return Ok(Outcome::Refused(conflict));
+            }
+            if let Some((document, rival)) = in_flight.reservations.rival(&documents, claim) {
+                return Ok(Outcome::Refused(reserved_by(shard, document, rival)));
+            }
             // The transaction's own locks are no conflict: the step is a repetition and gets its first answer again.
             if let Some(refusal) =
                 self.resolve_locks_for_writer(shard, group, &documents, Some(*txn), timestamps).await?
@@ -89,6 +103,7 @@ impl Replicas {
             }
         }
         self.check_step(shard, &step)?;
+        let is_final = matches!(step, TxnCommand::CommitOnePhase { .. } | TxnCommand::CommitLast { .. });
         let verb = step.verb();
         let start_ts = step.txn().map(|txn| txn.start_ts);
         let command = ShardCommand::Transaction(step);
@@ -96,6 +111,10 @@ impl Replicas {
         drop(command);
         reach("proposing", verb).await;
         let submitted = self.submit(leading, entry, start_ts, guards).await;
+        // The coordinator would tell the next writer a round trip later.
+        if let Some(claim) = claim.filter(|_| is_final) {
+            in_flight.reservations.release(claim);
+        }
         reach("applied", verb).await;
         Ok(submitted?.0)
     }

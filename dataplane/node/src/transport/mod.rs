@@ -38,9 +38,10 @@ use crate::timestamps::Timestamps;
 use futures::{FutureExt, StreamExt};
 use phoenixmldb_coordinator::{Coordinator, OpenTransaction};
 use phoenixmldb_proto::internal::{
-    self, KillQueryRequest, QueriesRequest, RequestContext, ScanRequest, ShardBlocksRequest, ShardCountRequest,
-    ShardGetManyRequest, ShardGetRequest, ShardGetResponse, ShardIndexCountsRequest, ShardListRequest,
-    ShardRefreshRequest, ShardResolvedRequest, ShardTransactionRequest, ShardWriteRequest, TransactionsRequest,
+    self, KillQueryRequest, QueriesRequest, ReadIndexesRequest, RequestContext, ScanRequest, ShardBlocksRequest,
+    ShardCountRequest, ShardGetManyRequest, ShardGetRequest, ShardGetResponse, ShardIndexCountsRequest,
+    ShardListRequest, ShardRefreshRequest, ShardResolvedRequest, ShardTransactionRequest, ShardWriteRequest,
+    TransactionsRequest,
 };
 use phoenixmldb_protocol::query_info::QueryInfo;
 use phoenixmldb_protocol::query_totals::QueryTotals;
@@ -541,6 +542,34 @@ impl ShardTransport for NodeTransport {
             Ok(served_from_wire(answer.read))
         })
         .await
+    }
+
+    async fn prepare_local_reads(
+        &self,
+        node: &MapNode,
+        shards: &[ShardId],
+        at: Timestamp,
+        limit: Duration,
+    ) -> Result<(), TransportError> {
+        let shards = shards.iter().map(|shard| shard.0).collect();
+        let request = ReadIndexesRequest { context: self.context(limit), shards, read_timestamp: at.0 };
+        let mut client = self.peers.client(&node.peer_address)?;
+        let answer =
+            with_limit(limit, async { client.read_indexes(request).await.map_err(|status| error_from_wire(&status)) })
+                .await?;
+        futures::future::join_all(
+            answer.into_inner().indexes.into_iter().map(|read| self.replicas.catch_up_with(read, at)),
+        )
+        .await;
+        Ok(())
+    }
+
+    fn may_read_locally(&self, shard: ShardId, at: Timestamp) -> bool {
+        self.replicas.read_index_for(shard, at).is_some()
+    }
+
+    fn has_distant_peers(&self) -> bool {
+        self.replicas.has_distant_peers()
     }
 
     async fn transaction(

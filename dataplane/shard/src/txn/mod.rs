@@ -50,6 +50,7 @@ pub mod participant;
 pub mod proposal;
 pub mod record;
 pub mod recovery;
+pub mod reservation;
 pub mod status;
 pub mod unfinished;
 pub mod validation;

@@ -72,6 +72,25 @@ pub(crate) fn check_changes(
     Ok(None)
 }
 
+/// The conflict with the first of some documents that has changed after `since`. Later entries cannot undo it.
+pub fn newer_version(
+    snapshot: &dyn Snapshot,
+    shard: ShardId,
+    documents: &[(ContainerId, DocumentName)],
+    since: Timestamp,
+) -> Result<Option<Refusal>, KvError> {
+    if timestamp(snapshot, shard, MetaTag::LastCommit)? <= since || planted::on(Bug::PrepareOverNewer) {
+        return Ok(None);
+    }
+    for (container, name) in documents {
+        let newest = mvcc::record_at(snapshot, &keyspace::document(shard, *container, name), Timestamp::MAX)?;
+        if let Some(record) = newest.filter(|record| record.commit_ts() > since) {
+            return Ok(Some(conflict_with(*container, name.clone(), &record)));
+        }
+    }
+    Ok(None)
+}
+
 /// The refusal that names a newer version and the transaction that wrote it. A transaction writes its blocks under its
 /// start timestamp, which tells the writer of a version with content.
 fn conflict_with(container: ContainerId, name: DocumentName, record: &Record) -> Refusal {

@@ -4,11 +4,15 @@
 
 use super::{Clients, counter_name};
 use crate::world::CONTAINER;
+use parking_lot::Mutex;
 use phoenixmldb_checker::history::Outcome;
 use phoenixmldb_checker::register::Op;
-use phoenixmldb_coordinator::{BeginRequest, Coordinator, CoordinatorError, Isolation, PutRequest, TransactionOutcome};
+use phoenixmldb_coordinator::{
+    BeginRequest, Coordinator, CoordinatorError, Isolation, PutRequest, Retry, TransactionOutcome,
+};
 use phoenixmldb_raft::testing::Dice;
-use phoenixmldb_types::TxnHandle;
+use phoenixmldb_types::{NodeName, TxnHandle};
+use std::collections::BTreeMap;
 use std::future::Future;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
@@ -29,13 +33,18 @@ const OPEN_MS: u64 = 10_000;
 pub struct Transactions {
     pub(crate) isolation: Isolation,
     committed: AtomicU64,
+    /// How a transaction begins that follows no conflict.
+    first_attempt: Retry,
+    /// The last conflict on each node. Its next transaction inherits the reservations, whichever documents it goes on to use.
+    lost: Mutex<BTreeMap<NodeName, TxnHandle>>,
 }
 
 impl Transactions {
     #[must_use]
     pub fn new(seed: u64) -> Self {
         let isolation = if seed.is_multiple_of(2) { Isolation::Serializable } else { Isolation::Snapshot };
-        Self { isolation, committed: AtomicU64::new(0) }
+        let first_attempt = if seed.is_multiple_of(3) { Retry::Unannounced } else { Retry::Announced };
+        Self { isolation, committed: AtomicU64::new(0), first_attempt, lost: Mutex::default() }
     }
 
     /// The number of commits.
@@ -81,7 +90,7 @@ impl ClientTransaction<'_> {
         Self::numbers(&content?.to_xml().ok()?)
     }
 
-    /// Rolls back. A failure does not matter, because an open transaction has sent nothing to any shard.
+    /// Rolls back. A failure does not matter, because the reservations of an open transaction expire.
     pub(crate) async fn give_up(&self) {
         drop(timeout(Duration::from_millis(STEP_MS), self.coordinator.rollback(self.handle)).await);
     }
@@ -113,7 +122,9 @@ impl Clients {
     ) -> Option<ClientTransaction<'a>> {
         let isolation = self.transactions.isolation;
         let request = BeginRequest { isolation, timeout: Duration::from_millis(OPEN_MS), read_only };
-        let open = step(coordinator.begin(request, Duration::from_millis(STEP_MS))).await?;
+        let lost = self.transactions.lost.lock().remove(coordinator.router().own());
+        let retry = lost.map_or(self.transactions.first_attempt, Retry::Of);
+        let open = step(coordinator.begin_attempt(request, retry, Duration::from_millis(STEP_MS))).await?;
         Some(ClientTransaction { coordinator, handle: open.handle })
     }
 
@@ -128,6 +139,9 @@ impl Clients {
         let limit = Duration::from_millis(patience_ms.max(STEP_MS));
         let commit = txn.coordinator.commit(txn.handle, limit);
         let answer = timeout(Duration::from_millis(patience_ms), commit).await;
+        if matches!(answer, Ok(Err(CoordinatorError::TransactionConflict { .. }))) {
+            self.transactions.lost.lock().insert(txn.coordinator.router().own().clone(), txn.handle);
+        }
         let (outcome, told) = match answer {
             Ok(Ok(done)) => (Outcome::Committed, format!("at {} on {} shards", done.commit_ts, done.shards.len())),
             Ok(Err(error)) => (outcome_of(&error), error.to_string()),

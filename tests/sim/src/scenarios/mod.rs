@@ -9,6 +9,7 @@ mod catch_up;
 mod changes;
 mod cluster_map;
 mod leases;
+mod local_reads;
 mod losses;
 mod splits;
 pub mod steps;
@@ -59,6 +60,8 @@ pub fn run(bug: Bug) -> Option<Vec<String>> {
         Bug::ForgetLocks => play(PLAIN_SEED, transactions::an_abandoned_commit_is_finished_within_two_seconds),
         Bug::PrepareOverNewer => play(PLAIN_SEED, transactions::the_first_committer_wins),
         Bug::CommitWithoutRefresh => play(PLAIN_SEED, transactions::a_serializable_commit_validates_its_reads),
+        Bug::LocalReadBeforeIndex => play(PLAIN_SEED, local_reads::a_follower_serves_acknowledged_writes),
+        Bug::LocalReadPastLock => play(PLAIN_SEED, local_reads::a_follower_leaves_locked_documents_to_the_leader),
         Bug::CacheOutlivesTombstones => play(PLAIN_SEED, storage::a_collected_document_leaves_cached_aggregates),
         Bug::PurgeBehindMemory => play(SHORT_LOGS_SEED, storage::a_replayed_log_is_kept_until_the_state_is_flushed),
         Bug::IgnoreFailedAppend => play(PLAIN_SEED, storage::a_follower_that_cannot_append_stops),

@@ -7,6 +7,7 @@ mod clocks;
 mod conflicts;
 mod connectivity;
 mod containers;
+mod contention;
 mod control_recovery;
 mod data_loss;
 mod deletions;

@@ -1,0 +1,137 @@
+//! One attempt at a transaction that may be retried, and what it leaves to the next one.
+
+use crate::change::DocumentKey;
+use crate::limits::{
+    CONTENDED_MS, CONTENTION_BYTES_MAX, CONTENTION_ENTRY_BYTES, FIRM_ATTEMPTS_MIN, RESERVATION_MS_MIN,
+    RETRY_DOCUMENTS_MAX,
+};
+use futures::future::BoxFuture;
+use phoenixmldb_protocol::cache::Cache;
+use phoenixmldb_shard::txn::reservation::{Claim, Reservation};
+use phoenixmldb_types::{ShardId, TxnHandle};
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+use tokio::time::Instant;
+
+/// What the client does about conflicts.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Retry {
+    /// Its next attempt, if any, will not name this one.
+    Unannounced,
+    /// This is its first attempt, which the next one will name.
+    Announced,
+    /// This attempt follows one that has lost a conflict.
+    Of(TxnHandle),
+}
+
+/// Sorted in the order in which documents are reserved.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub(crate) struct PlacedDocument {
+    pub(crate) shard: ShardId,
+    pub(crate) key: DocumentKey,
+}
+
+/// The place of an attempt in the queues, and the documents that it reserves.
+#[derive(Clone, Debug)]
+pub(crate) struct Priority {
+    pub(crate) reservation: Reservation,
+    pub(crate) documents: BTreeSet<PlacedDocument>,
+}
+
+impl Priority {
+    pub(crate) const fn of_first(handle: TxnHandle) -> Self {
+        let claim = Claim { age: handle.0, attempt: 0 };
+        Self {
+            reservation: Reservation { claim, hold_ms: RESERVATION_MS_MIN, is_firm: false },
+            documents: BTreeSet::new(),
+        }
+    }
+
+    /// That of the next attempt, after one that has run for `took`, and has `touched` these documents.
+    pub(crate) fn next(mut self, took: Duration, touched: impl IntoIterator<Item = PlacedDocument>) -> Self {
+        let Reservation { claim, hold_ms, is_firm } = &mut self.reservation;
+        claim.attempt += 1;
+        *hold_ms = (*hold_ms).max(2 * took.as_millis() as u64);
+        if claim.attempt >= FIRM_ATTEMPTS_MIN {
+            *is_firm = true;
+            self.documents.extend(touched.into_iter().take(RETRY_DOCUMENTS_MAX.saturating_sub(self.documents.len())));
+        }
+        self
+    }
+}
+
+/// Dropping it releases its reservations in the background.
+pub(crate) struct Attempt {
+    pub(crate) priority: Priority,
+    /// For each shard that may have reservations, the unsent request that releases them.
+    pub(crate) releases: BTreeMap<ShardId, BoxFuture<'static, ()>>,
+}
+
+impl Attempt {
+    pub(crate) const fn new(priority: Priority) -> Self {
+        Self { priority, releases: BTreeMap::new() }
+    }
+
+    /// Waits for the release, so that the client's next transaction does not meet these reservations. Cancel safe.
+    pub(crate) async fn release(mut self) {
+        if !self.releases.is_empty() {
+            drop(tokio::spawn(self.take_releases()).await);
+        }
+    }
+
+    fn take_releases(&mut self) -> impl Future<Output = Vec<()>> + use<> {
+        futures::future::join_all(std::mem::take(&mut self.releases).into_values())
+    }
+}
+
+impl Drop for Attempt {
+    fn drop(&mut self) {
+        if !self.releases.is_empty()
+            && let Ok(runtime) = tokio::runtime::Handle::try_current()
+        {
+            runtime.spawn(self.take_releases());
+        }
+    }
+}
+
+impl std::fmt::Debug for Attempt {
+    fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        self.priority.fmt(formatter)
+    }
+}
+
+/// What the transactions of this node have lost lately. Forgetting it costs another attempt.
+pub(crate) struct RecentConflicts {
+    retries: Cache<TxnHandle, Priority>,
+    documents: Cache<DocumentKey, Instant>,
+}
+
+impl Default for RecentConflicts {
+    fn default() -> Self {
+        Self {
+            retries: Cache::new(CONTENTION_BYTES_MAX, CONTENTION_ENTRY_BYTES),
+            documents: Cache::new(CONTENTION_BYTES_MAX, CONTENTION_ENTRY_BYTES),
+        }
+    }
+}
+
+impl RecentConflicts {
+    pub(crate) fn record_document(&self, key: &DocumentKey) {
+        self.documents.insert(key.clone(), Instant::now(), key.name.as_str().len());
+    }
+
+    pub(crate) fn is_contended(&self, key: &DocumentKey) -> bool {
+        self.documents.get(key).is_some_and(|lost| lost.elapsed() < Duration::from_millis(CONTENDED_MS))
+    }
+
+    pub(crate) fn record_retry(&self, failed: TxnHandle, next: Priority) {
+        let bytes =
+            next.documents.iter().map(|placed| size_of::<PlacedDocument>() + placed.key.name.as_str().len()).sum();
+        self.retries.insert(failed, next, bytes);
+    }
+
+    /// Only one transaction inherits from a failed one.
+    pub(crate) fn take_retry(&self, failed: TxnHandle) -> Option<Priority> {
+        self.retries.peek(&failed).inspect(|_| self.retries.remove(&failed))
+    }
+}

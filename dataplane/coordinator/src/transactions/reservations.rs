@@ -1,0 +1,135 @@
+//! Queues transactions for contended documents.
+//!
+//! ```text
+//!  first attempt   snapshot ─► work ─► conflict
+//!  retry           wait for the contended documents ─► snapshot ─► work ─► commit ─► release
+//! ```
+//!
+//! A transaction that has its snapshot never waits, because whoever it waited for would change the document.
+
+use crate::change::DocumentKey;
+use crate::coordinator::Coordinator;
+use crate::limits::RELEASE_WAIT_MS_MAX;
+use crate::shards::retry::RequestKind;
+use crate::transactions::active::{ActiveTransaction, TransactionGuard};
+use crate::transactions::attempt::{Attempt, PlacedDocument, Priority};
+use futures::FutureExt;
+use phoenixmldb_protocol::error::CoordinatorError;
+use phoenixmldb_shard::txn::reservation::ReservationCommand;
+use phoenixmldb_shard::{Outcome, Refusal, ShardCommand};
+use phoenixmldb_types::{ContainerId, DocumentName, ShardId, Timestamp, TxnHandle};
+use std::time::Duration;
+use tokio::time::Instant;
+
+impl Coordinator {
+    async fn ask_for_reservation(
+        &self,
+        shard: ShardId,
+        request: ReservationCommand,
+        deadline: Instant,
+    ) -> Result<Outcome, CoordinatorError> {
+        let command = &ShardCommand::Reservation(request);
+        let transport = self.transport();
+        self.ask_leader(shard, deadline, RequestKind::Read, |node, left| async move {
+            transport.write(&node, shard, command, left).await
+        })
+        .await
+    }
+
+    /// Reserves sorted documents, shard by shard. A shard that does not answer is left to the commit, which validates anyway.
+    async fn reserve(
+        &self,
+        attempt: &mut Attempt,
+        documents: &[PlacedDocument],
+        snapshot: Option<Timestamp>,
+        deadline: Instant,
+    ) -> Option<Refusal> {
+        let reservation = attempt.priority.reservation;
+        for on_shard in documents.chunk_by(|one, other| one.shard == other.shard) {
+            let shard = on_shard[0].shard;
+            let this = self.clone();
+            let release = async move {
+                let deadline = Instant::now() + Duration::from_millis(RELEASE_WAIT_MS_MAX);
+                drop(this.ask_for_reservation(shard, ReservationCommand::Release(reservation.claim), deadline).await);
+            };
+            attempt.releases.insert(shard, release.boxed());
+            let documents = on_shard.iter().map(|placed| (placed.key.container, placed.key.name.clone())).collect();
+            let request = ReservationCommand::Reserve { reservation, documents, snapshot };
+            if let Ok(Outcome::Refused(refusal)) = self.ask_for_reservation(shard, request, deadline).await {
+                return Some(refusal);
+            }
+        }
+        None
+    }
+
+    /// Waits for the documents that a failed attempt of the same caller has lost. `None` if this node knows no such attempt.
+    pub(crate) async fn queue_after(&self, failed: TxnHandle, deadline: Instant) -> Option<Attempt> {
+        self.active_transaction(failed).ok()?;
+        let mut attempt = Attempt::new(self.conflicts.take_retry(failed)?);
+        let documents = Vec::from_iter(attempt.priority.documents.iter().cloned());
+        self.reserve(&mut attempt, &documents, None, deadline).await;
+        Some(attempt)
+    }
+
+    /// Reserves sorted documents for an open transaction, which has `touched` some others. Error: one of them is taken or has
+    /// changed, and the transaction has ended.
+    pub(crate) async fn reserve_at_once(
+        &self,
+        guard: &mut TransactionGuard,
+        mut attempt: Attempt,
+        documents: &[PlacedDocument],
+        touched: &[PlacedDocument],
+        deadline: Instant,
+    ) -> Result<Attempt, CoordinatorError> {
+        let transaction = guard.transaction.clone();
+        attempt.priority.documents.extend(documents.iter().cloned());
+        let refusal = self.reserve(&mut attempt, documents, Some(transaction.read_ts()), deadline).await;
+        let Some(conflict) = refusal.and_then(|refusal| self.conflict_of(&refusal)) else { return Ok(attempt) };
+        self.record_failure(&transaction, Some(&attempt), &conflict, &[documents, touched].concat());
+        guard.end(Err(conflict.clone()));
+        attempt.release().await;
+        Err(conflict)
+    }
+
+    /// The client's error for a refusal that another writer has caused.
+    pub(crate) fn conflict_of(&self, refusal: &Refusal) -> Option<CoordinatorError> {
+        let conflict = |container: &ContainerId, name: &DocumentName, winner: Option<TxnHandle>, version: u64| {
+            CoordinatorError::TransactionConflict {
+                container: self.container_name(*container),
+                document: name.to_string(),
+                winner,
+                version,
+            }
+        };
+        if let Refusal::Locked { container, name, holder } = refusal {
+            return Some(conflict(container, name, Some(holder.handle()), 0));
+        }
+        let Refusal::Conflict { container, name, version, writer } = refusal else { return None };
+        let winner = Some(TxnHandle(*writer)).filter(|_| writer != version && *writer != Timestamp::ZERO);
+        Some(conflict(container, name, winner, version.0))
+    }
+
+    /// If a transaction has failed by a conflict, records that for the statistics and for its retry.
+    pub(crate) fn record_failure(
+        &self,
+        transaction: &ActiveTransaction,
+        attempt: Option<&Attempt>,
+        error: &CoordinatorError,
+        touched: &[PlacedDocument],
+    ) {
+        let CoordinatorError::TransactionConflict { container, document, .. } = error else { return };
+        self.shape_statistics().record_lost_calls(&transaction.calls_by_shape.lock());
+        self.shape_statistics().record_contention(container, document);
+        let is_lost =
+            |key: &DocumentKey| key.name.as_str() == document && self.container_name(key.container) == *container;
+        touched
+            .iter()
+            .filter(|placed| is_lost(&placed.key))
+            .for_each(|placed| self.conflicts.record_document(&placed.key));
+        let mut priority =
+            attempt.map_or_else(|| Priority::of_first(transaction.handle), |attempt| attempt.priority.clone());
+        priority.documents.extend(touched.iter().filter(|placed| self.conflicts.is_contended(&placed.key)).cloned());
+        self.conflicts
+            .record_retry(transaction.handle, priority.next(transaction.begun.elapsed(), touched.iter().cloned()));
+    }
+}

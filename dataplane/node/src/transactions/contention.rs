@@ -1,0 +1,95 @@
+//! Grants reservations, and turns away the commits that cannot win before they reach the log.
+
+use super::locks::{LockScope, pause_after};
+use crate::error::failed;
+use crate::limits::PREPARED_WAIT_MS_MAX;
+use crate::replicas::{Leading, Replicas, serving};
+use phoenixmldb_protocol::transport::TransportError;
+use phoenixmldb_raft::blocking;
+use phoenixmldb_shard::limits::LARGE_STEP_DOCUMENTS_MIN;
+use phoenixmldb_shard::txn::reservation::{Claim, DocumentId, Reservation};
+use phoenixmldb_shard::txn::{TxnStatus, record, validation};
+use phoenixmldb_shard::{Outcome, Refusal};
+use phoenixmldb_types::{ShardId, Timestamp, TxnId};
+use std::time::Duration;
+use tokio::time::Instant;
+
+pub(super) fn reserved_by(shard: ShardId, (container, name): &DocumentId, rival: Claim) -> Refusal {
+    Refusal::Locked { container: *container, name: name.clone(), holder: TxnId { anchor: shard, start_ts: rival.age } }
+}
+
+impl Replicas {
+    /// The conflict that the log would find for these writes. It is final even if this replica has been deposed: the newer version
+    /// is committed, so no copy of a step can succeed after it.
+    pub(super) fn certain_conflict(
+        &self,
+        shard: ShardId,
+        txn: TxnId,
+        documents: &[DocumentId],
+    ) -> Result<Option<Refusal>, TransportError> {
+        let guard = self.state_changes(shard).guard();
+        let view = self.kv().snapshot();
+        guard.check()?;
+        let check = || validation::newer_version(&*view, shard, documents, txn.start_ts);
+        let found = if documents.len() >= LARGE_STEP_DOCUMENTS_MIN { blocking(check) } else { check() };
+        let Some(conflict) = found.map_err(|error| failed(&error))? else { return Ok(None) };
+        serving::check(&*view, shard)?;
+        // For a repeated step, the newer version may be the transaction's own. The shard may also have forgotten that.
+        let (status, _) = record::status(&*view, shard, txn).map_err(|error| failed(&error))?;
+        Ok((status == TxnStatus::Absent).then_some(conflict))
+    }
+
+    /// Returns when the documents are reserved, and the writes that began before have ended. Cancel safe.
+    pub(crate) async fn reserve(
+        &self,
+        leading: Leading<'_>,
+        wanted: Reservation,
+        mut documents: Vec<DocumentId>,
+        snapshot: Option<Timestamp>,
+    ) -> Result<Outcome, TransportError> {
+        let Leading { shard, group, timestamps, .. } = leading;
+        let in_flight = self.in_flight(shard);
+        documents.sort();
+        documents.dedup();
+        let Some(start_ts) = snapshot else {
+            return self.wait_in_line(shard, wanted, &documents).await.map(|()| Outcome::Done);
+        };
+        for document in &documents {
+            if let Err(taken) = in_flight.reservations.try_acquire(document, wanted) {
+                return Ok(Outcome::Refused(reserved_by(shard, document, taken.by)));
+            }
+        }
+        drop(in_flight.latch_all(&documents).await);
+        let refusal = match self.resolve_locks_for_writer(shard, group, &documents, None, timestamps).await? {
+            None => self.certain_conflict(shard, TxnId { anchor: shard, start_ts }, &documents)?,
+            locked => locked,
+        };
+        Ok(refusal.map_or(Outcome::Done, Outcome::Refused))
+    }
+
+    async fn wait_in_line(
+        &self,
+        shard: ShardId,
+        wanted: Reservation,
+        documents: &[DocumentId],
+    ) -> Result<(), TransportError> {
+        let in_flight = self.in_flight(shard);
+        // A predecessor in the queue releases a document only after its decision, so its lock is no obstacle.
+        let mut without_predecessor = Vec::new();
+        for document in documents {
+            if !in_flight.reservations.acquire(document, wanted).await {
+                without_predecessor.push(document);
+            }
+        }
+        drop(in_flight.latch_all(documents).await);
+        let begun = Instant::now();
+        for (container, name) in without_predecessor {
+            while begun.elapsed() < Duration::from_millis(PREPARED_WAIT_MS_MAX)
+                && !self.locks_in(shard, LockScope::Document(*container, name))?.is_empty()
+            {
+                pause_after(begun.elapsed()).await;
+            }
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,228 @@
+//! Reservations: the order in which contending writers get a document.
+//!
+//! They exist only in the memory of a shard's leader, and commits are validated regardless of them. Losing one to a failover or
+//! to its expiry therefore costs a retry, and never correctness.
+//!
+//! A transaction waits only before it takes its snapshot, and then in the order of shards and names, so none can deadlock.
+
+use crate::encoding::{read_document, read_list, write_documents};
+use crate::limits::{RESERVATION_MS_MAX, RESERVED_DOCUMENTS_MAX};
+use crate::txn::command::TxnCommand;
+use phoenixmldb_store::KvError;
+use phoenixmldb_store::codec::{Reader, Writer};
+use phoenixmldb_types::{ContainerId, DocumentName, Timestamp};
+use std::collections::{BTreeMap, BTreeSet};
+
+pub type DocumentId = (ContainerId, DocumentName);
+
+/// One attempt at a transaction. The smallest claim is served first.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub struct Claim {
+    /// The start of the first attempt.
+    pub age: Timestamp,
+    /// How many attempts have failed before.
+    pub attempt: u64,
+}
+
+/// What a transaction asks for on each of its documents.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct Reservation {
+    pub claim: Claim,
+    pub hold_ms: u64,
+    /// It also excludes commits without a claim. Their clients cannot join the queue, so a queue of such reservations starves them.
+    pub is_firm: bool,
+}
+
+/// Requests that a leader answers from memory. None of them becomes a log entry.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub enum ReservationCommand {
+    /// Without a `snapshot`, waits for the documents. With one, is refused if a document is taken or has changed since.
+    Reserve {
+        reservation: Reservation,
+        documents: Vec<DocumentId>,
+        snapshot: Option<Timestamp>,
+    },
+    Release(Claim),
+    /// A step that passes the reservations of this claim, and yields to all others.
+    Step(Claim, TxnCommand),
+}
+
+impl ReservationCommand {
+    pub(crate) fn write(&self, writer: Writer) -> Writer {
+        let head = |kind: u8, claim: &Claim| writer.u8(kind).u64(claim.age.0).varint(claim.attempt);
+        match self {
+            Self::Reserve { reservation: Reservation { claim, hold_ms, is_firm }, documents, snapshot } => {
+                let writer = head(1, claim).varint(*hold_ms).u8(u8::from(*is_firm));
+                write_documents(writer, documents).u64(snapshot.unwrap_or_default().0)
+            }
+            Self::Release(claim) => head(2, claim),
+            Self::Step(claim, step) => step.write(head(3, claim)),
+        }
+    }
+
+    pub(crate) fn read(reader: &mut Reader<'_>) -> Result<Self, KvError> {
+        let kind = reader.u8()?;
+        let claim = Claim { age: Timestamp(reader.u64()?), attempt: reader.varint()? };
+        match kind {
+            1 => Ok(Self::Reserve {
+                reservation: Reservation { claim, hold_ms: reader.varint()?, is_firm: reader.u8()? != 0 },
+                documents: read_list(reader, read_document)?,
+                snapshot: Some(Timestamp(reader.u64()?)).filter(|at| *at != Timestamp::ZERO),
+            }),
+            2 => Ok(Self::Release(claim)),
+            3 => Ok(Self::Step(claim, TxnCommand::read(reader)?)),
+            kind => Err(KvError::damaged("command", format!("unknown reservation request {kind}"))),
+        }
+    }
+}
+
+#[derive(Clone, Copy)]
+struct Holder {
+    claim: Claim,
+    expires_ms: u64,
+    is_firm: bool,
+}
+
+#[derive(Default)]
+struct Queue {
+    holder: Option<Holder>,
+    waiting: BTreeSet<Claim>,
+}
+
+impl Queue {
+    fn holder(&self, now_ms: u64) -> Option<Holder> {
+        self.holder.filter(|holder| now_ms < holder.expires_ms)
+    }
+}
+
+/// Who comes first.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct Taken {
+    pub by: Claim,
+    /// `None` if that claim is about to get the document.
+    pub expires_ms: Option<u64>,
+}
+
+/// The reservations of one shard. Time is in milliseconds of any monotonic clock.
+#[derive(Default)]
+pub struct ReservationTable {
+    queues: BTreeMap<DocumentId, Queue>,
+    queued_writes: u64,
+}
+
+impl ReservationTable {
+    /// Reserves a document, or renews its reservation.
+    pub fn acquire(&mut self, document: &DocumentId, wanted: Reservation, now_ms: u64) -> Result<(), Taken> {
+        if self.queues.len() >= RESERVED_DOCUMENTS_MAX && !self.queues.contains_key(document) {
+            return Ok(());
+        }
+        let Reservation { claim, hold_ms, is_firm } = wanted;
+        let queue = self.queues.entry(document.clone()).or_default();
+        match (queue.holder(now_ms), queue.waiting.first()) {
+            (Some(holder), _) if holder.claim != claim => {
+                Err(Taken { by: holder.claim, expires_ms: Some(holder.expires_ms) })
+            }
+            (None, Some(first)) if *first < claim => Err(Taken { by: *first, expires_ms: None }),
+            _ => {
+                queue.holder = Some(Holder { claim, expires_ms: now_ms + hold_ms.min(RESERVATION_MS_MAX), is_firm });
+                Ok(())
+            }
+        }
+    }
+
+    /// Keeps younger claims from getting a document, until [`Self::leave`].
+    pub fn enqueue(&mut self, document: &DocumentId, claim: Claim) {
+        self.queues.entry(document.clone()).or_default().waiting.insert(claim);
+    }
+
+    pub fn leave(&mut self, document: &DocumentId, claim: Claim) {
+        if let Some(queue) = self.queues.get_mut(document) {
+            queue.waiting.remove(&claim);
+        }
+    }
+
+    /// Also forgets the reservations that have expired. Returns whether the claim had any.
+    pub fn release(&mut self, claim: Claim, now_ms: u64) -> bool {
+        let mut had_any = false;
+        self.queues.retain(|_, queue| {
+            had_any |= queue.holder.take_if(|holder| holder.claim == claim).is_some();
+            queue.holder(now_ms).is_some() || !queue.waiting.is_empty()
+        });
+        had_any
+    }
+
+    /// The claim to which a commit of this document has to yield.
+    #[must_use]
+    pub fn rival(&self, document: &DocumentId, own: Option<Claim>, now_ms: u64) -> Option<Claim> {
+        let queue = self.queues.get(document)?;
+        match queue.holder(now_ms) {
+            Some(holder) => own.map_or(holder.is_firm, |own| own != holder.claim).then_some(holder.claim),
+            None => queue.waiting.first().copied().filter(|first| Some(*first) < own),
+        }
+    }
+
+    /// A claim for a write outside of transactions, behind all present ones. `None` if nobody wants its documents.
+    pub fn claim_for_write(&mut self, documents: &[DocumentId], now_ms: u64) -> Option<Claim> {
+        let queues = documents.iter().filter_map(|document| self.queues.get(document));
+        let last = queues
+            .filter_map(|queue| queue.holder(now_ms).map(|holder| holder.claim).max(queue.waiting.last().copied()))
+            .max()?;
+        self.queued_writes += 1;
+        // No transaction has so many attempts.
+        Some(Claim { age: last.age, attempt: u64::from(u32::MAX) + self.queued_writes })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::ShardCommand;
+
+    fn document() -> DocumentId {
+        (ContainerId(1), DocumentName::parse("a").unwrap())
+    }
+
+    fn of_age(age: u64) -> Reservation {
+        Reservation { claim: Claim { age: Timestamp(age), attempt: 1 }, hold_ms: 100, is_firm: false }
+    }
+
+    #[test]
+    fn the_oldest_waiter_follows_a_release_or_an_expiry() {
+        let mut table = ReservationTable::default();
+        table.acquire(&document(), of_age(5), 0).unwrap();
+        for age in [7, 3] {
+            table.enqueue(&document(), of_age(age).claim);
+        }
+        assert_eq!(table.acquire(&document(), of_age(3), 1), Err(Taken { by: of_age(5).claim, expires_ms: Some(100) }));
+        assert!(table.release(of_age(5).claim, 2));
+        assert_eq!([7, 3].map(|age| table.acquire(&document(), of_age(age), 2).is_ok()), [false, true]);
+        table.leave(&document(), of_age(3).claim);
+        assert!(table.claim_for_write(&[document()], 3) > Some(of_age(7).claim));
+        assert_eq!([101, 102].map(|now_ms| table.acquire(&document(), of_age(7), now_ms).is_ok()), [false, true]);
+        table.leave(&document(), of_age(7).claim);
+        table.release(of_age(7).claim, 103);
+        assert!(table.queues.is_empty());
+    }
+
+    #[test]
+    fn a_commit_without_a_claim_yields_only_to_a_firm_reservation() {
+        for is_firm in [false, true] {
+            let mut table = ReservationTable::default();
+            table.acquire(&document(), Reservation { is_firm, ..of_age(5) }, 0).unwrap();
+            let yields = |age: Option<u64>| table.rival(&document(), age.map(|age| of_age(age).claim), 1).is_some();
+            assert_eq!([None, Some(4), Some(5)].map(yields), [is_firm, true, false]);
+        }
+    }
+
+    #[test]
+    fn requests_survive_their_encoding() {
+        let reserve =
+            |snapshot| ReservationCommand::Reserve { reservation: of_age(1), documents: vec![document()], snapshot };
+        let step = ReservationCommand::Step(of_age(2).claim, TxnCommand::Forget { below: Timestamp(9) });
+        for request in [reserve(None), reserve(Some(Timestamp(4))), ReservationCommand::Release(of_age(3).claim), step]
+        {
+            let command = ShardCommand::Reservation(request);
+            assert_eq!(ShardCommand::from_bytes(&command.to_bytes()), Ok(command));
+        }
+    }
+}
