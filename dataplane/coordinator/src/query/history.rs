@@ -49,11 +49,8 @@ impl ClusterReader {
             return Ok(Some(known));
         }
         self.coordinator.check_given_timestamp(at.0, ReadConsistency::Stale, Duration::ZERO).await?;
-        self.coordinator.clone().with_given_timestamp(Some(at.0)).check_snapshot(
-            container,
-            Read::Newest,
-            Some(name),
-        )?;
+        let coordinator = self.coordinator.clone().with_given_timestamp(Some(at.0));
+        coordinator.check_snapshot(container, Read::Newest, Some(name))?;
         // A query sees nothing beyond its own snapshot.
         let read = match self.scope.read {
             Read::At(snapshot) => Read::At(at.min(snapshot)),
@@ -63,7 +60,7 @@ impl ClusterReader {
         if read == self.scope.read {
             self.reads.lock().documents.insert(document.key(), container.name.clone());
         }
-        let found = self.coordinator.read_document(document, read, ContentWanted::Whole, deadline).await?.document;
+        let found = coordinator.read_document(document, read, ContentWanted::Whole, deadline).await?.document;
         let Some((info, Some(content))) = found else { return Ok(None) };
         if self
             .restricted_shard(container)?

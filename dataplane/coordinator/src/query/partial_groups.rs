@@ -50,13 +50,17 @@ fn size_of_values(values: &[Atomic]) -> u64 {
 }
 
 impl Partial {
+    fn position(&self) -> (&str, u64) {
+        (&self.document, self.number)
+    }
+
     pub(super) fn bytes(&self) -> u64 {
         size_of_tuple(&self.columns) + self.document.len() as u64
     }
 }
 
 pub(super) fn sort_by_document(partials: &mut [Partial]) {
-    partials.sort_by(|one, other| (&one.document, one.number).cmp(&(&other.document, other.number)));
+    partials.sort_by(|one, other| one.position().cmp(&other.position()));
 }
 
 /// The identities of the keys; `None` if a key has several values, which the query has to reject.
@@ -75,28 +79,52 @@ fn combine(values: &mut Vec<Atomic>, column: PartialColumn, current: Moment) {
     }
 }
 
+fn listed_of<'a>(partial: &'a mut Partial, columns: &'a [PartialColumn]) -> impl Iterator<Item = &'a mut Vec<Atomic>> {
+    partial
+        .columns
+        .iter_mut()
+        .zip(columns)
+        .filter(|(_, column)| **column == PartialColumn::Listed)
+        .map(|(values, _)| values)
+}
+
 /// One partial group for each spelling of the keys.
 pub(super) struct FoldedGroups {
     columns: Vec<PartialColumn>,
     current: Moment,
     groups: Vec<Partial>,
+    /// The listed values of each partial group, with the place of its group. They are appended in the order of their documents.
+    listed: Vec<(usize, Partial)>,
     places: HashMap<Vec<Option<Identity>>, usize>,
     pub(super) bytes: u64,
 }
 
 impl FoldedGroups {
     pub(super) fn new(columns: &[PartialColumn], current: Moment) -> Self {
-        Self { columns: columns.to_vec(), current, groups: Vec::new(), places: HashMap::new(), bytes: 0 }
+        Self {
+            columns: columns.to_vec(),
+            current,
+            groups: Vec::new(),
+            listed: Vec::new(),
+            places: HashMap::new(),
+            bytes: 0,
+        }
     }
 
     pub(super) fn add(&mut self, mut partial: Partial) {
         let next = self.groups.len();
         let place = identities(&partial, &self.columns).map_or(next, |keys| *self.places.entry(keys).or_insert(next));
+        if self.columns.contains(&PartialColumn::Listed) {
+            let columns = listed_of(&mut partial, &self.columns).map(std::mem::take).collect();
+            let listed = Partial { document: partial.document.clone(), number: partial.number, columns };
+            self.bytes += listed.bytes();
+            self.listed.push((place, listed));
+        }
         let Some(group) = self.groups.get_mut(place) else {
             self.bytes += partial.bytes();
             return self.groups.push(partial);
         };
-        if (&partial.document, partial.number) < (&group.document, group.number) {
+        if partial.position() < group.position() {
             std::mem::swap(&mut group.document, &mut partial.document);
             group.number = partial.number;
         }
@@ -115,6 +143,12 @@ impl FoldedGroups {
 
     /// The groups in the order of their first documents.
     pub(super) fn finish(mut self) -> Vec<Partial> {
+        self.listed.sort_by(|(_, one), (_, other)| one.position().cmp(&other.position()));
+        for (place, listed) in self.listed {
+            listed_of(&mut self.groups[place], &self.columns)
+                .zip(listed.columns)
+                .for_each(|(all, more)| all.extend(more));
+        }
         for (values, column) in self.groups.iter_mut().flat_map(|group| group.columns.iter_mut().zip(&self.columns)) {
             combine(values, *column, self.current);
         }
@@ -123,8 +157,7 @@ impl FoldedGroups {
     }
 }
 
-pub(super) fn folded(mut partials: Vec<Partial>, columns: &[PartialColumn], current: Moment) -> Vec<Partial> {
-    sort_by_document(&mut partials);
+pub(super) fn folded(partials: Vec<Partial>, columns: &[PartialColumn], current: Moment) -> Vec<Partial> {
     let mut groups = FoldedGroups::new(columns, current);
     partials.into_iter().for_each(|partial| groups.add(partial));
     groups.finish()

@@ -52,6 +52,8 @@ pub(crate) struct ActiveTransaction {
     pub(crate) containers: Containers,
     /// Set if it yields to reservations, or has some. The call that has the lock may take it.
     pub(crate) attempt: Mutex<Option<Attempt>>,
+    /// Its commit ignores all reservations.
+    pub(crate) is_exempt: AtomicBool,
     /// How many queries of each shape it has run, for the statistics of a conflict.
     pub(crate) calls_by_shape: Mutex<BTreeMap<u64, u64>>,
     state: Arc<tokio::sync::Mutex<TransactionState>>,
@@ -117,6 +119,7 @@ impl ActiveTransaction {
             begun: Instant::now(),
             containers,
             attempt: Mutex::default(),
+            is_exempt: AtomicBool::new(false),
             calls_by_shape: Mutex::default(),
             state: Arc::new(tokio::sync::Mutex::new(state)),
             written: Mutex::default(),

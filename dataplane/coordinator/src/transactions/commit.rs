@@ -173,7 +173,10 @@ impl Coordinator {
             commit_stamp,
             result: std::mem::take(&mut *transaction.result.lock()),
             findings: Arc::default(),
-            claim: transaction.attempt.lock().as_ref().map(|attempt| attempt.priority.reservation.claim),
+            claim: match &*transaction.attempt.lock() {
+                Some(attempt) => Some(attempt.priority.reservation.claim),
+                None => self.exempt_claim().filter(|_| transaction.is_exempt.load(Ordering::Relaxed)),
+            },
         })
     }
 
@@ -239,7 +242,7 @@ impl Coordinator {
             commit_stamp: None,
             result: Vec::new(),
             findings: findings.clone(),
-            claim: None,
+            claim: self.exempt_claim(),
         };
         let (sender, receiver) = oneshot::channel();
         // Fails if the caller has gone. The client can repeat the write with the same stamp.

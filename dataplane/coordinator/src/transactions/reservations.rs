@@ -14,14 +14,31 @@ use crate::shards::retry::RequestKind;
 use crate::transactions::active::{ActiveTransaction, TransactionGuard};
 use crate::transactions::attempt::{Attempt, PlacedDocument, Priority};
 use futures::FutureExt;
+use phoenixmldb_access::{Permission, Permissions};
 use phoenixmldb_protocol::error::CoordinatorError;
-use phoenixmldb_shard::txn::reservation::ReservationCommand;
+use phoenixmldb_shard::txn::reservation::{Claim, ReservationCommand};
 use phoenixmldb_shard::{Outcome, Refusal, ShardCommand};
-use phoenixmldb_types::{ContainerId, DocumentName, ShardId, Timestamp, TxnHandle};
+use phoenixmldb_types::{ContainerId, DocumentName, Feature, ShardId, Timestamp, TxnHandle};
+use std::collections::BTreeSet;
 use std::time::Duration;
 use tokio::time::Instant;
 
 impl Coordinator {
+    pub(crate) fn exempt_claim(&self) -> Option<Claim> {
+        self.router().map().ok()?.supports(Feature::Reservations).then_some(Claim::EXEMPT)
+    }
+
+    /// Those of some containers in which the caller may delay other writers.
+    fn writable(&self, mut containers: BTreeSet<ContainerId>) -> BTreeSet<ContainerId> {
+        let may = |name: &str, needed: Permission| {
+            matches!(self.call().caller.check_container(name, Permissions::of(&[needed])), Ok(true))
+        };
+        containers.retain(|id| {
+            [Permission::Put, Permission::Delete].into_iter().any(|needed| may(&self.container_name(*id), needed))
+        });
+        containers
+    }
+
     async fn ask_for_reservation(
         &self,
         shard: ShardId,
@@ -66,6 +83,8 @@ impl Coordinator {
     pub(crate) async fn queue_after(&self, failed: TxnHandle, deadline: Instant) -> Option<Attempt> {
         self.active_transaction(failed).ok()?;
         let mut attempt = Attempt::new(self.conflicts.take_retry(failed)?);
+        let writable = self.writable(attempt.priority.documents.iter().map(|placed| placed.key.container).collect());
+        attempt.priority.documents.retain(|placed| writable.contains(&placed.key.container));
         let documents = Vec::from_iter(attempt.priority.documents.iter().cloned());
         self.reserve(&mut attempt, &documents, None, deadline).await;
         Some(attempt)

@@ -272,10 +272,8 @@ impl Coordinator {
             reads.documents.insert(document.key(), container.name.clone());
         }
         let mut attempt = transaction.attempt.lock().take().unwrap_or_else(|| Attempt::new(Priority::of_first(handle)));
-        let was_firm = std::mem::replace(&mut attempt.priority.reservation.is_firm, true);
-        if !was_firm || !attempt.priority.documents.contains(&placed) {
-            attempt = self.reserve_at_once(&mut guard, attempt, &[placed], &[], deadline).await?;
-        }
+        attempt.priority.reservation.is_firm = true;
+        let attempt = self.reserve_at_once(&mut guard, attempt, &[placed], &[], deadline).await?;
         *transaction.attempt.lock() = Some(attempt);
         Ok(())
     }

@@ -82,6 +82,9 @@ impl Reservations {
         let turn = WriteTurn { reservations: self, claim };
         let all = async {
             for document in documents {
+                if !self.table.lock().is_wanted(document) {
+                    continue;
+                }
                 self.acquire(document, Reservation { claim, hold_ms: RESERVATION_MS_MAX, is_firm: false }).await;
             }
         };

@@ -183,12 +183,12 @@ impl Replicas {
         if ops.len() == 1 {
             self.foreground.note_request();
         }
-        let _turn = if ops.len() >= BULK_WRITE_DOCUMENTS_MIN { self.foreground.admit_bulk(bytes).await } else { None };
         let mut documents: Vec<_> = ops.iter().map(|op| (*container, op.name.clone())).collect();
         documents.sort();
         documents.dedup();
         let in_flight = self.in_flight(shard);
         let queued = in_flight.reservations.turn_of_write(&documents).await;
+        let _turn = if ops.len() >= BULK_WRITE_DOCUMENTS_MIN { self.foreground.admit_bulk(bytes).await } else { None };
         let mut latches = in_flight.latch_all(&documents).await;
         drop(queued);
         // An earlier attempt of this write holds the same latches until it is decided, so its answer is stored by now.

@@ -10,12 +10,18 @@ use phoenixmldb_shard::limits::LARGE_STEP_DOCUMENTS_MIN;
 use phoenixmldb_shard::txn::reservation::{Claim, DocumentId, Reservation};
 use phoenixmldb_shard::txn::{TxnStatus, record, validation};
 use phoenixmldb_shard::{Outcome, Refusal};
+use phoenixmldb_store::Snapshot;
 use phoenixmldb_types::{ShardId, Timestamp, TxnId};
 use std::time::Duration;
 use tokio::time::Instant;
 
 pub(super) fn reserved_by(shard: ShardId, (container, name): &DocumentId, rival: Claim) -> Refusal {
     Refusal::Locked { container: *container, name: name.clone(), holder: TxnId { anchor: shard, start_ts: rival.age } }
+}
+
+/// Whether no step of a transaction has been applied here.
+pub(super) fn is_new(view: &dyn Snapshot, shard: ShardId, txn: TxnId) -> Result<bool, TransportError> {
+    Ok(record::status(view, shard, txn).map_err(|error| failed(&error))?.0 == TxnStatus::Absent)
 }
 
 impl Replicas {
@@ -34,9 +40,8 @@ impl Replicas {
         let found = if documents.len() >= LARGE_STEP_DOCUMENTS_MIN { blocking(check) } else { check() };
         let Some(conflict) = found.map_err(|error| failed(&error))? else { return Ok(None) };
         serving::check(&*view, shard)?;
-        // For a repeated step, the newer version may be the transaction's own. The shard may also have forgotten that.
-        let (status, _) = record::status(&*view, shard, txn).map_err(|error| failed(&error))?;
-        Ok((status == TxnStatus::Absent).then_some(conflict))
+        // For a repeated step, the newer version may be the transaction's own.
+        Ok(is_new(&*view, shard, txn)?.then_some(conflict))
     }
 
     /// Returns when the documents are reserved, and the writes that began before have ended. Cancel safe.

@@ -7,7 +7,7 @@
 //! | commit last, on the anchor | yes | yes | as for a single write; lookups of the record wait for it |
 //! | decide, abort, push, resolve | no | no | each is a compare-and-set, evaluated when it is applied |
 
-use super::contention::reserved_by;
+use super::contention::{is_new, reserved_by};
 use crate::error::failed;
 use crate::replicas::serving::served_outcome;
 use crate::replicas::write_queue::Guards;
@@ -60,7 +60,9 @@ impl Replicas {
             if !has_stamp && let Some(conflict) = self.certain_conflict(shard, *txn, &documents)? {
                 return Ok(Outcome::Refused(conflict));
             }
-            if let Some((document, rival)) = in_flight.reservations.rival(&documents, claim) {
+            if let Some((document, rival)) = in_flight.reservations.rival(&documents, claim)
+                && is_new(&*self.kv().snapshot(), shard, *txn)?
+            {
                 return Ok(Outcome::Refused(reserved_by(shard, document, rival)));
             }
             // The transaction's own locks are no conflict: the step is a repetition and gets its first answer again.

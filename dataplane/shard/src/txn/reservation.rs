@@ -24,6 +24,12 @@ pub struct Claim {
     pub attempt: u64,
 }
 
+impl Claim {
+    /// That of a commit which neither waits nor yields. It is for writes that the server retries with other documents each time, or
+    /// without a transaction: bulk updates, and changes of a name directory.
+    pub const EXEMPT: Self = Self { age: Timestamp::ZERO, attempt: 0 };
+}
+
 /// What a transaction asks for on each of its documents.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Reservation {
@@ -151,10 +157,15 @@ impl ReservationTable {
         had_any
     }
 
+    #[must_use]
+    pub fn is_wanted(&self, document: &DocumentId) -> bool {
+        self.queues.contains_key(document)
+    }
+
     /// The claim to which a commit of this document has to yield.
     #[must_use]
     pub fn rival(&self, document: &DocumentId, own: Option<Claim>, now_ms: u64) -> Option<Claim> {
-        let queue = self.queues.get(document)?;
+        let queue = self.queues.get(document).filter(|_| own != Some(Claim::EXEMPT))?;
         match queue.holder(now_ms) {
             Some(holder) => own.map_or(holder.is_firm, |own| own != holder.claim).then_some(holder.claim),
             None => queue.waiting.first().copied().filter(|first| Some(*first) < own),
@@ -211,6 +222,7 @@ mod tests {
             table.acquire(&document(), Reservation { is_firm, ..of_age(5) }, 0).unwrap();
             let yields = |age: Option<u64>| table.rival(&document(), age.map(|age| of_age(age).claim), 1).is_some();
             assert_eq!([None, Some(4), Some(5)].map(yields), [is_firm, true, false]);
+            assert_eq!(table.rival(&document(), Some(Claim::EXEMPT), 1), None);
         }
     }
 

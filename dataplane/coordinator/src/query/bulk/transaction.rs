@@ -99,6 +99,7 @@ impl Batch<'_> {
         let begin = BeginRequest { isolation: Isolation::Snapshot, timeout, read_only: false };
         let transaction = coordinator.active_transaction(coordinator.begin(begin, limit).await?.handle)?;
         let _rollback = RollbackOnDrop(transaction.clone());
+        transaction.is_exempt.store(true, std::sync::atomic::Ordering::Relaxed);
         self.token.check_age(transaction.read_ts())?;
         self.token.check_timeline(&self.coordinator.router().map()?.shards)?;
         let batch = match tokio::time::timeout_at(deadline, Box::pin(self.evaluate(&transaction, deadline))).await {
