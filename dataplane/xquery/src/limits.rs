@@ -43,9 +43,8 @@ pub const COLUMN_DEPTH_MAX: usize = 64;
 /// Largest fragment that is translated for columns, in operations: the translation analyses each once per level.
 pub const COLUMN_OPERATIONS_MAX: usize = 2_000;
 
-/// Documents of a shared variable after which the shards are asked whether their columns select many more, in documents: fetching
-/// these costs about as much as asking.
-pub const PROBED_DOCUMENTS_MAX: usize = 64;
+/// Matches in columns up to which a shared variable is fetched, in documents: that costs about as much as an operator for each use.
+pub const SHARED_DOCUMENTS_MAX: u64 = 128;
 
 /// Values of one condition that an index looks up, in values: each is a search. A longer list gives no condition.
 pub const CONDITION_VALUES_MAX: usize = 100_000;

@@ -119,8 +119,8 @@ pub trait Shards {
     /// Whether the host takes the fragment's results as those of the query. The evaluation then ends without items.
     fn deliver(&self, request: &ShardRequest, sort_keys: usize) -> Result<bool>;
 
-    /// A lower bound of the number of documents that [`Self::select`] would give, for which none is read.
-    fn known_matches(&self, _request: &ShardRequest) -> u64 {
+    /// A low estimate of the number of documents that [`Self::select`] would give, for which none is read.
+    fn expected_matches(&self, _request: &ShardRequest) -> u64 {
         0
     }
 

@@ -131,6 +131,7 @@ async fn any_node_serves_any_call() {
     listings_group_names_into_folders(&client, &nodes[0]).await;
     results_and_variables_keep_their_types(&client, &nodes[0]).await;
     modules_are_described(&nodes[0]).await;
+    a_retry_gets_its_reservations_through_any_node(&client, &nodes).await;
     transaction_calls_are_forwarded(&client, &nodes).await;
     one_attempt_commits(&client, &nodes).await;
     forwarded_calls_have_the_rights_of_their_user(&client, &cluster).await;
@@ -173,6 +174,29 @@ async fn reused_write_ids_are_rejected(client: &Client, [first, second, _]: &[No
     let documents = vec![NewDocument { name: "a.xml".into(), content: "<b/>".into(), ..Default::default() }];
     let batch = PutDocumentsRequest { container: "c".into(), documents, write_id: write_id(1) };
     assert_eq!(first.documents().put_documents(batch).await.unwrap().into_inner().results[0].code, "WRITE_ID_REUSED");
+}
+
+async fn a_retry_gets_its_reservations_through_any_node(client: &Client, nodes: &[Node; 3]) {
+    let lost = client.begin(Default::default()).await.unwrap();
+    client.put_document("c", "wanted.xml", "<a/>").await.unwrap();
+    assert_eq!(lost.get_for_update("c", "wanted.xml").await.unwrap_err().code(), Some(Code::TxnConflict));
+    let coordinator = lost.transaction_id().split_once('@').unwrap().1;
+    let retry_of = |id: &str| BeginTransactionRequest { retry_of: id.to_owned(), ..Default::default() };
+    for node in nodes {
+        let retry = node
+            .transactions()
+            .begin_transaction(retry_of(lost.transaction_id()))
+            .await
+            .unwrap()
+            .into_inner()
+            .transaction
+            .unwrap();
+        assert_eq!(retry.node, coordinator);
+        let retry = client.resume(&retry.transaction_id);
+        assert_eq!(retry.get_for_update("c", "wanted.xml").await.unwrap().content, "<a/>");
+        retry.rollback().await.unwrap();
+    }
+    assert_eq!(error(nodes[0].transactions().begin_transaction(retry_of("no id")).await).code, Code::InvalidArgument);
 }
 
 async fn listings_group_names_into_folders(client: &Client, node: &Node) {

@@ -179,11 +179,18 @@ impl Shards for ClusterShards {
         Ok(target.map(|target| *self.handover.lock() = Some(Handover::Result { target, sort_keys })).is_some())
     }
 
-    fn known_matches(&self, request: &ShardRequest) -> u64 {
-        let Ok(Some(target)) = self.pushed_target(request) else { return 0 };
+    /// Asks one shard, if possible without a round trip.
+    fn expected_matches(&self, request: &ShardRequest) -> u64 {
+        let Ok(Some(mut target)) = self.pushed_target(request) else { return 0 };
+        let shards = target.shards.len() as u64;
+        let router = self.reader.coordinator.router();
+        target.shards.sort_by_key(|shard| router.leader(*shard).as_ref() != Some(router.own()));
+        target.shards.truncate(1);
         let estimate = self.reader.fragment_request(&target, Output::Estimate, None);
         let summary = self.reader.runtime.block_on(self.reader.each_part(&target, estimate, |_, _| Ok(())));
-        summary.map_or(0, |summary| summary.shards.iter().map(|(_, shard)| shard.items).sum())
+        let sampled: u64 = summary.map_or(0, |summary| summary.shards.iter().map(|(_, shard)| shard.items).sum());
+        // Less one standard deviation, so that a single match among many shards does not look like many.
+        (sampled - sampled.isqrt()) * shards
     }
 
     fn size_bytes(&self, collection: &str) -> Option<u64> {

@@ -13,6 +13,7 @@ use crate::access::column_searches::{ColumnSearches, SegmentSearches};
 use crate::access::columns::{self, StoredSegment};
 use crate::access::{index_lookup, projection};
 use crate::error::Result;
+use crate::fragment::IndexCondition;
 use crate::limits::{
     NAMED_PART_MAX, POSTINGS_READ_MAX, PROJECTED_PART_MIN, SELECTED_DOCUMENTS_MIN, SELECTED_PART_MAX,
     UNDECIDED_BYTES_MIN,
@@ -99,7 +100,11 @@ pub(crate) fn over_columns(run: &ShardRun<'_>, joined: &JoinedContainers) -> Res
     let mut evaluation = (has_own_goal && run.request().joined.is_empty())
         .then(|| Evaluation::new(plan, reduction, &run.context(&[]), run.request().current));
     let mut named = Candidates::default();
-    let unchecked = Vec::from_iter(fragment.index_conditions.iter().filter(|condition| !condition.is_in_columns));
+    // The evaluation runs the searches anyway, so listing their candidates pays only if nothing else narrows the scan.
+    let is_needed = |condition: &&IndexCondition| {
+        !condition.is_in_columns && (conditions.is_empty() || !condition.index.is_segmented)
+    };
+    let unchecked = Vec::from_iter(fragment.index_conditions.iter().filter(is_needed));
     index_lookup::narrow(run, &view, &unchecked, POSTINGS_READ_MAX.min(documents / NAMED_PART_MAX), &mut named)?;
     let searches = ColumnSearches::new(run, &view);
     let mut scan = ColumnScan {

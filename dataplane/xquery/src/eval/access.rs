@@ -16,8 +16,8 @@ use crate::fragment::Fragment;
 use crate::functions::documents::collection_uri;
 use crate::limits::{
     BATCH_BYTES_MAX, FEW_DOCUMENTS_MAX, HELD_BATCHES_MAX, HELD_DOCUMENTS_BYTES_MAX, HELD_DOCUMENTS_MIN,
-    PARAMETER_BYTES_MAX, PARAMETER_VALUES_MAX, PROBED_DOCUMENTS_MAX, PUSHED_LOOP_ITEMS_MAX, REQUEST_COST_DOCUMENTS,
-    SEMI_JOIN_DOCUMENTS_MAX,
+    PARAMETER_BYTES_MAX, PARAMETER_VALUES_MAX, PUSHED_LOOP_ITEMS_MAX, REQUEST_COST_DOCUMENTS, SEMI_JOIN_DOCUMENTS_MAX,
+    SHARED_DOCUMENTS_MAX,
 };
 use crate::shards::{ShardRequest, Shards};
 use hashbrown::{HashMap, HashSet};
@@ -125,7 +125,7 @@ fn held_bytes_max(shards: &dyn Shards) -> u64 {
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Overflow {
     GiveUp,
-    /// Also gives up as soon as the shards can tell that many documents would follow.
+    /// Does not even begin if columns can tell that many documents match.
     Anticipate,
     /// Keeps their keys and addresses, if the access has keys.
     Release,
@@ -309,6 +309,9 @@ impl Evaluator {
     ) -> Result<bool> {
         let resolver = self.dynamic.resolver.clone();
         let Some(shards) = resolver.shards() else { return Ok(false) };
+        if overflow == Overflow::Anticipate && shards.expected_matches(&selection.request) > SHARED_DOCUMENTS_MAX {
+            return Ok(false);
+        }
         let may_release = overflow == Overflow::Release && !access.keys.is_empty();
         let bytes_max = held_bytes_max(shards);
         let mut stream = shards.select(&selection.request)?;
@@ -320,12 +323,6 @@ impl Evaluator {
             let is_exempt = may_release || position < HELD_DOCUMENTS_MIN;
             let is_too_large = table.held_bytes() > if is_exempt { HELD_DOCUMENTS_BYTES_MAX } else { bytes_max };
             if position >= documents_max || is_too_large {
-                return Ok(false);
-            }
-            if overflow == Overflow::Anticipate
-                && position == PROBED_DOCUMENTS_MAX
-                && shards.known_matches(&selection.request) > 2 * PROBED_DOCUMENTS_MAX as u64
-            {
                 return Ok(false);
             }
             self.charge(1)?;
