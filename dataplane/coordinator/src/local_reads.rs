@@ -34,7 +34,7 @@ impl Coordinator {
         let is_unprepared = |shard: &ShardId| self.follows(*shard) && !self.transport().may_read_locally(*shard, at);
         for shard in self.router().shards().unwrap_or_default().into_iter().filter(is_unprepared) {
             if let Some(node) =
-                self.router().candidates(shard).into_iter().next().filter(|node| node.name != *self.router().own())
+                self.router().candidates(shard).into_iter().find(|node| node.name != *self.router().own())
             {
                 by_leader.entry(node.name.clone()).or_insert((node, Vec::new())).1.push(shard);
             }

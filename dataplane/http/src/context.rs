@@ -81,10 +81,13 @@ impl Context {
     /// The open transaction that the request belongs to.
     pub(crate) fn transaction(&self) -> Result<Option<String>, Problem> {
         let transaction = self.parameters.string("transaction");
-        if self.parameters.flag("forUpdate")? && (transaction.is_none() || self.parameters.text("transform").is_some())
-        {
-            return Err(Problem::invalid("forUpdate requires a transaction, and cannot be combined with transform")
+        if self.parameters.flag("forUpdate")? && transaction.is_none() {
+            return Err(Problem::invalid("forUpdate requires a transaction")
                 .help("begin one with POST /v1/transactions, and pass its ID as the transaction parameter"));
+        }
+        if self.parameters.flag("forUpdate")? && self.parameters.text("transform").is_some() {
+            return Err(Problem::invalid("forUpdate cannot be combined with transform")
+                .help("read the document for update first, and then transform it"));
         }
         let conflicting = ["at", "consistency"].into_iter().find(|name| self.parameters.text(name).is_some());
         match conflicting.filter(|_| transaction.is_some()) {

@@ -101,7 +101,7 @@ impl Queue {
     }
 }
 
-/// Who comes first.
+/// The reason why a claim has to wait for a document.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Taken {
     pub by: Claim,

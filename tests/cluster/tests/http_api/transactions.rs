@@ -26,7 +26,7 @@ async fn a_transaction_is_isolated_until_its_commit(nodes: &[Api]) {
     for (node, id) in [(&nodes[1], &id), (&nodes[2], &loser)] {
         expect(200, node.put(&format!("{DOCUMENTS}/counter?transaction={id}"), "<n>-1</n>").await);
     }
-    problem(400, "invalid-argument", nodes[2].send(&format!("GET {DOCUMENTS}/counter?forUpdate=true")).await);
+    problem(400, "requires a transaction", nodes[2].send(&format!("GET {DOCUMENTS}/counter?forUpdate=true")).await);
     problem(400, "read-only", nodes[2].xquery(&format!("/v1/query?transaction={id}"), INCREMENT).await);
     expect(200, nodes[2].xquery(&format!("/v1/update?transaction={id}"), INCREMENT).await);
     expect(200, nodes[1].put(&format!("/v1/containers/bank/metadata/counter?transaction={id}"), r#"{"k": "v"}"#).await);

@@ -5,6 +5,8 @@ use crate::world::{CONTAINER, World};
 use phoenixmldb_coordinator::{BeginRequest, Coordinator, Isolation};
 use phoenixmldb_types::{ShardId, TxnHandle};
 use std::sync::Arc;
+use std::time::Duration;
+use tokio::time::sleep;
 
 const SHARD: ShardId = ShardId(0);
 
@@ -22,6 +24,7 @@ async fn read_until_local(here: &Coordinator, name: &str, expected: &str) -> Txn
         if answer.served.node == here.router().own().as_str() {
             return txn;
         }
+        sleep(Duration::from_millis(2)).await;
     }
     panic!("the follower never answers");
 }

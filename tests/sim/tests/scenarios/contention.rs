@@ -209,6 +209,8 @@ fn fifty_reads_of_a_followed_shard_take_a_few_round_trips() {
         let names: Vec<String> =
             (0..).map(|n| format!("{n}")).filter(|name| shard_of(&here, name).0 == 0).take(50).collect();
         store(&here, &names[0]).await;
+        // A new shard has no read index until its leader has configured it.
+        sleep(Duration::from_secs(3)).await;
         world.network.set_weather(Weather { delay_ms: (10, 10), loss_per_mille: 0, twice_per_mille: 0 });
         let txn = begin(&here, Retry::Unannounced).await;
         let mut remote = 0;
