@@ -526,6 +526,20 @@ impl Coordinator {
         }
     }
 
+    /// Sends a command that changes no stored data, and so is retried and reported like a read.
+    pub(crate) async fn send_as_read(
+        &self,
+        shard: ShardId,
+        command: &ShardCommand,
+        deadline: Instant,
+    ) -> Result<Outcome, CoordinatorError> {
+        let transport = &self.transport;
+        self.ask_leader(shard, deadline, RequestKind::Read, |node, left| async move {
+            transport.write(&node, shard, command, left).await
+        })
+        .await
+    }
+
     /// Has a shard apply a command that may be applied twice.
     pub(crate) async fn send_idempotent(
         &self,

@@ -18,7 +18,7 @@ impl Coordinator {
     }
 
     pub(crate) fn follows(&self, shard: ShardId) -> bool {
-        self.router().hosts(shard) && self.router().leader(shard).as_ref() != Some(self.router().own())
+        self.router().leader(shard).as_ref() != Some(self.router().own()) && self.router().hosts(shard)
     }
 
     pub(crate) fn own_node(&self) -> Option<MapNode> {

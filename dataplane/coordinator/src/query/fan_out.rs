@@ -83,12 +83,11 @@ impl Coordinator {
         limit: Duration,
     ) -> BTreeMap<ShardId, FragmentStream> {
         let transport = self.transport();
-        let Some(at) = self.snapshot_of(request.read) else { return BTreeMap::new() };
+        let Some(at) = self.snapshot_of(request.read).filter(|_| transport.has_distant_peers()) else {
+            return BTreeMap::new();
+        };
         let followed = shards.iter().copied().filter(|shard| self.follows(*shard));
         let (ready, unprepared): (Vec<_>, Vec<_>) = followed.partition(|shard| transport.may_read_locally(*shard, at));
-        if ready.is_empty() && unprepared.is_empty() || !transport.has_distant_peers() {
-            return BTreeMap::new();
-        }
         if !unprepared.is_empty() {
             self.record_remote_read(at);
         }

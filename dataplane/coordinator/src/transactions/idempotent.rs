@@ -10,7 +10,6 @@
 
 use crate::coordinator::Coordinator;
 use crate::fingerprint::Fingerprint;
-use crate::shards::retry::RequestKind;
 use crate::shards::splits::follow_splits;
 use crate::transactions::active::BeginRequest;
 use crate::transactions::attempt::Retry;
@@ -116,13 +115,9 @@ impl Coordinator {
         deadline: Instant,
     ) -> Result<Outcome, CoordinatorError> {
         let command = &ShardCommand::Recall(stamp);
-        let transport = self.transport();
         follow_splits(|| async {
             let shard = self.router().locate_hash(hash)?.id;
-            let answer = self.ask_leader(shard, deadline, RequestKind::Read, |node, left| async move {
-                transport.write(&node, shard, command, left).await
-            });
-            answer.await
+            self.send_as_read(shard, command, deadline).await
         })
         .await
     }

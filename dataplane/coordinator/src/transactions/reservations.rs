@@ -10,7 +10,6 @@
 use crate::change::DocumentKey;
 use crate::coordinator::Coordinator;
 use crate::limits::RELEASE_WAIT_MS_MAX;
-use crate::shards::retry::RequestKind;
 use crate::transactions::active::{ActiveTransaction, TransactionGuard};
 use crate::transactions::attempt::{Attempt, PlacedDocument, Priority};
 use futures::FutureExt;
@@ -45,12 +44,7 @@ impl Coordinator {
         request: ReservationCommand,
         deadline: Instant,
     ) -> Result<Outcome, CoordinatorError> {
-        let command = &ShardCommand::Reservation(request);
-        let transport = self.transport();
-        self.ask_leader(shard, deadline, RequestKind::Read, |node, left| async move {
-            transport.write(&node, shard, command, left).await
-        })
-        .await
+        self.send_as_read(shard, &ShardCommand::Reservation(request), deadline).await
     }
 
     /// Reserves sorted documents, shard by shard. A shard that does not answer is left to the commit, which validates anyway.

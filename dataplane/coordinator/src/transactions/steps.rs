@@ -11,16 +11,6 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 impl Coordinator {
-    /// Has a shard carry out a step.
-    pub(crate) async fn step(
-        &self,
-        shard: ShardId,
-        step: TxnCommand,
-        deadline: Instant,
-    ) -> Result<Outcome, CoordinatorError> {
-        self.send_idempotent(shard, &ShardCommand::Transaction(step), deadline).await
-    }
-
     /// Has a shard carry out a step that answers with the status of the transaction.
     pub(crate) async fn status_step(
         &self,
@@ -28,7 +18,7 @@ impl Coordinator {
         step: TxnCommand,
         deadline: Instant,
     ) -> Result<TxnStatus, CoordinatorError> {
-        match self.step(shard, step, deadline).await? {
+        match self.send_idempotent(shard, &ShardCommand::Transaction(step), deadline).await? {
             Outcome::Transaction(status) => Ok(status),
             outcome @ (Outcome::Written { .. }
             | Outcome::Refused(_)

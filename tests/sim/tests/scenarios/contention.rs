@@ -1,12 +1,12 @@
 //! Writers that want the same documents take turns, and a snapshot's round trips do not grow with its reads.
 
-use super::{LIMIT, begin_replacing, coordinator, eventually, propose, put, shard_of, text, with_cluster};
+use super::{LIMIT, begin_replacing, coordinator, eventually, leader, propose, put, shard_of, text, with_cluster};
 use futures::future::join_all;
 use phoenixmldb_coordinator::{BeginRequest, Coordinator, CoordinatorError, Isolation, Retry};
 use phoenixmldb_raft::testing::Weather;
-use phoenixmldb_shard::Outcome;
 use phoenixmldb_shard::limits::COMMIT_PHASE_MS;
 use phoenixmldb_shard::txn::{TxnCommand, TxnStatus};
+use phoenixmldb_shard::{Outcome, meta};
 use phoenixmldb_sim::world::{CONTAINER, World};
 use phoenixmldb_types::{Code, GroupId, TxnHandle};
 use std::time::Duration;
@@ -29,7 +29,7 @@ async fn add_one(here: &Coordinator, txn: TxnHandle, name: &str) -> Result<(), C
     here.put_in(txn, put(CONTAINER, name, &format!("<n>{}</n>", value + 1), true), LIMIT).await.map(drop)
 }
 
-#[derive(Clone, Copy, Default)]
+#[derive(Clone, Copy)]
 struct Increment {
     think_ms: u64,
     for_update: bool,
@@ -210,7 +210,11 @@ fn fifty_reads_of_a_followed_shard_take_a_few_round_trips() {
             (0..).map(|n| format!("{n}")).filter(|name| shard_of(&here, name).0 == 0).take(50).collect();
         store(&here, &names[0]).await;
         // A new shard has no read index until its leader has configured it.
-        sleep(Duration::from_secs(3)).await;
+        let shard = shard_of(&here, &names[0]);
+        eventually(|| async {
+            meta::configuration(&*leader(&world, shard).await.replicas.kv().snapshot(), shard).unwrap()
+        })
+        .await;
         world.network.set_weather(Weather { delay_ms: (10, 10), loss_per_mille: 0, twice_per_mille: 0 });
         let txn = begin(&here, Retry::Unannounced).await;
         let mut remote = 0;
