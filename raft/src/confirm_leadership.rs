@@ -27,6 +27,7 @@ use openraft::error::LinearizableReadError;
 use openraft::{LinearizerOption, ServerState};
 use phoenixmldb_types::boxed;
 use phoenixmldb_types::planted::{self, Bug};
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 use tokio::time::{Instant, timeout, timeout_at};
 
@@ -105,16 +106,26 @@ impl RaftGroup {
 
     async fn confirm_leadership(&self, limit: Duration) -> Result<(), GroupError> {
         let until = Instant::now() + limit;
-        if let Some(claim) = self.claim() {
-            match timeout_at(until, self.is_followed(&claim)).await {
-                Ok(true) if self.log().vote().leader_id.term == claim.term => {
-                    return self.wait_committed_applied(claim.commit_index, until).await;
+        while Instant::now() < until {
+            if let Some(claim) = self.claim() {
+                match timeout_at(until, self.is_followed(&claim)).await {
+                    Ok(true) if self.log().vote().leader_id.term == claim.term => {
+                        return self.wait_committed_applied(claim.commit_index, until).await;
+                    }
+                    Ok(_) => {}
+                    Err(_) => return Err(GroupError::NoQuorum),
                 }
-                Ok(_) => {}
-                Err(_) => return Err(GroupError::NoQuorum),
             }
+            self.confirm_by_openraft(until).await?;
+            // openraft takes the answer to an append as an answer to every later one that ends at the same entry, as an empty
+            // one does. Where appends overlap, a late answer could thus confirm a deposed leader.
+            if !self.meter().has_overlapped.load(Ordering::SeqCst) {
+                return Ok(());
+            }
+            // The metrics from which the claim is made may lag behind.
+            tokio::time::sleep(Duration::from_millis(1)).await;
         }
-        self.confirm_by_openraft(until).await
+        Err(GroupError::NoQuorum)
     }
 
     /// The leadership to confirm, if this replica leads and its state has everything that earlier leaders acknowledged.

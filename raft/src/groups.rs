@@ -9,8 +9,10 @@ use crate::fence::Fence;
 use crate::group::RaftGroup;
 use crate::heartbeat;
 use crate::last_contact::LastContact;
+use crate::lease::Promise;
 use crate::lease::{Lease, LeaseClock};
 use crate::lease_policy::LeasePolicy;
+use crate::lease_policy::longest_promise;
 use crate::limits::{
     APPEND_ENTRIES_MAX, BUSY_LATENESS_MS, BUSY_MS, COMMIT_NOTICE_MS_MAX, EMPTY_APPEND_MS_MAX, QUIET_TICK_MS,
     SNAPSHOT_TRANSFER_MS_MAX, SNAPSHOTS_ARRIVING_MAX, TICK_MS, VOTE_MS_MAX,
@@ -157,6 +159,17 @@ impl Groups {
         self.lease_policy.set_understood();
     }
 
+    /// Lets leases grow with the election timeout. Call it once every node understands that.
+    pub fn use_long_promises(&self) {
+        self.lease_policy.allow_long_promises();
+    }
+
+    /// See [`Transport::distance`].
+    #[must_use]
+    pub fn distance(&self) -> std::time::Duration {
+        self.transport.distance()
+    }
+
     pub(crate) fn lease_policy(&self) -> &LeasePolicy {
         &self.lease_policy
     }
@@ -193,6 +206,11 @@ impl Groups {
         let config = Arc::new(self.raft_config().validate().map_err(|error| fault(&error))?);
         let machine = Machine::open(state, meter.clone()).map_err(|error| fault(&error))?;
         let own_id = self.config.own.raft_id;
+        let assumed_promise = if log.is_lost() {
+            Some(Promise::LONGEST)
+        } else {
+            (log.vote().leader_id.term > 0).then(|| longest_promise(&*self.engine))
+        };
         let network = Network {
             group: id,
             own_id,
@@ -208,7 +226,7 @@ impl Groups {
             log: log.clone(),
             contact: Arc::new(LastContact::new(self.runtime_clock.clone())),
             campaign: Arc::default(),
-            lease: Arc::new(Lease::open(self.lease_policy.now(), log.vote().leader_id.term > 0 || log.is_lost())),
+            lease: Arc::new(Lease::open(self.lease_policy.now(), assumed_promise)),
             lease_policy: self.lease_policy.clone(),
         };
         let raft = self.start(config, network.clone(), log, machine.clone()).await.map_err(|error| fault(&error))?;

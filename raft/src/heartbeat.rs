@@ -18,6 +18,7 @@ use crate::group::RaftGroup;
 use crate::groups::Groups;
 use crate::last_contact::Leadership;
 use crate::leadership_transfer::{end_failed_transfer, step_down};
+use crate::lease::Promise;
 use crate::lease_policy::LeasePolicy;
 use crate::limits::{HEARTBEAT_ANSWER_MS_MAX, RUNTIME_STALL_MS_MAX};
 use crate::meter::count;
@@ -89,6 +90,7 @@ pub(crate) struct Answer {
     disk: Option<DiskReport>,
     not_promised: Option<BTreeSet<u32>>,
     pings: bool,
+    promise: Promise,
 }
 
 impl Answer {
@@ -97,7 +99,10 @@ impl Answer {
             let (LeaseAnswer { not_following, disk, not_promised }, pings) = decode_more("heartbeat response", body)?;
             let pings = matches!(pings, Some(Pings(true)));
             let not_promised = not_promised.or_else(|| planted::on(Bug::LeaseFromOldAnswer).then(BTreeSet::new));
-            return Ok(Self { not_following, disk: Some(disk), not_promised, pings });
+            // The third part, which release 0.4 does not send.
+            let promise = decode::<(LeaseAnswer, Pings, Promise)>("heartbeat response", body)
+                .map_or(Promise::SHORTEST, |(.., promise)| promise);
+            return Ok(Self { not_following, disk: Some(disk), not_promised, pings, promise });
         }
         let (not_following, disk) = decode_more("heartbeat response", body)?;
         Ok(Self {
@@ -105,6 +110,7 @@ impl Answer {
             disk,
             not_promised: planted::on(Bug::LeaseFromOldAnswer).then(BTreeSet::new),
             pings: false,
+            promise: Promise::SHORTEST,
         })
     }
 
@@ -126,7 +132,12 @@ impl Answer {
         }
         group.contact().answered(member, sent.runtime_time, renewals.map(|renewals| &renewals.contact));
         if self.not_promised.as_ref().is_some_and(|groups| !groups.contains(&id)) {
-            group.lease().receive(term, member, sent.lease_time, renewals.map(|renewals| &renewals.lease));
+            group.lease().receive(
+                term,
+                member,
+                self.promise.lease_end(sent.lease_time),
+                renewals.map(|renewals| &renewals.lease),
+            );
         }
         true
     }
@@ -253,8 +264,8 @@ impl RaftGroup {
 
     /// Gives a promise to the leader of `term`, and returns whether the leader may count it. That requires a stored vote
     /// of its term: a later one may have elected a successor, and without one a restart could forget the promise.
-    fn promise(&self, now: Duration, term: u64, renewals: Option<&Renewals>) -> bool {
-        self.lease().promise(now, term, renewals.map(|renewals| &renewals.lease))
+    fn promise(&self, until: Duration, term: u64, renewals: Option<&Renewals>) -> bool {
+        self.lease().promise(until, term, renewals.map(|renewals| &renewals.lease))
             && self.log().vote().leader_id.term == term
     }
 }
@@ -362,7 +373,8 @@ impl Groups {
         self.fence().admit(leader)?;
         // Only the regular heartbeats of a leader have this part. Others ask about a single group.
         let renewals = announcements.is_some().then(Renewals::default);
-        let promises = kind == Kind::LeaseHeartbeat && self.lease_policy().uses_leases(self.tuning().timing);
+        let promise =
+            self.lease_policy().promise(self.tuning().timing, self.engine()).filter(|_| kind == Kind::LeaseHeartbeat);
         let now = self.runtime_clock().now();
         self.reachability().called_by(leader, !led.is_empty(), now);
         let lease_time = self.lease_policy().now();
@@ -377,7 +389,9 @@ impl Groups {
                 };
                 match open.get(&GroupId(id)).filter(follows) {
                     None => drop(not_following.insert(id)),
-                    Some(group) if !promises || group.promise(lease_time, term, renewals.as_ref()) => {}
+                    Some(group)
+                        if promise
+                            .is_none_or(|promise| group.promise(promise.end(lease_time), term, renewals.as_ref())) => {}
                     Some(_) => drop(not_promised.insert(id)),
                 }
             }
@@ -388,13 +402,13 @@ impl Groups {
             }
         });
         if let Some(renewals) = renewals.filter(|_| not_following.is_empty() && not_promised.is_empty()) {
-            self.received_heartbeats().accept(Repetition::new(leader, &encode(&heartbeat), promises), renewals);
+            self.received_heartbeats().accept(leader, &encode(&heartbeat), promise, renewals);
         }
         let disk = DiskReport { is_full: self.disk().is_full(), is_exhausted: self.disk().takes_nothing() };
         Ok(match kind {
             Kind::LeaseHeartbeat => {
-                let answer = LeaseAnswer { not_following, disk, not_promised: promises.then_some(not_promised) };
-                encode(&(answer, Pings(true)))
+                let answer = LeaseAnswer { not_following, disk, not_promised: promise.map(|_| not_promised) };
+                encode(&(answer, Pings(true), promise.unwrap_or(Promise::SHORTEST)))
             }
             _ => encode(&(not_following, disk)),
         })
@@ -451,6 +465,7 @@ async fn send_heartbeat(
             disk: None,
             not_promised: None,
             pings: false,
+            promise: Promise::SHORTEST,
         },
         // The next heartbeat follows soon.
         Ok(Err(TransportError::Unreachable { .. })) | Err(_) => return,
@@ -467,10 +482,12 @@ async fn send_heartbeat(
         not_followed.map(|(group, _)| group.raft().clone()).collect()
     });
     if let Some(renewals) = renewals {
-        let repetition = Repetition::new(heartbeat.leader, &encode(&heartbeat), answer.not_promised.is_some());
+        let promise = answer.not_promised.is_some().then_some(answer.promise);
+        let repetition = Repetition::new(heartbeat.leader, &encode(&heartbeat), promise);
         groups.sent_heartbeats().confirm(Confirmed {
             peer,
             repetition,
+            promise,
             renewals,
             sent_at: sent.runtime_time,
             counters,

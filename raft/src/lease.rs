@@ -6,15 +6,16 @@
 //! ```
 //!
 //! Sending precedes receiving, so a lease ends before the promises that it rests on, as long as the rates of the clocks
-//! differ by less than 20%. Until then, no majority can elect another leader.
+//! differ by less than 20%. Until then, no majority can elect another leader. With longer election timeouts, both last longer.
 //!
 //! Times come from a [`LeaseClock`], which keeps running while the process is paused.
 
-use crate::limits::{LEASE_MS, PROMISE_MS};
+use crate::limits::{LEASE_MS, PROMISE_MS, PROMISE_MS_MAX};
 use crate::quorum::is_majority;
 use crate::renewal::{Renewal, RenewedTime};
 use parking_lot::Mutex;
 use phoenixmldb_types::planted::{self, Bug};
+use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
@@ -35,7 +36,7 @@ struct State {
     promised_term_min: u64,
     /// The term of `received`.
     term: u64,
-    /// By member: when the last heartbeat was sent that it answered with a promise.
+    /// By member: until when its last promise can be relied on.
     received: BTreeMap<u64, RenewedTime>,
     /// The last term for which the lease was given up.
     surrendered_term: u64,
@@ -71,27 +72,44 @@ impl Drop for Ballot<'_> {
     }
 }
 
-/// When a promise ends that is given at `now`.
-pub(crate) fn promise_end(now: Duration) -> Duration {
-    now + Duration::from_millis(PROMISE_MS)
+/// The length of a promise, which the voter chooses.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub(crate) struct Promise {
+    pub(crate) length_ms: u64,
+}
+
+impl Promise {
+    /// The only one that release 0.4 knows.
+    pub(crate) const SHORTEST: Self = Self { length_ms: PROMISE_MS };
+    pub(crate) const LONGEST: Self = Self { length_ms: PROMISE_MS_MAX };
+
+    pub(crate) fn end(self, given: Duration) -> Duration {
+        given + Duration::from_millis(self.length_ms)
+    }
+
+    /// Until when a leader relies on it, if it answers a heartbeat that was sent at `sent`.
+    pub(crate) fn lease_end(self, sent: Duration) -> Duration {
+        let trusted_ms = if planted::on(Bug::LeaseWithoutMargin) { PROMISE_MS } else { LEASE_MS };
+        sent + Duration::from_millis(self.length_ms.min(PROMISE_MS_MAX) * trusted_ms / PROMISE_MS)
+    }
 }
 
 impl Lease {
     /// Promises are not stored, so a replica that has ever followed a leader assumes that it gave one just before `now`.
-    pub(crate) fn open(now: Duration, has_followed: bool) -> Self {
-        let is_bound = has_followed && !planted::on(Bug::VoteAfterRestart);
-        let promised_until = RenewedTime::new(if is_bound { promise_end(now) } else { Duration::ZERO });
+    pub(crate) fn open(now: Duration, assumed: Option<Promise>) -> Self {
+        let assumed = assumed.filter(|_| !planted::on(Bug::VoteAfterRestart));
+        let promised_until = RenewedTime::new(assumed.map_or(Duration::ZERO, |promise| promise.end(now)));
         Self(Mutex::new(State { promised_until, ..State::default() }))
     }
 
     /// Gives a promise to the leader of `term`, if possible. It counts only if the stored vote is of that term
     /// afterwards.
-    pub(crate) fn promise(&self, now: Duration, term: u64, renewal: Option<&Arc<Renewal>>) -> bool {
+    pub(crate) fn promise(&self, until: Duration, term: u64, renewal: Option<&Arc<Renewal>>) -> bool {
         let mut state = self.0.lock();
         if state.is_voting_against(term) {
             return false;
         }
-        state.promised_until.advance(promise_end(now), renewal);
+        state.promised_until.advance(until, renewal);
         true
     }
 
@@ -117,15 +135,15 @@ impl Lease {
         Some(Ballot { lease: self, term })
     }
 
-    /// Records the promise with which a member has answered a heartbeat of `term` that was sent at `sent`.
-    pub(crate) fn receive(&self, term: u64, member: u64, sent: Duration, renewal: Option<&Arc<Renewal>>) {
+    /// Records the promise with which a member has answered a heartbeat of `term`.
+    pub(crate) fn receive(&self, term: u64, member: u64, lease_end: Duration, renewal: Option<&Arc<Renewal>>) {
         let mut state = self.0.lock();
         if term > state.term {
             state.term = term;
             state.received.clear();
         }
         if term == state.term {
-            state.received.entry(member).or_default().advance(sent, renewal);
+            state.received.entry(member).or_default().advance(lease_end, renewal);
         }
     }
 
@@ -139,8 +157,7 @@ impl Lease {
     /// counts only if the stored vote is still of that term afterwards.
     pub(crate) fn is_held(&self, now: Duration, term: u64, own: u64, sets: &[BTreeSet<u64>]) -> bool {
         let state = self.0.lock();
-        let length = Duration::from_millis(if planted::on(Bug::LeaseWithoutMargin) { PROMISE_MS } else { LEASE_MS });
-        let is_bound = |id: &u64| *id == own || state.received.get(id).is_some_and(|sent| now < sent.get() + length);
+        let is_bound = |id: &u64| *id == own || state.received.get(id).is_some_and(|end| now < end.get());
         let is_surrendered = term <= state.surrendered_term && !planted::on(Bug::ReadAfterTransfer);
         state.term == term && !is_surrendered && !state.is_voting_against(term) && is_majority(sets, is_bound)
     }
@@ -160,9 +177,9 @@ mod tests {
 
     #[test]
     fn a_lease_needs_a_majority_and_ends_before_its_promises() {
-        let lease = Lease::open(at(0), false);
+        let lease = Lease::open(at(0), None);
         assert!(!lease.is_held(at(0), 5, 1, &three()));
-        lease.receive(5, 2, at(1_000), None);
+        lease.receive(5, 2, Promise::SHORTEST.lease_end(at(1_000)), None);
         assert!(lease.is_held(at(1_079), 5, 1, &three()));
         assert!(!lease.is_held(at(1_080), 5, 1, &three()));
         assert!(!lease.is_held(at(1_010), 6, 1, &three()), "promises belong to a term");
@@ -170,18 +187,18 @@ mod tests {
 
     #[test]
     fn during_a_membership_change_both_majorities_must_promise() {
-        let lease = Lease::open(at(0), false);
+        let lease = Lease::open(at(0), None);
         let joint = [BTreeSet::from([1, 2, 3]), BTreeSet::from([1, 4, 5])];
-        lease.receive(5, 2, at(0), None);
+        lease.receive(5, 2, Promise::SHORTEST.lease_end(at(0)), None);
         assert!(!lease.is_held(at(10), 5, 1, &joint));
-        lease.receive(5, 4, at(0), None);
+        lease.receive(5, 4, Promise::SHORTEST.lease_end(at(0)), None);
         assert!(lease.is_held(at(10), 5, 1, &joint));
     }
 
     #[test]
     fn a_promise_forbids_votes_but_not_a_transfer() {
-        let lease = Lease::open(at(0), false);
-        assert!(lease.promise(at(1_000), 5, None));
+        let lease = Lease::open(at(0), None);
+        assert!(lease.promise(at(1_100), 5, None));
         assert!(lease.begin_vote(at(1_099), 6, false).is_none());
         assert!(lease.begin_vote(at(1_099), 6, true).is_some());
         assert!(lease.begin_vote(at(1_100), 6, false).is_some());
@@ -189,15 +206,15 @@ mod tests {
 
     #[test]
     fn a_restarted_voter_keeps_the_promise_that_it_may_have_given() {
-        assert!(Lease::open(at(500), true).begin_vote(at(599), 6, false).is_none());
-        assert!(Lease::open(at(500), true).begin_vote(at(600), 6, false).is_some());
-        assert!(Lease::open(at(500), false).begin_vote(at(500), 6, false).is_some());
+        assert!(Lease::open(at(500), Some(Promise::SHORTEST)).begin_vote(at(599), 6, false).is_none());
+        assert!(Lease::open(at(500), Some(Promise::SHORTEST)).begin_vote(at(600), 6, false).is_some());
+        assert!(Lease::open(at(500), None).begin_vote(at(500), 6, false).is_some());
     }
 
     #[test]
     fn a_replica_that_is_voting_gives_no_promise_and_holds_no_lease() {
-        let lease = Lease::open(at(0), false);
-        lease.receive(5, 2, at(0), None);
+        let lease = Lease::open(at(0), None);
+        lease.receive(5, 2, Promise::SHORTEST.lease_end(at(0)), None);
         let ballot = lease.begin_vote(at(0), 6, false);
         assert!(!lease.promise(at(0), 5, None) && !lease.is_held(at(0), 5, 1, &three()));
         ballot.unwrap().decided(5);
@@ -209,21 +226,21 @@ mod tests {
 
     #[test]
     fn a_renewed_promise_binds_and_a_vote_ends_its_renewal() {
-        let lease = Lease::open(at(0), false);
+        let lease = Lease::open(at(0), None);
         let renewal = Arc::<Renewal>::default();
-        assert!(lease.promise(at(0), 5, Some(&renewal)) && renewal.renew(promise_end(at(500))));
+        assert!(lease.promise(at(0), 5, Some(&renewal)) && renewal.renew(Promise::SHORTEST.end(at(500))));
         assert!(lease.is_promised(at(599)));
         assert!(lease.begin_vote(at(600), 6, false).is_some());
-        assert!(!renewal.renew(promise_end(at(601))) && !lease.is_promised(at(601)));
+        assert!(!renewal.renew(Promise::SHORTEST.end(at(601))) && !lease.is_promised(at(601)));
     }
 
     #[test]
     fn a_surrendered_lease_is_not_renewed_in_its_term() {
-        let lease = Lease::open(at(0), false);
+        let lease = Lease::open(at(0), None);
         lease.surrender(5);
-        lease.receive(5, 2, at(0), None);
+        lease.receive(5, 2, Promise::SHORTEST.lease_end(at(0)), None);
         assert!(!lease.is_held(at(0), 5, 1, &three()));
-        lease.receive(6, 2, at(0), None);
+        lease.receive(6, 2, Promise::SHORTEST.lease_end(at(0)), None);
         assert!(lease.is_held(at(0), 6, 1, &three()));
     }
 }

@@ -1,9 +1,13 @@
 //! Whether this process takes part in leases, and the clock that it measures them with.
 
 use crate::lease::LeaseClock;
-use crate::limits::PROMISE_MS;
+use crate::lease::Promise;
+use crate::limits::{PROMISE_MS, PROMISE_MS_MAX};
+use crate::log_engine::{LogEngine, LogOp};
 use crate::runtime_clock::RuntimeClock;
 use crate::timing::Timing;
+use crate::type_config::encode;
+use phoenixmldb_types::GroupId;
 use phoenixmldb_types::planted::{self, Bug};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -17,11 +21,24 @@ pub(crate) struct LeasePolicy {
     is_allowed: bool,
     /// Every node understands [`Kind::LeaseHeartbeat`](crate::transport::Kind::LeaseHeartbeat).
     is_understood: AtomicBool,
+    /// No node can be rolled back to a release that would forget a long promise.
+    allows_long_promises: AtomicBool,
+    has_begun_marking: AtomicBool,
+    /// The log engine has stored that this node gives long promises, so it keeps them after a restart with any timeouts.
+    is_marked: Arc<AtomicBool>,
 }
 
 impl LeasePolicy {
     pub(crate) fn new(clock: LeaseClock, runtime_clock: Arc<RuntimeClock>, is_allowed: bool) -> Self {
-        Self { clock, runtime_clock, is_allowed, is_understood: AtomicBool::new(false) }
+        Self {
+            clock,
+            runtime_clock,
+            is_allowed,
+            is_understood: AtomicBool::new(false),
+            allows_long_promises: AtomicBool::new(false),
+            has_begun_marking: AtomicBool::new(false),
+            is_marked: Arc::default(),
+        }
     }
 
     pub(crate) fn now(&self) -> Duration {
@@ -33,6 +50,27 @@ impl LeasePolicy {
         self.is_allowed && timing.election_timeout_min_ms >= timing.heartbeat_ms + PROMISE_MS
     }
 
+    pub(crate) fn allow_long_promises(&self) {
+        self.allows_long_promises.store(true, Ordering::Relaxed);
+    }
+
+    /// The promise that this node gives now. A follower refuses votes for as long anyway.
+    pub(crate) fn promise(&self, timing: Timing, engine: &dyn LogEngine) -> Option<Promise> {
+        if !self.uses_leases(timing) {
+            return None;
+        }
+        let wanted = Promise { length_ms: (timing.election_timeout_min_ms - timing.heartbeat_ms).min(PROMISE_MS_MAX) };
+        if wanted == Promise::SHORTEST || self.is_marked.load(Ordering::Acquire) {
+            return Some(wanted);
+        }
+        if self.allows_long_promises.load(Ordering::Relaxed) && !self.has_begun_marking.swap(true, Ordering::Relaxed) {
+            let is_marked = self.is_marked.clone();
+            let done = move |stored: std::io::Result<()>| is_marked.store(stored.is_ok(), Ordering::Release);
+            engine.submit(GroupId::NODE, LogOp::Vote(encode(&Promise::LONGEST)), Box::new(done));
+        }
+        Some(Promise::SHORTEST)
+    }
+
     pub(crate) fn is_understood(&self) -> bool {
         self.is_understood.load(Ordering::Relaxed)
     }
@@ -40,4 +78,10 @@ impl LeasePolicy {
     pub(crate) fn set_understood(&self) {
         self.is_understood.store(true, Ordering::Relaxed);
     }
+}
+
+/// The longest promise that a node with this log may have given.
+pub(crate) fn longest_promise(engine: &dyn LogEngine) -> Promise {
+    let is_unmarked = engine.head(GroupId::NODE).is_ok_and(|head| head.vote.is_none());
+    if is_unmarked { Promise::SHORTEST } else { Promise::LONGEST }
 }

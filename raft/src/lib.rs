@@ -77,6 +77,7 @@
 //! | file | what is in it |
 //! |---|---|
 //! | `network`, `inbound` | sends messages to other nodes; receives theirs |
+//! | `overlap` | sends several appends at once to a distant follower |
 //! | `commit_notices` | saves messages that only tell the commit index |
 //! | `type_config`, `openraft_errors` | types and encoding; errors |
 //! | `runtime`, `priority` | tokio with random numbers that can be seeded; threads with a higher priority |
@@ -122,6 +123,7 @@ pub mod meter;
 mod network;
 mod only_member;
 mod openraft_errors;
+mod overlap;
 mod pace;
 pub mod peer;
 pub mod peer_channel;

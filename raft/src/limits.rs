@@ -73,11 +73,15 @@ pub const WITHHELD_ENTRIES_MAX: u64 = 64;
 /// The same for the bytes that have been sent meanwhile, in bytes: the batch can then be applied in place.
 pub const WITHHELD_BYTES_MAX: usize = APPLY_IN_PLACE_BYTES_MAX / 2;
 
-/// Appends of one group that are sent to one follower and not answered, in appends. One, because openraft
-/// 0.10.0-alpha.37 takes the answer to an append as an answer to every later append that ends at the same entry.
-/// Appends without entries do that, so a late answer would confirm a leadership for a read that began after it was
-/// given.
-pub const APPENDS_IN_FLIGHT_MAX: usize = 1;
+/// Round trip from which nodes count as distant, in milliseconds. Below it, requests gain more from sharing a message than from
+/// overlapping.
+pub const DISTANT_ROUND_TRIP_MS_MIN: u64 = 8;
+
+/// Unanswered bytes of one group up to which another append follows, in bytes: beyond them the bandwidth is the limit.
+pub const OVERLAPPED_BYTES_MAX: usize = 256 << 10;
+
+/// Unanswered appends of one group to a distant follower, in appends: a write then waits for a small part of a round trip.
+pub const APPENDS_IN_FLIGHT_MAX: usize = 8;
 
 /// Slowest connection on which large entries are still replicated, in bytes per millisecond: 1 MB/s. An append gets the
 /// time that its bytes need there before it counts as lost.
@@ -266,7 +270,10 @@ pub const APPEND_PROBED_BYTES_MIN: usize = 16 << 10;
 /// follower that hears its leader refuses votes for as long anyway, so failover is no slower.
 pub const PROMISE_MS: u64 = 100;
 
-/// Time for which a leader relies on a promise, in milliseconds: allows clock rates to differ by 20%.
+/// The same with long election timeouts, in milliseconds: a heartbeat interval and a round trip between continents.
+pub const PROMISE_MS_MAX: u64 = 750;
+
+/// Time for which a leader relies on a promise of [`PROMISE_MS`], in milliseconds: allows clock rates to differ by 20%.
 pub const LEASE_MS: u64 = 80;
 
 /// Time between two saves of a group's watermark, in milliseconds: after a restart, stale reads are older by this much

@@ -1,15 +1,12 @@
 //! Sends openraft's requests to other nodes.
 //!
 //! ```text
-//!  openraft's stream of appends ─► one unanswered append at a time ─► answers; the first failure ends the stream
+//!  openraft's stream of appends ─► one append at a time, or several to a distant follower ─► answers; the first failure ends the stream
 //! ```
 //!
 //! Every request has a time limit: urgent ones get it from openraft, and appends get the time that their bytes need.
 //!
-//! Entries that arrive while an append is not answered share the next one. One append at a time also keeps reads
-//! linearizable. openraft takes the answer to an append as a confirmation of the *last* request that ended at the same
-//! entry, and a request without entries ends where the one before it ended. With both on their way, a late answer to
-//! the first would confirm the second.
+//! Entries that arrive while an append is not answered share the next one.
 
 use crate::campaign::Campaign;
 use crate::commit_notices::{ToldCommit, hold_back};
@@ -17,13 +14,15 @@ use crate::disk_health::DiskHealth;
 use crate::error::StateFault;
 use crate::last_contact::LastContact;
 use crate::lease::Lease;
+use crate::lease::Promise;
 use crate::lease_policy::LeasePolicy;
 use crate::limits::{
-    APPEND_PROBED_BYTES_MIN, APPENDS_IN_FLIGHT_MAX, COMMIT_NOTICE_MS_MAX, COPY_APPLY_WAIT_MS_MAX,
-    COPY_TURN_AFTER_MS_MAX, LINK_BYTES_PER_MS_MIN,
+    APPEND_PROBED_BYTES_MIN, COMMIT_NOTICE_MS_MAX, COPY_APPLY_WAIT_MS_MAX, COPY_TURN_AFTER_MS_MAX,
+    DISTANT_ROUND_TRIP_MS_MIN, LINK_BYTES_PER_MS_MIN,
 };
 use crate::log_store::LogStore;
 use crate::meter::{GroupMeter, count};
+use crate::overlap::{Append, overlapped};
 use crate::pace::{NewCopies, Pace, rest_after_chunk, rest_after_entries};
 use crate::peer::Peer;
 use crate::quorum::repeat_until_answered;
@@ -195,6 +194,18 @@ impl Link {
         }
     }
 
+    /// Whether an append may follow an unanswered one. If so, `confirm_leadership.rs` stops trusting openraft's confirmations.
+    fn allow_overlap(&self) -> bool {
+        let Network { transport, lease_policy, new_copies, meter, .. } = &self.network;
+        let is_allowed = transport.distance() >= Duration::from_millis(DISTANT_ROUND_TRIP_MS_MIN)
+            && lease_policy.is_understood()
+            && !new_copies.contains(self.peer.raft_id);
+        if is_allowed {
+            meter.has_overlapped.store(true, Ordering::SeqCst);
+        }
+        is_allowed
+    }
+
     /// Repeats an empty append until one of the copies is answered. openraft sends the next one only after that.
     async fn heartbeat<R>(&self, request: Bytes, ttl: Duration) -> Result<R, RPCError<C>>
     where
@@ -278,7 +289,12 @@ impl Link {
         if !matches!(answer, AppendEntriesResponse::HigherVote(_)) {
             contact.answered(follower, sent, None);
             if planted::on(Bug::LeaseFromAnyAnswer) {
-                self.network.lease.receive(term, follower, self.network.lease_policy.now(), None);
+                self.network.lease.receive(
+                    term,
+                    follower,
+                    Promise::SHORTEST.lease_end(self.network.lease_policy.now()),
+                    None,
+                );
             }
         }
         if !request_is_empty {
@@ -308,7 +324,7 @@ impl openraft::network::v2::RaftNetworkV2<C> for Link {
         self.append(request, &option).await
     }
 
-    /// Sends appends one by one until one fails. Then openraft starts again at the last entry that is known to match.
+    /// Sends appends until one fails. Then openraft starts again at the last entry that is known to match.
     fn stream_append<'s, S>(
         &'s mut self,
         input: S,
@@ -339,7 +355,8 @@ impl openraft::network::v2::RaftNetworkV2<C> for Link {
         }));
         let answers = requests.enumerate().map(move |(nth, (is_held, request))| {
             let (link, option) = (link.clone(), option.clone());
-            async move {
+            let bytes = request.entries.iter().map(command_bytes).sum();
+            let answer = async move {
                 let prev = request.prev_log_id;
                 let last = request.entries.last().map(|entry| entry.log_id).max(prev);
                 let answer =
@@ -359,9 +376,11 @@ impl openraft::network::v2::RaftNetworkV2<C> for Link {
                     AppendEntriesResponse::Conflict | AppendEntriesResponse::HigherVote(_) => false,
                 };
                 Ok((answer.into_stream_result(prev, last), complete))
-            }
+            };
+            Append { bytes, answer }
         });
-        let answers = answers.buffered(APPENDS_IN_FLIGHT_MAX);
+        let link = self.clone();
+        let answers = overlapped(answers, move || link.allow_overlap());
         let until_failure = stream::unfold(Some(answers), |answers| async {
             let mut answers = answers?;
             match answers.next().await? {

@@ -10,7 +10,7 @@
 //! A heartbeat is repeated only if every group follows and the follower's disk has space. The follower accepts a
 //! repetition only if it would give the same answer again: `renewal.rs`.
 
-use crate::lease::promise_end;
+use crate::lease::Promise;
 use crate::limits::HEARTBEAT_REPEATED_MS_MAX;
 use crate::peer::Peer;
 use crate::renewal::Renewals;
@@ -32,8 +32,10 @@ pub(crate) struct Repetition {
 }
 
 impl Repetition {
-    pub(crate) fn new(leader: u64, heartbeat: &[u8], has_promises: bool) -> Self {
-        Self { leader, digest: xxh3_128(heartbeat), has_promises }
+    pub(crate) fn new(leader: u64, heartbeat: &[u8], promise: Option<Promise>) -> Self {
+        // Both sides must mean the same length. The shortest leaves the digest as release 0.4 computes it.
+        let length = promise.map_or(0, |promise| promise.length_ms ^ Promise::SHORTEST.length_ms);
+        Self { leader, digest: xxh3_128(heartbeat) ^ u128::from(length), has_promises: promise.is_some() }
     }
 }
 
@@ -41,6 +43,7 @@ impl Repetition {
 pub(crate) struct Confirmed {
     pub(crate) peer: Peer,
     pub(crate) repetition: Repetition,
+    pub(crate) promise: Option<Promise>,
     pub(crate) renewals: Renewals,
     /// When it was sent, in runtime time.
     pub(crate) sent_at: Duration,
@@ -52,8 +55,8 @@ impl Confirmed {
     /// Records that the follower has accepted a repetition that was sent at these times.
     pub(crate) fn renew(&self, runtime_time: Duration, lease_time: Duration) {
         self.renewals.contact.renew(runtime_time);
-        if self.repetition.has_promises {
-            self.renewals.lease.renew(lease_time);
+        if let Some(promise) = self.promise {
+            self.renewals.lease.renew(promise.lease_end(lease_time));
         }
     }
 }
@@ -100,7 +103,12 @@ impl SentHeartbeats {
     pub(crate) fn repeatable(&self, peer: u64, heartbeat: Option<&[u8]>, now: Duration) -> Option<Arc<Confirmed>> {
         let mut peers = self.0.lock();
         let last = peers.entry(peer).or_default();
-        last.take_if(|last| !is_young(last, now) || heartbeat.map(xxh3_128) != Some(last.repetition.digest));
+        let is_same = |last: &Confirmed| {
+            heartbeat.is_some_and(|heartbeat| {
+                Repetition::new(last.repetition.leader, heartbeat, last.promise) == last.repetition
+            })
+        };
+        last.take_if(|last| !is_young(last, now) || !is_same(last));
         last.clone()
     }
 
@@ -120,20 +128,28 @@ impl SentHeartbeats {
 
 /// The follower's side: the last full heartbeat of each leader.
 #[derive(Default)]
-pub(crate) struct ReceivedHeartbeats(Mutex<BTreeMap<u64, (Repetition, Renewals)>>);
+pub(crate) struct ReceivedHeartbeats(Mutex<BTreeMap<u64, Accepted>>);
+
+struct Accepted {
+    repetition: Repetition,
+    promise: Option<Promise>,
+    renewals: Renewals,
+}
 
 impl ReceivedHeartbeats {
-    pub(crate) fn accept(&self, repetition: Repetition, renewals: Renewals) {
-        self.0.lock().insert(repetition.leader, (repetition, renewals));
+    pub(crate) fn accept(&self, leader: u64, heartbeat: &[u8], promise: Option<Promise>, renewals: Renewals) {
+        self.0
+            .lock()
+            .insert(leader, Accepted { repetition: Repetition::new(leader, heartbeat, promise), promise, renewals });
     }
 
     /// Counts a repetition for all groups of its heartbeat. Returns false if a full one is needed.
     pub(crate) fn renew(&self, repetition: Repetition, now: Duration, lease_time: Duration) -> bool {
         let leaders = self.0.lock();
-        leaders.get(&repetition.leader).is_some_and(|(accepted, renewals)| {
+        leaders.get(&repetition.leader).is_some_and(|Accepted { repetition: accepted, promise, renewals }| {
             *accepted == repetition
                 && renewals.contact.renew(now)
-                && (!repetition.has_promises || renewals.lease.renew(promise_end(lease_time)))
+                && promise.is_none_or(|promise| renewals.lease.renew(promise.end(lease_time)))
         })
     }
 }

@@ -30,6 +30,19 @@ impl RoundTrips {
         samples.answered = answered;
     }
 
+    /// The shortest recent time of the farthest peer. A few samples may all have waited for the connection.
+    pub(crate) fn distance(&self, now: Instant) -> Duration {
+        let is_telling = |samples: &&Samples| {
+            samples.times.len() > SAMPLES_MAX / 4 && now <= samples.answered + Duration::from_millis(SAMPLE_AGE_MS_MAX)
+        };
+        self.0
+            .values()
+            .filter(is_telling)
+            .filter_map(|samples| samples.times.iter().min().copied())
+            .max()
+            .unwrap_or_default()
+    }
+
     /// The median time of each peer that has answered recently, by name.
     pub(crate) fn medians(&mut self, now: Instant) -> BTreeMap<String, Duration> {
         let age_max = Duration::from_millis(SAMPLE_AGE_MS_MAX);

@@ -287,6 +287,10 @@ impl Transport for GrpcTransport {
         self.round_trips.lock().medians(Instant::now())
     }
 
+    fn distance(&self) -> Duration {
+        self.round_trips.lock().distance(Instant::now())
+    }
+
     fn traffic(&self) -> Vec<PeerTraffic> {
         let number = |counter: &AtomicU64| counter.load(Ordering::Relaxed);
         let sent = self.sent.lock();

@@ -103,6 +103,11 @@ pub trait Transport: Send + Sync + 'static {
         std::collections::BTreeMap::new()
     }
 
+    /// The round trip to the farthest peer, without the delays that load causes.
+    fn distance(&self) -> std::time::Duration {
+        std::time::Duration::ZERO
+    }
+
     /// Sends a snapshot, and returns the receiver's vote, encoded.
     async fn send_snapshot(
         &self,

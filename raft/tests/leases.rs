@@ -2,9 +2,10 @@
 
 use crate::common::sim::{Shape, Sim, is_without_quorum, pass};
 use futures::FutureExt;
-use phoenixmldb_raft::Watermark;
 use phoenixmldb_raft::limits::LEASE_MS;
+use phoenixmldb_raft::testing::Weather;
 use phoenixmldb_raft::transport::Kind;
+use phoenixmldb_raft::{Timing, Tuning, Watermark};
 
 async fn with_leases() -> (Sim, usize) {
     let sim = Sim::start(7, Shape::default()).await;
@@ -95,4 +96,57 @@ async fn a_leader_whose_group_has_stopped_is_replaced_while_its_node_runs() {
     sim.groups(leader).stop(sim.group(leader).id()).await;
     pass(600).await;
     assert!((1..3).any(|offset| sim.group((leader + offset) % 3).leadership().is_some()));
+}
+
+/// The nodes are 160 ms apart, and have the timeouts of the `wan` profile until they restart.
+async fn between_continents() -> (Sim, usize) {
+    let (sim, leader) = with_leases().await;
+    let timing = Timing { election_timeout_min_ms: 1_000, election_timeout_max_ms: 2_000, heartbeat_ms: 250 };
+    for groups in (0..3).map(|at| sim.groups(at)) {
+        groups.tune(Tuning { timing, ..groups.tuning() });
+        groups.use_long_promises();
+    }
+    sim.net.set_weather(Weather { delay_ms: (80, 80), ..Weather::default() });
+    pass(10_000).await;
+    (sim, leader)
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_lease_never_lapses_between_continents() {
+    let (sim, leader) = between_continents().await;
+    for _ in 0..1_000 {
+        pass(10).await;
+        assert!(sim.group(leader).is_confirmed());
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn voters_that_restart_with_short_timeouts_keep_their_long_promises() {
+    let (mut sim, leader) = between_continents().await;
+    sim.net.set_weather(Weather::default());
+    sim.group(leader).quorum_barrier().await.unwrap();
+    sim.net.isolate(&[sim.nodes[leader].id]);
+    let voters = [(leader + 1) % 3, (leader + 2) % 3];
+    for at in voters {
+        sim.crash(at).await;
+        sim.restart(at).await;
+    }
+    assert!(sim.group(leader).is_confirmed());
+    while voters.iter().all(|at| sim.group(*at).leadership().is_none()) {
+        pass(1).await;
+    }
+    assert!(!sim.group(leader).is_confirmed());
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_write_between_continents_does_not_wait_for_the_one_before() {
+    let (sim, leader) = between_continents().await;
+    let write = async |number: u64| {
+        pass(45 * number).await;
+        let begun = tokio::time::Instant::now();
+        sim.group(leader).propose("next".into()).await.unwrap();
+        begun.elapsed().as_millis()
+    };
+    let times = futures::future::join_all((0..40).map(write)).await;
+    assert!(times[5..].iter().all(|ms| *ms < 200), "{times:?}");
 }

@@ -45,6 +45,8 @@ impl GroupId {
     pub const CONTROL: Self = Self(0);
     /// The clock group, which gives out timestamps.
     pub const CLOCK: Self = Self(1);
+    /// Has no members. The log engine stores a fact about the whole node in place of its vote.
+    pub const NODE: Self = Self(2);
     /// The group of shard 0. Smaller numbers are for groups of the cluster itself.
     const FIRST_SHARD: u32 = 16;
 

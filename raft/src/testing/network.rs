@@ -211,6 +211,11 @@ impl SimTransport {
 
 #[phoenixmldb_types::boxed]
 impl Transport for SimTransport {
+    fn distance(&self) -> Duration {
+        let (shortest_ms, longest_ms) = self.network.state.lock().weather.delay_ms;
+        Duration::from_millis(shortest_ms + longest_ms)
+    }
+
     async fn call(
         &self,
         peer: &Peer,
