@@ -1,7 +1,7 @@
 //! Decides how much goes into one segment, and which segments are merged.
 //!
-//! Segments are merged by reading their current documents again. Four of similar size become one, so a shard has few
-//! small segments, and a document is read a logarithmic number of times.
+//! Four segments of similar size become one, so a shard has few
+//! small segments, and a document is copied a logarithmic number of times.
 
 use crate::limits::{MERGED_SEGMENTS_MIN, SEGMENT_BYTES_MAX, SEGMENT_DOCUMENTS_MAX, SEGMENT_READ_BYTES_MAX};
 use phoenixmldb_store::words::manifest::Segment;

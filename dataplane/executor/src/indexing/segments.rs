@@ -1,6 +1,6 @@
 //! Finds the next update of a text index or of columns: a merge, the next documents of its first build, or those in its journal.
 //!
-//! All three put the newest versions of some documents into a new segment, and remove these documents from the others. A
+//! All three put some documents into a new segment, and remove these documents from the others. A
 //! commit that comes in between is in the journal, so the update needs no lock and no timestamp.
 
 use super::segment_plan::{Effort, FULL_PPM, to_merge};
@@ -10,6 +10,7 @@ use phoenixmldb_columns::ColumnWriter;
 use phoenixmldb_columns::limits::{SHREDDED_BYTES_MAX, SHREDDED_NODES_MAX};
 use phoenixmldb_protocol::indexing::indexer::Indexer;
 use phoenixmldb_protocol::indexing::texts::add_texts;
+use phoenixmldb_protocol::threads::checkpoint;
 use phoenixmldb_shard::meta;
 use phoenixmldb_store::columns::{self, SegmentState};
 use phoenixmldb_store::content::{self, DamagedBlock};
@@ -20,6 +21,7 @@ use phoenixmldb_store::kv::Caching;
 use phoenixmldb_store::mvcc::VersionInfo;
 use phoenixmldb_store::visible::VisibleVersions;
 use phoenixmldb_store::words::manifest::{Manifest, Segment, Window};
+use phoenixmldb_store::words::merge::MergeSource;
 use phoenixmldb_store::words::reader::SegmentReader;
 use phoenixmldb_store::words::update::SegmentUpdate;
 use phoenixmldb_store::words::writer::{ANY_TERM, SegmentWriter, column_parts};
@@ -28,7 +30,7 @@ use phoenixmldb_store::{Cf, KvError, Snapshot, index_state};
 use phoenixmldb_types::limits::DOCUMENT_BYTES_MAX;
 use phoenixmldb_types::{ContainerId, DeclaredIndex, DocumentName, IndexKey, ShardId, Timestamp};
 use phoenixmldb_xquery::fulltext::WORDS_VERSION;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 #[derive(Clone, Copy)]
 pub enum SegmentContents<'a> {
@@ -150,6 +152,7 @@ impl<'a> Draft<'a> {
     }
 
     fn add(&mut self, name: DocumentName, info: Option<VersionInfo>) -> Result<(), IndexingError> {
+        checkpoint();
         if let Some(info) = info.filter(|info| info.media_type.is_none()) {
             if let Err(damaged) = self.add_content(&name, &info) {
                 return Err(IndexingError::Damaged(Box::new((name, info, damaged))));
@@ -171,6 +174,35 @@ impl<'a> Draft<'a> {
             self.add(name, info)?;
         }
         Ok(true)
+    }
+
+    /// Adds as many documents of the merged segments as fit. Columns are made from the documents again.
+    fn add_merged(
+        &mut self,
+        reader: &mut SegmentReader<'_>,
+        merged: &[Segment],
+        documents: BTreeMap<DocumentName, Location>,
+    ) -> Result<(), IndexingError> {
+        let Writer::Words(_, writer) = &mut self.writer else {
+            return self.add_named(documents.into_keys().collect()).map(drop);
+        };
+        let Ok(mut sources) =
+            merged.iter().map(|segment| MergeSource::read(reader, segment)).collect::<Result<Vec<_>, _>>()
+        else {
+            // The documents may be intact although a segment is not.
+            return self.add_named(documents.into_keys().collect()).map(drop);
+        };
+        for (name, Location { segment, document }) in documents {
+            if self.effort.fill_ppm() >= FULL_PPM {
+                break;
+            }
+            checkpoint();
+            sources[segment].copy(document, &name, writer);
+            self.effort.written_bytes = writer.bytes() as u64;
+            self.effort.documents += 1;
+            self.names.push(name);
+        }
+        Ok(())
     }
 
     /// Returns whether it has reached the end of the container.
@@ -219,18 +251,28 @@ impl<'a> Draft<'a> {
 }
 
 /// Many documents would displace what queries have cached.
-fn caching(names: &BTreeSet<DocumentName>) -> Caching {
-    if names.len() > SWEPT_CACHED_DOCUMENTS_MAX { Caching::Bypass } else { Caching::Keep }
+fn caching(documents: usize) -> Caching {
+    if documents > SWEPT_CACHED_DOCUMENTS_MAX { Caching::Bypass } else { Caching::Keep }
 }
 
-fn current_names(reader: &mut SegmentReader<'_>, segments: &[Segment]) -> Result<BTreeSet<DocumentName>, KvError> {
-    let mut names = BTreeSet::new();
-    for segment in segments {
+/// Where a document is among the segments of a merge.
+struct Location {
+    segment: usize,
+    document: u32,
+}
+
+fn current_documents(
+    reader: &mut SegmentReader<'_>,
+    segments: &[Segment],
+) -> Result<BTreeMap<DocumentName, Location>, KvError> {
+    let mut documents = BTreeMap::new();
+    for (place, segment) in segments.iter().enumerate() {
         let removed = reader.removed(segment, &BTreeSet::new())?;
         let current: Vec<u32> = (0..segment.documents).filter(|document| !removed.contains(*document)).collect();
-        names.extend(reader.names(segment, &current)?);
+        let locations = current.iter().map(|&document| Location { segment: place, document });
+        documents.extend(reader.names(segment, &current)?.into_iter().zip(locations));
     }
-    Ok(names)
+    Ok(documents)
 }
 
 impl SegmentSource<'_> {
@@ -275,9 +317,9 @@ impl SegmentSource<'_> {
         let merged = to_rewrite(&manifest.segments);
         let mut draft;
         if !merged.is_empty() {
-            let names = current_names(&mut reader, &merged)?;
-            draft = Draft::new(self, None, caching(&names));
-            draft.add_named(names)?;
+            let documents = current_documents(&mut reader, &merged)?;
+            draft = Draft::new(self, None, caching(documents.len()));
+            draft.add_merged(&mut reader, &merged, documents)?;
         } else if is_building {
             draft = Draft::new(self, manifest.built_until.as_ref(), Caching::Bypass);
             update.completes_build = draft.add_following()?;
@@ -288,7 +330,7 @@ impl SegmentSource<'_> {
             let end = window.as_ref().map_or(journal.end.min(journal.start + SEGMENT_DOCUMENTS_MAX), |open| open.end);
             let mut names = journal::names(self.view, &keys, journal.start..end)?;
             names.retain(|name| window.as_ref().is_none_or(|open| *name > open.after));
-            draft = Draft::new(self, None, caching(&names));
+            draft = Draft::new(self, None, caching(names.len()));
             if draft.add_named(names)? {
                 update.journal_start = end;
             } else {

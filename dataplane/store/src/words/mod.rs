@@ -16,6 +16,7 @@
 pub mod journal;
 mod keys;
 pub mod manifest;
+pub mod merge;
 pub mod reader;
 pub mod texts;
 pub mod update;

@@ -77,10 +77,20 @@ impl<'a> SegmentReader<'a> {
 
     /// The numbers of the words that have one of these terms. They ascend for each term.
     pub fn occurrences(&mut self, segment: &Segment, terms: RangeInclusive<&str>) -> Result<Vec<u32>, KvError> {
-        let (first, last) = (terms.start().as_bytes(), terms.end().as_bytes());
+        let mut words = Vec::new();
+        self.each_occurrence(segment, terms.start().as_bytes(), terms.end().as_bytes(), |_, word| words.push(word))?;
+        Ok(words)
+    }
+
+    pub(super) fn each_occurrence(
+        &mut self,
+        segment: &Segment,
+        first: &[u8],
+        last: &[u8],
+        mut visit: impl FnMut(&[u8], u32),
+    ) -> Result<(), KvError> {
         let blocks = self.keys.part(segment.id, &Part::Terms.key(&[]));
         self.cursor.seek(&[&blocks, first].concat());
-        let mut words = Vec::new();
         while let Some((_, entries)) = self.cursor.entry()?.filter(|(key, _)| key.starts_with(&blocks)) {
             let mut entries = block::decode(entries)?;
             while !entries.is_empty() {
@@ -89,15 +99,15 @@ impl<'a> SegmentReader<'a> {
                 let mut word: u32 = 0;
                 while !list.is_empty() && (first..=last).contains(&term) {
                     word = word.saturating_add(read_u32(&mut list)?);
-                    words.push(word);
+                    visit(term, word);
                 }
                 if term >= last {
-                    return Ok(words);
+                    return Ok(());
                 }
             }
             self.cursor.advance();
         }
-        Ok(words)
+        Ok(())
     }
 
     /// The documents that have a term in one of these ranges, and are not removed.

@@ -41,7 +41,7 @@ pub struct SegmentWriter {
     /// Each document with the encoded rows of its texts.
     documents: Vec<(DocumentName, Writer)>,
     word: u32,
-    inexact: u32,
+    pub(super) inexact: u32,
     bytes: usize,
 }
 
