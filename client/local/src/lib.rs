@@ -6,10 +6,12 @@ mod cluster;
 mod error;
 pub mod orders;
 mod ports;
+mod relay;
 
 pub use cluster::{LocalCluster, LocalNode, sibling};
 pub use error::LocalError;
 pub use ports::free_ports;
+pub use relay::Relay;
 
 use phoenixmldb_client::admin_v1::ClusterSnapshot;
 use phoenixmldb_client::{Client, ClientError, ClusterClientOptions};

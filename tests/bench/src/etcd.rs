@@ -1,8 +1,11 @@
 //! A cluster of three etcd processes with default settings, called over gRPC.
 
+use crate::http::Http;
 use crate::load::{Caller, System};
 use anyhow::{Context, Result, bail, ensure};
+use axum::http::Method;
 use bytes::Bytes;
+use phoenixmldb_local::Relay;
 use phoenixmldb_local::free_ports;
 use std::fs::File;
 use std::path::Path;
@@ -27,6 +30,7 @@ const PATIENCE: Duration = Duration::from_secs(30);
 
 pub(crate) struct Etcd {
     members: Vec<Child>,
+    client_ports: [u16; 3],
     caller: Keys,
 }
 
@@ -42,13 +46,47 @@ impl System for Etcd {
     type Caller = Keys;
 
     async fn start(folder: &Path) -> Result<Self> {
+        Self::start_with(folder, None).await
+    }
+
+    fn pids(&self) -> Vec<u32> {
+        self.members.iter().map(Child::id).collect()
+    }
+
+    fn caller(&self) -> Keys {
+        self.caller.clone()
+    }
+
+    async fn elections(&self) -> Result<u64> {
+        let request = PutRequest { key: key("term"), value: Bytes::new() };
+        let answer = self.caller.next().put(request).await.context("a put")?.into_inner();
+        Ok(answer.header.map_or(0, |header| header.raft_term))
+    }
+
+    fn stop(mut self) -> Result<()> {
+        self.end()
+    }
+}
+
+impl Etcd {
+    /// With a relay, the members reach each other through it.
+    pub(crate) async fn start_with(folder: &Path, relay: Option<&Relay>) -> Result<Self> {
         let ports = free_ports(6).map_err(|error| anyhow::anyhow!("{error}"))?;
         let (client, peer) = (|member: usize| ports[member * 2], |member: usize| ports[member * 2 + 1]);
         let url = |port: u16| format!("http://127.0.0.1:{port}");
-        let all: Vec<String> = (0..3).map(|member| format!("m{member}={}", url(peer(member)))).collect();
-        let mut started =
-            Self { members: Vec::new(), caller: Keys::connect((0..3).map(|member| url(client(member))))? };
-        for member in 0..3 {
+        let mut advertised = [0, 1, 2].map(peer);
+        if let Some(relay) = relay {
+            for port in &mut advertised {
+                *port = relay.port_for(format!("127.0.0.1:{port}"))?;
+            }
+        }
+        let all: Vec<String> = (0..3).map(|member| format!("m{member}={}", url(advertised[member]))).collect();
+        let mut started = Self {
+            members: Vec::new(),
+            client_ports: [0, 1, 2].map(client),
+            caller: Keys::connect((0..3).map(|member| url(client(member))))?,
+        };
+        for (member, &advertised) in advertised.iter().enumerate() {
             let name = format!("m{member}");
             let log = File::create(folder.join(format!("{name}.log"))).context("a member's log")?;
             let child = Command::new(PROGRAM)
@@ -56,7 +94,8 @@ impl System for Etcd {
                 .arg("--data-dir")
                 .arg(folder.join(&name))
                 .args(["--listen-client-urls", &url(client(member)), "--advertise-client-urls", &url(client(member))])
-                .args(["--listen-peer-urls", &url(peer(member)), "--initial-advertise-peer-urls", &url(peer(member))])
+                .args(["--listen-peer-urls", &url(peer(member))])
+                .args(["--initial-advertise-peer-urls", &url(advertised)])
                 .stdin(Stdio::null())
                 .stdout(Stdio::null())
                 .stderr(log)
@@ -80,26 +119,22 @@ impl System for Etcd {
         Ok(started)
     }
 
-    fn pids(&self) -> Vec<u32> {
-        self.members.iter().map(Child::id).collect()
+    /// The number of the member that leads.
+    pub(crate) async fn leader(&self) -> Result<usize> {
+        for (member, port) in self.client_ports.iter().enumerate() {
+            let metrics = Http::new(&format!("127.0.0.1:{port}")).send(Method::GET, "/metrics", Bytes::new()).await?;
+            if std::str::from_utf8(&metrics)?.lines().any(|line| line == "etcd_server_is_leader 1") {
+                return Ok(member);
+            }
+        }
+        bail!("etcd has no leader")
     }
 
-    fn caller(&self) -> Keys {
-        self.caller.clone()
+    /// A caller that uses only this member.
+    pub(crate) fn member(&self, member: usize) -> Keys {
+        Keys { channels: Arc::new(vec![self.caller.channels[member].clone()]), turn: Arc::default() }
     }
 
-    async fn elections(&self) -> Result<u64> {
-        let request = PutRequest { key: key("term"), value: Bytes::new() };
-        let answer = self.caller.next().put(request).await.context("a put")?.into_inner();
-        Ok(answer.header.map_or(0, |header| header.raft_term))
-    }
-
-    fn stop(mut self) -> Result<()> {
-        self.end()
-    }
-}
-
-impl Etcd {
     fn end(&mut self) -> Result<()> {
         for mut child in self.members.drain(..) {
             child.kill().and_then(|()| child.wait()).context("stopping a member")?;

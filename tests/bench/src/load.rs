@@ -22,7 +22,7 @@ use tokio::time::Instant;
 const TEXTS: u32 = 1_000;
 
 /// Length of the warm-up.
-const LEAD_IN: Duration = Duration::from_millis(500);
+pub(crate) const LEAD_IN: Duration = Duration::from_millis(500);
 
 /// Clients that store the documents for the gets.
 const PREPARING_CLIENTS: usize = 16;

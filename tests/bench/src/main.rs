@@ -23,6 +23,10 @@
 //! | [`logins`] | `--logins`: what a login costs |
 //! | [`protocols`] | `--http`: the HTTP API beside unary gRPC |
 //! | [`transactions`] | `--transactions`: transactions over one shard and over two |
+//! | [`contention`] | `--contention`: clients that write the same documents, beside PostgreSQL |
+//! | [`distance`] | `--distance`: the round trips of each operation, beside etcd |
+//! | [`zones`] | a cluster whose nodes are far apart |
+//! | [`http`], [`psql`] | clients for HTTP and SQL |
 //! | [`failover`] | `--failover`: write unavailability when a node stops |
 //! | [`idle`] | `--idle`: what nodes without requests cost |
 //! | [`bulk`] | `--bulk`: import, export, backup and restore |
@@ -38,10 +42,13 @@ mod bulk;
 mod busy_machine;
 mod changes;
 mod collection;
+mod contention;
+mod distance;
 mod encrypted;
 mod etcd;
 mod failover;
 mod growth;
+mod http;
 mod idle;
 mod index_costs;
 mod large;
@@ -56,12 +63,14 @@ mod parameterized;
 mod phoenixmldb;
 mod postgresql;
 mod protocols;
+mod psql;
 mod quota;
 mod report;
 mod scaling;
 mod search;
 mod splits;
 mod transactions;
+mod zones;
 
 use anyhow::{Context, Result, ensure};
 use clap::Parser;
@@ -79,6 +88,8 @@ const EXAMPLES: &str = "Examples:
   phoenixmldb-bench --clients 16,64 --seconds 3 --rounds 5 --json
   phoenixmldb-bench --systems phoenixmldb,tls --clients 1,16,64
   phoenixmldb-bench --transactions --clients 1,16,64
+  phoenixmldb-bench --contention
+  phoenixmldb-bench --distance
   phoenixmldb-bench --failover 6 --shards 256
   phoenixmldb-bench --idle --shards 16,256 --seconds 20
   phoenixmldb-bench --bulk 20000
@@ -103,10 +114,10 @@ const EXAMPLES: &str = "Examples:
 #[command(version = phoenixmldb_usage::version(), after_help = EXAMPLES)]
 struct Args {
     /// Numbers of clients to measure with
-    #[arg(long, value_delimiter = ',', default_values_t = CLIENTS)]
+    #[arg(long, value_delimiter = ',', default_values_t = CLIENTS, default_value_if("contention", "true", "1,16"))]
     clients: Vec<usize>,
     /// Length of one measurement, in seconds or with a unit
-    #[arg(long, default_value = "5", value_parser = seconds)]
+    #[arg(long, default_value = "5", default_value_if("contention", "true", "3"), value_parser = seconds)]
     seconds: f64,
     /// Measurements of each kind; the median counts
     #[arg(long, default_value_t = 3)]
@@ -139,7 +150,8 @@ struct Args {
     /// Store so many orders on one node with and without indexes, and build indexes over them
     #[arg(long, value_name = "DOCUMENTS", conflicts_with_all = ["transactions", "busy", "grow", "collection"])]
     indexes: Option<u32>,
-    /// Put, get and update one document of so many megabytes on one node, beside BaseX
+    /// Put, get and update one document of so many megabytes on one node, beside BaseX; above 200, the update and BaseX
+    /// are skipped
     #[arg(long, value_name = "MEGABYTES", value_parser = megabytes)]
     #[arg(conflicts_with_all = ["transactions", "busy", "grow", "collection", "indexes"])]
     large_document: Option<u32>,
@@ -154,16 +166,24 @@ struct Args {
     /// Measure the CPU time and memory of three nodes without requests, for each number of shards
     #[arg(long, group = "capacity")]
     idle: bool,
+    /// Measure clients that write the same documents on nodes 2 ms apart, beside PostgreSQL with a synchronous standby;
+    /// one round, by default with --clients 1,16 --seconds 3
+    #[arg(long, group = "capacity", conflicts_with_all = UNGROUPED_MODES, conflicts_with_all = ["rounds", "shards"])]
+    contention: bool,
+    /// Count the round trips of operations on nodes 30 ms apart, from the leaders' zone and from another, beside etcd
+    #[arg(long, group = "capacity", conflicts_with_all = UNGROUPED_MODES)]
+    #[arg(conflicts_with_all = ["clients", "seconds", "rounds", "shards"])]
+    distance: bool,
     /// Import, export, back up and restore so many small documents on one node
     #[arg(long, value_name = "DOCUMENTS", group = "capacity")]
     bulk: Option<u32>,
     /// Store so many articles on one node, and search them with a full-text index, beside BaseX
     #[arg(long, value_name = "DOCUMENTS", group = "capacity")]
     search: Option<u32>,
-    /// Store so many orders on one node and in PostgreSQL under the same limits, and query them with and without indexes
+    /// Store so many orders on one node and in PostgreSQL under the same limits, and query them with and without indexes;
+    /// 20,000 to 100,000,000 orders
     #[arg(long, value_name = "DOCUMENTS", group = "capacity")]
-    #[arg(conflicts_with_all = ["transactions", "logins", "http", "busy", "grow", "collection", "indexes"])]
-    #[arg(conflicts_with_all = ["large_document", "failover", "applications"])]
+    #[arg(conflicts_with_all = UNGROUPED_MODES)]
     large: Option<u32>,
     /// Compare three nodes with six, each limited to this share of a core; needs root
     #[arg(long, value_name = "PERCENT", group = "capacity", value_parser = clap::value_parser!(u64).range(10..))]
@@ -207,6 +227,20 @@ fn megabytes(text: &str) -> Result<u32, String> {
     }
     u32::try_from(units::size_bytes(text)?.div_ceil(1_000_000)).map_err(|_| "the size is too large".to_owned())
 }
+
+/// The benchmarks that the group `capacity` does not make exclusive.
+const UNGROUPED_MODES: [&str; 10] = [
+    "transactions",
+    "logins",
+    "http",
+    "busy",
+    "grow",
+    "collection",
+    "indexes",
+    "large_document",
+    "failover",
+    "applications",
+];
 
 /// Default numbers of clients.
 const CLIENTS: [usize; 4] = [1, 16, 64, 256];
@@ -343,9 +377,18 @@ async fn main() -> Result<()> {
         return std::io::stdout().write_all(text.as_bytes()).context("writing the result");
     }
     let wanted = |name: &str| args.systems.iter().any(|system| system == name);
+    if args.contention {
+        let with_postgresql = wanted(postgresql::NAME);
+        let report = Box::pin(contention::measure(folder.path(), &args.clients, length, with_postgresql, say)).await?;
+        return print(&args, &report, &report.table());
+    }
     let etcd = if wanted(etcd::Etcd::NAME) { etcd::version() } else { None };
     if wanted(etcd::Etcd::NAME) && etcd.is_none() {
         say("etcd is not installed (Debian: etcd-server); measuring without it");
+    }
+    if args.distance {
+        let report = Box::pin(distance::measure(folder.path(), etcd.is_some(), say)).await?;
+        return print(&args, &report, &report.table());
     }
     if let Some(processes) = args.busy {
         let clients = args.clients.first().copied().unwrap_or(1);

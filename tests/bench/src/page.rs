@@ -19,11 +19,13 @@ const ROUNDS_PER_S: f64 = 1_000.0;
 type Section = fn(&Value) -> Result<Vec<String>>;
 
 /// The name of each part, its heading and its renderer.
-const SECTIONS: [(&str, &str, Section); 13] = [
+const SECTIONS: [(&str, &str, Section); 15] = [
     ("throughput", "Write and read throughput", throughput),
     ("failover", "Failover time", failover),
     ("failover256", "Failover time with 256 shards", failover_with_many_shards),
     ("transactions", "Transaction throughput", transactions),
+    ("contention", "Contention", contention),
+    ("distance", "Round trips between zones", distance),
     ("scaling", "Horizontal scaling", scaling),
     ("idle", "Idle cost", idle),
     ("bulk", "Bulk transfers", bulk),
@@ -82,8 +84,8 @@ fn introduction(results: &Value) -> Result<Vec<String>> {
         ]),
         paragraph(
             "All servers and clients share this machine's cores and disk, and communicate locally without TLS. The \
-             figures therefore include no network latency and do not predict the capacity of a cluster on separate \
-             machines. Compare figures only within a table.",
+             figures therefore include no network latency unless a section adds it, and do not predict the capacity of \
+             a cluster on separate machines. Compare figures only within a table.",
         ),
     ])
 }
@@ -231,6 +233,14 @@ fn transactions(report: &Value) -> Result<Vec<String>> {
         table(&["Isolation", "Clients", "Shards", "Transactions/s", "p50 (ms)", "p99 (ms)"], 1, &rows),
         paragraph(&format!("Cross-shard transactions reach {range} of the throughput of single-shard transactions.")),
     ])
+}
+
+fn contention(report: &Value) -> Result<Vec<String>> {
+    Ok(serde_json::from_value::<crate::contention::Report>(report.clone())?.blocks())
+}
+
+fn distance(report: &Value) -> Result<Vec<String>> {
+    Ok(serde_json::from_value::<crate::distance::Report>(report.clone())?.blocks())
 }
 
 fn scaling(report: &Value) -> Result<Vec<String>> {
@@ -524,6 +534,8 @@ mod tests {
             "| PhoenixmlDb, 16 shards | 5.00 | 100 | | etcd | 4.00 | 50 |",
             "| put | 6 | 1,800 | 140 | 1.80 |",
             "the oracle saturates at about 50 nodes",
+            "| orders | 16 | 100 | 400 | 1 | 200 | 300 | 0 | 0.50 |",
+            "| put | 3.0 | 1.0 | n/a | n/a |",
             "| `export` | 2.00 | 500 |",
             "| lookup, no index | first | 3.00 | 1.50 | 2.00 | 2.00 | 0.80 | 2.50 |",
             "etcd has the higher throughput in every row.",

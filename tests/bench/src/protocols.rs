@@ -2,15 +2,13 @@
 //!
 //! Neither side uses a client library. gRPC multiplexes one HTTP/2 connection, and HTTP/1.1 keeps one per client.
 
+use crate::http::Http;
 use crate::load::{self, Caller, Operation, System};
 use crate::phoenixmldb::{CONTAINER, PhoenixmlDb};
 use crate::report::{GRPC, HTTP, Run};
-use anyhow::{Context, Result, ensure};
-use axum::body::Body;
-use axum::http::{Method, Request};
+use anyhow::{Context, Result};
+use axum::http::Method;
 use bytes::Bytes;
-use hyper_util::client::legacy::{Client, connect::HttpConnector};
-use hyper_util::rt::TokioExecutor;
 use phoenixmldb_client::v1::document_service_client::DocumentServiceClient;
 use phoenixmldb_client::v1::{Consistency, GetDocumentRequest, PutDocumentRequest};
 use std::path::Path;
@@ -33,30 +31,15 @@ impl Caller for Grpc {
     }
 }
 
-#[derive(Clone)]
-struct Http {
-    client: Client<HttpConnector, Body>,
-    origin: String,
-}
-
-impl Http {
-    async fn send(&self, method: Method, target: &str, body: Bytes) -> Result<Bytes> {
-        let url = format!("{}/v1/containers/{CONTAINER}/documents/{target}", self.origin);
-        let response = self.client.request(Request::builder().method(method).uri(url).body(body.into())?).await?;
-        let status = response.status();
-        let body = axum::body::to_bytes(Body::new(response.into_body()), usize::MAX).await?;
-        ensure!(status.is_success(), "{status}: {}", String::from_utf8_lossy(&body));
-        Ok(body)
-    }
-}
-
 impl Caller for Http {
     async fn put(&self, name: String, text: Bytes) -> Result<()> {
-        self.send(Method::PUT, &name, text).await.map(drop).context("a put")
+        let target = format!("/v1/containers/{CONTAINER}/documents/{name}");
+        self.send(Method::PUT, &target, text).await.map(drop).context("a put")
     }
 
     async fn get(&self, name: String) -> Result<usize> {
-        Ok(self.send(Method::GET, &format!("{name}?consistency=strong"), Bytes::new()).await.context("a get")?.len())
+        let target = format!("/v1/containers/{CONTAINER}/documents/{name}?consistency=strong");
+        Ok(self.send(Method::GET, &target, Bytes::new()).await.context("a get")?.len())
     }
 }
 
@@ -69,11 +52,9 @@ pub(crate) async fn measure(
     say: impl Fn(&str),
 ) -> Result<Vec<Run>> {
     let cluster = PhoenixmlDb::start(folder).await.context("starting the cluster")?;
-    let origin = format!("http://{}", cluster.client().options().nodes[0]);
-    let grpc = Grpc(DocumentServiceClient::connect(origin.clone()).await?);
-    let mut connector = HttpConnector::new();
-    connector.set_nodelay(true);
-    let http = Http { client: Client::builder(TokioExecutor::new()).build(connector), origin };
+    let address = &cluster.client().options().nodes[0];
+    let grpc = Grpc(DocumentServiceClient::connect(format!("http://{address}")).await?);
+    let http = Http::new(address);
     let pids = cluster.pids();
     let mut runs = Vec::new();
     for round in 0..rounds {

@@ -3,8 +3,8 @@
 use super::confinement::Confinement;
 use super::database::{Answer, Database, Directories, StoredIndex, Writer};
 use super::orders::Orders;
-use super::psql::Session;
 use super::queries::{Index, SQL_TOTAL, Statement};
+use crate::psql::Session;
 use anyhow::{Context, Result, bail};
 use std::fs::File;
 use std::io::{BufWriter, Write};

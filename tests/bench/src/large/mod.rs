@@ -6,7 +6,7 @@
 //! | file | what |
 //! |---|---|
 //! | [`orders`], [`queries`], [`answers`] | the data, the queries and their expected results |
-//! | [`database`], [`node`], [`postgres`], [`duckdb`], [`psql`] | the systems under test |
+//! | [`database`], [`node`], [`postgres`], [`duckdb`] | the systems under test |
 //! | [`confinement`], [`cgroup`] | limits, CPU time and memory |
 //! | [`steps`], [`writes`] | the measurements |
 //! | [`work`], [`report`], [`section`] | what a run keeps, and what it prints |
@@ -19,7 +19,6 @@ mod duckdb;
 mod node;
 mod orders;
 mod postgres;
-mod psql;
 mod queries;
 mod report;
 mod section;
@@ -48,14 +47,15 @@ const MEMORY_BYTES_MIN: u64 = 256 << 20;
 #[derive(clap::Args, Debug)]
 #[command(next_help_heading = "Options for --large")]
 pub(crate) struct Options {
-    /// Steps to run; a system without data is loaded in any case
+    /// Steps to run, always in the default order; a system without data is loaded in any case
     #[arg(long, requires = "large", value_delimiter = ',', default_value = "load,scans,indexes,text")]
     steps: Vec<Step>,
     /// Measure only the rows whose names begin with these words, such as lookup,page; existing indexes are reused unless
     /// the list includes build
     #[arg(long, requires = "large", value_delimiter = ',', value_name = "NAMES")]
     rows: Vec<String>,
-    /// Keep the data and the figures in this directory, and reuse those of earlier runs
+    /// Keep the data and the figures in this directory, and reuse those of earlier runs; the user postgres must be able
+    /// to reach it
     #[arg(long, requires = "large", conflicts_with = "data", value_name = "DIRECTORY")]
     work: Option<PathBuf>,
     /// Directory with phoenixmldb-server and phoenixmldb-cluster [default: that of this program]

@@ -3,15 +3,17 @@
 use super::confinement::Confinement;
 use super::database::{Answer, Database, Directories, StoredIndex, TIMEOUT, Writer};
 use super::orders::Orders;
-use super::psql::Session;
 use super::queries::{Index, Statement};
 use crate::postgresql::Server;
+use crate::psql::Session;
 use anyhow::{Context, Result, bail, ensure};
 use std::fs::File;
 use std::path::Path;
 use std::process::Child;
 use std::time::Duration;
 use tokio::time::Instant;
+
+const DEFAULT_PORT: u16 = 5432;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
@@ -49,7 +51,7 @@ impl<'a> Postgres<'a> {
     }
 
     fn connect(&self) -> Result<Session> {
-        Session::open(&self.server.programs, &self.server.home)
+        Session::open(&self.server.programs, &self.server.home, DEFAULT_PORT)
     }
 
     fn session(&mut self) -> Result<&mut Session> {

@@ -10,8 +10,8 @@ const END_MARKER: &str = "end-of-rows";
 
 const INPUT_BUFFER_BYTES: usize = 1 << 16;
 
-pub(super) struct Session {
-    pub(super) process: Child,
+pub(crate) struct Session {
+    pub(crate) process: Child,
     /// The shell's command that prints its argument.
     echo: &'static str,
     input: BufWriter<ChildStdin>,
@@ -19,18 +19,19 @@ pub(super) struct Session {
 }
 
 impl Session {
-    /// Connects to the server whose socket is in `socket_directory`.
-    pub(super) fn open(programs: &Path, socket_directory: &Path) -> Result<Self> {
+    /// Connects to the server whose socket is in `socket_directory`. The port is part of the socket's name.
+    pub(crate) fn open(programs: &Path, socket_directory: &Path, port: u16) -> Result<Self> {
         let mut command = Command::new(programs.join("psql"));
         // Variables such as `PGHOSTADDR` would redirect the session to another server.
         command.env_clear().args(["-XAtq", "-U", "postgres", "-v", "ON_ERROR_STOP=1", "-h"]).arg(socket_directory);
+        command.arg("-p").arg(port.to_string());
         let mut session = Self::spawn(command, "\\echo")?;
         session.run("set client_min_messages = error")?;
         Ok(session)
     }
 
     /// Starts a shell that prints one line for each row, and exits at the first error.
-    pub(super) fn spawn(mut command: Command, echo: &'static str) -> Result<Self> {
+    pub(crate) fn spawn(mut command: Command, echo: &'static str) -> Result<Self> {
         command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
         let mut process = command.spawn().context("starting the SQL shell")?;
         let input =
@@ -40,12 +41,12 @@ impl Session {
     }
 
     /// Runs statements, and returns their rows.
-    pub(super) fn run(&mut self, statements: &str) -> Result<Vec<String>> {
+    pub(crate) fn run(&mut self, statements: &str) -> Result<Vec<String>> {
         self.request(|input| writeln!(input, "{statements};"))
     }
 
     /// Runs a `COPY ... FROM STDIN`, and streams the rows to it.
-    pub(super) fn copy(&mut self, statement: &str, mut rows: impl Iterator<Item = [String; 2]>) -> Result<()> {
+    pub(crate) fn copy(&mut self, statement: &str, mut rows: impl Iterator<Item = [String; 2]>) -> Result<()> {
         self.request(|input| {
             writeln!(input, "{statement};")?;
             rows.try_for_each(|[first, second]| writeln!(input, "{first}\t{second}"))?;

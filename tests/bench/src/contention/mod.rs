@@ -1,0 +1,115 @@
+//! `--contention`: clients that write the same documents, beside PostgreSQL with a synchronous standby.
+
+mod clients;
+mod cluster;
+mod postgres;
+mod workload;
+
+use crate::machine::{self, Machine};
+use crate::markdown::{figure, paragraph, table};
+use anyhow::{Context, Result};
+use clients::{Clients, Sample};
+use cluster::Cluster;
+use phoenixmldb_local::Relay;
+use postgres::Postgres;
+use serde::{Deserialize, Serialize};
+use std::path::Path;
+use std::time::Duration;
+use workload::{Database, WORKLOADS};
+
+const ROUND_TRIP_MS: u64 = 2;
+
+#[derive(Debug, Serialize, Deserialize)]
+struct Line {
+    workload: String,
+    clients: usize,
+    #[serde(flatten)]
+    sample: Sample,
+    postgresql: Option<Sample>,
+    ratio: Option<f64>,
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct Report {
+    machine: Machine,
+    round_trip_ms: u64,
+    seconds: f64,
+    contention: Vec<Line>,
+}
+
+/// Measures all workloads, verifies the totals, and stops the system.
+async fn lines(database: impl Database, counts: &[usize], length: Duration, say: fn(&str)) -> Result<Vec<Line>> {
+    let (load, mut lines) = (Clients::default(), Vec::new());
+    for (name, workload) in WORKLOADS {
+        for &clients in counts {
+            let sample = load.run(&database, workload, clients, length, say).await.context(name)?;
+            say(&format!("{name}, {clients} clients: {:.0}/s, p99 {:.1} ms", sample.per_second, sample.p99_ms));
+            lines.push(Line { workload: name.to_owned(), clients, sample, postgresql: None, ratio: None });
+        }
+    }
+    load.verify(database.totals().await?)?;
+    Ok(lines)
+}
+
+pub(crate) async fn measure(
+    folder: &Path,
+    clients: &[usize],
+    length: Duration,
+    with_postgresql: bool,
+    say: fn(&str),
+) -> Result<Report> {
+    let relay = Relay::default();
+    relay.set_round_trip_ms(ROUND_TRIP_MS);
+    let cluster = Cluster::start(folder, &relay).await.context("starting the cluster")?;
+    let mut contention = lines(cluster, clients, length, say).await?;
+    let sessions = clients.iter().copied().max().unwrap_or(1);
+    let postgres = if with_postgresql { Postgres::start(folder, &relay, sessions)? } else { None };
+    if let Some(postgres) = postgres {
+        say("PostgreSQL:");
+        let peers = lines(postgres, clients, length, say).await.context("measuring PostgreSQL")?;
+        for (line, peer) in contention.iter_mut().zip(peers) {
+            line.ratio = Some(line.sample.per_second / peer.sample.per_second);
+            line.postgresql = Some(peer.sample);
+        }
+    }
+    let machine = machine::describe(folder)?;
+    Ok(Report { machine, round_trip_ms: ROUND_TRIP_MS, seconds: length.as_secs_f64(), contention })
+}
+
+impl Report {
+    pub(crate) fn table(&self) -> String {
+        format!("{}\n\n{}\n", self.machine, self.blocks().join("\n\n"))
+    }
+
+    /// The section of the benchmarks page.
+    pub(crate) fn blocks(&self) -> Vec<String> {
+        let head = [
+            "Workload",
+            "Clients",
+            "PhoenixmlDb commits/s",
+            "p99 (ms)",
+            "Failures",
+            "PostgreSQL commits/s",
+            "PostgreSQL p99 (ms)",
+            "PostgreSQL failures",
+            "Ratio",
+        ];
+        let cells = |sample: &Sample| [figure(sample.per_second), figure(sample.p99_ms), sample.failures.to_string()];
+        let row = |line: &Line| {
+            let mut row = vec![line.workload.clone(), line.clients.to_string()];
+            row.extend(cells(&line.sample));
+            row.extend(line.postgresql.iter().flat_map(cells));
+            row.extend(line.ratio.map(figure));
+            row.resize(head.len(), "n/a".to_owned());
+            row
+        };
+        let text = format!(
+            "Clients write the same documents on three nodes, and the same rows in PostgreSQL with a synchronous \
+             standby. A round trip between servers takes {} ms. Each figure is one measurement of {} s, and latencies \
+             include retries. The ratio is PhoenixmlDb's rate divided by PostgreSQL's. See the \
+             [method](../internals/benchmarking.md#contention-and-distance).",
+            self.round_trip_ms, self.seconds
+        );
+        vec![paragraph(&text), table(&head, 1, &self.contention.iter().map(row).collect::<Vec<_>>())]
+    }
+}
