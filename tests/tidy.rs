@@ -1,6 +1,6 @@
 //! The rules of the source tree: who may import whom, and what files, names and documents have to look like.
 //!
-//! The table of imports is also in `docs/internals/architecture.md`. Change both together, and give the reason in the commit.
+//! If you change the table of imports, give the reason in the commit.
 
 #![allow(clippy::unwrap_used)] // a broken checkout is a failed test
 

@@ -170,8 +170,11 @@ impl Client {
         let mut after_failures = Backoff::new(&self.options().retry_policy);
         let mut begin =
             BeginTransactionRequest { will_retry: options.max_retries != Some(0), ..begin_request(&options) };
+        // Another node would forward a retry to the one that knows its conflict.
+        let mut coordinator = None::<String>;
         loop {
-            let txn = Arc::new(self.begin_on(None, begin.clone()).await?);
+            let txn = Arc::new(self.begin_on(coordinator.take().as_deref(), begin.clone()).await?);
+            let address = txn.node().map(str::to_owned);
             let transaction_id = txn.info.transaction_id.clone();
             let ended = match work(txn.clone()).await {
                 Ok(value) => match txn.end().await {
@@ -192,6 +195,7 @@ impl Client {
                 Err(error) => error,
             };
             let lost = error.code() == Some(Code::TxnConflict);
+            coordinator = address.filter(|_| lost);
             begin.retry_of = if lost { transaction_id } else { String::new() };
             let backoff = if lost { &mut after_conflicts } else { &mut after_failures };
             let lacks_quorum =

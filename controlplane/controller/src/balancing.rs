@@ -17,7 +17,7 @@ use crate::limits::{
 };
 use crate::problems::{problem, size, subject};
 use phoenixmldb_placement::{
-    CopyMove, Imbalance, PlacedShard, PlacementNode, Reason, Relief, Requests, Rules, even_leaders, imbalance,
+    CopyMove, Imbalance, PlacedShard, PlacementNode, Reason, Relief, Requests, Rules, even_leaders_in, imbalance,
     rebalance, relieve, spread_clock,
 };
 use phoenixmldb_proto::admin::{BalanceStep, BalanceView, Problem};
@@ -223,6 +223,28 @@ impl Balancer<'_> {
         }
     }
 
+    fn even_leaders(&self, placed: &[&[Replica]], is_pinned: &dyn Fn(usize) -> bool) -> Vec<(usize, Vec<Replica>)> {
+        even_leaders_in(&self.state.settings.leader_zone, &self.nodes(), placed, is_pinned)
+    }
+
+    /// The nodes of the leaders' zone, or all if it has none.
+    fn leading_nodes(&self) -> Vec<PlacementNode> {
+        let zone = &self.state.settings.leader_zone;
+        let (inside, outside): (Vec<_>, Vec<_>) =
+            self.nodes().into_iter().partition(|node| !zone.is_empty() && node.zone == *zone);
+        if inside.is_empty() { outside } else { inside }
+    }
+
+    /// The reason for changes of leaders, if one of them moves a leader into its zone.
+    fn why_zone(&self, shards: &Shards, changes: &[(usize, Vec<Replica>)]) -> Option<String> {
+        let nodes = self.leading_nodes();
+        let is_inside = |replicas: &[Replica]| {
+            replicas.first().is_some_and(|first| nodes.iter().any(|node| node.name == first.node))
+        };
+        let enters = changes.iter().any(|(shard, after)| is_inside(after) && !is_inside(&shards.replicas[*shard]));
+        enters.then(|| format!("leaders belong in zone {}", self.state.settings.leader_zone))
+    }
+
     fn is_pinned(&self, shard: usize) -> bool {
         self.state.is_pinned(self.state.shards.shards[shard].id, self.now_ms)
     }
@@ -232,15 +254,20 @@ impl Balancer<'_> {
         let groups = self.state.shards.shards.iter().map(|shard| GroupId::shard(shard.id));
         let per_s: Vec<f64> = groups.map(|group| self.heartbeats.requests.per_s(group)).collect();
         let (threshold, is_pinned) = (self.state.settings.rebalance_threshold, &|shard| self.is_pinned(shard));
-        relieve(&self.nodes(), &Requests { placed: &shards.refs(), per_s: &per_s, threshold, is_pinned })
+        relieve(&self.leading_nodes(), &Requests { placed: &shards.refs(), per_s: &per_s, threshold, is_pinned })
     }
 
     /// The shards that are to get another preferred leader, and why. Their numbers come before their requests.
     fn leaders_and_why(&self, shards: &Shards) -> (Vec<(usize, Vec<Replica>)>, String) {
-        let by_number = even_leaders(&self.nodes(), &shards.refs(), &|shard| self.is_pinned(shard));
+        let by_number = self.even_leaders(&shards.refs(), &|shard| self.is_pinned(shard));
         match by_number.is_empty().then(|| self.relief(shards)).flatten() {
             Some(relief) => (relief.shards.clone(), why_relief(&relief)),
-            None => (by_number, "the target node leads fewer shards".to_owned()),
+            None => {
+                let why = self
+                    .why_zone(shards, &by_number)
+                    .unwrap_or_else(|| "the target node leads fewer shards".to_owned());
+                (by_number, why)
+            }
         }
     }
 
@@ -257,7 +284,7 @@ impl Balancer<'_> {
             Some(Reason::Bytes { .. }) => (false, true),
             None => (false, false),
         };
-        let can_leaders = !even_leaders(&self.nodes(), &shards.refs(), &|_| false).is_empty();
+        let can_leaders = !self.even_leaders(&shards.refs(), &|_| false).is_empty();
         let only_if = |can: bool, part: f64| if can { part } else { 0.0 };
         Imbalance {
             copies: only_if(can_copies, copies),
@@ -274,9 +301,10 @@ impl Balancer<'_> {
         if let Some(next) = next.filter(is_due) {
             return Some(why(next.reason));
         }
-        let can_lead = uneven.leaders > threshold && !self.leaders(shards).is_empty();
+        let changes = self.leaders(shards);
+        let can_lead = uneven.leaders > threshold && !changes.is_empty();
         let by_number = can_lead.then(|| "shard leaders are unevenly distributed".to_owned());
-        by_number.or_else(|| self.relief(shards).as_ref().map(why_relief))
+        self.why_zone(shards, &changes).or(by_number).or_else(|| self.relief(shards).as_ref().map(why_relief))
     }
 
     /// Whether balancing is about to move a replica to a node. Elections and moves in progress only delay that.
@@ -477,7 +505,7 @@ impl Balancer<'_> {
     fn leads_evenly(&self, shards: &Shards) -> bool {
         let led = self.leading(shards);
         let refs: Vec<&[Replica]> = led.iter().map(|replicas| &replicas[..]).collect();
-        even_leaders(&self.nodes(), &refs, &|_| false).is_empty()
+        self.even_leaders(&refs, &|_| false).is_empty()
     }
 
     /// What keeps the nodes uneven although nothing can move.
@@ -489,7 +517,7 @@ impl Balancer<'_> {
         if let Some((to, group, reason)) = self.failed.stuck().next() {
             return format!("{} cannot move to {to}: {reason}", subject(group));
         }
-        if !even_leaders(&self.nodes(), &shards.refs(), &|_| false).is_empty() {
+        if !self.even_leaders(&shards.refs(), &|_| false).is_empty() {
             return crate::pins::describe(self.state, self.now_ms);
         }
         crate::pins::LEADERS_RETURNING.to_owned()

@@ -3,11 +3,13 @@
 use crate::controller::Controller;
 use phoenixmldb_proto::PublicError;
 use phoenixmldb_proto::admin::{ChangeSettingsRequest, ChangeSettingsResponse, ClusterSetting};
+use phoenixmldb_state::ClusterState;
 use phoenixmldb_state::Command;
 use phoenixmldb_state::settings::{Read, SETTINGS, Setting, check, shown};
 use phoenixmldb_types::Feature;
 use phoenixmldb_types::generation::COMPLETE_UPGRADE;
 use phoenixmldb_types::{Code, Settings, boxed};
+use std::collections::BTreeSet;
 
 /// The settings with these changes. Error: an unknown key, or a value that breaks a rule.
 fn changed(old: &Settings, request: &ChangeSettingsRequest) -> Result<Settings, PublicError> {
@@ -26,6 +28,25 @@ fn changed(old: &Settings, request: &ChangeSettingsRequest) -> Result<Settings, 
     }
     check(&new).map_err(|rule| invalid(rule.to_string()))?;
     Ok(new)
+}
+
+fn check_leader_zone(state: &ClusterState, zone: &str) -> Result<(), PublicError> {
+    if state.cluster_generation() < Feature::LeaderZone.generation() {
+        let error =
+            PublicError::new(Code::Refused, "sharding.leaderZone is unavailable until the upgrade is finalized");
+        return Err(error.help(COMPLETE_UPGRADE));
+    }
+    let zones = BTreeSet::from_iter(state.staying().map(|node| node.zone.as_str()).filter(|zone| !zone.is_empty()));
+    if zones.contains(zone) {
+        return Ok(());
+    }
+    let help = if zones.is_empty() {
+        "start the nodes with --zone".to_owned()
+    } else {
+        format!("choose off, or one of: {}", Vec::from_iter(zones).join(", "))
+    };
+    Err(PublicError::new(Code::InvalidArgument, format!("sharding.leaderZone: no data node is in zone {zone:?}"))
+        .help(help))
 }
 
 fn listed(old: &Settings, new: &Settings) -> Vec<ClusterSetting> {
@@ -66,6 +87,9 @@ impl Controller {
         if scrub(&new) != scrub(&old) && state.cluster_generation() < Feature::Scrub.generation() {
             let error = PublicError::new(Code::Refused, "the scrub is unavailable until the cluster is upgraded");
             return Err(error.help("finish the upgrade; see: phoenixmldb-cluster members -o wide"));
+        }
+        if new.leader_zone != old.leader_zone && !new.leader_zone.is_empty() {
+            check_leader_zone(&state, &new.leader_zone)?;
         }
         if new != old {
             self.propose(&Command::SetSettings { settings: new.clone(), now_ms: self.clock.wall_ms() }).await?;

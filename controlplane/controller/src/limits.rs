@@ -196,7 +196,7 @@ pub const HAND_OVER_INTERVAL_MS: u64 = 300;
 pub const MESSAGE_BYTES_MAX: usize = 64 << 20;
 
 /// The rate from which the duration of a split is estimated before it has begun, in bytes of documents per second: twice
-/// what `docs/operate/scaling.md` reports for three busy nodes that share two cores.
+/// the rate of three busy nodes that share two cores.
 pub const SPLIT_ASSUMED_BYTES_PER_S: u64 = 10_000_000;
 
 /// From when on the estimate uses the rate of the running split, in milliseconds: its start is then a small part.

@@ -19,14 +19,31 @@ pub fn even_leaders(
     placed: &[&[Replica]],
     is_pinned: &dyn Fn(usize) -> bool,
 ) -> Vec<(usize, Vec<Replica>)> {
+    even_leaders_in("", nodes, placed, is_pinned)
+}
+
+/// As [`even_leaders`], but a shard with a replica in `zone` is led from there. An empty zone restricts nothing.
+#[must_use]
+pub fn even_leaders_in(
+    zone: &str,
+    nodes: &[PlacementNode],
+    placed: &[&[Replica]],
+    is_pinned: &dyn Fn(usize) -> bool,
+) -> Vec<(usize, Vec<Replica>)> {
     let roster = Roster::new(nodes);
     let known = |shard: usize| Some((shard, *roster.indexes(placed[shard].get(..1)?).first()?));
     let (shards, before): (Vec<usize>, Vec<usize>) = (0..placed.len()).filter_map(known).unzip();
     let choices = shards.iter().zip(&before).map(|(shard, leader)| match is_pinned(*shard) {
         true => vec![*leader],
-        false => roster.indexes(placed[*shard]),
+        false => {
+            let is_inside = |node: &usize| !zone.is_empty() && roster.nodes[*node].zone == zone;
+            let (inside, outside): (Vec<_>, Vec<_>) = roster.indexes(placed[*shard]).into_iter().partition(is_inside);
+            if inside.is_empty() { outside } else { inside }
+        }
     });
-    let leaders = even_out(&choices.collect::<Vec<_>>(), before.clone(), roster.nodes.len());
+    let choices: Vec<Vec<usize>> = choices.collect();
+    // The present leader is the first choice if it is one at all.
+    let leaders = even_out(&choices, choices.iter().map(|nodes| nodes[0]).collect(), roster.nodes.len());
     let changed = shards.into_iter().zip(before).zip(leaders).filter(|((_, before), leader)| before != leader);
     let first = |((shard, _), leader): ((usize, usize), usize)| {
         let mut replicas = placed[shard].to_vec();

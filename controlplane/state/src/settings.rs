@@ -88,6 +88,20 @@ pub const SETTINGS: &[Setting] = &[
         },
     },
     Setting {
+        key: "sharding.leaderZone",
+        flag: "leader-zone",
+        help: "Zone whose nodes lead the shards and the timestamp oracle, or off [default: off]",
+        read: Read::Text(|settings, text| {
+            settings.leader_zone = if text == "off" { String::new() } else { text.to_owned() };
+            Ok(())
+        }),
+        show: |settings| if settings.leader_zone.is_empty() { "off".to_owned() } else { settings.leader_zone.clone() },
+        check: |settings| {
+            let zone = &settings.leader_zone;
+            rule(!zone.contains(char::is_control), || format!("{zone:?} must not contain control characters"))
+        },
+    },
+    Setting {
         key: "sharding.repairAfter",
         flag: "repair-after",
         help: "How long a data node can be down before its replicas are rebuilt on other nodes [default: 5min]",
@@ -299,7 +313,7 @@ pub(crate) fn changes(old: &Settings, new: &Settings) -> String {
     let all = list!(
         shard_count replication_factor rebalance_threshold election_timeout_min_ms election_timeout_max_ms heartbeat_ms
         snapshot_threshold max_log_entries expect_data_nodes repair_after_ms copy_bytes_per_s max_shard_bytes
-        scrub_interval_ms scrub_bytes_per_s
+        scrub_interval_ms scrub_bytes_per_s leader_zone
     );
     all.into_iter().flatten().collect::<Vec<_>>().join(", ")
 }
@@ -358,6 +372,7 @@ mod tests {
             scrub_interval_ms: 0,
             scrub_bytes_per_s: 0,
             max_shard_bytes: 0,
+            leader_zone: "eu-1".to_owned(),
             ..Settings::default()
         };
         for settings in [Settings::default(), other] {
@@ -381,6 +396,7 @@ mod tests {
             "sharding.shardCount 16",
             "sharding.replicationFactor 3",
             "sharding.rebalanceThreshold 10%",
+            "sharding.leaderZone off",
             "sharding.repairAfter 5min",
             "sharding.copyRate unlimited",
         ] {

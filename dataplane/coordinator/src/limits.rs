@@ -482,3 +482,41 @@ pub const CONTENTION_BYTES_MAX: u64 = 8 << 20;
 
 /// Expected size of one such entry, in bytes.
 pub const CONTENTION_ENTRY_BYTES: u64 = 1_024;
+
+/// Round trip from which indexed lookups run on the followers of this node, in milliseconds: more than such a query takes.
+pub const LOCAL_LOOKUP_DISTANCE_MS_MIN: u64 = 10;
+
+/// Age at which a commit renews the delegation of its write id, in milliseconds: the delegation then outlasts the hour for which the
+/// request may be repeated.
+pub const DELEGATION_AGE_MS_MAX: u64 = 10_000;
+
+/// Queries of a serializable transaction that are validated by their conditions, in bytes of text and values: hundreds of lookups.
+/// The commit sends them to every shard.
+pub const SELECTIONS_BYTES_MAX: usize = 256 << 10;
+
+/// Prefetched documents of a query or transaction that it has not used yet, in documents: a long page.
+pub const PREFETCHED_DOCUMENTS_MAX: usize = 128;
+
+/// Largest document that is kept after a prefetch, in bytes: all of them together then take a few megabytes.
+pub const PREFETCHED_BYTES_MAX: usize = 64 << 10;
+
+/// Prefetches that may turn out too large before a query stops prefetching, in documents: each is transferred twice.
+pub const DISCARDED_PREFETCHES_MAX: u32 = 16;
+
+/// Consecutive calls of a scout that name no new document, in calls. A scout that follows the links of its stand-in never ends.
+pub const SCOUT_REPEATS_MAX: u32 = 2_000;
+
+/// Reads without a local replica from which a query may get a scout, in reads: one is no sign of a loop.
+pub const SCOUTED_READS_MIN: u32 = 2;
+
+/// Time that those reads must have spent on the network, in milliseconds: more than a scout costs for a short query.
+pub const SCOUTED_WAIT_MS_MIN: u64 = 5;
+
+/// The query's time so far for each part of that wait, as a factor. The scout repeats the rest of its work.
+pub const SCOUTED_WAIT_PART_MAX: u32 = 4;
+
+/// Names in one folder of the container of modules that a query looks up singly, in names: a listing asks every shard.
+pub const MODULE_LOOKUPS_MAX: u64 = 3;
+
+/// Longest wait for that listing, in milliseconds: two round trips between continents.
+pub const MODULE_FOLDER_LISTING_MS_MAX: u64 = 500;

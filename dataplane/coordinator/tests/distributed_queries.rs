@@ -12,12 +12,13 @@ use phoenixmldb_memory::Account;
 use phoenixmldb_protocol::items::ResultItem;
 use phoenixmldb_protocol::query_info::QueryInfo;
 use phoenixmldb_protocol::query_totals::QueryTotals;
+use phoenixmldb_protocol::transport::RefreshRequest;
 use phoenixmldb_protocol::transport::{
     BlocksRequest, DocumentContent, DocumentStream, FragmentPart, FragmentRequest, FragmentStream, FragmentSummary,
     Output, PageRequest, ReadRequest, SelectedDocument, Served, ShardChanges, ShardChangesRequest, ShardPage,
     ShardVersions, ShardVersionsRequest, Stored, Tuple, Unfinished,
 };
-use phoenixmldb_shard::txn::{ReadSet, TxnStatus};
+use phoenixmldb_shard::txn::TxnStatus;
 use phoenixmldb_shard::{Outcome, Refusal, ShardCommand};
 use phoenixmldb_store::EncodedDocument;
 use phoenixmldb_types::shard_map::{Epoch, HashRange, Replica, Shard, ShardMap};
@@ -276,9 +277,7 @@ impl ShardTransport for Shards {
         &self,
         _: &MapNode,
         _: ShardId,
-        _: TxnId,
-        _: &ReadSet,
-        _: Timestamp,
+        _: RefreshRequest<'_>,
         _: Duration,
     ) -> Result<Option<Refusal>, TransportError> {
         gone()

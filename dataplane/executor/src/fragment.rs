@@ -121,6 +121,22 @@ pub(crate) struct ValueCondition {
     pub(crate) nodes: Option<KeptName>,
 }
 
+impl ValueCondition {
+    pub(crate) fn new(condition: &Condition) -> Option<Self> {
+        let has_one_name = condition.compared_as != ComparedAs::Id && condition.name.local != ANY_ELEMENT;
+        let nodes = has_one_name.then(|| compared_name(condition));
+        Some(Self { source: ValueSource::of(condition)?, accepted: accepted_keys(&condition.values), nodes })
+    }
+}
+
+pub(crate) fn plan_of(request: &FragmentRequest, coordinator: Option<&dyn ClusterAccess>) -> Result<Arc<FragmentPlan>> {
+    let plan = match coordinator {
+        Some(coordinator) => coordinator.plan(&request.query),
+        None => FragmentPlan::analyze(&request.query).map(Arc::new),
+    };
+    plan.map_err(query_error)
+}
+
 pub(crate) struct BoundFragment {
     pub(crate) plan: Arc<FragmentPlan>,
     pub(crate) variables: Vec<(QName, Sequence)>,
@@ -144,11 +160,7 @@ impl BoundFragment {
     /// Error: the fragment does not compile.
     pub(crate) fn new(invocation: &Invocation, coordinator: Option<&dyn ClusterAccess>) -> Result<Self> {
         let Invocation { request, indexes, .. } = invocation;
-        let plan = match coordinator {
-            Some(coordinator) => coordinator.plan(&request.query),
-            None => FragmentPlan::analyze(&request.query).map(Arc::new),
-        };
-        let plan = plan.map_err(query_error)?;
+        let plan = plan_of(request, coordinator)?;
         let reads_content = plan.needs == Needs::Content;
         let conditions = if reads_content { plan.conditions(&request.variables, request.current) } else { Vec::new() };
         let sequence = |values: &[Atomic]| values.iter().cloned().map(Item::Atomic).collect::<Sequence>();
@@ -180,16 +192,7 @@ impl BoundFragment {
 
     /// Computed on first use, because an index often makes them unnecessary.
     pub(crate) fn value_conditions(&self) -> &[ValueCondition] {
-        let bind = |condition: &Condition| {
-            let has_one_name = condition.compared_as != ComparedAs::Id && condition.name.local != ANY_ELEMENT;
-            let nodes = has_one_name.then(|| compared_name(condition));
-            Some(ValueCondition {
-                source: ValueSource::of(condition)?,
-                accepted: accepted_keys(&condition.values),
-                nodes,
-            })
-        };
-        self.value_conditions.get_or_init(|| self.conditions.iter().filter_map(bind).collect())
+        self.value_conditions.get_or_init(|| self.conditions.iter().filter_map(ValueCondition::new).collect())
     }
 
     pub(crate) fn value_order(&self) -> Option<&ValueOrder> {

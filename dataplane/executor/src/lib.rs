@@ -10,6 +10,7 @@
 //! | `executor` | the entry points: fragments and scans |
 //! | `execute` | runs a fragment on one shard |
 //! | `plan` | chooses the access path; a pure function |
+//! | `phantoms` | finds the changes that invalidate the queries of a serializable transaction |
 //! | `operators/` | aggregates, top-N, distinct values, joins, and writing results |
 //! | `access/` | the access paths: scan, index lookup, index order, columns, cached values, projection, word positions, text index |
 //! | `fragment`, `shard_run` | what all shards of a request share, and the state of one shard's run |
@@ -36,6 +37,7 @@ mod key_ranges;
 pub mod limits;
 mod metrics;
 mod operators;
+mod phantoms;
 mod plan;
 mod replica;
 pub mod scale;
@@ -45,6 +47,8 @@ mod tuples;
 
 #[cfg(test)]
 mod columns_test;
+#[cfg(test)]
+mod dead_ranges_test;
 #[cfg(test)]
 mod execute_test;
 #[cfg(test)]
@@ -69,6 +73,7 @@ pub use executor::{Execution, Executor};
 pub use fragment::{Access, AccessObserver, Invocation};
 pub use indexing::{IndexingError, SegmentContents, SegmentSource, SegmentStep, check_columns, postings_of};
 pub use metrics::Counters;
+pub use phantoms::first_phantom;
 pub use replica::feed::{FeedReader, FeedWindows, version_of};
 pub use replica::reader::{ReadyReplica, ShardReader, stored};
 pub use replica::repair::StoredVersion;

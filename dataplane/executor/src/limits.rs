@@ -283,3 +283,10 @@ pub const FEED_WINDOWS_MAX: usize = 4_096;
 /// Postings of earlier versions that count as one hit towards the cost of an index lookup, in postings: skipping them
 /// takes about as long as reading one document.
 pub const RETIRED_POSTINGS_PER_HIT_MAX: usize = 64;
+
+/// Changed documents that a shard examines for one container of a serializable commit, in bytes of text: tens of milliseconds,
+/// during which the commit holds its locks. Further changes count as conflicts.
+pub const VALIDATED_BYTES_MAX: u64 = 8 << 20;
+
+/// Memory for the known ranges of dead keys, in bytes: tens of thousands of ranges.
+pub const DEAD_RANGES_BYTES: u64 = 4 << 20;

@@ -19,7 +19,7 @@ use phoenixmldb_proto::v1::{
     TransactionPutRequest, TransactionSetMetadataRequest, WriteId,
 };
 use phoenixmldb_types::Code;
-use phoenixmldb_types::idempotency::CommitResult;
+use phoenixmldb_types::idempotency::{CommitResult, ExpectedLookups};
 use phoenixmldb_types::limits::{REQUEST_DEADLINE_MS_DEFAULT, WARNINGS_MAX};
 use prost::Message;
 use rand::RngExt;
@@ -38,6 +38,17 @@ pub(crate) enum Statement {
 }
 
 impl Statement {
+    /// The container and name of the document whose existence or version the statement checks.
+    fn lookup(&self) -> Option<(String, String)> {
+        match self {
+            Self::Delete(delete) => Some((delete.container.clone(), delete.name.clone())),
+            Self::Put(put) if put.if_version.is_some() || put.overwrite == Some(false) => {
+                Some((put.container.clone(), put.name.clone()))
+            }
+            Self::Put(_) | Self::Execute(_) | Self::Patch(_) | Self::SetMetadata(..) => None,
+        }
+    }
+
     fn fingerprint(&self) -> bytes::Bytes {
         let (kind, request) = match self {
             Self::Put(request) => ("put".to_owned(), request.encode_to_vec()),
@@ -257,7 +268,11 @@ impl AutoCommit {
     ) -> Result<Committed, Problem> {
         let in_time = || services.with_timeout(deadline.saturating_duration_since(Instant::now()));
         let stores_result = begin.write_id.is_some() && self.has_result();
-        let (_, begun, extensions) = in_time().transactions().begin_transaction(begin.clone()).await?.into_parts();
+        let mut request = tonic::Request::new(begin.clone());
+        request
+            .extensions_mut()
+            .insert(ExpectedLookups(self.statements.iter().filter_map(Statement::lookup).collect()));
+        let (_, begun, extensions) = in_time().transactions().begin_transaction(request).await?.into_parts();
         if let Some(commit) = begun.earlier_commit {
             return Ok(self.replay(commit, &extensions));
         }

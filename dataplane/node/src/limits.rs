@@ -270,8 +270,9 @@ pub const PREPARED_WAIT_MS_MAX: u64 = 1_000;
 /// continents. The leader serves the reads of a slower shard.
 pub const READ_INDEX_WAIT_MS_MAX: u64 = 500;
 
-/// Round trip from which another node counts as distant, in milliseconds: more than an indexed query takes.
-pub const DISTANT_ROUND_TRIP_MS_MIN: u64 = 10;
+/// Requests for timestamps that overlap the first if the oracle is distant, in requests: a caller then waits for a small part of a
+/// round trip.
+pub const OVERLAPPING_GRANTS_MAX: u32 = 8;
 
 /// Transactions whose locks are resolved at the same time, in transactions.
 pub const LOCKS_RESOLVED_AT_ONCE_MAX: usize = 16;

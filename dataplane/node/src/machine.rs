@@ -118,6 +118,7 @@ fn is_slow(command: &ShardCommand) -> bool {
         | ShardCommand::AdvanceResolved { .. }
         | ShardCommand::Configure { .. }
         | ShardCommand::Recall(_)
+        | ShardCommand::Delegate(..)
         | ShardCommand::Reservation(_)
         | ShardCommand::Compare
         | ShardCommand::SetRetention(_)

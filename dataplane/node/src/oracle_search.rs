@@ -173,6 +173,12 @@ impl OracleSearch {
 
 #[phoenixmldb_types::boxed]
 impl ClockSource for OracleSearch {
+    fn distance(&self) -> Duration {
+        // While the leader is unknown, more searches would not find it sooner.
+        let is_remote = self.hint.lock().as_ref().is_some_and(|hint| hint.member != self.own);
+        if is_remote { self.replicas.distance() } else { Duration::ZERO }
+    }
+
     fn wait_limit(&self) -> Duration {
         let is_cut_off = self.replicas.is_cut_off(GroupId::CLOCK);
         let hears_leader = !is_cut_off && self.replicas.has_copy(GroupId::CLOCK);

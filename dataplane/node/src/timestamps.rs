@@ -1,16 +1,17 @@
-//! Asks the clock group for timestamps. A node has one request under way at a time, and all waiting callers share it.
+//! Asks the clock group for timestamps. All waiting callers share one request, and requests overlap only if the oracle is distant.
 //!
 //! A caller that arrives while a request is under way joins the *next* request. The one under way could return a
 //! timestamp from before a write that was acknowledged in between.
 
-use crate::limits::{CLOCK_PAUSE_MS, CLOCK_WAIT_MS, TIMESTAMP_WAITERS_MAX};
+use crate::limits::{CLOCK_PAUSE_MS, CLOCK_WAIT_MS, OVERLAPPING_GRANTS_MAX, TIMESTAMP_WAITERS_MAX};
 use async_trait::async_trait;
+use phoenixmldb_raft::limits::DISTANT_ROUND_TRIP_MS_MIN;
 use phoenixmldb_shard::limits::GRANT_MAX;
 use phoenixmldb_types::Timestamp;
 use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::sync::{mpsc, oneshot};
+use tokio::sync::{Semaphore, mpsc, oneshot};
 use tokio::time::Instant;
 
 /// Reaches the clock group's leader.
@@ -19,6 +20,11 @@ pub trait ClockSource: Send + Sync + 'static {
     /// Returns the first of `count` consecutive timestamps, all larger than any given out before the call. Makes one
     /// round of attempts. Error: the reason why there is no timestamp.
     async fn grant(&self, count: u32) -> Result<Timestamp, String>;
+
+    /// The expected round trip of a request.
+    fn distance(&self) -> Duration {
+        Duration::ZERO
+    }
 
     /// How long callers wait while attempts fail. Depends on how the last attempts failed.
     fn wait_limit(&self) -> Duration {
@@ -64,7 +70,7 @@ impl Timestamps {
 
 /// Answers callers in the order of their arrival.
 async fn serve(source: Arc<dyn ClockSource>, mut waiting: mpsc::Receiver<Caller>) {
-    let round = Duration::from_millis(CLOCK_WAIT_MS);
+    let permits = Arc::new(Semaphore::new(OVERLAPPING_GRANTS_MAX as usize));
     let mut callers: VecDeque<Caller> = VecDeque::new();
     loop {
         if callers.is_empty() {
@@ -76,41 +82,80 @@ async fn serve(source: Arc<dyn ClockSource>, mut waiting: mpsc::Receiver<Caller>
         {
             callers.push_back(caller);
         }
-        let totals = callers.iter().scan(0, |total, caller| {
-            *total += caller.count;
-            Some(*total)
-        });
-        let fitting = totals.take_while(|total| *total <= GRANT_MAX).enumerate().last();
-        let (mut served, count) = fitting.map_or((1, callers[0].count), |(last, total)| (last + 1, total));
-        // The attempt gets a full round, however little time its callers have left. Otherwise, under steady arrivals,
-        // the oldest caller would always be about to expire, and no attempt would ever finish.
-        let mut attempt = std::pin::pin!(tokio::time::timeout(source.wait_limit().max(round), source.grant(count)));
-        let silence = || format!("no response within {CLOCK_WAIT_MS} ms");
-        let granted = loop {
-            let patience = source.wait_limit().max(round);
-            let expiry = callers.front().map(|oldest| oldest.since + patience);
+        let distance = source.distance();
+        let mut first = std::pin::pin!(ask(&*source, &mut callers));
+        if distance < Duration::from_millis(DISTANT_ROUND_TRIP_MS_MIN) {
+            first.await;
+            continue;
+        }
+        loop {
             tokio::select! {
                 biased;
-                granted = &mut attempt => break granted.unwrap_or_else(|_| Err(silence())),
-                () = tokio::time::sleep_until(expiry.unwrap_or_else(Instant::now)), if expiry.is_some() => {
-                    let expired = expire(&mut callers, source.wait_limit().max(round), &silence());
-                    served = served.saturating_sub(expired);
-                }
+                () = &mut first => break,
+                () = overlap(&source, &mut waiting, &permits, distance / OVERLAPPING_GRANTS_MAX) => {}
             }
-        };
-        match granted {
-            Ok(mut next) => {
-                for caller in callers.drain(..served) {
-                    drop(caller.reply.send(Ok(next)));
-                    next.0 += u64::from(caller.count);
-                }
+        }
+    }
+}
+
+/// After a pause, starts a separate request for the callers that have arrived. Cancel safe.
+async fn overlap(
+    source: &Arc<dyn ClockSource>,
+    waiting: &mut mpsc::Receiver<Caller>,
+    permits: &Arc<Semaphore>,
+    pause: Duration,
+) {
+    tokio::time::sleep(pause).await;
+    let permit = permits.clone().acquire_owned().await;
+    let mut arrived = Vec::new();
+    waiting.recv_many(&mut arrived, GRANT_MAX as usize).await;
+    let source = source.clone();
+    tokio::spawn(async move {
+        let mut callers = VecDeque::from(arrived);
+        while !callers.is_empty() {
+            ask(&*source, &mut callers).await;
+        }
+        drop(permit);
+    });
+}
+
+/// Makes one attempt for at least one caller, and removes those that are answered.
+async fn ask(source: &dyn ClockSource, callers: &mut VecDeque<Caller>) {
+    let round = Duration::from_millis(CLOCK_WAIT_MS);
+    let totals = callers.iter().scan(0, |total, caller| {
+        *total += caller.count;
+        Some(*total)
+    });
+    let fitting = totals.take_while(|total| *total <= GRANT_MAX).enumerate().last();
+    let (mut served, count) = fitting.map_or((1, callers[0].count), |(last, total)| (last + 1, total));
+    // The attempt gets a full round, however little time its callers have left. Otherwise, under steady arrivals,
+    // the oldest caller would always be about to expire, and no attempt would ever finish.
+    let mut attempt = std::pin::pin!(tokio::time::timeout(source.wait_limit().max(round), source.grant(count)));
+    let silence = || format!("no response within {CLOCK_WAIT_MS} ms");
+    let granted = loop {
+        let patience = source.wait_limit().max(round);
+        let expiry = callers.front().map(|oldest| oldest.since + patience);
+        tokio::select! {
+            biased;
+            granted = &mut attempt => break granted.unwrap_or_else(|_| Err(silence())),
+            () = tokio::time::sleep_until(expiry.unwrap_or_else(Instant::now)), if expiry.is_some() => {
+                let expired = expire(callers, source.wait_limit().max(round), &silence());
+                served = served.saturating_sub(expired);
             }
-            Err(reason) => {
-                // Callers that have not waited long enough join the next attempt.
-                expire(&mut callers, source.wait_limit(), &reason);
-                if !callers.is_empty() {
-                    tokio::time::sleep(Duration::from_millis(CLOCK_PAUSE_MS)).await;
-                }
+        }
+    };
+    match granted {
+        Ok(mut next) => {
+            for caller in callers.drain(..served) {
+                drop(caller.reply.send(Ok(next)));
+                next.0 += u64::from(caller.count);
+            }
+        }
+        Err(reason) => {
+            // Callers that have not waited long enough join the next attempt.
+            expire(callers, source.wait_limit(), &reason);
+            if !callers.is_empty() {
+                tokio::time::sleep(Duration::from_millis(CLOCK_PAUSE_MS)).await;
             }
         }
     }
@@ -238,5 +283,31 @@ mod tests {
         for waited in [first.await.unwrap(), second.await.unwrap()] {
             assert!((CLOCK_WAIT_MS..CLOCK_WAIT_MS + 2 * CLOCK_PAUSE_MS).contains(&waited), "{waited}");
         }
+    }
+
+    struct Distant;
+
+    #[async_trait]
+    impl ClockSource for Distant {
+        async fn grant(&self, _: u32) -> Result<Timestamp, String> {
+            tokio::time::sleep(self.distance()).await;
+            Ok(Timestamp(1))
+        }
+
+        fn distance(&self) -> Duration {
+            Duration::from_millis(80)
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_caller_waits_little_more_than_one_round_trip_to_a_distant_oracle() {
+        let timestamps = Timestamps::start(Arc::new(Distant), &tokio::runtime::Handle::current());
+        let caller = async |number: u64| {
+            tokio::time::sleep(Duration::from_millis(3 * number)).await;
+            let begun = Instant::now();
+            timestamps.next().await.unwrap();
+            assert!((80..=91).contains(&begun.elapsed().as_millis()), "{:?}", begun.elapsed());
+        };
+        futures::future::join_all((0..200).map(caller)).await;
     }
 }

@@ -5,6 +5,7 @@
 
 use phoenixmldb_node::replicas::{Replicas, ReplicasConfig};
 use phoenixmldb_node::timestamps::{ClockSource, Timestamps};
+use phoenixmldb_protocol::transport::RefreshRequest;
 use phoenixmldb_raft::{Addresses, Groups, GroupsConfig, MemoryLog, Peer, Tuning, rpc};
 use phoenixmldb_shard::limits::HISTORY_MS;
 use phoenixmldb_shard::txn::{Intent, ReadSet, TxnCommand, TxnStatus};
@@ -183,7 +184,8 @@ async fn reading_a_whole_container_does_not_block_other_tasks() {
         commit(&replicas, &timestamps, other, ContainerId(2), ReadSet::default()).await;
         let reads = ReadSet { containers: vec![CONTAINER], ..ReadSet::default() };
         let now = timestamps.next().await.unwrap();
-        assert_eq!(replicas.refresh(SHARD, txn, &reads, now, &timestamps).await.unwrap(), None);
+        let request = RefreshRequest { txn, reads: &reads, selections: &[], commit_ts: now };
+        assert_eq!(replicas.refresh(SHARD, request, &timestamps).await.unwrap(), None);
         assert_eq!(blocking_scans(), 0, "checking what was read");
         commit(&replicas, &timestamps, txn, CONTAINER, reads).await;
         assert_eq!(blocking_scans(), 0, "committing on one shard");

@@ -284,6 +284,16 @@ pub struct FragmentRequest {
     pub current: Moment,
 }
 
+/// What a serializable transaction has read on a shard, and would have to read again at `commit_ts`.
+#[derive(Clone, Copy, Debug)]
+pub struct RefreshRequest<'a> {
+    pub txn: TxnId,
+    pub reads: &'a ReadSet,
+    /// Fragments that depend only on the documents that satisfy their conditions. Requires `Feature::SelectionValidation`.
+    pub selections: &'a [Arc<FragmentRequest>],
+    pub commit_ts: Timestamp,
+}
+
 /// What a shard did for a query.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct FragmentSummary {
@@ -686,9 +696,9 @@ pub trait ShardTransport: Send + Sync + 'static {
         false
     }
 
-    /// Whether a round trip to another node takes longer than a short query.
-    fn has_distant_peers(&self) -> bool {
-        false
+    /// The round trip to the farthest node, without the delays that load causes.
+    fn distance(&self) -> Duration {
+        Duration::ZERO
     }
 
     /// The newest status of a transaction on a shard, and its participants where the shard knows them; answered by the
@@ -707,9 +717,7 @@ pub trait ShardTransport: Send + Sync + 'static {
         &self,
         node: &MapNode,
         shard: ShardId,
-        txn: TxnId,
-        reads: &ReadSet,
-        commit_ts: Timestamp,
+        request: RefreshRequest<'_>,
         limit: Duration,
     ) -> Result<Option<Refusal>, TransportError>;
 

@@ -94,6 +94,7 @@ pub fn apply(overlay: &mut Overlay<'_>, shard: ShardId, command: &ShardCommand) 
         ShardCommand::Compare | ShardCommand::Reservation(_) => Ok(Outcome::Done),
         ShardCommand::Upload(step) => uploads::apply(overlay, shard, step),
         ShardCommand::Recall(stamp) => Ok(session::earlier_answer(overlay, shard, stamp)?.unwrap_or(Outcome::Done)),
+        ShardCommand::Delegate(stamp, wanted) => session::delegate(overlay, shard, stamp, *wanted),
         ShardCommand::GiveUp { container, name, at, session, outcome } => {
             if let Some(answer) = session::earlier_answer(overlay, shard, session)? {
                 return Ok(answer);

@@ -8,6 +8,7 @@ use crate::columns::ColumnCommand;
 use crate::containers::ContainerList;
 use crate::encoding::{ENCODING, read_document, read_list, write_document, write_documents};
 use crate::indexes::{IndexList, IndexPage};
+use crate::outcome::Delegation;
 use crate::outcome::Outcome;
 use crate::purge::Purge;
 use crate::retention::ContainerRetention;
@@ -71,6 +72,8 @@ pub enum ShardCommand {
     /// Returns the stored answer of a write, or [`Outcome::Done`] if there is none. It changes nothing, so a leader
     /// answers it as a read, without a log entry.
     Recall(SessionStamp),
+    /// Leaves the answer to a write id to another shard, and returns what is stored under the id afterwards.
+    Delegate(SessionStamp, Delegation),
     /// Stores the words of some documents in a text index.
     UpdateSegments(SegmentUpdate),
     /// Counts the documents of each container. From then on, commits keep the counts up to date.
@@ -145,6 +148,9 @@ impl ShardCommand {
             Self::Upload(step) => step.write(writer.u8(11)).finish(),
             Self::Recall(stamp) => SessionStamp::write_last(Some(*stamp), writer.u8(12)).finish(),
             Self::UpdateSegments(update) => update.write(writer.u8(13)).finish(),
+            Self::Delegate(stamp, Delegation { hash, at }) => {
+                SessionStamp::write_last(Some(*stamp), writer.u8(23).u64(*hash).u64(at.0)).finish()
+            }
             Self::StartTallies => writer.u8(14).finish(),
             Self::Split(step) => step.write(writer.u8(15)).finish(),
             Self::SetRetention(retention) => retention.write(writer.u8(16)).finish(),
@@ -220,6 +226,10 @@ impl ShardCommand {
             20 => Self::Purge(Purge::read(&mut reader)?),
             21 => Self::Columns(ColumnCommand::read(&mut reader)?),
             22 => Self::Reservation(ReservationCommand::read(&mut reader)?),
+            23 => {
+                let delegation = Delegation { hash: reader.u64()?, at: Timestamp(reader.u64()?) };
+                Self::Delegate(SessionStamp::read(&mut reader)?.read_fingerprint(&mut reader)?, delegation)
+            }
             kind => return Err(KvError::damaged("command", format!("unknown kind {kind}"))),
         };
         if reader.is_empty() { Ok(command) } else { Err(KvError::damaged("command", "unexpected trailing bytes")) }

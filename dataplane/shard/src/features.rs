@@ -50,6 +50,7 @@ impl ShardCommand {
             }
             Self::GiveUp { name, session, .. } => newest([of_stamp(Some(session)), of_name(name)].into_iter()),
             Self::Recall(_) => Some(Feature::IdempotentCommits),
+            Self::Delegate(..) => Some(Feature::DelegatedWriteIds),
             Self::Upload(_) => Some(Feature::BlockStorage),
             Self::Transaction(step) => match step {
                 TxnCommand::Prepare { intents, stamp, .. } => {
@@ -62,6 +63,7 @@ impl ShardCommand {
                 }
                 TxnCommand::DecideOnce { commit, .. } if commit.has_result() => Some(Feature::StoredResults),
                 TxnCommand::DecideOnce { .. } => Some(Feature::IdempotentCommits),
+                TxnCommand::CommitLast { receipt: Some(_), .. } => Some(Feature::DelegatedWriteIds),
                 TxnCommand::CommitLast { .. } | TxnCommand::Finish { .. } => Some(Feature::AnchorLastCommits),
                 TxnCommand::Decide { .. }
                 | TxnCommand::Abort { .. }

@@ -62,4 +62,4 @@ pub mod uploads;
 pub use apply::apply;
 pub use change::{Change, Precondition, SessionStamp, WriteOp};
 pub use command::ShardCommand;
-pub use outcome::{Committed, Outcome, Refusal, Written};
+pub use outcome::{Committed, Delegation, Outcome, Refusal, Written};

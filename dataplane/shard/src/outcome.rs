@@ -52,6 +52,13 @@ impl Committed {
     }
 }
 
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct Delegation {
+    pub hash: u64,
+    /// When it was stored or renewed. It is forgotten with its session.
+    pub at: Timestamp,
+}
+
 /// Why a command changed nothing.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Refusal {
@@ -105,6 +112,8 @@ pub enum Refusal {
     Closed,
     /// A put was not validated against the current schemas of this container.
     SchemaChanged(ContainerId),
+    /// The answer to this write id is kept by the shard of another hash, which anchors all attempts.
+    Delegated(Delegation),
 }
 
 impl Refusal {
@@ -129,6 +138,7 @@ impl Refusal {
             | Self::Conflict { .. }
             | Self::Ended
             | Self::Expired
+            | Self::Delegated(_)
             | Self::GivenUp { .. } => false,
         }
     }
@@ -190,6 +200,7 @@ impl Outcome {
             }
             Self::Refused(Refusal::Reused) => writer.u8(23).finish(),
             Self::Refused(Refusal::Sealed(epoch)) => writer.u8(25).u64(epoch.0).finish(),
+            Self::Refused(Refusal::Delegated(Delegation { hash, at })) => writer.u8(28).u64(*hash).u64(at.0).finish(),
             Self::Refused(Refusal::Closed) => writer.u8(26).finish(),
             Self::Refused(Refusal::SchemaChanged(container)) => writer.u8(27).u64(container.0).finish(),
             Self::Committed(committed) => {
@@ -250,6 +261,7 @@ impl Outcome {
             25 => Self::Refused(Refusal::Sealed(Epoch(reader.u64()?))),
             26 => Self::Refused(Refusal::Closed),
             27 => Self::Refused(Refusal::SchemaChanged(ContainerId(reader.u64()?))),
+            28 => Self::Refused(Refusal::Delegated(Delegation { hash: reader.u64()?, at: Timestamp(reader.u64()?) })),
             30 => Self::Prepared,
             31 => Self::Transaction(TxnStatus::Absent),
             32 => {

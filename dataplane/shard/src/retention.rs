@@ -45,7 +45,7 @@ impl ContainerRetention {
     }
 }
 
-/// `None` if the container's settings were never changed.
+/// `None` stands for the default settings.
 pub fn get(view: &dyn Snapshot, shard: ShardId, container: ContainerId) -> Result<Option<ContainerRetention>, KvError> {
     view.get(Cf::Meta, &keyspace::retention(shard, container))?
         .map(|value| ContainerRetention::decode(&value))
@@ -60,6 +60,14 @@ pub fn all(view: &dyn Snapshot, shard: ShardId) -> Result<Vec<ContainerRetention
 pub fn is_outdated(view: &dyn Snapshot, shard: ShardId, container: &MapContainer) -> Result<bool, KvError> {
     Ok(!container.retention.is_unset()
         && get(view, shard, container.id)?.is_none_or(|known| known.settings.revision < container.retention.revision)
+        && !containers::is_dropped(view, shard, container.id)?)
+}
+
+/// Whether the shard should store even the default settings, because only then do its replicas retire the postings of replaced
+/// versions.
+pub fn is_needed_by_indexes(view: &dyn Snapshot, shard: ShardId, container: &MapContainer) -> Result<bool, KvError> {
+    Ok(!(container.indexes.is_empty() && container.index_changes.added.is_empty())
+        && get(view, shard, container.id)?.is_none()
         && !containers::is_dropped(view, shard, container.id)?)
 }
 

@@ -29,6 +29,7 @@
 
 use crate::change::SessionStamp;
 use crate::limits::{BULK_UPDATE_LIFETIME_MS, SESSION_OUTCOMES_MAX};
+use crate::outcome::Delegation;
 use crate::outcome::{Outcome, Refusal};
 use phoenixmldb_store::codec::{Reader, Writer};
 use phoenixmldb_store::keyspace::{self, FORMAT};
@@ -158,6 +159,24 @@ fn remove_records(
         overlay.delete(Cf::Session, key.to_vec());
     }
     Ok(())
+}
+
+/// Stores or renews the delegation of a write id, unless the id has an answer here. The first hash stays.
+pub(crate) fn delegate(
+    overlay: &mut Overlay<'_>,
+    shard: ShardId,
+    stamp: &SessionStamp,
+    wanted: Delegation,
+) -> Result<Outcome, KvError> {
+    let hash = match earlier_answer(overlay, shard, stamp)? {
+        None => wanted.hash,
+        Some(Outcome::Refused(Refusal::Delegated(earlier))) => earlier.hash,
+        Some(answer) => return Ok(answer),
+    };
+    let outcome = Outcome::Refused(Refusal::Delegated(Delegation { hash, ..wanted }));
+    // Until an attempt commits, a different request may still use the id.
+    store_answer(overlay, shard, &SessionStamp { fingerprint: None, ..*stamp }, wanted.at, &outcome)?;
+    Ok(outcome)
 }
 
 /// Stores the outcome of a write, and forgets the outcomes that the client has received.

@@ -215,6 +215,7 @@ fn steps_of_transactions_keep_their_bytes() {
     check(resolve(None, false), &format!("06 {TXN_BYTES} 0000000000000000 00"));
     check(TxnCommand::Forget { below: at }, "07 0000000000000002");
     let last = TxnCommand::CommitLast {
+        receipt: None,
         txn: TXN,
         epoch: Epoch(1),
         commit_ts: at,
@@ -305,6 +306,30 @@ fn fingerprints_and_idempotent_commits_keep_their_bytes() {
     let decision = ShardCommand::Transaction(TxnCommand::DecideOnce { txn: TXN, commit, stamp });
     check(&decision, &format!("01 05 0C {TXN_BYTES} {commit_bytes} 01 07 {STAMP_BYTES} {fingerprint}"));
     assert_eq!(decision.feature(), Some(phoenixmldb_types::Feature::StoredResults));
+}
+
+#[test]
+fn delegated_write_ids_keep_their_bytes() {
+    let at = Timestamp(2);
+    let delegation = phoenixmldb_shard::Delegation { hash: 9, at };
+    let delegation_bytes = "0000000000000009 0000000000000002";
+    check(&ShardCommand::Delegate(STAMP, delegation), &format!("01 17 {delegation_bytes} {STAMP_BYTES}"));
+    let outcome = Outcome::Refused(Refusal::Delegated(delegation));
+    assert_eq!(hex(&outcome.to_bytes()), format!("01 1C {delegation_bytes}").replace(' ', ""));
+    assert_eq!(Outcome::from_bytes(&outcome.to_bytes()).unwrap(), outcome);
+    let commit = phoenixmldb_shard::Committed { commit_ts: at, documents: 3, shards: vec![], result: vec![] };
+    let last = TxnCommand::CommitLast {
+        receipt: Some(Box::new(phoenixmldb_shard::txn::Receipt { stamp: STAMP, commit })),
+        txn: TXN,
+        epoch: Epoch(1),
+        commit_ts: at,
+        deadline: Timestamp(3),
+        participants: vec![],
+        intents: vec![],
+    };
+    let times = "0000000000000001 0000000000000002 0000000000000003";
+    let receipt = format!("00 0000000000000002 0000000000000003 00 {STAMP_BYTES}");
+    check(&ShardCommand::Transaction(last), &format!("01 05 0D {TXN_BYTES} {times} 00 00 {receipt}"));
 }
 
 #[test]

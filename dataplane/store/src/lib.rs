@@ -10,6 +10,7 @@
 //! | [`keyspace`] | every key on one screen: start here |
 //! | [`mvcc`] | what a reader at a timestamp sees; how a version is written |
 //! | [`visible`] | the same for many documents in a row |
+//! | [`dead_ranges`] | lets scans jump over deleted documents and retired postings |
 //! | `version` | the record of one version |
 //! | [`commit_order`] | finds versions in the order of their commits |
 //! | [`version_gc`] | removes versions that nobody can read any more |
@@ -53,6 +54,7 @@ pub mod commit_order;
 pub mod content;
 
 pub mod cursor;
+pub mod dead_ranges;
 mod doctype;
 pub mod document;
 pub mod encode;

@@ -73,3 +73,9 @@ pub const INLINE_COVER_BYTES_MAX: usize = 256;
 
 /// All such copies of one version together, in bytes: every write stores them.
 pub const INLINE_COVERS_BYTES_MAX: usize = 2 << 10;
+
+/// Consecutive dead keys from which their range is remembered, in keys: stepping over fewer costs no more than a seek.
+pub const DEAD_KEYS_MIN: usize = 16;
+
+/// Dead ranges that are remembered for one container or index of a shard, in ranges: a reader that changes them copies all.
+pub const DEAD_RANGES_MAX: usize = 256;

@@ -25,7 +25,6 @@ use crate::index_state;
 use crate::inline_cover;
 use crate::keyspace;
 use crate::kv::{Caching, Cf, KvError, Overlay, Snapshot};
-use crate::limits::LIST_ENTRIES_MAX;
 use crate::metadata;
 use crate::posting::{self, Attachment, Posting, Postings};
 use crate::references::BlockSource;
@@ -59,7 +58,7 @@ pub fn load(snapshot: &dyn Snapshot, document: &[u8], info: &VersionInfo) -> Res
 /// The documents of a container that a reader at `at` sees, in the order of their names.
 ///
 /// Only names that begin with `prefix` and come after `after` are listed: at most `limit`, and never more than
-/// [`LIST_ENTRIES_MAX`]. The second value is true when there are more.
+/// [`crate::limits::LIST_ENTRIES_MAX`]. The second value is true when there are more.
 pub fn list(
     snapshot: &dyn Snapshot,
     shard: ShardId,
@@ -69,47 +68,8 @@ pub fn list(
     limit: usize,
     at: Timestamp,
 ) -> Result<(Vec<(DocumentName, VersionInfo)>, bool), KvError> {
-    let limit = limit.min(LIST_ENTRIES_MAX);
-    let mut found = Vec::new();
     let range = keyspace::name_range(shard, container, prefix, after);
-    let mut versions = VisibleVersions::new(snapshot, range, at, Caching::Keep);
-    while let Some(document) = versions.next_document()? {
-        if found.len() == limit {
-            return Ok((found, true));
-        }
-        found.push(document);
-    }
-    Ok((found, false))
-}
-
-/// As [`list`], with only the first document of each folder. The rest of a folder is skipped by key range, so the cost
-/// does not depend on the size of the folders.
-pub fn list_folders(
-    snapshot: &dyn Snapshot,
-    shard: ShardId,
-    container: ContainerId,
-    folders: Folders<'_>,
-    after: Option<&str>,
-    limit: usize,
-    at: Timestamp,
-) -> Result<(Vec<(DocumentName, VersionInfo)>, bool), KvError> {
-    if folders.delimiter.is_empty() {
-        return list(snapshot, shard, container, folders.prefix, after, limit, at);
-    }
-    let mut found = Vec::new();
-    let mut after = after.map(str::to_owned);
-    loop {
-        let (mut next, has_more) = list(snapshot, shard, container, folders.prefix, after.as_deref(), 1, at)?;
-        let Some((name, info)) = next.pop() else { return Ok((found, false)) };
-        if found.len() == limit.min(LIST_ENTRIES_MAX) {
-            return Ok((found, true));
-        }
-        after = Some(folders.resume_after(name.as_str()));
-        found.push((name, info));
-        if !has_more {
-            return Ok((found, false));
-        }
-    }
+    VisibleVersions::new(snapshot, range, at, Caching::Keep).list(Folders { prefix, delimiter: "" }, limit)
 }
 
 /// The number of documents that a reader at `at` sees in a container on this shard, and the size of their texts in

@@ -1,9 +1,12 @@
 //! The versions that a reader at a timestamp sees, for many documents through one cursor.
 
 use crate::cursor::ForwardCursor;
+use crate::dead_ranges::DeadRanges;
 use crate::keyspace;
 use crate::kv::{Caching, Cf, KvError, Snapshot};
+use crate::limits::LIST_ENTRIES_MAX;
 use crate::version::{Record, VersionInfo};
+use phoenixmldb_types::folders::Folders;
 use phoenixmldb_types::{DocumentName, Timestamp};
 use std::ops::Range;
 
@@ -12,6 +15,7 @@ pub struct VisibleVersions<'a> {
     at: Timestamp,
     /// Where the next record is looked for.
     next_key: Vec<u8>,
+    dead: Option<&'a mut DeadRanges>,
 }
 
 impl<'a> VisibleVersions<'a> {
@@ -19,7 +23,14 @@ impl<'a> VisibleVersions<'a> {
     #[must_use]
     pub fn new(snapshot: &'a dyn Snapshot, range: Range<Vec<u8>>, at: Timestamp, caching: Caching) -> Self {
         let next_key = range.start.clone();
-        Self { records: ForwardCursor::new(snapshot, Cf::Write, range, caching), at, next_key }
+        Self { records: ForwardCursor::new(snapshot, Cf::Write, range, caching), at, next_key, dead: None }
+    }
+
+    /// Jumps over the deleted documents that are known, and adds those that it finds.
+    #[must_use]
+    pub fn skipping(self, dead: &'a mut DeadRanges) -> Self {
+        dead.end_run();
+        Self { dead: Some(dead), ..self }
     }
 
     /// Passes the key and the value of each visible record to `read`, until it returns something.
@@ -36,6 +47,13 @@ impl<'a> VisibleVersions<'a> {
             }
             // Sorts after all versions of the document, and before the next one.
             self.next_key.extend([u8::MAX; size_of::<u64>() + 1]);
+            if let Some(dead) = &mut self.dead {
+                if Record::size(value)?.is_some() {
+                    dead.end_run();
+                } else if let Some(known) = dead.pass(document) {
+                    self.next_key.clone_from(&known.end);
+                }
+            }
             if let Some(found) = read(key, value)? {
                 return Ok(Some(found));
             }
@@ -51,6 +69,29 @@ impl<'a> VisibleVersions<'a> {
             };
             Ok(Some((keyspace::parse_version(key)?.1, info)))
         })
+    }
+
+    /// The first `limit` documents, with only the first of each folder, and whether there are more. The rest of a folder is skipped by
+    /// key range, so the cost does not depend on the size of the folders.
+    pub fn list(
+        mut self,
+        folders: Folders<'_>,
+        limit: usize,
+    ) -> Result<(Vec<(DocumentName, VersionInfo)>, bool), KvError> {
+        let mut found = Vec::new();
+        while let Some((name, info)) = self.next_document()? {
+            if found.len() == limit.min(LIST_ENTRIES_MAX) {
+                return Ok((found, true));
+            }
+            if !folders.delimiter.is_empty() {
+                let (shard, container) = keyspace::place_of(&self.next_key)?;
+                self.next_key =
+                    keyspace::name_range(shard, container, folders.prefix, Some(&folders.resume_after(name.as_str())))
+                        .start;
+            }
+            found.push((name, info));
+        }
+        Ok((found, false))
     }
 
     /// The version of one document, which is given by [`keyspace::document`]. `None` if it does not exist.

@@ -63,6 +63,9 @@ pub struct Settings {
     /// settings of earlier releases mean.
     #[serde(default, skip_serializing_if = "is_zero")]
     pub max_shard_bytes: u64,
+    /// The zone whose replicas lead the shards and the timestamp oracle. Empty: any.
+    #[serde(skip_serializing_if = "String::is_empty")]
+    pub leader_zone: String,
 }
 
 /// Five minutes: long enough to restart a machine, also if somebody has to come and look at it first.
@@ -111,6 +114,7 @@ impl Default for Settings {
             scrub_interval_ms: SCRUB_INTERVAL_MS_DEFAULT,
             scrub_bytes_per_s: SCRUB_BYTES_PER_S_DEFAULT,
             max_shard_bytes: MAX_SHARD_BYTES_DEFAULT,
+            leader_zone: String::new(),
         }
     }
 }

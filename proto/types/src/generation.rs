@@ -89,6 +89,14 @@ pub enum Feature {
     Reservations,
     /// The `ReadIndexes` call, after which followers serve a snapshot.
     LocalReads,
+    /// Lease promises whose length follows the election timeout.
+    LongPromises,
+    /// The setting `sharding.leaderZone`.
+    LeaderZone,
+    /// Write ids that are stored by the entry that commits, on a shard that the transaction chooses.
+    DelegatedWriteIds,
+    /// Serializable reads that are validated by the conditions of their fragments.
+    SelectionValidation,
 }
 
 impl Feature {
@@ -114,7 +122,8 @@ impl Feature {
             Self::CallGrants | Self::ContainerRules => 12,
             Self::TextSegments | Self::StoredTallies | Self::ShardSplits => 12,
             Self::ExhaustiveIndexes | Self::Timelines | Self::Undeletion | Self::ExpiryMarks | Self::Columns => 13,
-            Self::Reservations | Self::LocalReads => 13,
+            Self::Reservations | Self::LocalReads | Self::LongPromises | Self::LeaderZone => 13,
+            Self::DelegatedWriteIds | Self::SelectionValidation => 13,
         }
     }
 
@@ -155,6 +164,10 @@ impl Feature {
             Self::Columns => "storing columns",
             Self::Reservations => "reading a document for update",
             Self::LocalReads => "reading a snapshot from a follower",
+            Self::LongPromises => "a long leader lease",
+            Self::LeaderZone => "a zone for leaders",
+            Self::DelegatedWriteIds => "storing a write id on another shard",
+            Self::SelectionValidation => "validating a query by its conditions",
             Self::CallGrants => "a call grant",
             Self::ContainerRules => "a schema or default namespace",
             Self::ExhaustiveIndexes => "repairing the indexes of an earlier release",

@@ -15,3 +15,7 @@ pub struct IdempotencyKey {
 /// The encoded result of a request. A commit stores it under its write id, and a replayed commit returns it.
 #[derive(Clone, Debug, Default)]
 pub struct CommitResult(pub Vec<u8>);
+
+/// The containers and names of the documents whose existence or version a new transaction is about to check.
+#[derive(Clone, Debug, Default)]
+pub struct ExpectedLookups(pub Vec<(String, String)>);

@@ -69,6 +69,12 @@ bugs! {
     LocalReadBeforeIndex = "local-read-before-index",
     /// A follower serves a snapshot although the document is locked.
     LocalReadPastLock = "local-read-past-lock",
+    /// A serializable commit misses a document that has stopped matching its query.
+    SelectionIgnoresOld = "selection-ignores-old",
+    /// A serializable commit misses a document that has begun to match its query.
+    SelectionIgnoresNew = "selection-ignores-new",
+    /// A serializable commit misses a prepared change of a document that matches its query.
+    SelectionIgnoresLocks = "selection-ignores-locks",
     /// A writer ignores the lock of a transaction that is still alive.
     TakeLiveLock = "take-live-lock",
     /// An aborted transaction record can still become committed.

@@ -25,6 +25,7 @@ mod control_recovery;
 mod crash_points;
 mod dashboard;
 mod data_loss;
+mod distance;
 mod doctor;
 mod document_content;
 mod document_management;

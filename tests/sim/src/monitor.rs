@@ -216,7 +216,7 @@ pub fn check_postings(world: &World) -> Result<(), String> {
 }
 
 /// How often the columns of all shards have been updated.
-pub(crate) fn column_updates(world: &World) -> u64 {
+pub fn column_updates(world: &World) -> u64 {
     let map = world.map();
     let revision = |shard, container| {
         let leading = world.leading(GroupId::shard(shard))?;

@@ -244,6 +244,7 @@ async fn run_under_faults(clients: &Arc<Clients>, faults: u64) -> u64 {
     running.push(tokio::spawn(clients.clone().totaller()));
     running.push(tokio::spawn(clients.clone().consumer()));
     running.push(tokio::spawn(clients.clone().expirer()));
+    running.push(tokio::spawn(clients.clone().contenders()));
     let faults = nemesis::disturb(&clients.world, &clients.history, faults).await;
     let calm = tokio::spawn(clients.clone().record_calm());
     stop_changing.store(true, Ordering::Relaxed);

@@ -54,6 +54,9 @@ Examples:
         container: String,
         /// Document name
         name: String,
+        /// Reserve the document, and fail the commit if it changes
+        #[arg(long)]
+        for_update: bool,
     },
     /// Store a document in a transaction
     // The name of the variant must not be that of the flattened struct: clap makes a group of each.
@@ -186,7 +189,7 @@ impl Command for Txn {
                 let timeout = open_for;
                 begin(out, client, TransactionOptions { isolation, timeout, read_only, ..Default::default() }).await
             }
-            Self::Get { id, container, name } => get(out, client, &id, &container, &name).await,
+            Self::Get { id, container, name, for_update } => get(out, client, &id, &container, &name, for_update).await,
             Self::Store { id, put } => store(out, client, &id, &put).await,
             Self::Delete { id, container, name, if_exists } => {
                 let deleted = client.resume(&id).delete(&container, &name, if_exists).await;
@@ -219,8 +222,16 @@ async fn begin(out: &Out, client: &Client, options: TransactionOptions) -> Resul
     Ok(())
 }
 
-async fn get(out: &Out, client: &Client, id: &str, container: &str, name: &str) -> Result<(), CliError> {
-    let answer = client.resume(id).get(container, name).await;
+async fn get(
+    out: &Out,
+    client: &Client,
+    id: &str,
+    container: &str,
+    name: &str,
+    for_update: bool,
+) -> Result<(), CliError> {
+    let txn = client.resume(id);
+    let answer = if for_update { txn.get_for_update(container, name).await } else { txn.get(container, name).await };
     let answer = in_transaction(client, id, answer).await?;
     let text = String::from_utf8_lossy(&answer.content).into_owned();
     if !out.json() {

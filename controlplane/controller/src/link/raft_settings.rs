@@ -37,6 +37,9 @@ pub async fn follow_settings(groups: Weak<Groups>, mut map: watch::Receiver<Opti
         }
         if let Some((map, groups)) = map.borrow().as_ref().zip(groups.upgrade()) {
             groups.shut_out(&map.shards.abandoned);
+            if map.supports(Feature::LongPromises) {
+                groups.use_long_promises();
+            }
         }
         if let Some(wanted) = wanted.filter(|wanted| *wanted != present) {
             let tune = |tuning| groups.upgrade().map(|groups| groups.tune(tuning));

@@ -39,6 +39,7 @@ mod idempotency_keys;
 pub(crate) mod keyed;
 pub(crate) mod list;
 pub(crate) mod names;
+pub(crate) mod prefetch;
 pub(crate) mod put;
 pub(crate) mod read;
 mod read_batch;

@@ -77,7 +77,9 @@ impl SingleWrite<'_> {
             Outcome::Refused(Refusal::ContainerDropped(container)) => CoordinatorError::ContainerDropped { container },
             Outcome::Refused(Refusal::SchemaChanged(_)) => CoordinatorError::SchemaChanged,
             Outcome::Refused(Refusal::Forgotten) => CoordinatorError::OutcomeForgotten,
-            Outcome::Refused(Refusal::Reused) | Outcome::Committed(_) => CoordinatorError::WriteIdReused,
+            Outcome::Refused(Refusal::Reused | Refusal::Delegated(_)) | Outcome::Committed(_) => {
+                CoordinatorError::WriteIdReused
+            }
             Outcome::Refused(Refusal::GivenUp { winner, version, at }) => {
                 let winner = Some(TxnHandle(winner)).filter(|_| winner != Timestamp::ZERO);
                 CoordinatorError::WriteConflict {
@@ -130,6 +132,7 @@ pub(crate) fn conflict_refusal(outcome: &Outcome) -> Option<Refusal> {
             | Refusal::SchemaChanged(_)
             | Refusal::Forgotten
             | Refusal::Reused
+            | Refusal::Delegated(_)
             | Refusal::Conflict { .. }
             | Refusal::Ended
             | Refusal::Expired

@@ -1,9 +1,11 @@
 //! The documents that updates name by URI, and their state before the query. These methods block the query's thread.
 
 use crate::change::DocumentKey;
+use crate::documents::prefetch::ReadOptions;
 use crate::documents::request::{DocumentInfo, DocumentRef};
 use crate::query::held_documents::Origin;
 use crate::query::reader::{ClusterReader, Fetched, ReadScope};
+use futures::FutureExt;
 use phoenixmldb_access::{Permission, Permissions};
 use phoenixmldb_protocol::error::CoordinatorError;
 use phoenixmldb_protocol::transport::ContentWanted;
@@ -14,6 +16,7 @@ use phoenixmldb_types::{ContainerName, MapContainer};
 use phoenixmldb_xdm::Tree;
 use phoenixmldb_xdm::error::{Result, fail};
 use std::fmt;
+use std::iter::Peekable;
 
 /// Identifies a document however its URI is spelled.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
@@ -105,9 +108,30 @@ impl ClusterReader {
             }
             None => {
                 self.reads.lock().documents.insert(address.key.clone(), address.container.clone());
-                Ok(self.runtime.block_on(self.coordinator.read_document(document, read, wanted, deadline))?.document)
+                Ok(self
+                    .runtime
+                    .block_on(self.prefetcher.read(
+                        &self.coordinator,
+                        document,
+                        ReadOptions { read, content: wanted, deadline },
+                    ))?
+                    .document)
             }
         }
+    }
+
+    /// Starts the lookups that [`Self::existing`] is about to make without content, as far as there is room.
+    pub(super) fn look_ahead<'a>(&self, addresses: &mut Peekable<impl Iterator<Item = &'a Address>>) {
+        let request = |address: &&Address| {
+            let Ok(container) = self.container_at(address) else { return true };
+            self.scope.writes.contains_key(&address.key)
+                || self
+                    .prefetcher
+                    .request(&self.coordinator, container, address.key.name.clone(), self.read_options())
+                    .now_or_never()
+                    == Some(true)
+        };
+        while addresses.next_if(request).is_some() {}
     }
 
     /// As [`Self::existing`], but like `fn:doc` it finds nothing outside the shard to which the query is restricted.

@@ -3,6 +3,7 @@
 //! Each shard is retried on its own, as any other read. Only the first attempts share a request.
 
 use crate::coordinator::Coordinator;
+use crate::limits::LOCAL_LOOKUP_DISTANCE_MS_MIN;
 use crate::query::previous_release;
 use crate::shards::splits::ask_successors;
 use futures::future::join_all;
@@ -83,7 +84,10 @@ impl Coordinator {
         limit: Duration,
     ) -> BTreeMap<ShardId, FragmentStream> {
         let transport = self.transport();
-        let Some(at) = self.snapshot_of(request.read).filter(|_| transport.has_distant_peers()) else {
+        let Some(at) = self
+            .snapshot_of(request.read)
+            .filter(|_| transport.distance() >= Duration::from_millis(LOCAL_LOOKUP_DISTANCE_MS_MIN))
+        else {
             return BTreeMap::new();
         };
         let followed = shards.iter().copied().filter(|shard| self.follows(*shard));

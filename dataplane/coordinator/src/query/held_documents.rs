@@ -106,6 +106,11 @@ impl HeldDocuments {
         root
     }
 
+    /// The documents that are kept for a while, the oldest first.
+    pub(crate) fn pinned(&self) -> Vec<Node> {
+        self.trees.lock().pinned.iter().map(Node::root_of).collect()
+    }
+
     /// Keeps a document for a while, because the query is likely to ask for it again.
     pub(crate) fn pin(&self, root: &Node) {
         if self.retention.keeps_all {

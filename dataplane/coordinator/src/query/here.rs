@@ -179,7 +179,7 @@ impl QueryRun<'_> {
             // Before the client learns of anything, also of a failure, on which it may rely.
             if let Some(guard) = guard.as_mut().filter(|guard| guard.transaction.is_serializable()) {
                 if let Some(Handover::Result { target, .. }) = &handover {
-                    guard.buffer().reads.add_collection(target.container.id, &target.folder);
+                    reader.record_read(&Arc::new(reader.fragment_request(target, Output::Items, None)));
                 }
                 reader.report_reads(&mut guard.buffer().reads);
             }
@@ -275,16 +275,19 @@ impl QueryRun<'_> {
             sources != Sources::Unknown && has_begun && reader.failure().is_none()
         };
         let (mut evaluation, mut waiting) = (std::pin::pin!(evaluation), Vec::new());
+        let mut scout = None;
         let evaluated = loop {
             tokio::select! {
                 biased;
                 evaluated = &mut evaluation => break evaluated?,
+                () = reader.waits.until_excessive(), if scout.is_none() => scout = Some(self.start_scout(resolver)),
                 Some(batch) = batches.recv(), if sources != Sources::Unknown => waiting.push(batch),
             }
             if may_stream() {
                 send(output, waiting.drain(..)).await?;
             }
         };
+        drop(scout);
         waiting.extend(std::iter::from_fn(|| batches.try_recv().ok()));
         // What a client receives before a late error must not depend on how far the engine was ahead of this task.
         if evaluated.is_err() && may_stream() {

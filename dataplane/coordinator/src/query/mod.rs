@@ -12,6 +12,8 @@
 //! | `here`, `evaluate` | evaluates the plan on this node |
 //! | `resolver`, `shards` | what the engine asks for: documents, collections, and the requests of its operators |
 //! | `reader`, `held_documents` | reads single documents; keeps track of those that a query holds |
+//! | `scout` | finds out which distant documents a query is about to read |
+//! | `module_folders` | tells whether a relative URI in a stored module names a document beside it |
 //! | `stylesheets` | checks the modules of cached XSLT stylesheets |
 //! | `history` | reads earlier versions of documents |
 //! | `binary` | reads and lists binary documents |
@@ -53,6 +55,7 @@ mod held_documents;
 mod here;
 mod history;
 mod interface;
+mod module_folders;
 pub(crate) mod modules;
 pub(crate) mod namespaces;
 mod partial_groups;
@@ -69,6 +72,7 @@ pub(crate) mod resolver;
 pub(crate) mod results;
 mod run;
 mod running;
+mod scout;
 mod selection;
 mod shards;
 mod spill;

@@ -3,8 +3,11 @@
 //! All documents are read at the query's timestamp, and the writes of its transaction replace what is stored. This file
 //! reads single documents; `requests.rs`, `selection.rs` and `pushdown.rs` read collections.
 
+use super::module_folders::ModuleFolders;
+use super::scout::RemoteWaits;
 use crate::change::{DocumentKey, Writes};
 use crate::coordinator::Coordinator;
+use crate::documents::prefetch::{Prefetcher, ReadOptions};
 use crate::documents::request::{DocumentInfo, DocumentRef};
 use crate::limits::{KEPT_TREE_BYTES_MIN, MEMORY_PER_SHARED_PARTS_BYTES};
 use crate::query::batch_scope::BatchScope;
@@ -42,6 +45,7 @@ use tokio::time::Instant;
 pub(crate) type Fetched<T> = std::result::Result<T, CoordinatorError>;
 
 /// What a query may read, and how.
+#[derive(Clone)]
 pub(crate) struct ReadScope {
     /// `None`: the documents are read for a join on this node's shards.
     pub(crate) query: Option<CompiledQuery>,
@@ -90,6 +94,9 @@ pub(crate) struct ClusterReader {
     pub(crate) scope: ReadScope,
     pub(crate) runtime: Runtime,
     pub(crate) held: HeldDocuments,
+    pub(crate) prefetcher: Arc<Prefetcher>,
+    pub(crate) waits: RemoteWaits,
+    pub(super) module_folders: ModuleFolders,
     /// Set if the query reads only known parts of the documents in its collections.
     pub(crate) projector: Option<Mutex<TreeProjector>>,
     pub(crate) written: Mutex<HashMap<NameRange, WrittenDocuments>>,
@@ -131,6 +138,9 @@ impl ClusterReader {
         Self {
             projector: parts.map(|parts| Mutex::new(TreeProjector::new(parts))),
             held: HeldDocuments::new(retention),
+            prefetcher: Arc::default(),
+            waits: RemoteWaits::new(),
+            module_folders: ModuleFolders::default(),
             coordinator,
             scope,
             runtime: Runtime::current(),
@@ -154,10 +164,12 @@ impl ClusterReader {
 
     /// Moves what the query has read to the reads of its transaction.
     pub(crate) fn report_reads(&self, reads: &mut Reads) {
-        let mut own = self.reads.lock();
-        reads.documents.append(&mut own.documents);
-        reads.containers.append(&mut own.containers);
-        reads.folders.append(&mut own.folders);
+        reads.append(std::mem::take(&mut *self.reads.lock()));
+    }
+
+    /// For a read without content.
+    pub(crate) const fn read_options(&self) -> ReadOptions {
+        ReadOptions { read: self.scope.read, content: ContentWanted::Nothing, deadline: self.scope.deadline }
     }
 
     /// The query's own error for an error of the cluster, which is remembered as the query's failure unless the query
@@ -236,10 +248,13 @@ impl ClusterReader {
         }
         self.statistics.lock().document_shards.insert(name_shard);
         self.reads.lock().documents.insert(key.clone(), container.name.clone());
-        match self.held.get(&key) {
-            Some(known) => Ok(Some(known)),
-            None => self.fetch_stored(document, is_excluded).await,
+        if let Some(known) = self.held.get(&key) {
+            return Ok(Some(known));
         }
+        if !self.coordinator.router().hosts(name_shard) {
+            self.waits.record(self.coordinator.transport().distance());
+        }
+        self.fetch_stored(document, is_excluded).await
     }
 
     /// A document as the query's transaction has written it. `None`: it is deleted, or on a shard that is not read.
@@ -288,7 +303,10 @@ impl ClusterReader {
                 (None, Some(_)) => ContentWanted::Beginning,
                 (None, None) => ContentWanted::Whole,
             };
-            let answer = self.coordinator.read_document(document, read, wanted, deadline).await?;
+            let answer = self
+                .prefetcher
+                .read(&self.coordinator, document, ReadOptions { read, content: wanted, deadline })
+                .await?;
             let Some((info, content)) = answer.document else { return Ok(None) };
             self.statistics.lock().document_shards.insert(info.shard);
             if is_excluded(info.shard) {
@@ -361,7 +379,7 @@ impl ClusterReader {
         let may_be_relative = is_absolute(uri) && container == MODULES_CONTAINER && namespace_of(&name).is_none();
         // An endpoint runs its modules for callers and roles that cannot see that container.
         if may_be_relative
-            && (self.coordinator.check_may_import().is_err() || !self.has_document(&container, &name).await?)
+            && (self.coordinator.check_may_import().is_err() || !Box::pin(self.is_beside_modules(&name)).await?)
         {
             return Ok(self.split_path(&name));
         }

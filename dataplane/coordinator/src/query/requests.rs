@@ -11,6 +11,7 @@ use phoenixmldb_types::{ContainerName, Feature, MapContainer, ShardId};
 use phoenixmldb_xdm::atomic::json_number;
 use phoenixmldb_xdm::facts::VERSION_KEY;
 use phoenixmldb_xquery::distribute::documents_variable;
+use phoenixmldb_xquery::distribute::{FragmentPlan, Needs};
 use phoenixmldb_xquery::shards::ShardRequest;
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -153,14 +154,31 @@ impl ClusterReader {
         }
     }
 
+    /// Notes what a serializable transaction has to validate for a fragment.
+    pub(crate) fn record_read(&self, request: &Arc<FragmentRequest>) {
+        let has_conditions = |plan: Arc<FragmentPlan>| {
+            plan.needs == Needs::Content && !plan.conditions(&request.variables, request.current).is_empty()
+        };
+        let is_selection = self.scope.transaction.as_ref().is_some_and(|transaction| transaction.is_serializable())
+            && !request.joined.contains(&request.container_name)
+            && self.coordinator.router().map().is_ok_and(|map| map.supports(Feature::SelectionValidation))
+            && self.coordinator.fragment_plan(&request.query).is_ok_and(has_conditions);
+        if is_selection {
+            self.reads.lock().add_selection(request.clone());
+        } else {
+            self.reads.lock().add_collection(request.container, &request.folder);
+        }
+    }
+
     /// Starts a fragment on the shards of its target.
     pub(crate) async fn start(
         &self,
         target: &Target,
         request: FragmentRequest,
     ) -> Fetched<Vec<(ShardId, FragmentStream)>> {
-        self.reads.lock().add_collection(target.container.id, &target.folder);
-        let started = self.coordinator.start_fragments(&target.shards, &Arc::new(request), self.scope.deadline).await;
+        let request = Arc::new(request);
+        self.record_read(&request);
+        let started = self.coordinator.start_fragments(&target.shards, &request, self.scope.deadline).await;
         let mut statistics = self.statistics.lock();
         statistics.operator(target.request.operator).requests += 1;
         statistics.has_read_all_shards |= target.keys.is_none();

@@ -1,6 +1,7 @@
 //! Resolves the URIs in a query to documents of the cluster. Its methods block the query's thread, which is not a thread
 //! of the runtime.
 
+use super::scout::Scout;
 use crate::coordinator::Coordinator;
 use crate::query::binary::BinaryContent;
 use crate::query::held_documents::Origin;
@@ -48,6 +49,7 @@ pub(crate) struct ClusterResolver {
     invocation: Option<Arc<Invocation>>,
     /// The size and the media type of the last result of `dbxml:binary-doc()`.
     last_binary: Mutex<Option<(usize, String)>>,
+    scout: Option<Scout>,
 }
 
 /// The request for all documents of a collection. Operators are numbered from 1.
@@ -81,11 +83,18 @@ impl ClusterResolver {
             schemas: QuerySchemas::default(),
             invocation: None,
             last_binary: Mutex::default(),
+            scout: None,
         }
     }
 
     pub(crate) fn for_endpoint(self, invocation: Option<Arc<Invocation>>) -> Self {
         Self { invocation, ..self }
+    }
+
+    /// Starts with the documents that the query has already read.
+    pub(super) fn scouting_for(self, query: &Self, scout: Scout) -> Self {
+        query.reader().held.pinned().iter().for_each(|root| scout.remember(root));
+        Self { documents: Mutex::new(query.documents.lock().clone()), scout: Some(scout), ..self }
     }
 
     /// What a result says about the source of an item: its document, or the media type of the bytes of an endpoint.
@@ -137,6 +146,11 @@ impl Resolver for ClusterResolver {
             );
             return Err(fail("FODC0002", message));
         };
+        if let Some(stand_in) =
+            self.scout.as_ref().and_then(|scout| reader.runtime.block_on(scout.skip(reader, &container, &name)))
+        {
+            return Ok(stand_in);
+        }
         let found = reader.runtime.block_on(reader.fetch_document(&container, &name));
         let Some(node) = found.map_err(|error| reader.query_error(error))? else {
             let restriction = reader.scope.shard_key.as_ref().map_or_else(String::new, |key| {
@@ -144,6 +158,7 @@ impl Resolver for ClusterResolver {
             });
             return Err(fail("FODC0002", format!("document {container}/{name} does not exist{restriction}")));
         };
+        self.scout.iter().for_each(|scout| scout.remember(&node));
         reader.held.pin(&node);
         reader.has_fetched.store(true, Ordering::Relaxed);
         self.documents.lock().insert(uri.to_owned(), Arc::downgrade(&node.tree));
@@ -249,10 +264,17 @@ impl Resolver for ClusterResolver {
     }
 
     fn cache_stylesheet(&self, key: &str, stylesheet: CompiledStylesheet, size_bytes: usize) {
-        self.stylesheets.put(self.reader(), key, stylesheet, size_bytes);
+        // A scout may have compiled stand-ins.
+        if self.scout.is_none() {
+            self.stylesheets.put(self.reader(), key, stylesheet, size_bytes);
+        }
     }
 
     fn validate(&self, node: &Node, schema: &Item, context: &DynamicContext) -> Result<Sequence> {
+        // Validators are cached for all queries too.
+        if self.scout.is_some() {
+            return Ok(Sequence::Empty);
+        }
         self.schemas.validate(self.reader().coordinator.validators(), node, schema, context)
     }
 

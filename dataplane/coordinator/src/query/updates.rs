@@ -75,7 +75,9 @@ impl ChangeSet<'_> {
     }
 
     fn add_deletions(&mut self) -> Fetched<()> {
+        let mut later = self.updates.deleted.keys().skip(1).peekable();
         for (address, if_exists) in &self.updates.deleted {
+            self.reader.look_ahead(&mut later);
             if self.reader.visible(address, ContentWanted::Nothing)?.is_some() {
                 self.deleted.insert(address.clone());
             } else if !*if_exists {

@@ -1,5 +1,6 @@
 //! One transaction on the node that coordinates it: its state, and the lock that lets its calls work one after another.
 
+use crate::documents::prefetch::Prefetcher;
 use crate::transactions::attempt::Attempt;
 use crate::transactions::buffer::Buffer;
 use crate::transactions::containers::Containers;
@@ -7,6 +8,7 @@ use parking_lot::Mutex;
 use phoenixmldb_protocol::error::CoordinatorError;
 use phoenixmldb_protocol::memory_pool::MemoryPool;
 use phoenixmldb_protocol::transport::{Isolation, OpenTransaction};
+use phoenixmldb_shard::Delegation;
 use phoenixmldb_shard::{Committed, SessionStamp};
 use phoenixmldb_types::{NodeName, ShardId, Timestamp, TxnHandle};
 use std::collections::{BTreeMap, BTreeSet};
@@ -46,6 +48,9 @@ pub(crate) struct ActiveTransaction {
     pub(crate) owner: Option<String>,
     /// The write id under which the commit is recorded. Set before the client learns of the transaction.
     pub(crate) stamp: OnceLock<SessionStamp>,
+    /// Where that write id is known to be delegated.
+    pub(crate) delegation: Mutex<Option<Delegation>>,
+    pub(crate) prefetcher: Prefetcher,
     /// What the commit stores under the write id.
     pub(crate) result: Mutex<Vec<u8>>,
     pub(crate) begun: Instant,
@@ -96,6 +101,7 @@ impl TransactionGuard {
     /// Ends the transaction. Its buffer is dropped; its handle and the result are remembered for a while.
     pub(crate) fn end(&mut self, result: Result<Committed, CoordinatorError>) {
         *self.state = TransactionState::Ended(result);
+        self.transaction.prefetcher.close();
         self.transaction.ended.notify_one();
     }
 }
@@ -115,6 +121,8 @@ impl ActiveTransaction {
             request,
             owner,
             stamp: OnceLock::new(),
+            delegation: Mutex::default(),
+            prefetcher: Prefetcher::default(),
             result: Mutex::default(),
             begun: Instant::now(),
             containers,

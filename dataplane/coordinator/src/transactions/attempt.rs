@@ -120,8 +120,13 @@ impl RecentConflicts {
         self.documents.insert(key.clone(), Instant::now(), key.name.as_str().len());
     }
 
+    /// When a transaction last lost the document, if that was recently.
+    pub(crate) fn last_lost(&self, key: &DocumentKey) -> Option<Instant> {
+        self.documents.get(key).filter(|lost| lost.elapsed() < Duration::from_millis(CONTENDED_MS))
+    }
+
     pub(crate) fn is_contended(&self, key: &DocumentKey) -> bool {
-        self.documents.get(key).is_some_and(|lost| lost.elapsed() < Duration::from_millis(CONTENDED_MS))
+        self.last_lost(key).is_some()
     }
 
     pub(crate) fn record_retry(&self, failed: TxnHandle, next: Priority) {

@@ -1,11 +1,13 @@
 //! What an open transaction has done so far: its changes wait here for the commit, and what it has read is remembered.
 
 use crate::change::{DocumentKey, Write, Writes};
+use crate::limits::SELECTIONS_BYTES_MAX;
 use crate::limits::TRANSACTION_AUTOMATIC_POSTING_BYTES_MAX;
 use crate::transactions::calls::Calls;
 use phoenixmldb_protocol::error::CoordinatorError;
 use phoenixmldb_protocol::indexing::indexer::inherit_metadata;
 use phoenixmldb_protocol::memory_pool::{MemoryPool, MemoryReservation};
+use phoenixmldb_protocol::transport::FragmentRequest;
 use phoenixmldb_shard::Change;
 use phoenixmldb_shard::txn::NameRange;
 use phoenixmldb_store::posting::Posting;
@@ -22,9 +24,32 @@ pub(crate) struct Reads {
     pub(crate) containers: BTreeSet<ContainerId>,
     /// Folders of which a query has read all documents.
     pub(crate) folders: BTreeSet<NameRange>,
+    /// Fragments that have read only the documents that satisfy their conditions.
+    pub(crate) selections: Vec<Arc<FragmentRequest>>,
+    selections_bytes: usize,
 }
 
 impl Reads {
+    /// Once the selections are too large to send with the commit, further ones count as reads of their whole collections.
+    pub(crate) fn add_selection(&mut self, fragment: Arc<FragmentRequest>) {
+        let values = fragment.variables.iter().flat_map(|(_, values)| values);
+        let bytes = size_of::<FragmentRequest>()
+            + fragment.query.len()
+            + values.map(|value| size_of_val(value) + value.to_str().len()).sum::<usize>();
+        if self.selections_bytes + bytes > SELECTIONS_BYTES_MAX {
+            return self.add_collection(fragment.container, &fragment.folder);
+        }
+        self.selections_bytes += bytes;
+        self.selections.push(fragment);
+    }
+
+    pub(crate) fn append(&mut self, mut other: Self) {
+        self.documents.append(&mut other.documents);
+        self.containers.append(&mut other.containers);
+        self.folders.append(&mut other.folders);
+        other.selections.into_iter().for_each(|fragment| self.add_selection(fragment));
+    }
+
     /// Notes that a folder was read, or the whole container if `folder` is empty.
     pub(crate) fn add_collection(&mut self, container: ContainerId, folder: &str) {
         if folder.is_empty() {

@@ -15,7 +15,6 @@ use phoenixmldb_protocol::transport::Read;
 use phoenixmldb_shard::limits::COMMIT_PHASE_MS;
 use phoenixmldb_shard::{Committed, Outcome, SessionStamp, Written};
 use phoenixmldb_store::Placement;
-use phoenixmldb_types::shard_map::session_hash;
 use phoenixmldb_types::{MapContainer, Timestamp, TxnHandle, TxnId, boxed};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -76,7 +75,11 @@ impl Coordinator {
         }
         // If the plan fails, nothing has been sent, and the transaction stays open: the shard map may be there a moment
         // later.
-        let driver = self.plan_commit(&transaction, &buffer, limit).await?;
+        let driver = self.plan_commit(&transaction, &buffer, limit).await.inspect_err(|error| {
+            if matches!(error, CoordinatorError::TransactionAborted { .. }) {
+                guard.end(Err(error.clone()));
+            }
+        })?;
         let touched = driver.plan.documents();
         let mut attempt = transaction.attempt.lock().take();
         if let Some(own) = attempt.take() {
@@ -90,10 +93,8 @@ impl Coordinator {
             attempt =
                 Some(Box::pin(self.reserve_at_once(&mut guard, own, &contended, &touched, driver.deadline)).await?);
         }
-        // A shard that commits alone releases its reservations itself.
-        let only_shard = Some(driver.plan.anchor).filter(|anchor| {
-            driver.commit_stamp.is_none() && driver.plan.reads.is_empty() && driver.plan.changes.keys().eq([anchor])
-        });
+        // An anchor that commits without preparing releases its reservations itself.
+        let released = driver.lets_anchor_commit_last().then_some(driver.plan.anchor);
         transaction.committing.store(true, Ordering::Relaxed);
         let (sender, receiver) = oneshot::channel();
         let (documents, shards) = (driver.plan.writes.len() as u64, driver.plan.changes.keys().copied().collect());
@@ -101,7 +102,7 @@ impl Coordinator {
         let answer = move |result: Result<Timestamp, CoordinatorError>| {
             if let Err(error) = &result {
                 this.record_failure(&transaction, attempt.as_ref(), error, &touched);
-            } else if let Some((attempt, shard)) = attempt.as_mut().zip(only_shard) {
+            } else if let Some((attempt, shard)) = attempt.as_mut().zip(released) {
                 attempt.releases.remove(&shard);
             }
             let result = result.map_err(|error| match error {
@@ -146,21 +147,42 @@ impl Coordinator {
         let documents = buffer.writes.keys().chain(validated.documents.keys());
         let entries = self.directory_entries(documents, start_ts, deadline).await?;
         let commit_stamp = transaction.stamp.get().copied();
-        let footprint = Footprint {
+        // The anchor's documents are never locked, so they are free soonest.
+        let contended = buffer
+            .writes
+            .keys()
+            .filter_map(|key| Some((self.conflicts.last_lost(key)?, key)))
+            .max()
+            .map(|(_, key)| key);
+        let mut footprint = Footprint {
             start_ts,
             writes: buffer.writes.clone(),
-            first_written: buffer.first_written.clone(),
-            anchor_hash: commit_stamp.map(|stamp| session_hash(stamp.session, stamp.sequence)),
+            first_written: contended.or(buffer.first_written.as_ref()).cloned(),
+            anchor_hash: None,
             entries,
             reads: if buffer.writes.is_empty() { Reads::default() } else { validated.clone() },
         };
-        let plan = self.plan(&footprint, deadline).await?;
         let open_ms = u64::try_from(transaction.begun.elapsed().as_millis()).unwrap_or(u64::MAX);
         // This node's clock and the clock group drift apart, and the time of the clock group may have jumped.
         let now = match open_ms < LOCAL_CLOCK_MS_MAX {
             true => start_ts.plus_ms(open_ms),
             false => self.now(limit).await?,
         };
+        if let Some(stamp) = commit_stamp {
+            // A bulk update keeps its progress for longer than a delegation lasts.
+            let may_delegate = !buffer.writes.is_empty() && !stamp.session.is_bulk_update();
+            let natural = may_delegate.then(|| self.place(&footprint)).transpose()?;
+            let wanted = natural
+                .filter(|plan| plan.reads.is_empty() && (plan.changes.len() == 1 || contended.is_some()))
+                .map(|plan| plan.anchor);
+            let hash = Box::pin(self.anchor_hash(transaction, stamp, wanted, now, deadline)).await;
+            let aborted = |error: CoordinatorError| CoordinatorError::TransactionAborted {
+                txn: transaction.handle,
+                reason: error.to_string(),
+            };
+            footprint.anchor_hash = Some(hash.map_err(aborted)?);
+        }
+        let plan = self.plan(&footprint, deadline).await?;
         Ok(CommitDriver {
             coordinator: self.clone(),
             txn: TxnId { anchor: plan.anchor, start_ts },

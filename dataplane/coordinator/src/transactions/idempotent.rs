@@ -2,22 +2,27 @@
 //! one of the attempts commits.
 //!
 //! The shard that the id hashes to is the anchor of every attempt, so their decisions are ordered by one log. The entry
-//! that commits one attempt also records the answer, and aborts every attempt that is decided later.
+//! that commits one attempt also records the answer, and aborts every attempt that is decided later. An attempt can first
+//! *delegate* the id, once and for all attempts, to the shard of its documents, which then commits them in one entry without locks.
 //!
 //! That alone guarantees safety. The lookups here make sure that the other attempts report the commit, instead of
 //! running again or failing because of its effects: one before an attempt begins, and one after it has failed. An attempt
 //! that has seen the effects of a commit always finds its answer, because both become visible in the same entry.
 
+use super::active::ActiveTransaction;
 use crate::coordinator::Coordinator;
 use crate::fingerprint::Fingerprint;
+use crate::limits::DELEGATION_AGE_MS_MAX;
 use crate::shards::splits::follow_splits;
 use crate::transactions::active::BeginRequest;
 use crate::transactions::attempt::Retry;
 use phoenixmldb_protocol::error::CoordinatorError;
 use phoenixmldb_protocol::transport::OpenTransaction;
+use phoenixmldb_shard::Delegation;
 use phoenixmldb_shard::{Committed, Outcome, Refusal, SessionStamp, ShardCommand};
 use phoenixmldb_types::shard_map::session_hash;
 use phoenixmldb_types::{Feature, TxnHandle, boxed};
+use phoenixmldb_types::{ShardId, Timestamp};
 use std::time::Duration;
 use tokio::time::Instant;
 
@@ -56,11 +61,28 @@ impl Coordinator {
         }
         self.require(Feature::IdempotentCommits).await?;
         let stamp = SessionStamp { fingerprint: Some(Fingerprint::of("transaction").field(digest).finish()), ..stamp };
-        if let Some(commit) = self.recall(stamp, deadline).await? {
-            return Ok(Begun::AlreadyCommitted(commit));
+        // The predecessor has looked for a commit when it failed.
+        let predecessor = if let Retry::Of(failed) = retry { self.active_transaction(failed).ok() } else { None };
+        let mut delegation = predecessor
+            .filter(|failed| failed.stamp.get() == Some(&stamp))
+            .and_then(|failed| *failed.delegation.lock());
+        let recalled = async {
+            if delegation.is_some() { Ok(None) } else { self.recall_from(&mut delegation, stamp, deadline).await }
+        };
+        let (recalled, open) = futures::join!(
+            recalled,
+            self.begin_attempt(request, retry, deadline.saturating_duration_since(Instant::now()))
+        );
+        if let Some(earlier) = recalled.transpose() {
+            if let Ok(open) = open {
+                drop(self.rollback(open.handle).await);
+            }
+            return earlier.map(Begun::AlreadyCommitted);
         }
-        let open = self.begin_attempt(request, retry, deadline.saturating_duration_since(Instant::now())).await?;
-        self.active_transaction(open.handle)?.stamp.get_or_init(|| stamp);
+        let open = open?;
+        let transaction = self.active_transaction(open.handle)?;
+        transaction.stamp.get_or_init(|| stamp);
+        *transaction.delegation.lock() = delegation;
         Ok(Begun::Open(open))
     }
 
@@ -100,11 +122,42 @@ impl Coordinator {
         handle: TxnHandle,
         limit: Duration,
     ) -> Result<Option<Committed>, CoordinatorError> {
-        let stamp = self.active_transaction(handle).ok().and_then(|transaction| transaction.stamp.get().copied());
-        match stamp {
-            Some(stamp) => self.recall(stamp, Instant::now() + limit).await,
-            None => Ok(None),
-        }
+        let Ok(transaction) = self.active_transaction(handle) else { return Ok(None) };
+        let Some(stamp) = transaction.stamp.get() else { return Ok(None) };
+        let mut delegation = *transaction.delegation.lock();
+        self.recall_from(&mut delegation, *stamp, Instant::now() + limit).await
+    }
+
+    /// The hash whose shard has to anchor a transaction with a write id. The id is delegated to the `wanted` shard if possible.
+    pub(super) async fn anchor_hash(
+        &self,
+        transaction: &ActiveTransaction,
+        stamp: SessionStamp,
+        wanted: Option<ShardId>,
+        now: Timestamp,
+        deadline: Instant,
+    ) -> Result<u64, CoordinatorError> {
+        let home = session_hash(stamp.session, stamp.sequence);
+        let map = self.router().map()?;
+        let known = *transaction.delegation.lock();
+        let range = wanted.and_then(|shard| map.shards.shard(shard)).map(|shard| shard.range);
+        let hash = match (known, range) {
+            (Some(known), _) if now.ms_since(known.at) < DELEGATION_AGE_MS_MAX => return Ok(known.hash),
+            (Some(known), _) => known.hash,
+            // Shards never merge, so the delegation and the answer stay apart.
+            (None, Some(range))
+                if !(range.first..=range.last).contains(&home) && map.supports(Feature::DelegatedWriteIds) =>
+            {
+                range.first
+            }
+            (None, _) => return Ok(home),
+        };
+        let outcome =
+            self.send_to_hash(home, &ShardCommand::Delegate(stamp, Delegation { hash, at: now }), deadline).await?;
+        // With any other answer, the home shard refuses the commit.
+        let Outcome::Refused(Refusal::Delegated(delegation)) = outcome else { return Ok(home) };
+        *transaction.delegation.lock() = Some(delegation);
+        Ok(delegation.hash)
     }
 
     /// The answer that the shard of a hash has stored under a stamp, or [`Outcome::Done`].
@@ -127,7 +180,23 @@ impl Coordinator {
         stamp: SessionStamp,
         deadline: Instant,
     ) -> Result<Option<Committed>, CoordinatorError> {
-        match self.stored_answer(session_hash(stamp.session, stamp.sequence), stamp, deadline).await? {
+        self.recall_from(&mut None, stamp, deadline).await
+    }
+
+    /// Follows a known delegation, or fills in the one that it finds.
+    async fn recall_from(
+        &self,
+        delegation: &mut Option<Delegation>,
+        stamp: SessionStamp,
+        deadline: Instant,
+    ) -> Result<Option<Committed>, CoordinatorError> {
+        let hash = delegation.map_or(session_hash(stamp.session, stamp.sequence), |known| known.hash);
+        let mut answer = self.stored_answer(hash, stamp, deadline).await?;
+        if let Outcome::Refused(Refusal::Delegated(found)) = answer {
+            *delegation = Some(found);
+            answer = self.stored_answer(found.hash, stamp, deadline).await?;
+        }
+        match answer {
             Outcome::Done => Ok(None),
             Outcome::Committed(commit) => Ok(Some(commit)),
             Outcome::Refused(Refusal::Forgotten) => Err(CoordinatorError::OutcomeForgotten),

@@ -83,7 +83,7 @@ impl Coordinator {
         Ok(plan)
     }
 
-    fn place(&self, footprint: &Footprint) -> Result<ShardPlan, CoordinatorError> {
+    pub(super) fn place(&self, footprint: &Footprint) -> Result<ShardPlan, CoordinatorError> {
         let Footprint { writes, first_written, entries, .. } = footprint;
         let first = first_written.as_ref().and_then(|key| writes.get_key_value(key));
         let others = writes.iter().filter(|(key, _)| Some(*key) != first_written.as_ref());
@@ -133,7 +133,7 @@ impl Coordinator {
                 }
             }
         }
-        if !(reads.containers.is_empty() && reads.folders.is_empty()) {
+        if !(reads.containers.is_empty() && reads.folders.is_empty() && reads.selections.is_empty()) {
             for shard in self.router().shards()? {
                 let checked = by_shard.entry(shard).or_default();
                 checked.containers.extend(&reads.containers);

@@ -67,6 +67,8 @@ impl Coordinator {
             let documents = on_shard.iter().map(|placed| (placed.key.container, placed.key.name.clone())).collect();
             let request = ReservationCommand::Reserve { reservation, documents, snapshot };
             if let Ok(Outcome::Refused(refusal)) = self.ask_for_reservation(shard, request, deadline).await {
+                // A refusal releases the shard.
+                attempt.releases.remove(&shard);
                 return Some(refusal);
             }
         }

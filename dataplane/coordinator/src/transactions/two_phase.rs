@@ -19,7 +19,9 @@ use futures::StreamExt;
 use futures::stream::FuturesUnordered;
 use parking_lot::Mutex;
 use phoenixmldb_protocol::error::CoordinatorError;
+use phoenixmldb_protocol::transport::RefreshRequest;
 use phoenixmldb_shard::limits::{COMMIT_PHASE_MS, OUTCOME_LIFETIME_MS};
+use phoenixmldb_shard::txn::Receipt;
 use phoenixmldb_shard::txn::reservation::{Claim, ReservationCommand};
 use phoenixmldb_shard::txn::{Action, CommitProtocol, Event, Intent, TxnCommand, TxnStatus, Verdict};
 use phoenixmldb_shard::{Change, Committed, Outcome, Refusal, SessionStamp, ShardCommand};
@@ -100,8 +102,9 @@ impl CommitDriver {
         answer: &mut Option<impl FnOnce(Result<Timestamp, CoordinatorError>)>,
     ) -> Result<(), Outdated> {
         let writers: BTreeSet<ShardId> = self.plan.changes.keys().copied().collect();
-        let touched: BTreeSet<ShardId> = writers.iter().chain(self.plan.reads.keys()).copied().collect();
-        if touched.len() == 1 && self.commit_stamp.is_none() {
+        let is_alone = writers.iter().chain(self.plan.reads.keys()).all(|shard| *shard == self.txn.anchor);
+        // Only a leader can validate selections, so they cannot be a part of the log entry.
+        if is_alone && self.footprint.reads.selections.is_empty() && (self.commit_stamp.is_none() || is_anchor_last) {
             let result = self.commit_on_one_shard().await;
             if matches!(result, Err(CoordinatorError::ShardSplit { .. })) {
                 return Err(Outdated);
@@ -145,26 +148,31 @@ impl CommitDriver {
         }
     }
 
-    /// Reads are validated at the commit timestamp before the decision, and the retries of a write id rely on the anchor's
+    /// Reads are validated at the commit timestamp before the decision, and the retries of a single write rely on the anchor's
     /// locks, so both need the anchor to prepare. So does an anchor without a quorum: a failed prepare lets the other
     /// shards roll back at once, whereas a failed `CommitLast` leaves their locks until the anchor returns.
-    fn lets_anchor_commit_last(&self) -> bool {
+    pub(super) fn lets_anchor_commit_last(&self) -> bool {
+        let needed = if self.commit_stamp.is_some() { Feature::DelegatedWriteIds } else { Feature::AnchorLastCommits };
         self.plan.reads.is_empty()
             && self.stamp.is_none()
-            && self.commit_stamp.is_none()
             && !self.coordinator.router().has_lost_quorum(self.txn.anchor)
-            && self.coordinator.router().map().is_ok_and(|map| map.supports(Feature::AnchorLastCommits))
+            && self.coordinator.router().map().is_ok_and(|map| map.supports(needed))
     }
 
-    async fn commit_last(&self, participants: &[ShardId]) -> Result<Event, Outdated> {
-        let step = |epoch| TxnCommand::CommitLast {
+    fn last_step(&self, epoch: Epoch, participants: &[ShardId]) -> TxnCommand {
+        TxnCommand::CommitLast {
             txn: self.txn,
             epoch,
             commit_ts: Timestamp::ZERO,
             deadline: self.expires,
             participants: participants.to_vec(),
             intents: self.intents(self.txn.anchor),
-        };
+            receipt: self.receipt(Timestamp::ZERO).map(Box::new),
+        }
+    }
+
+    async fn commit_last(&self, participants: &[ShardId]) -> Result<Event, Outdated> {
+        let step = |epoch| self.last_step(epoch, participants);
         let verdict = match self.step_in_epoch(self.txn.anchor, step, self.deadline).await {
             Ok(Outcome::Transaction(status @ TxnStatus::Committed { .. })) => return Ok(Event::Decided(status)),
             Ok(Outcome::Refused(refusal)) => Verdict::Refused(refusal),
@@ -229,6 +237,7 @@ impl CommitDriver {
             | Refusal::Epoch(_)
             | Refusal::Forgotten
             | Refusal::Reused
+            | Refusal::Delegated(_)
             | Refusal::Moved(_)
             | Refusal::Sealed(_)
             | Refusal::Closed
@@ -281,6 +290,7 @@ impl CommitDriver {
                         | Refusal::Version(..)
                         | Refusal::Forgotten
                         | Refusal::Reused
+                        | Refusal::Delegated(_)
                         | Refusal::GivenUp { .. }
                 )
         );
@@ -344,15 +354,17 @@ impl CommitDriver {
 
     async fn commit_on_one_shard(&self) -> Result<Timestamp, CoordinatorError> {
         let (txn, shard) = (self.txn, self.txn.anchor);
-        let (intents, reads) = (self.intents(shard), self.plan.reads.get(&shard).cloned().unwrap_or_default());
-        let step = |epoch| TxnCommand::CommitOnePhase {
-            txn,
-            epoch,
-            commit_ts: Timestamp::ZERO,
-            deadline: self.expires,
-            intents: intents.clone(),
-            reads: reads.clone(),
-            stamp: self.stamp_on(shard),
+        let step = |epoch| match self.commit_stamp {
+            Some(_) => self.last_step(epoch, &[shard]),
+            None => TxnCommand::CommitOnePhase {
+                txn,
+                epoch,
+                commit_ts: Timestamp::ZERO,
+                deadline: self.expires,
+                intents: self.intents(shard),
+                reads: self.plan.reads.get(&shard).cloned().unwrap_or_default(),
+                stamp: self.stamp_on(shard),
+            },
         };
         // Some answers leave it open whether the transaction has committed. `error` is the result if it has not,
         // `doubt` says what is unclear.
@@ -442,9 +454,10 @@ impl CommitDriver {
             Action::Refresh(shard, commit_ts) => {
                 let transport = self.coordinator.transport();
                 let Some(reads) = self.plan.reads.get(&shard) else { return Ok(None) };
+                let request = RefreshRequest { txn, reads, selections: &self.footprint.reads.selections, commit_ts };
                 let checked =
                     self.coordinator.ask_leader(shard, self.deadline, RequestKind::Read, |node, left| async move {
-                        transport.refresh(&node, shard, txn, reads, commit_ts, left).await
+                        transport.refresh(&node, shard, request, left).await
                     });
                 Some(match checked.await {
                     Ok(None) => Event::Refreshed(shard),
@@ -492,13 +505,25 @@ impl CommitDriver {
         })
     }
 
-    fn decision(&self, commit_ts: Timestamp) -> TxnCommand {
-        let txn = self.txn;
-        let Some(stamp) = self.commit_stamp else { return TxnCommand::Decide { txn, commit_ts } };
+    fn receipt(&self, commit_ts: Timestamp) -> Option<Receipt> {
+        let stamp = self.commit_stamp?;
         let shards = self.plan.changes.keys().copied().collect();
-        let commit =
-            Committed { commit_ts, documents: self.plan.writes.len() as u64, shards, result: self.result.clone() };
-        TxnCommand::DecideOnce { txn, commit, stamp }
+        Some(Receipt {
+            stamp,
+            commit: Committed {
+                commit_ts,
+                documents: self.plan.writes.len() as u64,
+                shards,
+                result: self.result.clone(),
+            },
+        })
+    }
+
+    fn decision(&self, commit_ts: Timestamp) -> TxnCommand {
+        match self.receipt(commit_ts) {
+            Some(Receipt { stamp, commit }) => TxnCommand::DecideOnce { txn: self.txn, commit, stamp },
+            None => TxnCommand::Decide { txn: self.txn, commit_ts },
+        }
     }
 
     /// How long the work after the decision is tried. After that it is left to recovery.

@@ -3,6 +3,7 @@
 use crate::change::{DocumentKey, Write};
 use crate::coordinator::Coordinator;
 use crate::documents::encode::{bounded_metadata, encode_binary, encode_document};
+use crate::documents::prefetch::ReadOptions;
 use crate::documents::request::{DeleteRequest, DocumentInfo, DocumentRef, PutRequest, ReadAnswer};
 use crate::documents::validation::Admitted;
 use crate::fingerprint::{Fingerprint, stamped};
@@ -15,6 +16,8 @@ use phoenixmldb_protocol::error::CoordinatorError;
 use phoenixmldb_protocol::transport::{ContentWanted, OpenTransaction, Read, Served, Stored};
 use phoenixmldb_shard::{Change, SessionStamp};
 use phoenixmldb_store::EncodedDocument;
+use phoenixmldb_types::DocumentName;
+use phoenixmldb_types::idempotency::ExpectedLookups;
 use phoenixmldb_types::limits::DOCUMENT_BYTES_MAX;
 use phoenixmldb_types::{ContainerName, Feature, MapContainer, Metadata, ShardId, Timestamp, TxnHandle, boxed};
 use std::sync::Arc;
@@ -99,6 +102,32 @@ impl Coordinator {
         Ok(transaction.describe(self.router().own()))
     }
 
+    /// Looks up, in the background, whether documents exist that the next calls of a transaction will ask about. Invalid names are
+    /// left to those calls.
+    pub fn look_ahead(&self, handle: TxnHandle, ExpectedLookups(documents): ExpectedLookups) {
+        let Ok(transaction) = self.active_transaction(handle) else { return };
+        // Nearby followers serve them as fast.
+        let has_all =
+            || self.router().shards().is_ok_and(|shards| shards.into_iter().all(|shard| self.router().hosts(shard)));
+        if documents.len() < 2 || has_all() {
+            return;
+        }
+        let this = self.clone();
+        let deadline = transaction.begun + transaction.request.timeout;
+        let options = ReadOptions { read: Read::At(transaction.read_ts()), content: ContentWanted::Nothing, deadline };
+        tokio::spawn(tokio::time::timeout_at(deadline, async move {
+            for (container, name) in documents {
+                let container = this.router().container(&ContainerName::parse(&container).ok()?).ok()?;
+                transaction
+                    .prefetcher
+                    .request(&this, container, DocumentName::parse(&name).ok()?, options)
+                    .await
+                    .then_some(())?;
+            }
+            Some(())
+        }));
+    }
+
     /// Makes [`Coordinator::begin`] fail from now on, so that clients use other nodes. Returns whether this node has
     /// unfinished transactions.
     #[must_use]
@@ -158,11 +187,12 @@ impl Coordinator {
         deadline: Instant,
     ) -> Result<ReadAnswer, CoordinatorError> {
         let (read_ts, is_serializable) = (guard.transaction.read_ts(), guard.transaction.is_serializable());
+        let transaction = guard.transaction.clone();
         let (key, buffer) = (document.key(), guard.buffer());
         let Some(own) = buffer.writes.get(&key) else {
-            let answer = self
-                .read_document(document, Read::At(read_ts), ContentWanted::whole_if(with_content), deadline)
-                .await?;
+            let options =
+                ReadOptions { read: Read::At(read_ts), content: ContentWanted::whole_if(with_content), deadline };
+            let answer = transaction.prefetcher.read(self, document, options).await?;
             if is_serializable {
                 buffer.reads.documents.insert(key, document.container.name.clone());
             }

@@ -9,9 +9,11 @@ use crate::limits::{
     FOLDER_POSTINGS_MIN, POSTINGS_PER_FOLDER_DOCUMENT_MAX, POSTINGS_SKIPPED_MAX, RETIRED_POSTINGS_PER_HIT_MAX,
     SELECTED_DOCUMENTS_MIN,
 };
+use crate::replica::dead_keys::{DeadKeys, KeySpace};
 use crate::replica::reader::View;
 use crate::scale::scaled;
 use crate::shard_run::ShardRun;
+use phoenixmldb_store::dead_ranges::DeadRanges;
 use phoenixmldb_store::kv::Caching;
 use phoenixmldb_store::posting::{Mark, Posting};
 use phoenixmldb_store::{Cf, KvError, Snapshot, index_state, inline_cover, keyspace, posting};
@@ -86,7 +88,10 @@ fn narrow_by(
             let found = match text_indexes.get(&index.key) {
                 Some(Some(text)) => text.documents(terms, most),
                 Some(None) => Ok(None),
-                None => documents(&*view.snapshot, &prefix, postings, read_ts, most),
+                None => {
+                    let mut dead = DeadKeys::new(run.reader, view, KeySpace::of(index));
+                    documents(&*view.snapshot, &prefix, postings, dead.ranges.get_mut(), read_ts, most)
+                }
             };
             match found.map_err(failed)? {
                 Some(mut names) => {
@@ -108,6 +113,7 @@ fn documents(
     snapshot: &dyn Snapshot,
     prefix: &[u8],
     ranges: &KeyRanges,
+    dead: &mut DeadRanges,
     read_ts: Timestamp,
     most: usize,
 ) -> std::result::Result<Option<BTreeSet<DocumentName>>, KvError> {
@@ -122,8 +128,16 @@ fn documents(
     while let Some((key, value)) = postings.entry()? {
         let posting = &key[prefix.len()..];
         let Some(range) = ranges.at_or_after(posting) else { break };
-        if *range.start <= *posting {
-            if inline_cover::is_retired(value, read_ts) {
+        let is_wanted = *range.start <= *posting;
+        let is_retired = inline_cover::is_retired(value, read_ts);
+        if !(is_wanted && is_retired) {
+            dead.end_run();
+        } else if let Some(known) = dead.pass(key) {
+            postings.seek(&known.end);
+            continue;
+        }
+        if is_wanted {
+            if is_retired {
                 retired += 1;
             } else {
                 names.push(posting::document_of(key)?);

@@ -15,16 +15,18 @@ use super::projection;
 use crate::cache::projection::Projection;
 use crate::error::{Result, failed};
 use crate::limits::{ORDERED_BATCH_DOCUMENTS_MIN, ORDERED_DOCUMENTS_MAX};
+use crate::replica::dead_keys::{DeadKeys, KeySpace};
 use crate::scale::scaled;
 use crate::shard_run::ShardRun;
 use crate::tuples::{run_over, tuple};
 use phoenixmldb_protocol::indexing::order::exceptional_marks;
 use phoenixmldb_protocol::transport::Read;
+use phoenixmldb_store::dead_ranges::CurrentPostings;
 use phoenixmldb_store::kv::Scan;
 use phoenixmldb_store::posting::{self, Posting, Rank};
-use phoenixmldb_store::{Cf, index_state, inline_cover, keyspace};
+use phoenixmldb_store::{index_state, keyspace};
+use phoenixmldb_types::DocumentName;
 use phoenixmldb_types::limits::DOCUMENT_BYTES_MAX;
-use phoenixmldb_types::{DocumentName, Timestamp};
 use phoenixmldb_xdm::{Tree, ValueRange};
 use phoenixmldb_xquery::distribute::Runner;
 use phoenixmldb_xquery::distribute::projection::{Projected, Run};
@@ -159,13 +161,6 @@ fn rank(key_type: KeyType, text: &str) -> Option<Rank> {
     }
 }
 
-/// Skips the postings that only earlier versions have. A container with a long history has many.
-fn current(postings: Scan<'_>, read_ts: Timestamp) -> Scan<'_> {
-    Box::new(
-        postings.filter(move |pair| !pair.as_ref().is_ok_and(|(_, value)| inline_cover::is_retired(value, read_ts))),
-    )
-}
-
 /// The texts that may be NaN: it may have white space around it.
 fn nan_texts() -> [ValueRange; 2] {
     [("\t", "!"), ("NaN", "NaN!")].map(|(from, to)| ValueRange::Texts(Some(from.to_owned()), Some(to.to_owned())))
@@ -217,8 +212,9 @@ pub(crate) fn by_index_order(run: &ShardRun<'_>) -> Result<Option<Vec<DocumentNa
     if !index_state::is_usable(state.as_ref(), index.key, index.since, run.reader.replica.read_ts) {
         return Ok(None);
     }
-    let read_ts = run.reader.replica.read_ts;
-    let scan = |range| current(snapshot.scan(Cf::Index, range), read_ts);
+    let dead = DeadKeys::new(run.reader, &view, KeySpace::of(index));
+    let current = CurrentPostings { snapshot, at: run.reader.replica.read_ts, dead: &dead.ranges };
+    let scan = |range| current.scan(range, false);
     let ranges = |values: &ValueRange| posting::ranges(values, &keyspace::container(shard, container), index.key);
     let mut exceptions: Vec<_> = order.nodes.values.iter().flat_map(ranges).collect();
     let Some(values) = exceptions.pop() else { return Ok(None) };
@@ -280,13 +276,8 @@ pub(crate) fn by_index_order(run: &ShardRun<'_>) -> Result<Option<Vec<DocumentNa
     let is_enough = if order.wanted == WantedValues::Distinct {
         chosen.add_distinct(scan, values, look)?
     } else {
-        let postings = if order.descending {
-            snapshot.scan_backwards(Cf::Index, values)
-        } else {
-            snapshot.scan(Cf::Index, values)
-        };
         let mut last = None;
-        let postings = current(postings, read_ts).map(|pair| ranked(&pair.map_err(failed)?.0));
+        let postings = current.scan(values, order.descending).map(|pair| ranked(&pair.map_err(failed)?.0));
         let postings = postings.inspect(|found| last = found.as_ref().ok().map(|(rank, _)| rank.clone()));
         // A shard that is asked again has to find the same keys, so the timestamp must be fixed.
         let is_shared =

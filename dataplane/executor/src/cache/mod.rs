@@ -23,18 +23,21 @@ pub(crate) mod value_keys;
 pub(crate) mod values;
 pub(crate) mod word_positions;
 
+use crate::limits::DEAD_RANGES_BYTES;
 use crate::limits::{
     DECODED_PER_COLUMN_BYTES, DECODED_PER_OUTLINE_BYTES, DECODED_PER_POSITION_BYTES, DECODED_PER_PROJECTION_BYTES,
     DECODED_PER_SMALL_CONTAINER_BYTES, DECODED_PER_VALUE_BYTES, PROJECTION_SEGMENT_BYTES_MAX, PROJECTION_SEGMENTS_MIN,
     SMALL_CONTAINER_BYTES_MAX,
 };
 use crate::metrics::Counters;
+use crate::replica::dead_keys::DeadRangesKey;
 use columns::ColumnCache;
 use container::ContainerCache;
 use counts::Counts;
 use documents::{CachedDocument, DocumentCache, DocumentRef};
 use outlines::Outlines;
 use phoenixmldb_protocol::kept_trees::{KeptTree, KeptTrees};
+use phoenixmldb_store::dead_ranges::DeadRanges;
 use phoenixmldb_types::{ContainerId, DocumentName, ShardId};
 use phoenixmldb_xquery::distribute::projection::Parts;
 use projection::ProjectionEntry;
@@ -53,6 +56,7 @@ pub struct Caches {
     pub counts: Counts,
     pub(crate) values: ContainerCache<ValueSource, CachedValues>,
     pub columns: ColumnCache,
+    pub(crate) dead_ranges: ContainerCache<DeadRangesKey, DeadRanges>,
     pub(crate) projections: ContainerCache<Parts, ProjectionEntry>,
     pub(crate) positions: ContainerCache<PositionsKey, PositionsEntry>,
     /// Text of a container on this node up to which its trees are expected to fit into the document cache.
@@ -74,6 +78,7 @@ impl Caches {
             names: SharedNames::default(),
             outlines: Outlines::new(if auto_index { decoded_bytes / DECODED_PER_OUTLINE_BYTES } else { 0 }),
             counts: Counts::default(),
+            dead_ranges: ContainerCache::new(DEAD_RANGES_BYTES),
             values: ContainerCache::new(decoded_bytes / DECODED_PER_VALUE_BYTES),
             columns: ColumnCache::new(decoded_bytes / DECODED_PER_COLUMN_BYTES),
             projections: ContainerCache::new(projection_bytes),
@@ -86,6 +91,7 @@ impl Caches {
         self.documents.evict_containers(is_deleted);
         self.outlines.evict_containers(is_deleted);
         self.values.evict_containers(is_deleted);
+        self.dead_ranges.evict_containers(is_deleted);
         self.columns.evict_containers(is_deleted);
         self.projections.evict_containers(is_deleted);
         self.positions.evict_containers(is_deleted);

@@ -5,9 +5,11 @@
 //! | `reader` | reads the documents of a container at a timestamp, through the caches |
 //! | `state` | detects that a snapshot has replaced the replica's state, or that versions have been removed |
 //! | `recent_commits` | which documents have changed since a timestamp |
+//! | `dead_keys` | shares the ranges of dead keys between readers |
 //! | `feed` | the versions of a container in commit order |
 //! | `repair` | replaces a damaged block with that of another replica |
 
+pub(crate) mod dead_keys;
 pub(crate) mod feed;
 pub(crate) mod reader;
 pub(crate) mod recent_commits;

@@ -1,6 +1,7 @@
 //! Reads the documents of a container in one replica at a timestamp, through the caches. Binary documents are not part
 //! of a collection, so they are left out here, and no access path or cache ever sees one.
 
+use super::dead_keys::{DeadKeys, KeySpace};
 use super::repair::StoredVersion;
 use super::state::{InstallGuard, check_view};
 use crate::cache::Caches;
@@ -28,6 +29,7 @@ use phoenixmldb_store::mvcc::VersionInfo;
 use phoenixmldb_store::outline::WantedNames;
 use phoenixmldb_store::visible::VisibleVersions;
 use phoenixmldb_store::{Cf, EncodedDocument, Kv, Snapshot, keyspace, mvcc, tally};
+use phoenixmldb_types::folders::Folders;
 use phoenixmldb_types::limits::DOCUMENT_BYTES_MAX;
 use phoenixmldb_types::{ContainerId, DocumentName, ShardId, Timestamp};
 use phoenixmldb_xdm::{EventSink, Tree};
@@ -203,6 +205,21 @@ impl ShardReader {
     /// Counts the documents, and the bytes of their texts, without reading them.
     pub fn count(&self) -> Result<DocumentsAndBytes> {
         self.view()?.count()
+    }
+
+    /// See [`VisibleVersions::list`]. It includes binary documents.
+    pub fn list(
+        self,
+        folders: Folders<'_>,
+        after: Option<&str>,
+        limit: usize,
+    ) -> Result<(Vec<(DocumentName, VersionInfo)>, bool)> {
+        let reader = self.in_folder(folders.prefix);
+        let view = reader.view()?;
+        let mut dead = DeadKeys::new(&reader, &view, KeySpace::Versions);
+        let range = keyspace::name_range(reader.replica.shard, reader.container, folders.prefix, after);
+        let versions = VisibleVersions::new(&*view.snapshot, range, reader.replica.read_ts, Caching::Keep);
+        versions.skipping(dead.ranges.get_mut()).list(folders, limit).map_err(failed)
     }
 
     /// As [`Self::count`], including binary documents.
@@ -382,7 +399,11 @@ impl<'a> View<'a> {
         let (shard, container) = self.reader.place();
         let after = remaining.after.as_ref().map(DocumentName::as_str);
         let range = keyspace::name_range(shard, container, &self.reader.folder, after);
+        let mut dead = remaining.names.is_none().then(|| DeadKeys::new(self.reader, self, KeySpace::Versions));
         let mut versions = VisibleVersions::new(&*self.snapshot, range, self.reader.replica.read_ts, caching);
+        if let Some(dead) = &mut dead {
+            versions = versions.skipping(dead.ranges.get_mut());
+        }
         for taken in 1..=documents_max {
             let found = match &mut remaining.names {
                 Some(names) => {

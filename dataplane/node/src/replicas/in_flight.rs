@@ -119,6 +119,18 @@ impl InFlight {
         }
     }
 
+    /// Waits until a new snapshot includes the writes to a document that have arrived so far. Cancel safe.
+    pub(crate) async fn wait_timestamped(self: &Arc<Self>, document: &(ContainerId, DocumentName)) {
+        let only_write = match self.latches.lock().get(document) {
+            None => return,
+            // The table and the holder own the mutex, and so would a waiting write.
+            Some(latched) => latched.write.filter(|_| Arc::strong_count(&latched.mutex) == 2),
+        };
+        if !only_write.is_some_and(|number| matches!(self.writes.lock().open.get(&number), Some(Some(_)))) {
+            drop(self.latch(document.0, &document.1).await);
+        }
+    }
+
     /// Waits until no registered write can commit the transaction that began at `start_ts`. Cancel safe.
     pub(crate) async fn wait_commit_decided(&self, start_ts: Timestamp) {
         let registered = self.writes.lock().next;

@@ -6,7 +6,7 @@
 
 use super::Replicas;
 use crate::error::failed;
-use crate::limits::{DISTANT_ROUND_TRIP_MS_MIN, READ_INDEX_WAIT_MS_MAX};
+use crate::limits::READ_INDEX_WAIT_MS_MAX;
 use crate::transactions::locks::LockScope;
 use futures::future::join_all;
 use phoenixmldb_proto::internal::ReadIndex;
@@ -74,7 +74,7 @@ impl Replicas {
             || planted::on(Bug::LocalReadPastLock))
     }
 
-    pub(crate) fn has_distant_peers(&self) -> bool {
-        self.groups.round_trips().values().any(|time| *time >= Duration::from_millis(DISTANT_ROUND_TRIP_MS_MIN))
+    pub(crate) fn distance(&self) -> Duration {
+        self.groups.distance()
     }
 }

@@ -44,6 +44,7 @@ pub(crate) mod index_builds;
 mod inventory;
 mod local_reads;
 mod log_loss;
+mod oracle_zone;
 mod purge;
 mod read;
 mod reconcile;

@@ -293,11 +293,8 @@ impl Replicas {
         let PageRequest { container, prefix, delimiter, after, count, read } = request;
         let PreparedRead { at, served, guard } =
             self.prepare_read(shard, read, LockScope::Names(container, prefix)).await?;
-        let view = self.kv.snapshot();
-        check_view(&*view, &guard, (shard, container), at)?;
-        let folders = Folders { prefix, delimiter };
-        let listed = mvcc::list_folders(&*view, shard, container, folders, after, count as usize, at);
-        let (found, more) = listed.map_err(|error| failed(&error))?;
+        let reader = self.executor.reader(self.replica_at(shard, at, guard), container);
+        let (found, more) = reader.list(Folders { prefix, delimiter }, after, count as usize)?;
         let documents = found.into_iter().map(|(name, info)| stored(name, &info)).collect();
         Ok(ShardPage { documents, more, served })
     }
@@ -377,8 +374,13 @@ impl Replicas {
     }
 
     fn ready_replica(&self, shard: ShardId, ready: PreparedRead) -> ReadyReplica {
+        self.replica_at(shard, ready.at, ready.guard)
+    }
+
+    /// The caller has made sure that nothing can commit at or below `read_ts` any more.
+    pub(crate) fn replica_at(&self, shard: ShardId, read_ts: Timestamp, guard: InstallGuard) -> ReadyReplica {
         let coordinator = self.coordinator.get().map(|coordinator| coordinator.clone() as _);
-        ReadyReplica { kv: self.kv.clone(), shard, read_ts: ready.at, guard: ready.guard, coordinator }
+        ReadyReplica { kv: self.kv.clone(), shard, read_ts, guard, coordinator }
     }
 
     /// Counts the documents of a container in the shard, and the bytes of their texts.

@@ -83,6 +83,7 @@ impl Replicas {
         let mut background = JoinSet::new();
         background.spawn(expiry::run(self.clone()));
         background.spawn(cluster::run(self.clone()));
+        background.spawn(self.clone().keep_oracle_in_zone());
         self.hold_lost_logs(&first_map);
         background.spawn(self.clone().report_lost_logs());
         loop {
@@ -275,7 +276,10 @@ impl Replicas {
             if map.supports(Feature::StoredTallies) && tally::are_kept(&*view, shard) == Ok(false) {
                 commands.push(ShardCommand::StartTallies);
             }
-            let changed = map.containers.iter().filter(|one| retention::is_outdated(&*view, shard, one) == Ok(true));
+            let changed = map.containers.iter().filter(|one| {
+                retention::is_outdated(&*view, shard, one) == Ok(true)
+                    || map.supports(Feature::Columns) && retention::is_needed_by_indexes(&*view, shard, one) == Ok(true)
+            });
             commands.extend(changed.map(|one| ShardCommand::SetRetention(ContainerRetention::of(one))));
             for (container, revision) in map.containers.iter().map(|one| (one.id, one.rules.schema_revision)) {
                 if schema_fence::is_below(&*view, shard, container, revision) == Ok(true) {

@@ -50,12 +50,12 @@ impl Reservations {
         self.table.lock().acquire(document, wanted, self.now_ms())
     }
 
-    /// Returns whether it had to wait. Cancel safe.
-    pub(crate) async fn acquire(&self, document: &DocumentId, wanted: Reservation) -> bool {
+    /// Cancel safe.
+    pub(crate) async fn acquire(&self, document: &DocumentId, wanted: Reservation) {
         let mut waiter = None;
         loop {
             let changed = self.changed.notified();
-            let Err(Taken { expires_ms, .. }) = self.try_acquire(document, wanted) else { return waiter.is_some() };
+            let Err(Taken { expires_ms, .. }) = self.try_acquire(document, wanted) else { return };
             self.table.lock().enqueue(document, wanted.claim);
             waiter.get_or_insert_with(|| Waiter { reservations: self, document, claim: wanted.claim });
             let wait_ms = expires_ms.map_or(RESERVATION_MS_MAX, |expires_ms| expires_ms.saturating_sub(self.now_ms()));

@@ -109,7 +109,13 @@ impl Replicas {
                 self.while_leading(leading, Box::pin(self.transaction_step(leading, step, claim))).await
             }
             ShardCommand::Reservation(ReservationCommand::Reserve { reservation, documents, snapshot }) => {
-                self.while_leading(leading, Box::pin(self.reserve(leading, reservation, documents, snapshot))).await
+                let outcome = self
+                    .while_leading(leading, Box::pin(self.reserve(leading, reservation, documents, snapshot)))
+                    .await?;
+                if matches!(outcome, Outcome::Refused(_)) {
+                    self.in_flight(shard).reservations.release(reservation.claim);
+                }
+                Ok(outcome)
             }
             ShardCommand::Reservation(ReservationCommand::Release(claim)) => {
                 self.in_flight(shard).reservations.release(claim);
@@ -128,6 +134,10 @@ impl Replicas {
                 let at = self.commit_ts(&group, timestamps).await?;
                 let command = ShardCommand::GiveUp { container, name, at, session, outcome };
                 self.propose(&group, token, &command).await
+            }
+            ShardCommand::Delegate(..) => {
+                let submitted = self.submit(leading, Entry::new(&command), None, Guards::default());
+                self.while_leading(leading, Box::pin(async { Ok(submitted.await?.0) })).await
             }
             ShardCommand::Recall(_) => {
                 group.read_barrier().await.map_err(|error| self.group_error(&group, &error))?;
@@ -201,7 +211,7 @@ impl Replicas {
             return Box::pin(self.acknowledge_early(leading, command)).await;
         }
         for _ in 0..SUPERSEDED_ATTEMPTS_MAX {
-            let guards = Guards { latches, ticket: None };
+            let guards = Guards { latches, ..Guards::default() };
             let outcome;
             (outcome, latches) = self.submit(leading, Entry::without_timestamp(&command), None, guards).await?;
             match outcome {

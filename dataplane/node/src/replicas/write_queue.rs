@@ -18,6 +18,7 @@ use futures::stream::FuturesUnordered;
 use parking_lot::Mutex;
 use phoenixmldb_raft::{GroupError, LeaderToken, RaftGroup};
 use phoenixmldb_shard::entry::Entry;
+use phoenixmldb_shard::txn::reservation::Claim;
 use phoenixmldb_types::Timestamp;
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -30,6 +31,9 @@ use tokio::time::Instant;
 pub(crate) struct Guards {
     pub(crate) latches: Vec<Latch>,
     pub(crate) ticket: Option<Ticket>,
+    /// Its reservations end as soon as the write has its timestamp. The next writer then takes its snapshot while this entry is
+    /// replicated, and waits for it like any reader.
+    pub(crate) claim: Option<Claim>,
 }
 
 pub(crate) struct QueuedWrite {
@@ -172,12 +176,15 @@ async fn run_round(queue: Arc<WriteQueue>, mut writes: Vec<Waiting>, timestamps:
 }
 
 async fn propose(write: QueuedWrite, commit_ts: Timestamp) -> Answer {
-    let QueuedWrite { group, token, entry, start_ts, guards, .. } = write;
+    let QueuedWrite { group, token, entry, start_ts, guards, in_flight } = write;
     if let Some(ticket) = guards.ticket.as_ref().filter(|_| entry.needs_timestamp()) {
         if start_ts.is_some_and(|start_ts| commit_ts <= start_ts) {
             return Err(WriteFailure::BeginsAfter(commit_ts));
         }
         ticket.set_timestamp(commit_ts);
+    }
+    if let Some(claim) = guards.claim {
+        in_flight.reservations.release(claim);
     }
     match group.propose_as(token, entry.into_bytes(commit_ts).into()).await {
         Ok(reply) => Ok((reply, guards.latches)),

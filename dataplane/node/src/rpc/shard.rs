@@ -32,6 +32,7 @@ use phoenixmldb_proto::internal::{
 };
 use phoenixmldb_proto::internal::{InventoryRequest, InventoryResponse};
 use phoenixmldb_protocol::blocking::catch_panic_async;
+use phoenixmldb_protocol::transport::RefreshRequest;
 use phoenixmldb_protocol::transport::{
     self, BatchReadRequest, BlocksRequest, ContentWanted, FragmentStart, PageRequest,
 };
@@ -425,7 +426,11 @@ impl ShardService for ShardRpc {
             let reads = ReadSet::from_bytes(&request.reads);
             let reads = reads.map_err(|error| failed(&error))?;
             let (shard, commit_ts) = (ShardId(request.shard), Timestamp(request.commit_timestamp));
-            let refused = self.replicas.refresh(shard, txn, &reads, commit_ts, &self.timestamps).await?;
+            let selections =
+                request.selections.iter().map(|selection| fragment_wire::request_from_wire(selection).map(Arc::new));
+            let selections: Vec<_> = selections.collect::<Result<_, _>>()?;
+            let asked = RefreshRequest { txn, reads: &reads, selections: &selections, commit_ts };
+            let refused = self.replicas.refresh(shard, asked, &self.timestamps).await?;
             let outcome = refused.map_or(Outcome::Done, Outcome::Refused);
             Ok(ShardRefreshResponse { outcome: Bytes::from(outcome.to_bytes()) })
         })

@@ -147,7 +147,7 @@ impl TransactionRpc {
         request: Request<BeginTransactionRequest>,
     ) -> Result<Response<BeginTransactionResponse>, Status> {
         let (limit, coordinator) = (limit(&request), for_caller(&self.coordinator, &request)?);
-        let request = request.into_inner();
+        let (_, mut extensions, request) = request.into_parts();
         let isolation = match v1::Isolation::try_from(request.isolation) {
             Ok(v1::Isolation::Unspecified | v1::Isolation::Snapshot) => Isolation::Snapshot,
             Ok(v1::Isolation::Serializable) => Isolation::Serializable,
@@ -164,7 +164,7 @@ impl TransactionRpc {
             "" => Retry::Unannounced,
             id => Retry::Of(
                 TransactionId::parse(id)
-                    .map_err(|_| invalid("retry_of", "must be the ID of a transaction, as its begin call returned it"))?
+                    .map_err(|_| invalid("retry_of", "must be the ID that a begin call returned (retryOf over HTTP)"))?
                     .handle,
             ),
         };
@@ -172,6 +172,9 @@ impl TransactionRpc {
             Some(stamp) => coordinator.begin_once(begin, retry, stamp, &request.request_digest, limit).await,
             None => coordinator.begin_attempt(begin, retry, limit).await.map(Begun::Open),
         };
+        if let (Ok(Begun::Open(open)), Some(lookups)) = (&begun, extensions.remove()) {
+            coordinator.look_ahead(open.handle, lookups);
+        }
         Ok(match begun.map_err(status)? {
             Begun::Open(open) => Response::new(BeginTransactionResponse {
                 transaction: Some(self.open_info(&open, &coordinator)),

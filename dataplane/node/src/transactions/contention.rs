@@ -44,7 +44,7 @@ impl Replicas {
         Ok(is_new(&*view, shard, txn)?.then_some(conflict))
     }
 
-    /// Returns when the documents are reserved, and the writes that began before have ended. Cancel safe.
+    /// Returns when the documents are reserved, and the writes that began before have their timestamps. Cancel safe.
     pub(crate) async fn reserve(
         &self,
         leading: Leading<'_>,
@@ -79,16 +79,12 @@ impl Replicas {
         documents: &[DocumentId],
     ) -> Result<(), TransportError> {
         let in_flight = self.in_flight(shard);
-        // A predecessor in the queue releases a document only after its decision, so its lock is no obstacle.
-        let mut without_predecessor = Vec::new();
         for document in documents {
-            if !in_flight.reservations.acquire(document, wanted).await {
-                without_predecessor.push(document);
-            }
+            in_flight.reservations.acquire(document, wanted).await;
         }
-        drop(in_flight.latch_all(documents).await);
         let begun = Instant::now();
-        for (container, name) in without_predecessor {
+        for document @ (container, name) in documents {
+            in_flight.wait_timestamped(document).await;
             while begun.elapsed() < Duration::from_millis(PREPARED_WAIT_MS_MAX)
                 && !self.locks_in(shard, LockScope::Document(*container, name))?.is_empty()
             {

@@ -15,6 +15,8 @@ use crate::replicas::{Leading, Replicas};
 use crate::timestamps::Timestamps;
 use bytes::Bytes;
 use phoenixmldb_coordinator::crash_point::reach;
+use phoenixmldb_executor::first_phantom;
+use phoenixmldb_protocol::transport::RefreshRequest;
 use phoenixmldb_protocol::transport::TransportError;
 use phoenixmldb_raft::{GroupError, LeaderToken, RaftGroup, blocking};
 use phoenixmldb_shard::entry::Entry;
@@ -23,6 +25,7 @@ use phoenixmldb_shard::txn::{Intent, ReadSet, TxnCommand, participant, proposal,
 use phoenixmldb_shard::{Outcome, Refusal, ShardCommand};
 use phoenixmldb_types::planted::{self, Bug};
 use phoenixmldb_types::{ContainerId, DocumentName, ShardId, Timestamp, TxnId};
+use std::collections::BTreeSet;
 
 /// The documents of a step, in the order in which they are latched.
 fn documents(intents: &[Intent]) -> Vec<(ContainerId, DocumentName)> {
@@ -43,7 +46,9 @@ impl Replicas {
         let Leading { shard, group, timestamps, .. } = leading;
         let in_flight = self.in_flight(shard);
         let mut guards = Guards::default();
-        if matches!(step, TxnCommand::Prepare { .. } | TxnCommand::CommitLast { .. }) {
+        if matches!(step, TxnCommand::Prepare { .. })
+            || matches!(&step, TxnCommand::CommitLast { participants, .. } if participants.len() > 1)
+        {
             in_flight.admit_transaction().await;
         }
         if let TxnCommand::Prepare { txn, intents, .. }
@@ -106,6 +111,7 @@ impl Replicas {
         }
         self.check_step(shard, &step)?;
         let is_final = matches!(step, TxnCommand::CommitOnePhase { .. } | TxnCommand::CommitLast { .. });
+        guards.claim = claim.filter(|_| is_final);
         let verb = step.verb();
         let start_ts = step.txn().map(|txn| txn.start_ts);
         let command = ShardCommand::Transaction(step);
@@ -113,10 +119,6 @@ impl Replicas {
         drop(command);
         reach("proposing", verb).await;
         let submitted = self.submit(leading, entry, start_ts, guards).await;
-        // The coordinator would tell the next writer a round trip later.
-        if let Some(claim) = claim.filter(|_| is_final) {
-            in_flight.reservations.release(claim);
-        }
         reach("applied", verb).await;
         Ok(submitted?.0)
     }
@@ -182,16 +184,39 @@ impl Replicas {
         Ok(None)
     }
 
+    /// The first change, or lock of a live transaction, that may affect what a query has selected.
+    async fn validate_selections(
+        &self,
+        shard: ShardId,
+        group: &RaftGroup,
+        request: RefreshRequest<'_>,
+        timestamps: &Timestamps,
+    ) -> Result<Option<Refusal>, TransportError> {
+        for container in BTreeSet::from_iter(request.selections.iter().map(|selection| selection.container)) {
+            let replica = self.replica_at(shard, request.txn.start_ts, self.state_changes(shard).guard());
+            let reader = self.executor().reader(replica, container);
+            while let Some(refusal) = first_phantom(&reader, request)? {
+                let Refusal::Locked { name, .. } = refusal else { return Ok(Some(refusal)) };
+                let remaining = self
+                    .resolve_locks_for_writer(shard, group, &[(container, name)], Some(request.txn), timestamps)
+                    .await?;
+                if remaining.is_some() {
+                    return Ok(remaining);
+                }
+            }
+        }
+        Ok(None)
+    }
+
     /// Checks that a transaction would read the same at `commit_ts` as it has read on this shard. Returns why not, or
     /// `None`.
     pub async fn refresh(
         &self,
         shard: ShardId,
-        txn: TxnId,
-        reads: &ReadSet,
-        commit_ts: Timestamp,
+        request: RefreshRequest<'_>,
         timestamps: &Timestamps,
     ) -> Result<Option<Refusal>, TransportError> {
+        let RefreshRequest { txn, reads, commit_ts, .. } = request;
         let group = self.group(shard)?;
         // Waits for writes that may commit below. A transaction that prepares later commits above. Leadership is
         // confirmed afterwards, as for any read.
@@ -201,6 +226,9 @@ impl Replicas {
             self.check_serving(shard)?;
         }
         if let Some(refusal) = self.resolve_locks_on_reads(shard, &group, txn, reads, timestamps).await? {
+            return Ok(Some(refusal));
+        }
+        if let Some(refusal) = Box::pin(self.validate_selections(shard, &group, request, timestamps)).await? {
             return Ok(Some(refusal));
         }
         let guard = self.state_changes(shard).guard();

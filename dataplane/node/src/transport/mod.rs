@@ -24,6 +24,7 @@ pub use clock_group::ClockGroup;
 pub(crate) use forward::{ForwardFailure, Forwarder};
 pub use peers::Peers;
 use peers::{open_stream, with_limit};
+use phoenixmldb_protocol::transport::RefreshRequest;
 pub(crate) use scrub::ScrubPeers;
 pub(crate) use wire::{
     error_to_wire, open_to_wire, read_from_wire, running_query_to_wire, served_to_wire, stored_to_wire,
@@ -50,7 +51,7 @@ use phoenixmldb_protocol::transport::{
     FragmentStream, LostContact, PageRequest, Read, ReadRequest, Served, ShardChanges, ShardChangesRequest, ShardPage,
     ShardTransport, ShardVersions, ShardVersionsRequest, Stored, TransportError, Unfinished,
 };
-use phoenixmldb_shard::txn::{ReadSet, TxnStatus};
+use phoenixmldb_shard::txn::TxnStatus;
 use phoenixmldb_shard::{Outcome, Refusal, ShardCommand};
 use phoenixmldb_store::EncodedDocument;
 use phoenixmldb_store::statistics::ContainerStatistics;
@@ -568,8 +569,8 @@ impl ShardTransport for NodeTransport {
         self.replicas.read_index_for(shard, at).is_some()
     }
 
-    fn has_distant_peers(&self) -> bool {
-        self.replicas.has_distant_peers()
+    fn distance(&self) -> Duration {
+        self.replicas.distance()
     }
 
     async fn transaction(
@@ -607,20 +608,23 @@ impl ShardTransport for NodeTransport {
         &self,
         node: &MapNode,
         shard: ShardId,
-        txn: TxnId,
-        reads: &ReadSet,
-        commit_ts: Timestamp,
+        request: RefreshRequest<'_>,
         limit: Duration,
     ) -> Result<Option<Refusal>, TransportError> {
         if node.name == self.own {
-            return with_limit(limit, self.replicas.refresh(shard, txn, reads, commit_ts, &self.timestamps)).await;
+            return with_limit(limit, self.replicas.refresh(shard, request, &self.timestamps)).await;
         }
+        let RefreshRequest { txn, reads, selections, commit_ts } = request;
         let request = ShardRefreshRequest {
             context: self.context(limit),
             shard: shard.0,
             anchor: txn.anchor.0,
             start_timestamp: txn.start_ts.0,
             reads: reads.to_bytes().into(),
+            selections: selections
+                .iter()
+                .map(|selection| fragment_wire::request_to_wire(None, shard, selection))
+                .collect(),
             commit_timestamp: commit_ts.0,
         };
         let mut client = self.peers.client(&node.peer_address)?;

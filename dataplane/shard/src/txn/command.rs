@@ -36,6 +36,27 @@ pub struct ReadSet {
     pub folders: Vec<NameRange>,
 }
 
+/// What a commit stores under its write id. The commit timestamp is that of the step.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Receipt {
+    pub stamp: SessionStamp,
+    pub commit: Committed,
+}
+
+impl Receipt {
+    fn write(&self, writer: Writer) -> Writer {
+        SessionStamp::write_last(Some(self.stamp), self.commit.write(writer.u8(self.commit.has_result().into())))
+    }
+
+    fn read(reader: &mut Reader<'_>) -> Result<Self, KvError> {
+        let has_result = reader.u8()? != 0;
+        Ok(Self {
+            commit: Committed::read(reader, has_result)?,
+            stamp: SessionStamp::read(reader)?.read_fingerprint(reader)?,
+        })
+    }
+}
+
 /// One step of a transaction on one shard.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum TxnCommand {
@@ -78,6 +99,8 @@ pub enum TxnCommand {
         /// All shards that the transaction changes, including the anchor.
         participants: Vec<ShardId>,
         intents: Vec<Intent>,
+        /// The step is refused if this write id already has an answer.
+        receipt: Option<Box<Receipt>>,
     },
     /// On the anchor: all participants of the transactions that began at these timestamps have resolved.
     Finish { starts: Vec<Timestamp> },
@@ -239,9 +262,11 @@ impl TxnCommand {
                 write_txn(writer.u8(6), *txn).u64(commit_ts.map_or(0, |commit_ts| commit_ts.0)).u8(u8::from(*last))
             }
             Self::Forget { below } => writer.u8(7).u64(below.0),
-            Self::CommitLast { txn, epoch, commit_ts, deadline, participants, intents } => {
-                let writer = write_txn(writer.u8(9), *txn).u64(epoch.0).u64(commit_ts.0).u64(deadline.0);
-                write_intents(write_shards(writer, participants), intents)
+            Self::CommitLast { txn, epoch, commit_ts, deadline, participants, intents, receipt } => {
+                let kind = if receipt.is_some() { 13 } else { 9 };
+                let writer = write_txn(writer.u8(kind), *txn).u64(epoch.0).u64(commit_ts.0).u64(deadline.0);
+                let writer = write_intents(write_shards(writer, participants), intents);
+                receipt.iter().fold(writer, |writer, receipt| receipt.write(writer))
             }
             Self::Finish { starts } => {
                 starts.iter().fold(writer.u8(10).varint(starts.len() as u64), |writer, start| writer.u64(start.0))
@@ -285,13 +310,14 @@ impl TxnCommand {
                 commit: Committed::read(reader, kind == 12)?,
                 stamp: SessionStamp::read(reader)?.read_fingerprint(reader)?,
             },
-            9 => Self::CommitLast {
+            kind @ (9 | 13) => Self::CommitLast {
                 txn: read_txn(reader)?,
                 epoch: Epoch(reader.u64()?),
                 commit_ts: Timestamp(reader.u64()?),
                 deadline: Timestamp(reader.u64()?),
                 participants: read_list(reader, |reader| Ok(ShardId(reader.u32()?)))?,
                 intents: read_list(reader, Intent::read)?,
+                receipt: (kind == 13).then(|| Receipt::read(reader).map(Box::new)).transpose()?,
             },
             10 => Self::Finish { starts: read_list(reader, |reader| Ok(Timestamp(reader.u64()?)))? },
             kind => return Err(KvError::damaged("command", format!("unknown transaction step {kind}"))),

@@ -55,7 +55,7 @@ pub mod status;
 pub mod unfinished;
 pub mod validation;
 
-pub use command::{Intent, NameRange, ReadSet, TxnCommand};
+pub use command::{Intent, NameRange, ReadSet, Receipt, TxnCommand};
 pub use coordinator::{Action, CommitProtocol, Event, Verdict};
 pub use lock::{Lock, Promise};
 pub use status::TxnStatus;

@@ -35,15 +35,25 @@ pub(crate) fn apply(overlay: &mut Overlay<'_>, shard: ShardId, command: &TxnComm
             let changes = Changes { txn: *txn, epoch: *epoch, intents, stamp: stamp.as_ref() };
             commit_one_phase(overlay, shard, &changes, *commit_ts, reads)
         }
-        TxnCommand::CommitLast { txn, epoch, commit_ts, deadline, participants, intents } => {
+        TxnCommand::CommitLast { txn, epoch, commit_ts, deadline, participants, intents, receipt } => {
             if commit_ts >= deadline || shard != txn.anchor {
                 return Ok(Outcome::Refused(Refusal::Expired));
             }
             let is_new = record::status(overlay, shard, *txn)?.0 == TxnStatus::Absent;
+            if is_new && earlier_answer(overlay, shard, receipt.as_ref().map(|receipt| &receipt.stamp))?.is_some() {
+                return Ok(Outcome::Refused(Refusal::Ended));
+            }
             let changes = Changes { txn: *txn, epoch: *epoch, intents, stamp: None };
             let outcome = commit_one_phase(overlay, shard, &changes, *commit_ts, &ReadSet::default())?;
             if is_new && let Outcome::Transaction(status) = outcome {
-                record::store(overlay, shard, *txn, &TxnRecord { status, participants: participants.clone() });
+                if let Some(receipt) = receipt {
+                    let answer = Outcome::Committed(Committed { commit_ts: *commit_ts, ..receipt.commit.clone() });
+                    session::store_answer(overlay, shard, &receipt.stamp, *commit_ts, &answer)?;
+                }
+                // Only the locks on other shards need a record.
+                if receipt.is_none() || participants.len() > 1 {
+                    record::store(overlay, shard, *txn, &TxnRecord { status, participants: participants.clone() });
+                }
             }
             Ok(outcome)
         }

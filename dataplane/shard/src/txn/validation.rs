@@ -93,7 +93,8 @@ pub fn newer_version(
 
 /// The refusal that names a newer version and the transaction that wrote it. A transaction writes its blocks under its
 /// start timestamp, which tells the writer of a version with content.
-fn conflict_with(container: ContainerId, name: DocumentName, record: &Record) -> Refusal {
+#[must_use]
+pub fn conflict_with(container: ContainerId, name: DocumentName, record: &Record) -> Refusal {
     let writer = match record {
         Record::Put(info) => info.own_version().unwrap_or_default(),
         Record::Delete { writer, .. } => *writer,

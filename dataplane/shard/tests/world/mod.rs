@@ -362,6 +362,7 @@ impl World {
             Action::CommitLast => {
                 let commit_ts = self.tick();
                 let step = TxnCommand::CommitLast {
+                    receipt: None,
                     txn: id,
                     epoch: Epoch(1),
                     commit_ts,

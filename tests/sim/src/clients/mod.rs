@@ -4,6 +4,7 @@
 //! |---|---|
 //! | [`documents`] | write and read single documents |
 //! | [`accounts`] | transfer money in transactions, and check the total |
+//! | `contenders` | increment the same documents with write ids, and must not starve |
 //! | [`lists`] | append to lists and read them in transactions |
 //! | [`keyed`] | move documents between shard keys |
 //! | [`renewed`] | deletes a container and creates it again |
@@ -16,6 +17,7 @@
 //! Each operation goes to a random node that is up. An operation without an answer has an unknown outcome.
 
 pub mod accounts;
+mod contenders;
 pub mod documents;
 mod expiring;
 mod feed;

@@ -11,6 +11,7 @@ mod cluster_map;
 mod leases;
 mod local_reads;
 mod losses;
+mod selections;
 mod splits;
 pub mod steps;
 mod storage;
@@ -62,6 +63,10 @@ pub fn run(bug: Bug) -> Option<Vec<String>> {
         Bug::CommitWithoutRefresh => play(PLAIN_SEED, transactions::a_serializable_commit_validates_its_reads),
         Bug::LocalReadBeforeIndex => play(PLAIN_SEED, local_reads::a_follower_serves_acknowledged_writes),
         Bug::LocalReadPastLock => play(PLAIN_SEED, local_reads::a_follower_leaves_locked_documents_to_the_leader),
+        Bug::SelectionIgnoresOld | Bug::SelectionIgnoresNew => {
+            play(PLAIN_SEED, selections::only_a_matching_change_conflicts)
+        }
+        Bug::SelectionIgnoresLocks => play(PLAIN_SEED, selections::only_a_matching_lock_conflicts),
         Bug::CacheOutlivesTombstones => play(PLAIN_SEED, storage::a_collected_document_leaves_cached_aggregates),
         Bug::PurgeBehindMemory => play(SHORT_LOGS_SEED, storage::a_replayed_log_is_kept_until_the_state_is_flushed),
         Bug::IgnoreFailedAppend => play(PLAIN_SEED, storage::a_follower_that_cannot_append_stops),

@@ -81,7 +81,15 @@ pub(super) async fn a_snapshot_includes_an_anchor_commit_in_flight(world: Arc<Wo
 
     slow_down_anchor(&world);
     let intents = deletion(&on_anchor);
-    let commit = TxnCommand::CommitLast { txn, epoch, commit_ts: Timestamp::ZERO, deadline, participants, intents };
+    let commit = TxnCommand::CommitLast {
+        receipt: None,
+        txn,
+        epoch,
+        commit_ts: Timestamp::ZERO,
+        deadline,
+        participants,
+        intents,
+    };
     let (outcome, (at, found)) = tokio::join!(propose(&world, ANCHOR, commit), read_meanwhile(&world, &on_other));
     let Outcome::Transaction(TxnStatus::Committed { commit_ts }) = outcome else {
         panic!("the anchor did not commit: {outcome:?}");

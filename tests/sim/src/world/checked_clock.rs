@@ -25,6 +25,10 @@ impl ClockSource for CheckedClock {
         Ok(first)
     }
 
+    fn distance(&self) -> Duration {
+        self.search.distance()
+    }
+
     fn wait_limit(&self) -> Duration {
         self.search.wait_limit()
     }

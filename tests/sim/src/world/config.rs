@@ -42,6 +42,8 @@ pub struct ClusterConfig {
     pub dedicated: bool,
     /// Further nodes that a scenario can let join.
     pub spare_nodes: u64,
+    /// The nodes are in these zones in turn.
+    pub zones: &'static [&'static str],
     /// Documents of a container on a shard from which it gets columns.
     pub column_documents_min: usize,
     /// Changes the settings with which the cluster forms.
@@ -61,6 +63,7 @@ impl Default for ClusterConfig {
             controllers: false,
             dedicated: false,
             spare_nodes: 0,
+            zones: &[""],
             column_documents_min: phoenixmldb_node::limits::COLUMN_DOCUMENTS_MIN,
             settings: |_| {},
             history_ms: 4_000,
@@ -119,14 +122,14 @@ pub(super) fn node_name(id: u64) -> NodeName {
     NodeName::parse(&format!("node{id}")).expect("a checked name")
 }
 
-fn map_node(name: NodeName, id: u64) -> MapNode {
+fn map_node(name: NodeName, id: u64, zones: &[&str]) -> MapNode {
     MapNode {
         raft_id: RaftId(id),
         client_address: format!("{name}:5432"),
         peer_address: format!("{name}:5433"),
         controller: false,
         data: true,
-        zone: String::new(),
+        zone: zones[(id as usize - 1) % zones.len()].to_owned(),
         name,
     }
 }
@@ -180,7 +183,7 @@ pub(super) fn cluster_map(config: ClusterConfig, settings: Settings) -> ClusterM
         incarnation: "sim".to_owned(),
         version: 1,
         shards: ShardMap { epoch: Epoch(1), shards: shards.collect(), clock: place(1), ..ShardMap::default() },
-        nodes: (1..=config.nodes).map(|id| map_node(node_name(id), id)).collect(),
+        nodes: (1..=config.nodes).map(|id| map_node(node_name(id), id, config.zones)).collect(),
         next_container: containers.len() as u64 + 1,
         removed: [].into(),
         containers,

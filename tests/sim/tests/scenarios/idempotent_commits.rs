@@ -1,10 +1,10 @@
 //! Attempts of one transaction race on different nodes, while a node is cut off in the middle of their commits.
 
-use super::{LIMIT, coordinator, eventually, put, text, with_cluster};
+use super::{LIMIT, coordinator, eventually, put, shard_of, text, with_cluster};
 use phoenixmldb_coordinator::{BeginRequest, Begun, Coordinator, Isolation, Retry};
 use phoenixmldb_shard::SessionStamp;
 use phoenixmldb_sim::world::CONTAINER;
-use phoenixmldb_types::{SessionId, Timestamp};
+use phoenixmldb_types::{GroupId, SessionId, Timestamp};
 use std::time::Duration;
 
 const ROUNDS: u64 = 30;
@@ -49,5 +49,23 @@ fn racing_attempts_commit_once_whenever_a_node_is_cut_off() {
             assert_eq!(written, 1, "round {round}");
         }
         assert!(failed_attempts > 0, "no partition interrupted an attempt");
+    });
+}
+
+#[test]
+fn a_commit_with_a_write_id_takes_one_entry_on_the_shard_of_its_document() {
+    with_cluster(|world| async move {
+        let here = coordinator(&world, 1);
+        eventually(|| attempt(here.clone(), 1, 1)).await;
+        let mut entries = 0;
+        for round in 2..=ROUNDS {
+            let group = GroupId::shard(shard_of(&here, &name(round, 1)));
+            let leader = eventually(|| async { world.leader_of(group) }).await;
+            let before = leader.applied();
+            attempt(here.clone(), round, 1).await.unwrap();
+            text(&here, CONTAINER, &name(round, 1)).await.unwrap().unwrap();
+            entries += leader.applied() - before;
+        }
+        assert!(entries < ROUNDS * 3 / 2, "{entries} entries, including maintenance");
     });
 }

@@ -9,6 +9,7 @@ use crate::{LIMIT, eventually, put, shard_of};
 use phoenixmldb_coordinator::{Coordinator, CoordinatorError, QueryRequest, ReadConsistency, ResultPart, Summary};
 use phoenixmldb_proto::admin::{ClusterSnapshot, TransferLeadershipRequest};
 use phoenixmldb_sim::ClusterConfig;
+use phoenixmldb_sim::monitor::column_updates;
 use phoenixmldb_sim::world::CONTAINER;
 use phoenixmldb_types::{IndexChange, IndexDefinition, ShardId};
 use std::time::Duration;
@@ -142,4 +143,16 @@ async fn until_the_index_answers_alone(through: &Coordinator, expected: &str) {
         summary.shards.iter().all(|(_, shard)| shard.found_by == "the index b" && shard.documents == 0).then_some(())
     })
     .await;
+}
+
+#[test]
+fn a_rebuild_replaces_the_columns_of_every_shard() {
+    operate(ClusterConfig { column_documents_min: 1, ..nodes(3) }, async |cluster| {
+        sleep(Duration::from_secs(10)).await;
+        let before = column_updates(&cluster.world);
+        cluster.through("node1").rebuild_columns(CONTAINER, LIMIT).await.unwrap();
+        sleep(Duration::from_secs(10)).await;
+        // One update discards the segments, and one stores the new one.
+        assert_eq!(column_updates(&cluster.world) - before, 2 * u64::from(cluster.world.config.shards));
+    });
 }

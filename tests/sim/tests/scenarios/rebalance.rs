@@ -1,8 +1,9 @@
 //! A cluster evens itself out when a node joins or an operator asks for it, and never against an operator's will.
 
 use crate::operated::{is_member, nodes, operate};
-use phoenixmldb_proto::admin::{ClusterSnapshot, RebalanceRequest, TransferLeadershipRequest};
+use phoenixmldb_proto::admin::{ChangeSettingsRequest, ClusterSnapshot, RebalanceRequest, TransferLeadershipRequest};
 use phoenixmldb_sim::ClusterConfig;
+use phoenixmldb_types::GroupId;
 use std::time::Duration;
 use tokio::time::sleep;
 
@@ -66,5 +67,36 @@ fn leaders_stay_where_an_operator_has_put_them_until_the_pin_ends() {
         sleep(Duration::from_secs(15)).await;
         assert_eq!(load(&cluster.view().await), [(8, 0), (8, 8), (8, 0)]);
         cluster.until("the leaders have returned", |seen| load(seen)[1].1 <= 3).await;
+    });
+}
+
+#[test]
+fn leaders_follow_their_zone_and_return_to_it_after_a_failure() {
+    operate(ClusterConfig { zones: &["a", "b", "c"], ..nodes(3) }, async |cluster| {
+        let set = async |zone: &str| {
+            let changes = [("sharding.leaderZone".to_owned(), zone.to_owned())].into();
+            cluster.world.operator.change_settings(&ChangeSettingsRequest { changes }).await
+        };
+        let until_led_by = async |node: &str| {
+            let oracle = || Some(cluster.world.leader_of(GroupId::CLOCK)?.leader()?.name);
+            cluster
+                .until("it leads everything", |seen| {
+                    seen.shards.iter().all(|shard| shard.leader == node) && oracle().as_deref() == Some(node)
+                })
+                .await;
+        };
+        assert!(format!("{:?}", set("B").await.unwrap_err()).contains("one of: a, b, c"));
+        for (zone, node) in [("b", "node2"), ("c", "node3")] {
+            set(zone).await.unwrap();
+            until_led_by(node).await;
+            cluster.settled().await;
+        }
+        cluster.kill("node3").await;
+        cluster.until_down("node3").await;
+        cluster.check().await;
+        cluster.start("node3").await;
+        until_led_by("node3").await;
+        set("off").await.unwrap();
+        cluster.until("the leaders have spread", |seen| load(seen)[2].1 <= 3).await;
     });
 }

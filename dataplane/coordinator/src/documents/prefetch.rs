@@ -1,0 +1,128 @@
+//! Reads documents of one snapshot before they are needed, so that their round trips overlap.
+//!
+//! A prefetch has no effect of its own: whoever takes it checks permissions and records the read, and repeats it if it has failed.
+
+use super::request::{DocumentRef, ReadAnswer};
+use crate::change::DocumentKey;
+use crate::coordinator::Coordinator;
+use crate::limits::{DISCARDED_PREFETCHES_MAX, PREFETCHED_BYTES_MAX, PREFETCHED_DOCUMENTS_MAX};
+use futures::FutureExt;
+use futures::future::RemoteHandle;
+use parking_lot::Mutex;
+use phoenixmldb_protocol::error::CoordinatorError;
+use phoenixmldb_protocol::transport::{ContentWanted, Read};
+use phoenixmldb_types::{DocumentName, MapContainer};
+use std::collections::HashMap;
+use std::collections::hash_map::Entry;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU32, Ordering};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+use tokio::time::Instant;
+
+#[derive(Clone, Copy)]
+pub(crate) struct ReadOptions {
+    pub(crate) read: Read,
+    pub(crate) content: ContentWanted,
+    pub(crate) deadline: Instant,
+}
+
+/// Dropping it cancels the read.
+#[derive(Debug)]
+struct Prefetch {
+    answer: RemoteHandle<Option<ReadAnswer>>,
+    content: ContentWanted,
+    _slot: OwnedSemaphorePermit,
+}
+
+#[derive(Debug)]
+pub(crate) struct Prefetcher {
+    /// `None` for a document that has been read, so that a late request for it takes no slot.
+    documents: Mutex<HashMap<DocumentKey, Option<Prefetch>>>,
+    slots: Arc<Semaphore>,
+    discarded: Arc<AtomicU32>,
+}
+
+impl Default for Prefetcher {
+    fn default() -> Self {
+        Self {
+            documents: Mutex::default(),
+            slots: Arc::new(Semaphore::new(PREFETCHED_DOCUMENTS_MAX)),
+            discarded: Arc::default(),
+        }
+    }
+}
+
+impl Prefetcher {
+    /// Starts a read, after waiting until few enough are untaken. Returns false once the prefetcher is closed.
+    pub(crate) async fn request(
+        &self,
+        coordinator: &Coordinator,
+        container: MapContainer,
+        name: DocumentName,
+        options: ReadOptions,
+    ) -> bool {
+        let Ok(slot) = self.slots.clone().acquire_owned().await else { return false };
+        if let Entry::Vacant(entry) =
+            self.documents.lock().entry(DocumentKey { container: container.id, name: name.clone() })
+        {
+            let ReadOptions { read, content, deadline } = options;
+            let coordinator = coordinator.clone();
+            let slots = self.slots.clone();
+            let discarded = self.discarded.clone();
+            let fetch = async move {
+                let answer = coordinator
+                    .read_document(DocumentRef { container: &container, name: &name }, read, content, deadline)
+                    .await
+                    .ok()?;
+                let is_large = matches!(&answer.document, Some((_, Some(content))) if content.encoded_bytes() > PREFETCHED_BYTES_MAX);
+                if is_large && discarded.fetch_add(1, Ordering::Relaxed) >= DISCARDED_PREFETCHES_MAX {
+                    slots.close();
+                }
+                (!is_large).then_some(answer)
+            };
+            let (task, answer) = fetch.boxed().remote_handle();
+            tokio::spawn(task);
+            entry.insert(Some(Prefetch { answer, content, _slot: slot }));
+        }
+        true
+    }
+
+    /// The documents that have been requested or read.
+    pub(crate) fn known_documents(&self) -> usize {
+        self.documents.lock().len()
+    }
+
+    fn take(&self, document: DocumentRef<'_>) -> Option<Prefetch> {
+        let mut documents = self.documents.lock();
+        if documents.is_empty() { None } else { documents.insert(document.key(), None).flatten() }
+    }
+
+    /// As [`Coordinator::read_document`], which it calls unless the document has been prefetched with enough content.
+    pub(crate) async fn read(
+        &self,
+        coordinator: &Coordinator,
+        document: DocumentRef<'_>,
+        options: ReadOptions,
+    ) -> Result<ReadAnswer, CoordinatorError> {
+        let ReadOptions { read, content, deadline } = options;
+        if let Some(prefetch) = self.take(document)
+            && let Some(mut answer) = prefetch.answer.await
+            && (prefetch.content == content
+                || answer
+                    .document
+                    .as_ref()
+                    .is_none_or(|(_, found)| found.as_ref().is_some_and(|found| found.is_whole())))
+        {
+            if let (ContentWanted::Nothing, Some((_, found))) = (content, &mut answer.document) {
+                *found = None;
+            }
+            return Ok(answer);
+        }
+        coordinator.read_document(document, read, content, deadline).await
+    }
+
+    pub(crate) fn close(&self) {
+        self.slots.close();
+        *self.documents.lock() = HashMap::new();
+    }
+}

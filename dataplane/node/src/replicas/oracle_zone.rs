@@ -1,0 +1,39 @@
+//! Moves the leadership of the timestamp oracle into the leaders' zone. The control plane does that for shards.
+
+use super::Replicas;
+use super::failback::Failback;
+use crate::limits::RESOLVED_INTERVAL_MS;
+use phoenixmldb_raft::GroupError;
+use phoenixmldb_types::{GroupId, NodeName};
+use std::sync::Arc;
+
+impl Replicas {
+    pub(super) async fn keep_oracle_in_zone(self: Arc<Self>) {
+        let mut failback = Failback::default();
+        loop {
+            tokio::time::sleep_until(self.ticker().next(RESOLVED_INTERVAL_MS)).await;
+            self.hand_over_oracle(&mut failback).await;
+        }
+    }
+
+    /// `None`: there was nothing to try.
+    async fn hand_over_oracle(&self, failback: &mut Failback) -> Option<()> {
+        let map = self.map().filter(|map| !map.settings.leader_zone.is_empty())?;
+        let is_inside = |name: &NodeName| map.node(name).is_some_and(|node| node.zone == map.settings.leader_zone);
+        let group = self.groups.get(GroupId::CLOCK).filter(|_| !is_inside(&self.own))?;
+        let term = group.leadership()?.term;
+        let inside = Vec::from_iter(
+            map.shards.clock.iter().filter(|replica| is_inside(&replica.node)).map(|replica| replica.raft_id),
+        );
+        failback.is_due(term, *inside.first()?).then_some(())?;
+        let status = group.status();
+        for target in inside.iter().filter(|id| status.voters.contains_key(&id.0) && status.keeps_up(id.0)) {
+            // A node in maintenance refuses, which delays no request.
+            if !matches!(group.transfer_leader(target.0).await, Err(GroupError::Refused { .. })) {
+                failback.record_attempt();
+                break;
+            }
+        }
+        Some(())
+    }
+}
