@@ -164,7 +164,6 @@ impl Groups {
         self.lease_policy.allow_long_promises();
     }
 
-    /// See [`Transport::distance`].
     #[must_use]
     pub fn distance(&self) -> std::time::Duration {
         self.transport.distance()

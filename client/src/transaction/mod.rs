@@ -87,6 +87,11 @@ impl Client {
         self.begin_on(None, begin_request(&options)).await
     }
 
+    /// Like [`Client::begin`], after the transaction `failed_id` has lost a conflict. Waits for the documents that it has lost.
+    pub async fn begin_retry(&self, failed_id: &str, options: TransactionOptions) -> Result<Transaction, ClientError> {
+        self.begin_on(None, BeginTransactionRequest { retry_of: failed_id.to_owned(), ..begin_request(&options) }).await
+    }
+
     /// Like [`Client::begin`], on the leader of a document's shard if the client knows it. That saves a network hop for
     /// every read and write on that shard. The document need not exist.
     pub async fn begin_near(

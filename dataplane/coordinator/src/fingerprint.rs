@@ -3,9 +3,8 @@
 //! Attempts of one write can reach nodes of different releases, so the hash covers only what the client sent, and its
 //! layout must not change. It guards against mistakes, not attacks: a client can only mislead itself.
 
-use crate::coordinator::Coordinator;
 use phoenixmldb_shard::SessionStamp;
-use phoenixmldb_types::{Feature, Metadata};
+use phoenixmldb_types::Metadata;
 use xxhash_rust::xxh3::Xxh3;
 
 #[derive(Clone)]
@@ -56,18 +55,6 @@ impl Fingerprint {
 /// Adds the fingerprint to a stamp. It is computed only if there is a stamp.
 pub(crate) fn stamped(stamp: Option<SessionStamp>, fingerprint: impl FnOnce() -> u64) -> Option<SessionStamp> {
     stamp.map(|stamp| SessionStamp { fingerprint: Some(fingerprint()), ..stamp })
-}
-
-impl Coordinator {
-    /// As [`stamped`], for a stamp that goes to a shard: it is left as it is until every replica can decode a fingerprint.
-    pub(crate) fn stamped_for_shards(
-        &self,
-        stamp: Option<SessionStamp>,
-        fingerprint: impl FnOnce() -> u64,
-    ) -> Option<SessionStamp> {
-        let is_supported = self.router().map().is_ok_and(|map| map.supports(Feature::WriteFingerprints));
-        if is_supported { stamped(stamp, fingerprint) } else { stamp }
-    }
 }
 
 #[cfg(test)]

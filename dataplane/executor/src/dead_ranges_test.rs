@@ -1,7 +1,7 @@
 //! Readers jump over deleted documents and retired postings, and miss nothing that lives among them.
 
+use crate::cache::dead_ranges::KeySpace;
 use crate::fixture_test::{PLACE, Replica, first, request};
-use crate::replica::dead_keys::{DeadKeys, KeySpace};
 use phoenixmldb_protocol::transport::Output;
 use phoenixmldb_shard::ShardCommand;
 use phoenixmldb_shard::retention::ContainerRetention;
@@ -50,7 +50,7 @@ fn a_later_reader_knows_the_finished_jobs_as_one_range() {
         (KeySpace::Versions, document("0000"), document("0099")),
         (KeySpace::Postings { index: IndexKey(1), since: 0 }, posting("0000", 0.0), posting("0099", 99.0)),
     ] {
-        let mut dead = DeadKeys::new(&reader, &reader.view().unwrap(), space);
+        let mut dead = reader.dead_keys(&reader.view().unwrap(), space);
         assert!(dead.ranges.get_mut().pass(&first).unwrap().contains(&last));
     }
 }

@@ -351,7 +351,10 @@ async fn on_the_command_line(client: &Client, cluster: &LocalCluster) {
     let winner = won.split('@').next().unwrap();
     assert_eq!((exit, why.lines().count()), (1, 3), "{why}");
     assert!(why.contains("orders/hand.xml") && why.contains(winner), "{why}");
-    let aborted = ok(&cli(&at, &["-q", "txn", "begin"])).trim().to_owned();
+    assert_eq!(refused(&cli(&at, &["txn", "begin", "--retry-of", "nonsense"])).0, 2);
+    let aborted = ok(&cli(&at, &["-q", "txn", "begin", "--retry-of", &lost])).trim().to_owned();
+    assert_eq!(aborted.split('@').nth(1), lost.split('@').nth(1), "a retry begins where its conflict is known");
+    assert!(ok(&cli(&at, &["txn", "get", &aborted, "orders", "hand.xml", "--for-update"])).contains("hand"));
     assert_eq!(ok(&cli(&at, &["txn", "abort", aborted.split('@').next().unwrap()])), "rolled back\n");
     assert_eq!(refused(&cli(&at, &["txn", "commit", &aborted])).0, 1);
     assert_eq!(refused(&cli(&at, &["txn", "show", "1"])).0, 1);

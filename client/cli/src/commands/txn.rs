@@ -41,6 +41,9 @@ Examples:
         /// Reject writes
         #[arg(long)]
         read_only: bool,
+        /// Queue for the documents that this transaction lost in a conflict
+        #[arg(long, value_name = "ID", conflicts_with = "read_only")]
+        retry_of: Option<String>,
     },
     /// Read a document in a transaction
     #[command(after_help = "\
@@ -181,13 +184,14 @@ impl Command for Txn {
     async fn run(self, global: Global) -> Result<Exit, CliError> {
         let (out, client) = (&global.out()?, &global.client()?);
         match self {
-            Self::Begin { isolation, open_for, read_only } => {
+            Self::Begin { isolation, open_for, read_only, retry_of } => {
                 let isolation = match isolation {
                     Isolation::Snapshot => v1::Isolation::Snapshot,
                     Isolation::Serializable => v1::Isolation::Serializable,
                 };
                 let timeout = open_for;
-                begin(out, client, TransactionOptions { isolation, timeout, read_only, ..Default::default() }).await
+                begin(out, client, TransactionOptions { isolation, timeout, read_only, ..Default::default() }, retry_of)
+                    .await
             }
             Self::Get { id, container, name, for_update } => get(out, client, &id, &container, &name, for_update).await,
             Self::Store { id, put } => store(out, client, &id, &put).await,
@@ -209,8 +213,16 @@ impl Command for Txn {
     }
 }
 
-async fn begin(out: &Out, client: &Client, options: TransactionOptions) -> Result<(), CliError> {
-    let begun = client.begin(options).await?;
+async fn begin(
+    out: &Out,
+    client: &Client,
+    options: TransactionOptions,
+    retry_of: Option<String>,
+) -> Result<(), CliError> {
+    let begun = match retry_of {
+        Some(failed) => client.begin_retry(&failed, options).await?,
+        None => client.begin(options).await?,
+    };
     let info = begun.info().clone();
     // Dropped without this, the transaction would be rolled back when the command ends.
     begun.keep();

@@ -16,6 +16,7 @@
 //! | `idempotency_keys` | detects reused keys, and retries a key after a conflict |
 //! | `read` | reads one document |
 //! | `read_batch` | reads many documents in one call |
+//! | `prefetch`, `prefetcher` | read documents before they are needed |
 //! | `blocks` | fetches the blocks that a document only refers to |
 //! | `read_point` | the timestamp at which all shards of one request are read |
 //! | `encode` | from a document's text to what shards store |
@@ -40,6 +41,7 @@ pub(crate) mod keyed;
 pub(crate) mod list;
 pub(crate) mod names;
 pub(crate) mod prefetch;
+pub(crate) mod prefetcher;
 pub(crate) mod put;
 pub(crate) mod read;
 mod read_batch;

@@ -2,21 +2,17 @@
 //!
 //! A prefetch has no effect of its own: whoever takes it checks permissions and records the read, and repeats it if it has failed.
 
+use super::prefetcher::{Prefetch, Prefetcher};
 use super::request::{DocumentRef, ReadAnswer};
 use crate::change::DocumentKey;
 use crate::coordinator::Coordinator;
-use crate::limits::{DISCARDED_PREFETCHES_MAX, PREFETCHED_BYTES_MAX, PREFETCHED_DOCUMENTS_MAX};
+use crate::limits::{DISCARDED_PREFETCHES_MAX, PREFETCHED_BYTES_MAX};
 use futures::FutureExt;
-use futures::future::RemoteHandle;
-use parking_lot::Mutex;
 use phoenixmldb_protocol::error::CoordinatorError;
 use phoenixmldb_protocol::transport::{ContentWanted, Read};
 use phoenixmldb_types::{DocumentName, MapContainer};
-use std::collections::HashMap;
 use std::collections::hash_map::Entry;
-use std::sync::Arc;
-use std::sync::atomic::{AtomicU32, Ordering};
-use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+use std::sync::atomic::Ordering;
 use tokio::time::Instant;
 
 #[derive(Clone, Copy)]
@@ -24,32 +20,6 @@ pub(crate) struct ReadOptions {
     pub(crate) read: Read,
     pub(crate) content: ContentWanted,
     pub(crate) deadline: Instant,
-}
-
-/// Dropping it cancels the read.
-#[derive(Debug)]
-struct Prefetch {
-    answer: RemoteHandle<Option<ReadAnswer>>,
-    content: ContentWanted,
-    _slot: OwnedSemaphorePermit,
-}
-
-#[derive(Debug)]
-pub(crate) struct Prefetcher {
-    /// `None` for a document that has been read, so that a late request for it takes no slot.
-    documents: Mutex<HashMap<DocumentKey, Option<Prefetch>>>,
-    slots: Arc<Semaphore>,
-    discarded: Arc<AtomicU32>,
-}
-
-impl Default for Prefetcher {
-    fn default() -> Self {
-        Self {
-            documents: Mutex::default(),
-            slots: Arc::new(Semaphore::new(PREFETCHED_DOCUMENTS_MAX)),
-            discarded: Arc::default(),
-        }
-    }
 }
 
 impl Prefetcher {
@@ -87,16 +57,6 @@ impl Prefetcher {
         true
     }
 
-    /// The documents that have been requested or read.
-    pub(crate) fn known_documents(&self) -> usize {
-        self.documents.lock().len()
-    }
-
-    fn take(&self, document: DocumentRef<'_>) -> Option<Prefetch> {
-        let mut documents = self.documents.lock();
-        if documents.is_empty() { None } else { documents.insert(document.key(), None).flatten() }
-    }
-
     /// As [`Coordinator::read_document`], which it calls unless the document has been prefetched with enough content.
     pub(crate) async fn read(
         &self,
@@ -119,10 +79,5 @@ impl Prefetcher {
             return Ok(answer);
         }
         coordinator.read_document(document, read, content, deadline).await
-    }
-
-    pub(crate) fn close(&self) {
-        self.slots.close();
-        *self.documents.lock() = HashMap::new();
     }
 }

@@ -12,8 +12,8 @@
 //! | `here`, `evaluate` | evaluates the plan on this node |
 //! | `resolver`, `shards` | what the engine asks for: documents, collections, and the requests of its operators |
 //! | `reader`, `held_documents` | reads single documents; keeps track of those that a query holds |
-//! | `scout` | finds out which distant documents a query is about to read |
-//! | `module_folders` | tells whether a relative URI in a stored module names a document beside it |
+//! | `scout`, `running_scout`, `remote_waits` | finds out which distant documents a query is about to read |
+//! | `module_lookup`, `module_folders` | tells whether a relative URI in a stored module names a document beside it |
 //! | `stylesheets` | checks the modules of cached XSLT stylesheets |
 //! | `history` | reads earlier versions of documents |
 //! | `binary` | reads and lists binary documents |
@@ -56,6 +56,7 @@ mod here;
 mod history;
 mod interface;
 mod module_folders;
+mod module_lookup;
 pub(crate) mod modules;
 pub(crate) mod namespaces;
 mod partial_groups;
@@ -66,12 +67,14 @@ mod query_run;
 mod reader;
 mod recording;
 mod reloading;
+mod remote_waits;
 pub(crate) mod request;
 mod requests;
 pub(crate) mod resolver;
 pub(crate) mod results;
 mod run;
 mod running;
+mod running_scout;
 mod scout;
 mod selection;
 mod shards;

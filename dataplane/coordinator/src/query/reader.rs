@@ -4,10 +4,11 @@
 //! reads single documents; `requests.rs`, `selection.rs` and `pushdown.rs` read collections.
 
 use super::module_folders::ModuleFolders;
-use super::scout::RemoteWaits;
+use super::remote_waits::RemoteWaits;
 use crate::change::{DocumentKey, Writes};
 use crate::coordinator::Coordinator;
-use crate::documents::prefetch::{Prefetcher, ReadOptions};
+use crate::documents::prefetch::ReadOptions;
+use crate::documents::prefetcher::Prefetcher;
 use crate::documents::request::{DocumentInfo, DocumentRef};
 use crate::limits::{KEPT_TREE_BYTES_MIN, MEMORY_PER_SHARED_PARTS_BYTES};
 use crate::query::batch_scope::BatchScope;

@@ -4,54 +4,18 @@
 //! document of the same container, which usually has the same shape. Its results, errors and updates are discarded, so a wrong
 //! guess only wastes a read. This works wherever the call is: in a loop, a function or a stylesheet.
 
-use super::evaluate::{CancelOnDrop, RUNNING, dynamic_context};
 use super::held_documents::Origin;
-use super::query_run::QueryRun;
-use super::reader::{ClusterReader, ReadScope};
-use super::resolver::ClusterResolver;
-use crate::documents::prefetch::{Prefetcher, ReadOptions};
-use crate::limits::{SCOUT_REPEATS_MAX, SCOUTED_READS_MIN, SCOUTED_WAIT_MS_MIN, SCOUTED_WAIT_PART_MAX};
+use super::reader::ClusterReader;
+use crate::documents::prefetch::ReadOptions;
+use crate::documents::prefetcher::Prefetcher;
+use crate::limits::SCOUT_REPEATS_MAX;
 use parking_lot::Mutex;
-use phoenixmldb_memory::Account;
-use phoenixmldb_protocol::blocking::catch_panic;
-use phoenixmldb_protocol::threads::{self, yielding_budget};
 use phoenixmldb_protocol::transport::ContentWanted;
 use phoenixmldb_types::{ContainerName, DocumentName};
 use phoenixmldb_xdm::{Node, QueryBudget};
 use std::collections::HashMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
-use std::time::Duration;
-use tokio::sync::Notify;
-use tokio::time::Instant;
-
-/// The round trips that a query has spent on documents without a replica here.
-pub(crate) struct RemoteWaits {
-    begun: Instant,
-    reads: AtomicU32,
-    excessive: Notify,
-}
-
-impl RemoteWaits {
-    pub(crate) fn new() -> Self {
-        Self { begun: Instant::now(), reads: AtomicU32::new(0), excessive: Notify::new() }
-    }
-
-    /// Counts only the network's share of the wait, so that an overloaded cluster does not get more work.
-    pub(crate) fn record(&self, distance: Duration) {
-        let reads = self.reads.fetch_add(1, Ordering::Relaxed).saturating_add(1);
-        let waited = distance.saturating_mul(reads);
-        if reads >= SCOUTED_READS_MIN
-            && waited >= Duration::from_millis(SCOUTED_WAIT_MS_MIN).max(self.begun.elapsed() / SCOUTED_WAIT_PART_MAX)
-        {
-            self.excessive.notify_one();
-        }
-    }
-
-    pub(crate) async fn until_excessive(&self) {
-        self.excessive.notified().await;
-    }
-}
 
 /// What makes a resolver that of a scout.
 pub(crate) struct Scout {
@@ -62,6 +26,10 @@ pub(crate) struct Scout {
 }
 
 impl Scout {
+    pub(super) fn new(prefetcher: Arc<Prefetcher>, budget: Arc<QueryBudget>) -> Self {
+        Self { prefetcher, stand_ins: Mutex::default(), repeats: AtomicU32::new(0), budget }
+    }
+
     /// Makes a stored document the stand-in for the others of its container.
     pub(crate) fn remember(&self, root: &Node) {
         if let Some(origin) = Origin::of(&root.tree) {
@@ -83,42 +51,5 @@ impl Scout {
             self.budget.cancel();
         }
         stand_in
-    }
-}
-
-/// Dropping it ends the scout.
-pub(super) struct RunningScout {
-    prefetcher: Arc<Prefetcher>,
-    _cancel: CancelOnDrop,
-}
-
-impl Drop for RunningScout {
-    fn drop(&mut self) {
-        self.prefetcher.close();
-    }
-}
-
-impl QueryRun<'_> {
-    pub(super) fn start_scout(&self, of: &ClusterResolver) -> RunningScout {
-        let ClusterReader { scope, prefetcher, .. } = of.reader();
-        let deadline = self.deadline;
-        let budget = yielding_budget(u64::MAX, move || Instant::now() >= deadline);
-        let scout = Scout {
-            prefetcher: prefetcher.clone(),
-            stand_ins: Mutex::default(),
-            repeats: AtomicU32::new(0),
-            budget: budget.clone(),
-        };
-        let resolver = ClusterResolver::new(self.coordinator.clone(), ReadScope { transaction: None, ..scope.clone() });
-        let resolver = resolver.for_endpoint(self.request.invocation.clone()).scouting_for(of, scout);
-        resolver.shards.may_deliver.store(false, Ordering::Relaxed);
-
-        let mut context = dynamic_context(self.request, Arc::new(resolver));
-        context.budget = budget.clone();
-        let planned = self.compiled.planned.clone();
-        // Its memory must not count against the query's limit.
-        Account::default()
-            .enter(|| threads::spawn(move || drop(catch_panic(RUNNING, || planned.query().update(&context)))));
-        RunningScout { prefetcher: prefetcher.clone(), _cancel: CancelOnDrop(budget) }
     }
 }

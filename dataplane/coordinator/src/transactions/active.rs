@@ -1,6 +1,6 @@
 //! One transaction on the node that coordinates it: its state, and the lock that lets its calls work one after another.
 
-use crate::documents::prefetch::Prefetcher;
+use crate::documents::prefetcher::Prefetcher;
 use crate::transactions::attempt::Attempt;
 use crate::transactions::buffer::Buffer;
 use crate::transactions::containers::Containers;

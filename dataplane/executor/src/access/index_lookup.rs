@@ -2,6 +2,7 @@
 
 use super::candidates::Candidates;
 use super::segments::SegmentSet;
+use crate::cache::dead_ranges::KeySpace;
 use crate::error::{Result, failed};
 use crate::fragment::IndexCondition;
 use crate::key_ranges::KeyRanges;
@@ -9,7 +10,6 @@ use crate::limits::{
     FOLDER_POSTINGS_MIN, POSTINGS_PER_FOLDER_DOCUMENT_MAX, POSTINGS_SKIPPED_MAX, RETIRED_POSTINGS_PER_HIT_MAX,
     SELECTED_DOCUMENTS_MIN,
 };
-use crate::replica::dead_keys::{DeadKeys, KeySpace};
 use crate::replica::reader::View;
 use crate::scale::scaled;
 use crate::shard_run::ShardRun;
@@ -89,7 +89,7 @@ fn narrow_by(
                 Some(Some(text)) => text.documents(terms, most),
                 Some(None) => Ok(None),
                 None => {
-                    let mut dead = DeadKeys::new(run.reader, view, KeySpace::of(index));
+                    let mut dead = run.reader.dead_keys(view, KeySpace::of(index));
                     documents(&*view.snapshot, &prefix, postings, dead.ranges.get_mut(), read_ts, most)
                 }
             };

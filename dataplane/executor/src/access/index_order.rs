@@ -12,10 +12,10 @@
 
 use super::json_order::{escaped_before, is_one_value, is_ranked, may_have_numbers, ranked};
 use super::projection;
+use crate::cache::dead_ranges::KeySpace;
 use crate::cache::projection::Projection;
 use crate::error::{Result, failed};
 use crate::limits::{ORDERED_BATCH_DOCUMENTS_MIN, ORDERED_DOCUMENTS_MAX};
-use crate::replica::dead_keys::{DeadKeys, KeySpace};
 use crate::scale::scaled;
 use crate::shard_run::ShardRun;
 use crate::tuples::{run_over, tuple};
@@ -212,7 +212,7 @@ pub(crate) fn by_index_order(run: &ShardRun<'_>) -> Result<Option<Vec<DocumentNa
     if !index_state::is_usable(state.as_ref(), index.key, index.since, run.reader.replica.read_ts) {
         return Ok(None);
     }
-    let dead = DeadKeys::new(run.reader, &view, KeySpace::of(index));
+    let dead = run.reader.dead_keys(&view, KeySpace::of(index));
     let current = CurrentPostings { snapshot, at: run.reader.replica.read_ts, dead: &dead.ranges };
     let scan = |range| current.scan(range, false);
     let ranges = |values: &ValueRange| posting::ranges(values, &keyspace::container(shard, container), index.key);

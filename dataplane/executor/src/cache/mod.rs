@@ -5,6 +5,7 @@
 //! | `documents`, `shared_names` | decoded documents | for exactly one version |
 //! | `outlines` | which names a block contains | always: a block never changes |
 //! | `counts` | the number of documents in a container | see `container` |
+//! | `dead_ranges` | where there are only deleted documents or retired postings | see `container` |
 //! | `values`, `value_keys` | which documents have a value | see `container` |
 //! | `columns` | decoded parts of segments | always: a segment never changes |
 //! | `projection` | the parts of all documents that a query reads | see `container` |
@@ -15,6 +16,7 @@
 pub(crate) mod columns;
 pub(crate) mod container;
 pub(crate) mod counts;
+pub(crate) mod dead_ranges;
 pub(crate) mod documents;
 pub(crate) mod outlines;
 pub(crate) mod projection;
@@ -23,17 +25,16 @@ pub(crate) mod value_keys;
 pub(crate) mod values;
 pub(crate) mod word_positions;
 
-use crate::limits::DEAD_RANGES_BYTES;
 use crate::limits::{
-    DECODED_PER_COLUMN_BYTES, DECODED_PER_OUTLINE_BYTES, DECODED_PER_POSITION_BYTES, DECODED_PER_PROJECTION_BYTES,
-    DECODED_PER_SMALL_CONTAINER_BYTES, DECODED_PER_VALUE_BYTES, PROJECTION_SEGMENT_BYTES_MAX, PROJECTION_SEGMENTS_MIN,
-    SMALL_CONTAINER_BYTES_MAX,
+    DEAD_RANGES_BYTES, DECODED_PER_COLUMN_BYTES, DECODED_PER_OUTLINE_BYTES, DECODED_PER_POSITION_BYTES,
+    DECODED_PER_PROJECTION_BYTES, DECODED_PER_SMALL_CONTAINER_BYTES, DECODED_PER_VALUE_BYTES,
+    PROJECTION_SEGMENT_BYTES_MAX, PROJECTION_SEGMENTS_MIN, SMALL_CONTAINER_BYTES_MAX,
 };
 use crate::metrics::Counters;
-use crate::replica::dead_keys::DeadRangesKey;
 use columns::ColumnCache;
 use container::ContainerCache;
 use counts::Counts;
+use dead_ranges::DeadRangesKey;
 use documents::{CachedDocument, DocumentCache, DocumentRef};
 use outlines::Outlines;
 use phoenixmldb_protocol::kept_trees::{KeptTree, KeptTrees};

@@ -1,49 +1,15 @@
 //! Carries the [`DeadRanges`] that one reader has found to the timestamps of others.
 
 use super::reader::{ShardReader, View};
-use crate::cache::container::{CacheEntry, HeapSize};
+use crate::cache::container::CacheEntry;
+use crate::cache::dead_ranges::{DeadRangesKey, KeySpace};
 use crate::error::{Result, failed};
 use phoenixmldb_shard::meta;
 use phoenixmldb_store::dead_ranges::DeadRanges;
 use phoenixmldb_store::keyspace::{self, MetaTag};
 use phoenixmldb_store::mvcc::{self, Record};
-use phoenixmldb_types::{DeclaredIndex, IndexKey, Timestamp};
+use phoenixmldb_types::Timestamp;
 use std::cell::RefCell;
-
-#[derive(Clone, Copy, PartialEq, Eq, Hash)]
-pub(crate) enum KeySpace {
-    Versions,
-    /// A rebuild adds postings without commits, and changes `since`.
-    Postings {
-        index: IndexKey,
-        since: u64,
-    },
-}
-
-impl KeySpace {
-    pub(crate) const fn of(index: &DeclaredIndex) -> Self {
-        Self::Postings { index: index.key, since: index.since }
-    }
-}
-
-/// The reader of a folder has not waited for the transactions with locks outside it, so each folder has entries of its own.
-#[derive(Clone, PartialEq, Eq, Hash)]
-pub(crate) struct DeadRangesKey {
-    space: KeySpace,
-    folder: String,
-}
-
-impl HeapSize for DeadRangesKey {
-    fn heap_bytes(&self) -> usize {
-        self.folder.len()
-    }
-}
-
-impl HeapSize for DeadRanges {
-    fn heap_bytes(&self) -> usize {
-        Self::heap_bytes(self)
-    }
-}
 
 /// The dead ranges at a reader's timestamp. Dropping it caches them.
 pub(crate) struct DeadKeys<'a> {
@@ -53,14 +19,14 @@ pub(crate) struct DeadKeys<'a> {
     pub(crate) ranges: RefCell<DeadRanges>,
 }
 
-impl<'a> DeadKeys<'a> {
-    pub(crate) fn new(reader: &'a ShardReader, view: &View<'_>, space: KeySpace) -> Self {
-        let key = DeadRangesKey { space, folder: reader.folder().to_owned() };
-        let cached = reader.caches.dead_ranges.get(reader.place(), &key, reader.replica.guard.state());
+impl ShardReader {
+    pub(crate) fn dead_keys(&self, view: &View<'_>, space: KeySpace) -> DeadKeys<'_> {
+        let key = DeadRangesKey { space, folder: self.folder().to_owned() };
+        let cached = self.caches.dead_ranges.get(self.place(), &key, self.replica.guard.state());
         let cached = cached.filter(|entry| !entry.value.is_empty());
         // An unreadable document fails only the queries that need it.
-        let ranges = cached.as_ref().and_then(|entry| corrected(reader, view, space, entry).ok()).unwrap_or_default();
-        Self { reader, key, was_cached: cached.is_some(), ranges: RefCell::new(ranges) }
+        let ranges = cached.as_ref().and_then(|entry| corrected(self, view, space, entry).ok()).unwrap_or_default();
+        DeadKeys { reader: self, key, was_cached: cached.is_some(), ranges: RefCell::new(ranges) }
     }
 }
 

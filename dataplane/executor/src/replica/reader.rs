@@ -1,12 +1,12 @@
 //! Reads the documents of a container in one replica at a timestamp, through the caches. Binary documents are not part
 //! of a collection, so they are left out here, and no access path or cache ever sees one.
 
-use super::dead_keys::{DeadKeys, KeySpace};
 use super::repair::StoredVersion;
 use super::state::{InstallGuard, check_view};
 use crate::cache::Caches;
 use crate::cache::container::{CacheEntry, ContainerCache, HeapSize};
 use crate::cache::counts::DocumentsAndBytes;
+use crate::cache::dead_ranges::KeySpace;
 use crate::cache::documents::{CachedDocument, DocumentRef};
 use crate::error::{Result, failed};
 use crate::limits::TREE_PER_TEXT_BYTES;
@@ -216,7 +216,7 @@ impl ShardReader {
     ) -> Result<(Vec<(DocumentName, VersionInfo)>, bool)> {
         let reader = self.in_folder(folders.prefix);
         let view = reader.view()?;
-        let mut dead = DeadKeys::new(&reader, &view, KeySpace::Versions);
+        let mut dead = reader.dead_keys(&view, KeySpace::Versions);
         let range = keyspace::name_range(reader.replica.shard, reader.container, folders.prefix, after);
         let versions = VisibleVersions::new(&*view.snapshot, range, reader.replica.read_ts, Caching::Keep);
         versions.skipping(dead.ranges.get_mut()).list(folders, limit).map_err(failed)
@@ -399,7 +399,7 @@ impl<'a> View<'a> {
         let (shard, container) = self.reader.place();
         let after = remaining.after.as_ref().map(DocumentName::as_str);
         let range = keyspace::name_range(shard, container, &self.reader.folder, after);
-        let mut dead = remaining.names.is_none().then(|| DeadKeys::new(self.reader, self, KeySpace::Versions));
+        let mut dead = remaining.names.is_none().then(|| self.reader.dead_keys(self, KeySpace::Versions));
         let mut versions = VisibleVersions::new(&*self.snapshot, range, self.reader.replica.read_ts, caching);
         if let Some(dead) = &mut dead {
             versions = versions.skipping(dead.ranges.get_mut());

@@ -7,11 +7,11 @@
 use super::reservations::Reservations;
 use parking_lot::Mutex;
 use phoenixmldb_types::planted::{self, Bug};
-use phoenixmldb_types::{ContainerId, DocumentName, Timestamp};
+use phoenixmldb_types::{ContainerId, DocumentName, Timestamp, TxnId};
 use std::collections::{BTreeMap, HashMap};
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use tokio::sync::{Notify, OwnedMutexGuard, RwLock, RwLockWriteGuard};
+use std::sync::{Arc, Weak};
+use tokio::sync::{Notify, OnceCell, OwnedMutexGuard, RwLock, RwLockWriteGuard};
 
 /// The write that holds the document's latch has locked it; the next writes wait for it.
 type LatchMutex = Arc<tokio::sync::Mutex<()>>;
@@ -34,6 +34,7 @@ pub(crate) struct InFlight {
     /// A split locks this for writing while it waits for the unfinished transactions.
     admission: RwLock<()>,
     pub(crate) reservations: Reservations,
+    resolutions: Mutex<BTreeMap<TxnId, Weak<OnceCell<bool>>>>,
 }
 
 #[derive(Default)]
@@ -65,6 +66,15 @@ impl InFlight {
     #[must_use]
     pub(crate) fn counts(&self) -> (u64, u64) {
         (self.waiting_for_latch.load(Ordering::Relaxed), self.writes.lock().open.len() as u64)
+    }
+
+    /// The result of resolving the locks of a committed transaction, shared by the requests that are waiting for it.
+    pub(crate) fn resolution(&self, txn: TxnId) -> Arc<OnceCell<bool>> {
+        let mut resolutions = self.resolutions.lock();
+        resolutions.retain(|_, shared| shared.strong_count() > 0);
+        let shared = resolutions.get(&txn).and_then(Weak::upgrade).unwrap_or_default();
+        resolutions.insert(txn, Arc::downgrade(&shared));
+        shared
     }
 
     /// Holds back the steps that would leave another transaction unfinished, until the guard is dropped.

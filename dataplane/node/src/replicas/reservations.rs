@@ -50,7 +50,7 @@ impl Reservations {
         self.table.lock().acquire(document, wanted, self.now_ms())
     }
 
-    /// Cancel safe.
+    /// Waits behind the holder and all older claims. Cancel safe.
     pub(crate) async fn acquire(&self, document: &DocumentId, wanted: Reservation) {
         let mut waiter = None;
         loop {

@@ -220,7 +220,11 @@ impl Replicas {
                 LockAction::Push(min_commit_ts) => TxnCommand::Push { txn, min_commit_ts },
                 LockAction::Abort => TxnCommand::Abort { txn, now },
                 LockAction::Commit(commit_ts) => {
-                    return self.resolve_on_shard(shard, group, txn, Some(commit_ts)).await;
+                    let shared = self.in_flight(shard).resolution(txn);
+                    return shared
+                        .get_or_try_init(|| Box::pin(self.resolve_on_shard(shard, group, txn, Some(commit_ts))))
+                        .await
+                        .copied();
                 }
                 LockAction::RollBack => {
                     return self.resolve_on_shard(shard, group, txn, None).await;

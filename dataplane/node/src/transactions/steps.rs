@@ -8,7 +8,9 @@
 //! | decide, abort, push, resolve | no | no | each is a compare-and-set, evaluated when it is applied |
 
 use super::contention::{is_new, reserved_by};
+use super::locks::pause_after;
 use crate::error::failed;
+use crate::limits::DECISION_WAIT_MS_MAX;
 use crate::replicas::serving::served_outcome;
 use crate::replicas::write_queue::Guards;
 use crate::replicas::{Leading, Replicas};
@@ -26,6 +28,8 @@ use phoenixmldb_shard::{Outcome, Refusal, ShardCommand};
 use phoenixmldb_types::planted::{self, Bug};
 use phoenixmldb_types::{ContainerId, DocumentName, ShardId, Timestamp, TxnId};
 use std::collections::BTreeSet;
+use std::time::Duration;
+use tokio::time::Instant;
 
 /// The documents of a step, in the order in which they are latched.
 fn documents(intents: &[Intent]) -> Vec<(ContainerId, DocumentName)> {
@@ -211,6 +215,27 @@ impl Replicas {
     /// Checks that a transaction would read the same at `commit_ts` as it has read on this shard. Returns why not, or
     /// `None`.
     pub async fn refresh(
+        &self,
+        shard: ShardId,
+        request: RefreshRequest<'_>,
+        timestamps: &Timestamps,
+    ) -> Result<Option<Refusal>, TransportError> {
+        let begun = Instant::now();
+        loop {
+            match self.validate_reads(shard, request, timestamps).await? {
+                // Two commits may each have locked what the other has read. The older one waits, so that only one fails.
+                Some(Refusal::Locked { holder, .. })
+                    if holder.start_ts > request.txn.start_ts
+                        && begun.elapsed() < Duration::from_millis(DECISION_WAIT_MS_MAX) =>
+                {
+                    pause_after(begun.elapsed()).await;
+                }
+                refusal => return Ok(refusal),
+            }
+        }
+    }
+
+    async fn validate_reads(
         &self,
         shard: ShardId,
         request: RefreshRequest<'_>,

@@ -16,7 +16,6 @@ struct Occurrence {
 /// A segment with its terms in the order of their words.
 pub struct MergeSource {
     texts: Texts,
-    /// For each text.
     ancestries: Vec<Vec<u32>>,
     terms: Vec<Box<str>>,
     occurrences: Vec<Occurrence>,

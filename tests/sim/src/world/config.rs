@@ -122,6 +122,10 @@ pub(super) fn node_name(id: u64) -> NodeName {
     NodeName::parse(&format!("node{id}")).expect("a checked name")
 }
 
+pub(super) fn zone_of(id: u64, zones: &[&str]) -> String {
+    zones[(id as usize - 1) % zones.len()].to_owned()
+}
+
 fn map_node(name: NodeName, id: u64, zones: &[&str]) -> MapNode {
     MapNode {
         raft_id: RaftId(id),
@@ -129,7 +133,7 @@ fn map_node(name: NodeName, id: u64, zones: &[&str]) -> MapNode {
         peer_address: format!("{name}:5433"),
         controller: false,
         data: true,
-        zone: zones[(id as usize - 1) % zones.len()].to_owned(),
+        zone: zone_of(id, zones),
         name,
     }
 }

@@ -208,6 +208,7 @@ impl ControlRole {
             client: client(dialer, world.config, node.id, boot_id),
             node: NodeDescription {
                 data: world.config.has_data(node.id),
+                zone: super::config::zone_of(node.id, world.config.zones),
                 ..description(node, boot_id, controller.get().is_some())
             },
             can_vote: !world.config.dedicated || !world.config.has_data(node.id),

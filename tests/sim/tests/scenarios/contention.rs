@@ -226,3 +226,39 @@ fn fifty_reads_of_a_followed_shard_take_a_few_round_trips() {
         assert!((2..=6).contains(&remote), "{remote} reads went to the leader");
     });
 }
+
+#[test]
+fn readers_share_the_entry_that_resolves_a_lock() {
+    with_cluster(|world| async move {
+        let here = coordinator(&world, 1);
+        store(&here, "a").await;
+        let txn = super::prepare(&world, "a", &[shard_of(&here, "a")]).await;
+        super::decide(&world, txn).await;
+        let before = entries(&world, "a");
+        assert!(join_all((0..20).map(|_| text(&here, CONTAINER, "a"))).await.iter().all(Result::is_ok));
+        let written = entries(&world, "a") - before;
+        assert!(written <= 2, "{written} entries");
+    });
+}
+
+#[test]
+fn one_of_two_simultaneous_commits_with_write_skew_succeeds() {
+    with_cluster(|world| async move {
+        let here = coordinator(&world, 1);
+        for round in 0..10 {
+            let mut handles = Vec::new();
+            for name in ["a", "b"] {
+                let txn = here
+                    .begin(BeginRequest { isolation: Isolation::Serializable, ..REQUEST }, LIMIT)
+                    .await
+                    .unwrap()
+                    .handle;
+                super::ask(&here, txn, "count(collection('sim'))").await.unwrap();
+                here.put_in(txn, put(CONTAINER, &format!("{name}{round}"), "<n/>", true), LIMIT).await.unwrap();
+                handles.push(txn);
+            }
+            let results = join_all(handles.into_iter().map(|txn| here.commit(txn, LIMIT))).await;
+            assert_eq!(results.iter().flatten().count(), 1, "{results:?}");
+        }
+    });
+}

@@ -1,0 +1,55 @@
+//! A stored module that calls `doc('orders/1.xml')` means the container `orders`, unless the container of modules has that name.
+//! After a few such lookups, one listing shows that it has no folder `orders/` at all.
+
+use super::reader::{ClusterReader, Fetched};
+use crate::limits::{FAN_OUT_MAX, MODULE_FOLDER_LISTING_MS_MAX, MODULE_LOOKUPS_MAX};
+use futures::StreamExt;
+use phoenixmldb_protocol::transport::PageRequest;
+use phoenixmldb_types::xquery_module::MODULES_CONTAINER;
+use phoenixmldb_types::{ContainerName, Feature};
+use std::time::Duration;
+use tokio::time::Instant;
+
+impl ClusterReader {
+    /// Whether the container of modules has a document with this name.
+    pub(super) async fn is_beside_modules(&self, name: &str) -> Fetched<bool> {
+        if let Some(first) = name.split_once('/').and_then(|(first, _)| ContainerName::parse(first).ok()) {
+            let mut folder = self.module_folders.count_lookup(&first);
+            if folder.lookups == MODULE_LOOKUPS_MAX + 1 {
+                folder.is_empty = self.lacks_module_folder(&format!("{first}/")).await?;
+                self.module_folders.record(first, folder);
+            }
+            if folder.is_empty {
+                return Ok(false);
+            }
+        }
+        self.has_document(MODULES_CONTAINER, name).await
+    }
+
+    /// Also false if a shard does not answer soon, because the query may not need that one.
+    async fn lacks_module_folder(&self, prefix: &str) -> Fetched<bool> {
+        let Self { coordinator, scope, .. } = self;
+        let modules = self.find_container(&ContainerName::parse(MODULES_CONTAINER)?).await?;
+        if self.is_written(&modules, prefix) || !coordinator.router().map()?.supports(Feature::Folders) {
+            return Ok(false);
+        }
+        let deadline = scope.deadline.min(Instant::now() + Duration::from_millis(MODULE_FOLDER_LISTING_MS_MAX));
+        let request =
+            PageRequest { container: modules.id, prefix, delimiter: "", after: None, count: 1, read: scope.read };
+        let list = |shard| {
+            coordinator.ask_nearest(shard, deadline, scope.read, move |node, read, left| async move {
+                coordinator.transport().list(&node, shard, PageRequest { read, ..request }, left).await
+            })
+        };
+        let pages: Vec<_> = futures::stream::iter(coordinator.router().shards()?)
+            .map(list)
+            .buffer_unordered(FAN_OUT_MAX)
+            .collect()
+            .await;
+        let is_empty = pages.into_iter().all(|page| page.is_ok_and(|page| page.documents.is_empty()));
+        if is_empty {
+            self.reads.lock().add_collection(modules.id, prefix);
+        }
+        Ok(is_empty)
+    }
+}
