@@ -71,7 +71,7 @@ fn three_nodes_keep_every_rule_when_disks_are_lost() {
 fn a_seed_always_gives_the_same_history() {
     let cluster = ClusterConfig { nodes: 5, controllers: true, ..ClusterConfig::default() };
     let with_controllers = RunConfig { faults: 8, cluster, pause_ms_max: PAUSE_MS_MAX, ..RunConfig::default() };
-    for config in [RunConfig::default(), with_controllers] {
+    for config in [RunConfig { faults: 8, ..RunConfig::default() }, with_controllers] {
         let [first, again, other] = [7, 7, 8].map(|seed| run(seed, config));
         assert_eq!(again, first);
         assert_ne!(other.digest, first.digest);
