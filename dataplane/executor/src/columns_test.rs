@@ -189,12 +189,7 @@ fn a_shard_skips_the_keys_that_those_of_another_displace() {
     let top = asking(&first(8, "for $o in $D/o", &[("number($o/v)", "descending")], "1"));
     let tuples = |limit_spans_shards| {
         let request = FragmentRequest { limit_spans_shards, read: Read::At(Timestamp(replica.now)), ..top.clone() };
-        let streams = replica.start(&request, vec![replica.ready(replica.now), replica.ready(replica.now)]);
-        streams
-            .into_iter()
-            .flat_map(futures::executor::block_on_stream)
-            .map(|part| part.unwrap().tuples.len())
-            .sum::<usize>()
+        replica.parts_in_turn(&request, 2).iter().map(|part| part.tuples.len()).sum::<usize>()
     };
     // Both shards have the same keys, so the first four of the second are needed.
     assert_eq!([false, true].map(tuples), [16, 12]);

@@ -225,16 +225,31 @@ impl Replica {
         ReadyReplica { kv: self.kv.clone(), shard: PLACE.0, read_ts: Timestamp(at), guard, coordinator: None }
     }
 
-    /// Starts one request on all of these replicas.
-    pub(crate) fn start(&self, request: &FragmentRequest, replicas: Vec<ReadyReplica>) -> Vec<FragmentStream> {
-        let _runtime = RUNTIME.enter();
-        let execution = self.executor.prepare(Invocation {
+    fn prepare(&self, request: &FragmentRequest) -> crate::executor::Execution {
+        self.executor.prepare(Invocation {
             request: Arc::new(request.clone()),
             node: "node1".to_owned(),
             indexes: self.container.usable_indexes(true),
             deadline: Instant::now() + self.limit,
             is_local: self.is_local,
-        });
+        })
+    }
+
+    /// Runs one request on so many equal shards, each after the previous one has ended.
+    pub(crate) fn parts_in_turn(&self, request: &FragmentRequest, shards: usize) -> Vec<FragmentPart> {
+        let _runtime = RUNTIME.enter();
+        let execution = self.prepare(request);
+        execution.start();
+        (0..shards)
+            .flat_map(|_| futures::executor::block_on_stream(execution.add(self.ready(self.now))))
+            .map(Result::unwrap)
+            .collect()
+    }
+
+    /// Starts one request on all of these replicas.
+    pub(crate) fn start(&self, request: &FragmentRequest, replicas: Vec<ReadyReplica>) -> Vec<FragmentStream> {
+        let _runtime = RUNTIME.enter();
+        let execution = self.prepare(request);
         let streams = replicas.into_iter().map(|replica| execution.add(replica)).collect();
         execution.start();
         streams
