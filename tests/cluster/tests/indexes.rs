@@ -171,9 +171,15 @@ async fn repeated_searches_get_indexes_that_survive_a_restart() {
     node.start().unwrap();
     healthy(&client).await;
     for (query, result, documents) in [(lookup, "77", 1), (by_text, "31", 31)] {
-        let found = client.query(query).await.unwrap();
-        let looked_at: u64 = found.summary.shards.iter().map(|shard| shard.documents).sum();
-        assert_eq!((found.items[0].text.as_str(), looked_at), (result, documents), "{query}");
+        // Every search reads the last document until it is in a segment of the index.
+        until("only the matches are read", || async {
+            let found = client.query(query).await.unwrap();
+            assert_eq!(found.items[0].text, result, "{query}");
+            let looked_at: u64 = found.summary.shards.iter().map(|shard| shard.documents).sum();
+            assert!(looked_at <= documents + 1, "{query} has read {looked_at} documents");
+            looked_at == documents
+        })
+        .await;
     }
 
     let taken_over = client.create_index("orders", "order/@id as text", false).await.unwrap().index.unwrap();
