@@ -17,7 +17,7 @@ use crate::limits::{
 };
 use crate::problems::{problem, size, subject};
 use phoenixmldb_placement::{
-    CopyMove, Imbalance, PlacedShard, PlacementNode, Reason, Relief, Requests, Rules, even_leaders_in, imbalance,
+    CopyMove, Imbalance, PlacedShard, PlacementNode, Reason, Relief, Requests, Rules, even_leaders, imbalance,
     rebalance, relieve, spread_clock,
 };
 use phoenixmldb_proto::admin::{BalanceStep, BalanceView, Problem};
@@ -224,7 +224,7 @@ impl Balancer<'_> {
     }
 
     fn even_leaders(&self, placed: &[&[Replica]], is_pinned: &dyn Fn(usize) -> bool) -> Vec<(usize, Vec<Replica>)> {
-        even_leaders_in(&self.state.settings.leader_zone, &self.nodes(), placed, is_pinned)
+        even_leaders(&self.state.settings.leader_zone, &self.nodes(), placed, is_pinned)
     }
 
     /// The nodes of the leaders' zone, or all if it has none.

@@ -404,7 +404,8 @@ impl Planner<'_> {
                 added.all(|copy| capacity.take(&copy.node, shard_groups[*index].bytes()))
             })
         };
-        let mut plans = (1..=room).rev().map(|most| grow(copies, &usable, &placed, most, &is_pinned));
+        let mut plans =
+            (1..=room).rev().map(|most| grow(copies, &state.settings.leader_zone, &usable, &placed, most, &is_pinned));
         let grown = plans.find(|grown| fit_together(grown)).unwrap_or_default();
         grown.iter().for_each(|(index, replicas)| placed[*index].clone_from(replicas));
         let shards: Vec<Arrangement> = grown

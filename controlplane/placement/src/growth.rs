@@ -17,6 +17,7 @@ use phoenixmldb_types::shard_map::Replica;
 #[must_use]
 pub fn grow(
     copies: u32,
+    leader_zone: &str,
     nodes: &[PlacementNode],
     placed: &[Vec<Replica>],
     most: usize,
@@ -43,7 +44,7 @@ pub fn grow(
         return Vec::new();
     }
     let refs: Vec<&[Replica]> = grown.iter().map(|copies| &copies[..]).collect();
-    for (shard, replicas) in even_leaders(nodes, &refs, is_pinned) {
+    for (shard, replicas) in even_leaders(leader_zone, nodes, &refs, is_pinned) {
         grown[shard] = replicas;
     }
     grown.into_iter().enumerate().filter(|(shard, grown)| *grown != placed[*shard]).collect()
@@ -59,7 +60,7 @@ mod tests {
     /// Calls [`grow`] until nothing changes, with at most `most` copies in each step.
     fn grown(copies: u32, nodes: &[PlacementNode], mut placed: Vec<Vec<Replica>>, most: usize) -> Vec<Vec<Replica>> {
         loop {
-            let step = grow(copies, nodes, &placed, most, &|_| false);
+            let step = grow(copies, "", nodes, &placed, most, &|_| false);
             if step.is_empty() {
                 return placed;
             }
@@ -84,9 +85,18 @@ mod tests {
         let mut leaders = leaders_of(&placed, &all);
         leaders.sort_unstable();
         assert_eq!(leaders, [5, 5, 6]);
-        assert_eq!(grow(3, &all, &placed, 8, &|_| false), []);
+        assert_eq!(grow(3, "", &all, &placed, 8, &|_| false), []);
         let clock = |nodes| crate::grow_clock(3, nodes, &placed, &placed[0][..1]).len();
         assert_eq!((clock(&all[..2]), clock(&all)), (1, 3), "two would bear no loss");
+    }
+
+    #[test]
+    fn new_copies_take_no_leadership_out_of_the_leaders_zone() {
+        let all = in_zones(["a", "b", "c"]);
+        let placed = crate::place(6, 3, &all[..1]).unwrap();
+        let grown =
+            Vec::from_iter(grow(3, "a", &all, &placed, 100, &|_| false).into_iter().map(|(_, replicas)| replicas));
+        assert_eq!(leaders_of(&grown, &all), [6, 0, 0]);
     }
 
     #[test]

@@ -13,18 +13,9 @@ use std::collections::VecDeque;
 /// leads about as many as the others.
 ///
 /// A shard keeps its leader if that one is pinned, or is on no known node.
+/// A shard with a replica in `zone` is led from there; an empty zone restricts nothing.
 #[must_use]
 pub fn even_leaders(
-    nodes: &[PlacementNode],
-    placed: &[&[Replica]],
-    is_pinned: &dyn Fn(usize) -> bool,
-) -> Vec<(usize, Vec<Replica>)> {
-    even_leaders_in("", nodes, placed, is_pinned)
-}
-
-/// As [`even_leaders`], but a shard with a replica in `zone` is led from there. An empty zone restricts nothing.
-#[must_use]
-pub fn even_leaders_in(
     zone: &str,
     nodes: &[PlacementNode],
     placed: &[&[Replica]],

@@ -46,7 +46,7 @@ mod rebalance_test;
 pub use clock_group::{clock_size, clock_voters, grow_clock, spread_clock};
 pub use control_votes::{ControlNode, Future, NextVoters, VoteChanges, change_votes, next_voters};
 pub use growth::grow;
-pub use leaders::{even_leaders, even_leaders_in};
+pub use leaders::even_leaders;
 pub use place::{PlacementError, place};
 pub use rebalance::{CopyMove, Imbalance, PlacedShard, Reason, Rules, imbalance, rebalance};
 pub use repair::{Replacement, repair, without_place};

@@ -65,7 +65,7 @@ impl Cluster {
 
     fn even_out_leaders(&mut self) -> usize {
         let refs: Vec<&[Replica]> = self.shards.iter().map(|copies| &copies[..]).collect();
-        let changed = even_leaders(&self.nodes, &refs, &|_| false);
+        let changed = even_leaders("", &self.nodes, &refs, &|_| false);
         let changes = changed.len();
         changed.into_iter().for_each(|(shard, copies)| self.shards[shard] = copies);
         changes

@@ -98,7 +98,7 @@ mod tests {
     fn settle(nodes: &[PlacementNode], placed: &mut [Vec<Replica>], per_s: &[f64], pinned: bool) -> (usize, Vec<f64>) {
         for changes in 0..1_000 {
             let refs: Vec<&[Replica]> = placed.iter().map(Vec::as_slice).collect();
-            assert_eq!(even_leaders(nodes, &refs, &|_| false), [], "the numbers of leaderships stay even");
+            assert_eq!(even_leaders("", nodes, &refs, &|_| false), [], "the numbers of leaderships stay even");
             let Some(relief) =
                 relieve(nodes, &Requests { placed: &refs, per_s, threshold: 0.1, is_pinned: &|_| pinned })
             else {
