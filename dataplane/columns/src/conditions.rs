@@ -11,7 +11,7 @@ use std::ops::RangeInclusive;
 
 /// A condition, prepared for any number of segments.
 pub struct ColumnCondition<'a> {
-    condition: &'a Condition,
+    pub condition: &'a Condition,
     /// Disjoint and ascending, so that thousands cost a binary search.
     numbers: Vec<RangeInclusive<f64>>,
     /// The single texts or tokens, sorted for the same reason.
@@ -124,18 +124,16 @@ impl<'a> ColumnCondition<'a> {
             })
     }
 
-    /// Removes the documents that cannot satisfy the condition.
-    pub fn narrow(&self, segment: &Segment<'_>, documents: &mut FixedBitSet) {
-        if documents.is_clear() {
-            return;
-        }
+    /// The documents that may satisfy the condition; `None` if the segment cannot tell.
+    #[must_use]
+    pub fn documents(&self, segment: &Segment<'_>) -> Option<FixedBitSet> {
         let takes_any = self.condition.values == [ValueRange::Texts(None, None)];
         let mut found = segment.irregular().clone();
         for path in 1..segment.paths.all.len() as u32 {
             if !self.is_about(segment, path) || self.is_ruled_out(segment, path) {
                 continue;
             }
-            let Some(route) = segment.route(ROOT, path) else { return };
+            let route = segment.route(ROOT, path)?;
             let mut add = |row: u32| found.insert(route.up(row) as usize);
             let Some(values) = (!takes_any).then(|| segment.values(path)).flatten() else {
                 (0..segment.path(path).rows).for_each(add);
@@ -146,6 +144,6 @@ impl<'a> ColumnCondition<'a> {
                 (0..).zip(&values.codes).filter(|(_, code)| accepted[**code as usize]).for_each(|(row, _)| add(row));
             }
         }
-        documents.intersect_with(&found);
+        Some(found)
     }
 }

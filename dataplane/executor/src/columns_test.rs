@@ -153,6 +153,21 @@ fn the_hits_of_a_text_index_are_filtered_and_grouped_unread() {
 }
 
 #[test]
+fn the_fragments_of_one_snapshot_search_a_text_index_once() {
+    let text = |n: usize| format!("<o s='{}'><p k='b'>needle{} <b>x</b></p></o>", n % 5, n % 2);
+    let replica = Replica::with_indexes(&["p as text"], true).covering().with_documents(ORDERS, text).with_columns();
+    let hits = "$D/o[p[@k = 'b'][. contains text 'needle0']][@s = '1']";
+    let by_index = ("columns and the index p".to_owned(), 0);
+    assert_eq!(cost(&replica, &asking(&format!("count({hits})"))), by_index);
+    let mut damage = Batch::default();
+    keys_with(&replica, "\x07needle0").into_iter().for_each(|key| damage.put(Cf::Index, key, vec![1; 20]));
+    replica.kv.write(damage).unwrap();
+    let facet = asking(&groups(hits, "$o/@s", "count($o)"));
+    assert_eq!(cost(&replica, &facet), by_index);
+    assert_ne!(replica.answer(&facet, replica.now + 1).summary.found_by, by_index.0, "the index is unreadable");
+}
+
+#[test]
 fn a_text_index_does_not_confuse_nodes_with_different_prefixes() {
     let text = |_| "<o xmlns:a='u' xmlns:b='u'><a:p n='1'>x</a:p><b:p n='2'>y</b:p><a:p n='4'>x</a:p></o>".to_owned();
     let replica = Replica::with_indexes(&["Q{u}p as text"], true).covering().with_documents(1, text).with_columns();
@@ -218,6 +233,21 @@ fn irregular_and_changed_documents_are_read_one_by_one() {
     replica.update_columns();
     assert_eq!(cost(&replica, &sum), by_columns(3));
     assert!(check(&replica));
+}
+
+#[test]
+fn queries_share_the_trees_of_documents_that_are_not_in_a_segment_yet() {
+    let mut replica = orders(&[]);
+    replica.write(7, Some(&order(8)));
+    for fragment in ["count($D/o[s = 'S1'])", &distinct("$D/o/s")] {
+        assert_eq!(replica.answer(&asking(fragment), replica.now).summary.documents, 1);
+    }
+    let counters = &replica.executor.caches().counters;
+    assert_eq!(
+        [&counters.decoded_misses, &counters.decoded_hits]
+            .map(|count| count.load(std::sync::atomic::Ordering::Relaxed)),
+        [1, 1]
+    );
 }
 
 #[test]

@@ -143,6 +143,15 @@ pub const POSITIONS_PART_MAX: u64 = 4;
 /// Memory of decoded documents for each byte of decoded columns, in bytes: with 2 GiB, two columns of a million unique values fit.
 pub const DECODED_PER_COLUMN_BYTES: u64 = 3;
 
+/// Memory of decoded documents for each byte of selections, in bytes: a condition on a million documents takes 125 KB.
+pub const DECODED_PER_SELECTION_BYTES: u64 = 32;
+
+/// Expected size of the selection in one segment, in bytes.
+pub const SELECTION_BYTES: u64 = 1 << 10;
+
+/// Most values of a condition whose selection is shared, in values: the choices of a form. The keys of a join are not used again.
+pub const SHARED_CONDITION_VALUES_MAX: usize = 32;
+
 /// Expected size of a decoded part of a column, in bytes.
 pub const COLUMN_PART_BYTES: u64 = 8 << 10;
 
@@ -159,6 +168,13 @@ pub const NAMED_PART_MAX: usize = 16;
 
 /// Documents that a run over columns reads in any container, in bytes of text: that takes about ten milliseconds.
 pub const UNDECIDED_BYTES_MIN: u64 = 4 << 20;
+
+/// Documents outside the segments of a shard up to which queries cache their trees, in documents: a second of some thousand writes
+/// on 16 shards. More would displace the rest of the cache.
+pub const RECENT_TREES_MAX: usize = 256;
+
+/// Largest of these documents, in bytes of text. Of a larger one, each query reads only the parts that it needs.
+pub const RECENT_TREE_BYTES_MAX: u64 = 32 << 10;
 
 /// Longest journal that waits while values are erased from segments, in entries: some seconds of steady writes.
 pub const COMPACTION_JOURNAL_ENTRIES_MAX: u64 = 4_096;

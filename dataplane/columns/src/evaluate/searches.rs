@@ -16,6 +16,7 @@ pub struct SearchedPath {
 }
 
 /// A node that matches a search.
+#[derive(Clone)]
 pub struct TextMatch {
     pub document: u32,
     /// How many nodes of the same path precede it in its document.
@@ -23,6 +24,7 @@ pub struct TextMatch {
 }
 
 /// What a text index says about one path of a segment.
+#[derive(Clone)]
 pub struct TextMatches {
     pub found: Vec<TextMatch>,
     /// The documents about which it says nothing.

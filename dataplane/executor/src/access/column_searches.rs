@@ -6,6 +6,7 @@
 use super::columns::StoredSegment;
 use super::segments::SegmentSet;
 use super::text_matches::Terms;
+use crate::cache::selections::SearchKey;
 use crate::limits::LISTED_HITS_MAX;
 use crate::replica::reader::View;
 use crate::shard_run::ShardRun;
@@ -30,6 +31,8 @@ pub(crate) struct ColumnSearches<'a> {
     run: &'a ShardRun<'a>,
     view: &'a View<'a>,
     known: RefCell<BTreeMap<(usize, IndexKey), Option<IndexMatches>>>,
+    /// The indexes that have answered a search so far.
+    pub(crate) used: RefCell<BTreeSet<IndexKey>>,
 }
 
 fn searched_path(texts: &Texts, path: u32) -> Option<SearchedPath> {
@@ -58,12 +61,7 @@ fn ordinals(texts: &Texts) -> Vec<u32> {
 
 impl<'a> ColumnSearches<'a> {
     pub(crate) fn new(run: &'a ShardRun<'a>, view: &'a View<'a>) -> Self {
-        Self { run, view, known: RefCell::default() }
-    }
-
-    /// The indexes that have answered a search so far.
-    pub(crate) fn used_indexes(&self) -> BTreeSet<IndexKey> {
-        self.known.borrow().iter().filter(|(_, found)| found.is_some()).map(|((_, index), _)| *index).collect()
+        Self { run, view, known: RefCell::default(), used: RefCell::default() }
     }
 
     /// `None`: the index is incomplete or unreadable, or the matches are too many to list.
@@ -107,7 +105,7 @@ pub(crate) struct SegmentSearches<'a> {
 
 impl TextSource for SegmentSearches<'_> {
     fn matches(&self, search: usize, path: &SearchedPath) -> Option<TextMatches> {
-        let ColumnSearches { run, known, .. } = self.searches;
+        let ColumnSearches { run, known, used, .. } = self.searches;
         let plan = run.fragment.plan.columnar.as_ref()?;
         let words = run.fragment.word_queries.get_or_init(|| plan.word_queries(&run.context(&[])))[search].as_ref()?;
         let (name, parents) = path.names.split_first()?;
@@ -124,16 +122,28 @@ impl TextSource for SegmentSearches<'_> {
         };
         let mut indexes = run.invocation.indexes.iter().filter(|index| index.is_segmented);
         let (index, terms) = indexes.find_map(|index| Some((index, Terms::new(index, words, &nodes)?)))?;
-        if !known.borrow().contains_key(&(search, index.key)) {
-            let found = self.searches.search(index, words, &terms);
-            known.borrow_mut().insert((search, index.key), found);
-        }
-        let known = known.borrow();
-        let IndexMatches { by_path, unknown } = known[&(search, index.key)].as_ref()?;
-        let nodes = by_path.get(path).map_or(&[][..], Vec::as_slice);
-        let mut found = Vec::new();
-        let add = |at: usize, document: u32| found.push(TextMatch { document, ordinal: nodes[at].1 });
-        self.stored.set.reader().find(self.stored.listed, nodes.iter().map(|(name, _)| name), add).ok()?;
-        Some(TextMatches { found, unknown: self.stored.numbers(unknown).ok()? })
+        let find = || {
+            if !known.borrow().contains_key(&(search, index.key)) {
+                let found = self.searches.search(index, words, &terms);
+                known.borrow_mut().insert((search, index.key), found);
+            }
+            let known = known.borrow();
+            let IndexMatches { by_path, unknown } = known[&(search, index.key)].as_ref()?;
+            let nodes = by_path.get(path).map_or(&[][..], Vec::as_slice);
+            let mut found = Vec::new();
+            let add = |at: usize, document: u32| found.push(TextMatch { document, ordinal: nodes[at].1 });
+            self.stored.set.reader().find(self.stored.listed, nodes.iter().map(|(name, _)| name), add).ok()?;
+            Some(TextMatches { found, unknown: self.stored.numbers(unknown).ok()? })
+        };
+        let key = SearchKey {
+            segment: self.stored.key(),
+            read_ts: run.reader.replica.read_ts,
+            index: index.key,
+            words: words.clone(),
+            path: path.clone(),
+        };
+        let matches = run.reader.caches.selections.of_search(key, find)?;
+        used.borrow_mut().insert(index.key);
+        Some(matches)
     }
 }

@@ -51,8 +51,7 @@ pub(crate) struct StoredSegment<'a> {
 
 impl PartSource for StoredSegment<'_> {
     fn part(&self, key: PartKey, decode: Decode<'_>) -> std::result::Result<DecodedPart, KvError> {
-        let (shard, container) = self.reader.place();
-        let segment = SegmentKey { shard, container, state: self.reader.replica.guard.state(), id: self.listed.id };
+        let segment = self.key();
         let cache = &self.reader.caches.columns.parts;
         if let Some(cached) = cache.get(&(segment, key)) {
             return Ok(cached);
@@ -64,6 +63,11 @@ impl PartSource for StoredSegment<'_> {
 }
 
 impl StoredSegment<'_> {
+    pub(crate) fn key(&self) -> SegmentKey {
+        let (shard, container) = self.reader.place();
+        SegmentKey { shard, container, state: self.reader.replica.guard.state(), id: self.listed.id }
+    }
+
     /// The documents in the reader's folder, including removed ones.
     pub(crate) fn in_folder(&self) -> Result<FixedBitSet> {
         let mut numbers = 0..self.listed.documents;
@@ -86,8 +90,14 @@ impl StoredSegment<'_> {
         mut documents: FixedBitSet,
         conditions: &[ColumnCondition<'_>],
     ) -> Result<Vec<u32>> {
-        if let Some(segment) = segment {
-            conditions.iter().for_each(|condition| condition.narrow(segment, &mut documents));
+        for prepared in conditions {
+            let Some(segment) = segment.filter(|_| !documents.is_clear()) else { break };
+            let found = self
+                .reader
+                .caches
+                .selections
+                .of_condition(self.key(), prepared.condition, || prepared.documents(segment));
+            found.inspect(|found| documents.intersect_with(found));
         }
         let mut numbers = Vec::with_capacity(documents.count_ones(..));
         numbers.extend(documents.ones().map(|number| number as u32));

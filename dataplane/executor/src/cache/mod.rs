@@ -8,6 +8,7 @@
 //! | `dead_ranges` | where there are only deleted documents or retired postings | see `container` |
 //! | `values`, `value_keys` | which documents have a value | see `container` |
 //! | `columns` | decoded parts of segments | always: a segment never changes |
+//! | `selections` | what a condition or search has found in a segment | always; a search at one timestamp |
 //! | `projection` | the parts of all documents that a query reads | see `container` |
 //! | `word_positions` | where each word occurs in the searched nodes | see `container` |
 //!
@@ -20,6 +21,7 @@ pub(crate) mod dead_ranges;
 pub(crate) mod documents;
 pub(crate) mod outlines;
 pub(crate) mod projection;
+pub(crate) mod selections;
 mod shared_names;
 pub(crate) mod value_keys;
 pub(crate) mod values;
@@ -27,8 +29,8 @@ pub(crate) mod word_positions;
 
 use crate::limits::{
     DEAD_RANGES_BYTES, DECODED_PER_COLUMN_BYTES, DECODED_PER_OUTLINE_BYTES, DECODED_PER_POSITION_BYTES,
-    DECODED_PER_PROJECTION_BYTES, DECODED_PER_SMALL_CONTAINER_BYTES, DECODED_PER_VALUE_BYTES,
-    PROJECTION_SEGMENT_BYTES_MAX, PROJECTION_SEGMENTS_MIN, SMALL_CONTAINER_BYTES_MAX,
+    DECODED_PER_PROJECTION_BYTES, DECODED_PER_SELECTION_BYTES, DECODED_PER_SMALL_CONTAINER_BYTES,
+    DECODED_PER_VALUE_BYTES, PROJECTION_SEGMENT_BYTES_MAX, PROJECTION_SEGMENTS_MIN, SMALL_CONTAINER_BYTES_MAX,
 };
 use crate::metrics::Counters;
 use columns::ColumnCache;
@@ -42,6 +44,7 @@ use phoenixmldb_store::dead_ranges::DeadRanges;
 use phoenixmldb_types::{ContainerId, DocumentName, ShardId};
 use phoenixmldb_xquery::distribute::projection::Parts;
 use projection::ProjectionEntry;
+use selections::Selections;
 use shared_names::SharedNames;
 use value_keys::ValueSource;
 use values::CachedValues;
@@ -57,6 +60,7 @@ pub struct Caches {
     pub counts: Counts,
     pub(crate) values: ContainerCache<ValueSource, CachedValues>,
     pub columns: ColumnCache,
+    pub(crate) selections: Selections,
     pub(crate) dead_ranges: ContainerCache<DeadRangesKey, DeadRanges>,
     pub(crate) projections: ContainerCache<Parts, ProjectionEntry>,
     pub(crate) positions: ContainerCache<PositionsKey, PositionsEntry>,
@@ -82,6 +86,7 @@ impl Caches {
             dead_ranges: ContainerCache::new(DEAD_RANGES_BYTES),
             values: ContainerCache::new(decoded_bytes / DECODED_PER_VALUE_BYTES),
             columns: ColumnCache::new(decoded_bytes / DECODED_PER_COLUMN_BYTES),
+            selections: Selections::new(decoded_bytes / DECODED_PER_SELECTION_BYTES),
             projections: ContainerCache::new(projection_bytes),
             positions: ContainerCache::new(decoded_bytes / DECODED_PER_POSITION_BYTES),
         }
@@ -94,6 +99,7 @@ impl Caches {
         self.values.evict_containers(is_deleted);
         self.dead_ranges.evict_containers(is_deleted);
         self.columns.evict_containers(is_deleted);
+        self.selections.evict_containers(is_deleted);
         self.projections.evict_containers(is_deleted);
         self.positions.evict_containers(is_deleted);
     }

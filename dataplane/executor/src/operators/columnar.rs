@@ -27,6 +27,7 @@ use phoenixmldb_protocol::transport::TransportError;
 use phoenixmldb_types::DocumentName;
 use phoenixmldb_xquery::distribute::Reduction;
 use phoenixmldb_xquery::distribute::columnar::Goal;
+use std::collections::BTreeSet;
 
 /// Whether the results are values and keys, rather than items or documents.
 pub(super) fn is_reduced(run: &ShardRun<'_>) -> bool {
@@ -134,7 +135,7 @@ pub(crate) fn over_columns(run: &ShardRun<'_>, joined: &JoinedContainers) -> Res
     if !scan.has_sent() && scan.has_too_much_unread(has_irregular)? {
         return Ok(Outcome::Declined);
     }
-    let used = searches.used_indexes();
+    let used = searches.used.take();
     let names = run
         .invocation
         .indexes
@@ -142,7 +143,7 @@ pub(crate) fn over_columns(run: &ShardRun<'_>, joined: &JoinedContainers) -> Res
         .filter(|index| used.contains(&index.key) || scan.named.indexes.contains(&index.key));
     run.summary.borrow_mut().found_by =
         names.fold("columns".to_owned(), |all, index| format!("{all} and the index {}", index.definition.name()));
-    scan.finish()
+    scan.finish(&set.stale)
 }
 
 // The methods that add something return false if the scan declines.
@@ -279,12 +280,16 @@ impl ColumnScan<'_> {
         Ok(!fit)
     }
 
-    fn finish(mut self) -> Result<Outcome> {
+    fn finish(mut self, stale: &BTreeSet<DocumentName>) -> Result<Outcome> {
+        self.unread.sort_unstable();
         let Some(mut reducer) = self.reducer else {
-            self.unread.sort_unstable();
             return Ok(Outcome::Selected(self.unread));
         };
-        reducer.add_documents(self.unread)?;
+        let (recent, mut others): (Vec<_>, Vec<_>) = self.unread.into_iter().partition(|name| stale.contains(name));
+        others.extend(reducer.add_recent(recent)?);
+        if !reducer.has_declined() {
+            reducer.add_documents(others)?;
+        }
         reducer.finish()
     }
 }

@@ -12,7 +12,9 @@ use super::writer::{Writer, truncated};
 use crate::access::projection::{documents_of, of_named};
 use crate::cache::projection::{Projection, Segment};
 use crate::error::{Result, failed};
-use crate::limits::{DISTINCT_REMEMBERED_MAX, FIRST_TUPLES_KEPT_MIN, PROJECTED_ROWS_HELD_MAX};
+use crate::limits::{
+    DISTINCT_REMEMBERED_MAX, FIRST_TUPLES_KEPT_MIN, PROJECTED_ROWS_HELD_MAX, RECENT_TREE_BYTES_MAX, RECENT_TREES_MAX,
+};
 use crate::replica::reader::Selection;
 use crate::scale::scaled;
 use crate::shard_run::ShardRun;
@@ -120,9 +122,38 @@ impl<'a> Reducer<'a> {
         if let Some(projected) = run.fragment.projected().filter(|_| !names.is_empty()) {
             return of_named(run, &projected.parts, &names, &mut |piece| self.add(piece));
         }
-        let visited = run.reader.for_each(Selection::Named(&names), |document| {
+        self.add_trees(&names, u64::MAX).map(drop)
+    }
+
+    /// Takes the small ones of the documents that are not in a segment yet, and returns the others. Every query reads them until the
+    /// next segment is built, so they share the cached trees. The names are sorted.
+    pub(crate) fn add_recent(&mut self, names: Vec<DocumentName>) -> Result<Vec<DocumentName>> {
+        if names.len() > scaled(RECENT_TREES_MAX) || !self.joined.is_empty() {
+            return Ok(names);
+        }
+        match self.add_trees(&names, RECENT_TREE_BYTES_MAX) {
+            // An earlier document may fail too, and the error has to be that of the first.
+            Err(TransportError::Query { .. }) if !self.has_sent => {
+                self.has_declined = true;
+                self.run.task.checkpoint().map(|()| Vec::new())
+            }
+            added => added,
+        }
+    }
+
+    /// Runs the fragment over each whole document, except for those with more text than `bytes_max`, which it returns.
+    fn add_trees(&mut self, names: &[DocumentName], bytes_max: u64) -> Result<Vec<DocumentName>> {
+        let run = self.run;
+        let mut runner = None;
+        let mut larger = Vec::new();
+        run.reader.for_each(Selection::Named(names), |document| {
+            if document.info.text_bytes > bytes_max {
+                larger.push(document.name.clone());
+                return Ok(true);
+            }
             run.examine(document)?;
-            let results = run_over(&mut self.runner, &document.tree(&run.request().container_name, document.open()?)?)?;
+            let runner = runner.get_or_insert_with(|| run.fragment.plan.query.runner(&run.context(&self.joined)));
+            let results = run_over(runner, &document.tree(&run.request().container_name, document.open()?)?)?;
             if run.request().aggregate {
                 return accumulate(run, &mut self.partial, &results).map(|()| true);
             }
@@ -137,8 +168,8 @@ impl<'a> Reducer<'a> {
                 self.rows.extend((items > 0).then(|| Row { document: document.name.as_str().to_owned(), keys, items }));
             }
             self.bound_rows().map(|()| !self.has_declined)
-        });
-        visited.map(drop)
+        })?;
+        Ok(larger)
     }
 
     /// Sends the rows, or drops those that cannot be among the first, once they are many.

@@ -14,7 +14,7 @@ use std::collections::BTreeSet;
 pub(super) type TermPhrase = Vec<Option<Vec<String>>>;
 
 /// Which phrases a text has to contain.
-#[derive(Debug)]
+#[derive(Clone, PartialEq, Eq, Hash, Debug)]
 pub(super) enum Formula {
     /// An index into the phrases.
     Phrase(usize),
@@ -44,7 +44,7 @@ impl Formula {
 }
 
 /// A search that positions can answer: a Boolean combination of phrases whose words are all in one form.
-#[derive(Debug)]
+#[derive(Clone, PartialEq, Eq, Hash, Debug)]
 pub struct WordQuery {
     form: Form,
     phrases: Vec<TermPhrase>,
@@ -53,6 +53,13 @@ pub struct WordQuery {
 }
 
 impl WordQuery {
+    /// Roughly the memory that it refers to.
+    #[must_use]
+    pub fn heap_bytes(&self) -> usize {
+        let terms = self.phrases.iter().flatten().flatten().flatten();
+        terms.map(|term| size_of::<(Formula, TermPhrase, Vec<String>, String)>() + term.len()).sum()
+    }
+
     /// `None`: a text without any of the phrases matches, and positions do not list those.
     pub(super) fn new(form: Form, phrases: Vec<TermPhrase>, formula: Formula) -> Option<Self> {
         let mut scored = Vec::new();
