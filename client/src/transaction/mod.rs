@@ -173,8 +173,11 @@ impl Client {
     {
         let mut after_conflicts = Backoff::after_conflicts(options.max_retries);
         let mut after_failures = Backoff::new(&self.options().retry_policy);
-        let mut begin =
-            BeginTransactionRequest { will_retry: options.max_retries != Some(0), ..begin_request(&options) };
+        let mut begin = BeginTransactionRequest {
+            will_retry: options.max_retries != Some(0),
+            at_leader: true,
+            ..begin_request(&options)
+        };
         // Another node would forward a retry to the one that knows its conflict.
         let mut coordinator = None::<String>;
         loop {

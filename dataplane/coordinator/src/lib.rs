@@ -88,6 +88,7 @@ pub use rules::scan::{DocumentReport, ValidationPage};
 pub use shards::router::Router;
 pub use spill_space::{SpillFile, SpillSpace};
 pub use transactions::active::BeginRequest;
+pub use transactions::at_leader::RetryTransfer;
 pub use transactions::attempt::Retry;
 pub use transactions::idempotent::{Begun, CommitAnswer};
 pub use transactions::outcome::TransactionOutcome;

@@ -464,6 +464,10 @@ pub const LOCAL_READ_PREPARATION_MS_MAX: u64 = 1_000;
 /// that has died.
 pub const RESERVATION_MS_MIN: u64 = 2_000;
 
+/// Oldest request to the oracle whose spare timestamp a retry uses, in milliseconds: a round trip between distant regions. The
+/// deadline of a commit is computed from its snapshot, and comes this much earlier.
+pub const SPARE_TIMESTAMP_AGE_MS_MAX: u64 = 250;
+
 /// Longest wait for a release, in milliseconds: a round trip. The reservation expires anyway.
 pub const RELEASE_WAIT_MS_MAX: u64 = 500;
 

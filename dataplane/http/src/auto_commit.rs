@@ -14,12 +14,12 @@ use futures::StreamExt;
 use phoenixmldb_proto::call_outcome::leaves_open;
 use phoenixmldb_proto::problem::Problem;
 use phoenixmldb_proto::v1::{
-    BeginTransactionRequest, CommitTransactionRequest, CommitTransactionResponse, ExecuteResponse, Isolation, Metadata,
-    QuerySummary, RollbackTransactionRequest, SchemaViolation, TransactionDeleteRequest, TransactionExecuteRequest,
-    TransactionPutRequest, TransactionSetMetadataRequest, WriteId,
+    BeginTransactionRequest, CommitTransactionRequest, CommitTransactionResponse, ExecuteResponse,
+    GetTransactionRequest, Isolation, Metadata, QuerySummary, RollbackTransactionRequest, SchemaViolation,
+    TransactionDeleteRequest, TransactionExecuteRequest, TransactionPutRequest, TransactionSetMetadataRequest, WriteId,
 };
 use phoenixmldb_types::Code;
-use phoenixmldb_types::idempotency::{CommitResult, ExpectedLookups};
+use phoenixmldb_types::idempotency::{CommitResult, ExpectedLookups, LastStatement};
 use phoenixmldb_types::limits::{REQUEST_DEADLINE_MS_DEFAULT, WARNINGS_MAX};
 use prost::Message;
 use rand::RngExt;
@@ -60,7 +60,7 @@ impl Statement {
         write_id::digest([kind.into_bytes(), request])
     }
 
-    async fn run(&self, services: &Services, transaction_id: String) -> Result<Output, Problem> {
+    async fn run(&self, services: &Services, transaction_id: String, commits_next: bool) -> Result<Output, Problem> {
         let mut client = services.transactions();
         match self {
             Self::Put(request) => {
@@ -74,6 +74,10 @@ impl Statement {
             Self::Execute(request) => {
                 let mut request = TransactionExecuteRequest { transaction_id, ..request.clone() };
                 request.variables = services.variables(request.variables);
+                let mut request = tonic::Request::new(request);
+                if commits_next {
+                    request.extensions_mut().insert(LastStatement);
+                }
                 let mut stream = results::of_transaction(client.transaction_execute(request).await?.into_inner());
                 let mut messages = Vec::new();
                 let mut bytes = 0;
@@ -198,6 +202,16 @@ impl Drop for RollbackGuard {
     }
 }
 
+fn is_retryable(problem: &Problem) -> bool {
+    matches!(problem.error.code, Code::TxnConflict | Code::TxnAborted)
+}
+
+fn unknown_outcome(cause: &Problem, transaction_id: &str) -> Problem {
+    let message = format!("the commit may have succeeded: {}", cause.error.message);
+    let help = format!("GET /v1/transactions/{transaction_id}?settle=true returns the outcome");
+    Problem::new(Code::OutcomeUnknown, message).help(help).with("transaction", transaction_id)
+}
+
 pub(crate) struct AutoCommit {
     pub(crate) statements: Vec<Statement>,
     pub(crate) isolation: Isolation,
@@ -226,11 +240,12 @@ impl AutoCommit {
             write_id,
             will_retry: true,
             retry_of: String::new(),
+            at_leader: self.has_result() && services.may_forward(),
         };
         let mut wait_ms = CONFLICT_WAIT_MS_MIN;
         loop {
             let problem = match Box::pin(self.attempt(services, &mut begin, deadline)).await {
-                Err(problem) if matches!(problem.error.code, Code::TxnConflict | Code::TxnAborted) => problem,
+                Err(problem) if is_retryable(&problem) => problem,
                 outcome => return outcome,
             };
             let wait = Duration::from_millis(rand::rng().random_range(1..=wait_ms));
@@ -259,6 +274,42 @@ impl AutoCommit {
         Committed { commit, warnings: output.warnings().to_vec(), output }
     }
 
+    /// Ends an attempt after a failed call. A remote coordinator may have committed it regardless, or may have failed itself.
+    async fn abandon(
+        &self,
+        mut guard: RollbackGuard,
+        problem: Problem,
+        may_be_remote: bool,
+    ) -> Result<Committed, Problem> {
+        let transaction_id = guard.transaction_id.clone().unwrap_or_default();
+        let mut client = guard.services.transactions();
+        let rollback =
+            client.rollback_transaction(RollbackTransactionRequest { transaction_id: transaction_id.clone() }).await;
+        guard.transaction_id = None;
+        // A concurrent attempt with the same write id may have committed, and caused this failure.
+        if let Ok(response) = &rollback
+            && let Some(commit) = response.get_ref().earlier_commit
+        {
+            return Ok(self.replay(commit, response.extensions()));
+        }
+        if !may_be_remote {
+            return Err(problem);
+        }
+        if rollback.is_err() {
+            let request = GetTransactionRequest { transaction_id: transaction_id.clone(), settle: true };
+            let settled =
+                client.get_transaction(request).await.ok().and_then(|response| response.into_inner().transaction);
+            if settled.is_none_or(|info| info.state != "aborted") {
+                return Err(unknown_outcome(&problem, &transaction_id));
+            }
+        }
+        if !matches!(problem.error.code, Code::NotLeader | Code::TxnNotFound | Code::OutcomeUnknown) {
+            return Err(problem);
+        }
+        Err(Problem::new(Code::TxnAborted, "the node that ran the update has failed, and nothing was changed")
+            .help("retry the request"))
+    }
+
     /// Leaves its transaction in `begin`, as the predecessor of the next attempt.
     async fn attempt(
         &self,
@@ -267,6 +318,7 @@ impl AutoCommit {
         deadline: Instant,
     ) -> Result<Committed, Problem> {
         let in_time = || services.with_timeout(deadline.saturating_duration_since(Instant::now()));
+        let may_be_remote = begin.at_leader && !begin.retry_of.is_empty();
         let stores_result = begin.write_id.is_some() && self.has_result();
         let mut request = tonic::Request::new(begin.clone());
         request
@@ -282,21 +334,11 @@ impl AutoCommit {
         let mut output = Output::None;
         let mut warnings = Vec::new();
         for (index, statement) in self.statements.iter().enumerate() {
-            output = match statement.run(&in_time(), transaction_id.clone()).await {
+            output = match statement.run(&in_time(), transaction_id.clone(), may_be_remote).await {
                 Ok(output) => output,
                 Err(problem) => {
-                    let request = RollbackTransactionRequest { transaction_id };
-                    let rollback = services.transactions().rollback_transaction(request).await;
-                    guard.transaction_id = None;
-                    // A concurrent attempt with the same write id may have committed, and caused this failure.
-                    let earlier = rollback.ok().and_then(|response| {
-                        Some(self.replay(response.get_ref().earlier_commit?, response.extensions()))
-                    });
-                    return match earlier {
-                        Some(committed) => Ok(committed),
-                        None if self.is_batch => Err(problem.with("operation", index)),
-                        None => Err(problem),
-                    };
+                    let problem = if self.is_batch { problem.with("operation", index) } else { problem };
+                    return self.abandon(guard, problem, may_be_remote).await;
                 }
             };
             warnings.extend(output.warnings().iter().take(WARNINGS_MAX - warnings.len()).cloned());
@@ -315,11 +357,13 @@ impl AutoCommit {
                     Committed { commit, output, warnings }
                 })
             }
-            Err(problem) if leaves_open(problem.error.code) => {
-                let message = format!("the commit may have succeeded: {}", problem.error.message);
-                let help = format!("GET /v1/transactions/{transaction_id}?settle=true returns the outcome");
-                Err(Problem::new(Code::OutcomeUnknown, message).help(help).with("transaction", transaction_id))
+            Err(problem) if leaves_open(problem.error.code) => Err(unknown_outcome(&problem, &transaction_id)),
+            // Both mean that it has ended.
+            Err(problem) if is_retryable(&problem) => {
+                guard.transaction_id = None;
+                Err(problem)
             }
+            Err(problem) if may_be_remote => self.abandon(guard, problem, true).await,
             Err(problem) => Err(problem),
         }
     }

@@ -77,6 +77,11 @@ impl Services {
         Self { endpoint: Some(endpoint.clone()), ..self.clone() }
     }
 
+    /// Whether another node can serve the calls. The rights and the request of an endpoint are not forwarded.
+    pub(crate) const fn may_forward(&self) -> bool {
+        self.endpoint.is_none() && self.invocation.is_none()
+    }
+
     pub(crate) fn with_invocation(self, invocation: Arc<Invocation>) -> Self {
         Self { invocation: Some(invocation), ..self }
     }

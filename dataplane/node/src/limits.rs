@@ -574,6 +574,10 @@ pub const PATIENCE_DOUBLINGS_MAX: u32 = 3;
 /// Longest pause after the repair of a loss of data has failed, in milliseconds: it usually waits for another shard to return.
 pub const LOSS_REPAIR_PAUSE_MS_MAX: u64 = 8_000;
 
+/// Largest summary of a forwarded update that commits without waiting for its sender, in bytes: the statistics of some hundred
+/// shards. A write ID stores it in the log, and the sender would shorten a larger one.
+pub const EARLY_COMMIT_SUMMARY_BYTES_MAX: usize = 32 << 10;
+
 /// Documents of a container on a shard from which it gets columns, in documents: fewer are read in about a millisecond.
 pub const COLUMN_DOCUMENTS_MIN: usize = 256;
 

@@ -761,4 +761,9 @@ pub trait ShardTransport: Send + Sync + 'static {
 
     /// A timestamp that is larger than every timestamp given out before the call.
     async fn timestamp(&self, limit: Duration) -> Result<Timestamp, String>;
+
+    /// An unused timestamp that is larger than all that were issued before `since`, if this node has one without asking.
+    fn spare_timestamp(&self, _since: tokio::time::Instant) -> Option<Timestamp> {
+        None
+    }
 }

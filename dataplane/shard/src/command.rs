@@ -148,8 +148,8 @@ impl ShardCommand {
             Self::Upload(step) => step.write(writer.u8(11)).finish(),
             Self::Recall(stamp) => SessionStamp::write_last(Some(*stamp), writer.u8(12)).finish(),
             Self::UpdateSegments(update) => update.write(writer.u8(13)).finish(),
-            Self::Delegate(stamp, Delegation { hash, at }) => {
-                SessionStamp::write_last(Some(*stamp), writer.u8(23).u64(*hash).u64(at.0)).finish()
+            Self::Delegate(stamp, delegation) => {
+                SessionStamp::write_last(Some(*stamp), delegation.write(writer.u8(23))).finish()
             }
             Self::StartTallies => writer.u8(14).finish(),
             Self::Split(step) => step.write(writer.u8(15)).finish(),
@@ -227,7 +227,7 @@ impl ShardCommand {
             21 => Self::Columns(ColumnCommand::read(&mut reader)?),
             22 => Self::Reservation(ReservationCommand::read(&mut reader)?),
             23 => {
-                let delegation = Delegation { hash: reader.u64()?, at: Timestamp(reader.u64()?) };
+                let delegation = Delegation::read(&mut reader)?;
                 Self::Delegate(SessionStamp::read(&mut reader)?.read_fingerprint(&mut reader)?, delegation)
             }
             kind => return Err(KvError::damaged("command", format!("unknown kind {kind}"))),

@@ -59,6 +59,16 @@ pub struct Delegation {
     pub at: Timestamp,
 }
 
+impl Delegation {
+    pub(crate) fn write(self, writer: Writer) -> Writer {
+        writer.u64(self.hash).u64(self.at.0)
+    }
+
+    pub(crate) fn read(reader: &mut Reader<'_>) -> Result<Self, KvError> {
+        Ok(Self { hash: reader.u64()?, at: Timestamp(reader.u64()?) })
+    }
+}
+
 /// Why a command changed nothing.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Refusal {
@@ -200,7 +210,7 @@ impl Outcome {
             }
             Self::Refused(Refusal::Reused) => writer.u8(23).finish(),
             Self::Refused(Refusal::Sealed(epoch)) => writer.u8(25).u64(epoch.0).finish(),
-            Self::Refused(Refusal::Delegated(Delegation { hash, at })) => writer.u8(28).u64(*hash).u64(at.0).finish(),
+            Self::Refused(Refusal::Delegated(delegation)) => delegation.write(writer.u8(28)).finish(),
             Self::Refused(Refusal::Closed) => writer.u8(26).finish(),
             Self::Refused(Refusal::SchemaChanged(container)) => writer.u8(27).u64(container.0).finish(),
             Self::Committed(committed) => {
@@ -261,7 +271,7 @@ impl Outcome {
             25 => Self::Refused(Refusal::Sealed(Epoch(reader.u64()?))),
             26 => Self::Refused(Refusal::Closed),
             27 => Self::Refused(Refusal::SchemaChanged(ContainerId(reader.u64()?))),
-            28 => Self::Refused(Refusal::Delegated(Delegation { hash: reader.u64()?, at: Timestamp(reader.u64()?) })),
+            28 => Self::Refused(Refusal::Delegated(Delegation::read(&mut reader)?)),
             30 => Self::Prepared,
             31 => Self::Transaction(TxnStatus::Absent),
             32 => {

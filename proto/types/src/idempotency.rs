@@ -1,4 +1,4 @@
-//! Extensions of the in-process calls that the HTTP API makes for idempotent requests. They never cross the network.
+//! Extensions of the in-process calls that the HTTP API makes for idempotent requests. Clients cannot set them.
 
 use std::time::Instant;
 
@@ -19,3 +19,8 @@ pub struct CommitResult(pub Vec<u8>);
 /// The containers and names of the documents whose existence or version a new transaction is about to check.
 #[derive(Clone, Debug, Default)]
 pub struct ExpectedLookups(pub Vec<(String, String)>);
+
+/// Says that the commit follows a query, so that a coordinator on another node need not wait for it. If either call fails, the
+/// transaction may therefore have committed.
+#[derive(Clone, Copy, Debug)]
+pub struct LastStatement;

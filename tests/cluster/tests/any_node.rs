@@ -13,9 +13,10 @@ use phoenixmldb_client::v1::{
 };
 use phoenixmldb_client::{Client, Code};
 use phoenixmldb_cluster_tests::secrets::{PASSWORD, refusal, user};
-use phoenixmldb_cluster_tests::{formed, signal, stored, turn, until};
+use phoenixmldb_cluster_tests::{formed, healthy, http, signal, stored, turn, until};
 use phoenixmldb_local::LocalCluster;
 use phoenixmldb_proto::PublicError;
+use std::cell::Cell;
 use tonic::Status;
 use tonic::transport::{Channel, Endpoint};
 
@@ -132,6 +133,7 @@ async fn any_node_serves_any_call() {
     results_and_variables_keep_their_types(&client, &nodes[0]).await;
     modules_are_described(&nodes[0]).await;
     a_retry_gets_its_reservations_through_any_node(&client, &nodes).await;
+    a_retry_on_one_shard_moves_to_its_leader(&client, &nodes).await;
     transaction_calls_are_forwarded(&client, &nodes).await;
     one_attempt_commits(&client, &nodes).await;
     forwarded_calls_have_the_rights_of_their_user(&client, &cluster).await;
@@ -197,6 +199,29 @@ async fn a_retry_gets_its_reservations_through_any_node(client: &Client, nodes: 
         retry.rollback().await.unwrap();
     }
     assert_eq!(error(nodes[0].transactions().begin_transaction(retry_of("no id")).await).code, Code::InvalidArgument);
+}
+
+async fn a_retry_on_one_shard_moves_to_its_leader(client: &Client, nodes: &[Node; 3]) {
+    let mut moves = 0;
+    for node in nodes {
+        let lost = node.begin().await;
+        node.put(&lost, "hot.xml", "<lost/>", None).await.unwrap();
+        client.put_document("c", "hot.xml", "<a/>").await.unwrap();
+        assert_eq!(error(node.commit(&lost).await).code, Code::TxnConflict);
+        let request = BeginTransactionRequest { retry_of: lost.clone(), at_leader: true, ..Default::default() };
+        let retry = node.transactions().begin_transaction(request).await.unwrap().into_inner().transaction.unwrap();
+        moves += usize::from(!lost.ends_with(&retry.node));
+        let rival = client.begin(Default::default()).await.unwrap();
+        assert_eq!(
+            rival.get_for_update("c", "hot.xml").await.unwrap_err().code(),
+            Some(Code::TxnConflict),
+            "it is reserved"
+        );
+        node.put(&retry.transaction_id, "hot.xml", "<won/>", None).await.unwrap();
+        node.commit(&retry.transaction_id).await.unwrap();
+        assert_eq!(stored(client, "c", "hot.xml").await.unwrap(), "<won/>");
+    }
+    assert!(moves > 0);
 }
 
 async fn listings_group_names_into_folders(client: &Client, node: &Node) {
@@ -380,4 +405,47 @@ async fn commits_are_settled_when_their_coordinator_hangs() {
     assert_eq!(recorded.commit_timestamp, commit.commit_timestamp);
     assert_eq!(stored(&client, "c", "counter.xml").await.unwrap(), "<n>1</n>");
     assert_eq!(stored(&client, "c", "open.xml").await, None);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn contended_updates_apply_once_while_their_leader_is_killed() {
+    let _turn = turn().await;
+    let folder = tempfile::tempdir().unwrap();
+    let (mut cluster, client, _) = start(folder.path()).await;
+    let acknowledged = Cell::new(0_u64);
+    let unknown = Cell::new(0_u64);
+    for victim in 0..3 {
+        let survivors = [1, 2].map(|offset| cluster.nodes[(victim + offset) % 3].client.clone());
+        let is_done = Cell::new(false);
+        let write = async |address: &String| {
+            while !is_done.get() {
+                let request = http::request(address, "POST /v1/update").header("Accept", "application/json");
+                let page = request.body("application/xquery", INCREMENT).send().await;
+                if page.status == 200 {
+                    acknowledged.update(|count| count + 1);
+                } else if page.body.contains("OUTCOME_UNKNOWN") {
+                    unknown.update(|count| count + 1);
+                }
+                assert!(!page.body.contains("NOT_LEADER") && !page.body.contains("TXN_NOT_FOUND"), "{}", page.body);
+            }
+        };
+        let progress = async || {
+            let wanted = acknowledged.get() + 20;
+            until("updates commit", || async { acknowledged.get() >= wanted }).await;
+        };
+        let kill = async {
+            progress().await;
+            cluster.nodes[victim].kill().unwrap();
+            progress().await;
+            is_done.set(true);
+        };
+        tokio::join!(futures::future::join_all(survivors.iter().cycle().take(6).map(|address| write(address))), kill);
+        cluster.nodes[victim].start().unwrap();
+        healthy(&client).await;
+    }
+    let total: u64 = client.query("string(doc('c/counter.xml'))").await.unwrap().items[0].text.parse().unwrap();
+    assert!(
+        (acknowledged.get()..=acknowledged.get() + unknown.get()).contains(&total),
+        "{total}, {acknowledged:?}, {unknown:?}"
+    );
 }

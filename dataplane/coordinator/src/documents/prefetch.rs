@@ -23,15 +23,16 @@ pub(crate) struct ReadOptions {
 }
 
 impl Prefetcher {
-    /// Starts a read, after waiting until few enough are untaken. Returns false once the prefetcher is closed.
+    /// Starts a read, after waiting until few enough are untaken. Returns whether the document is new to the prefetcher, or
+    /// `None` once that is closed.
     pub(crate) async fn request(
         &self,
         coordinator: &Coordinator,
         container: MapContainer,
         name: DocumentName,
         options: ReadOptions,
-    ) -> bool {
-        let Ok(slot) = self.slots.clone().acquire_owned().await else { return false };
+    ) -> Option<bool> {
+        let slot = self.slots.clone().acquire_owned().await.ok()?;
         if let Entry::Vacant(entry) =
             self.documents.lock().entry(DocumentKey { container: container.id, name: name.clone() })
         {
@@ -53,8 +54,9 @@ impl Prefetcher {
             let (task, answer) = fetch.boxed().remote_handle();
             tokio::spawn(task);
             entry.insert(Some(Prefetch { answer, content, _slot: slot }));
+            return Some(true);
         }
-        true
+        Some(false)
     }
 
     /// As [`Coordinator::read_document`], which it calls unless the document has been prefetched with enough content.

@@ -38,11 +38,6 @@ impl Default for Prefetcher {
 }
 
 impl Prefetcher {
-    /// The documents that have been requested or read.
-    pub(crate) fn known_documents(&self) -> usize {
-        self.documents.lock().len()
-    }
-
     pub(super) fn take(&self, document: DocumentRef<'_>) -> Option<Prefetch> {
         let mut documents = self.documents.lock();
         if documents.is_empty() { None } else { documents.insert(document.key(), None).flatten() }

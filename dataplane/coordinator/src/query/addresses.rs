@@ -113,7 +113,7 @@ impl ClusterReader {
                     .block_on(self.prefetcher.read(
                         &self.coordinator,
                         document,
-                        ReadOptions { read, content: wanted, deadline },
+                        ReadOptions { content: wanted, ..self.read_options() },
                     ))?
                     .document)
             }
@@ -129,7 +129,8 @@ impl ClusterReader {
                     .prefetcher
                     .request(&self.coordinator, container, address.key.name.clone(), self.read_options())
                     .now_or_never()
-                    == Some(true)
+                    .flatten()
+                    .is_some()
         };
         while addresses.next_if(request).is_some() {}
     }

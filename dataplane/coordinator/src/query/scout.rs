@@ -42,12 +42,11 @@ impl Scout {
         let container = reader.find_container(&ContainerName::parse(container).ok()?).await.ok()?;
         let stand_in = self.stand_ins.lock().get(&container.name).cloned();
         let options = ReadOptions { content: ContentWanted::Beginning, ..reader.read_options() };
-        let known = self.prefetcher.known_documents();
-        let is_open =
+        let is_new =
             self.prefetcher.request(&reader.coordinator, container, DocumentName::parse(name).ok()?, options).await;
-        if self.prefetcher.known_documents() > known {
+        if is_new == Some(true) {
             self.repeats.store(0, Ordering::Relaxed);
-        } else if !is_open || self.repeats.fetch_add(1, Ordering::Relaxed) >= SCOUT_REPEATS_MAX {
+        } else if is_new.is_none() || self.repeats.fetch_add(1, Ordering::Relaxed) >= SCOUT_REPEATS_MAX {
             self.budget.cancel();
         }
         stand_in

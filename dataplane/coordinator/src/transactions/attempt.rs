@@ -60,6 +60,15 @@ impl Priority {
     }
 }
 
+/// What a failed attempt leaves to its retry.
+#[derive(Clone, Debug)]
+pub(crate) struct NextAttempt {
+    pub(crate) owner: Option<String>,
+    pub(crate) priority: Priority,
+    /// Set if all documents of the failed attempt were on one shard.
+    pub(crate) shard: Option<ShardId>,
+}
+
 /// Dropping it releases its reservations in the background.
 pub(crate) struct Attempt {
     pub(crate) priority: Priority,
@@ -102,7 +111,7 @@ impl std::fmt::Debug for Attempt {
 
 /// What the transactions of this node have lost lately. Forgetting it costs another attempt.
 pub(crate) struct RecentConflicts {
-    retries: Cache<TxnHandle, Priority>,
+    retries: Cache<TxnHandle, NextAttempt>,
     documents: Cache<DocumentKey, Instant>,
 }
 
@@ -129,14 +138,21 @@ impl RecentConflicts {
         self.last_lost(key).is_some()
     }
 
-    pub(crate) fn record_retry(&self, failed: TxnHandle, next: Priority) {
-        let bytes =
-            next.documents.iter().map(|placed| size_of::<PlacedDocument>() + placed.key.name.as_str().len()).sum();
+    pub(crate) fn record_retry(&self, failed: TxnHandle, next: NextAttempt) {
+        let bytes = next
+            .priority
+            .documents
+            .iter()
+            .map(|placed| size_of::<PlacedDocument>() + placed.key.name.as_str().len())
+            .sum();
         self.retries.insert(failed, next, bytes);
     }
 
-    /// Only one transaction inherits from a failed one.
-    pub(crate) fn take_retry(&self, failed: TxnHandle) -> Option<Priority> {
-        self.retries.peek(&failed).inspect(|_| self.retries.remove(&failed))
+    pub(crate) fn retry(&self, failed: TxnHandle) -> Option<NextAttempt> {
+        self.retries.peek(&failed)
+    }
+
+    pub(crate) fn forget_retry(&self, failed: TxnHandle) {
+        self.retries.remove(&failed);
     }
 }

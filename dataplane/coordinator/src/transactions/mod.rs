@@ -15,6 +15,7 @@
 //! | `plan` | which shard changes and checks what |
 //! | `idempotent` | transactions with a write id, of which at most one commits |
 //! | `attempt`, `reservations` | what a retry inherits, and how it queues for contended documents |
+//! | `at_leader` | moves a retry to the leader of its shard |
 //! | `outcome` | what became of a transaction, asked of the shards |
 //! | `two_phase` | drives a commit to its end, even if its client has gone |
 //! | `steps` | single steps of a transaction on one shard |
@@ -29,6 +30,7 @@
 //! the commit.
 
 pub(crate) mod active;
+pub(crate) mod at_leader;
 pub(crate) mod attempt;
 pub(crate) mod buffer;
 pub(crate) mod calls;

@@ -11,7 +11,7 @@ use crate::change::DocumentKey;
 use crate::coordinator::Coordinator;
 use crate::limits::RELEASE_WAIT_MS_MAX;
 use crate::transactions::active::{ActiveTransaction, TransactionGuard};
-use crate::transactions::attempt::{Attempt, PlacedDocument, Priority};
+use crate::transactions::attempt::{Attempt, NextAttempt, PlacedDocument, Priority};
 use futures::FutureExt;
 use phoenixmldb_access::{Permission, Permissions};
 use phoenixmldb_protocol::error::CoordinatorError;
@@ -75,15 +75,19 @@ impl Coordinator {
         None
     }
 
-    /// Waits for the documents that a failed attempt of the same caller has lost. `None` if this node knows no such attempt.
-    pub(crate) async fn queue_after(&self, failed: TxnHandle, deadline: Instant) -> Option<Attempt> {
-        self.active_transaction(failed).ok()?;
-        let mut attempt = Attempt::new(self.conflicts.take_retry(failed)?);
+    /// What a failed attempt of the same caller has left on this node.
+    pub(super) fn next_attempt(&self, failed: TxnHandle) -> Option<NextAttempt> {
+        self.conflicts.retry(failed).filter(|next| self.call().caller.owns(next.owner.as_deref()))
+    }
+
+    /// Waits for the documents that a failed attempt has lost.
+    pub(super) async fn queue(&self, priority: Priority, deadline: Instant) -> Attempt {
+        let mut attempt = Attempt::new(priority);
         let writable = self.writable(attempt.priority.documents.iter().map(|placed| placed.key.container).collect());
         attempt.priority.documents.retain(|placed| writable.contains(&placed.key.container));
         let documents = Vec::from_iter(attempt.priority.documents.iter().cloned());
         self.reserve(&mut attempt, &documents, None, deadline).await;
-        Some(attempt)
+        attempt
     }
 
     /// Reserves sorted documents for an open transaction, which has `touched` some others. Error: one of them is taken or has
@@ -144,7 +148,10 @@ impl Coordinator {
         let mut priority =
             attempt.map_or_else(|| Priority::of_first(transaction.handle), |attempt| attempt.priority.clone());
         priority.documents.extend(touched.iter().filter(|placed| self.conflicts.is_contended(&placed.key)).cloned());
+        let priority = priority.next(transaction.begun.elapsed(), touched.iter().cloned());
+        let mut shards = touched.iter().chain(&priority.documents).map(|placed| placed.shard);
+        let shard = shards.next().filter(|first| shards.all(|other| other == *first));
         self.conflicts
-            .record_retry(transaction.handle, priority.next(transaction.begun.elapsed(), touched.iter().cloned()));
+            .record_retry(transaction.handle, NextAttempt { owner: transaction.owner.clone(), priority, shard });
     }
 }

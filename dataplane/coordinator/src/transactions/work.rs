@@ -87,16 +87,26 @@ impl Coordinator {
         }
         let may_queue =
             retry != Retry::Unannounced && !request.read_only && self.router().map()?.supports(Feature::Reservations);
-        let attempt = match retry {
-            Retry::Of(failed) if may_queue => Box::pin(self.queue_after(failed, deadline - limit / 2)).await,
+        let next = match retry {
+            Retry::Of(failed) if may_queue => self.next_attempt(failed).inspect(|_| self.forget_retry(failed)),
             Retry::Of(_) | Retry::Announced | Retry::Unannounced => None,
         };
         // The map is taken before the timestamp. So a container that is replaced between the two is refused, and not
         // confused with its successor.
         let containers = Containers::new(self.router().map()?);
-        let point = self.strong_point(None, deadline.saturating_duration_since(Instant::now())).await?;
+        let mut attempt = None;
+        let mut spare = None;
+        if let Some(next) = next {
+            let arrived = Instant::now();
+            attempt = Some(Box::pin(self.queue(next.priority.clone(), deadline - limit / 2)).await);
+            spare = self.spare_snapshot(&next, arrived);
+        }
+        let start_ts = match spare {
+            Some(spare) => spare,
+            None => self.now(deadline.saturating_duration_since(Instant::now())).await?,
+        };
         let owner = self.call().caller.user.clone();
-        let transaction = self.transactions().insert(TxnHandle(point.served.read_ts), request, owner, containers)?;
+        let transaction = self.transactions().insert(TxnHandle(start_ts), request, owner, containers)?;
         *transaction.attempt.lock() =
             attempt.or_else(|| may_queue.then(|| Attempt::new(Priority::of_first(transaction.handle))));
         Ok(transaction.describe(self.router().own()))
@@ -118,11 +128,7 @@ impl Coordinator {
         tokio::spawn(tokio::time::timeout_at(deadline, async move {
             for (container, name) in documents {
                 let container = this.router().container(&ContainerName::parse(&container).ok()?).ok()?;
-                transaction
-                    .prefetcher
-                    .request(&this, container, DocumentName::parse(&name).ok()?, options)
-                    .await
-                    .then_some(())?;
+                transaction.prefetcher.request(&this, container, DocumentName::parse(&name).ok()?, options).await?;
             }
             Some(())
         }));

@@ -4,18 +4,25 @@
 //! name the user, as it is trusted to write to shards. Permissions are checked here. A call is never forwarded twice.
 
 use super::shard::wrong_cluster;
-use super::transactions::TransactionRpc;
-use super::wire::{ForwardedFor, invalid};
+use super::transactions::{ExecuteStream, TransactionRpc};
+use super::wire::{ForwardedFor, for_caller, invalid};
 use crate::error::status;
-use futures::StreamExt;
+use crate::limits::EARLY_COMMIT_SUMMARY_BYTES_MAX;
 use futures::stream::BoxStream;
+use futures::{StreamExt, TryStreamExt};
 use phoenixmldb_access::{Call, Caller, Need, Permissions, need};
+use phoenixmldb_coordinator::RetryTransfer;
 use phoenixmldb_proto::PublicError;
+use phoenixmldb_proto::deadline::limit;
 use phoenixmldb_proto::internal::forward_service_server::ForwardService;
 use phoenixmldb_proto::internal::{ForwardedError, ForwardedRequest, ForwardedResponse, PingRequest, PingResponse};
-use phoenixmldb_types::Code;
+use phoenixmldb_proto::v1::{ExecuteResponse, TransactionExecuteRequest, TransactionExecuteResponse};
+use phoenixmldb_shard::ShardCommand;
+use phoenixmldb_types::idempotency::CommitResult;
+use phoenixmldb_types::{Code, ShardId};
 use prost::Message;
 use std::sync::Arc;
+use tokio::time::Instant;
 use tonic::{Request, Response, Status};
 
 pub(crate) struct ForwardedRpc {
@@ -31,6 +38,13 @@ fn client_request<T: Message + Default>(forwarded: &ForwardedRequest, call: &Cal
     }
     request.extensions_mut().insert(call.clone());
     request.extensions_mut().insert(ForwardedFor(forwarded.client_address.clone()));
+    if let Some(result) = &forwarded.commit_result {
+        request.extensions_mut().insert(CommitResult(result.to_vec()));
+    }
+    if let Some(retry) = &forwarded.retry {
+        let reservation = ShardCommand::from_bytes(&retry.reservation).map_err(|error| invalid("retry", error))?;
+        request.extensions_mut().insert(RetryTransfer { shard: ShardId(retry.shard), reservation });
+    }
     Ok(request)
 }
 
@@ -38,7 +52,11 @@ fn pack<T: Message>(result: Result<T, Status>, call: &Call) -> ForwardedResponse
     let about = call.about.as_ref().and_then(|about| about.lock().ok());
     let audited_names = about.map(|names| names.clone()).unwrap_or_default();
     match result {
-        Ok(response) => ForwardedResponse { response: response.encode_to_vec().into(), error: None, audited_names },
+        Ok(response) => ForwardedResponse {
+            response: response.encode_to_vec().into(),
+            audited_names,
+            ..ForwardedResponse::default()
+        },
         Err(status) => {
             let error = ForwardedError {
                 code: status.code().into(),
@@ -50,9 +68,38 @@ fn pack<T: Message>(result: Result<T, Status>, call: &Call) -> ForwardedResponse
     }
 }
 
+fn pack_unary<T: Message>(mut result: Result<Response<T>, Status>, call: &Call) -> ForwardedResponse {
+    let stored = result.as_mut().ok().and_then(|response| response.extensions_mut().remove());
+    ForwardedResponse {
+        commit_result: stored.map(|CommitResult(result)| result.into()),
+        ..pack(result.map(Response::into_inner), call)
+    }
+}
+
 impl ForwardedRpc {
     pub(crate) fn new(cluster_id: String, local: TransactionRpc) -> Self {
         Self { cluster_id, local }
+    }
+
+    /// Runs a query, and begins the commit if its result is empty. The sender's own call then gets the outcome, like any repeated
+    /// commit. A result with items has to reach the sender first, which may refuse it.
+    async fn execute_last(&self, request: Request<TransactionExecuteRequest>) -> Result<ExecuteStream, Status> {
+        let coordinator = for_caller(&self.local.coordinator, &request)?;
+        let txn = self.local.own_transaction(&request.get_ref().transaction_id)?;
+        let deadline = Instant::now() + limit(&request);
+        let mut has_items = false;
+        let commit_at_end = move |response: &TransactionExecuteResponse| {
+            has_items |= !response.items.is_empty();
+            let result = ExecuteResponse { summary: response.summary.clone(), ..ExecuteResponse::default() };
+            if result.summary.is_some() && !has_items && result.encoded_len() <= EARLY_COMMIT_SUMMARY_BYTES_MAX {
+                coordinator.store_with_commit(txn, result.encode_to_vec());
+                let coordinator = coordinator.clone();
+                tokio::spawn(async move {
+                    drop(coordinator.commit(txn, deadline.saturating_duration_since(Instant::now())).await)
+                });
+            }
+        };
+        Ok(self.local.execute(request).await?.inspect_ok(commit_at_end).boxed())
     }
 
     /// The client's call, with the rights that its user has on this node. Error: the request is for another cluster.
@@ -88,10 +135,7 @@ impl ForwardService for ForwardedRpc {
         let call = &self.admit(forwarded)?;
         macro_rules! serve {
             ($handler:ident) => {
-                pack(
-                    Box::pin(self.local.$handler(client_request(forwarded, call)?)).await.map(Response::into_inner),
-                    call,
-                )
+                pack_unary(Box::pin(self.local.$handler(client_request(forwarded, call)?)).await, call)
             };
         }
         Ok(Response::new(match forwarded.method.as_str() {
@@ -110,7 +154,13 @@ impl ForwardService for ForwardedRpc {
     async fn execute(&self, request: Request<ForwardedRequest>) -> Result<Response<Self::ExecuteStream>, Status> {
         let forwarded = ForwardedRequest { method: "TransactionExecute".to_owned(), ..request.into_inner() };
         let call = self.admit(&forwarded)?;
-        let (started, responses) = match self.local.execute(client_request(&forwarded, &call)?).await {
+        let request = client_request(&forwarded, &call)?;
+        let executed = if forwarded.is_last_statement {
+            Box::pin(self.execute_last(request)).await
+        } else {
+            self.local.execute(request).await
+        };
+        let (started, responses) = match executed {
             Ok(responses) => (Ok(()), responses),
             Err(error) => (Err(error), futures::stream::empty().boxed()),
         };

@@ -3,7 +3,7 @@
 //!
 //! | call | if that node is unreachable |
 //! |---|---|
-//! | `BeginTransaction` of a retry | it begins here, without its place in the queues |
+//! | `BeginTransaction` of a retry | it begins here, and keeps its place in the queues only if it has failed here |
 //! | `GetTransaction` | the shards are asked |
 //! | `CommitTransaction` | the transaction is settled on the shards: it has committed, or it is aborted now |
 //! | `TransactionExecute` without a write id | `OUTCOME_UNKNOWN` if the call may have arrived |
@@ -12,7 +12,7 @@
 //! A node of an earlier release accepts no forwarded calls, so its clients always get `NOT_LEADER`.
 
 use super::transaction_id::TransactionId;
-use super::transactions::{ExecuteStream, TransactionRpc};
+use super::transactions::{ExecuteStream, TransactionRpc, with_result};
 use super::wire::{for_caller, peer_address};
 use crate::error::status;
 use crate::metrics::counters::Method;
@@ -21,7 +21,7 @@ use futures::StreamExt;
 use phoenixmldb_access::Call;
 use phoenixmldb_coordinator::CoordinatorError;
 use phoenixmldb_proto::PublicError;
-use phoenixmldb_proto::internal::{ForwardedRequest, ForwardedResponse};
+use phoenixmldb_proto::internal::{ForwardedRequest, ForwardedResponse, RetryTransfer};
 use phoenixmldb_proto::v1::transaction_service_server::TransactionService;
 use phoenixmldb_proto::v1::{
     BeginTransactionRequest, BeginTransactionResponse, CommitTransactionRequest, CommitTransactionResponse,
@@ -30,6 +30,7 @@ use phoenixmldb_proto::v1::{
     TransactionExecuteRequest, TransactionGetRequest, TransactionGetResponse, TransactionPutRequest,
     TransactionPutResponse, TransactionSetMetadataRequest, TransactionSetMetadataResponse,
 };
+use phoenixmldb_types::idempotency::{CommitResult, LastStatement};
 use phoenixmldb_types::{Code, Feature, MapNode, TxnHandle};
 use prost::Message;
 use tonic::{Request, Response, Status};
@@ -56,6 +57,9 @@ fn envelope<T: Message>(method: &str, request: &Request<T>, call: &Call) -> Forw
         user: call.caller.user.clone(),
         timeout: timeout.unwrap_or_default().to_owned(),
         client_address: peer_address(request),
+        retry: request.extensions().get().cloned(),
+        is_last_statement: request.extensions().get::<LastStatement>().is_some(),
+        commit_result: request.extensions().get().map(|CommitResult(result)| result.clone().into()),
     }
 }
 
@@ -103,8 +107,9 @@ impl ForwardingRpc {
             Ok(call) => call,
             Err(error) => return Ok(Err(error)),
         };
-        let response = Box::pin(self.forwarder.call(&remote.node, envelope(method, request, &call))).await?;
-        Ok(unpack(response, &call).map(Response::new))
+        let mut response = Box::pin(self.forwarder.call(&remote.node, envelope(method, request, &call))).await?;
+        let stored = response.commit_result.take().map(Vec::from);
+        Ok(unpack(response, &call).map(|message| with_result(message, stored)))
     }
 
     async fn forward_or_redirect<T: Message, U: Message + Default>(
@@ -126,8 +131,28 @@ impl ForwardingRpc {
         self.forward_or_redirect(remote, "TransactionPut", request).await
     }
 
-    async fn begin(&self, request: Request<BeginTransactionRequest>) -> Answer<BeginTransactionResponse> {
-        if let Some(remote) = self.remote(&request.get_ref().retry_of)
+    /// The leader to which a retry moves from this node, with what it has to know.
+    fn transfer(&self, request: &Request<BeginTransactionRequest>) -> Option<(Remote, RetryTransfer)> {
+        let BeginTransactionRequest { at_leader, retry_of, .. } = request.get_ref();
+        if !at_leader || retry_of.is_empty() {
+            return None;
+        }
+        let handle = TransactionId::parse(retry_of).ok()?.handle;
+        let (node, transfer) = for_caller(&self.local.coordinator, request).ok()?.retry_transfer(handle)?;
+        Some((
+            Remote { handle, node },
+            RetryTransfer { shard: transfer.shard.0, reservation: transfer.reservation.to_bytes().into() },
+        ))
+    }
+
+    async fn begin(&self, mut request: Request<BeginTransactionRequest>) -> Answer<BeginTransactionResponse> {
+        if let Some((leader, transfer)) = self.transfer(&request) {
+            request.extensions_mut().insert(transfer);
+            if let Ok(Ok(begun)) = self.forward(&leader, "BeginTransaction", &request).await {
+                self.local.coordinator.forget_retry(leader.handle);
+                return Ok(begun);
+            }
+        } else if let Some(remote) = self.remote(&request.get_ref().retry_of)
             && let Ok(Ok(begun)) = self.forward(&remote, "BeginTransaction", &request).await
         {
             return Ok(begun);

@@ -17,7 +17,7 @@ use futures::stream::BoxStream;
 use phoenixmldb_access::Permission;
 use phoenixmldb_coordinator::{
     BeginRequest, Begun, CommitAnswer, Committed, Coordinator, CoordinatorError, DeleteRequest, Isolation,
-    MetadataRequest, OpenTransaction, PutRequest, QueryRequest, Retry, TransactionOutcome,
+    MetadataRequest, OpenTransaction, PutRequest, QueryRequest, Retry, RetryTransfer, TransactionOutcome,
 };
 use phoenixmldb_proto::deadline::limit;
 use phoenixmldb_proto::v1::{
@@ -67,10 +67,10 @@ fn commit_to_wire(commit: &Committed, replayed: bool) -> CommitTransactionRespon
 }
 
 /// A response, with the result that an earlier commit has stored.
-fn with_result<T>(message: T, earlier: Option<Committed>) -> Response<T> {
+pub(super) fn with_result<T>(message: T, stored: Option<Vec<u8>>) -> Response<T> {
     let mut response = Response::new(message);
-    if let Some(commit) = earlier {
-        response.extensions_mut().insert(CommitResult(commit.result));
+    if let Some(result) = stored {
+        response.extensions_mut().insert(CommitResult(result));
     }
     response
 }
@@ -88,7 +88,7 @@ impl TransactionRpc {
     }
 
     /// Parses the id of a transaction that this node keeps. Error: another node keeps it; the error names that node.
-    fn own_transaction(&self, text: &str) -> Result<TxnHandle, Status> {
+    pub(super) fn own_transaction(&self, text: &str) -> Result<TxnHandle, Status> {
         let TransactionId { handle, node, .. } = TransactionId::parse(text)?;
         match node.filter(|node| node != self.coordinator.router().own()) {
             None => Ok(handle),
@@ -168,6 +168,9 @@ impl TransactionRpc {
                     .handle,
             ),
         };
+        if let (Retry::Of(failed), Some(transfer)) = (retry, extensions.remove::<RetryTransfer>()) {
+            coordinator.adopt_retry(failed, transfer);
+        }
         let begun = match session_stamp(request.write_id)? {
             Some(stamp) => coordinator.begin_once(begin, retry, stamp, &request.request_digest, limit).await,
             None => coordinator.begin_attempt(begin, retry, limit).await.map(Begun::Open),
@@ -182,7 +185,7 @@ impl TransactionRpc {
             }),
             Begun::AlreadyCommitted(commit) => {
                 let earlier_commit = Some(commit_to_wire(&commit, true));
-                with_result(BeginTransactionResponse { transaction: None, earlier_commit }, Some(commit))
+                with_result(BeginTransactionResponse { transaction: None, earlier_commit }, Some(commit.result))
             }
         })
     }
@@ -318,7 +321,7 @@ impl TransactionRpc {
             coordinator.store_with_commit(txn, result);
         }
         let CommitAnswer { commit, is_replayed } = coordinator.commit_or_replay(txn, limit).await.map_err(status)?;
-        Ok(with_result(commit_to_wire(&commit, is_replayed), is_replayed.then_some(commit)))
+        Ok(with_result(commit_to_wire(&commit, is_replayed), is_replayed.then_some(commit.result)))
     }
 
     pub(super) async fn rollback(
@@ -330,7 +333,10 @@ impl TransactionRpc {
         let rolled_back = coordinator.rollback(txn).await.map_err(status)?;
         let earlier = coordinator.earlier_commit(txn, limit(&request)).await.map_err(status)?;
         let earlier_commit = earlier.as_ref().map(|commit| commit_to_wire(commit, true));
-        Ok(with_result(RollbackTransactionResponse { rolled_back, earlier_commit }, earlier))
+        Ok(with_result(
+            RollbackTransactionResponse { rolled_back, earlier_commit },
+            earlier.map(|commit| commit.result),
+        ))
     }
 
     /// Any node can answer: if it does not coordinate the transaction, it asks the shards.

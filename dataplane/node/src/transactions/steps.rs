@@ -8,7 +8,7 @@
 //! | decide, abort, push, resolve | no | no | each is a compare-and-set, evaluated when it is applied |
 
 use super::contention::{is_new, reserved_by};
-use super::locks::pause_after;
+use super::locks::{LockScope, pause_after};
 use crate::error::failed;
 use crate::limits::DECISION_WAIT_MS_MAX;
 use crate::replicas::serving::served_outcome;
@@ -22,6 +22,7 @@ use phoenixmldb_protocol::transport::RefreshRequest;
 use phoenixmldb_protocol::transport::TransportError;
 use phoenixmldb_raft::{GroupError, LeaderToken, RaftGroup, blocking};
 use phoenixmldb_shard::entry::Entry;
+use phoenixmldb_shard::txn::lock::Locked;
 use phoenixmldb_shard::txn::reservation::Claim;
 use phoenixmldb_shard::txn::{Intent, ReadSet, TxnCommand, participant, proposal, validation};
 use phoenixmldb_shard::{Outcome, Refusal, ShardCommand};
@@ -221,14 +222,18 @@ impl Replicas {
         timestamps: &Timestamps,
     ) -> Result<Option<Refusal>, TransportError> {
         let begun = Instant::now();
+        let has_time = || begun.elapsed() < Duration::from_millis(DECISION_WAIT_MS_MAX);
         loop {
             match self.validate_reads(shard, request, timestamps).await? {
                 // Two commits may each have locked what the other has read. The older one waits, so that only one fails.
-                Some(Refusal::Locked { holder, .. })
-                    if holder.start_ts > request.txn.start_ts
-                        && begun.elapsed() < Duration::from_millis(DECISION_WAIT_MS_MAX) =>
+                Some(Refusal::Locked { holder, container, name })
+                    if holder.start_ts > request.txn.start_ts && has_time() =>
                 {
                     pause_after(begun.elapsed()).await;
+                    let is_held = |locks: Vec<Locked>| locks.iter().any(|(.., lock)| lock.txn == holder);
+                    while has_time() && is_held(self.locks_in(shard, LockScope::Document(container, &name))?) {
+                        pause_after(begun.elapsed()).await;
+                    }
                 }
                 refusal => return Ok(refusal),
             }

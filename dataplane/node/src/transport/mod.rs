@@ -704,6 +704,10 @@ impl ShardTransport for NodeTransport {
         self.replicas.distorted_below().await
     }
 
+    fn spare_timestamp(&self, since: tokio::time::Instant) -> Option<Timestamp> {
+        self.replicas.grant_at_once().or_else(|| self.timestamps.take_spare(since))
+    }
+
     async fn timestamp(&self, limit: Duration) -> Result<Timestamp, String> {
         if let Some(timestamp) = self.replicas.grant_at_once() {
             return Ok(timestamp);
