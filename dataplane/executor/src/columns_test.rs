@@ -154,9 +154,10 @@ fn the_hits_of_a_text_index_are_filtered_and_grouped_unread() {
 
 #[test]
 fn the_fragments_of_one_snapshot_search_a_text_index_once() {
-    let text = |n: usize| format!("<o s='{}'><p k='b'>needle{} <b>x</b></p></o>", n % 5, n % 2);
+    let text = |n: usize| format!("<o s='{}'><p>needle{} <b>x</b></p></o>", n % 5, n % 2);
     let replica = Replica::with_indexes(&["p as text"], true).covering().with_documents(ORDERS, text).with_columns();
-    let hits = "$D/o[p[@k = 'b'][. contains text 'needle0']][@s = '1']";
+    // The choice of an access path cannot use the index for this, so only the search itself reads it.
+    let hits = "$D/o[p[1] contains text 'needle0' or not(p contains text 'needle1')]";
     let by_index = ("columns and the index p".to_owned(), 0);
     assert_eq!(cost(&replica, &asking(&format!("count({hits})"))), by_index);
     let mut damage = Batch::default();

@@ -439,7 +439,7 @@ async fn contended_updates_apply_once_while_their_leader_is_killed() {
             progress().await;
             is_done.set(true);
         };
-        tokio::join!(futures::future::join_all(survivors.iter().cycle().take(6).map(|address| write(address))), kill);
+        tokio::join!(futures::future::join_all(survivors.iter().cycle().take(6).map(write)), kill);
         cluster.nodes[victim].start().unwrap();
         healthy(&client).await;
     }
