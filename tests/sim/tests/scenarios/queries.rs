@@ -151,8 +151,8 @@ fn a_rebuild_replaces_the_columns_of_every_shard() {
         sleep(Duration::from_secs(10)).await;
         let before = column_updates(&cluster.world);
         cluster.through("node1").rebuild_columns(CONTAINER, LIMIT).await.unwrap();
+        sleep(Duration::from_secs(10)).await;
         // One update discards the segments, and one stores the new one.
-        let expected = before + 2 * u64::from(cluster.world.config.shards);
-        eventually(|| async { (column_updates(&cluster.world) == expected).then_some(()) }).await;
+        assert_eq!(column_updates(&cluster.world) - before, 2 * u64::from(cluster.world.config.shards));
     });
 }
