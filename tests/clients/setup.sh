@@ -4,9 +4,10 @@ CLIENT_TESTS=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 export PHOENIXMLDB_CACHE="${PHOENIXMLDB_CACHE:-$HOME/.cache/phoenixmldb}"
 CLIENT_TOOLS=$PHOENIXMLDB_CACHE/clients-venv
 
-# Installs a Debian package unless its command exists: need_package COMMAND PACKAGE
+# Installs a Debian package unless its command or file exists: need_package COMMAND|/FILE PACKAGE
 need_package() {
     command -v "$1" >/dev/null && return
+    [[ $1 = /* && -e $1 ]] && return
     if [ "$(id -u)" != 0 ] || ! command -v apt-get >/dev/null; then
         echo "$1 is missing; install it as root: apt-get install $2" >&2
         return 1

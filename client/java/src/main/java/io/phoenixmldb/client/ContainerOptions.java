@@ -1,0 +1,42 @@
+package io.phoenixmldb.client;
+
+import java.util.List;
+import java.util.Map;
+
+/** The settings of a new container. Each method returns a changed copy. */
+public final class ContainerOptions {
+    final Map<String, Object> members;
+
+    private ContainerOptions(Map<String, Object> members) {
+        this.members = members;
+    }
+
+    /** Shards documents by name, and declares no indexes or schemas. */
+    public static ContainerOptions defaults() {
+        return new ContainerOptions(Map.of());
+    }
+
+    /** Stores documents with the same value at this path on the same shard. */
+    public ContainerOptions shardKeyPath(String path) {
+        return with("shardKeyPath", path);
+    }
+
+    /** Sets whether whitespace between elements is kept, as it is by default. */
+    public ContainerOptions preserveWhitespace(boolean preserve) {
+        return with("preserveWhitespace", preserve);
+    }
+
+    /** Declares indexes, such as {@code line/price} or {@code date as dateTime}. */
+    public ContainerOptions indexes(String... definitions) {
+        return with("indexes", List.of(definitions));
+    }
+
+    /** Validates writes against a stored XML Schema, named as {@code container/name}. */
+    public ContainerOptions xmlSchema(String document) {
+        return with("xmlSchema", document);
+    }
+
+    private ContainerOptions with(String name, Object value) {
+        return new ContainerOptions(Arguments.with(members, name, value));
+    }
+}

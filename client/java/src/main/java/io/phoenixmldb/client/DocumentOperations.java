@@ -1,0 +1,190 @@
+package io.phoenixmldb.client;
+
+import io.phoenixmldb.client.internal.cluster.Effect;
+import io.phoenixmldb.client.internal.cluster.ProblemException;
+import io.phoenixmldb.client.internal.cluster.Request;
+import io.phoenixmldb.client.internal.cluster.ResponseReader;
+import io.phoenixmldb.client.internal.cluster.Transport;
+import io.phoenixmldb.client.internal.cluster.WriteSession;
+import io.phoenixmldb.client.internal.text.Json;
+import java.io.IOException;
+import java.io.InputStream;
+import java.io.UncheckedIOException;
+import java.time.Duration;
+import java.util.Map;
+import java.util.Objects;
+import java.util.function.Function;
+import java.util.stream.Stream;
+import javax.xml.transform.URIResolver;
+
+/**
+ * The document and query calls of a {@link PhoenixmlClient}, where each commits on its own, and of a
+ * {@link Transaction}. Calls that need an existing document throw {@link DocumentNotFoundException} without one.
+ */
+public abstract sealed class DocumentOperations permits PhoenixmlClient, Transaction {
+    final Transport transport;
+    final WriteSession session = new WriteSession();
+
+    DocumentOperations(Transport transport) {
+        this.transport = transport;
+    }
+
+    /** Creates or replaces a document from its XML or JSON text. */
+    public DocumentInfo put(String container, String name, String text) {
+        return put(container, name, Content.of(text));
+    }
+
+    /** Creates or replaces a document. A stream, or content of more than 1 MiB, has a timeout of 10 minutes. */
+    public DocumentInfo put(String container, String name, Content content) {
+        return put(container, name, content, PutOptions.defaults());
+    }
+
+    /**
+     * Creates or replaces a document, with conditions or metadata.
+     *
+     * @throws ConditionFailedException if a condition does not hold
+     * @throws UncheckedIOException if the content cannot be read; nothing is stored
+     */
+    public DocumentInfo put(String container, String name, Content content, PutOptions options) {
+        Request request = write("PUT", Routes.document(container, name));
+        options.headers.forEach(request::header);
+        content.addTo(request);
+        return sendJson(request, json -> DocumentInfo.from(json, name));
+    }
+
+    /** Reads a document into memory. */
+    public StoredDocument get(String container, String name) {
+        return get(container, name, ReadOptions.defaults());
+    }
+
+    /** Reads a document into memory from the chosen snapshot. */
+    public StoredDocument get(String container, String name, ReadOptions options) {
+        Request request = new Request("GET", Routes.document(container, name)).parameters(options.parameters);
+        return send(request, response -> new StoredDocument(response, container, name));
+    }
+
+    /**
+     * Streams a document, which the caller must read and close within 10 minutes. Reading throws {@link IOException}
+     * if the download is cut off, or stalls for the request timeout.
+     */
+    public InputStream open(String container, String name) {
+        return open(container, name, ReadOptions.defaults());
+    }
+
+    /** Streams a document from the chosen snapshot, as {@link #open(String, String)} describes. */
+    public InputStream open(String container, String name, ReadOptions options) {
+        Request request = new Request("GET", Routes.document(container, name)).parameters(options.parameters);
+        return send(request.serverTimeout(Arguments.TIMEOUT_MAX), response -> {
+            // Rejects a response that is not a document, such as a page from a proxy.
+            DocumentInfo.from(response, name);
+            return response.detach(transport.settings().requestTimeout());
+        });
+    }
+
+    /** Returns whether a document exists. A missing container is an error. */
+    public boolean exists(String container, String name) {
+        try {
+            // The response to HEAD has no problem document, so it would not say what is missing.
+            metadata(container, name);
+            return true;
+        } catch (DocumentNotFoundException e) {
+            return false;
+        }
+    }
+
+    /** Deletes a document, which must exist. */
+    public void delete(String container, String name) {
+        sendDelete(write("DELETE", Routes.document(container, name)));
+    }
+
+    /**
+     * Deletes a document unless it has changed.
+     *
+     * @throws ConditionFailedException if it has another version
+     */
+    public void delete(String container, String name, long ifVersion) {
+        Request request = write("DELETE", Routes.document(container, name));
+        sendDelete(request.header("If-Match", PutOptions.entityTag(ifVersion)));
+    }
+
+    /** Deletes a document, and returns whether it existed. */
+    public boolean deleteIfExists(String container, String name) {
+        return sendDelete(write("DELETE", Routes.document(container, name)).parameter("ifExists", true));
+    }
+
+    /** Reads the metadata of a document. */
+    public Map<String, String> metadata(String container, String name) {
+        return sendJson(new Request("GET", Routes.metadata(container, name)), Json::strings);
+    }
+
+    /** Sets metadata keys, removes those whose value is null, and returns the resulting metadata. */
+    public Map<String, String> setMetadata(String container, String name, Map<String, String> changes) {
+        Request request = write("PATCH", Routes.metadata(container, name)).json(Objects.requireNonNull(changes));
+        return sendJson(request, Json::strings);
+    }
+
+    /** Runs a read-only query without variables; see {@link #query(Query)}. */
+    public QueryResult query(String text) {
+        return query(Query.of(text));
+    }
+
+    /**
+     * Runs a read-only query, and reads its result into memory.
+     *
+     * @throws QueryException if the query is invalid or fails
+     */
+    public QueryResult query(Query query) {
+        return send(query.request("/v1/query"), ResultReader::readAll);
+    }
+
+    /**
+     * Runs a read-only query, and returns its items as they arrive. The caller must close the stream, which cancels an
+     * unfinished query. Retries end with the first item; a later failure is thrown by the stream. The query's timeout
+     * includes the time that the caller takes.
+     */
+    public Stream<Item> stream(Query query) {
+        Duration idleTimeout = query.timeoutIn(transport.settings());
+        return send(query.request("/v1/query"), response -> ResultReader.stream(response, idleTimeout, transport));
+    }
+
+    /** Runs an updating query without variables; see {@link #update(Query)}. */
+    public QueryResult update(String text) {
+        return update(Query.of(text));
+    }
+
+    /**
+     * Runs a query that may update documents. On a client, it gets its own transaction, which is retried after
+     * conflicts.
+     *
+     * @throws QueryException if the query is invalid or fails
+     */
+    public abstract QueryResult update(Query query);
+
+    /**
+     * Returns a resolver with which an XSLT processor reads {@code phoenixmldb:/CONTAINER/NAME}, and references
+     * relative to such a URI. It leaves other URIs to the processor.
+     */
+    public URIResolver uriResolver() {
+        return new DocumentResolver(this);
+    }
+
+    <T> T send(Request request, ResponseReader<T> reader) {
+        try {
+            return transport.send(request, reader);
+        } catch (ProblemException e) {
+            throw PhoenixmlException.of(e);
+        }
+    }
+
+    <T> T sendJson(Request request, Function<Json, T> read) {
+        return send(request, response -> read.apply(response.json()));
+    }
+
+    boolean sendDelete(Request request) {
+        return sendJson(request, json -> json.bool("deleted"));
+    }
+
+    Request write(String method, String path) {
+        return new Request(method, path).writes(Effect.WRITE, session);
+    }
+}

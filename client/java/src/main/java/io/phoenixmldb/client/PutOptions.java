@@ -1,0 +1,44 @@
+package io.phoenixmldb.client;
+
+import io.phoenixmldb.client.internal.text.JsonWriter;
+import java.util.Map;
+
+/** The conditions and metadata of a put. Each method returns a changed copy. */
+public final class PutOptions {
+    /** Nodes accept 16 KiB of headers, of which the name and the credentials need some. */
+    private static final int METADATA_BYTES_MAX = 12 << 10;
+
+    final Map<String, String> headers;
+
+    private PutOptions(Map<String, String> headers) {
+        this.headers = headers;
+    }
+
+    /** Creates or replaces the document unconditionally. */
+    public static PutOptions defaults() {
+        return new PutOptions(Map.of());
+    }
+
+    /** Fails with {@link ConditionFailedException} if the document exists. */
+    public PutOptions createOnly() {
+        return new PutOptions(Arguments.with(headers, "If-None-Match", "*"));
+    }
+
+    /** Fails with {@link ConditionFailedException} unless the document has this version. */
+    public PutOptions ifVersion(long version) {
+        return new PutOptions(Arguments.with(headers, "If-Match", entityTag(version)));
+    }
+
+    /** Replaces the metadata of the document. */
+    public PutOptions metadata(Map<String, String> metadata) {
+        String json = JsonWriter.writeAscii(Map.copyOf(metadata));
+        Arguments.require(json.length() <= METADATA_BYTES_MAX, "the metadata takes " + json.length()
+                + " bytes as JSON, but a put can carry only " + METADATA_BYTES_MAX + "; store it with setMetadata");
+        return new PutOptions(Arguments.with(headers, "Phoenixml-Metadata", json));
+    }
+
+    static String entityTag(long version) {
+        Arguments.atLeast(0, version, "version");
+        return "\"" + version + "\"";
+    }
+}

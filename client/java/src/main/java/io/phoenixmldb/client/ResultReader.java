@@ -1,0 +1,92 @@
+package io.phoenixmldb.client;
+
+import static java.nio.charset.StandardCharsets.UTF_8;
+
+import io.phoenixmldb.client.internal.cluster.Problem;
+import io.phoenixmldb.client.internal.cluster.ProblemException;
+import io.phoenixmldb.client.internal.cluster.Transport;
+import io.phoenixmldb.client.internal.http.Response;
+import io.phoenixmldb.client.internal.text.Json;
+import io.phoenixmldb.client.internal.text.JsonException;
+import java.io.BufferedReader;
+import java.io.EOFException;
+import java.io.IOException;
+import java.io.InputStream;
+import java.io.InputStreamReader;
+import java.io.UncheckedIOException;
+import java.time.Duration;
+import java.util.ArrayList;
+import java.util.List;
+import java.util.Objects;
+import java.util.stream.Stream;
+
+/** Reads a query result in NDJSON: one line per item, then a summary or an error. */
+final class ResultReader {
+    private final InputStream body;
+    private final BufferedReader lines;
+    private Json summary;
+
+    private ResultReader(Response response) {
+        body = response.body();
+        lines = new BufferedReader(new InputStreamReader(body, UTF_8));
+    }
+
+    static QueryResult readAll(Response response) throws IOException, ProblemException {
+        var reader = new ResultReader(response);
+        List<Item> items = new ArrayList<>();
+        for (Item item = reader.next(); item != null; item = reader.next()) {
+            items.add(item);
+        }
+        return QueryResult.from(items, reader.summary);
+    }
+
+    /** Reads the first item while the query can still be retried, and the others on demand. */
+    static Stream<Item> stream(Response response, Duration idleTimeout, Transport transport)
+            throws IOException, ProblemException {
+        var reader = new ResultReader(response);
+        Item first = reader.next();
+        response.detach(idleTimeout);
+        return Stream.iterate(first, Objects::nonNull, previous -> reader.nextOrFail(transport)).onClose(reader::close);
+    }
+
+    /** Returns null after the summary. */
+    private Item next() throws IOException, ProblemException {
+        // Reading continues past the summary, because only a finished response leaves its connection reusable.
+        for (String line = lines.readLine(); line != null; line = lines.readLine()) {
+            Json json = Json.parse(line);
+            if (json.has("error")) {
+                throw new ProblemException(Problem.from(json.object("error")), null);
+            } else if (!json.has("summary")) {
+                return new Item(json.text("kind"), json.text("text"), json.optionalText("document"));
+            }
+            summary = json.object("summary");
+        }
+        if (summary == null) {
+            throw new EOFException("the result ended without its summary");
+        }
+        return null;
+    }
+
+    private Item nextOrFail(Transport transport) {
+        try {
+            return next();
+        } catch (ProblemException e) {
+            close();
+            throw PhoenixmlException.of(e);
+        } catch (IOException | JsonException e) {
+            close();
+            Problem problem = transport.isCancelled()
+                    ? transport.cancellation()
+                    : Problem.of("UNREACHABLE", "the result is incomplete: " + e, "run the query again");
+            throw PhoenixmlException.of(problem, e);
+        }
+    }
+
+    private void close() {
+        try {
+            body.close();
+        } catch (IOException e) {
+            throw new UncheckedIOException(e);
+        }
+    }
+}

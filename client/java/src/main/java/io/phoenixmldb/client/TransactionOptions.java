@@ -1,0 +1,45 @@
+package io.phoenixmldb.client;
+
+import java.time.Duration;
+import java.util.Map;
+
+/** The settings of a transaction. Each method returns a changed copy. */
+public final class TransactionOptions {
+    final Map<String, Object> members;
+    final int conflictRetries;
+
+    private TransactionOptions(Map<String, Object> members, int conflictRetries) {
+        this.members = members;
+        this.conflictRetries = conflictRetries;
+    }
+
+    /** Selects snapshot isolation, the server's timeout, and 20 retries after conflicts. */
+    public static TransactionOptions defaults() {
+        return new TransactionOptions(Map.of("isolation", "snapshot"), 20);
+    }
+
+    /** Selects serializable isolation, under which reads also conflict with concurrent writes. */
+    public TransactionOptions serializable() {
+        return with("isolation", "serializable");
+    }
+
+    /** Rejects writes, and reads for update. */
+    public TransactionOptions readOnly() {
+        return with("readOnly", true);
+    }
+
+    /** Sets the time after which the server rolls the transaction back. The maximum is 10 minutes. */
+    public TransactionOptions timeout(Duration timeout) {
+        return with("timeoutMs", Arguments.timeout(timeout).toMillis());
+    }
+
+    /** Sets how often a callback runs again after conflicts. */
+    public TransactionOptions maxRetries(int retries) {
+        Arguments.atLeast(0, retries, "maxRetries");
+        return new TransactionOptions(members, retries);
+    }
+
+    private TransactionOptions with(String name, Object value) {
+        return new TransactionOptions(Arguments.with(members, name, value), conflictRetries);
+    }
+}

@@ -1,0 +1,171 @@
+package io.phoenixmldb.client.internal.cluster;
+
+import io.phoenixmldb.client.internal.http.Node;
+import java.time.Duration;
+import java.util.Collections;
+import java.util.LinkedHashMap;
+import java.util.List;
+import java.util.Map;
+import java.util.Objects;
+import java.util.Optional;
+import java.util.function.Predicate;
+
+/** Tracks which nodes are healthy and belong to the client's cluster, and picks one for each attempt. */
+final class NodePool {
+    /** How long a failed node is avoided. A restarted node gets requests again soon. */
+    private static final Duration REST = Duration.ofMillis(1500);
+
+    /** A discovered address that has never answered may not be routable from here, so its rest grows. */
+    private static final int REST_DOUBLINGS_MAX = 5;
+
+    // A failed discovery is repeated with later calls, at intervals that double between these.
+    private static final long DISCOVERY_DELAY_MS_MIN = 100;
+    private static final long DISCOVERY_DELAY_MS_MAX = 10_000;
+
+    /** The node for an attempt, whether it needs no verification, and the client's cluster if that is known. */
+    record Choice(Node node, boolean trusted, String incarnation) {}
+
+    private final Settings settings;
+    private final Map<Node, Entry> entries = new LinkedHashMap<>();
+    private String incarnation;
+    private boolean outdated;
+    private Deadline nextDiscovery;
+    private long discoveryDelayMs;
+    private long picks;
+
+    NodePool(Settings settings) {
+        this.settings = settings;
+        startOver(null);
+    }
+
+    synchronized String incarnation() {
+        return incarnation;
+    }
+
+    /** Whether the caller must refresh the list of nodes, which is due at the start and after a node has failed. */
+    synchronized boolean claimDiscovery() {
+        if (!settings.discovery() || !outdated || (discoveryDelayMs > 0 && !nextDiscovery.hasPassed())) {
+            return false;
+        }
+        discoveryDelayMs = Math.min(Math.max(discoveryDelayMs * 2, DISCOVERY_DELAY_MS_MIN), DISCOVERY_DELAY_MS_MAX);
+        nextDiscovery = Deadline.after(Duration.ofMillis(discoveryDelayMs));
+        return true;
+    }
+
+    synchronized void discovered() {
+        outdated = false;
+        discoveryDelayMs = 0;
+    }
+
+    /** Returns the node at an address that another node has named, or null if it must not be used. */
+    synchronized Node learn(String address, Node source) {
+        Node node = Node.parse(address, source.encrypted(), Node.PORT_DEFAULT).orElse(null);
+        if (node == null || Node.isUrl(address)) {
+            return null;
+        }
+        for (Node known : entries.keySet()) {
+            if (known.address().equals(node.address())) {
+                return known;
+            }
+        }
+        // AllowPlainPasswords covers only the hosts that the caller chose.
+        if (!settings.discovery() || (settings.authorization() != null && !node.isConfidential())) {
+            return null;
+        }
+        entries.put(node, new Entry(node, false));
+        return node;
+    }
+
+    /** Picks a healthy node, or the one that failed longest ago if there is none. */
+    synchronized Choice pick(Node preferred, RetryState state) {
+        List<Entry> healthy = entries.values().stream().filter(Entry::isHealthy).toList();
+        Entry picked = Optional.ofNullable(entries.get(preferred))
+                .filter(Entry::isHealthy)
+                .or(() -> inTurn(healthy, node -> !state.wasTried(node)))
+                .or(() -> inTurn(healthy, node -> !state.avoids(node)))
+                .or(() -> inTurn(healthy, node -> true))
+                .orElseGet(() -> Collections.min(entries.values(), (a, b) -> Long.signum(a.failedAt - b.failedAt)));
+        return new Choice(picked.node, picked.trusted, incarnation);
+    }
+
+    /**
+     * Records the cluster that a node has named as its own, and returns whether that is now the client's. The first
+     * one named becomes the client's. Another one replaces it only when all seeds have left it.
+     */
+    synchronized boolean identified(Node node, String named) {
+        Entry entry = entries.get(node);
+        if (entry == null) {
+            return Objects.equals(named, incarnation);
+        }
+        incarnation = incarnation == null ? named : incarnation;
+        entry.trusted = Objects.equals(named, incarnation);
+        if (entry.trusted) {
+            return true;
+        } else if (!entry.seed) {
+            entries.remove(node);
+            return false;
+        }
+        entry.fail();
+        if (entries.values().stream().anyMatch(other -> other.seed && other.trusted)) {
+            return false;
+        }
+        startOver(named);
+        return true;
+    }
+
+    synchronized void answered(Node node) {
+        Entry entry = entries.get(node);
+        if (entry != null) {
+            entry.failures = 0;
+            entry.hasAnswered = true;
+        }
+    }
+
+    synchronized void failed(Node node) {
+        Entry entry = entries.get(node);
+        if (entry != null) {
+            entry.fail();
+            // Another server may take over the address of a node that has stopped.
+            entry.trusted &= entry.seed;
+            outdated = true;
+        }
+    }
+
+    private void startOver(String named) {
+        incarnation = named;
+        entries.clear();
+        settings.seeds().forEach(seed -> entries.put(seed, new Entry(seed, true)));
+        outdated = true;
+        discoveryDelayMs = 0;
+    }
+
+    private Optional<Entry> inTurn(List<Entry> healthy, Predicate<Node> eligible) {
+        List<Entry> found = healthy.stream().filter(entry -> eligible.test(entry.node)).toList();
+        return found.isEmpty() ? Optional.empty() : Optional.of(found.get(Math.floorMod(picks++, found.size())));
+    }
+
+    private static final class Entry {
+        final Node node;
+        final boolean seed;
+        boolean trusted;
+        boolean hasAnswered;
+        int failures;
+        long failedAt;
+
+        Entry(Node node, boolean seed) {
+            this.node = node;
+            this.seed = seed;
+            trusted = seed;
+            hasAnswered = seed;
+        }
+
+        void fail() {
+            failedAt = System.nanoTime();
+            failures = Math.min(failures + 1, REST_DOUBLINGS_MAX + 1);
+        }
+
+        boolean isHealthy() {
+            return failures == 0 || System.nanoTime() - failedAt >= REST.toNanos() << (hasAnswered ? 0 : failures - 1);
+        }
+    }
+}

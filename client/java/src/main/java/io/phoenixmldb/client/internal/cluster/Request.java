@@ -1,0 +1,107 @@
+package io.phoenixmldb.client.internal.cluster;
+
+import static java.nio.charset.StandardCharsets.UTF_8;
+
+import io.phoenixmldb.client.internal.http.Body;
+import io.phoenixmldb.client.internal.http.Node;
+import io.phoenixmldb.client.internal.text.JsonWriter;
+import io.phoenixmldb.client.internal.text.Utf8;
+import java.time.Duration;
+import java.util.LinkedHashMap;
+import java.util.Map;
+import java.util.stream.Collectors;
+
+/** One call of the HTTP API, independent of the node that receives it. */
+public final class Request {
+    final String method;
+    final Map<String, String> headers = new LinkedHashMap<>();
+    Body body = Body.EMPTY;
+    Effect effect = Effect.NONE;
+    WriteSession session;
+    Duration timeout;
+    Duration serverTimeout;
+    Node preferred;
+    boolean inTransaction;
+    boolean anonymous;
+
+    private final String path;
+    private final Map<String, Object> parameters = new LinkedHashMap<>();
+
+    public Request(String method, String path) {
+        this.method = method;
+        this.path = path;
+    }
+
+    /** Sets a URL parameter, or removes it if the value is null. */
+    public Request parameter(String name, Object value) {
+        parameters.compute(name, (key, previous) -> value);
+        return this;
+    }
+
+    public Request parameters(Map<String, ?> values) {
+        parameters.putAll(values);
+        return this;
+    }
+
+    /** Sets a header, or removes it if the value is null. */
+    public Request header(String name, String value) {
+        if (value != null && !isHeaderValue(value)) {
+            throw new IllegalArgumentException(name + " must consist of printable ASCII characters");
+        }
+        headers.compute(name, (key, previous) -> value);
+        return this;
+    }
+
+    public Request body(Body content, String mediaType) {
+        body = content;
+        return header("Content-Type", mediaType);
+    }
+
+    public Request json(Map<String, ?> members) {
+        return body(Body.of(JsonWriter.write(members).getBytes(UTF_8)), "application/json");
+    }
+
+    /** Marks a write. It gets a write ID from the session, unless that is null. */
+    public Request writes(Effect kind, WriteSession numbering) {
+        effect = kind;
+        session = numbering;
+        return this;
+    }
+
+    /** Sets the time for all attempts. Null selects the client's default. */
+    public Request timeout(Duration value) {
+        timeout = value;
+        return this;
+    }
+
+    /** Sets the node's deadline, for a response that is still read after the call has returned. */
+    public Request serverTimeout(Duration value) {
+        serverTimeout = value;
+        return this;
+    }
+
+    public Request prefer(Node node) {
+        preferred = node;
+        return this;
+    }
+
+    public Request inTransaction() {
+        inTransaction = true;
+        return this;
+    }
+
+    public static boolean isHeaderValue(String value) {
+        return !value.isEmpty() && value.chars().allMatch(c -> c >= ' ' && c <= '~');
+    }
+
+    Request anonymous() {
+        anonymous = true;
+        return this;
+    }
+
+    String target() {
+        return parameters.entrySet().stream()
+                .map(parameter -> parameter.getKey() + "=" + Utf8.percentEncode(parameter.getValue().toString()))
+                .collect(Collectors.joining("&", parameters.isEmpty() ? path : path + "?", ""));
+    }
+}

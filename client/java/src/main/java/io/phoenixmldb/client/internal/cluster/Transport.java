@@ -1,0 +1,106 @@
+package io.phoenixmldb.client.internal.cluster;
+
+import io.phoenixmldb.client.internal.http.ConnectionPool;
+import io.phoenixmldb.client.internal.http.Node;
+import java.time.Duration;
+import java.util.Objects;
+import java.util.OptionalLong;
+import java.util.concurrent.CountDownLatch;
+
+/** Turns a request into attempts on one node after another, as {@link RetryState} decides. It is thread-safe. */
+public final class Transport {
+    private final Settings settings;
+    private final ConnectionPool connections;
+    private final NodePool nodes;
+    private final Attempts attempts;
+    private final Discovery discovery;
+    private final Background background = new Background();
+    private final CountDownLatch closed = new CountDownLatch(1);
+
+    public Transport(Settings settings) {
+        this.settings = settings;
+        connections = new ConnectionPool(settings.tls(), settings.connectTimeout());
+        nodes = new NodePool(settings);
+        attempts = new Attempts(settings.authorization(), connections, nodes, background);
+        discovery = new Discovery(settings, nodes, attempts, background);
+    }
+
+    public Settings settings() {
+        return settings;
+    }
+
+    public <T> T send(Request request, ResponseReader<T> reader) throws ProblemException {
+        Duration timeout = Objects.requireNonNullElse(request.timeout, settings.requestTimeout());
+        request.parameter("timeout", Objects.requireNonNullElse(request.serverTimeout, timeout).toMillis() + "ms");
+        var state = new RetryState(request, Backoff.afterFailures(settings.maxRetries()), timeout);
+        Deadline deadline = Deadline.after(timeout);
+        try (WriteSession.Ticket ticket = request.session == null ? null : request.session.begin()) {
+            while (!isCancelled()) {
+                NodePool.Choice choice = nodes.pick(request.preferred, state);
+                try {
+                    request.header(Attempts.CLUSTER_HEADER, discovery.verify(choice, state, deadline));
+                    request.header("Phoenixml-Write-Id", ticket == null ? null : ticket.writeId());
+                    T value = attempts.run(choice.node(), request, reader, state.healthTimeout(), deadline);
+                    nodes.answered(choice.node());
+                    discovery.refreshIfDue(choice.node(), deadline);
+                    return value;
+                } catch (Failure failure) {
+                    Node leader = learnFrom(choice.node(), failure, deadline);
+                    request.prefer(leader);
+                    OptionalLong delayMs = state.next(choice.node(), failure, leader != null, deadline.remaining());
+                    if (!isCancelled()) {
+                        pause(delayMs.orElseThrow(state::error));
+                    }
+                }
+            }
+        } catch (RuntimeException e) {
+            // For example, a file has disappeared since an attempt that may have stored it.
+            if (state.isInDoubt()) {
+                throw RetryState.unknownOutcome(e.getMessage(), e);
+            }
+            throw e;
+        }
+        throw state.isInDoubt()
+                ? RetryState.unknownOutcome(cancellation().detail(), null)
+                : new ProblemException(cancellation(), null);
+    }
+
+    /** Waits before a retry. Cancellation ends the wait, and then fails the next request. */
+    public void pause(long delayMs) {
+        Background.await(closed, Duration.ofMillis(delayMs));
+    }
+
+    /** Whether the client is closed or the current thread is interrupted. */
+    public boolean isCancelled() {
+        return closed.getCount() == 0 || Thread.currentThread().isInterrupted();
+    }
+
+    public Problem cancellation() {
+        return closed.getCount() == 0
+                ? Problem.of("CANCELLED", "the client is closed", "create a new client")
+                : Problem.of("CANCELLED", "the thread was interrupted", "clear its interrupt status to continue");
+    }
+
+    public void close() {
+        closed.countDown();
+        connections.close();
+        background.close();
+    }
+
+    /** Updates the pool after a failure, and returns the leader that the node has named, or null. */
+    private Node learnFrom(Node node, Failure failure, Deadline deadline) {
+        Problem problem = failure.problem;
+        if (problem == null) {
+            if (failure.kind != Failure.Kind.FOREIGN && !deadline.hasPassed() && !isCancelled()) {
+                nodes.failed(node);
+            }
+            return null;
+        }
+        nodes.answered(node);
+        if (!problem.preventsDiscovery()) {
+            discovery.refreshIfDue(node, deadline);
+        }
+        String leader = problem.metadata().get("leader_address");
+        return problem.isRetryable() && leader != null ? nodes.learn(leader, node) : null;
+    }
+}
