@@ -11,6 +11,7 @@
 //! | where | what |
 //! |---|---|
 //! | `writer` | takes documents apart |
+//! | `merge` | copies documents from one segment to another |
 //! | `paths`, `parents`, `values`, `filter`, `packing` | the parts of a segment, and their encoding |
 //! | `segment` | loads parts when they are first needed |
 //! | `conditions` | the documents that may satisfy a condition, as a bitmap |
@@ -27,6 +28,7 @@ mod conditions;
 mod evaluate;
 mod filter;
 pub mod limits;
+mod merge;
 mod packing;
 mod parents;
 mod paths;
@@ -40,6 +42,7 @@ mod segment_test;
 
 pub use conditions::ColumnCondition;
 pub use evaluate::{Batch, Evaluation, ResultRow, SearchedPath, SegmentEvaluation, TextMatch, TextMatches, TextSource};
+pub use merge::MergeSource;
 pub use reassembly::{Reassembly, are_equal};
 pub use segment::{Decode, DecodedPart, PartKey, PartSource, Segment};
 pub use writer::{ColumnWriter, EncodedParts};

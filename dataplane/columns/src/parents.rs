@@ -49,7 +49,12 @@ pub(crate) struct Route<'s>(pub(crate) Vec<&'s Parents>);
 impl Route<'_> {
     #[inline]
     pub(crate) fn down(&self, row: u32) -> Range<u32> {
-        self.0.iter().rfold(row..row + 1, |rows, level| level.start(rows.start)..level.start(rows.end))
+        self.down_from(row..row + 1)
+    }
+
+    #[inline]
+    pub(crate) fn down_from(&self, rows: Range<u32>) -> Range<u32> {
+        self.0.iter().rfold(rows, |rows, level| level.start(rows.start)..level.start(rows.end))
     }
 
     #[inline]

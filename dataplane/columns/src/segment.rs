@@ -9,6 +9,7 @@ use crate::values::Values;
 use fixedbitset::FixedBitSet;
 use phoenixmldb_store::KvError;
 use phoenixmldb_store::codec::Reader;
+pub use phoenixmldb_store::words::column_parts::PartKey;
 use std::any::Any;
 use std::cell::OnceCell;
 use std::sync::Arc;
@@ -22,9 +23,6 @@ pub(crate) enum PartKind {
     Paths = 3,
     Filter = 4,
 }
-
-/// The kind of a part, and the number of its path.
-pub type PartKey = [u8; 3];
 
 impl PartKind {
     pub(crate) const fn key(self, path: u32) -> PartKey {

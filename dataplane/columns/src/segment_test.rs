@@ -2,20 +2,22 @@
 
 use crate::limits::{NAME_BYTES_MAX, PATH_DEPTH_MAX, PATHS_MAX};
 use crate::packing::{pack, unpack};
-use crate::{ColumnWriter, EncodedParts, Segment, are_equal};
+use crate::{ColumnWriter, EncodedParts, MergeSource, Segment, are_equal};
 use phoenixmldb_store::EncodedDocument;
 use phoenixmldb_store::codec::{Reader, Writer};
 use phoenixmldb_store::encode::decode_block;
 use phoenixmldb_xdm::ParseOptions;
 use proptest::prelude::*;
 
+fn shred(text: &str, writer: &mut ColumnWriter) {
+    let document = EncodedDocument::from_text(text.as_bytes(), &ParseOptions::default()).unwrap();
+    document.blocks.iter().for_each(|block| decode_block(block, writer).unwrap());
+    writer.add();
+}
+
 fn shredded(documents: &[&str]) -> EncodedParts {
     let mut writer = ColumnWriter::default();
-    for text in documents {
-        let document = EncodedDocument::from_text(text.as_bytes(), &ParseOptions::default()).unwrap();
-        document.blocks.iter().for_each(|block| decode_block(block, &mut writer).unwrap());
-        writer.add();
-    }
+    documents.iter().for_each(|text| shred(text, &mut writer));
     writer.finish()
 }
 
@@ -62,7 +64,59 @@ fn a_comparison_finds_other_values_names_and_structure() {
     assert_eq!([0, 1, 2, 3, 4].map(is_first), [true, false, false, false, false]);
 }
 
+#[test]
+fn a_merge_refuses_a_document_whose_paths_do_not_fit() {
+    let wide = |root: &str| {
+        format!("<{root}>{}</{root}>", String::from_iter((0..PATHS_MAX / 2).map(|key| format!("<k{key}/>"))))
+    };
+    let parts = shredded(&[&wide("a"), &wide("b"), "<a><k7/></a>"]);
+    let segment = Segment::open(&parts, 3).unwrap();
+    let mut source = MergeSource::new(&segment).unwrap();
+    let mut writer = ColumnWriter::default();
+    shred(&wide("c"), &mut writer);
+    assert_eq!([0, 1, 2].map(|document| source.copy(document, &mut writer)), [false, false, true]);
+    assert_eq!(writer.finish().0, shredded(&[&wide("c"), "<a><k7/></a>"]).0);
+}
+
+fn document() -> impl Strategy<Value = String> {
+    let content = "|1|é|x{130}|<!---->".prop_recursive(4, 24, 4, |inner| {
+        ("a|b|p:a", "| k='[12]'", prop::collection::vec(inner, 0..4))
+            .prop_map(|(name, attribute, children)| format!("<{name}{attribute}>{}</{name}>", children.concat()))
+    });
+    prop_oneof![
+        4 => content.prop_map(|content| format!("<o xmlns:p='u'>{content}</o>")),
+        1 => r#"\{"[ab]": (1|"1"|null|\[1, \{"a": 2\}\])\}"#,
+    ]
+}
+
 proptest! {
+    #[test]
+    fn a_merge_equals_a_build_from_the_documents(
+        documents in prop::collection::vec((document(), 0..3_usize, prop::bool::weighted(0.8)), 0..40),
+    ) {
+        let texts = [0, 1].map(|source| Vec::from_iter(documents.iter().filter(|one| one.1 == source).map(|one| &*one.0)));
+        let parts = texts.each_ref().map(|texts| shredded(texts));
+        let segments = [0, 1].map(|source| Segment::open(&parts[source], texts[source].len() as u32).unwrap());
+        let mut sources = segments.each_ref().map(|segment| MergeSource::new(segment).unwrap());
+        let mut numbers = [0; 3];
+        let mut writer = ColumnWriter::default();
+        let mut kept = Vec::new();
+        for (text, source, is_kept) in &documents {
+            if *is_kept {
+                kept.push(text.as_str());
+                match sources.get_mut(*source) {
+                    Some(segment) => prop_assert!(segment.copy(numbers[*source], &mut writer)),
+                    None => shred(text, &mut writer),
+                }
+            }
+            numbers[*source] += 1;
+        }
+        let parts = [writer.finish(), shredded(&kept)];
+        let [merged, built] = parts.each_ref().map(|parts| Segment::open(parts, kept.len() as u32).unwrap());
+        prop_assert!(are_equal(&merged, &Vec::from_iter(0..kept.len() as u32), &built));
+        prop_assert_eq!(merged.paths.all.len(), built.paths.all.len());
+    }
+
     #[test]
     fn packed_numbers_are_read_back(numbers in prop::collection::vec(any::<u32>(), 0..400), shift in 0..32) {
         let numbers: Vec<u32> = numbers.into_iter().map(|number| number >> shift).collect();

@@ -142,6 +142,19 @@ impl ValuesWriter {
         text.len() + 1
     }
 
+    /// As [`Self::push`], for a row of other values. `translated` remembers the code here of each of their entries.
+    pub(crate) fn copy(&mut self, source: &Values, row: u32, translated: &mut [u32]) -> usize {
+        let Some(entry) = source.entry(row) else { return self.push(None) };
+        let code = &mut translated[entry as usize];
+        if *code != UNKNOWN {
+            self.codes.push(*code);
+            return 0;
+        }
+        let bytes = self.push(Some(source.dictionary.value(entry)));
+        *code = self.codes[self.codes.len() - 1];
+        bytes
+    }
+
     /// `None` if the dictionary is small, or does not rule out every other value.
     pub(crate) fn filter(&self) -> Option<ValueFilter> {
         let dictionary = &self.dictionary;

@@ -15,7 +15,7 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 
 /// What the parent, the position and the code of a node usually take together, in bytes.
-const NODE_BYTES: usize = 2;
+pub(crate) const NODE_BYTES: usize = 2;
 
 /// A segment as it is stored.
 #[derive(Clone, Debug, Default)]
@@ -42,10 +42,10 @@ impl PathKey {
 }
 
 #[derive(Default)]
-struct Column {
-    parents: Vec<u32>,
-    positions: Vec<u32>,
-    values: ValuesWriter,
+pub(crate) struct Column {
+    pub(crate) parents: Vec<u32>,
+    pub(crate) positions: Vec<u32>,
+    pub(crate) values: ValuesWriter,
     /// The path of the node that came next the last time. Documents are alike, so this mostly saves a lookup.
     followed_by: u32,
 }
@@ -80,13 +80,13 @@ struct PendingDocument {
 
 /// Takes the events of each document, followed by a call of [`Self::add`].
 pub struct ColumnWriter {
-    paths: Paths,
+    pub(crate) paths: Paths,
     numbers: HashMap<PathKey, u32>,
-    columns: Vec<Column>,
+    pub(crate) columns: Vec<Column>,
     /// How many paths the earlier documents have.
     settled_paths: usize,
     document: PendingDocument,
-    bytes: usize,
+    pub(crate) bytes: usize,
 }
 
 impl Default for ColumnWriter {
@@ -175,6 +175,27 @@ impl ColumnWriter {
         }
         parts.insert(PartKind::Paths.key(ROOT), self.paths.encode());
         EncodedParts(parts)
+    }
+
+    /// The number here of a path of another segment, given that of its parent.
+    pub(crate) fn find_path(&self, parent: u32, path: &Path) -> Option<u32> {
+        self.numbers.get(&PathKey::new(parent, &path.name, path.is_attribute)).copied()
+    }
+
+    /// Adds a path that [`Self::find_path`] has not found. No document may be pending.
+    pub(crate) fn copy_path(&mut self, parent: u32, path: &Path) -> u32 {
+        let number = self.paths.all.len() as u32;
+        self.numbers.insert(PathKey::new(parent, &path.name, path.is_attribute), number);
+        self.paths.all.push(Path {
+            parent,
+            name: path.name.clone(),
+            is_attribute: path.is_attribute,
+            ..Path::default()
+        });
+        self.columns.push(Column::default());
+        self.settled_paths += 1;
+        self.bytes += name_bytes(&path.name);
+        number
     }
 
     /// The path of the next node. `None`: the document is irregular.

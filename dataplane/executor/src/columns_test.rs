@@ -1,11 +1,15 @@
 //! Queries over columns give what the engine gives over the documents, and read only the documents of their results.
 
 use crate::fixture_test::{PLACE, Replica, first, request, rows, without_indexes};
+use crate::limits::{MERGED_SEGMENTS_MIN, SEGMENT_DOCUMENTS_MAX, STALE_DOCUMENTS_MAX};
 use crate::{check_columns, index_order_test, projection_test};
 use phoenixmldb_columns::limits::{PATHS_MAX, SHREDDED_BYTES_MAX, VALUE_BYTES_MAX};
 use phoenixmldb_protocol::transport::{FragmentRequest, Output, Read};
 use phoenixmldb_shard::ShardCommand;
 use phoenixmldb_shard::columns::ColumnCommand;
+use phoenixmldb_store::words::IndexKeys;
+use phoenixmldb_store::words::manifest::Manifest;
+use phoenixmldb_store::words::reader::SegmentReader;
 use phoenixmldb_store::{Batch, Cf, Kv, keyspace};
 use phoenixmldb_types::{ContainerId, Timestamp};
 use phoenixmldb_xdm::atomic::Moment;
@@ -334,6 +338,71 @@ fn compacted_segments_and_dropped_containers_keep_no_old_values() {
     assert_eq!((keys_with(&replica, "k777").len(), keys_with(&replica, "k778").len()), (0, 1));
     replica.apply(&[ShardCommand::RetainContainers { below: ContainerId(9), live: [].into() }]);
     assert!(keys_with(&replica.with_columns(), "").is_empty());
+}
+
+/// Has written one order into each of so many segments that the next update merges them.
+fn before_a_merge() -> Replica {
+    let mut replica = Replica::new().covering().with_columns();
+    for number in 0..MERGED_SEGMENTS_MIN {
+        replica.write(number, Some(&order(770 + number)));
+        replica.apply(replica.column_update().as_slice());
+    }
+    replica
+}
+
+#[test]
+fn a_merge_reads_only_the_documents_of_a_damaged_segment() {
+    for family in [Cf::Block, Cf::Index] {
+        let replica = before_a_merge();
+        let mut damage = Batch::default();
+        for (key, value) in replica.kv.snapshot().scan(family, keyspace::shard_range(PLACE.0)).map(Result::unwrap) {
+            if String::from_utf8_lossy(&value).contains("k771") {
+                damage.put(family, key.to_vec(), vec![1; 20]);
+            }
+        }
+        replica.kv.write(damage).unwrap();
+        replica.update_columns();
+        assert_eq!(keys_with(&replica, "k770k771k772k773").len(), 1, "{family:?}");
+    }
+}
+
+#[test]
+fn a_merge_does_not_carry_a_purged_value_past_a_compaction() {
+    let mut replica = before_a_merge();
+    replica.write(1, None);
+    replica.apply(&[ShardCommand::Columns(ColumnCommand::Compact(PLACE.1))]);
+    replica.apply(replica.column_update().as_slice());
+    assert_eq!(keys_with(&replica, "k770k772k773").len(), 1);
+}
+
+#[test]
+fn a_small_segment_with_many_paths_takes_few_keys() {
+    let fields = String::from_iter((0..300).map(|key| format!("<k{key}>{key}</k{key}>")));
+    let replica = Replica::new().covering().with_documents(3, |_| format!("<o>{fields}</o>")).with_columns();
+    assert!(keys_with(&replica, "").len() < 20);
+    assert!(check(&replica));
+}
+
+#[test]
+fn an_overlong_journal_becomes_segments_in_name_order() {
+    let mut replica = Replica::new().covering().with_columns();
+    let count = STALE_DOCUMENTS_MAX + 1;
+    (0..count).for_each(|number| replica.write(number * 7_919 % count, Some("<o/>")));
+    let mut journal_starts = Vec::new();
+    while let Some(command) = replica.column_update() {
+        let ShardCommand::Columns(ColumnCommand::Update(update)) = &command else { unreachable!() };
+        journal_starts.push(update.journal_start);
+        replica.apply(&[command]);
+    }
+    assert_eq!(journal_starts, [0, SEGMENT_DOCUMENTS_MAX, count as u64]);
+    let view = replica.kv.snapshot();
+    let keys = IndexKeys::of_columns(PLACE.0, PLACE.1);
+    let segments = Manifest::get(&*view, &keys).unwrap().segments;
+    let mut reader = SegmentReader::new(&*view, &keys);
+    assert!(
+        segments.iter().flat_map(|segment| reader.names(segment, &[0, segment.documents - 1]).unwrap()).is_sorted()
+    );
+    assert!(check(&replica));
 }
 
 /// All of these have exactly one node of each path.

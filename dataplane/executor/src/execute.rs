@@ -30,6 +30,7 @@ use phoenixmldb_xquery::distribute::index_predicates::Condition;
 use phoenixmldb_xquery::distribute::typed_values::ComparedAs;
 use phoenixmldb_xquery::distribute::value_order::{ValueOrder, WantedValues};
 use phoenixmldb_xquery::distribute::{Needs, Reduction};
+use tokio::time::Instant;
 
 /// What a shard has for a fragment.
 #[derive(Default)]
@@ -62,7 +63,7 @@ pub(crate) fn execute(
             report(run, path, &survey, observer)?;
         }
         if matches!(path, AccessPath::Columns | AccessPath::Projection | AccessPath::FullScan) {
-            run.reader.caches.columns.record_demand(run.reader.replica.shard, run.reader.container);
+            run.reader.caches.columns.record_demand(run.reader.replica.shard, run.reader.container, Instant::now());
         }
         match follow(run, path, survey, joined)? {
             Outcome::Answered(values) => return Ok(values),

@@ -268,6 +268,13 @@ pub const SEGMENT_DOCUMENTS_MAX: u64 = 32_768;
 /// Text of the documents at which it ends, in bytes: they are read in about a second.
 pub const SEGMENT_READ_BYTES_MAX: u64 = 64 << 20;
 
+/// Part of an overlong journal that is processed in name order, in entries. The more, the closer together the documents of a
+/// segment are on disk, but each segment scans all these entries.
+pub const JOURNAL_WINDOW_ENTRIES_MAX: u64 = 16 * SEGMENT_DOCUMENTS_MAX;
+
+/// Time after a query for which its columns are kept current, in milliseconds: occasional queries then find a short journal too.
+pub const COLUMN_DEMAND_MS: u64 = 300_000;
+
 /// Segments of similar size that are merged, in segments. With fewer, documents would be tokenized more often.
 pub const MERGED_SEGMENTS_MIN: usize = 4;
 

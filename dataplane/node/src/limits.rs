@@ -593,3 +593,9 @@ pub const COLUMN_QUIET_MS_MIN: u64 = 700;
 /// Longest that continuous writes postpone this while no query uses the columns, in milliseconds: a load fills whole segments
 /// meanwhile, which need no merge. A failed build is retried after the same time.
 pub const COLUMN_DELAY_MS_MAX: u64 = 30_000;
+
+/// Interval at which a queued step checks whether queries have begun to use its columns, in milliseconds: well within one round.
+pub const COLUMN_URGENCY_POLL_MS: u64 = 250;
+
+/// Largest segment that is replicated while the next shard builds its own, in bytes: a second of heavy writes to one shard.
+pub const OVERLAPPED_SEGMENT_BYTES_MAX: usize = 256 << 10;

@@ -61,6 +61,14 @@ pub const SEARCHED_NAMES_MAX: usize = 32;
 /// depend on it, so it cannot change.
 pub const PAGE_DOCUMENTS: usize = 128;
 
+/// Largest part of a column that shares its key with others, in bytes: a key costs as much to write, compact and delete as some
+/// hundred bytes, and a small segment of varied documents has hundreds of tiny parts.
+pub const BUNDLED_PART_BYTES_MAX: usize = 256;
+
+/// Neighboring parts that may share a key, in parts: reading one of them costs at most 16 KiB. Stored segments depend on it, so it
+/// cannot change.
+pub const BUNDLE_PARTS_MAX: u8 = 64;
+
 /// Size at which a block of terms ends, in bytes: a block is read to find one term.
 pub const TERM_BLOCK_BYTES: usize = 4 << 10;
 

@@ -10,8 +10,7 @@ use crate::shard_run::ShardRun;
 use fixedbitset::FixedBitSet;
 use phoenixmldb_columns::{ColumnCondition, Decode, DecodedPart, PartKey, PartSource, Segment};
 use phoenixmldb_store::words::journal::Journal;
-use phoenixmldb_store::words::reader::column_part;
-use phoenixmldb_store::words::{IndexKeys, manifest};
+use phoenixmldb_store::words::{IndexKeys, column_parts, manifest};
 use phoenixmldb_store::{KvError, columns};
 use phoenixmldb_types::DocumentName;
 use std::collections::BTreeSet;
@@ -56,7 +55,7 @@ impl PartSource for StoredSegment<'_> {
         if let Some(cached) = cache.get(&(segment, key)) {
             return Ok(cached);
         }
-        let part = decode(&column_part(self.set.snapshot, &self.set.keys, segment.id, &key)?)?;
+        let part = decode(&column_parts::get(self.set.snapshot, &self.set.keys, segment.id, key)?)?;
         cache.insert((segment, key), part.clone(), part.heap_bytes);
         Ok(part)
     }

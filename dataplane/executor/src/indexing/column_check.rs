@@ -1,27 +1,14 @@
 //! Checks columns against their documents. All replicas store what the leader has built, so comparing them finds no such fault.
 
-use super::segments::add_columns;
+use super::draft::{StoredParts, add_columns};
 use crate::limits::CHECKED_COLUMN_DOCUMENTS_MAX;
-use phoenixmldb_columns::{ColumnWriter, Decode, DecodedPart, PartKey, PartSource, Segment, are_equal};
+use phoenixmldb_columns::{ColumnWriter, Segment, are_equal};
 use phoenixmldb_shard::read;
 use phoenixmldb_store::words::manifest::Manifest;
-use phoenixmldb_store::words::reader::{SegmentReader, column_part};
+use phoenixmldb_store::words::reader::SegmentReader;
 use phoenixmldb_store::words::{IndexKeys, journal};
 use phoenixmldb_store::{KvError, Snapshot, columns, keyspace, tally};
 use phoenixmldb_types::{ContainerId, ShardId, Timestamp};
-
-/// Bypasses the cache, which would hide damage.
-struct StoredParts<'a> {
-    view: &'a dyn Snapshot,
-    keys: &'a IndexKeys,
-    segment: u64,
-}
-
-impl PartSource for StoredParts<'_> {
-    fn part(&self, key: PartKey, decode: Decode<'_>) -> Result<DecodedPart, KvError> {
-        decode(&column_part(self.view, self.keys, self.segment, &key)?)
-    }
-}
 
 /// Checks that complete columns account for as many documents as the shard has, and that a sample of each segment, which `seed`
 /// chooses, matches the documents. A difference is [`KvError::Damaged`].

@@ -1,10 +1,12 @@
 //! Computes index entries from stored documents. The leader of a shard puts them into the log.
 
 mod column_check;
+mod draft;
 mod segment_plan;
 mod segments;
 mod stored_postings;
 
 pub use column_check::check_columns;
-pub use segments::{SegmentContents, SegmentSource, SegmentStep};
+pub use draft::{SegmentContents, SegmentSource};
+pub use segments::SegmentStep;
 pub use stored_postings::{IndexingError, postings_of};

@@ -45,7 +45,8 @@ pub(super) fn to_merge(segments: &[Segment]) -> Vec<Segment> {
         tiers.entry(tier(segment)).or_default().push(*segment);
     }
     tiers.remove(&0);
-    tiers.into_values().rfind(|tier| tier.len() >= MERGED_SEGMENTS_MIN).unwrap_or_default()
+    // More might not fit into one segment, and all are in memory at once.
+    tiers.values().rev().find_map(|tier| tier.get(..MERGED_SEGMENTS_MIN)).unwrap_or_default().to_vec()
 }
 
 #[cfg(test)]

@@ -60,7 +60,6 @@ pub(crate) async fn begin(context: Context, mut body: RequestBody) -> Result<Res
         read_only: options.read_only.unwrap_or(false),
         will_retry: options.will_retry.unwrap_or(false),
         retry_of: options.retry_of.unwrap_or_default(),
-        at_leader: false,
         ..BeginTransactionRequest::default()
     };
     let begun = context.services.transactions().begin_transaction(request).await?.into_inner();

@@ -1,7 +1,7 @@
 //! Builds the columns of the shards that are led here, keeps them up to date, and rebuilds those that the scrub finds wrong.
 
 use crate::error::failed;
-use crate::limits::{COLUMN_LARGE_DOCUMENTS_MIN, COLUMN_TEXT_BYTES_MIN};
+use crate::limits::{COLUMN_LARGE_DOCUMENTS_MIN, COLUMN_TEXT_BYTES_MIN, OVERLAPPED_SEGMENT_BYTES_MAX};
 use crate::replicas::Replicas;
 use crate::replicas::column_pace::{Backlog, ColumnBuilds, Pace};
 use phoenixmldb_executor::limits::SHREDDED_BYTES_MAX;
@@ -43,10 +43,14 @@ fn backlog(
 }
 
 impl Replicas {
+    fn are_columns_in_demand(&self, shard: ShardId, container: ContainerId) -> bool {
+        self.executor().caches().columns.is_in_demand(shard, container, Instant::now())
+    }
+
     /// Works on the containers that are due. Returns whether none had a backlog.
     pub(crate) async fn build_columns(&self, shard: ShardId, group: &RaftGroup, token: LeaderToken) -> bool {
         let Some(map) = self.map().filter(|map| map.supports(Feature::Columns)) else { return true };
-        let ColumnBuilds { documents_min, running, paces } = &self.column_builds;
+        let ColumnBuilds { documents_min, running, paces, .. } = &self.column_builds;
         let Some(_building) = running.begin(shard) else { return false };
         let earlier = paces.lock().remove(&shard);
         let mut waiting = BTreeMap::new();
@@ -63,7 +67,7 @@ impl Replicas {
             let known = earlier.as_ref().and_then(|earlier| earlier.get(&container.id).copied());
             let mut pace = known.unwrap_or_else(|| Pace::new(backlog, Instant::now()));
             // What a restart has left over has waited long enough. The child of a split must be ready when it opens.
-            let is_wanted = self.executor().caches().columns.take_demand(shard, container.id)
+            let is_wanted = self.are_columns_in_demand(shard, container.id)
                 || earlier.is_none()
                 || map.shards.shard(shard).is_none();
             if !pace.is_due(backlog, is_wanted, Instant::now()) {
@@ -92,17 +96,19 @@ impl Replicas {
         let state = columns::get(&*self.kv().snapshot(), shard, container).map_err(|error| failed(&error))?;
         let journal_end = state.map_or(0, |state| state.journal.end);
         while !group.is_disk_full() {
-            // Taken for each step, so that a long build does not hold up the journals of other shards.
-            let _turn = self.column_builds.running.turn.acquire().await;
-            if columns::get(&*self.kv().snapshot(), shard, container) == Ok(None) {
+            let state = columns::get(&*self.kv().snapshot(), shard, container).map_err(|error| failed(&error))?;
+            if state.is_none() {
                 self.propose(group, token, &ShardCommand::Columns(ColumnCommand::Build(container))).await?;
             }
+            let is_complete = state.is_some_and(|state| state.is_complete);
+            // Taken for each step, so that a long build does not hold up the journals of other shards.
+            let turn = self.column_builds.turn(|| is_complete && self.are_columns_in_demand(shard, container)).await;
             let guard = self.state_changes(shard).guard();
             let next_step = || {
                 SegmentSource { view: &*self.kv().snapshot(), shard, container, contents: SegmentContents::Columns }
                     .next_step(true)
             };
-            let step = run_in_background(|| catch_panic("building columns", next_step));
+            let step = turn.urgency.run(|| catch_panic("building columns", next_step));
             guard.check()?;
             let step =
                 step.map_err(|panic| TransportError::Failed(panic.to_string()))?.map_err(|error| match error {
@@ -111,6 +117,9 @@ impl Replicas {
                 })?;
             let Some(SegmentStep { update, has_sequel }) = step else { break };
             let is_last = !has_sequel && update.journal_start >= journal_end;
+            // Small updates of many shards are replicated together. Large ones would pile up in memory.
+            let bytes: usize = update.parts.iter().map(|(_, value)| value.len()).sum();
+            let _turn = (bytes > OVERLAPPED_SEGMENT_BYTES_MAX).then_some(turn);
             self.propose(group, token, &ShardCommand::Columns(ColumnCommand::Update(update))).await?;
             if is_last {
                 break;

@@ -17,7 +17,7 @@ use phoenixmldb_executor::{IndexingError, SegmentContents, SegmentSource, Segmen
 use phoenixmldb_proto::internal::IndexBuildReport;
 use phoenixmldb_protocol::blocking::catch_panic_async;
 use phoenixmldb_protocol::indexing::indexer::Indexer;
-use phoenixmldb_protocol::threads::run_in_background;
+use phoenixmldb_protocol::threads::Urgency;
 use phoenixmldb_protocol::transport::TransportError;
 use phoenixmldb_raft::{LeaderToken, RaftGroup, blocking};
 use phoenixmldb_shard::ShardCommand;
@@ -213,7 +213,9 @@ impl Replicas {
             let may_add = self.map().is_some_and(|map| map.supports(Feature::CoveringIndexes));
             let options = PageOptions { may_add, is_yielding: self.foreground.is_active() };
             let read = || next_command(&*self.kv().snapshot(), shard, &container, options, &mut resting);
-            let command = run_in_background(read);
+            // Without a build, the work is in the journals of text indexes, which every search reads.
+            let urgency = if container.index_changes.is_building() { Urgency::Background } else { Urgency::Prompt };
+            let command = urgency.run(read);
             guard.check().map_err(BuildError::Interrupted)?;
             let command = match command {
                 Ok(Some(command)) => command,

@@ -1,14 +1,17 @@
-//! Decides when the columns of a container are brought up to date. Pure: time is a parameter.
+//! Decides when the columns of a container are brought up to date, and in which order.
 //!
-//! A document is read again by every merge of its segment, so small segments are made only if queries profit from them.
+//! A document is copied by every merge of its segment, so small segments are made only if queries profit from them.
 
 use super::index_builds::IndexBuilds;
-use crate::limits::{COLUMN_DELAY_MS_MAX, COLUMN_QUIET_MS_MIN};
+use crate::limits::{COLUMN_DELAY_MS_MAX, COLUMN_QUIET_MS_MIN, COLUMN_URGENCY_POLL_MS};
 use parking_lot::Mutex;
 use phoenixmldb_executor::limits::SEGMENT_DOCUMENTS_MAX;
+use phoenixmldb_protocol::threads::Urgency;
 use phoenixmldb_types::{ContainerId, ShardId};
 use std::collections::BTreeMap;
+use std::pin::pin;
 use std::time::Duration;
+use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio::time::Instant;
 
 /// What the columns of a container lack on a shard.
@@ -46,7 +49,6 @@ impl Pace {
     }
 }
 
-#[derive(Default)]
 pub(crate) struct ColumnBuilds {
     /// From which a container gets columns.
     pub(crate) documents_min: u64,
@@ -54,11 +56,52 @@ pub(crate) struct ColumnBuilds {
     pub(crate) running: IndexBuilds,
     /// The containers with a backlog, as of the last round of each shard.
     pub(crate) paces: Mutex<BTreeMap<ShardId, BTreeMap<ContainerId, Pace>>>,
+    /// Prompt steps take turns among themselves, and never wait for one in the background.
+    prompt_turn: Semaphore,
+}
+
+/// The right to compute one step.
+pub(crate) struct Turn<'a> {
+    pub(crate) urgency: Urgency,
+    _permit: Option<SemaphorePermit<'a>>,
+}
+
+impl ColumnBuilds {
+    pub(crate) fn new(documents_min: u64) -> Self {
+        Self { documents_min, running: IndexBuilds::default(), paces: Mutex::default(), prompt_turn: Semaphore::new(1) }
+    }
+
+    /// A step leaves the queue of the background when it becomes urgent.
+    pub(crate) async fn turn(&self, is_urgent: impl Fn() -> bool) -> Turn<'_> {
+        {
+            let mut queued = pin!(self.running.turn.acquire());
+            while !is_urgent() {
+                if let Ok(permit) =
+                    tokio::time::timeout(Duration::from_millis(COLUMN_URGENCY_POLL_MS), &mut queued).await
+                {
+                    return Turn { urgency: Urgency::Background, _permit: permit.ok() };
+                }
+            }
+        }
+        Turn { urgency: Urgency::Prompt, _permit: self.prompt_turn.acquire().await.ok() }
+    }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn a_step_that_becomes_urgent_does_not_wait_for_the_background() {
+        let builds = ColumnBuilds::new(1);
+        let patience = Duration::from_secs(60);
+        let slow = builds.turn(|| false).await;
+        assert!(tokio::time::timeout(patience, builds.turn(|| false)).await.is_err());
+        let queried = Instant::now() + patience / 2;
+        let prompt = tokio::time::timeout(patience, builds.turn(|| Instant::now() >= queried)).await.unwrap();
+        assert_eq!([slow.urgency, prompt.urgency], [Urgency::Background, Urgency::Prompt]);
+        assert!(tokio::time::timeout(patience, builds.turn(|| true)).await.is_err());
+    }
 
     #[test]
     fn writes_postpone_columns_until_they_pause_or_a_query_comes() {

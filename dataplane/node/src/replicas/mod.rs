@@ -205,7 +205,7 @@ impl Replicas {
             read_indexes: Mutex::default(),
             opened_at: Mutex::default(),
             executor: Executor::new(decoded_bytes_max(), auto_index),
-            column_builds: ColumnBuilds { documents_min: column_documents_min as u64, ..ColumnBuilds::default() },
+            column_builds: ColumnBuilds::new(column_documents_min as u64),
             feed_windows: FeedWindows::new(feed_windows_bytes_max()),
             counters,
             state_changes: Mutex::default(),

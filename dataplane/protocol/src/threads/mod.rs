@@ -23,7 +23,7 @@ mod lanes;
 mod pool;
 mod turn;
 
-use crate::blocking::is_multi_threaded;
+use crate::blocking::{is_multi_threaded, run_blocking};
 use phoenixmldb_memory::Account;
 use phoenixmldb_xdm::QueryBudget;
 use pool::{Job, POOL};
@@ -74,6 +74,25 @@ pub fn run_in_background<T: Send>(work: impl FnOnce() -> T + Send) -> T {
     // A new thread, because an unprivileged one cannot get its priority back.
     let done = tokio::task::block_in_place(|| waiting(|| std::thread::scope(|scope| scope.spawn(lowered).join())));
     done.unwrap_or_else(|panic| std::panic::resume_unwind(panic))
+}
+
+/// How a step of maintenance competes with queries.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Urgency {
+    /// No query is the slower for its delay.
+    Background,
+    /// Every query repeats the work until it is done. In the long lane, these queries would delay it, and so become slower still.
+    Prompt,
+}
+
+impl Urgency {
+    /// The caller limits how many prompt steps run at once.
+    pub fn run<T: Send>(self, work: impl FnOnce() -> T + Send) -> T {
+        match self {
+            Self::Background => run_in_background(work),
+            Self::Prompt => run_blocking(usize::MAX, work),
+        }
+    }
 }
 
 /// Moves a thread that was started for this work into the long lane. Its priority stays low afterwards.

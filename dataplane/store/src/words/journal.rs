@@ -3,7 +3,7 @@
 //! Entries are numbered, so a reader starts behind the tombstones of those that are done.
 
 use super::keys::IndexKeys;
-use crate::kv::{Cf, KvError, Overlay, Snapshot};
+use crate::kv::{Caching, Cf, KvError, Overlay, Snapshot};
 use phoenixmldb_types::DocumentName;
 use std::collections::BTreeSet;
 use std::ops::Range;
@@ -40,11 +40,35 @@ pub fn names(
     keys: &IndexKeys,
     entries: Range<u64>,
 ) -> Result<BTreeSet<DocumentName>, KvError> {
+    first_names(snapshot, keys, entries, None, usize::MAX)
+}
+
+/// The lowest `count` names behind `after`. The memory does not depend on the number of entries.
+pub fn first_names(
+    snapshot: &dyn Snapshot,
+    keys: &IndexKeys,
+    entries: Range<u64>,
+    after: Option<&DocumentName>,
+    count: usize,
+) -> Result<BTreeSet<DocumentName>, KvError> {
+    let mut names: BTreeSet<DocumentName> = BTreeSet::new();
     if entries.is_empty() {
-        return Ok(BTreeSet::new());
+        return Ok(names);
     }
-    let pairs = snapshot.scan(Cf::Index, keys.journal(entries.start)..keys.journal(entries.end));
-    pairs.map(|pair| parse_name(&pair?.1)).collect()
+    let first = keys.journal(entries.start);
+    let mut cursor = snapshot.cursor(Cf::Index, first.clone()..keys.journal(entries.end), Caching::Keep);
+    cursor.seek(&first);
+    while let Some((_, name)) = cursor.entry()? {
+        if after.is_none_or(|after| name > after.as_str().as_bytes())
+            && (names.len() < count || names.last().is_some_and(|last| name < last.as_str().as_bytes()))
+            && names.insert(parse_name(name)?)
+            && names.len() > count
+        {
+            names.pop_last();
+        }
+        cursor.advance();
+    }
+    Ok(names)
 }
 
 pub(super) fn parse_name(bytes: &[u8]) -> Result<DocumentName, KvError> {

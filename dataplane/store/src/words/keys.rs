@@ -28,6 +28,8 @@ pub(super) enum Part {
     Terms = 4,
     /// The key of a part of the columns follows.
     Column = 5,
+    /// Several small parts of the columns. The lowest key that one of them could have follows.
+    Bundle = 6,
 }
 
 impl Part {

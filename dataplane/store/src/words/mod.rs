@@ -13,6 +13,7 @@
 //! | 8 | the [`manifest`] |
 //! | 9, segment (u64), `Part`, rest | a part of a segment; see [`writer`] and [`reader`] |
 
+pub mod column_parts;
 pub mod journal;
 mod keys;
 pub mod manifest;

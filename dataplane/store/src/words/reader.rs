@@ -1,4 +1,4 @@
-//! Reads the segments of a text index through one cursor, and only the parts that a search needs.
+//! Reads the segments of a text index, and only the parts that a search needs.
 
 use super::journal::parse_name;
 use super::keys::{IndexKeys, Part};
@@ -53,26 +53,24 @@ fn documents_in(page: &[u8]) -> Result<Vec<StoredDocument<'_>>, KvError> {
 
 pub struct SegmentReader<'a> {
     keys: &'a IndexKeys,
-    cursor: Box<dyn Cursor + 'a>,
+    snapshot: &'a dyn Snapshot,
+    /// Only terms need it. Other parts are looked up, because a seek visits every file that steady writes have left.
+    terms: Option<Box<dyn Cursor + 'a>>,
 }
 
 impl<'a> SegmentReader<'a> {
     #[must_use]
     pub fn new(snapshot: &'a dyn Snapshot, keys: &'a IndexKeys) -> Self {
-        Self { keys, cursor: snapshot.cursor(Cf::Index, keys.all_segments(), Caching::Keep) }
+        Self { keys, snapshot, terms: None }
     }
 
-    fn part(&mut self, segment: &Segment, part: Part, rest: &[u8]) -> Result<&[u8], KvError> {
-        let key = self.keys.part(segment.id, &part.key(rest));
-        if !self.cursor.entry().is_ok_and(|entry| entry.is_some_and(|(found, _)| *found == key)) {
-            self.cursor.seek(&key);
-        }
-        let found = self.cursor.entry()?.filter(|(found, _)| **found == key);
-        found.map(|(_, value)| value).ok_or_else(|| KvError::damaged("text index", "a part of a segment is missing"))
+    fn part(&self, segment: &Segment, part: Part, rest: &[u8]) -> Result<Bytes, KvError> {
+        let found = self.snapshot.get(Cf::Index, &self.keys.part(segment.id, &part.key(rest)))?;
+        found.ok_or_else(|| KvError::damaged("text index", "a part of a segment is missing"))
     }
 
     pub fn texts(&mut self, segment: &Segment) -> Result<Texts, KvError> {
-        Texts::decode(self.part(segment, Part::Texts, &[])?)
+        Texts::decode(&self.part(segment, Part::Texts, &[])?)
     }
 
     /// The numbers of the words that have one of these terms. They ascend for each term.
@@ -90,8 +88,10 @@ impl<'a> SegmentReader<'a> {
         mut visit: impl FnMut(&[u8], u32),
     ) -> Result<(), KvError> {
         let blocks = self.keys.part(segment.id, &Part::Terms.key(&[]));
-        self.cursor.seek(&[&blocks, first].concat());
-        while let Some((_, entries)) = self.cursor.entry()?.filter(|(key, _)| key.starts_with(&blocks)) {
+        let cursor =
+            self.terms.get_or_insert_with(|| self.snapshot.cursor(Cf::Index, self.keys.all_segments(), Caching::Keep));
+        cursor.seek(&[&blocks, first].concat());
+        while let Some((_, entries)) = cursor.entry()?.filter(|(key, _)| key.starts_with(&blocks)) {
             let mut entries = block::decode(entries)?;
             while !entries.is_empty() {
                 let term = entries.bytes()?;
@@ -105,7 +105,7 @@ impl<'a> SegmentReader<'a> {
                     return Ok(());
                 }
             }
-            self.cursor.advance();
+            cursor.advance();
         }
         Ok(())
     }
@@ -145,7 +145,8 @@ impl<'a> SegmentReader<'a> {
     ) -> Result<(), KvError> {
         let page_of = |number: u32| number / PAGE_DOCUMENTS as u32;
         for on_page in numbers.chunk_by(|one, other| page_of(*one) == page_of(*other)) {
-            let documents = documents_in(self.part(segment, Part::Documents, &page_of(on_page[0]).to_be_bytes())?)?;
+            let stored = self.part(segment, Part::Documents, &page_of(on_page[0]).to_be_bytes())?;
+            let documents = documents_in(&stored)?;
             for number in on_page {
                 let document = documents.get(*number as usize % PAGE_DOCUMENTS);
                 visit(document.ok_or_else(|| KvError::damaged("text index", "a document is missing from its page"))?)?;
@@ -162,11 +163,13 @@ impl<'a> SegmentReader<'a> {
 
     /// How many documents of a segment have a name below this one.
     pub fn rank(&mut self, segment: &Segment, name: &[u8]) -> Result<u32, KvError> {
-        let mut directory = block::decode(self.part(segment, Part::Directory, &[])?)?;
+        let directory = self.part(segment, Part::Directory, &[])?;
+        let mut directory = block::decode(&directory)?;
         let mut page: u32 = 0;
         while !directory.is_empty() {
             if name <= directory.bytes()? {
-                let documents = documents_in(self.part(segment, Part::Documents, &page.to_be_bytes())?)?;
+                let stored = self.part(segment, Part::Documents, &page.to_be_bytes())?;
+                let documents = documents_in(&stored)?;
                 return Ok(
                     page * PAGE_DOCUMENTS as u32 + documents.partition_point(|document| document.name < name) as u32
                 );
@@ -180,7 +183,7 @@ impl<'a> SegmentReader<'a> {
     pub fn removed(&mut self, segment: &Segment, names: &BTreeSet<DocumentName>) -> Result<DocumentSet, KvError> {
         let mut removed = DocumentSet::default();
         if segment.removed > 0 {
-            removed.0 = block::decode(self.part(segment, Part::Removed, &[])?)?.rest().to_vec();
+            removed.0 = block::decode(&self.part(segment, Part::Removed, &[])?)?.rest().to_vec();
         }
         self.find(segment, names, |_, number| removed.insert(number))?;
         Ok(removed)
@@ -197,13 +200,14 @@ impl<'a> SegmentReader<'a> {
         if names.peek().is_none() {
             return Ok(());
         }
-        let directory = self.part(segment, Part::Directory, &[])?.to_vec();
+        let directory = self.part(segment, Part::Directory, &[])?;
         let mut directory = block::decode(&directory)?;
         let mut page: u32 = 0;
         while let Some((_, first)) = names.peek().filter(|_| !directory.is_empty()) {
             let last = directory.bytes()?;
             if *first <= last {
-                let documents = documents_in(self.part(segment, Part::Documents, &page.to_be_bytes())?)?;
+                let stored = self.part(segment, Part::Documents, &page.to_be_bytes())?;
+                let documents = documents_in(&stored)?;
                 while let Some((index, name)) = names.next_if(|(_, name)| *name <= last) {
                     if let Ok(place) = documents.binary_search_by(|document| document.name.cmp(name)) {
                         visit(index, page * PAGE_DOCUMENTS as u32 + place as u32);
@@ -221,11 +225,4 @@ pub fn unspecific(snapshot: &dyn Snapshot, keys: &IndexKeys) -> Result<u64, KvEr
     let mut reader = SegmentReader::new(snapshot, keys);
     let segments = Manifest::get(snapshot, keys)?.segments.into_iter().filter(|segment| segment.inexact > 0);
     segments.map(|segment| Ok(u64::from(reader.documents_with(&segment, &[ANY_TERM..=ANY_TERM])?.count()))).sum()
-}
-
-/// The verified content of one of the [`column_parts`](super::writer::column_parts) of a segment.
-pub fn column_part(snapshot: &dyn Snapshot, keys: &IndexKeys, segment: u64, key: &[u8]) -> Result<Bytes, KvError> {
-    let stored = snapshot.get(Cf::Index, &keys.part(segment, &Part::Column.key(key)))?;
-    let stored = stored.ok_or_else(|| KvError::damaged("column", "a part of a segment is missing"))?;
-    Ok(stored.slice_ref(block::decode(&stored)?.rest()))
 }

@@ -137,7 +137,7 @@ impl SegmentWriter {
 }
 
 /// The pages of documents, and their directory.
-fn document_parts(documents: &[(DocumentName, Writer)]) -> Vec<EncodedPart> {
+pub(super) fn document_parts(documents: &[(DocumentName, Writer)]) -> Vec<EncodedPart> {
     let mut parts = Vec::new();
     let mut directory = Writer::new();
     for (number, page) in (0_u32..).zip(documents.chunks(PAGE_DOCUMENTS)) {
@@ -149,13 +149,5 @@ fn document_parts(documents: &[(DocumentName, Writer)]) -> Vec<EncodedPart> {
         parts.push((Part::Documents.key(&number.to_be_bytes()), block::encode(page.as_bytes())));
     }
     parts.push((Part::Directory.key(&[]), block::encode(directory.as_bytes())));
-    parts
-}
-
-/// The parts of a segment with the columns of these documents. The keys and the contents of `columns` are opaque here.
-#[must_use]
-pub fn column_parts(documents: Vec<DocumentName>, columns: Vec<EncodedPart>) -> Vec<EncodedPart> {
-    let mut parts = document_parts(&Vec::from_iter(documents.into_iter().map(|name| (name, Writer::new()))));
-    parts.extend(columns.into_iter().map(|(key, content)| (Part::Column.key(&key), block::encode(&content))));
     parts
 }
