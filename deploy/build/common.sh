@@ -103,6 +103,7 @@ need_test_tools() {
     command -v curl >/dev/null || missing+=(curl)
     type -P kill >/dev/null || missing+=(procps)
     command -v xmllint >/dev/null || missing+=(libxml2-utils)
+    command -v jing >/dev/null || missing+=(jing)
     command -v javac >/dev/null || missing+=(default-jdk-headless)
     [ -f /usr/share/java/Saxon-HE.jar ] || missing+=(libsaxonhe-java)
     command -v jq >/dev/null || missing+=(jq)

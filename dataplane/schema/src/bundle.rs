@@ -4,20 +4,20 @@ use crate::element::Element;
 use crate::error::SchemaError;
 use crate::guard::compiling;
 use crate::sources::{Loader, Sources};
-use crate::{json, schematron, xsd};
+use crate::{json, relax_ng, schematron, xsd};
 use phoenixmldb_xdm::atomic::SCHEMA_NAMESPACE;
 use phoenixmldb_xdm::json::is_json;
 use ring::digest;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
-const RELAX_NG_NAMESPACE: &str = "http://relaxng.org/ns/structure/1.0";
-
 /// A bundle has at most one schema in each of these languages.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Language {
     /// Version 1.0; the constructs of 1.1 are rejected.
     XmlSchema,
+    /// In XML or compact syntax. It takes the place of the XML Schema.
+    RelaxNg,
     /// JSON Schema, drafts 4 to 2020-12.
     JsonSchema,
     /// The ISO standard, with an XPath or XSLT query binding.
@@ -28,20 +28,26 @@ impl Language {
     /// Recognizes the language of the schema document at `uri` by its content.
     pub fn of(uri: &str, bytes: &[u8]) -> Result<Self, SchemaError> {
         const CONVERT: &str =
-            "RELAX NG and DTDs are not supported; convert the schema to XML Schema, for example with trang";
+            "DTDs are not supported; convert the schema to RELAX NG or XML Schema, for example with trang";
+        // The compact syntax may begin with a bracket, like JSON.
+        if relax_ng::has_compact_name(uri) {
+            return Ok(Self::RelaxNg);
+        }
         if is_json(bytes) {
             return Ok(Self::JsonSchema);
         }
-        if uri.ends_with(".rnc") || uri.ends_with(".dtd") {
+        if uri.ends_with(".dtd") {
             return Err(SchemaError::new(uri, None, SchemaError::UNSUPPORTED, CONVERT));
         }
         let root = Element::parse(uri, bytes)?;
         match root.name().uri.as_str() {
             SCHEMA_NAMESPACE => Ok(Self::XmlSchema),
-            RELAX_NG_NAMESPACE => Err(root.error(SchemaError::UNSUPPORTED, CONVERT)),
+            relax_ng::NAMESPACE => Ok(Self::RelaxNg),
             namespace if schematron::NAMESPACES.contains(&namespace) => Ok(Self::Schematron),
-            _ => Err(root
-                .invalid(format!("<{}> is not in the namespace of XML Schema or Schematron", root.name().lexical()))),
+            _ => Err(root.invalid(format!(
+                "<{}> is not in the namespace of XML Schema, RELAX NG or Schematron",
+                root.name().lexical()
+            ))),
         }
     }
 }
@@ -49,7 +55,7 @@ impl Language {
 /// The absolute URIs of the main schema documents, such as `phoenixmldb:///schemas/order.xsd`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Roots {
-    /// The XML Schema, for XML documents.
+    /// The XML Schema or RELAX NG schema, for XML documents.
     pub xml_schema: Option<String>,
     /// The JSON Schema, for JSON documents.
     pub json_schema: Option<String>,
@@ -60,11 +66,33 @@ pub struct Roots {
 }
 
 impl Roots {
+    fn load(&self, sources: &mut Sources<'_>) -> Result<(), SchemaError> {
+        match &self.xml_schema {
+            Some(uri) if relax_ng::is_used_by(uri, sources)? => compiling(uri, || {
+                let syntax = relax_ng::Syntax::load(uri, sources.of_schema(uri))?;
+                // Compiling reports the errors of these rules, unless a Schematron schema replaces them.
+                if let Ok(Some(rules)) = schematron::Outline::embedded(&syntax.roots, sources) {
+                    drop(schematron::translation(&rules, None, sources, false));
+                }
+                Ok(())
+            })?,
+            Some(uri) => drop(xsd::Modules::load(uri, sources.of_schema(uri))?),
+            None => {}
+        }
+        if let Some(uri) = &self.json_schema {
+            compiling(uri, || json::Modules::load(uri, sources.of_schema(uri)))?;
+        }
+        if let Some(uri) = &self.schematron {
+            compiling(uri, || schematron::translate(uri, self.phase.as_deref(), sources))?;
+        }
+        Ok(())
+    }
+
     /// Sets the schema of one language.
     #[must_use]
     pub fn with(mut self, language: Language, uri: &str) -> Self {
         *match language {
-            Language::XmlSchema => &mut self.xml_schema,
+            Language::XmlSchema | Language::RelaxNg => &mut self.xml_schema,
             Language::JsonSchema => &mut self.json_schema,
             Language::Schematron => &mut self.schematron,
         } = Some(uri.to_owned());
@@ -84,16 +112,16 @@ impl Bundle {
     /// [`Validator::compile`](crate::Validator::compile) finds all errors of a schema.
     pub fn gather(roots: Roots, loader: Loader<'_>) -> Result<Self, SchemaError> {
         let mut sources = Sources::new(loader);
-        if let Some(uri) = &roots.xml_schema {
-            xsd::Modules::load(uri, &mut sources)?;
-        }
-        if let Some(uri) = &roots.json_schema {
-            compiling(uri, || json::Modules::load(uri, &mut sources))?;
-        }
-        if let Some(uri) = &roots.schematron {
-            compiling(uri, || schematron::translate(uri, roots.phase.as_deref(), &mut sources))?;
-        }
+        roots.load(&mut sources)?;
         Ok(Self { roots, sources: sources.into_texts() })
+    }
+
+    /// Whether it has RELAX NG or a mapped web address, which release 0.4 cannot compile.
+    #[must_use]
+    pub fn is_extended(&self) -> bool {
+        let mut frozen = |uri: &str| self.read(uri);
+        let mut sources = Sources::new(&mut frozen);
+        self.roots.load(&mut sources).is_err() || sources.is_extended
     }
 
     /// Rejects Schematron rules that compute the name of a document that cannot be in the bundle, and so would fail for every

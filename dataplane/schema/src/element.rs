@@ -37,11 +37,16 @@ impl Element {
         let tree = parse_xml(bytes, &options)
             .map_err(|error| SchemaError::new(uri, Some(error.line), SchemaError::MALFORMED, error.message))?;
         let by_element = Lines::of(bytes, elements_before(&tree, tree.len()));
+        Self::root_of(&tree, |element| by_element.get(element))
+    }
+
+    /// The root element of a tree with a document URI. `line_of` takes the number of an element in document order.
+    pub(crate) fn root_of(tree: &Arc<Tree>, line_of: impl Fn(usize) -> Option<u32>) -> Result<Self, SchemaError> {
         let mut lines = vec![None; tree.len() as usize];
         for (element, row) in (0..tree.len()).filter(|row| tree.kind(*row) == NodeKind::Element).enumerate() {
-            lines[row as usize] = by_element.get(element);
+            lines[row as usize] = line_of(element);
         }
-        let document = Self { node: Node::root_of(&tree), lines: lines.into() };
+        let document = Self { node: Node::root_of(tree), lines: lines.into() };
         if let Some(deep) = document.subtree().find(|each| usize::from(tree.level(each.node.pre)) > SCHEMA_DEPTH_MAX) {
             return Err(deep.too_deep("elements"));
         }

@@ -1,9 +1,11 @@
 //! Collects what the validators of one document find.
 
-use crate::limits::VIOLATIONS_MAX;
+use crate::limits::{EXPECTED_NAMES_MAX, VIOLATIONS_MAX};
 use crate::report::{Report, Violation};
 use crate::text::{Lines, one_line};
 use phoenixmldb_xdm::{Error, Limit};
+
+pub(crate) const ONE_ROOT: &str = "a document must have exactly one root element, and no text outside it";
 
 /// A violation whose line is not known yet. Lines are only computed for documents that have findings.
 pub(crate) struct Finding {
@@ -70,4 +72,21 @@ impl Findings {
 /// One step of a path. The position is omitted for the first element of a name.
 pub(crate) fn step(name: &str, position: usize) -> String {
     if position > 1 { format!("/{name}[{position}]") } else { format!("/{name}") }
+}
+
+pub(crate) fn in_namespace(uri: &str) -> String {
+    if uri.is_empty() { "without a namespace".to_owned() } else { format!("in the namespace {uri}") }
+}
+
+/// The end of a reason, which lists the first alternatives.
+pub(crate) fn expectation(mut names: Vec<String>) -> String {
+    if names.len() > EXPECTED_NAMES_MAX {
+        let others = names.split_off(EXPECTED_NAMES_MAX - 1).len();
+        names.push(format!("one of {others} others"));
+    }
+    match names.as_slice() {
+        [] => String::new(),
+        [only] => format!("; expected {only}"),
+        [first @ .., last] => format!("; expected {} or {last}", first.join(", ")),
+    }
 }

@@ -1,4 +1,4 @@
-//! Validation of documents against XML Schema 1.0, JSON Schema and ISO Schematron.
+//! Validation of documents against XML Schema 1.0, RELAX NG, JSON Schema and ISO Schematron.
 //!
 //! ```text
 //!  stored documents ─► Bundle::gather ─► Bundle ─► Validator::compile ─► Validator ─► Report
@@ -29,6 +29,7 @@ mod guard;
 mod json;
 pub mod limits;
 mod patterns;
+mod relax_ng;
 mod report;
 mod schematron;
 mod sources;

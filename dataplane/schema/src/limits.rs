@@ -58,11 +58,26 @@ pub const THREAD_SCHEMAS_MAX: usize = 32;
 /// A small node keeps no more than one request may use.
 pub const THREAD_SCHEMAS_BYTES_MAX: usize = 512 << 20;
 
-/// Most copies of one XML Schema that wait for a thread.
+/// Most copies of one XML Schema or RELAX NG schema that wait for a thread.
 pub const SPARE_SCHEMAS_MAX: usize = 4;
 
 /// Most memory that the names of validated documents may add to an XML Schema before it is compiled again.
 pub const INTERNED_BYTES_MAX: usize = 4 << 20;
+
+/// Most elements of a RELAX NG schema, after its inclusions are expanded. All of TEI has some tens of thousands.
+pub const GRAMMAR_ELEMENTS_MAX: usize = 500_000;
+
+/// Deepest nesting of its patterns within one element, including references, which are expanded recursively.
+pub const GRAMMAR_DEPTH_MAX: usize = 2_000;
+
+/// Most memory, as estimated, of its patterns. A validation may add as much for the states that it has reached.
+pub const GRAMMAR_BYTES_MAX: usize = 32 << 20;
+
+/// Memory of remembered states at which a validation forgets them. Each concurrent validation has its own.
+pub const GRAMMAR_CACHE_BYTES_MAX: usize = 8 << 20;
+
+/// Most steps for compiling a RELAX NG schema, or for one event of a document. Neither can be interrupted.
+pub const GRAMMAR_STEPS_MAX: u64 = 50_000_000;
 
 /// Most objects in a JSON Schema. It bounds the length of a chain of references, and with it the stack.
 pub const JSON_SCHEMA_OBJECTS_MAX: usize = 50_000;

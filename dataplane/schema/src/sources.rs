@@ -4,6 +4,7 @@ use crate::element::Element;
 use crate::error::SchemaError;
 use crate::limits::{BUNDLE_BYTES_MAX, BUNDLE_DOCUMENTS_MAX};
 use crate::text::decode;
+use phoenixmldb_xdm::catalog::{self, Catalogs, Identifier};
 use phoenixmldb_xdm::reference::join;
 use std::collections::BTreeMap;
 
@@ -16,6 +17,11 @@ pub(crate) struct Sources<'a> {
     texts: BTreeMap<String, String>,
     roots: BTreeMap<String, Element>,
     bytes: usize,
+    catalogs: Catalogs,
+    /// The main document of the schema that is being loaded. Its catalogs apply after those of the referring document.
+    main: String,
+    /// Something has been loaded that release 0.4 would reject.
+    pub(crate) is_extended: bool,
 }
 
 pub(crate) fn scheme(uri: &str) -> Option<&str> {
@@ -37,14 +43,52 @@ pub(crate) fn resolve(base: &str, reference: &str) -> Option<String> {
 /// The message for a reference that leads out of the database.
 pub(crate) fn outside(reference: &str) -> String {
     format!(
-        "{reference} is outside the database, and a schema cannot read files or the network; store a copy, and refer \
-         to it by a relative path"
+        "{reference} is outside the database; store a copy, and refer to it by a relative path, or {}",
+        catalog::advice(reference)
     )
 }
 
 impl<'a> Sources<'a> {
     pub(crate) fn new(loader: Loader<'a>) -> Self {
-        Self { loader, texts: BTreeMap::new(), roots: BTreeMap::new(), bytes: 0 }
+        Self {
+            loader,
+            texts: BTreeMap::new(),
+            roots: BTreeMap::new(),
+            bytes: 0,
+            catalogs: Catalogs::default(),
+            main: String::new(),
+            is_extended: false,
+        }
+    }
+
+    /// Begins the schema whose main document is at `uri`.
+    pub(crate) fn of_schema(&mut self, uri: &str) -> &mut Self {
+        uri.clone_into(&mut self.main);
+        self
+    }
+
+    /// The stored document to which a catalog maps an address. The catalogs that it consults become part of the bundle.
+    pub(crate) fn mapped(&mut self, base: &str, address: &str) -> Result<Option<String>, SchemaError> {
+        let mut catalogs = std::mem::take(&mut self.catalogs);
+        let main = self.main.clone();
+        let mut frozen = Ok(());
+        let found = catalogs.resolve(Identifier { uri: address, public: None }, &[base, &main], &mut |file| {
+            let uri = resolve(base, file).filter(|_| frozen.is_ok())?;
+            let content = self.peek(&uri).filter(|content| catalog::is_catalog(content))?;
+            frozen = self.text(&uri).map(drop);
+            Some(content)
+        });
+        self.catalogs = catalogs;
+        frozen?;
+        let found = found
+            .map_err(|error| SchemaError::new(&error.uri, Some(error.line), SchemaError::INVALID, error.message))?;
+        self.is_extended |= found.is_some();
+        Ok(found.and_then(|copy| resolve(base, &copy)))
+    }
+
+    /// Reads a document without adding it to the bundle.
+    pub(crate) fn peek(&mut self, uri: &str) -> Option<Vec<u8>> {
+        (self.loader)(uri).ok()
     }
 
     pub(crate) fn into_texts(self) -> BTreeMap<String, String> {
@@ -86,13 +130,24 @@ impl<'a> Sources<'a> {
         Ok(root)
     }
 
-    /// The root of the document that an element refers to. A missing document is an error of that element.
-    pub(crate) fn referenced(&mut self, from: &Element, reference: &str) -> Result<Element, SchemaError> {
-        let uri =
-            resolve(from.uri(), reference).ok_or_else(|| from.error(SchemaError::UNAVAILABLE, outside(reference)))?;
-        self.xml(&uri).map_err(|error| match error.code.as_str() {
+    /// Loads the document that an element refers to, and returns its URI. A missing document is an error of that element.
+    pub(crate) fn locate(&mut self, from: &Element, reference: &str) -> Result<String, SchemaError> {
+        let uri = match resolve(from.uri(), reference) {
+            Some(uri) => uri,
+            None => self
+                .mapped(from.uri(), reference)?
+                .ok_or_else(|| from.error(SchemaError::UNAVAILABLE, outside(reference)))?,
+        };
+        self.text(&uri).map_err(|error| match error.code.as_str() {
             SchemaError::UNAVAILABLE => from.error(&error.code, format!("cannot read {reference}: {}", error.message)),
             _ => error,
-        })
+        })?;
+        Ok(uri)
+    }
+
+    /// The root of the XML document that an element refers to.
+    pub(crate) fn referenced(&mut self, from: &Element, reference: &str) -> Result<Element, SchemaError> {
+        let uri = self.locate(from, reference)?;
+        self.xml(&uri)
     }
 }

@@ -2,6 +2,7 @@
 
 use crate::limits::REASON_BYTES_MAX;
 use phoenixmldb_xdm::input::{decode_text, is_json};
+use std::collections::HashSet;
 
 /// Decodes a document. Its XML declaration, if it names another encoding, then says UTF-8.
 pub(crate) fn decode(bytes: &[u8]) -> Result<String, String> {
@@ -80,7 +81,7 @@ fn start_tags(text: &str) -> Vec<usize> {
 }
 
 /// Where a markup declaration ends, or its internal subset begins. Its literals may contain markup.
-pub(crate) fn declaration_end(markup: &str) -> usize {
+fn declaration_end(markup: &str) -> usize {
     let mut quote = None;
     let end = markup.bytes().position(|byte| {
         match quote {
@@ -91,6 +92,16 @@ pub(crate) fn declaration_end(markup: &str) -> usize {
         quote.is_none() && matches!(byte, b'>' | b'[')
     });
     end.unwrap_or(markup.len())
+}
+
+/// The names that values of type `xs:ENTITY` may have; `None` if an external subset, which is not read, may declare more.
+pub(crate) fn unparsed_entities(doctype: &str) -> Option<HashSet<String>> {
+    let name = |rest: &str| {
+        let words: Vec<&str> = rest[..declaration_end(rest)].split_whitespace().collect();
+        if let [name, .., "NDATA", _] = words[..] { Some(name.to_owned()) } else { None }
+    };
+    let is_external = doctype[..declaration_end(doctype)].contains(['"', '\'']);
+    (!is_external).then(|| doctype.split("<!ENTITY").skip(1).filter_map(name).collect())
 }
 
 fn json_values(text: &[u8]) -> Vec<usize> {

@@ -8,8 +8,9 @@ use crate::findings::Findings;
 use crate::guard::compiling;
 use crate::json::{self, JsonSchema};
 use crate::limits::{FREE_STACK_BYTES, LARGE_STACK_BYTES};
+use crate::relax_ng::{self, RelaxNg};
 use crate::report::{Report, Violation};
-use crate::schematron::{self, Schematron};
+use crate::schematron::{Outline, Schematron};
 use crate::sources::Sources;
 use crate::xsd::{self, XmlSchema};
 use phoenixmldb_xdm::copy::copy_node;
@@ -17,14 +18,22 @@ use phoenixmldb_xdm::events::Discard;
 use phoenixmldb_xdm::json::{JsonWriter, is_json, parse_json_into};
 use phoenixmldb_xdm::{EventSink, Node, NodeKind, ParseError, ParseOptions, SinkError, TreeBuilder, parse_into};
 
+/// What describes the structure of XML documents.
+enum Grammar {
+    XmlSchema(XmlSchema),
+    RelaxNg(Box<RelaxNg>),
+}
+
 /// Compiled schemas. Immutable, and can be shared between threads.
 ///
-/// The XML Schema applies to XML, the JSON Schema to JSON, and Schematron to both. If only one of the first two exists, a document
-/// of the other format is a violation.
+/// The XML Schema or RELAX NG schema applies to XML, the JSON Schema to JSON, and Schematron to both. If only one of the first two
+/// exists, a document of the other format is a violation.
 pub struct Validator {
-    xml_schema: Option<XmlSchema>,
+    xml_schema: Option<Grammar>,
     json_schema: Option<JsonSchema>,
     schematron: Option<Schematron>,
+    /// The Schematron rules are part of the grammar, and so do not apply to JSON.
+    has_embedded_rules: bool,
 }
 
 impl Validator {
@@ -33,17 +42,30 @@ impl Validator {
         let mut frozen = |uri: &str| bundle.read(uri);
         let sources = &mut Sources::new(&mut frozen);
         let Roots { xml_schema, json_schema, schematron, phase } = bundle.roots();
+        let mut embedded = None;
+        let xml_schema = optional(xml_schema.as_deref(), |uri| {
+            if !relax_ng::is_used_by(uri, sources.of_schema(uri))? {
+                return XmlSchema::compile(&xsd::Modules::load(uri, sources)?).map(Grammar::XmlSchema);
+            }
+            let syntax = relax_ng::Syntax::load(uri, sources)?;
+            if schematron.is_none()
+                && let Some(rules) = Outline::embedded(&syntax.roots, sources)?
+            {
+                embedded = Some(Schematron::compile(&rules, None, sources)?);
+            }
+            RelaxNg::compile(syntax).map(|schema| Grammar::RelaxNg(schema.into()))
+        })?;
+        let json_schema = optional(json_schema.as_deref(), |uri| {
+            JsonSchema::compile(&json::Modules::load(uri, sources.of_schema(uri))?)
+        })?;
+        let schematron = optional(schematron.as_deref(), |uri| {
+            Schematron::compile(&Outline::load(uri, sources)?, phase.as_deref(), sources)
+        })?;
         Ok(Self {
-            xml_schema: optional(xml_schema.as_deref(), |uri| XmlSchema::compile(&xsd::Modules::load(uri, sources)?))?,
-            json_schema: optional(json_schema.as_deref(), |uri| {
-                JsonSchema::compile(&json::Modules::load(uri, sources)?)
-            })?,
-            schematron: optional(schematron.as_deref(), |uri| {
-                Schematron::compile(schematron::translate(uri, phase.as_deref(), sources)?).or_else(|error| {
-                    let lenient = schematron::translate_leniently(uri, phase.as_deref(), sources);
-                    lenient.and_then(Schematron::compile).map_err(|_| error)
-                })
-            })?,
+            xml_schema,
+            json_schema,
+            has_embedded_rules: embedded.is_some(),
+            schematron: schematron.or(embedded),
         })
     }
 
@@ -63,7 +85,7 @@ impl Validator {
     }
 
     /// Validates the document whose events `send` produces, such as a stream or a stored document. The sink never fails, so it
-    /// can share a parse with another sink. XML Schema needs no copy of the document; the other languages build one.
+    /// can share a parse with another sink. Only JSON Schema and Schematron build a copy of the document.
     ///
     /// Errors: those of `send`.
     pub fn validate_events<T, E>(
@@ -97,7 +119,8 @@ impl Validator {
         send: impl FnOnce(&mut dyn EventSink) -> Result<T, E>,
     ) -> Result<T, E> {
         stacker::maybe_grow(FREE_STACK_BYTES, LARGE_STACK_BYTES, || {
-            let mut builder = self.schematron.as_ref().map(|_| TreeBuilder::new(None).with_json(is_json));
+            let rules = self.schematron.as_ref().filter(|_| !(is_json && self.has_embedded_rules));
+            let mut builder = rules.map(|_| TreeBuilder::new(None).with_json(is_json));
             let (mut writer, mut error) = (None, None);
             let send_to = |first: &mut dyn EventSink| {
                 let second = builder.as_mut().map(|builder| builder as &mut dyn EventSink);
@@ -105,7 +128,12 @@ impl Validator {
                 send(&mut Fanout { first, second, copied_bytes, error: &mut error })
             };
             let sent = match (is_json, &self.xml_schema, &self.json_schema) {
-                (false, Some(schema), _) => schema.validate(context.budget.as_deref(), findings, send_to)?,
+                (false, Some(Grammar::RelaxNg(schema)), _) => {
+                    schema.validate(context.budget.as_deref(), findings, send_to)?
+                }
+                (false, Some(Grammar::XmlSchema(schema)), _) => {
+                    schema.validate(context.budget.as_deref(), findings, send_to)?
+                }
                 (true, _, Some(_)) => send_to(writer.insert(JsonWriter::default()))?,
                 (_, None, None) => send_to(&mut Discard)?,
                 (true, Some(_), None) | (false, None, Some(_)) => {

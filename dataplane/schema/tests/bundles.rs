@@ -62,5 +62,5 @@ fn other_documents_are_not_schemas() {
     rejected("", &[], "*empty [schema-malformed]");
     rejected(ORDER, &[], "*<order> is not in the namespace*");
     rejected("[]", &[], "*[schema-invalid]");
-    rejected("<grammar xmlns='http://relaxng.org/ns/structure/1.0'/>", &[], "*trang [schema-unsupported]");
+    assert!(Language::of("a.dtd", b"<!ELEMENT a ANY>").unwrap_err().message.contains("trang"));
 }

@@ -87,3 +87,14 @@ fn patterns_have_the_lenient_syntax_of_ecmascript() {
         }
     }
 }
+
+#[test]
+fn a_failed_choice_is_followed_by_the_violations_of_its_closest_branch() {
+    let schema = r#"{"oneOf": [
+        {"properties": {"kind": {"const": "visit"}}},
+        {"properties": {"kind": {"enum": ["person"]}, "born": {"anyOf": [{"type": "null"}, {"pattern": "^1"}]}}}
+    ]}"#;
+    let validator = compile(schema, &[]).unwrap();
+    finds(&validator, r#"{"kind": "person", "born": "May"}"#, "/ *[oneOf]\n/born *[anyOf]\n/born *[pattern]");
+    finds(&validator, r#"{"kind": "other"}"#, "/ *[oneOf]");
+}

@@ -3,11 +3,13 @@
 #![allow(clippy::unwrap_used)] // a step that fails is a failed test
 
 mod bundles;
+mod catalogs;
 mod function;
 mod json_schema;
 mod lexical_forms;
 mod limits;
 mod mutations;
+mod relax_ng;
 mod schematron;
 mod suite;
 mod support;

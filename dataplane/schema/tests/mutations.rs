@@ -1,6 +1,8 @@
 //! Fuzzes schemas and the documents that they validate; see `tests/fuzz/README.md`.
 
-use crate::support::{ORDER, ORDER_JSON, ORDER_SCH, ORDER_XSD, compile, context, xsd};
+use crate::support::{
+    ORDER, ORDER_JSON, ORDER_SCH, ORDER_XSD, PLAY, PLAY_RNC, catalog, compile, compile_compact, context, rng, xsd,
+};
 use phoenixmldb_fuzz::Target;
 use phoenixmldb_schema::{Context, SchemaError, Validator};
 use phoenixmldb_xdm::{ParseOptions, QueryBudget};
@@ -121,4 +123,47 @@ fn validated_documents_survive_mutation() {
     ];
     Target { kind: "validated", seeds: &[ORDER, JSON_ORDER], pieces: &pieces }
         .fuzz(|input| validators.iter().for_each(|validator| check_document(validator, input)));
+}
+
+#[test]
+fn relax_ng_survives_mutation() {
+    let pieces = [
+        "?",
+        "*",
+        " | ",
+        " & ",
+        " - ",
+        " >> a []",
+        "\\x{",
+        "é",
+        " notAllowed ",
+        " inline ",
+        " external 'main.rnc' ",
+        "<text/>",
+        "<ref name='a'/>",
+    ];
+    let intact = compile_compact(PLAY_RNC, &[]).unwrap();
+    Target { kind: "relax-ng", seeds: &[PLAY_RNC, PLAY], pieces: &pieces }.fuzz(|input| {
+        check_document(&intact, input);
+        match compile_compact(input, &[]) {
+            Ok(validator) => check_document(&validator, PLAY),
+            Err(error) => check_code(&error.code),
+        }
+    });
+}
+
+#[test]
+fn catalogs_survive_mutation() {
+    let main = rng("<include href='http://w.invalid/é/part'/>");
+    let seed = catalog("<rewriteURI uriStartString='http://w.invalid/é' rewritePrefix='.'/>");
+    Target {
+        kind: "catalog",
+        seeds: &[seed.as_str()],
+        pieces: &["../", "é", " xml:base='a/'", "<nextCatalog catalog='next'/>", "<group/>"],
+    }
+    .fuzz(|input| {
+        if let Err(error) = compile(&main, &[("catalog.xml", input), ("next", input)]) {
+            check_code(&error.code);
+        }
+    });
 }

@@ -12,6 +12,16 @@ pub(crate) const ORDER: &str = include_str!("data/order.xml");
 pub(crate) const ORDER_XSD: &str = include_str!("data/order.xsd");
 pub(crate) const ORDER_JSON: &str = include_str!("data/order.json");
 pub(crate) const ORDER_SCH: &str = include_str!("data/order.sch");
+pub(crate) const PLAY: &str = include_str!("data/play.xml");
+pub(crate) const PLAY_RNC: &str = include_str!("data/play.rnc");
+
+pub(crate) fn rng(content: &str) -> String {
+    format!("<grammar xmlns='http://relaxng.org/ns/structure/1.0'>{content}</grammar>")
+}
+
+pub(crate) fn catalog(entries: &str) -> String {
+    format!("<catalog xmlns='urn:oasis:names:tc:entity:xmlns:xml:catalog'>{entries}</catalog>")
+}
 
 pub(crate) fn xsd(content: &str) -> String {
     format!("<xs:schema xmlns:xs='http://www.w3.org/2001/XMLSchema'>{content}</xs:schema>")
@@ -34,6 +44,11 @@ pub(crate) fn gather(roots: Roots, main: &[u8], others: &[(&str, &str)]) -> Resu
 
 pub(crate) fn compile(main: &str, others: &[(&str, &str)]) -> Result<Validator, SchemaError> {
     Validator::compile(&gather(Roots::default(), main.as_bytes(), others)?)
+}
+
+/// Errors name the text as `main.rnc`.
+pub(crate) fn compile_compact(main: &str, others: &[(&str, &str)]) -> Result<Validator, SchemaError> {
+    compile(&rng("<start><externalRef href='main.rnc'/></start>"), &[&[("main.rnc", main)], others].concat())
 }
 
 pub(crate) fn compile_file(path: &Path) -> Result<Validator, SchemaError> {

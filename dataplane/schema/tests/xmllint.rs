@@ -1,4 +1,4 @@
-//! Compares verdicts with those of `xmllint --schema`, on documents and on broken variants of them.
+//! Compares verdicts with those of `xmllint` and `jing`, on documents and on broken variants of them.
 
 use crate::support::{compile_file, loud, report};
 use std::path::Path;
@@ -52,5 +52,25 @@ fn xmllint_gives_the_same_verdicts() {
     let Some(suite) = crate::suite::locate() else { return };
     for folder in (1..=6).map(|number| suite.join(format!("boeingData/ipo{number}"))) {
         compare(&folder.join("ipo.xsd"), &folder.join("ipo_1.xml"));
+    }
+}
+
+#[test]
+fn jing_gives_the_same_verdicts() {
+    let folder = tempfile::tempdir().unwrap();
+    let variants = variants(crate::support::PLAY);
+    let schema = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/data/play.rnc");
+    let mut jing = Command::new("jing");
+    jing.current_dir(&folder).arg("-c").arg(&schema);
+    for (number, text) in variants.iter().enumerate() {
+        std::fs::write(folder.path().join(format!("v{number}")), text).unwrap();
+        jing.arg(format!("v{number}"));
+    }
+    let Ok(output) = jing.output() else { return loud("SKIPPED: jing is not installed.") };
+    let theirs = String::from_utf8_lossy(&output.stdout);
+    let validator = compile_file(&schema).unwrap();
+    for (number, text) in variants.iter().enumerate() {
+        let ours = report(&validator, text).unwrap();
+        assert_eq!(ours.is_valid(), !theirs.contains(&format!("/v{number}:")), "{ours:?}\n{text}");
     }
 }

@@ -10,7 +10,7 @@ use crate::cursor::{Cursor, ParseError, line_ends, predefined};
 use crate::document_types::AttributeType;
 use crate::error::quoted;
 use crate::names::is_name_char;
-use crate::reference::join;
+use crate::reference::{Identifier, join};
 use crate::{Str, character_entities, document_types, limits};
 use hashbrown::HashMap;
 use std::collections::BTreeSet;
@@ -19,11 +19,20 @@ use std::sync::Arc;
 /// Returns the text of the external entity with a system identifier, or the reason why it cannot.
 pub type Loader<'a> = &'a dyn Fn(&str) -> Result<String, String>;
 
+/// Provides the external parts of a DTD.
+#[derive(Clone, Copy)]
+pub struct DtdFiles<'a> {
+    /// Its arguments are relative to the document.
+    pub load: Loader<'a>,
+    /// Returns where a file is, relative to the document, if its system identifier does not lead there.
+    pub locate: &'a dyn Fn(Identifier<'_>) -> Option<String>,
+}
+
 /// Where a text with declarations comes from.
 #[derive(Clone, Copy)]
 pub(crate) struct Origin<'a> {
     /// `None`: nothing outside the document is read.
-    pub(crate) loader: Option<Loader<'a>>,
+    pub(crate) loader: Option<DtdFiles<'a>>,
     /// The URI of the file, relative to the document. Empty for the document itself.
     pub(crate) base: &'a str,
     /// The number of parameter entities around the text.
@@ -75,6 +84,7 @@ pub(crate) struct Dtd {
     cut_by: Option<(String, String)>,
     /// URI of the external subset, which is not read.
     external: Option<String>,
+    public_id: Option<String>,
     /// Whether an unread part declares the entities for characters.
     has_characters: bool,
     /// Whether the external subset is a well-known one.
@@ -111,14 +121,16 @@ impl Dtd {
     /// Remembers the external subset. Its declarations come after those of the internal one.
     pub(crate) fn external_subset(&mut self, id: ExternalId<'_>) {
         self.external = Some(id.system.to_owned());
+        self.public_id = id.public.map(str::to_owned);
         self.is_known_type = document_types::is_known(id.public, id.system) && !self.stands_alone;
         let is_dita = document_types::is_dita(id.public, id.system) && !self.stands_alone;
         self.has_characters |= self.is_known_type || is_dita;
     }
 
     /// Reads the external subset, if there is one and the loader has it.
-    pub(crate) fn read_external_subset(&mut self, cursor: &Cursor<'_>, loader: Loader<'_>) -> Result<(), ParseError> {
+    pub(crate) fn read_external_subset(&mut self, cursor: &Cursor<'_>, loader: DtdFiles<'_>) -> Result<(), ParseError> {
         let Some(system) = self.external.clone() else { return Ok(()) };
+        let system = (loader.locate)(Identifier { uri: &system, public: self.public_id.as_deref() }).unwrap_or(system);
         if self.read_file(cursor, &system, Origin { loader: Some(loader), base: "", depth: 0 })? {
             self.external = None;
         }
@@ -185,7 +197,7 @@ impl Dtd {
     pub(crate) fn parse_subset(
         &mut self,
         cursor: &mut Cursor<'_>,
-        loader: Option<Loader<'_>>,
+        loader: Option<DtdFiles<'_>>,
     ) -> Result<(), ParseError> {
         self.declarations(cursor, true, Origin { loader, base: "", depth: 0 })
     }
@@ -209,7 +221,7 @@ impl Dtd {
             } else if cursor.eat("<?") {
                 cursor.processing_instruction()?;
             } else if cursor.eat("<!ENTITY") {
-                self.declare_entity(cursor, origin.base)?;
+                self.declare_entity(cursor, origin)?;
             } else if cursor.eat("<!ATTLIST") {
                 self.attlist(cursor)?;
             } else if cursor.eat("<!ELEMENT") {
@@ -283,8 +295,11 @@ impl Dtd {
         self.external_declarations(&text, origin.deeper()).map_err(|error| cursor.error(error.message))
     }
 
-    /// `base` is the URI of the file with the declaration, or empty for the document.
-    fn declare_entity(&mut self, cursor: &mut Cursor<'_>, base: &str) -> Result<(), ParseError> {
+    fn declare_entity(
+        &mut self,
+        cursor: &mut Cursor<'_>,
+        Origin { loader, base, .. }: Origin<'_>,
+    ) -> Result<(), ParseError> {
         cursor.require_space()?;
         let parameter = cursor.eat("%");
         if parameter {
@@ -300,6 +315,7 @@ impl Dtd {
                 cursor.ncname("a notation name")?;
             }
             let uri = if base.is_empty() { system.to_owned() } else { join(base, system) };
+            let uri = loader.and_then(|files| (files.locate)(Identifier { uri: &uri, public })).unwrap_or(uri);
             let general = if is_unparsed { Entity::Unparsed } else { Entity::External(uri.clone()) };
             let is_known = character_entities::is_character_set(public, system);
             (if is_known { Parameter::Characters } else { Parameter::External(uri) }, general)

@@ -12,7 +12,7 @@ use crate::reference::join;
 
 /// The text of a file without its text declaration; `None` if it is not available.
 fn load(origin: Origin<'_>, system: &str) -> Option<String> {
-    let text = origin.loader?(system).ok()?;
+    let text = (origin.loader?.load)(system).ok()?;
     let text = text.strip_prefix('\u{FEFF}').unwrap_or(&text);
     let declared = text.strip_prefix("<?xml").filter(|rest| rest.starts_with(char::is_whitespace));
     Some(line_ends(declared.and_then(|rest| rest.split_once("?>")).map_or(text, |(_, rest)| rest)).into_owned())

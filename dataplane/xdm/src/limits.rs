@@ -122,3 +122,9 @@ pub const ESCAPED_BOUND_BYTES_MAX: usize = 1_024;
 /// Largest exponent of a JSON number whose digits a variable keeps, in powers of ten. It exceeds the range of doubles,
 /// and prevents a short text from becoming a huge decimal.
 pub const JSON_EXPONENT_MAX: u32 = 400;
+
+/// Catalogs that one lookup consults, in files: a DITA toolkit chains a few dozen, and each is a separate read.
+pub const CATALOG_FILES_MAX: usize = 256;
+
+/// Size of a catalog after its targets are resolved, in bytes: a long `xml:base` is repeated in each of its entries.
+pub const CATALOG_BYTES_MAX: usize = 8 << 20;

@@ -1,5 +1,14 @@
 //! URI references in documents, as entities and inclusions have them.
 
+/// What a reference says about its target.
+#[derive(Clone, Copy)]
+pub struct Identifier<'a> {
+    /// The address or system identifier, as it is written.
+    pub uri: &'a str,
+    /// Only DTDs and entities have one.
+    pub public: Option<&'a str>,
+}
+
 /// Whether a reference has a scheme or an absolute path, and so does not depend on the path of its base.
 #[must_use]
 pub fn is_absolute(reference: &str) -> bool {

@@ -97,6 +97,8 @@ pub enum Feature {
     DelegatedWriteIds,
     /// Serializable reads that are validated by the conditions of their fragments.
     SelectionValidation,
+    /// Schemas in RELAX NG, and schemas whose web addresses stand for stored documents.
+    ExtendedSchemas,
 }
 
 impl Feature {
@@ -123,7 +125,7 @@ impl Feature {
             Self::TextSegments | Self::StoredTallies | Self::ShardSplits => 12,
             Self::ExhaustiveIndexes | Self::Timelines | Self::Undeletion | Self::ExpiryMarks | Self::Columns => 13,
             Self::Reservations | Self::LocalReads | Self::LongPromises | Self::LeaderZone => 13,
-            Self::DelegatedWriteIds | Self::SelectionValidation => 13,
+            Self::DelegatedWriteIds | Self::SelectionValidation | Self::ExtendedSchemas => 13,
         }
     }
 
@@ -168,6 +170,7 @@ impl Feature {
             Self::LeaderZone => "a zone for leaders",
             Self::DelegatedWriteIds => "storing a write id on another shard",
             Self::SelectionValidation => "validating a query by its conditions",
+            Self::ExtendedSchemas => "a RELAX NG schema, or a schema that needs a catalog",
             Self::CallGrants => "a call grant",
             Self::ContainerRules => "a schema or default namespace",
             Self::ExhaustiveIndexes => "repairing the indexes of an earlier release",

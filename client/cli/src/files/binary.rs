@@ -11,7 +11,7 @@ use std::path::Path;
 const XQUERY: [&str; 5] = ["xq", "xql", "xqm", "xquery", "xqy"];
 
 /// Extensions of text files that may happen to be well-formed, and must keep their bytes all the same.
-const TEXTS: [&str; 9] = ["css", "csv", "htm", "html", "js", "md", "mjs", "tsv", "txt"];
+const TEXTS: [&str; 10] = ["css", "csv", "htm", "html", "js", "md", "mjs", "rnc", "tsv", "txt"];
 
 /// The media type for the extension of a name; `None` if it is not known.
 #[must_use]

@@ -1,6 +1,7 @@
 //! Whether a command applies external DTDs to documents that parse without them, and its warning if defaults are lost.
 
 use crate::files::limits::COMPARED_DTD_BYTES_MAX;
+use phoenixmldb_xdm::catalog;
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
@@ -33,6 +34,12 @@ impl DtdDefaults {
                 )
             });
         }
+    }
+
+    /// Records that a document could not be parsed without a file on the web.
+    pub(super) fn record_unmapped(&self, uri: &str, address: &str) {
+        let address = address.replace(char::is_control, " ");
+        self.warning.get_or_init(|| format!("warning: {uri} refers to {address}; {}", catalog::advice(&address)));
     }
 
     pub(super) fn record_unread(&self, uri: &str, reason: &str) {

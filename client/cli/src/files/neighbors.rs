@@ -6,11 +6,12 @@ use crate::files::dtd_defaults::DtdDefaults;
 use crate::files::limits::{REFERENCE_BYTES, REFERENCED_BYTES_MAX};
 use crate::files::place::{Counter, Place};
 use phoenixmldb_types::escapes::unescaped;
+use phoenixmldb_xdm::catalog::{Catalogs, Identifier};
 use phoenixmldb_xdm::error::fail;
 use phoenixmldb_xdm::events::Discard;
 use phoenixmldb_xdm::input::decode_text;
 use phoenixmldb_xdm::json::is_json;
-use phoenixmldb_xdm::parse::parse_with_dtd;
+use phoenixmldb_xdm::parse::{DtdFiles, parse_with_files};
 use phoenixmldb_xdm::reference::{is_absolute, join};
 use phoenixmldb_xdm::serialize::xml::{document_to_xml, to_xml};
 use phoenixmldb_xdm::xinclude::{self, INVALID, Resources, UNAVAILABLE};
@@ -109,11 +110,22 @@ struct Reader<'a> {
     has_read: Cell<bool>,
     /// The first rejected file and the reason, kept because the parser continues without a DTD that it cannot load.
     refusal: RefCell<Option<String>>,
+    catalogs: RefCell<Catalogs>,
+    /// The first address that no catalog maps.
+    unmapped: RefCell<Option<String>>,
 }
 
 impl<'a> Reader<'a> {
     fn new(root: &'a Root, dtd_defaults: &'a DtdDefaults) -> Self {
-        Self { root, dtd_defaults, bytes: Cell::new(0), has_read: Cell::new(false), refusal: RefCell::new(None) }
+        Self {
+            root,
+            dtd_defaults,
+            bytes: Cell::new(0),
+            has_read: Cell::new(false),
+            refusal: RefCell::new(None),
+            catalogs: RefCell::default(),
+            unmapped: RefCell::default(),
+        }
     }
 
     fn place(&self, uri: &str) -> Result<Place, Unread> {
@@ -193,6 +205,31 @@ impl<'a> Reader<'a> {
         })
     }
 
+    /// Where the catalogs around the document at `uri` place a file that is not at its system identifier.
+    fn locate(&self, wanted: Identifier<'_>, uri: &str) -> Option<String> {
+        if matches!(self.root, Root::Nothing)
+            || self.refusal.borrow().is_some()
+            || self.place(&join(uri, wanted.uri)).is_ok()
+        {
+            return None;
+        }
+        // A separate reader, because a document that has needed only catalogs is stored unchanged.
+        let reader = Self::new(self.root, self.dtd_defaults);
+        match self.catalogs.borrow_mut().resolve(wanted, &[uri], &mut |file| reader.read(file).ok()) {
+            Ok(Some(copy)) if is_absolute(&copy) => return Some(copy),
+            Ok(Some(copy)) => return Some("../".repeat(uri.matches('/').count()) + &copy),
+            Ok(None) if is_absolute(wanted.uri) => {
+                _ = self.unmapped.borrow_mut().get_or_insert_with(|| wanted.uri.to_owned())
+            }
+            Ok(None) => {}
+            Err(error) => {
+                self.dtd_defaults.record_unread(wanted.uri, &error.to_string());
+                self.refusal.replace(Some(error.to_string()));
+            }
+        }
+        None
+    }
+
     fn needs_dtd(&self, content: &[u8]) -> bool {
         may_contain(content, "<!DOCTYPE")
             && (self.dtd_defaults.are_applied || check(content).is_err_and(|error| error.needs_other_files))
@@ -200,10 +237,17 @@ impl<'a> Reader<'a> {
 
     fn has_available_dtd(&self, content: &[u8], uri: &str) -> bool {
         let is_available = Cell::new(false);
-        drop(parse_with_dtd(content, &ParseOptions::default(), &mut PrologOnly, &|system| {
+        let load = |system: &str| {
             is_available.set(is_available.get() || self.place(&join(uri, system)).is_ok());
             Err(String::new())
-        }));
+        };
+        let locate = |wanted: Identifier<'_>| self.locate(wanted, uri);
+        drop(parse_with_files(
+            content,
+            &ParseOptions::default(),
+            &mut PrologOnly,
+            DtdFiles { load: &load, locate: &locate },
+        ));
         is_available.get()
     }
 
@@ -232,12 +276,18 @@ impl<'a> Reader<'a> {
 
     fn parse_with_files(&self, content: &[u8], uri: &str) -> Result<Node, String> {
         let mut builder = TreeBuilder::new(None);
-        let parsed =
-            parse_with_dtd(content, &ParseOptions::default(), &mut builder, &|system| self.entity(&join(uri, system)));
+        let files =
+            DtdFiles { load: &|system| self.entity(&join(uri, system)), locate: &|wanted| self.locate(wanted, uri) };
+        let parsed = parse_with_files(content, &ParseOptions::default(), &mut builder, files);
         match (parsed, self.refusal.borrow().clone()) {
             (Ok(()), _) => Ok(Node::root_of(&builder.finish())),
             (Err(error), Some(refusal)) if error.needs_other_files => Err(refusal),
-            (Err(error), _) => Err(error.to_string()),
+            (Err(error), _) => {
+                if let Some(address) = self.unmapped.borrow().as_ref().filter(|_| error.needs_other_files) {
+                    self.dtd_defaults.record_unmapped(uri, address);
+                }
+                Err(error.to_string())
+            }
         }
     }
 }
@@ -314,6 +364,7 @@ mod tests {
         let home = tempfile::tempdir().unwrap();
         let folder = home.path().join("in");
         std::fs::create_dir_all(folder.join("docs")).unwrap();
+        std::fs::create_dir_all(folder.join("dtd")).unwrap();
         for (name, text) in [
             ("in/my names.dtd", "<!ENTITY e 'J&#246;rg'><!ATTLIST a added CDATA 'yes'>"),
             ("in/docs/part.xml", "<part/>"),
@@ -321,6 +372,12 @@ mod tests {
             ("in/docs/ids.xml", "<!DOCTYPE p SYSTEM 'ids.dtd'><p><s id='x'/><s id='y'/></p>"),
             ("in/docs/fixed.dtd", "<!ATTLIST a xmlns CDATA #FIXED 'urn:a'>"),
             ("in/docs/typed.xml", "<!DOCTYPE a SYSTEM 'fixed.dtd'><a/>"),
+            ("in/dtd/topic.dtd", "<!ENTITY % names SYSTEM '../my%20names.dtd'>%names;"),
+            (
+                "in/catalog.xml",
+                "<catalog xmlns='urn:oasis:names:tc:entity:xmlns:xml:catalog'><public publicId='-//A//Topic' uri='dtd/topic.dtd'/>\
+                 <rewriteSystem systemIdStartString='http://mapped.invalid/' rewritePrefix='dtd/'/></catalog>",
+            ),
             ("in/.hidden", "secret"),
             ("outside", "secret"),
         ] {
@@ -339,6 +396,22 @@ mod tests {
         let doctype = "<!DOCTYPE a SYSTEM '../my%20names.dtd'>";
         assert_eq!(completed(&format!("{doctype}<a>&e;</a>")), Ok(format!("{doctype}<a added=\"yes\">Jörg</a>")));
         assert_eq!(completed(&format!("{doctype}<a />")), Ok(format!("{doctype}<a />")));
+    }
+
+    #[test]
+    fn a_catalog_locates_dtds_within_the_imported_directory() {
+        for id in [
+            "PUBLIC '-//A//Topic' 'topic.dtd'",
+            "SYSTEM 'http://mapped.invalid/topic.dtd'",
+            "[<!ENTITY % m PUBLIC '-//A//Topic' 'm'>%m;]",
+        ] {
+            assert!(completed(&format!("<!DOCTYPE a {id}><a>&e;</a>")).unwrap().ends_with("Jörg</a>"), "{id}");
+        }
+        let escaping = completed("<!DOCTYPE a [<!ENTITY e SYSTEM 'http://mapped.invalid/../../outside'>]><a>&e;</a>");
+        assert!(escaping.unwrap_err().contains("outside the imported directory"));
+        let defaults = Arc::<DtdDefaults>::default();
+        completed_with("<!DOCTYPE a SYSTEM 'http://other.invalid/a.dtd'><a>&e;</a>", defaults.clone()).unwrap();
+        assert!(defaults.warning().unwrap().contains("<uri name=\"http://other.invalid/a.dtd\" uri=\"a.dtd\"/>"));
     }
 
     #[test]

@@ -80,7 +80,7 @@ impl RulesChange {
                 CoordinatorError::InvalidSchema { module: module.clone(), line: None, code, message }
             })?;
             let root = match Language::of(&module, &bytes).map_err(invalid_schema)? {
-                Language::XmlSchema => &mut self.xml_schema,
+                Language::XmlSchema | Language::RelaxNg => &mut self.xml_schema,
                 Language::JsonSchema => &mut self.json_schema,
                 Language::Schematron => &mut self.schematron,
             };
@@ -231,12 +231,14 @@ impl Coordinator {
     ) -> Result<Option<Bundle>, CoordinatorError> {
         let slot = self.admit("container set", sources.time_left()).await?;
         let this = self.clone();
+        let extension = self.require(Feature::ExtendedSchemas).await;
         run_engine(move || {
             let _slot = slot;
             let gathered = change.gather(frozen.as_ref(), &mut sources);
             let bundle = sources.failure.map_or(gathered, Err)?;
             if let Some(bundle) = &bundle {
                 this.validators().compile(bundle).map_err(invalid_schema)?;
+                extension.or_else(|error| if bundle.is_extended() { Err(error) } else { Ok(()) })?;
             }
             Ok(bundle)
         })

@@ -115,7 +115,17 @@ impl Modules {
     fn referenced(&self, alias: &str, sources: &mut Sources<'_>) -> Result<Arc<Module>, SchemaError> {
         let name = alias.rsplit('/').next().unwrap_or_default();
         let unavailable = |message| self.reference_error(name, SchemaError::UNAVAILABLE, message);
-        let stored = resolve(&self.0[0].uri, alias).or_else(|| self.0.iter().find_map(|module| module.neighbor(alias)));
+        let main = &self.0[0].uri;
+        let mut stored = resolve(main, alias);
+        if stored.is_none() {
+            stored = self.0.iter().find_map(|module| module.neighbor(alias));
+            if stored
+                .as_ref()
+                .is_none_or(|uri| sources.text(uri).is_err_and(|error| error.code == SchemaError::UNAVAILABLE))
+            {
+                stored = sources.mapped(main, alias)?.or(stored);
+            }
+        }
         let stored = stored.ok_or_else(|| unavailable(outside(alias)))?;
         Module::load(&stored, alias.to_owned(), sources).map_err(|error| match error.code.as_str() {
             SchemaError::UNAVAILABLE => unavailable(format!("cannot read {stored}: {}", error.message)),

@@ -15,6 +15,7 @@ use crate::report::Violation;
 use jsonschema::error::ValidationErrorKind;
 use jsonschema::{PatternOptions, ReferencingError, ValidationError, Validator};
 use serde_json::Value;
+use std::collections::VecDeque;
 
 /// The stack that the library is allowed for each subschema in a chain.
 const SUBSCHEMA_STACK_BYTES: usize = 2 << 10;
@@ -109,16 +110,44 @@ impl JsonSchema {
         if errors.is_empty() {
             findings.reject("schema", "the document does not match the schema");
         }
-        for error in errors {
+        // The explanations come last, so that they displace no other violation from the report.
+        let mut waiting = VecDeque::from_iter(&errors);
+        let mut unlisted = errors.len();
+        while let Some(error) =
+            waiting.pop_front().filter(|_| unlisted > 0 || findings.violations.len() < VIOLATIONS_MAX)
+        {
+            unlisted = unlisted.saturating_sub(1);
+            waiting.extend(closest_branch(error));
             let pointer = error.instance_path().as_str();
             findings.add(Finding {
                 path: if pointer.is_empty() { "/" } else { pointer }.to_owned(),
                 element: document.pointer(pointer).and_then(|value| number_of(document, value)),
                 code: error.kind().keyword().to_owned(),
-                reason: reason(&error),
+                reason: reason(error),
             });
         }
         Ok(())
+    }
+}
+
+/// The errors of the alternative that a value was most likely meant to match. None if several are equally close.
+fn closest_branch<'e>(error: &'e ValidationError<'_>) -> &'e [ValidationError<'static>] {
+    use ValidationErrorKind::{AnyOf, Constant, Enum, OneOfNotValid, Type};
+    let (AnyOf { context } | OneOfNotValid { context }) = error.kind() else { return &[] };
+    let depth = |error: &ValidationError<'_>| error.instance_path().as_str().matches('/').count();
+    // Alternatives are told apart by their type, or by a member with a fixed value.
+    let is_other_kind = |inner: &ValidationError<'_>| match inner.kind() {
+        Type { .. } => depth(inner) == depth(error),
+        Constant { .. } => depth(inner) <= depth(error) + 1,
+        Enum { options } => depth(inner) <= depth(error) + 1 && options.as_array().is_some_and(|all| all.len() == 1),
+        _ => false,
+    };
+    let mut branches = Vec::from_iter(context.iter().filter(|errors| !errors.iter().any(is_other_kind)));
+    branches.sort_by_key(|errors| errors.len());
+    match branches[..] {
+        [first, second, ..] if first.len() == second.len() => &[],
+        [closest, ..] => closest,
+        [] => &[],
     }
 }
 

@@ -15,6 +15,6 @@ mod run;
 mod writer;
 mod xslt;
 
-pub(crate) use outline::NAMESPACES;
-pub(crate) use rules::{translate, translate_leniently};
+pub(crate) use outline::{NAMESPACES, Outline};
+pub(crate) use rules::{translate, translation};
 pub(crate) use run::Schematron;

@@ -1,5 +1,6 @@
 //! The structure of a Schematron schema, with its inclusions resolved.
 
+use super::documents::XSLT;
 use crate::element::Element;
 use crate::error::SchemaError;
 use crate::limits::{SCHEMA_DEPTH_MAX, SCHEMATRON_ELEMENTS_MAX};
@@ -26,18 +27,48 @@ fn allowed_in(parent: &str) -> &'static [&'static str] {
     }
 }
 
-pub(super) struct Outline {
+pub(crate) struct Outline {
     pub(super) element: Element,
     pub(super) children: Vec<Outline>,
 }
 
 impl Outline {
-    pub(super) fn load(uri: &str, sources: &mut Sources<'_>) -> Result<Self, SchemaError> {
-        let root = sources.xml(uri)?;
+    pub(crate) fn load(uri: &str, sources: &mut Sources<'_>) -> Result<Self, SchemaError> {
+        let root = sources.of_schema(uri).xml(uri)?;
         if kind(&root) != "schema" {
             return Err(root.invalid(format!("the root element must be schema in the namespace {}", NAMESPACES[0])));
         }
         Reader { sources, including: Vec::new(), elements: 0 }.outline(root)
+    }
+
+    /// The schema that the annotations in the documents of a grammar add up to. `None` if they have no rule.
+    pub(crate) fn embedded(roots: &[Element], sources: &mut Sources<'_>) -> Result<Option<Self>, SchemaError> {
+        let is_part = |element: &Element| !matches!(kind(element), "" | "schema") || element.name().uri == XSLT;
+        let is_outermost =
+            |element: &Element| !std::iter::successors(element.parent(), Element::parent).any(|outer| is_part(&outer));
+        let parts = Vec::from_iter(roots.iter().flat_map(Element::subtree).filter(is_part).filter(is_outermost));
+        let Some(first) = parts.iter().find(|part| matches!(kind(part), "pattern" | "rule" | "include")) else {
+            return Ok(None);
+        };
+        let binding = if first.name().uri == NAMESPACES[0] { "xslt2" } else { "xslt" };
+        let childless = |element: Element| Self { element, children: Vec::new() };
+        let implied = |tag: &str| {
+            Element::parse(roots[0].uri(), format!("<{tag} xmlns='{}'/>", NAMESPACES[0]).as_bytes()).map(childless)
+        };
+        let mut schema = implied(&format!("schema queryBinding='{binding}'"))?;
+        // As foreign elements, the roots contribute their namespace declarations.
+        schema.children.extend(roots.iter().rev().cloned().map(childless));
+        let mut reader = Reader { sources, including: Vec::new(), elements: 0 };
+        for part in parts {
+            if kind(&part) == "rule" {
+                let mut pattern = implied("pattern")?;
+                reader.add(part, &mut pattern)?;
+                schema.children.push(pattern);
+            } else {
+                reader.add(part, &mut schema)?;
+            }
+        }
+        Ok(Some(schema))
     }
 
     /// The children of one kind.

@@ -19,30 +19,21 @@ const WARNING_ROLES: [&str; 8] =
     ["warning", "warn", "nonfatal", "caution", "info", "information", "informational", "hint"];
 
 pub(crate) fn translate(uri: &str, phase: Option<&str>, sources: &mut Sources<'_>) -> Result<Translation, SchemaError> {
-    translation(uri, phase, sources, false)
+    translation(&Outline::load(uri, sources)?, phase, sources, false)
 }
 
-/// For a schema whose [translation](translate) does not compile.
-pub(crate) fn translate_leniently(
-    uri: &str,
-    phase: Option<&str>,
-    sources: &mut Sources<'_>,
-) -> Result<Translation, SchemaError> {
-    translation(uri, phase, sources, true)
-}
-
-fn translation(
-    uri: &str,
+/// `is_lenient` is for a schema whose strict translation does not compile.
+pub(crate) fn translation(
+    schema: &Outline,
     phase: Option<&str>,
     sources: &mut Sources<'_>,
     is_lenient: bool,
 ) -> Result<Translation, SchemaError> {
-    let schema = Outline::load(uri, sources)?;
-    let phase = find_phase(&schema, phase)?;
-    let patterns = active_patterns(&schema, phase)?;
+    let phase = find_phase(schema, phase)?;
+    let patterns = active_patterns(schema, phase)?;
     let below = |wanted| schema.children.iter().flat_map(move |child| child.all(wanted));
     let mut translator = Translator {
-        writer: Writer::new(&schema, sources)?,
+        writer: Writer::new(schema, sources)?,
         abstract_patterns: by_id(schema.all("pattern").filter(|pattern| pattern.is_abstract())),
         abstract_rules: by_id(below("rule").filter(|rule| rule.is_abstract())),
         diagnostics: by_id(below("diagnostic")),
@@ -54,7 +45,7 @@ fn translation(
         generated_names: 0,
     };
     translator.writer.is_lenient = is_lenient;
-    translator.declarations(&schema, phase, &patterns)?;
+    translator.declarations(schema, phase, &patterns)?;
     let modes = patterns.into_iter().map(|pattern| translator.pattern(pattern)).collect::<Result<Vec<_>, _>>()?;
     let Translator { mut writer, checks, .. } = translator;
     writer.open(&schema.element, "template", &[("name", "_sch:main")])?;

@@ -1,13 +1,15 @@
 //! Compiles and runs the stylesheet of a Schematron schema, and turns its reports into findings.
 
 use super::documents::ADVICE;
-use super::outline::kind;
+use super::outline::{Outline, kind};
+use super::rules::translation;
 use super::writer::{Check, Translation};
 use crate::context::Context;
 use crate::element::{child_rows, elements_before};
 use crate::error::SchemaError;
 use crate::findings::{Finding, Findings, step};
 use crate::limits::{STEPS_MAX, VIOLATIONS_MAX};
+use crate::sources::Sources;
 use parking_lot::Mutex;
 use phoenixmldb_xdm::atomic::Moment;
 use phoenixmldb_xdm::error::{self, fail};
@@ -54,7 +56,16 @@ pub(crate) struct Schematron {
 }
 
 impl Schematron {
-    pub(crate) fn compile(translation: Translation) -> Result<Self, SchemaError> {
+    pub(crate) fn compile(
+        schema: &Outline,
+        phase: Option<&str>,
+        sources: &mut Sources<'_>,
+    ) -> Result<Self, SchemaError> {
+        Self::of(translation(schema, phase, sources, false)?)
+            .or_else(|error| translation(schema, phase, sources, true).and_then(Self::of).map_err(|_| error))
+    }
+
+    fn of(translation: Translation) -> Result<Self, SchemaError> {
         let Translation { text, origins, checks, documents, module_texts: mut texts, .. } = translation;
         let origin = |line: u32| origins.get((line as usize).saturating_sub(1)).unwrap_or(&origins[0]);
         let parsing = ParseOptions { document_uri: Some(STYLESHEET_URI.into()), ..ParseOptions::default() };

@@ -7,10 +7,10 @@ use crate::limits::REPEATED_RANGES_MAX;
 use crate::patterns::ranges;
 use regex_syntax::ast::{Ast, RepetitionKind, RepetitionRange, parse::Parser};
 
-pub(super) struct Split {
+pub(crate) struct Split {
     /// The pattern without its count.
-    pub(super) shape: String,
-    pub(super) length: String,
+    pub(crate) shape: String,
+    pub(crate) length: String,
 }
 
 fn parts(pattern: &Ast) -> Vec<&Ast> {
@@ -34,7 +34,7 @@ fn lengths(part: &Ast) -> Option<(u32, u32)> {
 }
 
 /// `None` if a translated pattern is small enough as it is, or cannot be split.
-pub(super) fn split(pattern: &str) -> Option<Split> {
+pub(crate) fn split(pattern: &str) -> Option<Split> {
     if ranges(&regex_syntax::parse(pattern).ok()?) <= REPEATED_RANGES_MAX {
         return None;
     }

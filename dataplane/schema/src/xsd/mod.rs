@@ -10,7 +10,7 @@ mod complexity;
 mod copies;
 mod facets;
 mod lexical;
-mod long_patterns;
+pub(crate) mod long_patterns;
 mod modules;
 mod run;
 

@@ -3,14 +3,14 @@
 use super::base64::{Base64, unwrapped, unwrapped_attribute};
 use super::lexical::reworded;
 use crate::error::SchemaError;
-use crate::findings::{Finding, Findings, step};
+use crate::findings::{Finding, Findings, ONE_ROOT, expectation, in_namespace, step};
 use crate::guard::fault;
-use crate::limits::{DIGITS_MAX, EXPECTED_NAMES_MAX};
+use crate::limits::DIGITS_MAX;
 use crate::report::Violation;
-use crate::text::declaration_end;
+use crate::text::unparsed_entities;
 use phoenixmldb_xdm::atomic::SCHEMA_NAMESPACE;
 use phoenixmldb_xdm::{Doctype, EventSink, QName, QueryBudget, SinkError};
-use std::collections::{BTreeMap, BTreeSet, HashSet};
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use xsd_schema::SchemaSet;
@@ -135,8 +135,7 @@ impl<'a> Run<'a> {
 
     /// Queries can construct such document nodes.
     fn reject_fragment(&mut self) {
-        self.findings()
-            .reject(Violation::FORMAT, "a document must have exactly one root element, and no text outside it");
+        self.findings().reject(Violation::FORMAT, ONE_ROOT);
         self.is_stopped = true;
     }
 
@@ -280,16 +279,7 @@ impl<'a> Run<'a> {
                 format!("'{local}'")
             }
         };
-        let mut names = Vec::from_iter(expected.iter().map(written).collect::<BTreeSet<_>>());
-        if names.len() > EXPECTED_NAMES_MAX {
-            let others = names.split_off(EXPECTED_NAMES_MAX - 1).len();
-            names.push(format!("one of {others} others"));
-        }
-        match names.as_slice() {
-            [] => String::new(),
-            [only] => format!("; expected {only}"),
-            [first @ .., last] => format!("; expected {} or {last}", first.join(", ")),
-        }
+        expectation(Vec::from_iter(expected.iter().map(written).collect::<BTreeSet<_>>()))
     }
 }
 
@@ -310,20 +300,6 @@ fn may_be_number(own: TypeKey, set: &SchemaSet) -> bool {
 fn is_built_in(type_name: &str, namespaces: &NamespaceContextSnapshot, set: &SchemaSet) -> bool {
     let bound = |(prefix, _)| namespaces.resolve_prefix(set.name_table.get(prefix)?);
     type_name.trim().split_once(':').map_or(namespaces.default_ns, bound) == set.name_table.get(SCHEMA_NAMESPACE)
-}
-
-fn in_namespace(uri: &str) -> String {
-    if uri.is_empty() { "without a namespace".to_owned() } else { format!("in the namespace {uri}") }
-}
-
-/// The names that values of type `xs:ENTITY` may have; `None` if an external subset, which is not read, may declare more.
-fn unparsed_entities(doctype: &str) -> Option<HashSet<String>> {
-    let name = |rest: &str| {
-        let words: Vec<&str> = rest[..declaration_end(rest)].split_whitespace().collect();
-        if let [name, .., "NDATA", _] = words[..] { Some(name.to_owned()) } else { None }
-    };
-    let is_external = doctype[..declaration_end(doctype)].contains(['"', '\'']);
-    (!is_external).then(|| doctype.split("<!ENTITY").skip(1).filter_map(name).collect())
 }
 
 impl EventSink for Run<'_> {

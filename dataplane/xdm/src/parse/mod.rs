@@ -17,7 +17,7 @@ mod parse_test;
 mod well_formed_test;
 
 pub use crate::cursor::ParseError;
-pub use crate::dtd::Loader;
+pub use crate::dtd::{DtdFiles, Loader};
 
 use crate::cursor::{Cursor, line_ends, predefined};
 use crate::dtd::{Dtd, Entity, external_id};
@@ -98,7 +98,17 @@ pub fn parse_with_dtd(
     sink: &mut dyn EventSink,
     loader: Loader<'_>,
 ) -> Result<(), ParseError> {
-    parse_whole(bytes, Parser { reads_dtd: true, ..Parser::new(options, sink, loader) })
+    parse_with_files(bytes, options, sink, DtdFiles { load: loader, locate: &|_| None })
+}
+
+/// The same as [`parse_with_dtd`], for files that may have to be located through a [catalog](crate::catalog).
+pub fn parse_with_files(
+    bytes: &[u8],
+    options: &ParseOptions,
+    sink: &mut dyn EventSink,
+    files: DtdFiles<'_>,
+) -> Result<(), ParseError> {
+    parse_whole(bytes, Parser { dtd_files: Some(files), ..Parser::new(options, sink, files.load) })
 }
 
 fn parse_whole(bytes: &[u8], mut parser: Parser<'_>) -> Result<(), ParseError> {
@@ -195,8 +205,8 @@ struct Parser<'a> {
     options: &'a ParseOptions,
     sink: &'a mut dyn EventSink,
     loader: Loader<'a>,
-    /// Whether the loader also provides the external parts of the DTD.
-    reads_dtd: bool,
+    /// `None`: the external parts of the DTD are not read.
+    dtd_files: Option<DtdFiles<'a>>,
     dtd: Dtd,
     open: Vec<OpenElement>,
     bindings: Vec<(Str, Str)>,
@@ -246,7 +256,7 @@ impl<'a> Parser<'a> {
             options,
             sink,
             loader,
-            reads_dtd: false,
+            dtd_files: None,
             dtd: Dtd::default(),
             open: Vec::new(),
             bindings: vec![(Str::from("xml"), Str::from(XML_NAMESPACE))],
@@ -334,7 +344,7 @@ impl<'a> Parser<'a> {
         let external = external_id(cursor, false)?;
         cursor.skip_space();
         if cursor.eat("[") {
-            self.dtd.parse_subset(cursor, self.reads_dtd.then_some(self.loader))?;
+            self.dtd.parse_subset(cursor, self.dtd_files)?;
             if !self.options.is_restored && !self.options.has_stored_doctype {
                 self.dtd.check_entities_of_defaults(cursor)?;
             }
@@ -345,8 +355,8 @@ impl<'a> Parser<'a> {
             Some(id) => self.dtd.external_subset(id),
             None => self.dtd.without_external_subset(name),
         }
-        if self.reads_dtd {
-            self.dtd.read_external_subset(cursor, self.loader)?;
+        if let Some(files) = self.dtd_files {
+            self.dtd.read_external_subset(cursor, files)?;
         }
         cursor.require(">")
     }
@@ -498,7 +508,7 @@ impl<'a> Parser<'a> {
             }
             Some(Entity::External(system)) => {
                 let text = (self.loader)(&system);
-                if self.reads_dtd {
+                if self.dtd_files.is_some() {
                     self.expanded_bytes_max += text.as_ref().map_or(0, String::len);
                 }
                 let text = text.and_then(|text| external_text(&text).map_err(|error| error.message));

@@ -9,6 +9,7 @@ use crate::compile::plan::Program;
 use crate::context::DynamicContext;
 use crate::limits::RECENT_STYLESHEETS_MAX;
 use crate::stack::for_tree;
+use phoenixmldb_xdm::catalog;
 use phoenixmldb_xdm::error::Result;
 use phoenixmldb_xdm::{Node, QName, Str};
 use std::collections::VecDeque;
@@ -77,8 +78,10 @@ fn shared(
 ) -> Result<Arc<Entry>> {
     let resolver = &dynamic.resolver;
     let cached = |key: &str| resolver.cached_stylesheet(key).and_then(|entry| entry.downcast::<Entry>().ok());
+    // A stylesheet also depends on the catalogs that it has looked for in vain.
+    let revision = |uri: &str| resolver.revision(uri).or_else(|| uri.ends_with(catalog::FILE_NAME).then(String::new));
     let is_current =
-        |entry: &Arc<Entry>| entry.revisions.iter().all(|(uri, known)| resolver.revision(uri).as_ref() == Some(known));
+        |entry: &Arc<Entry>| entry.revisions.iter().all(|(uri, known)| revision(uri).as_ref() == Some(known));
     // Only a compiled stylesheet tells which parameters are static, so the first variant leads to the keys of the others.
     while let Some(entry) = cached(&key).filter(is_current) {
         if entry.suits(options) {
@@ -88,7 +91,7 @@ fn shared(
         key.insert_str(0, &values);
     }
     let Compiled { program, module_uris, static_names, size_bytes } = compile_given(given, options, dynamic)?;
-    let with_revision = |uri: Str| resolver.revision(&uri).map(|revision| (uri, revision));
+    let with_revision = |uri: Str| revision(&uri).map(|revision| (uri, revision));
     // The identity of a node ends with its query.
     let module_uris = module_uris.filter(|_| !matches!(given, Given::Source(Source::Node(_))));
     let revisions: Option<Vec<_>> = module_uris.and_then(|uris| uris.into_iter().map(with_revision).collect());

@@ -44,6 +44,7 @@ pub(super) async fn check(nodes: &[Api], open: &Client) {
     Box::pin(a_response_follows_the_output_declaration(api)).await;
     Box::pin(messages_and_dead_links_are_reported(api)).await;
     Box::pin(errors_name_their_cause(api)).await;
+    Box::pin(the_nearest_catalog_maps_an_import(api)).await;
     Box::pin(each_caller_runs_the_modules_of_its_snapshot(api, &nodes[1])).await;
     Box::pin(the_command_continues_after_a_failed_document(api)).await;
     Box::pin(a_deployment_updates_its_stylesheets(api)).await;
@@ -115,6 +116,20 @@ async fn errors_name_their_cause(api: &Api) {
     let error = problem(422, "missing", api.send(&format!("{SOURCE}?transform=styles/broken.xsl")).await);
     let place = ["xquery_code", "module", "line"].map(|key| error["metadata"][key].as_str().unwrap());
     assert_eq!(place, ["XTSE0650", "phoenixmldb:///styles/broken.xsl", "2"]);
+}
+
+async fn the_nearest_catalog_maps_an_import(api: &Api) {
+    let mapped = api.container("mapped").await;
+    store(api, "mapped", "html/main.xsl", "<xsl:import href='http://w.invalid/part.xsl'/>").await;
+    let page = format!("{SOURCE}?transform=mapped/html/main.xsl");
+    problem(422, "catalog.xml", api.send(&page).await);
+    let catalog = "<catalog xmlns='urn:oasis:names:tc:entity:xmlns:xml:catalog'>\
+                   <uri name='http://w.invalid/part.xsl' uri='part.xsl'/></catalog>";
+    for (folder, text) in [("", "outer"), ("html/", "inner")] {
+        store(api, "mapped", &format!("{folder}part.xsl"), &writing(text)).await;
+        expect(201, api.put(&format!("{mapped}/{folder}catalog.xml"), catalog.to_owned()).await);
+        assert_eq!(body(api, &page).await, text);
+    }
 }
 
 async fn each_caller_runs_the_modules_of_its_snapshot(api: &Api, other: &Api) {

@@ -5,7 +5,7 @@ use phoenixmldb_client::v1::{ContainerRules, RulesChange, ValidationMode};
 
 #[derive(clap::Args)]
 pub(crate) struct RuleFlags {
-    /// Validate writes against this stored XML Schema, JSON Schema or Schematron schema; repeatable, once per language
+    /// Validate writes against this stored XML Schema, RELAX NG, JSON Schema or Schematron schema; repeatable, once per language
     #[arg(long, value_name = "CONTAINER/NAME", value_parser = printable)]
     schema: Vec<String>,
     /// Use this Schematron phase instead of the default one

@@ -4,7 +4,6 @@
 use super::element::{Child, Element, Scope};
 use super::expressions::{TemplatePart, template_parts};
 use super::grammar;
-use super::lines::{Position, positions};
 use crate::context::{Dialect, DynamicContext, Options, StaticContext};
 use crate::functions::nodes::base_of;
 use crate::functions::parsing::{attribute, elements};
@@ -16,7 +15,9 @@ use crate::xslt::lexical::{self, XSLT_NAMESPACE, is_blank};
 use crate::xslt::run::{checked, evaluate_alone};
 use phoenixmldb_xdm::atomic::compare::{Comparison, deep_equal};
 use phoenixmldb_xdm::axes::{Axis, walk};
+use phoenixmldb_xdm::catalog::{self, Catalogs, Identifier};
 use phoenixmldb_xdm::error::{Location, Result, fail};
+use phoenixmldb_xdm::lines::{Position, positions};
 use phoenixmldb_xdm::serialize::{self, Parameters};
 use phoenixmldb_xdm::{Atomic, ErrorCode, Item, Node, NodeKind, QName, Sequence, Str};
 use std::collections::HashMap;
@@ -73,6 +74,7 @@ pub(super) struct Loader<'a> {
     pub(super) is_volatile: bool,
     static_origins: HashMap<QName, StaticOrigin>,
     open: Vec<OpenModule>,
+    catalogs: Catalogs,
     module_count: usize,
     next_precedence: usize,
     type_annotations: Option<Str>,
@@ -92,6 +94,7 @@ impl<'a> Loader<'a> {
             is_volatile: false,
             static_origins: HashMap::new(),
             open: Vec::new(),
+            catalogs: Catalogs::default(),
             module_count: 0,
             next_precedence: 0,
             type_annotations: None,
@@ -110,16 +113,53 @@ impl<'a> Loader<'a> {
         Ok(())
     }
 
+    /// The stored copy of a module whose address has another scheme than the modules that lead to it. `refusal` says why it
+    /// cannot be read there.
+    fn copy_of(&mut self, uri: &str, refusal: &str) -> Result<Option<Str>> {
+        let scheme = |uri: &str| uri.split_once(':').map(|(scheme, _)| scheme.to_owned());
+        let bases = self.open.iter().rev().filter_map(|open| open.root.tree.base_uri().map(Str::as_str));
+        let referrers = Vec::from_iter(bases.filter(|base| base.contains("://")));
+        if referrers.first().is_none_or(|base| scheme(base) == scheme(uri)) {
+            return Ok(None);
+        }
+        let mut failure = None;
+        let found = self.catalogs.resolve(Identifier { uri, public: None }, &referrers, &mut |file| {
+            let content = self.dynamic.resolver.binary(file);
+            self.read_uris.extend((content.is_ok() || file.ends_with(catalog::FILE_NAME)).then(|| file.into()));
+            failure = failure
+                .take()
+                .or_else(|| content.as_ref().err().filter(|error| !error.is(ErrorCode("FODC0002"))).cloned());
+            content.ok()
+        });
+        match failure.map_or(Ok(found), Err)? {
+            Ok(Some(copy)) => Ok(Some(lexical::absolute(&copy, Some(referrers[0])))),
+            Ok(None) => Err(fail("FODC0002", format!("{refusal}, or {}", catalog::advice(uri)))),
+            Err(error) => Err(fail("FODC0002", error.to_string())),
+        }
+    }
+
+    fn document(&mut self, uri: &str) -> Result<Node> {
+        let mut found = self.dynamic.resolver.document(uri);
+        let copy = match &found {
+            Err(error) if error.is(ErrorCode("FODC0002")) => self.copy_of(uri, &error.message)?,
+            _ => None,
+        };
+        if let Some(copy) = &copy {
+            found = self.dynamic.resolver.document(copy);
+        }
+        self.read_uris.push(copy.unwrap_or_else(|| uri.into()));
+        found
+    }
+
     fn fetch(&mut self, location: &str) -> Result<Node> {
         let (uri, id) = location.split_once('#').unwrap_or((location, ""));
-        let document = self.dynamic.resolver.document(uri).map_err(|error| {
+        let document = self.document(uri).map_err(|error| {
             if !error.is(ErrorCode("FODC0002")) {
                 return error;
             }
             let code = if self.open.is_empty() { "FOXT0002" } else { "XTSE0165" };
             fail(code, format!("cannot read the stylesheet module: {}", error.message))
         })?;
-        self.read_uris.push(uri.into());
         if id.is_empty() {
             return Ok(document);
         }

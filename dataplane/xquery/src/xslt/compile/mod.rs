@@ -13,7 +13,6 @@ mod expressions;
 mod formats;
 mod grammar;
 mod instructions;
-mod lines;
 mod load;
 mod loops;
 mod modes;

@@ -1,15 +1,19 @@
-//! Finds the line of each element of a module. Trees do not record positions, so they are aligned with their text.
+//! Finds the line of each element of a document. Trees do not record positions, so they are aligned with their text.
 
-use phoenixmldb_xdm::{NodeKind, Tree};
+use crate::{NodeKind, Tree};
 
+/// Where a start tag begins.
 #[derive(Clone, Copy)]
-pub(super) struct Position {
-    pub(super) line: u32,
-    pub(super) column: u32,
+pub struct Position {
+    /// Counted from 1.
+    pub line: u32,
+    /// In characters, counted from 1.
+    pub column: u32,
 }
 
 /// The position of each row. An element from an entity has that of the element before it.
-pub(super) fn positions(tree: &Tree, text: &str) -> Vec<Position> {
+#[must_use]
+pub fn positions(tree: &Tree, text: &str) -> Vec<Position> {
     let mut tags = start_tags(text).peekable();
     let mut position = Position { line: 1, column: 1 };
     let mut counted = 0;
