@@ -22,7 +22,7 @@ struct BySource;
 
 impl Weighter<String, Entry> for BySource {
     fn weight(&self, _: &String, entry: &Entry) -> u64 {
-        ENTRY_BYTES + entry.source_bytes
+        ENTRY_BYTES + entry.source_bytes + entry.validator.pattern_bytes() as u64
     }
 }
 

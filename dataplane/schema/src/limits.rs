@@ -15,7 +15,7 @@ pub const BUNDLE_BYTES_MAX: usize = 16 << 20;
 /// Most documents in a bundle. Each is a separate read.
 pub const BUNDLE_DOCUMENTS_MAX: usize = 1_000;
 
-/// Most compiled schemas in a cache, measured by the text of their bundles.
+/// Most compiled schemas in a cache, measured by the text of their bundles and the patterns of RELAX NG.
 pub const CACHE_BYTES_MAX: u64 = 64 << 20;
 
 /// Most schemas that one query keeps compiled. A query may construct a new schema for every call.
@@ -75,6 +75,15 @@ pub const GRAMMAR_BYTES_MAX: usize = 32 << 20;
 
 /// Memory of remembered states at which a validation forgets them. Each concurrent validation has its own.
 pub const GRAMMAR_CACHE_BYTES_MAX: usize = 8 << 20;
+
+/// Most memory of the states that all RELAX NG schemas together keep between documents. Without them, validation is slower.
+pub const SPARE_GRAMMARS_BYTES_MAX: usize = 64 << 20;
+
+/// Longest namespace or base URI in a RELAX NG schema. It is written once, but processed for every pattern that inherits it.
+pub const INHERITED_URI_BYTES_MAX: usize = 2_048;
+
+/// Most prefixes that a file in the compact syntax declares. They are searched in turn.
+pub const COMPACT_PREFIXES_MAX: usize = 1_000;
 
 /// Most steps for compiling a RELAX NG schema, or for one event of a document. Neither can be interrupted.
 pub const GRAMMAR_STEPS_MAX: u64 = 50_000_000;

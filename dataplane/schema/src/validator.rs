@@ -69,6 +69,11 @@ impl Validator {
         })
     }
 
+    /// The memory of RELAX NG patterns, which can be hundreds of times that of their text.
+    pub(crate) fn pattern_bytes(&self) -> usize {
+        if let Some(Grammar::RelaxNg(schema)) = &self.xml_schema { schema.bytes() } else { 0 }
+    }
+
     /// Validates the text of an XML or JSON document, and reports lines. Error: the text is not well-formed.
     pub fn validate_text(&self, bytes: &[u8], options: &ParseOptions, context: &Context) -> Result<Report, ParseError> {
         let (is_json, mut findings) = (is_json(bytes), Findings::default());

@@ -1,9 +1,10 @@
 //! RELAX NG in both syntaxes: violations, composition, errors in schemas, and limits.
 
 use crate::support::{
-    HOME, PLAY, PLAY_RNC, assert_like, compile, compile_compact, finds, gather, rejected, report, rng, sch,
+    HOME, PLAY, PLAY_RNC, assert_like, compile, compile_compact, context, finds, gather, rejected, report, rng, sch,
 };
-use phoenixmldb_schema::{Language, Roots, Validator};
+use phoenixmldb_schema::{Context, Language, Roots, Validator};
+use phoenixmldb_xdm::{ParseOptions, QueryBudget};
 
 #[track_caller]
 fn refused(compact: &str, expected: &str) {
@@ -163,7 +164,15 @@ fn an_explosive_schema_ends_at_a_limit() {
     let files = Vec::from_iter(files.iter().map(|(name, text)| (name.as_str(), text.as_str())));
     rejected(&rng("<start><externalRef href='0'/></start>"), &files, "*expands to more than*[schema-limit]");
     let ambiguous = compile_compact(&chain(100, "N?, N?"), &[]).unwrap();
-    finds(&ambiguous, format!("<r>{}</r>", "<a/>".repeat(5_000)), "*[validation-limit]");
+    // Without a budget it ends at the limit on states, which takes an unoptimized build much longer.
+    let budget = std::env::var_os("PHOENIXMLDB_LONG").is_none().then(|| QueryBudget::new(500_000, None).into());
+    let document = format!("<r>{}</r>", "<a/>".repeat(5_000));
+    let found =
+        ambiguous.validate_text(document.as_bytes(), &ParseOptions::default(), &Context { budget, ..context() });
+    assert_eq!(found.unwrap().violations[0].code, "validation-limit");
+    let long = "u".repeat(5_000);
+    refused(&format!("namespace p = '{long}'"), "*[schema-limit]");
+    rejected(&rng(&format!("<div ns='{long}'/>")), &[], "*[schema-limit]");
 }
 
 #[test]

@@ -6,7 +6,7 @@ use super::tokens::Token::{self, End, Identifier, Keyword, Literal, Prefixed, Sy
 use super::tokens::{literal_value, tokenize, unescape};
 use crate::element::Element;
 use crate::error::SchemaError;
-use crate::limits::{BUNDLE_BYTES_MAX, SCHEMA_DEPTH_MAX};
+use crate::limits::{BUNDLE_BYTES_MAX, COMPACT_PREFIXES_MAX, INHERITED_URI_BYTES_MAX, SCHEMA_DEPTH_MAX};
 use phoenixmldb_xdm::names::XML_NAMESPACE;
 use phoenixmldb_xdm::{EventSink, QName, SinkError, Str, TreeBuilder};
 use std::collections::{BTreeMap, HashSet};
@@ -125,6 +125,10 @@ impl<'t> Parser<'t> {
         SchemaError::new(self.uri, Some(self.tokens[0].1), SchemaError::MALFORMED, message)
     }
 
+    fn limit(&self, message: String) -> SchemaError {
+        SchemaError { code: SchemaError::LIMIT.to_owned(), ..self.error(message) }
+    }
+
     fn expected(&self, what: impl Display) -> SchemaError {
         self.error(format!("expected {what}, but found {}", self.peek(0)))
     }
@@ -135,8 +139,7 @@ impl<'t> Parser<'t> {
 
     fn between<T>(&mut self, brackets: &str, content: impl FnOnce(&mut Self) -> Parsed<T>) -> Parsed<T> {
         if self.depth == SCHEMA_DEPTH_MAX {
-            let error = self.error(format!("brackets are nested more than {SCHEMA_DEPTH_MAX} levels deep"));
-            return Err(SchemaError { code: SchemaError::LIMIT.to_owned(), ..error });
+            return Err(self.limit(format!("brackets are nested more than {SCHEMA_DEPTH_MAX} levels deep")));
         }
         self.require(Symbol(&brackets[..1]))?;
         self.depth += 1;
@@ -225,6 +228,13 @@ impl<'t> Parser<'t> {
             let uri: Namespace = if self.eat(Keyword("inherit")) { None } else { Some(self.literal()?.into()) };
             if prefixes.contains(&"xmlns") || prefixes.contains(&"xml") != (uri.as_deref() == Some(XML_NAMESPACE)) {
                 return Err(reserved);
+            }
+            if declared.len() > COMPACT_PREFIXES_MAX
+                || uri.as_ref().is_some_and(|uri| uri.len() > INHERITED_URI_BYTES_MAX)
+            {
+                return Err(self.limit(format!(
+                    "a file can declare {COMPACT_PREFIXES_MAX} namespaces of {INHERITED_URI_BYTES_MAX} bytes each"
+                )));
             }
             self.namespaces.extend(prefixes.into_iter().map(|prefix| (prefix, uri.clone())));
         }

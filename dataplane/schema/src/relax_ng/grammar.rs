@@ -16,6 +16,7 @@ const STEP_BYTES: usize = 64;
 
 pub(super) struct Grammar {
     pub(super) table: Table,
+    pub(super) table_bytes: usize,
     pub(super) start: Id,
     pub(super) names: Vec<NameClass>,
     /// The content of each element, by the number of its name class.

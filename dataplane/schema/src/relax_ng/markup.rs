@@ -3,6 +3,7 @@
 use super::NAMESPACE;
 use crate::element::{Content, Element};
 use crate::error::SchemaError;
+use crate::limits::INHERITED_URI_BYTES_MAX;
 use crate::sources::scheme;
 use phoenixmldb_xdm::Str;
 use phoenixmldb_xdm::names::{XML_NAMESPACE, is_ncname};
@@ -49,6 +50,10 @@ impl Markup {
         }
         for (name, value) in element.attributes() {
             match (name.uri.as_str(), name.local.as_str()) {
+                ("", "ns") | (XML_NAMESPACE, "base") if value.len() > INHERITED_URI_BYTES_MAX => {
+                    let message = format!("{} is longer than {INHERITED_URI_BYTES_MAX} bytes", name.lexical());
+                    return Err(element.error(SchemaError::LIMIT, message));
+                }
                 ("", "datatypeLibrary") => {
                     let is_absolute = scheme(value).is_some_and(|scheme| !scheme.contains('?'));
                     if !(value.is_empty() || is_absolute && is_uri(value) && !value.contains('#')) {

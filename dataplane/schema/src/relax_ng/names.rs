@@ -3,6 +3,7 @@
 use super::markup::Markup;
 use crate::error::SchemaError;
 use crate::findings::in_namespace;
+use crate::limits::INHERITED_URI_BYTES_MAX;
 use phoenixmldb_xdm::names::{XML_NAMESPACE, is_ncname};
 use phoenixmldb_xdm::{QName, Str};
 
@@ -30,6 +31,10 @@ impl NameClass {
         let (prefix, local) = lexical.split_once(':').unwrap_or(("", lexical));
         let uri = if prefix.is_empty() { Some(namespace) } else { at.namespace_of(prefix) };
         let uri = uri.ok_or_else(|| at.element.invalid(format!("the prefix {prefix} is not declared")))?;
+        if uri.len() > INHERITED_URI_BYTES_MAX {
+            let message = format!("the namespace of {lexical} is longer than {INHERITED_URI_BYTES_MAX} bytes");
+            return Err(at.element.error(SchemaError::LIMIT, message));
+        }
         Ok(Self(vec![Member { name: QName::new("", uri, local), except: Self::default() }]))
     }
 

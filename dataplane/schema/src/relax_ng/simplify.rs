@@ -26,10 +26,10 @@ impl Grammar {
             contents[names as usize] = expander.combine(Operator::Group, &element.operands, &element.at, 0)?;
         }
         let Expander { mut table, origins, .. } = expander;
-        table.bytes = 0;
+        let table_bytes = std::mem::take(&mut table.bytes);
         table.steps = 0;
         let vocabulary = names.iter().flat_map(NameClass::representatives).cloned().zip(0..).collect();
-        let grammar = Self { table, start, names, contents, datatypes, vocabulary };
+        let grammar = Self { table, table_bytes, start, names, contents, datatypes, vocabulary };
         restrictions::check(&grammar, &origins).map(|()| grammar)
     }
 }
