@@ -33,6 +33,11 @@ impl Resolver for Store {
         self.texts.lock().unwrap().get(uri).cloned().ok_or_else(|| fail("FOUT1170", format!("{uri} does not exist")))
     }
 
+    fn uri_collection(&self, folder: Option<&str>) -> Result<Vec<Str>> {
+        let texts = self.texts.lock().unwrap();
+        Ok(texts.keys().filter(|uri| uri.starts_with(folder.unwrap_or(BASE))).map(Str::from).collect())
+    }
+
     fn revision(&self, uri: &str) -> Option<String> {
         self.text(uri, None).ok()
     }
@@ -371,4 +376,22 @@ fn stripping_whitespace_preserves_the_order_of_documents() {
                  return transform(map { 'stylesheet-location': 'main.xsl', 'source-node': $all[2],
                    'stylesheet-params': map { QName('', 'all'): $all[position() != 2] } })?*";
     assert_eq!(store.query(query).unwrap(), "a b c");
+}
+
+#[test]
+fn a_collection_can_have_a_file_pattern() {
+    for (uri, expected) in [
+        ("d/?select=*.xml", "0 1"),
+        ("d?select=*.(xml|svg);on-error=ignore", "0 1 2"),
+        ("d/?recurse=yes;select=a.xml", "0 3"),
+        ("d/?select=b c.*", "1"),
+    ] {
+        let store = Store::with(&format!(
+            "<xsl:template match='/'><xsl:value-of select=\"sort(collection('{uri}'))\"/></xsl:template>"
+        ));
+        for (number, name) in ["d/a.xml", "d/b%20c.xml", "d/c.svg", "d/e/a.xml"].iter().enumerate() {
+            store.put(name, &format!("<n>{number}</n>"));
+        }
+        assert_eq!(store.transform().unwrap(), expected, "{uri}");
+    }
 }

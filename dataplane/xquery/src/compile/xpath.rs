@@ -7,6 +7,7 @@ use crate::context::{Dialect, FN_NAMESPACE, StaticContext};
 use crate::syntax::ast::{AxisStep, Expr, ExprKind};
 use crate::xslt::exslt::DYNAMIC_NAMESPACE;
 use crate::xslt::functions::operation;
+use crate::xslt::numbers::first_without_exponent;
 use crate::xslt::plan::{DynamicScope, Operation};
 use crate::xslt::schematron::{plain_number, summands, undeferred};
 use phoenixmldb_xdm::atomic::compare;
@@ -177,6 +178,14 @@ fn first_number(plan: &mut Plan, operation: Operation) {
 }
 
 /// Like [`first_item`], for a value that becomes a string in which a number has no exponent.
+pub(crate) fn first_written(plan: &mut Plan) {
+    if is_nodes(plan) || is_one(plan, AtomicType::String) || matches!(plan.op, Op::ContextItem) {
+        return first_item(plan);
+    }
+    wrap(plan, Operation::Apply(|value| Ok(first_without_exponent(value).into())));
+}
+
+/// Like [`first_written`], but also spells infinities and negative zero as XPath 1.0 does.
 pub(crate) fn first_plain(plan: &mut Plan) {
     if !is_nodes(plan) && !is_one(plan, AtomicType::String) {
         wrap(plan, Operation::Apply(plain_number));
@@ -218,6 +227,7 @@ fn compatible(mut op: Op) -> Op {
                     SequenceType { item: ItemType::Atomic(AtomicType::Double | AtomicType::Numeric), .. } => {
                         first_number(arg, Operation::Number)
                     }
+                    _ if matches!(builtin.entry.local, "string" | "concat") => first_written(arg),
                     _ => first_item(arg),
                 }
             }

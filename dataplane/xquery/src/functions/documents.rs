@@ -118,8 +118,18 @@ pub(crate) fn collection_uri(ctx: &CallContext<'_>, args: Vec<Sequence>) -> Resu
     }
 }
 
+/// Only stylesheets have file patterns, because the planner takes the argument in a query for a folder.
+fn selected_files(ctx: &CallContext<'_>, uri: Option<&str>) -> Result<Option<Vec<Str>>> {
+    let uri = uri.filter(|_| ctx.evaluator.program.stylesheet.is_some());
+    uri.map_or(Ok(None), |uri| crate::xslt::file_patterns::selected(&*ctx.dynamic().resolver, uri))
+}
+
 fn collection(ctx: &mut CallContext<'_>, args: Vec<Sequence>) -> Result<Sequence> {
     let uri = collection_uri(ctx, args)?;
+    if let Some(uris) = selected_files(ctx, uri.as_deref())? {
+        let documents = uris.into_iter().map(|uri| doc(ctx, vec![Sequence::string(uri)])).collect::<Result<_>>()?;
+        return ctx.evaluator.concat(documents);
+    }
     ctx.dynamic().resolver.record_source(NodeSource::Collection(uri.as_deref()), ctx.static_context);
     let items = ctx.dynamic().resolver.collection(uri.as_deref())?;
     ctx.evaluator.as_source(items)
@@ -127,7 +137,8 @@ fn collection(ctx: &mut CallContext<'_>, args: Vec<Sequence>) -> Result<Sequence
 
 fn uri_collection(ctx: &mut CallContext<'_>, args: Vec<Sequence>) -> Result<Sequence> {
     let uri = collection_uri(ctx, args)?;
-    let uris = ctx.dynamic().resolver.uri_collection(uri.as_deref())?;
+    let all = || ctx.dynamic().resolver.uri_collection(uri.as_deref());
+    let uris = selected_files(ctx, uri.as_deref())?.map_or_else(all, Ok)?;
     Ok(uris.into_iter().map(|uri| Item::Atomic(Atomic::AnyUri(uri))).collect())
 }
 

@@ -16,7 +16,9 @@ use phoenixmldb_xdm::{Atomic, AtomicType, Item, Node, NodeKind, QName, Sequence,
 pub(crate) const STATIC_TABLES: &[&[FunctionEntry]] = &[
     super::exslt::TABLE,
     super::exslt::dates::TABLE,
+    super::exslt::math::TABLE,
     super::exslt::sets::TABLE,
+    super::exslt::strings::TABLE,
     super::schematron::TABLE,
     &[
         fun("system-property", &["xs:string"], "xs:string", |ctx, args| {

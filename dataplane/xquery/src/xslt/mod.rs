@@ -12,10 +12,12 @@
 mod cache;
 mod compile;
 pub(crate) mod exslt;
+pub(crate) mod file_patterns;
 pub(crate) mod functions;
 mod invocation;
 mod lexical;
 mod message_log;
+pub(crate) mod numbers;
 pub(crate) mod plan;
 pub(crate) mod run;
 pub mod schematron;

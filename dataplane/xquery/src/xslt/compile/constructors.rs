@@ -3,7 +3,7 @@
 use super::Compiler;
 use super::element::{Child, Element};
 use super::instructions::selected;
-use crate::compile::xpath::{first_item, first_plain};
+use crate::compile::xpath::{first_plain, first_written};
 use crate::xslt::lexical::{self, XSLT_NAMESPACE};
 use crate::xslt::plan::{
     self, Block, DeepCopy, Instruction, Kind, Level, Name, Number, ShallowCopy, SimpleContent, ValueTemplate,
@@ -35,7 +35,7 @@ impl Compiler<'_> {
     /// Error: `code` if the element has both a `select` attribute and content.
     pub(super) fn simple_content(&mut self, element: &Element, code: &'static str) -> Result<Box<SimpleContent>> {
         let only_first = element.is("value-of") && element.is_version_1() && !element.has("separator");
-        let first = if element.context().is_schematron { first_plain } else { first_item };
+        let first = if element.context().is_schematron { first_plain } else { first_written };
         let content = match element.token("select") {
             Some(text) if only_first && !element.has_content() => selected(self.xpath_with(element, text, first)?),
             _ => self.select_or_content(element, code)?,

@@ -3,7 +3,7 @@
 use super::Compiler;
 use super::element::Element;
 use crate::compile::plan::{Op, Plan};
-use crate::compile::xpath::{first_item, only_existence};
+use crate::compile::xpath::{first_written, only_existence};
 use crate::syntax::ast::Expr;
 use crate::syntax::{parse_enclosed_xpath, parse_extended_xpath, parse_xpath};
 use crate::xslt::plan::ValueTemplate;
@@ -96,7 +96,7 @@ impl Compiler<'_> {
                     .compile(&expr, element.context())
                     .map_err(|error| in_expression(error, element, text))?;
                 if only_first {
-                    first_item(&mut plan);
+                    first_written(&mut plan);
                 }
                 self.xpath.optimize(&mut plan);
                 Ok(plan)

@@ -1,7 +1,9 @@
 //! The EXSLT functions on which XSLT 1.0 stylesheets commonly depend.
 
 pub(super) mod dates;
+pub(super) mod math;
 pub(super) mod sets;
+pub(super) mod strings;
 
 use super::lexical::EXSLT_NAMESPACE;
 use crate::eval::CallContext;

@@ -2,6 +2,7 @@
 
 use crate::compile::plan::{Plan, SharedCollation};
 use crate::eval::{Env, Evaluator};
+use crate::xslt::numbers::first_without_exponent;
 use phoenixmldb_xdm::atomic::compare::{self, Comparison};
 use phoenixmldb_xdm::atomic::parse_double;
 use phoenixmldb_xdm::error::Result;
@@ -12,7 +13,7 @@ pub(super) fn first(value: Sequence) -> Option<Item> {
 }
 
 pub(super) fn string(value: Sequence) -> Result<Sequence> {
-    Ok(match first(value) {
+    Ok(match first_without_exponent(value) {
         Some(item @ Item::Atomic(Atomic::String(..))) => Sequence::One(item),
         Some(item) => Sequence::string(item.string_value()?),
         None => Sequence::string(Str::new()),
