@@ -5,6 +5,7 @@ use crate::error::SchemaError;
 use crate::limits::{BUNDLE_BYTES_MAX, BUNDLE_DOCUMENTS_MAX};
 use crate::text::decode;
 use phoenixmldb_xdm::catalog::{self, Catalogs, Identifier};
+use phoenixmldb_xdm::limits::CATALOG_BYTES_MAX;
 use phoenixmldb_xdm::reference::join;
 use std::collections::BTreeMap;
 
@@ -17,7 +18,13 @@ pub(crate) struct Sources<'a> {
     texts: BTreeMap<String, String>,
     roots: BTreeMap<String, Element>,
     bytes: usize,
+    /// The document that was read last without being added, with its URI.
+    peeked: Option<(String, Vec<u8>)>,
     catalogs: Catalogs,
+    catalog_bytes: usize,
+    unfrozen_catalogs: Vec<(String, Vec<u8>)>,
+    /// Whether a catalog has mapped an address.
+    has_mapped: bool,
     /// The main document of the schema that is being loaded. Its catalogs apply after those of the referring document.
     main: String,
     /// Something has been loaded that release 0.4 would reject.
@@ -55,7 +62,11 @@ impl<'a> Sources<'a> {
             texts: BTreeMap::new(),
             roots: BTreeMap::new(),
             bytes: 0,
+            peeked: None,
             catalogs: Catalogs::default(),
+            catalog_bytes: 0,
+            unfrozen_catalogs: Vec::new(),
+            has_mapped: false,
             main: String::new(),
             is_extended: false,
         }
@@ -67,28 +78,46 @@ impl<'a> Sources<'a> {
         self
     }
 
-    /// The stored document to which a catalog maps an address. The catalogs that it consults become part of the bundle.
+    /// The stored document to which a catalog maps an address. A faulty catalog makes it unavailable, which is harmless for an
+    /// optional reference.
     pub(crate) fn mapped(&mut self, base: &str, address: &str) -> Result<Option<String>, SchemaError> {
         let mut catalogs = std::mem::take(&mut self.catalogs);
         let main = self.main.clone();
-        let mut frozen = Ok(());
-        let found = catalogs.resolve(Identifier { uri: address, public: None }, &[base, &main], &mut |file| {
-            let uri = resolve(base, file).filter(|_| frozen.is_ok())?;
-            let content = self.peek(&uri).filter(|content| catalog::is_catalog(content))?;
-            frozen = self.text(&uri).map(drop);
-            Some(content)
-        });
+        let read = &mut |file: &str| self.read_catalog(&resolve(base, file)?);
+        let found = catalogs.resolve(Identifier { uri: address, public: None }, &[base, &main], read);
         self.catalogs = catalogs;
-        frozen?;
+        self.has_mapped |= matches!(found, Ok(Some(_)));
+        // Once one catalog matters, all are frozen, so that every lookup has the same result in the bundle.
+        if self.has_mapped {
+            self.is_extended = true;
+            for (uri, content) in std::mem::take(&mut self.unfrozen_catalogs) {
+                self.peeked = Some((uri.clone(), content));
+                self.text(&uri)?;
+            }
+        }
         let found = found
-            .map_err(|error| SchemaError::new(&error.uri, Some(error.line), SchemaError::INVALID, error.message))?;
-        self.is_extended |= found.is_some();
+            .map_err(|error| SchemaError::new(&error.uri, Some(error.line), SchemaError::UNAVAILABLE, error.message))?;
         Ok(found.and_then(|copy| resolve(base, &copy)))
     }
 
+    /// A catalog that could not be frozen counts as missing, as it will in the bundle.
+    fn read_catalog(&mut self, uri: &str) -> Option<Vec<u8>> {
+        let content = (self.loader)(uri).ok().filter(|content| catalog::is_catalog(content))?;
+        let bytes = self.catalog_bytes + decode(&content).ok()?.len();
+        self.catalog_bytes = Some(bytes).filter(|bytes| *bytes <= CATALOG_BYTES_MAX)?;
+        self.unfrozen_catalogs.push((uri.to_owned(), content.clone()));
+        Some(content)
+    }
+
     /// Reads a document without adding it to the bundle.
-    pub(crate) fn peek(&mut self, uri: &str) -> Option<Vec<u8>> {
-        (self.loader)(uri).ok()
+    pub(crate) fn peek(&mut self, uri: &str) -> Option<&[u8]> {
+        let content = self.fetch(uri).ok()?;
+        Some(&self.peeked.insert((uri.to_owned(), content)).1)
+    }
+
+    fn fetch(&mut self, uri: &str) -> Result<Vec<u8>, String> {
+        let peeked = self.peeked.take().filter(|(peeked, _)| peeked == uri);
+        peeked.map_or_else(|| (self.loader)(uri), |(_, content)| Ok(content))
     }
 
     pub(crate) fn into_texts(self) -> BTreeMap<String, String> {
@@ -102,7 +131,7 @@ impl<'a> Sources<'a> {
                 let message = format!("the schema consists of more than {BUNDLE_DOCUMENTS_MAX} documents");
                 return Err(error(SchemaError::LIMIT, message));
             }
-            let bytes = (self.loader)(uri).map_err(|reason| error(SchemaError::UNAVAILABLE, reason))?;
+            let bytes = self.fetch(uri).map_err(|reason| error(SchemaError::UNAVAILABLE, reason))?;
             let text = decode(&bytes).map_err(|reason| error(SchemaError::MALFORMED, reason))?;
             self.count(uri, text.len())?;
             self.texts.insert(uri.to_owned(), text);

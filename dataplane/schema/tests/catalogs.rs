@@ -1,7 +1,7 @@
 //! Catalogs map the web addresses in every schema language to stored documents.
 
 use crate::support::{HOME, ORDER, ORDER_XSD, catalog, compile, finds, gather, rejected, rng, sch, xsd};
-use phoenixmldb_schema::Roots;
+use phoenixmldb_schema::{Bundle, Language, Roots};
 
 const GRAMMAR: &str = "start = element a { empty }";
 
@@ -78,4 +78,32 @@ fn a_neighbor_replaces_the_built_in_schema_of_another_publisher() {
     rejected(&main, &[("xlink.xsd", &copy)], "*[src-resolve]");
     let copy = copy.replacen('>', &format!(" targetNamespace='{xlink}'>"), 1);
     finds(&compile(&main, &[("xlink.xsd", &copy)]).unwrap(), "<a/>", "");
+}
+
+#[test]
+fn an_optional_reference_survives_any_catalog() {
+    let xlink = xsd("<xs:import namespace='http://www.w3.org/1999/xlink' schemaLocation='http://w.invalid/x.xsd'/>");
+    let test = "doc-available('http://w.invalid/a.xml')";
+    let rules = sch("xslt2", &format!("<pattern><rule context='a'><report test=\"{test}\"/></rule></pattern>"));
+    for unrelated in [catalog("<uri"), catalog(""), catalog(&" ".repeat(17 << 20))] {
+        for main in [&xlink, &rules] {
+            let bundle = gather(Roots::default(), main.as_bytes(), &[("catalog.xml", &unrelated)]).unwrap();
+            assert!(bundle.sources().len() == 1 && !bundle.is_extended());
+        }
+    }
+}
+
+#[test]
+fn catalogs_and_neighbors_are_fetched_once() {
+    let main = xsd("<xs:include schemaLocation='urn:part'/>\
+         <xs:import namespace='urn:orders' schemaLocation='http://w.invalid/order.xsd'/>");
+    let mut unread = std::collections::HashMap::from([
+        ("main", main),
+        ("catalog.xml", catalog("<uri name='urn:part' uri='part'/>")),
+        ("part", xsd("")),
+        ("order.xsd", ORDER_XSD.to_owned()),
+    ]);
+    let mut load = |uri: &str| Ok(unread.remove(uri.trim_start_matches(HOME)).ok_or("already fetched")?.into_bytes());
+    let roots = Roots::default().with(Language::XmlSchema, &format!("{HOME}main"));
+    assert_eq!(Bundle::gather(roots, &mut load).unwrap().sources().len(), 4);
 }

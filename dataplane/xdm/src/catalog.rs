@@ -147,7 +147,7 @@ fn parse(uri: &str, content: &[u8]) -> Result<Vec<Entry>, CatalogError> {
 
 /// The catalogs that have been read so far. A missing one has no entries.
 #[derive(Default)]
-pub struct Catalogs(HashMap<String, Arc<[Entry]>>);
+pub struct Catalogs(HashMap<String, Result<Arc<[Entry]>, CatalogError>>);
 
 struct Lookup<'a, 'r> {
     catalogs: &'a mut Catalogs,
@@ -176,11 +176,11 @@ impl Lookup<'_, '_> {
         }
         if !self.catalogs.0.contains_key(catalog) {
             let content = (self.read)(catalog).filter(|content| is_catalog(content));
-            let entries = content.map(|content| parse(catalog, &content)).transpose()?;
-            self.catalogs.0.insert(catalog.to_owned(), entries.unwrap_or_default().into());
+            let entries = content.map(|content| parse(catalog, &content)).transpose();
+            self.catalogs.0.insert(catalog.to_owned(), entries.map(|entries| entries.unwrap_or_default().into()));
         }
         self.open.push(catalog.to_owned());
-        for entry in self.catalogs.0[catalog].clone().iter() {
+        for entry in self.catalogs.0[catalog].clone()?.iter() {
             let error = |message: String| Err(CatalogError { uri: catalog.to_owned(), line: entry.line, message });
             let found = match entry.rule {
                 _ if !self.matches(entry) => None,

@@ -1,6 +1,7 @@
 //! Whether a command applies external DTDs to documents that parse without them, and its warning if defaults are lost.
 
 use crate::files::limits::COMPARED_DTD_BYTES_MAX;
+use crate::files::root::CatalogCache;
 use phoenixmldb_xdm::catalog;
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -9,6 +10,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 #[derive(Default)]
 pub struct DtdDefaults {
     pub(super) are_applied: bool,
+    pub(super) catalogs: CatalogCache,
     compared_bytes: AtomicUsize,
     warning: OnceLock<String>,
 }

@@ -59,6 +59,9 @@ pub const REFERENCED_BYTES_MAX: usize = 256 << 20;
 /// What each such read counts besides its content, in bytes, so that references to empty files end as well.
 pub const REFERENCE_BYTES: usize = 1 << 10;
 
+/// Most text of the catalogs that an import keeps parsed, in bytes: every directory may have one.
+pub const CACHED_CATALOG_BYTES_MAX: usize = 64 << 20;
+
 /// DTD text that an import parses only to find out whether it must warn about attribute defaults, in bytes. Beyond that it
 /// warns without knowing, because a large DTD takes longer to parse than its documents.
 pub const COMPARED_DTD_BYTES_MAX: usize = 256 << 20;

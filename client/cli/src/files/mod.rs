@@ -11,7 +11,7 @@
 //! | [`clashes`] | finds files that would become the same document |
 //! | [`content`] | what a file holds, by its first bytes |
 //! | [`place`], [`archive`] | files on disk, on standard input, and in zip and tar archives |
-//! | [`neighbors`], [`dtd_defaults`] | the DTDs, entities and inclusions that documents refer to |
+//! | [`neighbors`], [`dtd_defaults`], [`root`] | the DTDs, entities and inclusions that documents refer to |
 //! | [`members`] | decompresses gzip, bzip2 and zstd |
 //! | [`lines`], [`split`], [`utf8`] | files with many documents |
 //! | [`csv`] | files with a document in each row |
@@ -41,6 +41,7 @@ pub mod names;
 pub mod naming;
 pub mod neighbors;
 pub mod place;
+pub mod root;
 pub mod settings;
 pub mod split;
 pub mod template;

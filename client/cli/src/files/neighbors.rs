@@ -1,12 +1,12 @@
 //! The files that a document refers to: its DTD, its entities and its inclusions. The cluster never opens files, so the
 //! document is made self-contained here. Only regular files below the imported folder, or in the archive, are read.
 
-use crate::files::archive::Archive;
 use crate::files::dtd_defaults::DtdDefaults;
 use crate::files::limits::{REFERENCE_BYTES, REFERENCED_BYTES_MAX};
 use crate::files::place::{Counter, Place};
+use crate::files::root::Root;
 use phoenixmldb_types::escapes::unescaped;
-use phoenixmldb_xdm::catalog::{Catalogs, Identifier};
+use phoenixmldb_xdm::catalog::Identifier;
 use phoenixmldb_xdm::error::fail;
 use phoenixmldb_xdm::events::Discard;
 use phoenixmldb_xdm::input::decode_text;
@@ -19,21 +19,9 @@ use phoenixmldb_xdm::{
     EventSink, Node, ParseError, ParseOptions, QName, QueryBudget, SinkError, TreeBuilder, parse_into, parse_xml,
 };
 use std::cell::{Cell, RefCell};
-use std::collections::HashMap;
 use std::io::{BufRead, ErrorKind, Read};
-use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex};
-
-/// What is being imported.
-#[derive(Clone, Default)]
-pub enum Root {
-    /// Standard input, or a compressed file.
-    #[default]
-    Nothing,
-    Folder(Arc<PathBuf>),
-    /// With the numbers of its files by their paths.
-    Archive(Arc<Mutex<Archive>>, Arc<HashMap<String, usize>>),
-}
+use std::path::Path;
+use std::sync::Arc;
 
 /// The files around a document.
 #[derive(Clone, Default)]
@@ -110,7 +98,6 @@ struct Reader<'a> {
     has_read: Cell<bool>,
     /// The first rejected file and the reason, kept because the parser continues without a DTD that it cannot load.
     refusal: RefCell<Option<String>>,
-    catalogs: RefCell<Catalogs>,
     /// The first address that no catalog maps.
     unmapped: RefCell<Option<String>>,
 }
@@ -123,7 +110,6 @@ impl<'a> Reader<'a> {
             bytes: Cell::new(0),
             has_read: Cell::new(false),
             refusal: RefCell::new(None),
-            catalogs: RefCell::default(),
             unmapped: RefCell::default(),
         }
     }
@@ -215,7 +201,10 @@ impl<'a> Reader<'a> {
         }
         // A separate reader, because a document that has needed only catalogs is stored unchanged.
         let reader = Self::new(self.root, self.dtd_defaults);
-        match self.catalogs.borrow_mut().resolve(wanted, &[uri], &mut |file| reader.read(file).ok()) {
+        let found = self.dtd_defaults.catalogs.with(self.root, |catalogs| {
+            (catalogs.resolve(wanted, &[uri], &mut |file| reader.read(file).ok()), reader.bytes.get())
+        });
+        match found {
             Ok(Some(copy)) if is_absolute(&copy) => return Some(copy),
             Ok(Some(copy)) => return Some("../".repeat(uri.matches('/').count()) + &copy),
             Ok(None) if is_absolute(wanted.uri) => {
@@ -412,6 +401,26 @@ mod tests {
         let defaults = Arc::<DtdDefaults>::default();
         completed_with("<!DOCTYPE a SYSTEM 'http://other.invalid/a.dtd'><a>&e;</a>", defaults.clone()).unwrap();
         assert!(defaults.warning().unwrap().contains("<uri name=\"http://other.invalid/a.dtd\" uri=\"a.dtd\"/>"));
+    }
+
+    #[test]
+    fn a_catalog_is_read_once_for_all_documents_of_its_root() {
+        let defaults = Arc::<DtdDefaults>::default();
+        for name in ["first", "second"] {
+            let folder = tempfile::tempdir().unwrap();
+            let catalog = folder.path().join("catalog.xml");
+            let namespace = "urn:oasis:names:tc:entity:xmlns:xml:catalog";
+            let entries = format!("<catalog xmlns='{namespace}'><uri name='urn:a' uri='{name}'/></catalog>");
+            std::fs::write(&catalog, entries).unwrap();
+            std::fs::write(folder.path().join(name), format!("<!ENTITY e '{name}'>")).unwrap();
+            for file in ["a.xml", "b.xml"] {
+                let neighbors =
+                    Neighbors { dtd_defaults: defaults.clone(), ..Neighbors::of_file(&folder.path().join(file)) };
+                let content = neighbors.complete(b"<!DOCTYPE a SYSTEM 'urn:a'><a>&e;</a>".to_vec()).unwrap();
+                assert!(content.ends_with(format!("{name}</a>").as_bytes()), "{name}/{file}");
+                std::fs::write(&catalog, "").unwrap();
+            }
+        }
     }
 
     #[test]

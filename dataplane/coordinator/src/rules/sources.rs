@@ -63,7 +63,12 @@ impl Sources {
         }
         self.runtime.block_on(self.read(uri)).map_err(|error| {
             let reason = error.to_string();
-            if !matches!(error.code(), Code::ContainerNotFound | Code::DocumentNotFound | Code::InvalidArgument) {
+            // Catalogs are looked for by name, and a large document of that name is something else.
+            let is_unrelated = matches!(error, CoordinatorError::TooLarge { .. })
+                && uri.rsplit('/').next() == Some(phoenixmldb_xdm::catalog::FILE_NAME);
+            if !is_unrelated
+                && !matches!(error.code(), Code::ContainerNotFound | Code::DocumentNotFound | Code::InvalidArgument)
+            {
                 self.failure.get_or_insert(error);
             }
             reason

@@ -46,19 +46,27 @@ fn copy_of(import: &Element, sources: &mut Sources<'_>) -> Result<Option<Element
     if namespace == Some(XML_NAMESPACE) || is_built_in && address.contains("://www.w3.org/") {
         return Ok(None);
     }
+    let mut catalog_error = None;
     for key in std::iter::once(address).chain(namespace) {
-        if let Some(uri) = sources.mapped(import.uri(), key)? {
-            return sources.referenced(import, &uri).map(Some);
+        match sources.mapped(import.uri(), key) {
+            Ok(Some(uri)) => return sources.referenced(import, &uri).map(Some),
+            Ok(None) => {}
+            Err(error) if error.code == SchemaError::UNAVAILABLE => catalog_error = Some(error),
+            Err(error) => return Err(error),
         }
     }
     if let Some(uri) = resolve(import.uri(), address.rsplit('/').next().unwrap_or_default())
         && let Some(content) = sources.peek(&uri)
-        && Element::parse(&uri, &content).is_ok_and(|root| root.attribute("targetNamespace") == namespace)
+        && Element::parse(&uri, content).is_ok_and(|root| root.attribute("targetNamespace") == namespace)
     {
         sources.is_extended = true;
         return sources.xml(&uri).map(Some);
     }
-    if is_built_in { Ok(None) } else { Err(import.error(SchemaError::UNAVAILABLE, outside(address))) }
+    if is_built_in {
+        Ok(None)
+    } else {
+        Err(catalog_error.unwrap_or_else(|| import.error(SchemaError::UNAVAILABLE, outside(address))))
+    }
 }
 
 impl Modules {
