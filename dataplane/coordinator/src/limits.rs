@@ -434,8 +434,14 @@ pub const VALIDATION_PAGE_MS: u64 = 2_000;
 /// Fewest threads that validate small documents, in threads: one slow schema must not hold up other containers.
 pub const VALIDATOR_THREADS_MIN: usize = 4;
 
-/// Most such threads, in threads: each holds its own copy of every XML Schema in use.
+/// Most such threads, in threads: each holds its own copy of every small XML Schema in use.
 pub const VALIDATOR_THREADS_MAX: usize = 16;
+
+/// Longest time for loading a container's schemas ahead of its writes, in milliseconds: other containers wait for their turn.
+pub const SCHEMA_PRELOAD_MS_MAX: u64 = 10_000;
+
+/// Longest pause before schemas that could not be loaded are tried again, in milliseconds.
+pub const SCHEMA_PRELOAD_PAUSE_MS_MAX: u64 = 1_000;
 
 /// Text from which a batch is encoded at a low priority, in bytes: an import of small documents sends as much in one call, and
 /// encoding it takes some milliseconds.

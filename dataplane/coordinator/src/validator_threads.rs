@@ -1,6 +1,6 @@
 //! The threads that validate small documents.
 //!
-//! Each thread compiles its own copy of an XML Schema, which takes far longer than validating a document. That must not
+//! Each thread compiles its own copy of a small XML Schema, and waits for the threads of a large one. That must not
 //! block a worker of the runtime, and the runtime's blocking threads are too many and too short-lived to keep their copies.
 
 use crate::limits::{VALIDATOR_THREADS_MAX, VALIDATOR_THREADS_MIN};
@@ -33,6 +33,7 @@ static QUEUE: LazyLock<mpsc::Sender<Job>> = LazyLock::new(|| {
 /// Starts the threads now. Started by long work, they would inherit its low priority.
 pub fn start() {
     LazyLock::force(&QUEUE);
+    run_at_process_priority(phoenixmldb_schema::set_thread_priority);
 }
 
 /// Dropping the future cancels work that has not begun.

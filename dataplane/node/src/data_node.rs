@@ -181,6 +181,10 @@ impl DataNode {
         });
         let mut background_tasks = vec![replicas_task, probe_task, count_task, reclaim_task, sweep_task, scrub_task];
         background_tasks.push(tokio::spawn(crate::index_upgrade::run(replicas.clone(), control.clone())));
+        background_tasks.push(tokio::spawn({
+            let coordinator = coordinator.clone();
+            async move { coordinator.preload_schemas().await }
+        }));
         if config.auto_index {
             let automatic = AutomaticIndexes::new();
             replicas.executor().set_observer(automatic.clone());

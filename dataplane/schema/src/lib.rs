@@ -7,7 +7,8 @@
 //!
 //! The crate is pure: schemas come from a [`Loader`], and the time from a [`Context`]. Documents and schemas are read by
 //! the parser of the data model, so a validator sees exactly what is stored. The types of the validation libraries do
-//! not leave the crate. Compiling and validating use the CPU without yielding.
+//! not leave the crate. Compiling and validating use the CPU without yielding. Large XML Schemas have threads of their own,
+//! for which the caller waits.
 //!
 //! A host offers `dbxml:validate` with one [`ValidatorCache`] for the process and one [`QuerySchemas`] for each query:
 //!
@@ -45,3 +46,4 @@ pub use function::QuerySchemas;
 pub use report::{Report, Violation};
 pub use sources::Loader;
 pub use validator::Validator;
+pub use xsd::set_thread_priority;

@@ -51,11 +51,23 @@ pub const REPEATED_RANGES_MAX: u64 = 20_000;
 /// backtrack.
 pub const PATTERN_BACKTRACKS_MAX: usize = 100_000;
 
-/// Most XML Schemas that one thread keeps ready.
+/// Most small XML Schemas that one thread keeps ready.
 pub const THREAD_SCHEMAS_MAX: usize = 32;
 
-/// Most memory, as estimated, of the XML Schemas that all threads together keep ready. A server has hundreds of threads.
-/// A small node keeps no more than one request may use.
+/// Most memory, as estimated, of an XML Schema that each thread compiles for itself, which takes milliseconds.
+pub const SMALL_SCHEMA_BYTES_MAX: usize = 256 << 10;
+
+/// Most threads for one larger XML Schema. Each has its own copy.
+pub const SCHEMA_WORKERS_MAX: usize = 16;
+
+/// Most threads for all such schemas together.
+pub const WORKERS_MAX: usize = 128;
+
+/// Size of the events that such a thread validates before it turns to another document.
+pub const EVENT_BATCH_BYTES_MAX: usize = 128 << 10;
+
+/// Most memory, as estimated, of the copies on these threads. A small node keeps no more than one request may use. The copies of
+/// small schemas may take another quarter of that.
 pub const THREAD_SCHEMAS_BYTES_MAX: usize = 512 << 20;
 
 /// Most copies of one XML Schema or RELAX NG schema that wait for a thread.
@@ -63,6 +75,9 @@ pub const SPARE_SCHEMAS_MAX: usize = 4;
 
 /// Most memory that the names of validated documents may add to an XML Schema before it is compiled again.
 pub const INTERNED_BYTES_MAX: usize = 4 << 20;
+
+/// Most memory of such names in a large XML Schema, which stays in use while it is compiled again.
+pub const WORKER_INTERNED_BYTES_MAX: usize = 16 << 20;
 
 /// Most elements of a RELAX NG schema, after its inclusions are expanded. All of TEI has some tens of thousands.
 pub const GRAMMAR_ELEMENTS_MAX: usize = 500_000;
@@ -96,6 +111,18 @@ pub const JSON_DEPTH_MAX: usize = 256;
 
 /// Most errors that JSON Schema validation collects, including those of alternatives. Beyond it, only the first is reported.
 pub const JSON_ERRORS_MAX: u64 = 100_000;
+
+/// Most branches of a JSON Schema's choices that get a guard. Without one, listing violations only takes longer.
+pub const GUARDS_MAX: usize = 5_000;
+
+/// Most memory of the constant members that are copied into one guard.
+pub const GUARD_BYTES_MAX: usize = 512;
+
+/// Most subschemas that are searched for constants, for one branch or member. References can be circular.
+pub const GUARD_SUBSCHEMAS_MAX: usize = 16;
+
+/// Most steps of that search in a whole schema, in which many branches can refer to one large definition.
+pub const GUARD_STEPS_MAX: usize = 2_000_000;
 
 /// Most elements of a Schematron schema, after inclusions and abstract rules and patterns are expanded.
 pub const SCHEMATRON_ELEMENTS_MAX: usize = 200_000;

@@ -137,7 +137,7 @@ impl Validator {
                     schema.validate(context.budget.as_deref(), findings, send_to)?
                 }
                 (false, Some(Grammar::XmlSchema(schema)), _) => {
-                    schema.validate(context.budget.as_deref(), findings, send_to)?
+                    schema.validate(context.budget.clone(), findings, send_to)?
                 }
                 (true, _, Some(_)) => send_to(writer.insert(JsonWriter::default()))?,
                 (_, None, None) => send_to(&mut Discard)?,

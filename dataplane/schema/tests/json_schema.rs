@@ -1,6 +1,8 @@
 //! JSON Schema: reports, references and invalid schemas.
 
-use crate::support::{ORDER_JSON, compile, finds, rejected};
+use crate::support::{ORDER_JSON, compile, context, finds, rejected};
+use phoenixmldb_schema::Context;
+use phoenixmldb_xdm::{ParseOptions, QueryBudget};
 
 #[test]
 fn a_violation_names_its_pointer_line_and_keyword() {
@@ -97,4 +99,25 @@ fn a_failed_choice_is_followed_by_the_violations_of_its_closest_branch() {
     let validator = compile(schema, &[]).unwrap();
     finds(&validator, r#"{"kind": "person", "born": "May"}"#, "/ *[oneOf]\n/born *[anyOf]\n/born *[pattern]");
     finds(&validator, r#"{"kind": "other"}"#, "/ *[oneOf]");
+}
+
+#[test]
+fn nested_choices_are_explained_without_entering_every_branch() {
+    let kind = |n| {
+        serde_json::json!({"allOf": [
+            {"properties": {"kind": {"enum": [n]}}},
+            {"properties": {"part": {"$ref": "main"}, "name": {"type": "string"}}},
+        ]})
+    };
+    let kinds = serde_json::json!({"anyOf": Vec::from_iter((0..100).map(kind))}).to_string();
+    let branches = Vec::from_iter((0..100).map(|n| serde_json::json!({"$ref": format!("kinds#/anyOf/{n}")})));
+    for draft in ["http://json-schema.org/draft-04/schema#", "http://json-schema.org/schema#"] {
+        let schema = serde_json::json!({"$schema": draft, "oneOf": branches}).to_string();
+        let validator = compile(&schema, &[("kinds", &kinds)]).unwrap();
+        let document = br#"{"kind": 1, "part": {"kind": 2, "part": {"kind": 3, "name": 4}}}"#;
+        let context = Context { budget: Some(QueryBudget::new(50_000, None).into()), ..context() };
+        let found = validator.validate_text(document, &ParseOptions::default(), &context).unwrap().violations;
+        let found = Vec::from_iter(found.iter().map(|each| format!("{} {}", each.path, each.code)));
+        assert_eq!(found, ["/ oneOf", "/part oneOf", "/part/part oneOf", "/part/part/name type"]);
+    }
 }

@@ -6,6 +6,7 @@ mod bundles;
 mod catalogs;
 mod function;
 mod json_schema;
+mod large_schemas;
 mod lexical_forms;
 mod limits;
 mod mutations;

@@ -137,3 +137,22 @@ fn threads_share_a_validator() {
         std::thread::scope(|scope| (0..8).for_each(|_| drop(scope.spawn(|| finds(&orders, ORDER, "")))));
     }
 }
+
+#[test]
+fn a_restriction_that_the_library_cannot_prove_is_accepted_and_enforced() {
+    let schema = |attribute: &str| {
+        xsd(&format!(
+            "<xs:element name='r'/><xs:complexType name='base'><xs:sequence><xs:element ref='r' minOccurs='0'/>\
+             <xs:element name='n' type='xs:int'/><xs:element name='d' type='xs:date'/></xs:sequence>\
+             <xs:attribute name='id'/></xs:complexType>\
+             <xs:element name='a'><xs:complexType><xs:complexContent><xs:restriction base='base'><xs:sequence>\
+             <xs:element name='n' type='xs:byte'/><xs:element name='d' type='xs:date'/></xs:sequence>\
+             {attribute}</xs:restriction></xs:complexContent></xs:complexType></xs:element>"
+        ))
+    };
+    let validator = compile(&schema(""), &[]).unwrap();
+    finds(&validator, "<a id='1'><n>1</n><d>2026-01-01</d></a>", "");
+    finds(&validator, "<a><n>300</n><d>2026-01-01</d></a>", "/a/n *");
+    finds(&validator, "<a><r/><n>1</n><d>2026-01-01</d></a>", "/a/r *");
+    rejected(&schema("<xs:attribute name='added'/>"), &[], "*added*[derivation-ok-restriction]");
+}

@@ -4,8 +4,10 @@
 //! |---|---|
 //! | `change` | compiles new rules, and puts them into force |
 //! | `sources` | reads the documents of a schema |
+//! | `preload` | compiles schemas before writes need them |
 //! | `scan` | validates stored documents |
 
 pub(crate) mod change;
+mod preload;
 pub(crate) mod scan;
 mod sources;

@@ -72,6 +72,10 @@ impl Router {
         &self.leader_probe
     }
 
+    pub(crate) fn watch_map(&self) -> watch::Receiver<Option<Arc<ClusterMap>>> {
+        self.map.clone()
+    }
+
     pub(crate) fn majority_probe(&self) -> &SharedProbe<Option<BTreeSet<NodeName>>> {
         &self.majority_probe
     }

@@ -1,5 +1,6 @@
 //! JSON Schema, through the `jsonschema` crate.
 
+mod choices;
 mod dialect;
 mod meter;
 mod modules;

@@ -15,13 +15,14 @@ use std::collections::BTreeSet;
 use std::fmt::Display;
 use std::sync::Arc;
 
+#[derive(Clone)]
 pub(super) struct Module {
     /// Where the document is stored.
     uri: String,
     /// The URI by which the library knows it.
     pub(super) alias: String,
     pub(super) value: Value,
-    lines: Lines,
+    lines: Arc<Lines>,
 }
 
 impl Module {
@@ -36,7 +37,7 @@ impl Module {
             SchemaError::new(uri, None, code, format!("{}: {}", found.path, found.reason))
         })?;
         normalize(&mut value);
-        let lines = Lines::of(text.as_bytes(), all(&value).count());
+        let lines = Lines::of(text.as_bytes(), all(&value).count()).into();
         Ok(Arc::new(Self { uri: uri.to_owned(), alias, value, lines }))
     }
 
@@ -45,10 +46,19 @@ impl Module {
         SchemaError::new(&self.uri, line, code, message)
     }
 
+    fn id(&self) -> Option<&str> {
+        self.value.get("$id").or_else(|| self.value.get("id"))?.as_str()
+    }
+
+    /// The URI against which its references resolve.
+    pub(super) fn base(&self) -> &str {
+        self.id().filter(|id| id.contains(':')).map_or(&self.alias, |id| id.trim_end_matches('#'))
+    }
+
     /// Published schemas have a web address as their `$id`, which turns their relative references into web addresses too. Returns
     /// the stored document that is in the same place relative to this one.
     fn neighbor(&self, address: &str) -> Option<String> {
-        let id = self.value.get("$id").or_else(|| self.value.get("id"))?.as_str()?;
+        let id = self.id()?;
         let (own, other): (Vec<_>, Vec<_>) = (id.split('/').collect(), address.split('/').collect());
         let shared = own[..own.len() - 1].iter().zip(&other).take_while(|(own, other)| own == other).count();
         // The first three segments are the scheme and the host.

@@ -1,5 +1,6 @@
 //! Compiles a JSON Schema, and validates with it.
 
+use super::choices::{closest_branch, guarded};
 use super::meter::{Meter, Metered, MeteredJson, Stop};
 use super::modules::Modules;
 use super::value::{self, all, number_of};
@@ -23,6 +24,8 @@ const SUBSCHEMA_STACK_BYTES: usize = 2 << 10;
 pub(crate) struct JsonSchema {
     /// `None` only while it is dropped.
     validator: Option<Validator<MeteredJson>>,
+    /// The [`guarded`] variant, which lists the violations.
+    explainer: Option<Validator<MeteredJson>>,
     reserve_bytes: usize,
     may_backtrack: bool,
 }
@@ -30,7 +33,7 @@ pub(crate) struct JsonSchema {
 impl Drop for JsonSchema {
     fn drop(&mut self) {
         // Dropping follows chains of references recursively.
-        stacker::maybe_grow(self.reserve_bytes, LARGE_STACK_BYTES, || self.validator = None);
+        stacker::maybe_grow(self.reserve_bytes, LARGE_STACK_BYTES, || (self.validator, self.explainer) = (None, None));
     }
 }
 
@@ -53,15 +56,12 @@ impl JsonSchema {
                 }
             }
         }
-        let root = &modules.0[0];
-        let validator = jsonschema::options_for::<MeteredJson>()
-            .with_base_uri(root.alias.clone())
-            .with_retriever(modules.clone())
-            .with_pattern_options(PatternOptions::fancy_regex().backtrack_limit(PATTERN_BACKTRACKS_MAX))
-            .build(&root.value)
-            .map_err(|error| translate(modules, &error))?;
-        let reserve_bytes = FREE_STACK_BYTES / 2 + objects * SUBSCHEMA_STACK_BYTES;
-        Ok(Self { validator: Some(validator), reserve_bytes, may_backtrack })
+        let validator = build(modules)?;
+        let (explainer, guards) =
+            guarded(modules).and_then(|(variant, guards)| Some((build(&variant).ok()?, guards))).unzip();
+        // A guard puts its branch two levels deeper.
+        let reserve_bytes = FREE_STACK_BYTES / 2 + (objects + 2 * guards.unwrap_or(0)) * SUBSCHEMA_STACK_BYTES;
+        Ok(Self { validator: Some(validator), explainer, reserve_bytes, may_backtrack })
     }
 
     /// Validates a well-formed text.
@@ -99,6 +99,7 @@ impl JsonSchema {
         if meter.run(|| validator.is_valid(Metered(document)))? {
             return Ok(());
         }
+        let validator = self.explainer.as_ref().unwrap_or(validator);
         let meter = Meter { errors_left: JSON_ERRORS_MAX, ..meter.clone() };
         let listed = meter.run(|| Vec::from_iter(validator.iter_errors(Metered(document)).take(VIOLATIONS_MAX + 1)));
         let errors = if matches!(listed, Err(Stop::Errors)) {
@@ -130,25 +131,14 @@ impl JsonSchema {
     }
 }
 
-/// The errors of the alternative that a value was most likely meant to match. None if several are equally close.
-fn closest_branch<'e>(error: &'e ValidationError<'_>) -> &'e [ValidationError<'static>] {
-    use ValidationErrorKind::{AnyOf, Constant, Enum, OneOfNotValid, Type};
-    let (AnyOf { context } | OneOfNotValid { context }) = error.kind() else { return &[] };
-    let depth = |error: &ValidationError<'_>| error.instance_path().as_str().matches('/').count();
-    // Alternatives are told apart by their type, or by a member with a fixed value.
-    let is_other_kind = |inner: &ValidationError<'_>| match inner.kind() {
-        Type { .. } => depth(inner) == depth(error),
-        Constant { .. } => depth(inner) <= depth(error) + 1,
-        Enum { options } => depth(inner) <= depth(error) + 1 && options.as_array().is_some_and(|all| all.len() == 1),
-        _ => false,
-    };
-    let mut branches = Vec::from_iter(context.iter().filter(|errors| !errors.iter().any(is_other_kind)));
-    branches.sort_by_key(|errors| errors.len());
-    match branches[..] {
-        [first, second, ..] if first.len() == second.len() => &[],
-        [closest, ..] => closest,
-        [] => &[],
-    }
+fn build(modules: &Modules) -> Result<Validator<MeteredJson>, SchemaError> {
+    let root = &modules.0[0];
+    jsonschema::options_for::<MeteredJson>()
+        .with_base_uri(root.alias.clone())
+        .with_retriever(modules.clone())
+        .with_pattern_options(PatternOptions::fancy_regex().backtrack_limit(PATTERN_BACKTRACKS_MAX))
+        .build(&root.value)
+        .map_err(|error| translate(modules, &error))
 }
 
 fn reason(error: &ValidationError<'_>) -> String {

@@ -6,6 +6,7 @@
 use super::facets;
 use super::lexical::restrict_built_in_types;
 use super::modules::{Modules, location};
+use super::restrictions::{UNPROVEN, compile_unproven, defeats_proof};
 use crate::element::{Content, Element};
 use crate::error::SchemaError;
 use crate::patterns::ADVICE;
@@ -32,7 +33,10 @@ struct Document {
 }
 
 #[derive(Clone, Debug)]
-pub(super) struct Documents(Arc<[Document]>);
+pub(super) struct Documents {
+    all: Arc<[Document]>,
+    are_restrictions_proven: bool,
+}
 
 impl SchemaLoader for Documents {
     fn load(&self, location: &str) -> Result<String, LibraryError> {
@@ -45,30 +49,44 @@ impl SchemaLoader for Documents {
 }
 
 impl Documents {
-    pub(super) fn new(modules: &Modules) -> Self {
+    /// The documents of a correct schema, and the result of compiling them once.
+    pub(super) fn checked(modules: &Modules) -> Result<(Self, SchemaSet), SchemaError> {
         let rewritten = |root: &Element| {
             let mut document =
                 Document { uri: root.uri().clone(), text: String::new(), lines: Vec::new(), patterns: Vec::new() };
             document.element(root, modules);
             document
         };
-        Self(modules.0.iter().map(rewritten).collect())
+        let mut documents = Self { all: modules.0.iter().map(rewritten).collect(), are_restrictions_proven: true };
+        let set = match documents.compile() {
+            Err(error) if error.code == UNPROVEN && modules.0.iter().any(defeats_proof) => {
+                documents.are_restrictions_proven = false;
+                documents.compile()?
+            }
+            compiled => compiled?,
+        };
+        Ok((documents, set))
     }
 
     pub(super) fn uri(&self) -> &str {
-        &self.0[0].uri
+        &self.all[0].uri
     }
 
     fn get(&self, location: &str) -> Option<&Document> {
-        self.0.get(location.strip_prefix(SCHEME)?.parse::<usize>().ok()?)
+        self.all.get(location.strip_prefix(SCHEME)?.parse::<usize>().ok()?)
     }
 
     pub(super) fn compile(&self) -> Result<SchemaSet, SchemaError> {
-        let mut builder = SchemaSetBuilder::with_loader(Box::new(self.clone()));
-        // The patterns are already checked and translated.
-        builder.set_regex_compatibility(RegexCompat::LenientMs);
-        let compiled = builder.add("", &format!("{SCHEME}0")).and_then(SchemaSetBuilder::compile);
-        let mut set = compiled.map_err(|error| self.translate(&error))?.into_schema_set();
+        let (loader, main) = (Box::new(self.clone()), format!("{SCHEME}0"));
+        let compiled = if self.are_restrictions_proven {
+            let mut builder = SchemaSetBuilder::with_loader(loader);
+            // The patterns are already checked and translated.
+            builder.set_regex_compatibility(RegexCompat::LenientMs);
+            builder.add("", &main).and_then(SchemaSetBuilder::compile).map(|compiled| compiled.into_schema_set())
+        } else {
+            compile_unproven(loader, &main)
+        };
+        let mut set = compiled.map_err(|error| self.translate(&error))?;
         // The library would report a misspelled type only when a document uses it.
         let of_elements = set.arenas.elements.values().map(|element| &element.deferred_type_error);
         let of_lists = set.arenas.simple_types.values().map(|list| &list.deferred_item_type_error);
@@ -94,7 +112,7 @@ impl Documents {
 
     pub(super) fn with_original_patterns(&self, message: &str) -> String {
         let quoted = message.rfind("'(?:").map_or("", |at| &message[at..]);
-        let mut patterns = self.0.iter().flat_map(|document| &document.patterns);
+        let mut patterns = self.all.iter().flat_map(|document| &document.patterns);
         let found = patterns.find(|(translated, _)| quoted.starts_with(translated));
         found.map_or_else(|| message.to_owned(), |(translated, original)| message.replace(translated, original))
     }
@@ -131,7 +149,7 @@ impl Documents {
             let rest = part.trim_start_matches(|c: char| c.is_ascii_digit() || c == ':');
             let mut numbers =
                 part[..part.len() - rest.len()].split(':').map_while(|number| number.parse::<usize>().ok());
-            if let Some(document) = numbers.next().and_then(|number| self.0.get(number)) {
+            if let Some(document) = numbers.next().and_then(|number| self.all.get(number)) {
                 out.push_str(&document.uri);
                 out.extend(numbers.next().and_then(|line| document.line(line)).map(|line| format!(", line {line}")));
             }

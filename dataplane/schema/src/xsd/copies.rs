@@ -1,37 +1,19 @@
 //! Lets any thread validate with an XML Schema.
 //!
-//! The library's schema interns the names of the documents that it validates, and so serves one thread at a time. Its automata
-//! borrow it, and so cannot move to another thread. Each thread therefore keeps its own copies of the schemas that it has used
-//! last. A copy that a thread gives up waits, without its automata, for the next thread.
+//! Each thread keeps its own copies of the small schemas that it has used last, because handing every document to another thread
+//! would soon cost more than compiling them. Large schemas have [threads of their own](super::pool).
 
-use super::compile::Documents;
-use super::complexity;
 use super::modules::Modules;
-use super::run::Run;
+use super::original::{Original, Prepared, copies_bytes_max};
+use super::pool::Pool;
 use crate::error::SchemaError;
 use crate::findings::Findings;
-use crate::guard::compiling;
-use crate::limits::{INTERNED_BYTES_MAX, SPARE_SCHEMAS_MAX, THREAD_SCHEMAS_BYTES_MAX, THREAD_SCHEMAS_MAX};
-use parking_lot::Mutex;
+use crate::limits::{INTERNED_BYTES_MAX, SMALL_SCHEMA_BYTES_MAX, THREAD_SCHEMAS_MAX};
 use phoenixmldb_xdm::events::Discard;
 use phoenixmldb_xdm::{EventSink, QueryBudget};
 use std::cell::RefCell;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Weak};
-use xsd_schema::SchemaSet;
-use xsd_schema::validation::{SchemaValidator, ValidationFlags};
-
-self_cell::self_cell!(
-    struct Prepared {
-        owner: SchemaSet,
-        #[covariant]
-        dependent: SchemaValidator,
-    }
-);
-
-fn prepare(set: SchemaSet) -> Prepared {
-    Prepared::new(set, |set| SchemaValidator::new(set, ValidationFlags::empty()))
-}
 
 thread_local! {
     /// The most recently used is last.
@@ -43,108 +25,93 @@ static COPIES_BYTES: AtomicUsize = AtomicUsize::new(0);
 
 struct ThreadCopy {
     prepared: Option<Prepared>,
-    spares: Weak<Mutex<Vec<SchemaSet>>>,
+    original: Weak<Original>,
     bytes: usize,
 }
 
 impl Drop for ThreadCopy {
     fn drop(&mut self) {
         COPIES_BYTES.fetch_sub(self.bytes, Ordering::Relaxed);
-        if let Some((prepared, spares)) = self.prepared.take().zip(self.spares.upgrade()) {
-            let set = prepared.into_owner();
-            let mut spares = spares.lock();
-            if spares.len() < SPARE_SCHEMAS_MAX {
-                spares.push(set);
-            }
+        if let Some((prepared, original)) = self.prepared.take().zip(self.original.upgrade()) {
+            original.take_back(prepared);
         }
     }
 }
 
 pub(crate) struct XmlSchema {
-    documents: Documents,
-    spares: Arc<Mutex<Vec<SchemaSet>>>,
-    /// Held while a copy is made. That cannot be interrupted, so a crowd must not make many at once.
-    copying: Mutex<()>,
-    /// Estimated memory of one copy.
-    bytes: usize,
-    /// Memory of the schema's own names.
-    names_bytes: usize,
+    original: Arc<Original>,
+    /// `None` for a small schema.
+    pool: Option<Arc<Pool>>,
 }
 
 impl XmlSchema {
     pub(crate) fn compile(modules: &Modules) -> Result<Self, SchemaError> {
-        let bytes = complexity::check(modules)?;
-        let documents = Documents::new(modules);
-        let prepared = prepare(documents.compile()?);
-        let set = prepared.borrow_owner();
-        if let Some((key, reason)) = prepared.borrow_dependent().content_model_failures().into_iter().min() {
-            let at = set.locate(set.arenas.complex_types[key].source.as_ref());
-            return Err(documents.error(at.as_ref(), SchemaError::LIMIT, reason));
+        let original = Arc::new(Original::compile(modules)?);
+        if original.bytes > SMALL_SCHEMA_BYTES_MAX {
+            return Ok(Self { pool: Some(Pool::start(original.clone())?), original });
         }
-        let names_bytes = set.name_table.heap_bytes();
-        let spares = Arc::new(Mutex::new(vec![prepared.into_owner()]));
-        Ok(Self { documents, spares, copying: Mutex::default(), bytes, names_bytes })
+        // Only the automata reveal some errors.
+        original.take_back(original.copy()?);
+        Ok(Self { original, pool: None })
     }
 
-    /// Validates the events that `send` produces.
+    /// Validates the events that `send` produces, and replaces `findings` with the result.
     pub(crate) fn validate<T>(
         &self,
-        budget: Option<&QueryBudget>,
+        budget: Option<Arc<QueryBudget>>,
         findings: &mut Findings,
         send: impl FnOnce(&mut dyn EventSink) -> T,
     ) -> T {
-        let kept = self.take_kept();
-        let turn = kept.is_none().then(|| self.copying.lock());
-        // The request may have run out of time or memory while it waited.
-        if let Some(Err(error)) = budget.filter(|_| turn.is_some()).map(QueryBudget::probe) {
-            drop(turn);
-            findings.abort(error);
-            return send(&mut Discard);
-        }
-        let copy = kept.map_or_else(|| self.make_copy(), Ok);
-        drop(turn);
-        let mut copy = match copy {
-            Ok(copy) => copy,
-            Err(error) => {
-                findings.reject(&error.code, &error);
-                return send(&mut Discard);
-            }
+        let (sent, found) = match &self.pool {
+            Some(pool) => pool.validate(budget, send),
+            None => self.validate_here(budget, send),
         };
-        let prepared = copy.prepared.as_ref().expect("a copy in use has its schema");
-        let mut run = Run::new(prepared.borrow_owner(), prepared.borrow_dependent(), budget, findings);
-        let sent = send(&mut run);
-        run.finish();
-        for violation in &mut findings.violations {
-            violation.reason = self.documents.with_original_patterns(&violation.reason);
+        match found {
+            Ok(found) => *findings = found,
+            Err(error) => findings.reject(&error.code, &error),
         }
-        // A full table doubles.
-        if prepared.borrow_owner().name_table.heap_bytes() > 2 * self.names_bytes + INTERNED_BYTES_MAX {
-            copy.prepared = None;
-        } else {
-            keep(copy);
+        for violation in &mut findings.violations {
+            violation.reason = self.original.documents.with_original_patterns(&violation.reason);
         }
         sent
     }
 
+    fn validate_here<T>(
+        &self,
+        budget: Option<Arc<QueryBudget>>,
+        send: impl FnOnce(&mut dyn EventSink) -> T,
+    ) -> (T, Result<Findings, SchemaError>) {
+        let copy = match self.take_kept().map_or_else(|| self.make_copy(), Ok) {
+            Ok(copy) => copy,
+            Err(error) => return (send(&mut Discard), Err(error)),
+        };
+        let prepared = copy.prepared.as_ref().expect("a copy in use has its schema");
+        let mut run = prepared.start(budget);
+        let sent = send(&mut run);
+        let findings = run.finish();
+        if self.original.interned_bytes(prepared) <= INTERNED_BYTES_MAX {
+            keep(copy);
+        }
+        (sent, Ok(findings))
+    }
+
     fn take_kept(&self) -> Option<ThreadCopy> {
         COPIES.with_borrow_mut(|copies| {
-            copies.retain(|copy| copy.spares.strong_count() > 0);
-            let at = copies.iter().position(|copy| copy.spares.as_ptr() == Arc::as_ptr(&self.spares))?;
+            copies.retain(|copy| copy.original.strong_count() > 0);
+            let at = copies.iter().position(|copy| copy.original.as_ptr() == Arc::as_ptr(&self.original))?;
             Some(copies.remove(at))
         })
     }
 
     fn make_copy(&self) -> Result<ThreadCopy, SchemaError> {
-        let spare = self.spares.lock().pop();
-        let prepared =
-            compiling(self.documents.uri(), || spare.map_or_else(|| self.documents.compile(), Ok).map(prepare))?;
-        COPIES_BYTES.fetch_add(self.bytes, Ordering::Relaxed);
-        Ok(ThreadCopy { prepared: Some(prepared), spares: Arc::downgrade(&self.spares), bytes: self.bytes })
+        let (prepared, bytes) = (self.original.copy()?, self.original.bytes);
+        COPIES_BYTES.fetch_add(bytes, Ordering::Relaxed);
+        Ok(ThreadCopy { prepared: Some(prepared), original: Arc::downgrade(&self.original), bytes })
     }
 }
 
 fn keep(copy: ThreadCopy) {
-    let bytes_max = phoenixmldb_memory::request_bytes_max().min(THREAD_SCHEMAS_BYTES_MAX as u64) as usize;
+    let bytes_max = copies_bytes_max() / 4;
     COPIES.with_borrow_mut(|copies| {
         copies.push(copy);
         while copies.len() > THREAD_SCHEMAS_MAX

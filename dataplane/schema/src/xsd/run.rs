@@ -13,6 +13,7 @@ use phoenixmldb_xdm::{Doctype, EventSink, QName, QueryBudget, SinkError};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::sync::Arc;
 use xsd_schema::SchemaSet;
 use xsd_schema::ids::TypeKey;
 use xsd_schema::namespace::context::NamespaceContextSnapshot;
@@ -28,9 +29,9 @@ const INSTANCE_NAMESPACE: &str = "http://www.w3.org/2001/XMLSchema-instance";
 /// What an element costs, in steps of a query.
 const ELEMENT_STEPS: u64 = 16;
 
-struct Errors<'a>(&'a mut Findings);
+struct Errors(Findings);
 
-impl ValidationSink for Errors<'_> {
+impl ValidationSink for Errors {
     fn on_error(&mut self, error: ValidationError) {
         if self.0.is_truncated {
             return;
@@ -70,8 +71,8 @@ struct OpenElement {
 
 pub(super) struct Run<'a> {
     set: &'a SchemaSet,
-    runtime: ValidationRuntime<'a, Errors<'a>>,
-    budget: Option<&'a QueryBudget>,
+    runtime: ValidationRuntime<'a, Errors>,
+    budget: Option<Arc<QueryBudget>>,
     open: Vec<OpenElement>,
     namespaces: NamespaceContextSnapshot,
     /// A start tag is held back until it is complete, because `xsi:type` and its prefix may come last.
@@ -88,12 +89,11 @@ impl<'a> Run<'a> {
     pub(super) fn new(
         set: &'a SchemaSet,
         validator: &'a SchemaValidator<'a>,
-        budget: Option<&'a QueryBudget>,
-        findings: &'a mut Findings,
+        budget: Option<Arc<QueryBudget>>,
     ) -> Self {
         Self {
             set,
-            runtime: validator.start_run(Errors(findings)),
+            runtime: validator.start_run(Errors(Findings::default())),
             budget,
             open: Vec::new(),
             namespaces: NamespaceContextSnapshot::default(),
@@ -106,7 +106,7 @@ impl<'a> Run<'a> {
         }
     }
 
-    pub(super) fn finish(mut self) {
+    pub(super) fn finish(mut self) -> Findings {
         self.guarded(|run| {
             if run.elements == 0 {
                 run.reject_fragment();
@@ -116,11 +116,11 @@ impl<'a> Run<'a> {
                 run.runtime.sink.on_error(error);
             }
         });
-        self.findings().elements = self.elements;
+        Findings { elements: self.elements, ..std::mem::take(self.findings()) }
     }
 
     fn findings(&mut self) -> &mut Findings {
-        self.runtime.sink.0
+        &mut self.runtime.sink.0
     }
 
     fn guarded(&mut self, event: impl FnOnce(&mut Self)) {
@@ -315,7 +315,7 @@ impl EventSink for Run<'_> {
             run.end_start_tag();
             if run.open.is_empty() && run.elements > 0 {
                 run.reject_fragment();
-            } else if let Some(Err(error)) = run.budget.map(|budget| budget.charge(ELEMENT_STEPS)) {
+            } else if let Some(Err(error)) = run.budget.as_ref().map(|budget| budget.charge(ELEMENT_STEPS)) {
                 run.findings().abort(error);
                 run.is_stopped = true;
             }
