@@ -9,6 +9,11 @@ use std::fs::{File, read_to_string};
 use std::io::{Seek, SeekFrom, Write};
 use std::path::Path;
 use std::process::Command;
+use std::time::Duration;
+use tokio::time::Instant;
+
+/// A server is idle once it uses less than a twentieth of a core for this long. Its background work begins once a second.
+const IDLE_WINDOW: Duration = Duration::from_millis(1_200);
 
 /// What the results depend on.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
@@ -112,6 +117,19 @@ pub(crate) fn cpu_us(pids: &[u32]) -> Result<u64> {
 /// CPU time that this process has used, in microseconds.
 pub(crate) fn own_cpu_us() -> Result<u64> {
     process_cpu_us("self")
+}
+
+/// Returns whether a server has finished its background work within `timeout`.
+pub(crate) fn wait_until_idle(timeout: Duration, mut cpu_time: impl FnMut() -> Result<Duration>) -> Result<bool> {
+    let started = Instant::now();
+    while started.elapsed() < timeout {
+        let before = cpu_time()?;
+        std::thread::sleep(IDLE_WINDOW);
+        if cpu_time()?.saturating_sub(before) < IDLE_WINDOW / 20 {
+            return Ok(true);
+        }
+    }
+    Ok(false)
 }
 
 #[cfg(test)]

@@ -7,11 +7,12 @@ use crate::machine;
 use crate::measured::{Measured, RUNS, size_of_files};
 use crate::parameterized::{Query, Workload, measures_basex, store};
 use crate::phoenixmldb::formed;
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, ensure};
 use phoenixmldb_client::documents::NewDocument;
 use phoenixmldb_client::v1::ContainerOptions;
 use phoenixmldb_local::LocalNode;
 use std::path::Path;
+use std::time::Duration;
 use tokio::time::Instant;
 
 /// Distinct words, each of four syllables.
@@ -20,6 +21,8 @@ pub(crate) const BODY_WORDS: u32 = 200;
 pub(crate) const FOLDER_DOCUMENTS: u32 = 100;
 /// Documents in the container `sample`, whose folders are the first ones of `articles`.
 pub(crate) const SAMPLE_DOCUMENTS: u32 = 2_000;
+
+const INDEXING_TIMEOUT: Duration = Duration::from_secs(600);
 
 /// The name, the kind of parameter and the text of each query. Scores differ between the systems, so rankings return
 /// only their length.
@@ -98,6 +101,10 @@ async fn ours(folder: &Path, documents: u32, workload: &Workload<'_>) -> Result<
         let new = |number| NewDocument { name: document_name(number), content: article(number).into(), metadata: None };
         store(&client, container, count, new).await?;
     }
+    // Like the load of BaseX, this one includes building the index.
+    let pids: Vec<u32> = cluster.nodes.iter().filter_map(LocalNode::pid).collect();
+    let is_idle = machine::wait_until_idle(INDEXING_TIMEOUT, || machine::cpu_us(&pids).map(Duration::from_micros))?;
+    ensure!(is_idle, "the node is still busy {INDEXING_TIMEOUT:?} after the load");
     let load_ms = begun.elapsed().as_secs_f64() * 1e3;
     let measured = workload.on_node(&client).await?;
     let memory_bytes = machine::memory_bytes(cluster.nodes.iter().filter_map(LocalNode::pid));

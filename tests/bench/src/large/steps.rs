@@ -17,9 +17,6 @@ use tokio::time::Instant;
 /// The word that selects the index builds in `--rows`.
 pub(super) const BUILD: &str = "build";
 
-/// A server is idle once it uses less than a twentieth of a core for this long.
-const IDLE_WINDOW: Duration = Duration::from_millis(400);
-
 /// The kernel charges a running thread only at the next timer tick or when it blocks, which can be after its reply.
 const ACCOUNTING_DELAY: Duration = Duration::from_millis(2);
 
@@ -134,15 +131,9 @@ impl Runner<'_, '_> {
 
     /// Waits for background work, such as compaction, so that it is charged to its cause and not to the next row.
     fn wait_until_idle(&mut self) -> Result<()> {
-        let started = Instant::now();
-        while started.elapsed() < TIMEOUT {
-            let before = self.cpu_time()?;
-            sleep(IDLE_WINDOW);
-            if self.cpu_time()?.saturating_sub(before) < IDLE_WINDOW / 20 {
-                return Ok(());
-            }
+        if !crate::machine::wait_until_idle(TIMEOUT, || self.cpu_time())? {
+            self.announce(&format!("WARNING: still busy after {} s without requests; continuing", TIMEOUT.as_secs()));
         }
-        self.announce(&format!("WARNING: still busy after {} s without requests; continuing", TIMEOUT.as_secs()));
         Ok(())
     }
 
