@@ -63,6 +63,11 @@ pub struct InlineUpTo(pub usize);
 #[derive(Clone, Copy, Debug)]
 pub struct EndpointAtRoot;
 
+/// An extension of a request that a page of another site has sent to an endpoint. The response must be this error,
+/// unless the application admits that site.
+#[derive(Clone, Debug)]
+pub struct CrossSite(pub PublicError);
+
 mod byte_range;
 pub mod call_outcome;
 pub mod deadline;
@@ -77,3 +82,12 @@ mod unary;
 pub mod violations;
 
 pub use status::{ErrorClass, PublicError};
+
+impl v1::Obstacle {
+    /// The form that the HTTP API and the command line share.
+    #[must_use]
+    pub fn to_json(&self) -> serde_json::Value {
+        let Self { file, line, column, message, is_warning } = self;
+        serde_json::json!({ "file": file, "line": line, "column": column, "message": message, "warning": is_warning })
+    }
+}

@@ -62,6 +62,7 @@ impl fmt::Display for SkipReason {
 pub(super) enum Kind {
     /// XQuery or the manifest, which every request contains.
     Code,
+    /// A file that is uploaded unless the cluster has its hash.
     Static,
     Data,
 }
@@ -148,6 +149,7 @@ impl Application {
 
     /// Finds the files below `root`, which is canonical, without reading them.
     fn list(&mut self, root: &Path) -> Result<(), ClientError> {
+        let other_files = reads_own_files(root).then_some(Kind::Static);
         let mut folders = vec![(root.to_owned(), String::new())];
         let mut entries = 0;
         while let Some((folder, prefix)) = folders.pop() {
@@ -173,7 +175,7 @@ impl Application {
                     true => link_target(root, &entry.path()).ok_or(SkipReason::Link),
                     false => file_type.is_file().then(|| entry.path()).ok_or(SkipReason::Special),
                 };
-                match (location, Kind::of(&path)) {
+                match (location, Kind::of(&path).or(other_files)) {
                     (Err(reason), _) => self.skipped.push(Skipped { path, reason }),
                     (Ok(_), None) => self.skipped.push(Skipped { path, reason: SkipReason::Unused }),
                     (Ok(_), Some(_)) if entry.path().strip_prefix(root).is_ok_and(|it| it.to_str().is_none()) => {
@@ -207,8 +209,18 @@ impl Application {
             }
             files[position].content = Some(content.into());
         }
-        Ok(DeployRequest { name: self.name.clone(), files, dry_run: false })
+        Ok(DeployRequest { name: self.name.clone(), files, ..DeployRequest::default() })
     }
+}
+
+/// Whether the manifest selects the BaseX dialect, whose code can read any file of its folder. Only the server parses it.
+fn reads_own_files(root: &Path) -> bool {
+    let is_small = |file: &PathBuf| file.metadata().is_ok_and(|it| it.len() <= APPLICATION_CODE_BYTES_MAX);
+    let manifest = link_target(root, &root.join(Application::MANIFEST)).filter(is_small);
+    let mut bytes = manifest.and_then(|file| std::fs::read(file).ok()).unwrap_or_default();
+    // This removes white space, and the other half of each character in UTF-16.
+    bytes.retain(u8::is_ascii_graphic);
+    String::from_utf8_lossy(&bytes).contains(r#""dialect":"basex""#)
 }
 
 fn is_hidden(name: &std::ffi::OsStr) -> bool {

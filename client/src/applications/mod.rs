@@ -18,7 +18,7 @@ use phoenixmldb_proto::v1::application_service_client::ApplicationServiceClient;
 use phoenixmldb_proto::v1::{
     ApplicationInfo, DeleteEndpointRequest, DeleteEndpointResponse, DeleteModuleRequest, DeleteModuleResponse,
     DeployRequest, DeployResponse, EndpointInfo, GetEndpointRequest, GetEndpointResponse, ListApplicationsRequest,
-    ListEndpointsRequest, PutEndpointRequest, PutEndpointResponse, PutModuleRequest, PutModuleResponse,
+    ListEndpointsRequest, Obstacle, PutEndpointRequest, PutEndpointResponse, PutModuleRequest, PutModuleResponse,
     UndeployRequest,
 };
 use phoenixmldb_types::Code;
@@ -62,7 +62,16 @@ impl Client {
     /// Checks an application and returns the changes that [`Client::deploy`] would make, with the stored and the new
     /// text of its code. Nothing is changed or uploaded.
     pub async fn deploy_dry_run(&self, application: &Application) -> Result<DeployResponse, ClientError> {
-        let message = DeployRequest { dry_run: true, ..application.request(&[]).await? };
+        self.check_deployment(DeployRequest { dry_run: true, ..application.request(&[]).await? }).await
+    }
+
+    /// Lists everything in the files of an application that has to change, where a deployment fails at the first error.
+    pub async fn deployment_obstacles(&self, application: &Application) -> Result<Vec<Obstacle>, ClientError> {
+        let message = DeployRequest { dry_run: true, list_obstacles: true, ..application.request(&[]).await? };
+        Ok(self.check_deployment(message).await?.obstacles)
+    }
+
+    async fn check_deployment(&self, message: DeployRequest) -> Result<DeployResponse, ClientError> {
         self.run(None, |channel| {
             let request = self.request(message.clone());
             async move { Ok(applications(channel).deploy(request).await?.into_inner()) }

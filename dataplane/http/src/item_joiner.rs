@@ -11,6 +11,7 @@ pub(crate) struct ItemJoiner {
     is_markup: bool,
     /// The method is `xml` only by default, and the media type is one in which its escapes have no meaning.
     unescapes_text: bool,
+    unescapes_strings: bool,
     /// Nothing separates a text node from its neighbors.
     joins_text: bool,
     has_items: bool,
@@ -69,9 +70,15 @@ impl ItemJoiner {
         }
     }
 
+    /// The default method of BaseX never escapes a string, and code relies on that to return markup as text.
+    pub(crate) fn without_escapes(self) -> Self {
+        Self { unescapes_strings: true, ..self }
+    }
+
     pub(crate) fn join<'a>(&mut self, kind: &str, mut text: &'a str) -> Joined<'a> {
         let is_text_node = kind == "text";
-        let is_plain = self.unescapes_text && (is_text_node || kind.starts_with("xs:"));
+        let is_plain = self.unescapes_text && (is_text_node || kind.starts_with("xs:"))
+            || self.unescapes_strings && kind.starts_with("xs:");
         if self.is_markup {
             let content = after_declaration(text, "<?xml ").unwrap_or(text);
             let element = after_declaration(content, "<!DOCTYPE ");

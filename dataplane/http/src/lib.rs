@@ -51,6 +51,7 @@ mod resources;
 mod results;
 mod routes;
 mod services;
+mod sessions;
 mod spool;
 mod variables;
 mod views;
@@ -71,9 +72,9 @@ use futures::FutureExt;
 use futures::future::BoxFuture;
 use memory::MemoryBudget;
 use parameters::Parameters;
-use phoenixmldb_proto::EndpointAtRoot;
 use phoenixmldb_proto::problem::Problem;
 use phoenixmldb_proto::v1::application_service_server::{ApplicationServiceServer, SERVICE_NAME};
+use phoenixmldb_proto::{CrossSite, EndpointAtRoot};
 use phoenixmldb_types::ClusterMap;
 use prefix::PathPrefix;
 use routes::{Lookup, Routes};
@@ -161,8 +162,9 @@ impl HttpApi {
         let body = RequestBody::new(body, &head.headers, self.budget.reservation())?;
         let parameters = Parameters::parse(head.uri.query().unwrap_or_default())?;
         let services = Services::for_caller(self.guarded.clone(), &head, None);
+        let cross_site = head.extensions.get::<CrossSite>().cloned();
         let context = Context::new(head, Vec::new(), parameters, services, self.catalog.clone());
-        resources::app::invoke(context, body, delivery).boxed().await
+        resources::app::invoke(context, body, delivery, cross_site).boxed().await
     }
 
     async fn dispatch(&self, head: Parts, body: Body) -> Result<Response, Problem> {

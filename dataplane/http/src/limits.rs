@@ -176,3 +176,18 @@ pub const PROGRESS_INTERVAL_MS_MAX: u32 = 5_000;
 
 /// Shortest interval between the progress events of an idle stream, in milliseconds, so that it does not spin.
 pub const PROGRESS_INTERVAL_MS_MIN: u32 = 1_000;
+
+/// Most obstacles in the report on an application. With their messages, they fit into a gRPC message of 4 MiB.
+pub const OBSTACLES_MAX: usize = 5_000;
+
+/// Longest message of an obstacle, in bytes. It can quote code of any length.
+pub const OBSTACLE_MESSAGE_BYTES_MAX: usize = 500;
+
+/// How long a session lasts without a request, in milliseconds: the usual timeout of servlet containers.
+pub const SESSION_IDLE_MS_MAX: u64 = 30 * 60_000;
+
+/// Shortest interval between the writes that keep an unchanged session alive, in milliseconds.
+pub const SESSION_RENEWAL_MS_MIN: u64 = 60_000;
+
+/// Most attempts to save a session that other requests keep changing. A browser sends about six at a time.
+pub const SESSION_SAVES_MAX: usize = 32;

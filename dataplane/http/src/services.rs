@@ -96,6 +96,16 @@ impl Services {
         if self.has_json_doubles { json_doubles::convert(sent) } else { sent }
     }
 
+    /// Whether the client has used TLS, to this node or to a trusted proxy.
+    pub(crate) fn is_tls(&self) -> bool {
+        self.connection.as_ref().is_some_and(|it| it.forwarded.map_or(it.is_tls, |forwarded| forwarded.is_tls))
+    }
+
+    pub(crate) fn client_address(&self) -> Option<std::net::IpAddr> {
+        let connection = self.connection.as_ref()?;
+        connection.forwarded.map_or(Some(connection.remote.ip()), |forwarded| forwarded.client)
+    }
+
     /// The timeout that the client asked for.
     pub(crate) fn timeout(&self) -> Option<Duration> {
         self.timeout

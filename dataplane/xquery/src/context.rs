@@ -5,7 +5,7 @@
 //! module share it. The dynamic context is passed to each run.
 
 use crate::shards::Shards;
-use crate::web::{HTTP_NAMESPACE, REQUEST_NAMESPACE, Request, WEB_NAMESPACE};
+use crate::web::{HTTP_NAMESPACE, REQUEST_NAMESPACE, Request, SessionChange, WEB_NAMESPACE};
 use phoenixmldb_xdm::atomic::Moment;
 use phoenixmldb_xdm::error::{Result, fail};
 use phoenixmldb_xdm::types::SequenceType;
@@ -145,6 +145,8 @@ pub struct StaticContext {
     pub is_library: bool,
     /// Whether the expressions come from a Schematron schema.
     pub is_schematron: bool,
+    /// Whether the module has the functions and conventions of BaseX.
+    pub is_basex: bool,
     /// Namespaces by the prefix that they are bound to.
     pub namespaces: BTreeMap<Str, Str>,
     /// Default namespace of elements and types; empty for no namespace.
@@ -202,6 +204,7 @@ impl StaticContext {
             dialect: Dialect::XQuery,
             is_library: false,
             is_schematron: false,
+            is_basex: false,
             namespaces: predeclared.into_iter().chain(options.namespaces.iter().cloned()).collect(),
             default_element_namespace: options.default_element_namespace.clone(),
             any_namespace_names: options.any_namespace_names.clone(),
@@ -351,6 +354,14 @@ pub trait Resolver: Send + Sync {
     /// The HTTP request, if the query runs as an endpoint.
     fn request(&self) -> Option<&Request> {
         None
+    }
+    /// The files of the endpoint's application, as in [`crate::web::EndpointCode::files`].
+    fn application_files(&self) -> Option<&BTreeMap<String, String>> {
+        None
+    }
+    /// Receives the visitor's session at the end of each evaluation of an endpoint.
+    fn save_session(&self, change: SessionChange) {
+        let _ = change;
     }
     /// The name of the user who runs the query; `None` for an anonymous caller.
     fn user(&self) -> Option<&str> {

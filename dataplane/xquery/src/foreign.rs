@@ -11,11 +11,22 @@ struct Module {
 }
 
 const NONE: &str = "there is no equivalent";
+const JAVA: &str = "java";
 const GUIDE: &str = "see \"Migrating from BaseX or eXist-db\" in the manual";
 
-pub(crate) const UPDATE_STATEMENT: &str = "this is the update syntax of eXist-db; use the XQuery Update Facility: \
-    insert node $new into $target, replace node $old with $new, replace value of node $old with $value, \
-    rename node $old as $name, or delete nodes $old";
+/// The error code of a function that the BaseX dialect lacks.
+pub(crate) const UNSUPPORTED: &str = "PXBX0001";
+
+pub(crate) const USE_DIALECT: &str = "set \"dialect\": \"basex\" in application.json";
+
+/// The verbs of the update statements of eXist-db, each with its form in the XQuery Update Facility.
+pub(crate) const UPDATE_STATEMENTS: [(&str, &str); 5] = [
+    ("insert", "insert node $new into $target, with after and before for following and preceding"),
+    ("replace", "replace node $old with $new"),
+    ("value", "replace value of node $old with $value"),
+    ("rename", "rename node $old as $name"),
+    ("delete", "delete nodes $old"),
+];
 
 pub(crate) const UPDATE_OPERATOR: &str = "instead of the update operator of BaseX, write $node transform with { … }";
 
@@ -43,6 +54,8 @@ const MODULES: &[Module] = &[
             ("text attribute token text-range attribute-range", "write a predicate, which uses an index automatically"),
             ("optimize reindex flush", "remove the call, because indexes are maintained automatically"),
             ("node-id node-pre get-id get-pre open-id open-pre", "use path($node), or an xml:id attribute"),
+            ("create-backup drop-backup backups restore", "use phoenixmldb-cluster backup and restore"),
+            ("info option property system", "use phoenixmldb-cluster status and container ls"),
             ("login", "authenticate the request instead; dbxml:user() returns the caller"),
             ("get-current-user", "use dbxml:user()"),
             ("encode encode-uri", "use encode-for-uri()"),
@@ -110,7 +123,7 @@ const MODULES: &[Module] = &[
     },
     Module {
         prefixes: &["session", "sessions"],
-        advice: "there are no server sessions; keep the state in a document, or in a cookie signed with dbxml:hmac()",
+        advice: "use session:get() and session:set() of the BaseX dialect, or a cookie signed with dbxml:hmac()",
         functions: &[],
     },
     Module {
@@ -118,6 +131,45 @@ const MODULES: &[Module] = &[
         advice: "queries cannot manage users; use phoenixmldb-cluster user and phoenixmldb-cluster role",
         functions: &[("id current", "use dbxml:user()")],
     },
+    Module {
+        prefixes: &["request"],
+        advice: NONE,
+        functions: &[
+            ("get-parameter", "use request:parameter(), or %rest:query-param"),
+            ("get-parameter-names", "use request:parameter-names()"),
+            ("get-header get-server-name get-server-port get-hostname", "use request:header()"),
+            ("get-header-names", "use request:header-names()"),
+            ("get-cookie-value", "use request:cookie()"),
+            ("get-method", "use request:method()"),
+            ("get-uri get-url get-effective-uri get-path-info", "use request:path()"),
+            ("get-query-string", "use request:query()"),
+            ("get-context-path", "use rest:base-uri()"),
+            ("get-data", "bind the body with %rest:POST('{$body}')"),
+            ("get-uploaded-file-data get-uploaded-file-name", "bind the files with %rest:form-param"),
+            ("get-attribute set-attribute", "pass the value as an argument"),
+        ],
+    },
+    Module {
+        prefixes: &["web"],
+        advice: NONE,
+        functions: &[("forward", "call the other function, or use web:redirect()")],
+    },
+    Module {
+        prefixes: &["ws", "Ws"],
+        advice: "WebSockets are not supported; poll, or use the change feed",
+        functions: &[],
+    },
+    Module {
+        prefixes: &["templates"],
+        advice: "build the page in a RESTXQ function, or with a stylesheet",
+        functions: &[],
+    },
+    Module {
+        prefixes: &["job", "jobs", "scheduler"],
+        advice: "call an endpoint from an external scheduler",
+        functions: &[],
+    },
+    Module { prefixes: &[JAVA], advice: "Java cannot be called; rewrite the call in XQuery", functions: &[] },
     Module {
         prefixes: &["response"],
         advice: "return a rest:response element from a RESTXQ function",
@@ -127,7 +179,10 @@ const MODULES: &[Module] = &[
         prefixes: &["file", "fetch"],
         advice: "queries cannot access files or URLs; store the content, and read it with doc(), unparsed-text() or \
                  dbxml:binary-doc()",
-        functions: &[],
+        functions: &[(
+            "write write-text write-text-lines write-binary append append-text create-dir copy move delete",
+            "queries cannot write files; store documents with dbxml:put()",
+        )],
     },
     Module {
         prefixes: &["http", "hc", "http-client", "httpclient", "mail", "sql", "proc", "process"],
@@ -136,7 +191,7 @@ const MODULES: &[Module] = &[
     },
     Module {
         prefixes: &["xslt", "transform"],
-        advice: "XSLT is not supported; transform with typeswitch, or in the application",
+        advice: "use transform(map { 'source-node': $node, 'stylesheet-location': $uri })?output",
         functions: &[],
     },
     Module {
@@ -173,13 +228,9 @@ const MODULES: &[Module] = &[
             "html",
             "image",
             "inspect",
-            "job",
-            "jobs",
             "repo",
-            "scheduler",
             "store",
             "system",
-            "templates",
             "zip",
         ],
         advice: NONE,
@@ -189,9 +240,17 @@ const MODULES: &[Module] = &[
 
 /// The usual prefix of a module's namespace.
 pub(crate) fn prefix_of(namespace: &str) -> Option<&str> {
-    let bases = ["http://basex.org/modules/", "http://exist-db.org/xquery/", "http://expath.org/ns/"];
+    if namespace == crate::context::FULL_TEXT_NAMESPACE {
+        return Some("ft");
+    }
+    if ["java:", "java.", "javax.", "org.basex."].iter().any(|start| namespace.starts_with(start)) {
+        return Some(JAVA);
+    }
+    let bases =
+        ["http://basex.org/modules/", "http://exist-db.org/xquery/", "http://expath.org/ns/", "http://exquery.org/ns/"];
     match bases.iter().find_map(|base| namespace.strip_prefix(base))? {
         "lucene" => Some("ft"),
+        "html-templating" => Some("templates"),
         "binary" => Some("bin"),
         name => Some(name),
     }
@@ -219,14 +278,14 @@ pub(crate) fn module_advice(prefix: &str) -> Option<String> {
 /// What to append to an error about a function of a known module.
 pub(crate) fn function_advice(prefix: &str, local: &str) -> Option<String> {
     let module = module(prefix)?;
-    let advice = module.equivalent(local).unwrap_or(module.advice);
+    // These prefixes are ours too, so a name is more likely misspelled unless they have it.
+    let advice = module.equivalent(local).or((!["ft", "request", "web"].contains(&prefix)).then_some(module.advice))?;
     Some(format!("; if this is {prefix}:{local} of BaseX or eXist-db: {advice}; {GUIDE}"))
 }
 
-/// The same for a name in our own full-text namespace, which is more likely misspelled unless they have it.
-pub(crate) fn full_text_advice(local: &str) -> Option<String> {
-    module("ft")?.equivalent(local)?;
-    function_advice("ft", local)
+/// What to write instead of a function of another product.
+pub(crate) fn replacement(prefix: &str, local: &str) -> &'static str {
+    module(prefix).map_or(NONE, |module| module.equivalent(local).unwrap_or(module.advice))
 }
 
 #[cfg(test)]

@@ -1,13 +1,13 @@
 //! Compiles a module without running it, and describes what a host needs to know to call it.
 
-use crate::compile::{build_context, types};
+use crate::compile::{module_context, types};
 use crate::context::{
     DATABASE_NAMESPACE, OUTPUT_NAMESPACE, Options, REST_NAMESPACE, Resolver, StaticContext, XQUERY_NAMESPACE,
 };
 use crate::header_reads::HeaderReads;
 use crate::query::Query;
 use crate::syntax::ast::{self, AnnotationValue, DeclarationKind, FunctionDecl, Module, ModuleKind, Name};
-use crate::syntax::{normalize_lines, parse_module};
+use crate::syntax::{Directive, normalize_lines, parse_module};
 use phoenixmldb_xdm::error::Result;
 use phoenixmldb_xdm::types::SequenceType;
 use phoenixmldb_xdm::{QName, Str};
@@ -41,6 +41,10 @@ pub struct Interface {
     pub prolog: String,
     /// The request headers that it, or a module that it imports, can read.
     pub header_reads: HeaderReads,
+    /// Set for a module in the BaseX dialect.
+    pub directive: Option<Directive>,
+    /// Whether it, or a module that it imports, can use the visitor's session.
+    pub has_session: bool,
 }
 
 /// The signature of a function, which a host may call because of its annotations.
@@ -99,23 +103,35 @@ impl Interface {
     pub fn of(text: &str, resolver: &dyn Resolver) -> Result<Self> {
         let text = normalize_lines(text);
         let module = parse_module(&text, None)?;
-        let mut interface = Self::default();
+
         let query = match &module.kind {
             ModuleKind::Main(_) => Query::compile(&text, &Options::default(), resolver)?,
-            ModuleKind::Library { prefix, uri, .. } => {
-                interface.library_namespace = Some(uri.clone());
-                interface.library_prefix = prefix.clone();
+            ModuleKind::Library { uri, .. } => {
                 compile_library(&WithLibrary { namespace: uri, text: &text, others: resolver })?
             }
         };
-        interface.is_updating = query.is_updating();
-        interface.header_reads = HeaderReads::of(query.program());
-        interface.read_prolog(&module, &text)?;
+        let mut locations = query.program().modules.iter().filter_map(|(location, _)| location.as_ref());
+        Ok(Self {
+            is_updating: query.is_updating(),
+            header_reads: HeaderReads::of(query.program()),
+            has_session: locations.any(|location| location.strip_prefix(crate::basex::LIBRARY) == Some("session")),
+            ..Self::declared(&module, &text)?
+        })
+    }
+
+    /// What is known of a module without compiling its expressions.
+    pub(crate) fn declared(module: &Module, text: &str) -> Result<Self> {
+        let mut interface = Self { directive: Directive::of(text), ..Self::default() };
+        if let ModuleKind::Library { prefix, uri, .. } = &module.kind {
+            interface.library_namespace = Some(uri.clone());
+            interface.library_prefix = prefix.clone();
+        }
+        interface.read_prolog(module, text)?;
         Ok(interface)
     }
 
     fn read_prolog(&mut self, module: &Module, text: &str) -> Result<()> {
-        let (context, _) = build_context(module, &Options::default())?;
+        let (context, _) = module_context(module, text, Options::default())?;
         let is_main = module.body().is_some();
         let mut copied = 0;
         for declaration in &module.prolog {

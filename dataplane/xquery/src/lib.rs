@@ -10,6 +10,7 @@
 //! Knows no storage and no network: documents come through a [`context::Resolver`]. `functions/signature.rs` has the
 //! table of all built-in functions.
 
+pub mod basex;
 pub mod bulk_query;
 mod compile;
 pub mod context;
@@ -28,6 +29,7 @@ mod planner;
 pub mod query;
 pub mod shards;
 mod stack;
+pub mod survey;
 pub mod syntax;
 pub mod web;
 pub mod web_response;

@@ -231,3 +231,9 @@ pub const ANALYZED_ITEMS_MIN: usize = 16;
 
 /// Memory charged for each version of a map in an accumulator, in bytes: the nodes that one change to a large map copies.
 pub const MAP_VERSION_BYTES: u64 = 16 << 10;
+
+/// Most errors that a survey lists for one module. After each, the parser may scan the rest of the text again.
+pub const SURVEY_FINDINGS_MAX: usize = 500;
+
+/// Largest session of a visitor as XML, in bytes. Every request of that visitor may read it.
+pub const SESSION_BYTES_MAX: usize = 1 << 20;

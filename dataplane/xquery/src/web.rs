@@ -2,7 +2,7 @@
 
 use phoenixmldb_xdm::{Node, NodeKind, Tree};
 use std::collections::BTreeMap;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex};
 
 /// Namespace of the EXPath elements within `rest:response`, bound to `http`.
 pub const HTTP_NAMESPACE: &str = "http://expath.org/ns/http-client";
@@ -34,6 +34,25 @@ pub struct Request {
     pub headers: Vec<(String, String)>,
     /// With decoded values.
     pub cookies: Vec<(String, String)>,
+    /// The scheme and the authority that the client has addressed.
+    pub origin: String,
+    /// The IP address of the client; empty if it is unknown.
+    pub client_address: String,
+    /// Identifies the visitor's session, or the one that a change would begin. Empty unless the code uses sessions.
+    pub session_id: String,
+    /// The text that an earlier request has saved.
+    pub session: Option<String>,
+    /// The media type with which the host serves a file of this name.
+    pub media_type_of: Option<fn(&str) -> Option<&'static str>>,
+}
+
+/// What a request has done to its session.
+#[derive(Debug, Default)]
+pub struct SessionChange {
+    /// The session with which it began has been closed.
+    pub is_closed: bool,
+    /// The new content, which after a close belongs to a new session.
+    pub text: Option<String>,
 }
 
 /// A version of a document that stores code.
@@ -56,6 +75,8 @@ pub struct EndpointCode {
     pub modules: BTreeMap<String, Arc<str>>,
     /// The documents that the code was read from.
     pub versions: Vec<CodeVersion>,
+    /// The files that it may read: the document in the container of static files for each `APPLICATION/PATH`.
+    pub files: Option<Arc<BTreeMap<String, String>>>,
 }
 
 /// One call of an endpoint.
@@ -71,6 +92,8 @@ pub struct Invocation {
     pub needs_single_json: bool,
     /// What the functions of the namespace `request` return.
     pub request: Request,
+    /// Set by the last evaluation, so that a retried transaction changes the session once.
+    pub session_change: Mutex<SessionChange>,
 }
 
 /// Marks a tree whose root, or the last child element of whose document node, is a `rest:response` that code has

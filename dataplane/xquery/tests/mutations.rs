@@ -319,3 +319,20 @@ fn json_survives_mutation() {
 fn full_text_searches_survive_mutation() {
     fuzz("search", SEARCHES, SEARCH_PIECES, check_search);
 }
+
+#[test]
+fn the_basex_dialect_and_surveys_survive_mutation() {
+    let module = "module namespace m = 'urn:m';\nimport module 'urn:n';\ndeclare variable $m:v { 1 };\n\
+                  declare %a:b updating function m:f($a) { update insert <a/> into $a };\ndeclare option a:b 'c';";
+    let seeds: Vec<&str> = crate::basex::cases().map(|(query, _)| query).chain([module; 20]).collect();
+    let pieces =
+        ["?:", "??", "!!", " update ", " otherwise ", "`", "{", "}", "fn", "\ndeclare ", ";", "(:", "é", "#1", "?"];
+    fuzz("basex", &seeds, &pieces, |text| {
+        let ported = crate::basex::in_dialect(text);
+        check_query(&ported);
+        for text in [text, &ported] {
+            let findings = phoenixmldb_xquery::survey::Survey::of(text, &NoResolver).findings;
+            assert!(!findings.iter().any(|finding| finding.message.contains("internal error")), "{findings:?}");
+        }
+    });
+}

@@ -99,6 +99,8 @@ pub enum Feature {
     SelectionValidation,
     /// Schemas in RELAX NG, and schemas whose web addresses stand for stored documents.
     ExtendedSchemas,
+    /// Applications that were written for BaseX.
+    BaseXApplications,
 }
 
 impl Feature {
@@ -126,6 +128,7 @@ impl Feature {
             Self::ExhaustiveIndexes | Self::Timelines | Self::Undeletion | Self::ExpiryMarks | Self::Columns => 13,
             Self::Reservations | Self::LocalReads | Self::LongPromises | Self::LeaderZone => 13,
             Self::DelegatedWriteIds | Self::SelectionValidation | Self::ExtendedSchemas => 13,
+            Self::BaseXApplications => 13,
         }
     }
 
@@ -171,6 +174,7 @@ impl Feature {
             Self::DelegatedWriteIds => "storing a write id on another shard",
             Self::SelectionValidation => "validating a query by its conditions",
             Self::ExtendedSchemas => "a RELAX NG schema, or a schema that needs a catalog",
+            Self::BaseXApplications => "an application in the BaseX dialect",
             Self::CallGrants => "a call grant",
             Self::ContainerRules => "a schema or default namespace",
             Self::ExhaustiveIndexes => "repairing the indexes of an earlier release",

@@ -13,6 +13,9 @@ pub const MODULES_CONTAINER: &str = "xquery-modules";
 /// The container with the modules that define HTTP endpoints.
 pub const ENDPOINTS_CONTAINER: &str = "xquery-endpoints";
 
+/// The container with the files of applications. Their names are `APPLICATION/SHA256`, so a document never changes.
+pub const STATIC_CONTAINER: &str = "xquery-static";
+
 /// What the names of the documents end with.
 const ENDING: &str = ".xqm";
 

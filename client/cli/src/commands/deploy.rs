@@ -11,9 +11,9 @@ use crate::global::Global;
 use crate::output::Out;
 use crate::progress_line::ProgressLine;
 use bytesize::ByteSize;
-use phoenixmldb_client::Client;
 use phoenixmldb_client::applications::{Application, Remaining, SkipReason, Skipped};
-use phoenixmldb_client::v1::{DeployResponse, EndpointInfo};
+use phoenixmldb_client::v1::{DeployResponse, EndpointInfo, Obstacle};
+use phoenixmldb_client::{Client, ClientError};
 use phoenixmldb_xdm::input::decode_text;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
@@ -65,6 +65,10 @@ impl Command for Deploy {
             let mut line = ProgressLine::new(&out);
             client.deploy_with_progress(&application, |remaining| line.show(&progress(remaining))).await
         };
+        if self.dry_run && matches!(&outcome, Err(ClientError::Refused { .. })) {
+            // The error that follows is enough if an earlier release cannot list them.
+            self.report(&out, &client.deployment_obstacles(&application).await.unwrap_or_default())?;
+        }
         let deployment = match outcome {
             Ok(deployment) => deployment,
             Err(error) => return report_rejection(&client, error, |path| self.source(&application, path?)).await,
@@ -90,6 +94,22 @@ impl Deploy {
     fn source(&self, application: &Application, path: &str) -> Option<SourceFile> {
         let text = decode_text(application.source(path)?, None).ok()?;
         Some(SourceFile { name: self.folder.join(path).display().to_string(), text })
+    }
+
+    fn report(&self, out: &Out, obstacles: &[Obstacle]) -> Result<(), CliError> {
+        if obstacles.is_empty() {
+            return Ok(());
+        }
+        if out.json() {
+            return out.value("ObstacleList", &obstacles.iter().map(Obstacle::to_json).collect::<Value>());
+        }
+        for Obstacle { file, line, column, message, is_warning } in obstacles {
+            let place = if *line == 0 { String::new() } else { format!(":{line}:{column}") };
+            let severity = if *is_warning { "warning" } else { "error" };
+            out.text(&format!("{}{place}: {severity}: {message}\n", self.folder.join(file).display()))?;
+        }
+        let warnings = obstacles.iter().filter(|obstacle| obstacle.is_warning).count();
+        out.line(&format!("errors: {}, warnings: {warnings}", obstacles.len() - warnings))
     }
 
     fn summary(&self, deployment: &DeployResponse, url: &str) -> String {

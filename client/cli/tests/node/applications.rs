@@ -54,7 +54,7 @@ fn static_error(source: &str) -> Option<PublicError> {
 impl ApplicationService for DocumentNode {
     /// The application `stuck` never accepts its uploads, and `privileged` needs the permission `admin`.
     async fn deploy(&self, request: Request<DeployRequest>) -> Answer<DeployResponse> {
-        let DeployRequest { name, files, dry_run } = request.into_inner();
+        let DeployRequest { name, files, dry_run, .. } = request.into_inner();
         if name == "privileged" {
             let error = PublicError::new(Code::PermissionDenied, "the role clerk is not yours");
             return Err(error.help("ask an administrator").with("needs", "admin").into());

@@ -40,6 +40,18 @@ def _link_target(root: Path, link: Path) -> Path | None:
     return target if is_visible and target.is_file() else None
 
 
+def _setting(root: Path, member: str) -> str | None:
+    manifest = _link_target(root, root / _MANIFEST)
+    if manifest is None or manifest.stat().st_size > limits.APPLICATION_CODE_BYTES_MAX:
+        return None
+    try:
+        value = json.loads(manifest.read_bytes())[member]
+    # The server explains what is wrong with an invalid manifest.
+    except (LookupError, TypeError, ValueError, RecursionError):
+        return None
+    return value if isinstance(value, str) else None
+
+
 class Folder:
     """The code of an application in memory, and the hashes of its other files. The constructor and `body` block."""
 
@@ -59,7 +71,7 @@ class Folder:
             for path, file in self.files.items()
             if file.kind != "code"
         }
-        declared = self._declared_name()
+        declared = _setting(root, "name")
         # The manifest's name takes precedence, so the call would replace an application that was not meant.
         if name is not None and declared not in (None, name):
             message = f"name is {name!r}, but {_MANIFEST} has the name {declared!r}"
@@ -67,6 +79,8 @@ class Folder:
         self.name = declared or name or (root.name if given.name in ("", "..") else given.name)
 
     def _list(self, root: Path) -> None:
+        # Code in the BaseX dialect can read any file of its folder.
+        other_files: Kind | None = "static" if _setting(root, "dialect") == "basex" else None
         folders = [root]
         entries = 0
         while folders:
@@ -84,7 +98,7 @@ class Folder:
                     folders.append(location)
                 elif not location.is_file():
                     self.skipped[path] = "not a regular file"
-                elif (kind := _kind(path)) is None:
+                elif (kind := _kind(path) or other_files) is None:
                     self.skipped[path] = "not XQuery, and outside static/ and data/"
                 else:
                     self.files[path] = File(kind, location, location.stat().st_size)
@@ -101,14 +115,6 @@ class Folder:
         check("the code", total("code"), limits.APPLICATION_CODE_BYTES_MAX, "move data from the code into documents")
         for path, file in self.files.items():
             check(path, file.size, limits.STATIC_FILE_BYTES_MAX, "store it as a binary document instead")
-
-    def _declared_name(self) -> str | None:
-        try:
-            name = json.loads(self._code[_MANIFEST])["name"]
-        # The server explains what is wrong with an invalid manifest.
-        except (LookupError, TypeError, ValueError, RecursionError):
-            return None
-        return name if isinstance(name, str) else None
 
     def body(self, uploads: Collection[str]) -> bytes:
         """Returns a request with all code, and with the content of the given files."""

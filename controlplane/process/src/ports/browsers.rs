@@ -61,7 +61,7 @@ fn is_same_origin(request: &Request) -> bool {
     }
 }
 
-/// Following a link is harmless, because GET never writes and the linking page cannot read the response.
+/// Following a link is harmless, because such a GET never writes and the linking page cannot read the response.
 fn follows_link(request: &Request) -> bool {
     request.method() == Method::GET
         && text(request, "sec-fetch-mode") == Some("navigate")
@@ -96,7 +96,7 @@ impl BrowserGuard {
         allowed.any(|allowed| if allowed == "*" { allows_any } else { origin == allowed }).then(|| origin.clone())
     }
 
-    fn check_host(&self, request: &Request, access: &Access) -> Result<(), PublicError> {
+    pub(super) fn check_host(&self, request: &Request, access: &Access) -> Result<(), PublicError> {
         // A cluster without users ignores credentials, so a page could make some up.
         let is_verified = !access.is_open()
             && (access.requires_login || self.requires_auth || request.headers().contains_key(header::AUTHORIZATION));
@@ -117,9 +117,8 @@ impl BrowserGuard {
             .help("use the node's IP address, or add the name to http.hosts (--http-hosts)"))
     }
 
-    /// Checks a request to the HTTP API or the console.
-    pub(super) fn check(&self, request: &Request, access: &Access) -> Result<(), PublicError> {
-        self.check_host(request, access)?;
+    /// Checks which page has sent a request to the HTTP API or the console.
+    pub(super) fn check_site(&self, request: &Request, access: &Access) -> Result<(), PublicError> {
         if is_same_origin(request) || follows_link(request) || self.allowed_origin(request, access).is_some() {
             return Ok(());
         }
@@ -183,9 +182,9 @@ mod tests {
         let request =
             headers.iter().fold(Request::builder().method(method), |it, (name, value)| it.header(*name, *value));
         let request = request.body(axum::body::Body::empty()).unwrap();
-        BrowserGuard::new(rules, vec!["node1".to_owned()], false)
-            .check(&request, &Access { users, ..Access::default() })
-            .is_ok()
+        let guard = BrowserGuard::new(rules, vec!["node1".to_owned()], false);
+        let access = Access { users, ..Access::default() };
+        guard.check_host(&request, &access).and(guard.check_site(&request, &access)).is_ok()
     }
 
     #[test]

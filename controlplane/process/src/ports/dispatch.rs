@@ -11,8 +11,8 @@ use axum::http::{StatusCode, header};
 use axum::middleware::Next;
 use axum::response::{IntoResponse, Redirect, Response};
 use futures::future::BoxFuture;
-use phoenixmldb_proto::EndpointAtRoot;
 use phoenixmldb_proto::problem::Problem;
+use phoenixmldb_proto::{CrossSite, EndpointAtRoot};
 use phoenixmldb_types::{Access, ClusterMap};
 use std::sync::Arc;
 use tokio::sync::watch;
@@ -53,10 +53,18 @@ impl Dispatcher {
         self.map.borrow().as_ref().map(|map| map.access.clone()).unwrap_or_default()
     }
 
-    async fn serve_api(&self, request: Request) -> Response {
+    async fn serve_api(&self, mut request: Request) -> Response {
         let access = self.access();
         let origin = self.guard.allowed_origin(&request, &access);
-        let mut response = match (self.guard.check(&request, &access), &self.api) {
+        let mut site = self.guard.check_site(&request, &access);
+        // Only the API knows which sites an application admits.
+        if (request.uri().path().starts_with("/app/") || request.extensions().get::<EndpointAtRoot>().is_some())
+            && self.api.is_some()
+            && let Err(refusal) = std::mem::replace(&mut site, Ok(()))
+        {
+            request.extensions_mut().insert(CrossSite(refusal));
+        }
+        let mut response = match (self.guard.check_host(&request, &access).and(site), &self.api) {
             (Err(error), _) => respond(error.into()),
             (Ok(()), _) if origin.is_some() && browsers::is_preflight(&request) => browsers::preflight_response(),
             (Ok(()), Some(api)) => api(request).await,

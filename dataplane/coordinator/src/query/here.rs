@@ -157,7 +157,9 @@ impl QueryRun<'_> {
 
     /// Whether the first item may decide how the others are serialized.
     fn may_respond(&self) -> bool {
-        self.request.invocation.is_some() && self.compiled.planned.may_respond()
+        // The cookie of a session is part of the head too.
+        let mut invocation = self.request.invocation.iter();
+        invocation.any(|invocation| self.compiled.planned.may_respond() || !invocation.request.session_id.is_empty())
     }
 
     /// A parameter document, which cannot be read yet, may also select the method.

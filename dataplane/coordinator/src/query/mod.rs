@@ -35,6 +35,7 @@
 //! | `recording` | adds each query to the statistics of its shape |
 
 mod addresses;
+mod application_files;
 pub(crate) mod batch;
 mod batch_scope;
 mod binary;

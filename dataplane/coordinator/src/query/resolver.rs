@@ -1,6 +1,7 @@
 //! Resolves the URIs in a query to documents of the cluster. Its methods block the query's thread, which is not a thread
 //! of the runtime.
 
+use super::application_files::ApplicationFiles;
 use super::scout::Scout;
 use crate::coordinator::Coordinator;
 use crate::query::binary::BinaryContent;
@@ -26,11 +27,11 @@ use phoenixmldb_xdm::{Atomic, Item, Node, Sequence, Str, Tree};
 use phoenixmldb_xquery::context::{NodeSource, StaticContext};
 use phoenixmldb_xquery::distribute::documents_variable;
 use phoenixmldb_xquery::shards::{ShardRequest, Shards};
-use phoenixmldb_xquery::web::{Invocation, Request};
+use phoenixmldb_xquery::web::{Invocation, Request, SessionChange};
 use phoenixmldb_xquery::{DynamicContext, Resolver};
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap};
 use std::sync::atomic::Ordering;
-use std::sync::{Arc, Weak};
+use std::sync::{Arc, PoisonError, Weak};
 
 pub(crate) struct ClusterResolver {
     pub(crate) shards: ClusterShards,
@@ -47,6 +48,7 @@ pub(crate) struct ClusterResolver {
     schemas: QuerySchemas,
     /// Set if the query runs as an HTTP endpoint.
     invocation: Option<Arc<Invocation>>,
+    files: Option<ApplicationFiles>,
     /// The size and the media type of the last result of `dbxml:binary-doc()`.
     last_binary: Mutex<Option<(usize, String)>>,
     scout: Option<Scout>,
@@ -82,13 +84,19 @@ impl ClusterResolver {
             stylesheets: Stylesheets::default(),
             schemas: QuerySchemas::default(),
             invocation: None,
+            files: None,
             last_binary: Mutex::default(),
             scout: None,
         }
     }
 
     pub(crate) fn for_endpoint(self, invocation: Option<Arc<Invocation>>) -> Self {
-        Self { invocation, ..self }
+        let files = invocation.as_ref().and_then(|invocation| invocation.code.files.clone()).map(ApplicationFiles::new);
+        Self { invocation, files, ..self }
+    }
+
+    fn files_for(&self, uri: &str) -> Option<&ApplicationFiles> {
+        self.files.as_ref().filter(|_| uri.starts_with("file:"))
     }
 
     /// Starts with the documents that the query has already read.
@@ -133,6 +141,9 @@ impl ClusterResolver {
 
 impl Resolver for ClusterResolver {
     fn document(&self, uri: &str) -> Result<Node> {
+        if let Some(files) = self.files_for(uri) {
+            return files.document(self.reader(), uri);
+        }
         if let Some(known) = self.documents.lock().get(uri).and_then(Weak::upgrade) {
             return Ok(Node::root_of(&known));
         }
@@ -223,6 +234,9 @@ impl Resolver for ClusterResolver {
 
     /// The text of a document, as it was put. `json-doc()` makes maps and arrays of the text of a JSON document.
     fn text(&self, uri: &str, encoding: Option<&str>) -> Result<String> {
+        if let Some(files) = self.files_for(uri) {
+            return decode_text(&files.bytes(self.reader(), uri, "FOUT1170")?, encoding);
+        }
         let wrong = |error: &dyn std::fmt::Display| fail("FOUT1170", error.to_string());
         if let Some(binary) = self.binary_at(uri).map_err(|error| wrong(&error.message))? {
             // The encoding that is known for a resource takes precedence over the argument (F&O 3.1, 14.6.5).
@@ -238,6 +252,9 @@ impl Resolver for ClusterResolver {
 
     /// For an XML or JSON document: its text in UTF-8.
     fn binary(&self, uri: &str) -> Result<Vec<u8>> {
+        if let Some(files) = self.files_for(uri) {
+            return files.bytes(self.reader(), uri, "FODC0002");
+        }
         let (bytes, media_type) = match self.binary_at(uri)? {
             Some(binary) => (binary.bytes, binary.media_type.map(|media_type| media_type.to_string())),
             None => {
@@ -256,6 +273,9 @@ impl Resolver for ClusterResolver {
     }
 
     fn revision(&self, uri: &str) -> Option<String> {
+        if let Some(files) = self.files_for(uri) {
+            return files.revision(uri);
+        }
         self.stylesheets.revision(self.reader(), uri)
     }
 
@@ -280,6 +300,16 @@ impl Resolver for ClusterResolver {
 
     fn request(&self) -> Option<&Request> {
         self.invocation.as_ref().map(|invocation| &invocation.request)
+    }
+
+    fn application_files(&self) -> Option<&BTreeMap<String, String>> {
+        self.files.as_ref().map(|files| &*files.documents)
+    }
+
+    fn save_session(&self, change: SessionChange) {
+        if let Some(invocation) = self.invocation.as_ref().filter(|_| self.scout.is_none()) {
+            *invocation.session_change.lock().unwrap_or_else(PoisonError::into_inner) = change;
+        }
     }
 
     fn user(&self) -> Option<&str> {

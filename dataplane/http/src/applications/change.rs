@@ -26,10 +26,7 @@ pub(super) struct Change {
 /// Whether two endpoints with the same template answer the same requests, so that neither is preferred.
 fn is_ambiguous(one: &Endpoint, other: &Endpoint) -> bool {
     let (Ok(one), Ok(other)) = (&one.definition, &other.definition) else { return true };
-    let share = |one: &[String], other: &[String]| one == other || one.iter().any(|value| other.contains(value));
-    share(&one.methods, &other.methods)
-        && share(&one.consumes, &other.consumes)
-        && share(&one.produces, &other.produces)
+    one.is_ambiguous_with(other)
 }
 
 /// The path for which `one` and `other` compete. The name of a main module belongs to it alone.

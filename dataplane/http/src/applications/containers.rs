@@ -2,6 +2,7 @@
 
 use super::Author;
 use super::folder::{Container, File, Folder, media_type_of};
+use super::schemas::Schemas;
 use crate::auto_commit::Statement;
 use crate::binary::may_be_markup;
 use crate::endpoints::application::Application;
@@ -14,7 +15,7 @@ use phoenixmldb_proto::v1::{
     GetContainerRequest, ListIndexesRequest, TransactionDeleteRequest, TransactionPutRequest,
 };
 use phoenixmldb_types::{Code, IndexDefinition, MediaType};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 #[derive(Default)]
 pub(super) struct ContainerPlan {
@@ -23,6 +24,7 @@ pub(super) struct ContainerPlan {
     replaced: Vec<DropIndexRequest>,
     indexes: Vec<CreateIndexRequest>,
     dropped: Vec<DropIndexRequest>,
+    schemas: Vec<Schemas>,
     documents: Vec<InitialDocument>,
     deleted: Vec<TransactionDeleteRequest>,
     pub(super) changes: Vec<DeploymentChange>,
@@ -161,25 +163,44 @@ impl ContainerPlan {
         Ok(())
     }
 
+    /// Schemas that no deployment has set are replaced only by those of the manifest, and never removed.
+    fn add_schemas(&mut self, schemas: Schemas, deployed: &Application) {
+        let is_new = self.created.iter().any(|request| request.name == schemas.container);
+        let action = match (deployed.schemas.get(&schemas.container).filter(|_| !is_new), schemas.digest()) {
+            (before, after) if before == after.as_ref() => return,
+            (None, _) => "add",
+            (_, None) => "remove",
+            _ => "change",
+        };
+        self.changes.push(change("schema", &schemas.container, action));
+        self.schemas.push(schemas);
+    }
+
     /// The indexes of a container that the manifest no longer names stay, like the container itself.
     pub(super) async fn new(author: &Author, folder: &Folder, deployed: &Application) -> Result<Self, Problem> {
         let mut plan = Self::default();
         for (name, container) in &folder.containers {
             plan.add(author, name, container, deployed).await?;
+            plan.add_schemas(Schemas::of(folder, name), deployed);
         }
         // A missing permission must not leave the deployment half done.
         let created = plan.created.iter().map(|request| &request.name);
         let changed = plan.indexes.iter().map(|it| &it.container).chain(plan.dropped.iter().map(|it| &it.container));
-        created.chain(changed).try_for_each(|name| author.require(name, Permissions::of(&[Permission::Container])))?;
+        created
+            .chain(changed)
+            .chain(plan.schemas.iter().map(|it| &it.container))
+            .try_for_each(|name| author.require(name, Permissions::of(&[Permission::Container])))?;
         plan.documents.iter().try_for_each(|it| author.require(&it.container, Permissions::of(&[Permission::Put])))?;
         plan.deleted.iter().try_for_each(|it| author.require(&it.container, Permissions::of(&[Permission::Delete])))?;
         Ok(plan)
     }
 
-    /// The paths of all initial documents, if the content of any is missing: they are stored in one transaction.
+    /// The paths of all initial documents and schemas, if the content of any is missing: one request needs them all.
     pub(super) fn missing_files(&self) -> Vec<String> {
-        let is_complete = self.documents.iter().all(|document| document.file.content.is_some());
-        self.documents.iter().filter(|_| !is_complete).map(|document| document.file.path.clone()).collect()
+        let files =
+            self.documents.iter().map(|it| &it.file).chain(self.schemas.iter().flat_map(|it| it.files.values()));
+        let is_complete = files.clone().all(|file| file.content.is_some());
+        Vec::from_iter(files.filter(|_| !is_complete).map(|file| file.path.clone()).collect::<BTreeSet<_>>())
     }
 
     /// The puts of the initial documents, each with the path of its file.
@@ -208,10 +229,13 @@ impl ContainerPlan {
         self.deleted.iter().cloned().map(Statement::Delete)
     }
 
-    /// What the new code needs. The old code works as before.
+    /// What the new code and the initial documents need.
     pub(super) async fn create(&self, author: &Author) -> Result<(), Problem> {
         for request in &self.created {
             author.services.containers().create_container(request.clone()).await?;
+        }
+        for schemas in &self.schemas {
+            author.services.rules().set_rules(schemas.request()).await?;
         }
         for request in &self.replaced {
             author.services.indexes().drop_index(request.clone()).await?;

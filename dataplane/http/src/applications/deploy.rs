@@ -6,7 +6,9 @@
 use super::Author;
 use super::change::{Change, Edits};
 use super::containers::{ContainerPlan, change};
-use super::folder::{Folder, fault_in_file};
+use super::folder::{DATA_FOLDER, Folder, fault_in_file};
+use super::obstacles::obstacles;
+use super::schemas::Schemas;
 use crate::auto_commit::{AutoCommit, Statement};
 use crate::endpoints::application::{Application, STATIC_CONTAINER, static_document};
 use crate::endpoints::catalog::{TABLE_AGE_MAX, compiling};
@@ -17,15 +19,17 @@ use crate::endpoints::views::{self, served_at};
 use crate::limits::{
     APPLICATION_FILES_MAX, DEPLOY_ATTEMPTS_MAX, SOURCE_READS_MAX, UNUSED_FILE_AGE_MS_MIN, UNUSED_FILE_DELETES_MAX,
 };
+use crate::services::Services;
+use crate::sessions::{self, SESSIONS_CONTAINER};
 use futures::{StreamExt, TryStreamExt};
 use phoenixmldb_access::{Caller, Permission, Permissions};
 use phoenixmldb_proto::problem::Problem;
 use phoenixmldb_proto::v1::{
     ApplicationFile, DeleteDocumentRequest, DeployResponse, DeploymentChange, Isolation, ListDocumentsRequest,
-    ListDocumentsResponse, PutDocumentRequest, TransactionDeleteRequest, TransactionPutRequest,
+    ListDocumentsResponse, Obstacle, PutDocumentRequest, TransactionDeleteRequest, TransactionPutRequest,
 };
 use phoenixmldb_types::xquery_module::{ENDPOINTS_CONTAINER, MODULES_CONTAINER};
-use phoenixmldb_types::{Access, Code, MediaType, Timestamp};
+use phoenixmldb_types::{Access, Code, Feature, MediaType, Timestamp};
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::sync::Arc;
 
@@ -53,6 +57,12 @@ fn record_of(folder: &Folder) -> Application {
         files: folder.static_files.iter().map(|(path, file)| (path.clone(), file.sha256.clone())).collect(),
         indexes: indexes.collect(),
         documents: documents.collect(),
+        resources: folder.resources.iter().map(|file| (file.path.clone(), file.sha256.clone())).collect(),
+        schemas: folder
+            .containers
+            .keys()
+            .filter_map(|name| Some((name.clone(), Schemas::of(folder, name).digest()?)))
+            .collect(),
     }
 }
 
@@ -67,8 +77,16 @@ fn difference(kind: &str, name: &str, before: Option<&str>, after: Option<&str>)
         (_, None) => "remove",
         _ => "change",
     };
-    let text = |text: Option<&str>| text.filter(|_| kind != "static").unwrap_or_default().to_owned();
+    let text = |text: Option<&str>| text.filter(|_| !["static", "file"].contains(&kind)).unwrap_or_default().to_owned();
     Some(DeploymentChange { before: text(before), after: text(after), ..change(kind, name, action) })
+}
+
+fn file_changes(kind: &str, old: &BTreeMap<String, String>, new: &BTreeMap<String, String>) -> Vec<DeploymentChange> {
+    let changes = old.keys().chain(new.keys()).collect::<BTreeSet<_>>().into_iter().filter_map(|path| {
+        let [before, after] = [old, new].map(|files| files.get(path).map(String::as_str));
+        difference(kind, path, before, after)
+    });
+    changes.collect()
 }
 
 /// The sources to write and to delete. Applications may share a library module as long as they agree on its text.
@@ -112,12 +130,13 @@ impl CodePlan {
             let before = table.sources.get(id).map(|stored| &*stored.text);
             changes.extend(difference(id.kind(), id.name(), before, source.as_ref().map(|source| &*source.text)));
         }
-        let files = |record: &Option<Application>| record.as_ref().map(|it| it.files.clone()).unwrap_or_default();
-        let (old_files, new_files) = (files(&old), files(&new));
-        for path in old_files.keys().chain(new_files.keys()).collect::<BTreeSet<_>>() {
-            let [before, after] = [&old_files, &new_files].map(|files| files.get(path).map(String::as_str));
-            changes.extend(difference("static", path, before, after));
-        }
+        let [was, is] = [&old, &new].map(|record| record.clone().unwrap_or_default());
+        changes.extend(file_changes("static", &was.files, &is.files));
+        changes.extend(
+            file_changes("file", &was.resources, &is.resources)
+                .into_iter()
+                .filter(|it| !it.name.starts_with("static/")),
+        );
         let [before, after] = [&old, &new].map(|record| record.as_ref().map(|record| to_json(&record.settings)));
         changes.extend(difference("settings", name, before.as_deref(), after.as_deref()));
         let mut own = table.endpoints.iter().filter(|endpoint| endpoint.application.as_deref() == Some(name));
@@ -127,8 +146,8 @@ impl CodePlan {
                 SourceId::Application(name.to_owned()),
                 new.as_ref().map(|record| Source::new(&to_json(record))),
             );
-            // The plan of the containers lists changed documents.
-            if changes.is_empty() && old.as_ref().map(|it| &it.documents) == new.as_ref().map(|it| &it.documents) {
+            // The plan of the containers lists changed documents and schemas.
+            if changes.is_empty() && was.documents == is.documents && was.schemas == is.schemas {
                 changes.push(change("settings", name, "change"));
             }
         }
@@ -203,18 +222,15 @@ impl CodePlan {
             changes: self.changes.into_iter().map(without_texts).collect(),
             endpoints: own.map(|endpoint| views::endpoint(table, endpoint, &author.access)).collect(),
             missing_files: Vec::new(),
+            obstacles: Vec::new(),
             warnings: self.warnings,
         }
     }
 }
 
 /// Deletes the stored files that neither version uses. Recent ones may belong to a deployment that is still uploading.
-fn unused_files(
-    stored: &ListDocumentsResponse,
-    name: &str,
-    versions: [&BTreeMap<String, String>; 2],
-) -> Vec<Statement> {
-    let hashes = versions.into_iter().flat_map(BTreeMap::values);
+fn unused_files(stored: &ListDocumentsResponse, name: &str, versions: [&Application; 2]) -> Vec<Statement> {
+    let hashes = versions.into_iter().flat_map(|version| version.files.values().chain(version.resources.values()));
     let used: HashSet<String> = hashes.map(|sha256| static_document(name, sha256)).collect();
     let now = Timestamp(stored.read.as_ref().map_or(0, |read| read.read_timestamp));
     let is_old = |version| now.ms_since(Timestamp(version)) > UNUSED_FILE_AGE_MS_MIN;
@@ -224,6 +240,22 @@ fn unused_files(
         Statement::Delete(TransactionDeleteRequest { container, name, if_exists: true, ..Default::default() })
     });
     deletes.collect()
+}
+
+/// The documents of an application in a container that all applications share.
+async fn list_owned(services: &Services, container: &str, name: &str) -> Result<ListDocumentsResponse, Problem> {
+    let request =
+        ListDocumentsRequest { container: container.to_owned(), prefix: format!("{name}/"), ..Default::default() };
+    list_all(services, request, 100 * APPLICATION_FILES_MAX).await
+}
+
+async fn delete_listed(services: &Services, container: &str, listed: ListDocumentsResponse) -> Result<(), Problem> {
+    let deletes = futures::stream::iter(listed.documents).map(|info| async move {
+        let container = container.to_owned();
+        let request = DeleteDocumentRequest { container, name: info.name, if_exists: true, ..Default::default() };
+        services.documents().delete_document(request).await.map(drop)
+    });
+    Ok(deletes.buffer_unordered(SOURCE_READS_MAX).try_collect().await?)
 }
 
 /// Repeats a deployment that another one has overtaken.
@@ -258,17 +290,11 @@ impl Author {
         compiling(move || CodePlan::new(table, &name, folder.as_deref(), &access, &caller)).await?
     }
 
-    async fn stored_files(&self, name: &str) -> Result<ListDocumentsResponse, Problem> {
-        let container = STATIC_CONTAINER.to_owned();
-        let request = ListDocumentsRequest { container, prefix: static_document(name, ""), ..Default::default() };
-        list_all(&self.services, request, 100 * APPLICATION_FILES_MAX).await
-    }
-
     /// Stores the static files that have come with their content, and returns the paths of the other missing ones.
     async fn upload(&self, folder: &Folder, stored: &ListDocumentsResponse) -> Result<Vec<String>, Problem> {
         let mut present: HashSet<String> = stored.documents.iter().map(|info| info.name.clone()).collect();
         let mut puts = Vec::new();
-        for file in folder.static_files.values() {
+        for file in folder.stored_files() {
             let name = static_document(&folder.name, &file.sha256);
             if let Some(content) = file.content.clone().filter(|_| present.insert(name.clone())) {
                 let (container, media_type) = (STATIC_CONTAINER.to_owned(), MediaType::UNKNOWN.to_owned());
@@ -280,8 +306,7 @@ impl Author {
             self.creating(STATIC_CONTAINER, put).await.map(drop)
         });
         puts.buffer_unordered(SOURCE_READS_MAX).try_collect::<()>().await?;
-        let missing =
-            folder.static_files.values().filter(|it| !present.contains(&static_document(&folder.name, &it.sha256)));
+        let missing = folder.stored_files().filter(|it| !present.contains(&static_document(&folder.name, &it.sha256)));
         Ok(missing.map(|file| file.path.clone()).collect())
     }
 
@@ -320,10 +345,12 @@ impl Author {
         if is_dry_run {
             return Ok(plan.into_response(self, name, true));
         }
-        let stored = self.stored_files(name).await?;
+        let stored = list_owned(&self.services, STATIC_CONTAINER, name).await?;
         let mut missing_files = self.upload(folder, &stored).await?;
-        if missing_files.is_empty() {
-            missing_files = containers.missing_files();
+        // Clients give up if they are asked for the same file twice in a row.
+        if missing_files.is_empty() || missing_files.iter().any(|path| path.starts_with(DATA_FOLDER)) {
+            missing_files =
+                Vec::from_iter(BTreeSet::from_iter(missing_files.into_iter().chain(containers.missing_files())));
         }
         if !missing_files.is_empty() {
             return Ok(DeployResponse { missing_files, ..plan.into_response(self, name, false) });
@@ -332,9 +359,13 @@ impl Author {
         statements.extend(containers.deletes());
         statements.extend(plan.statements()?);
         if !plan.change.edits.is_empty() {
-            statements.extend(unused_files(&stored, name, [&plan.deployed.files, &record_of(folder).files]));
+            statements.extend(unused_files(&stored, name, [&plan.deployed, &record_of(folder)]));
         }
         containers.create(self).await?;
+        let mut own = plan.change.after.endpoints.iter().filter(|it| it.application.as_ref() == Some(name));
+        if own.any(|endpoint| endpoint.definition.as_ref().is_ok_and(|definition| definition.has_session)) {
+            sessions::prepare_container(&self.catalog.services).await?;
+        }
         self.commit(&plan, statements, &files).await?;
         if let Err(problem) = containers.clean_up(self).await {
             plan.warnings
@@ -351,7 +382,34 @@ impl Author {
     ) -> Result<DeployResponse, Problem> {
         self.require_deploy()?;
         let folder = Arc::new(compiling(move || Folder::read(&name, files)).await??);
-        retrying(|| self.deploy_once(&folder, is_dry_run)).await
+        let is_basex = folder.settings.dialect.is_some();
+        if is_basex && !self.catalog.supports(Feature::BaseXApplications) {
+            let problem = Problem::new(Code::Unsupported, "the BaseX dialect needs release 0.5.0 on every node");
+            return Err(problem.help("finish the upgrade, and deploy again"));
+        }
+        let mut response = retrying(|| self.deploy_once(&folder, is_dry_run)).await?;
+        if (is_basex || is_dry_run) && response.missing_files.is_empty() {
+            let found = self.survey(folder).await?.into_iter().filter(|obstacle| obstacle.is_warning);
+            response.warnings.extend(found.map(|it| format!("{}:{}: {}", it.file, it.line.max(1), it.message)));
+        }
+        Ok(response)
+    }
+
+    async fn survey(&self, folder: Arc<Folder>) -> Result<Vec<Obstacle>, Problem> {
+        let table = self.catalog.current().await?;
+        compiling(move || obstacles(&folder, &table.sources)).await
+    }
+
+    /// A response that has only the name of the application and its obstacles.
+    pub(crate) async fn list_obstacles(
+        &self,
+        name: String,
+        files: Vec<ApplicationFile>,
+    ) -> Result<DeployResponse, Problem> {
+        self.require_deploy()?;
+        let folder = Arc::new(compiling(move || Folder::with_faults(&name, files)).await??);
+        let application = folder.name.clone();
+        Ok(DeployResponse { application, obstacles: self.survey(folder).await?, ..DeployResponse::default() })
     }
 
     pub(crate) async fn undeploy(&self, name: &str, is_dry_run: bool) -> Result<DeployResponse, Problem> {
@@ -359,15 +417,15 @@ impl Author {
         self.require_deploy()?;
         let plan = self.plan(name, None).await?;
         if !is_dry_run {
-            let stored = self.stored_files(name).await?;
+            let stored = list_owned(&self.services, STATIC_CONTAINER, name).await?;
             self.commit(&plan, plan.statements()?, &[]).await?;
-            let deletes = futures::stream::iter(stored.documents).map(|info| async move {
-                let container = STATIC_CONTAINER.to_owned();
-                let request =
-                    DeleteDocumentRequest { container, name: info.name, if_exists: true, ..Default::default() };
-                self.services.documents().delete_document(request).await.map(drop)
-            });
-            deletes.buffer_unordered(SOURCE_READS_MAX).try_collect::<()>().await?;
+            delete_listed(&self.services, STATIC_CONTAINER, stored).await?;
+            if plan.deployed.settings.dialect.is_some() {
+                // Another application of this name must not inherit the logins.
+                let services = &self.catalog.services;
+                let sessions = list_owned(services, SESSIONS_CONTAINER, name).await?;
+                delete_listed(services, SESSIONS_CONTAINER, sessions).await?;
+            }
         }
         Ok(plan.into_response(self, name, is_dry_run))
     }

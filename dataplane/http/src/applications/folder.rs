@@ -1,8 +1,8 @@
 //! Reads the files of an application: its manifest, its code, its static files and its initial documents.
 
-use crate::endpoints::application::Settings;
+use crate::endpoints::application::{Dialect, Settings};
 use crate::endpoints::source::{Source, SourceId};
-use crate::endpoints::unit::Fault;
+use crate::endpoints::unit::{Fault, may_have_routes};
 use crate::json;
 use crate::limits::{APPLICATION_FILES_MAX, FILE_PATH_BYTES_MAX, SOURCE_BYTES_MAX, STATIC_FILE_BYTES_MAX};
 use crate::memory::too_large;
@@ -10,18 +10,19 @@ use crate::parameters::quoted;
 use bytes::Bytes;
 use phoenixmldb_access::{hexadecimal, names};
 use phoenixmldb_proto::problem::Problem;
-use phoenixmldb_proto::v1::ApplicationFile;
-use phoenixmldb_types::{ContainerName, DocumentName, IndexDefinition};
+use phoenixmldb_proto::v1::{self, ApplicationFile, ContainerRules};
+use phoenixmldb_types::{ContainerName, DocumentName, IndexDefinition, ValidationMode};
 use phoenixmldb_xdm::input::decode_text;
+use phoenixmldb_xquery::basex::deployment as basex;
 use phoenixmldb_xquery::syntax::ast::ModuleKind;
-use phoenixmldb_xquery::syntax::parse_module;
+use phoenixmldb_xquery::syntax::{Directive, parse_leniently, parse_module};
 use serde::Deserialize;
 use sha2::{Digest, Sha256};
 use std::collections::{BTreeMap, HashSet};
 
 const MANIFEST: &str = "application.json";
 const STATIC_FOLDER: &str = "static/";
-const DATA_FOLDER: &str = "data/";
+pub(super) const DATA_FOLDER: &str = "data/";
 const CODE_EXTENSIONS: [&str; 5] = ["xq", "xql", "xqm", "xquery", "xqy"];
 
 #[derive(Deserialize, Default)]
@@ -32,6 +33,9 @@ struct Manifest {
     static_path: Option<String>,
     role: Option<String>,
     public: bool,
+    dialect: Option<Dialect>,
+    cors_origins: Vec<String>,
+    exclude: Vec<String>,
     containers: BTreeMap<String, ContainerManifest>,
 }
 
@@ -42,6 +46,26 @@ struct ContainerManifest {
     preserve_whitespace: Option<bool>,
     indexes: Vec<String>,
     sync: bool,
+    xml_schema: String,
+    json_schema: String,
+    schematron: String,
+    schematron_phase: String,
+    validation_mode: Option<ValidationMode>,
+}
+
+impl ContainerManifest {
+    fn rules(&self) -> Option<ContainerRules> {
+        let given = |text: &String| Some(text.clone()).filter(|text| !text.is_empty());
+        let rules = ContainerRules {
+            xml_schema: given(&self.xml_schema),
+            json_schema: given(&self.json_schema),
+            schematron: given(&self.schematron),
+            schematron_phase: given(&self.schematron_phase),
+            validation_mode: v1::ValidationMode::from(self.validation_mode).into(),
+            ..ContainerRules::default()
+        };
+        Some(rules).filter(|rules| *rules != ContainerRules::default())
+    }
 }
 
 /// A file whose content the client sends only on request.
@@ -60,6 +84,7 @@ pub(crate) struct Container {
     pub(crate) indexes: Vec<IndexDefinition>,
     /// Every deployment updates its documents, as stylesheets require.
     pub(crate) sync: bool,
+    pub(crate) rules: Option<ContainerRules>,
     /// The initial documents, by name.
     pub(crate) documents: BTreeMap<String, File>,
 }
@@ -67,6 +92,8 @@ pub(crate) struct Container {
 pub(crate) struct CodeFile {
     pub(crate) path: String,
     pub(crate) source: Source,
+    /// That of a library module.
+    namespace: Option<String>,
 }
 
 #[derive(Default)]
@@ -78,6 +105,14 @@ pub(crate) struct Folder {
     pub(crate) static_files: BTreeMap<String, File>,
     pub(crate) containers: BTreeMap<String, Container>,
     pub(crate) warnings: Vec<String>,
+    /// The files that code in the BaseX dialect may read.
+    pub(crate) resources: Vec<File>,
+    /// What is wrong with single files.
+    pub(crate) faults: Vec<Problem>,
+    /// Code that has no valid name of its own, and can only be surveyed.
+    pub(crate) unnamed: Vec<CodeFile>,
+    /// Paths of files and folders, without a final slash.
+    excluded: Vec<String>,
 }
 
 /// The media type for the extension of a file.
@@ -139,6 +174,20 @@ fn mount(member: &str, path: &str) -> Result<String, Problem> {
     }
 }
 
+/// An origin as browsers write it, or `*`.
+fn origin(text: &str) -> Result<String, Problem> {
+    let origin = text.trim_end_matches('/').to_ascii_lowercase();
+    let is_plain = |character: char| character.is_ascii_alphanumeric() || "-._:[]".contains(character);
+    match origin.split_once("://") {
+        None if origin == "*" => Ok(origin),
+        Some((scheme @ ("http" | "https"), host)) if host.chars().all(is_plain) => {
+            Ok(origin.trim_end_matches(if scheme == "http" { ":80" } else { ":443" }).to_owned())
+        }
+        _ => Err(Problem::invalid(format!("corsOrigins has {}", quoted(text)))
+            .help("write origins such as https://example.com, or *")),
+    }
+}
+
 fn invalid(error: impl std::fmt::Display) -> Problem {
     Problem::invalid(error.to_string())
 }
@@ -151,8 +200,14 @@ impl Folder {
             static_path: mount("staticPath", manifest.static_path.as_deref().unwrap_or(STATIC_FOLDER))?,
             role: manifest.role.as_deref().map(names::name).transpose().map_err(invalid)?,
             is_public: manifest.public,
+            dialect: manifest.dialect,
+            cors_origins: manifest.cors_origins.iter().map(|text| origin(text)).collect::<Result<_, _>>()?,
         };
-        for (name, ContainerManifest { shard_key_path, preserve_whitespace, indexes, sync }) in manifest.containers {
+        self.excluded =
+            manifest.exclude.iter().map(|path| path.trim_start_matches("./").trim_matches('/').to_owned()).collect();
+        for (name, container) in manifest.containers {
+            let rules = container.rules();
+            let ContainerManifest { shard_key_path, preserve_whitespace, indexes, sync, .. } = container;
             ContainerName::parse(&name).map_err(invalid)?;
             let parse =
                 |text: &String| IndexDefinition::parse(text).map_err(|error| invalid(&error).help(error.help()));
@@ -162,29 +217,100 @@ impl Folder {
                 return Err(invalid(format!("the container {name} has two indexes named {}", quoted(index.name()))));
             }
             let container =
-                Container { shard_key_path, preserve_whitespace, indexes, sync, documents: BTreeMap::new() };
+                Container { shard_key_path, preserve_whitespace, indexes, sync, rules, documents: BTreeMap::new() };
             self.containers.insert(name, container);
         }
         Ok(())
     }
 
-    fn add_code(&mut self, file: &File, stem: &str) -> Result<(), Problem> {
-        let text = text_of(file).map_err(|problem| in_file(&file.path, problem))?;
-        let module = parse_module(&text, None);
-        let module = module
-            .map_err(|error| fault_in_file(&Fault::of_engine(&error, &SourceId::Module(String::new())), &file.path))?;
-        let id = match &module.kind {
-            ModuleKind::Library { uri, .. } => SourceId::module(uri),
-            ModuleKind::Main(_) => SourceId::endpoint(stem).map_err(|problem| problem.help("rename the file")),
+    /// The name under which a module is stored.
+    fn name_of(&self, path: &str, stem: &str, namespace: Option<&str>) -> Result<SourceId, Problem> {
+        let id = match namespace {
+            _ if self.settings.dialect.is_some() => SourceId::module(&basex::file_uri(&self.name, path))?,
+            Some(namespace) => SourceId::module(namespace)?,
+            None => SourceId::endpoint(stem).map_err(|problem| problem.help("rename the file"))?,
         };
-        let id = id.map_err(|problem| in_file(&file.path, problem))?;
-        if let Some(other) = self.code.get(&id) {
-            let message = format!("{} has the {} {} too", other.path.escape_debug(), id.kind(), quoted(id.name()));
-            let help = "each library module needs a namespace of its own, and each main module a file name of its own";
-            return Err(in_file(&file.path, Problem::invalid(message).help(help)));
+        let Some(other) = self.code.get(&id) else { return Ok(id) };
+        let message = format!("{} has the {} {} too", other.path.escape_debug(), id.kind(), quoted(id.name()));
+        let help = "each library module needs a namespace of its own, and each main module a file name of its own";
+        Err(Problem::invalid(message).help(help))
+    }
+
+    fn add_code(&mut self, file: &File, stem: &str) -> Result<(), Problem> {
+        let mut text = text_of(file)?;
+        text.extend(self.settings.dialect.map(|_| Directive::default().to_string()));
+        let parsed = parse_module(&text, None);
+        let fault = parsed.as_ref().err().map(|error| Fault::of_engine(error, &SourceId::Module(String::new())));
+        let namespace = match parsed.or_else(|_| parse_leniently(&text, &mut Vec::new())).as_ref().map(|it| &it.kind) {
+            Ok(ModuleKind::Library { uri, .. }) => Some(uri.to_string()),
+            // BaseX serves only functions, so a main module without any is a script that must not be published.
+            Ok(ModuleKind::Main(_)) if self.settings.dialect.is_some() && !may_have_routes(&text) => return Ok(()),
+            _ => None,
+        };
+        self.faults.extend(fault.map(|fault| fault_in_file(&fault, &file.path)));
+        let id = self.name_of(&file.path, stem, namespace.as_deref());
+        let code = CodeFile { path: file.path.clone(), source: Source::new(&text), namespace };
+        match &id {
+            Ok(id) => drop(self.code.insert(id.clone(), code)),
+            Err(_) => self.unnamed.push(code),
         }
-        self.code.insert(id, CodeFile { path: file.path.clone(), source: Source::new(&text) });
+        id.map(drop)
+    }
+
+    /// Completes the directive of each module in the BaseX dialect, and adds the containers that it creates.
+    fn link(&mut self) {
+        let mut files: BTreeMap<String, Vec<String>> = BTreeMap::new();
+        for (id, file) in &self.code {
+            files.entry(file.namespace.clone().unwrap_or_default()).or_default().push(id.name().to_owned());
+        }
+        let unlinked = Directive::default().to_string();
+        for (id, CodeFile { source, .. }) in &mut self.code {
+            let Ok(module) = parse_leniently(&source.text, &mut Vec::new()) else { continue };
+            let directive =
+                basex::link(&module, id.name(), |namespace| files.get(namespace).map_or(&[], Vec::as_slice));
+            *source = Source::new(&format!("{}{directive}", source.text.trim_end_matches(&unlinked)));
+            for name in basex::created_databases(&module).into_iter().filter(|name| ContainerName::parse(name).is_ok())
+            {
+                self.containers.entry(name).or_default();
+            }
+        }
+    }
+
+    fn add(&mut self, file: &File) -> Result<(), Problem> {
+        let is_excluded =
+            |path: &String| file.path.strip_prefix(path).is_some_and(|rest| rest.is_empty() || rest.starts_with('/'));
+        if self.excluded.iter().any(is_excluded) {
+            return Ok(());
+        }
+        let is_basex = self.settings.dialect.is_some();
+        let name = file.path.rsplit('/').next().unwrap_or_default();
+        let (stem, extension) = name.rsplit_once('.').unwrap_or((name, ""));
+        if is_basex && extension == "basex" {
+            let advice = format!(
+                "{} belongs to a database of BaseX, which is ignored; export its documents",
+                quoted(&file.path)
+            );
+            self.warnings.extend((stem == "tbl").then_some(advice));
+            return Ok(());
+        }
+        if let Some(path) = file.path.strip_prefix(STATIC_FOLDER) {
+            self.static_files.insert(path.to_owned(), file.clone());
+        } else if let Some(path) = file.path.strip_prefix(DATA_FOLDER).filter(|path| path.contains('/') || !is_basex) {
+            self.add_document(file, path)?;
+        } else if CODE_EXTENSIONS.contains(&extension.to_ascii_lowercase().as_str())
+            && !(is_basex && file.content.is_none())
+        {
+            return self.add_code(file, stem);
+        } else if !is_basex {
+            self.warnings.push(format!("{} is ignored: static files belong in static/", quoted(&file.path)));
+        }
+        self.resources.extend(is_basex.then(|| file.clone()));
         Ok(())
+    }
+
+    /// The files that are stored under their hashes.
+    pub(crate) fn stored_files(&self) -> impl Iterator<Item = &File> {
+        self.static_files.values().filter(|_| self.resources.is_empty()).chain(&self.resources)
     }
 
     fn add_document(&mut self, file: &File, below_data: &str) -> Result<(), Problem> {
@@ -201,6 +327,12 @@ impl Folder {
 
     /// `name` applies unless the manifest has one.
     pub(crate) fn read(name: &str, files: Vec<ApplicationFile>) -> Result<Self, Problem> {
+        let folder = Self::with_faults(name, files)?;
+        folder.faults.first().cloned().map_or(Ok(folder), Err)
+    }
+
+    /// As [`Self::read`], but continues after a faulty file.
+    pub(crate) fn with_faults(name: &str, files: Vec<ApplicationFile>) -> Result<Self, Problem> {
         if files.len() > APPLICATION_FILES_MAX {
             let message = format!("an application can have at most {APPLICATION_FILES_MAX} files");
             return Err(Problem::invalid(message).help("load documents with import, and serve them from an endpoint"));
@@ -220,19 +352,18 @@ impl Folder {
         })?;
         SourceId::application(&folder.name).map_err(|problem| problem.help("set a name in application.json"))?;
         for file in files.iter().filter(|file| !file.path.eq_ignore_ascii_case(MANIFEST)) {
-            let name = file.path.rsplit('/').next().unwrap_or_default();
-            let (stem, extension) = name.rsplit_once('.').unwrap_or((name, ""));
-            if let Some(path) = file.path.strip_prefix(STATIC_FOLDER) {
-                folder.static_files.insert(path.to_owned(), file.clone());
-            } else if let Some(path) = file.path.strip_prefix(DATA_FOLDER) {
-                folder.add_document(file, path).map_err(|problem| in_file(&file.path, problem))?;
-            } else if CODE_EXTENSIONS.contains(&extension.to_ascii_lowercase().as_str()) {
-                folder.add_code(file, stem)?;
-            } else {
-                folder.warnings.push(format!("{} is ignored: static files belong in static/", quoted(&file.path)));
+            if let Err(problem) = folder.add(file) {
+                folder.faults.push(in_file(&file.path, problem));
             }
         }
-        if folder.code.is_empty() && folder.static_files.is_empty() && folder.containers.is_empty() {
+        if folder.settings.dialect.is_some() {
+            folder.link();
+        }
+        if folder.code.is_empty()
+            && folder.static_files.is_empty()
+            && folder.containers.is_empty()
+            && folder.faults.is_empty()
+        {
             // Deploying the wrong folder would otherwise remove everything.
             return Err(Problem::invalid("the folder has no XQuery files, static files or containers").help(
                 "name the folder of the application; to remove one, run: phoenixmldb-cluster application rm NAME",

@@ -5,7 +5,8 @@
 //! | `change` | compiles a change against the stored code, and decides whether it may be made |
 //! | `single` | stores or deletes one module or endpoint |
 //! | `folder` | reads the files of an application |
-//! | `containers` | the containers, indexes and initial documents of an application |
+//! | `obstacles` | lists what has to change in those files |
+//! | `containers`, `schemas` | the containers, indexes, schemas and initial documents of an application |
 //! | `deploy` | makes the cluster match a folder |
 //! | `service` | the gRPC service |
 
@@ -13,6 +14,8 @@ mod change;
 mod containers;
 pub(crate) mod deploy;
 pub(crate) mod folder;
+mod obstacles;
+mod schemas;
 pub(crate) mod service;
 pub(crate) mod single;
 

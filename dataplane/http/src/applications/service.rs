@@ -82,7 +82,14 @@ async fn put_module(author: Author, request: PutModuleRequest) -> Result<PutModu
 #[phoenixmldb_types::boxed]
 impl ApplicationService for ApplicationRpc {
     async fn deploy(&self, request: Request<DeployRequest>) -> Result<Response<DeployResponse>, Status> {
-        self.serve(request, |author, it| async move { author.deploy(it.name, it.files, it.dry_run).await }).await
+        self.serve(request, |author, it| async move {
+            if it.list_obstacles {
+                author.list_obstacles(it.name, it.files).await
+            } else {
+                author.deploy(it.name, it.files, it.dry_run).await
+            }
+        })
+        .await
     }
 
     async fn undeploy(&self, request: Request<UndeployRequest>) -> Result<Response<DeployResponse>, Status> {

@@ -1,6 +1,7 @@
 //! Turns a function with RESTXQ annotations into an endpoint: a query that calls it with the values of a request.
 
 use super::application::Settings;
+use super::basex::{Conversions, INPUT_NAMESPACE, escaped};
 use super::definition::{
     ANY_ITEM, Definition, ErrorTest, Origin, Parameter, Rights, Serialization, declared_output, essence, invalid_path,
     needs_value,
@@ -38,8 +39,8 @@ const PARAMETERS: [(&str, Origin); 5] = [
 const OTHERS: [&str; 5] = ["path", "method", "consumes", "produces", "error"];
 
 /// What `%rest:error-param` can bind.
-const ERROR_PROPERTIES: [&str; 7] =
-    ["code", "description", "status", "module", "line-number", "column-number", "value"];
+const ERROR_PROPERTIES: [&str; 8] =
+    ["code", "description", "status", "module", "line-number", "column-number", "value", "additional"];
 
 pub(crate) fn is_resource_function(function: &AnnotatedFunction) -> bool {
     function
@@ -71,10 +72,6 @@ fn only_value(annotation: &Annotation) -> Result<&str, Problem> {
     }
 }
 
-fn escaped(text: &str) -> String {
-    text.replace('&', "&amp;").replace('"', "&quot;").replace('{', "&#123;").replace('}', "&#125;")
-}
-
 fn media_ranges(annotation: &Annotation) -> Result<Vec<String>, Problem> {
     let listed = annotation.values.iter().flat_map(|value| text(value).split(','));
     let ranges: Vec<String> = listed.map(|range| essence(range).to_ascii_lowercase()).collect();
@@ -93,6 +90,7 @@ struct Reader<'a> {
     mount: &'a str,
     definition: Definition,
     output: BTreeMap<String, String>,
+    conversions: Conversions,
 }
 
 /// The name of the variable that carries the argument for a parameter of the function.
@@ -232,6 +230,10 @@ impl Reader<'_> {
         match (annotation.name.uri.as_str(), local) {
             (REST_NAMESPACE, _) => self.rest(annotation)?,
             (OUTPUT_NAMESPACE, _) => drop(self.output.insert(local.to_owned(), only_value(annotation)?.to_owned())),
+            (INPUT_NAMESPACE, _) => {
+                let options: Vec<&str> = annotation.values.iter().map(text).collect();
+                self.conversions.input.insert(local.to_owned(), options.join(","));
+            }
             (DATABASE_NAMESPACE, _) => {
                 let value =
                     if local == "public" && annotation.values.is_empty() { "true" } else { only_value(annotation)? };
@@ -261,7 +263,8 @@ impl Reader<'_> {
             return Err(Problem::invalid("%rest:error-param needs %rest:error"));
         }
         let is_safe = |method: &String| Method::from_bytes(method.as_bytes()).is_ok_and(|method| method.is_safe());
-        if definition.is_updating && (definition.methods.iter().any(is_safe) || !definition.errors.is_empty()) {
+        let is_forbidden = |method: &String| is_safe(method) && !(definition.is_basex && method == "GET");
+        if definition.is_updating && (definition.methods.iter().any(is_forbidden) || !definition.errors.is_empty()) {
             let problem = Problem::invalid("an updating function cannot answer GET, HEAD or OPTIONS, or show an error");
             return Err(problem.help("use %rest:POST, because any link or image can make a browser send GET"));
         }
@@ -298,10 +301,18 @@ impl Reader<'_> {
             let declared = if is_atomic { format!(" as {}", parameter.sequence_type()) } else { String::new() };
             query += &format!("declare variable ${}{declared} external;", parameter.variable);
         }
-        let argument = |declared| self.mapped(declared).map_or("()".to_owned(), |it| format!("${}", it.variable));
+        let argument = |declared| match self.mapped(declared) {
+            Some(it) if self.definition.converts(it) => self.conversions.body(&format!("${}", it.variable)),
+            Some(it) => format!("${}", it.variable),
+            None => "()".to_owned(),
+        };
         let arguments: Vec<String> = self.function.parameters.iter().map(argument).collect();
         let name = &self.function.name;
-        format!("{query} Q{{{}}}{}({})", escaped(&name.uri), name.local, arguments.join(", "))
+        let call = format!("Q{{{}}}{}({})", escaped(&name.uri), name.local, arguments.join(", "));
+        format!(
+            "{query} {}",
+            if self.definition.is_basex { self.conversions.around(&call, self.interface) } else { call }
+        )
     }
 }
 
@@ -331,9 +342,16 @@ pub(crate) fn definition(
     settings: &Settings,
 ) -> Result<Definition, Problem> {
     let rights = Rights::of_module(interface, settings)?;
-    let definition = Definition { is_function: true, rights, ..Definition::default() };
+    let definition = Definition {
+        is_function: true,
+        is_basex: interface.directive.is_some(),
+        has_session: interface.has_session,
+        rights,
+        ..Definition::default()
+    };
     let output = declared_output(interface);
-    let mut reader = Reader { function, interface, mount: &settings.path, definition, output };
+    let mut reader =
+        Reader { function, interface, mount: &settings.path, definition, output, conversions: Conversions::default() };
     function.annotations.iter().try_for_each(|annotation| reader.read(annotation))?;
     reader.check()?;
     // The methods of other processors. Binary items are sent as bytes anyway.
@@ -343,6 +361,9 @@ pub(crate) fn definition(
             reader.output.extend([("method", "html"), ("html-version", "5")].map(|(a, b)| (a.into(), b.into())))
         }
         _ => {}
+    }
+    if reader.definition.is_basex {
+        reader.conversions.adapt(&mut reader.output);
     }
     let serialization = Serialization::new(&reader.output)?;
     Ok(Definition { body: reader.query(), prolog: prolog.clone(), serialization, ..reader.definition })

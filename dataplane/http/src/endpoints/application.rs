@@ -2,14 +2,19 @@
 
 use super::source::SourceId;
 use phoenixmldb_access::EndpointCall;
+pub(crate) use phoenixmldb_types::xquery_module::STATIC_CONTAINER;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// The container of static files. Their names are `APPLICATION/SHA256`, so a document never changes.
-pub(crate) const STATIC_CONTAINER: &str = "xquery-static";
-
 /// The file that is served for its directory.
 pub(crate) const INDEX_FILE: &str = "index.html";
+
+/// The product for which an application was written.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub(crate) enum Dialect {
+    BaseX,
+}
 
 /// What applies to all endpoints of an application.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
@@ -23,6 +28,11 @@ pub(crate) struct Settings {
     pub(crate) role: Option<String>,
     #[serde(rename = "public")]
     pub(crate) is_public: bool,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) dialect: Option<Dialect>,
+    /// The origins of the pages that may call it, or `*`.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(crate) cors_origins: Vec<String>,
 }
 
 /// Stored as JSON, so a released member never changes its meaning.
@@ -39,12 +49,23 @@ pub(crate) struct Application {
     /// The SHA-256 of each document of the containers with `sync`, by container and name.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub(crate) documents: BTreeMap<String, BTreeMap<String, String>>,
+    /// The SHA-256 of each file that its code may read, by its path in the folder.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub(crate) resources: BTreeMap<String, String>,
+    /// A digest of the schemas that the manifest declares and of their files, by container.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub(crate) schemas: BTreeMap<String, String>,
 }
 
 impl Application {
     pub(crate) fn sources(&self) -> impl Iterator<Item = SourceId> {
         let endpoints = self.endpoints.iter().cloned().map(SourceId::Endpoint);
         endpoints.chain(self.modules.iter().cloned().map(SourceId::Module))
+    }
+
+    /// The document of each file that its code may read, by `APPLICATION/PATH`.
+    pub(crate) fn resource_documents(&self, name: &str) -> BTreeMap<String, String> {
+        self.resources.iter().map(|(path, sha256)| (format!("{name}/{path}"), static_document(name, sha256))).collect()
     }
 
     /// The decoded path below `/app` at which a static file is served.

@@ -3,7 +3,7 @@
 use super::definition::{Definition, Origin, Parameter};
 use super::input::{Field, Input, Upload};
 use crate::body::decode_text;
-use crate::media::{ContentType, FORM};
+use crate::media::{CSV, ContentType, FORM};
 use crate::parameters::{quoted, similar, suggest};
 use crate::variables::{UNTYPED, typed};
 use base64::Engine;
@@ -168,7 +168,7 @@ impl Arguments<'_> {
         self.input.fields.as_deref().unwrap_or_default()
     }
 
-    fn values(&self, parameter: &Parameter, is_function: bool) -> Result<Vec<TypedValue>, Problem> {
+    fn values(&self, parameter: &Parameter, definition: &Definition) -> Result<Vec<TypedValue>, Problem> {
         let name = &parameter.name;
         let texts = |pairs| named(pairs, name).filter_map(|text: &String| of_text(parameter, text));
         let in_form = || of_fields(parameter, named(self.fields(), name));
@@ -179,6 +179,9 @@ impl Arguments<'_> {
                 named(self.bindings, name).map(|code| typed("error-code", code)).collect()
             }
             Origin::Error => texts(self.bindings).collect(),
+            Origin::Query if definition.is_basex && self.input.kind.essence == FORM => {
+                texts(&self.request.parameters).chain(in_form()?).collect()
+            }
             // A form with the method GET has its fields in the URL.
             Origin::Form if !matches!(self.request.method.as_str(), "GET" | "HEAD") => in_form()?,
             Origin::Query | Origin::Form => texts(&self.request.parameters).collect(),
@@ -193,7 +196,12 @@ impl Arguments<'_> {
                 elements.filter(|element| !element.is_empty()).filter_map(|text| of_text(parameter, text)).collect()
             }
             Origin::Body if self.input.body.is_empty() => Vec::new(),
-            Origin::Body => vec![of_bytes(parameter, &self.input.body, &self.input.kind, is_function)?],
+            Origin::Body
+                if definition.converts(parameter) && (self.input.kind.is_json() || self.input.kind.essence == CSV) =>
+            {
+                vec![typed("xs:string", decode_text(&self.input.body, &self.input.kind)?)]
+            }
+            Origin::Body => vec![of_bytes(parameter, &self.input.body, &self.input.kind, definition.is_function)?],
         })
     }
 
@@ -240,7 +248,7 @@ impl Arguments<'_> {
         let mut bound = Vec::new();
         for parameter in &definition.parameters {
             let name = &parameter.name;
-            let mut values = self.values(parameter, definition.is_function)?;
+            let mut values = self.values(parameter, definition)?;
             match (values.len(), &parameter.default) {
                 (0, _) if parameter.is_required && parameter.origin == Origin::Body => {
                     return Err(Problem::invalid("the request body is missing"));

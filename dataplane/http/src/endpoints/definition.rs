@@ -173,6 +173,9 @@ pub(crate) fn essence(media_type: &str) -> String {
 pub(crate) struct Definition {
     /// It is a RESTXQ function, and not the body of a main module.
     pub(crate) is_function: bool,
+    /// It follows the conventions of BaseX.
+    pub(crate) is_basex: bool,
+    pub(crate) has_session: bool,
     /// The beginning of its query, which the functions of a main module share.
     pub(crate) prolog: Arc<str>,
     /// The rest of its query.
@@ -245,6 +248,7 @@ impl Definition {
     pub(crate) fn implies(&self, method: &str) -> bool {
         let reads = self.methods.iter().any(|named| named == "GET");
         match method {
+            "GET" if self.is_basex => self.methods.is_empty(),
             // A link or an image must never change anything.
             "GET" | "HEAD" | "OPTIONS" | "TRACE" if self.is_updating => false,
             "HEAD" => reads || self.methods.is_empty(),
@@ -253,11 +257,25 @@ impl Definition {
         }
     }
 
+    /// Whether neither would be preferred for some request to the same path.
+    pub(crate) fn is_ambiguous_with(&self, other: &Self) -> bool {
+        let share = |one: &[String], other: &[String]| one == other || one.iter().any(|value| other.contains(value));
+        share(&self.methods, &other.methods)
+            && share(&self.consumes, &other.consumes)
+            && share(&self.produces, &other.produces)
+    }
+
     /// The methods that listings show.
     pub(crate) fn shown_methods(&self) -> Vec<String> {
         let usual = ["GET", "POST", "PUT", "PATCH", "DELETE"].into_iter().filter(|method| self.implies(method));
         let implied = usual.filter(|method| !self.methods.iter().any(|named| named == method));
         self.methods.iter().cloned().chain(implied.map(str::to_owned)).collect()
+    }
+
+    /// Whether the query parses a JSON or CSV body for a parameter itself, into the elements that BaseX has.
+    pub(crate) fn converts(&self, parameter: &Parameter) -> bool {
+        let is_converted_here = ["xs:", "map(", "array("].iter().any(|it| parameter.item_type.starts_with(it));
+        self.is_basex && parameter.origin == Origin::Body && !is_converted_here
     }
 
     pub(crate) fn takes(&self, origin: Origin) -> bool {

@@ -4,7 +4,7 @@
 //! | file | what |
 //! |---|---|
 //! | `source`, `application` | the documents: modules, endpoints and the records of applications |
-//! | `definition`, `annotations`, `template` | the interface of an endpoint, from a main module or a RESTXQ function |
+//! | `definition`, `annotations`, `basex`, `template` | the interface of an endpoint, from a main module or a RESTXQ function |
 //! | `unit`, `table`, `approval` | all endpoints of one snapshot, compiled; which of them may use their role |
 //! | `routing` | which endpoint answers a request |
 //! | `catalog` | keeps the table of this node current |
@@ -15,6 +15,7 @@ pub(crate) mod annotations;
 pub(crate) mod application;
 mod approval;
 pub(crate) mod arguments;
+mod basex;
 pub(crate) mod catalog;
 pub(crate) mod definition;
 mod disposition;

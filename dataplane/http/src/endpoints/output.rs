@@ -29,6 +29,7 @@ pub(crate) struct Output {
     /// The caller has asked for CSV instead.
     pub(crate) is_csv: bool,
     pub(crate) is_function: bool,
+    pub(crate) is_basex: bool,
     /// The result is that of a committed update, and is in memory.
     pub(crate) is_committed: bool,
     /// The status unless the result sets one.
@@ -152,6 +153,9 @@ impl Output {
             self.serialization.content_type().clone_into(&mut writer.text_media_type);
             let sent_type = head.and_then(|head| head.header("content-type")).unwrap_or(&writer.text_media_type);
             writer.joiner = ItemJoiner::new(method.as_deref(), sent_type, self.is_function);
+            if self.is_basex && method.is_none() {
+                writer.joiner = std::mem::take(&mut writer.joiner).without_escapes();
+            }
             let is_json = is_json_document(method.as_deref().unwrap_or_default(), media_type.as_deref());
             if is_json && head.is_none() && first_kind(&first).is_none() {
                 first.items.push(ResultItem { text: "null".to_owned(), kind: JSON.to_owned(), ..Default::default() });
@@ -190,7 +194,7 @@ impl Output {
         let declares_bytes = self.serialization.media_type.as_ref().is_some_and(|it| !it.starts_with("text/"));
         let writes_text = writes_text || !(self.is_function || has_head || is_of_document || declares_bytes);
         let mut response = match first_kind(&first) {
-            None if self.is_committed && !has_head => StatusCode::NO_CONTENT.into_response(),
+            None if self.is_committed && !has_head && !self.is_basex => StatusCode::NO_CONTENT.into_response(),
             Some(kind) if is_binary(kind) && !writes_text => self.bytes(context, &head, first, messages).await?,
             _ => self.text(has_head.then_some(&head), first, messages).await?,
         };

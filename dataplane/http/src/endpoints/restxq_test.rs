@@ -47,6 +47,7 @@ fn parse(request: &str) -> (Target, HeaderMap, &str) {
         path: path[1..].split_terminator('/').map(|segment| crate::parameters::decode(segment).unwrap()).collect(),
         content_type: ContentType::of(&headers).essence,
         accepted: preferences(&headers, header::ACCEPT),
+        is_preflight: false,
     };
     (target, headers, query)
 }
@@ -425,4 +426,16 @@ fn the_most_specific_error_page_of_the_module_is_shown() {
     assert_eq!(page(None, ours, "HTTP404"), Some("m.f2"));
     assert_eq!(page(None, ours, "HTTP400"), None);
     assert_eq!(page(table_of(&[], &[("e", "1")]).endpoints.first(), standard, "FOAR0001"), None);
+}
+
+#[test]
+fn a_path_may_be_written_as_in_a_url() {
+    let table = functions(&["%rest:path('/old%20news')", "%rest:path('/100%')", "%rest:path('/%C3%A4{$a}')"]);
+    assert_routes(&table, &[("GET /old%20news", "f0"), ("GET /100%25", "f1"), ("GET /%C3%A4x", "f2")]);
+}
+
+#[test]
+fn the_keyword_updating_may_stand_among_the_annotations() {
+    let table = function("%rest:path('/a') updating %rest:POST", "");
+    assert!(table.endpoints[0].definition.as_ref().unwrap().is_updating);
 }

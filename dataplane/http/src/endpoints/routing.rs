@@ -14,6 +14,8 @@ pub(crate) struct Target {
     pub(crate) content_type: String,
     /// The ranges of `Accept` with their weights.
     pub(crate) accepted: Vec<(String, f32)>,
+    /// A browser only announces the request, without its `Content-Type`.
+    pub(crate) is_preflight: bool,
 }
 
 pub(crate) struct Match<'a> {
@@ -103,6 +105,7 @@ impl Target {
         }
         let consumed = match &definition.consumes[..] {
             [] => u8::MAX,
+            _ if self.is_preflight => 0,
             ranges => {
                 let given = if self.content_type.is_empty() { "application/octet-stream" } else { &self.content_type };
                 let ranges = ranges.iter().filter(|_| !given.contains('*'));

@@ -13,7 +13,7 @@ use phoenixmldb_types::{Access, Code};
 use phoenixmldb_xquery::header_reads::HeaderReads;
 use phoenixmldb_xquery::interface::Interface;
 use phoenixmldb_xquery::syntax::{locate, normalize_lines};
-use phoenixmldb_xquery::web::EndpointCode;
+use phoenixmldb_xquery::web::{CodeVersion, EndpointCode};
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::sync::Arc;
 
@@ -181,6 +181,9 @@ impl Table {
             }
         }
         let standalone = Settings::default();
+        let readers = table.applications.iter().filter(|(_, application)| application.settings.dialect.is_some());
+        let resources: HashMap<String, _> =
+            readers.map(|(name, application)| (name.clone(), Arc::new(application.resource_documents(name)))).collect();
         for (id, source) in &sources {
             let is_served = match id {
                 SourceId::Application(_) => false,
@@ -194,7 +197,15 @@ impl Table {
             let unit = known.unwrap_or_else(|| Arc::new(Unit::compile(id, source, &sources)));
             let application = owners.get(id).map(|name| name.as_str());
             let settings = application.map_or(&standalone, |name| &table.applications[name].settings);
-            let code = Arc::new(unit.code(&sources));
+            let mut code = unit.code(&sources);
+            if let Some((name, files)) = application.and_then(|name| resources.get_key_value(name)) {
+                // The record lists the files, so a request has to verify its version too.
+                let record = SourceId::Application(name.clone());
+                let version = sources[&record].version;
+                code.versions.push(CodeVersion { container: record.container(), document: record.document(), version });
+                code.files = Some(files.clone());
+            }
+            let code = Arc::new(code);
             let header_reads = Arc::new(unit.interface.as_ref().map(|it| it.header_reads.clone()).unwrap_or_default());
             let builder =
                 Builder { id, source, application, settings, code, reads_request: unit.reads_request, header_reads };

@@ -75,13 +75,18 @@ fn compile(regex: &str) -> Result<Regex, String> {
     built.map_err(|error| format!("its regular expression: {}", error.to_string().lines().last().unwrap_or_default()))
 }
 
+/// Text may be written as in a URL. A `%` that begins no escape stands for itself.
+fn decoded(text: &str) -> String {
+    percent_encoding::percent_decode_str(text).decode_utf8().unwrap_or(text.into()).into_owned()
+}
+
 fn segment(parts: &[Part<'_>], is_last: bool) -> Result<Segment, String> {
     if parts.iter().any(|part| matches!(part, Part::Text(text) if text.contains(['}', '?', '#']))) {
         return Err("a segment must be plain text or {$name}".to_owned());
     }
     match parts {
         [] | [Part::Text("." | "..")] => return Err("a segment cannot be empty, . or ..".to_owned()),
-        [Part::Text(text)] => return Ok(Segment::Literal((*text).to_owned())),
+        [Part::Text(text)] => return Ok(Segment::Literal(decoded(text))),
         [Part::Variable { name, regex: None }] => return Ok(Segment::Variable((*name).to_owned())),
         _ => {}
     }
@@ -90,7 +95,7 @@ fn segment(parts: &[Part<'_>], is_last: bool) -> Result<Segment, String> {
     let mut spans = false;
     for part in parts {
         match part {
-            Part::Text(text) => whole += &regex::escape(text),
+            Part::Text(text) => whole += &regex::escape(&decoded(text)),
             Part::Variable { name, regex } => {
                 if let Some(regex) = regex {
                     compile(regex)?;

@@ -9,6 +9,7 @@ use phoenixmldb_xdm::error::{Location, fail};
 use phoenixmldb_xdm::{Error, Str};
 use phoenixmldb_xquery::Resolver;
 use phoenixmldb_xquery::interface::Interface;
+use phoenixmldb_xquery::survey::Survey;
 use phoenixmldb_xquery::web::{CodeVersion, EndpointCode, REQUEST_NAMESPACE};
 use sha2::{Digest, Sha256};
 use std::collections::BTreeMap;
@@ -22,6 +23,8 @@ pub(crate) struct Unit {
     pub(crate) interface: Result<Interface, Fault>,
     /// One of the texts mentions the functions that read the request.
     pub(crate) reads_request: bool,
+    /// One of the texts mentions the header with which a response admits other sites.
+    pub(crate) may_share: bool,
 }
 
 /// Why code cannot run.
@@ -77,14 +80,20 @@ impl Resolver for Recorder<'_> {
     }
 }
 
+/// Everything in a text that does not work, with its imports taken from `sources`.
+pub(crate) fn survey(text: &str, sources: &Sources) -> Survey {
+    Survey::of(text, &Recorder { sources, inputs: Mutex::default() })
+}
+
 impl Unit {
     pub(crate) fn compile(id: &SourceId, source: &Source, sources: &Sources) -> Self {
         let recorder = Recorder { sources, inputs: Mutex::new([(id.clone(), Some(source.digest))].into()) };
         let interface = Interface::of(&source.text, &recorder).map_err(|error| Fault::of_engine(&error, id));
         let inputs = recorder.inputs.into_inner();
-        let mut texts = inputs.keys().filter_map(|id| sources.get(id)).map(|source| &source.text);
-        let reads_request = texts.any(|text| text.contains("request:") || text.contains(REQUEST_NAMESPACE));
-        Self { inputs, interface, reads_request }
+        let texts = inputs.keys().filter_map(|id| sources.get(id)).map(|source| &source.text);
+        let reads_request = texts.clone().any(|text| text.contains("request:") || text.contains(REQUEST_NAMESPACE));
+        let may_share = texts.clone().any(|text| text.to_ascii_lowercase().contains("access-control-allow-origin"));
+        Self { inputs, interface, reads_request, may_share }
     }
 
     pub(crate) fn is_current(&self, sources: &Sources) -> bool {
@@ -120,5 +129,9 @@ pub(crate) fn apparent_paths(text: &str) -> impl Iterator<Item = &str> {
 
 /// Whether a library module can have resource functions. Most have none, and are compiled only when they are imported.
 pub(crate) fn may_have_routes(text: &str) -> bool {
-    text.contains('%') && (text.contains("rest:") || text.contains("/restxq") || text.contains(PERMISSIONS_NAMESPACE))
+    text.contains('%')
+        && (text.contains("rest:")
+            || text.contains("restxq:")
+            || text.contains("/restxq")
+            || text.contains(PERMISSIONS_NAMESPACE))
 }

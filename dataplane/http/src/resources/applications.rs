@@ -12,7 +12,7 @@ use axum::response::Response;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use phoenixmldb_proto::problem::Problem;
-use phoenixmldb_proto::v1::ApplicationFile;
+use phoenixmldb_proto::v1::{ApplicationFile, Obstacle};
 use phoenixmldb_types::Code;
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -67,6 +67,12 @@ pub(crate) async fn deploy(context: Context, mut body: RequestBody) -> Result<Re
     }
     let Deployment { files } = json::parse(&text, "the request body")?;
     let files = files.into_iter().map(File::into_message).collect::<Result<_, _>>()?;
+    if context.parameters.flag("listObstacles")? {
+        let report = author.list_obstacles(context.name(), files).await?;
+        let mut view = views::deployment_json(&report);
+        view["obstacles"] = report.obstacles.iter().map(Obstacle::to_json).collect();
+        return Ok(json::ok(&view));
+    }
     let deployed = author.deploy(context.name(), files, context.parameters.flag("dryRun")?).await?;
     Ok(json::ok(&views::deployment_json(&deployed)))
 }

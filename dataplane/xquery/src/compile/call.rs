@@ -9,8 +9,8 @@ use crate::functions::fulltext::takes_options;
 use crate::syntax::WITH_OPTIONS;
 use crate::syntax::ast::{self, Argument, ArrowTarget, Expr, Span};
 use phoenixmldb_xdm::atomic::SCHEMA_NAMESPACE;
-use phoenixmldb_xdm::error::{Result, fail};
-use phoenixmldb_xdm::{AtomicType, QName};
+use phoenixmldb_xdm::error::{ERROR_NAMESPACE, Result, fail};
+use phoenixmldb_xdm::{AtomicType, QName, Sequence};
 use std::collections::HashSet;
 use std::sync::Arc;
 
@@ -20,6 +20,12 @@ impl Compiler {
         let resolved = types::resolve(name, "", &self.context)?;
         if let Some(slot) = self.scopes.find(&resolved) {
             return Ok(Op::Local(slot));
+        }
+        if self.context.is_basex
+            && resolved.uri == ERROR_NAMESPACE
+            && ["additional", "stack-trace"].contains(&&*resolved.local)
+        {
+            return Ok(Op::Const(Sequence::Empty));
         }
         let known = self.seen(self.variables.get(&resolved));
         known.map(Op::Global).ok_or_else(|| fail("XPST0008", format!("variable ${name} is not declared")))
@@ -48,7 +54,10 @@ impl Compiler {
         }
     }
 
-    fn call_with(&mut self, name: &ast::Name, args: OpenArgs, tail: Option<usize>) -> Result<Op> {
+    fn call_with(&mut self, name: &ast::Name, mut args: OpenArgs, tail: Option<usize>) -> Result<Op> {
+        if let Some(op) = self.basex_call(name, &mut args)? {
+            return Ok(op);
+        }
         if args.iter().any(Option::is_none) {
             let function = Plan { op: Op::FunctionRef(self.function_ref(name, args.len())?), span: name.span };
             return Ok(Op::CallDynamic(Box::new(function), args));
@@ -98,12 +107,25 @@ impl Compiler {
         }
     }
 
+    /// What to append to an error about a function that another product may have.
+    fn advice(&self, prefix: &str, local: &str) -> Option<String> {
+        if self.findings.is_none() {
+            return foreign::function_advice(prefix, local);
+        }
+        let dialect =
+            crate::basex::provides(prefix, local).then(|| format!("; for BaseX code, {}", foreign::USE_DIALECT));
+        let is_known = dialect.is_some() || foreign::module_advice(prefix).is_some();
+        is_known.then(|| {
+            format!("; for {prefix}:{local}, {}{}", foreign::replacement(prefix, local), dialect.unwrap_or_default())
+        })
+    }
+
     /// Finds the function with a name and arity. Error: XPST0017.
     pub(super) fn function_ref(&mut self, name: &ast::Name, arity: usize) -> Result<FunctionRef> {
         let context = self.context();
         if let ast::Qualifier::Prefix(prefix) = &name.qualifier
             && context.namespace(prefix).is_none()
-            && let Some(advice) = foreign::function_advice(prefix, &name.local)
+            && let Some(advice) = self.advice(prefix, &name.local)
         {
             return Err(types::unbound(prefix, &advice).at(name.span.start, name.span.end));
         }
@@ -133,11 +155,7 @@ impl Compiler {
         } else {
             "is not declared".to_owned()
         };
-        let advice = if resolved.uri == FULL_TEXT_NAMESPACE {
-            foreign::full_text_advice(&resolved.local)
-        } else {
-            foreign::prefix_of(&resolved.uri).and_then(|prefix| foreign::function_advice(prefix, &resolved.local))
-        };
+        let advice = foreign::prefix_of(&resolved.uri).and_then(|prefix| self.advice(prefix, &resolved.local));
         Err(fail("XPST0017", format!("function {name} {what}{}", advice.unwrap_or_default())))
     }
 

@@ -39,62 +39,80 @@ impl Compiler {
 
     /// Registers the functions and variables of a module, so that all bodies can refer to them.
     pub(super) fn declare(&mut self, source: &Source, functions: &mut usize, globals: &mut usize) -> Result<()> {
-        for declaration in &source.module.prolog {
-            let at = |error: Box<Error>| error.at(declaration.span.start, declaration.span.end);
-            match &declaration.kind {
-                D::Function(function) => {
-                    let default = self.context.default_function_namespace.clone();
-                    let name = types::resolve(&function.name, &default, &self.context)?;
-                    if name.uri.is_empty() {
-                        return Err(at(fail("XQST0060", format!("function {} must be in a namespace", function.name))));
-                    }
-                    if types::is_reserved(&name.uri) {
-                        let message = format!("function {} is in a reserved namespace", function.name);
-                        return Err(at(fail("XQST0045", message)));
-                    }
-                    if source.namespace.as_ref().is_some_and(|uri| *uri != name.uri) {
-                        let message = format!("function {} is not in the module's target namespace", function.name);
-                        return Err(at(fail("XQST0048", message)));
-                    }
-                    let private = self.annotations(&function.annotations, "XQST0106").map_err(at)?;
-                    let updating = self.updating_annotation(&function.annotations).map_err(at)?.unwrap_or(false);
-                    let declared = Declared { index: *functions, module: self.module, private };
-                    self.updating_functions.push(updating);
-                    *functions += 1;
-                    let key = (name, function.params.len());
-                    if self.functions.get(&key).is_some_and(|others| self.collides(declared, others)) {
-                        let message =
-                            format!("function {}#{} is declared more than once", function.name, function.params.len());
-                        return Err(at(fail("XQST0034", message)));
-                    }
-                    self.functions.entry(key).or_default().push(declared);
+        source
+            .module
+            .prolog
+            .iter()
+            .try_for_each(|declaration| self.declare_one(declaration, source, functions, globals))
+    }
+
+    pub(super) fn declare_one(
+        &mut self,
+        declaration: &ast::Declaration,
+        source: &Source,
+        functions: &mut usize,
+        globals: &mut usize,
+    ) -> Result<()> {
+        let at = |error: Box<Error>| error.at(declaration.span.start, declaration.span.end);
+        match &declaration.kind {
+            D::Function(function) => {
+                let default = self.context.default_function_namespace.clone();
+                let name = types::resolve(&function.name, &default, &self.context)?;
+                if name.uri.is_empty() {
+                    return Err(at(fail("XQST0060", format!("function {} must be in a namespace", function.name))));
                 }
-                D::Variable(variable) => {
-                    let name = types::resolve(&variable.name, "", &self.context)?;
-                    if source.namespace.as_ref().is_some_and(|uri| *uri != name.uri) {
-                        let message = format!("variable ${} is not in the module's target namespace", variable.name);
-                        return Err(at(fail("XQST0048", message)));
-                    }
-                    let private = self.annotations(&variable.annotations, "XQST0116").map_err(at)?;
-                    if self.updating_annotation(&variable.annotations).map_err(at)?.is_some() {
-                        return Err(at(fail("XUST0032", "a variable must not be annotated %updating or %simple")));
-                    }
-                    let declared = Declared { index: *globals, module: self.module, private };
-                    *globals += 1;
-                    // A query may declare a variable that the host provides as well.
-                    let given = self.given;
-                    let others = self.variables.entry(name.clone()).or_default();
-                    others.retain(|other| other.index >= given);
-                    if self.collides(declared, &self.variables[&name]) {
-                        return Err(at(fail(
-                            "XQST0049",
-                            format!("variable ${} is declared more than once", variable.name),
-                        )));
-                    }
-                    self.variables.entry(name).or_default().push(declared);
+                if types::is_reserved(&name.uri) {
+                    let message = format!("function {} is in a reserved namespace", function.name);
+                    return Err(at(fail("XQST0045", message)));
                 }
-                _ => {}
+                if source.namespace.as_ref().is_some_and(|uri| *uri != name.uri) {
+                    let message = format!(
+                        "function {} is not in the module's target namespace; use the module's prefix",
+                        function.name
+                    );
+                    self.tolerate(at(fail("XQST0048", message)))?;
+                }
+                let private = self.annotations(&function.annotations, "XQST0106").map_err(at)?;
+                let updating = self.updating_annotation(&function.annotations).map_err(at)?.unwrap_or(false);
+                let declared = Declared { index: *functions, module: self.module, private };
+                self.updating_functions.push(updating);
+                *functions += 1;
+                let key = (name, function.params.len());
+                if self.functions.get(&key).is_some_and(|others| self.collides(declared, others)) {
+                    let message =
+                        format!("function {}#{} is declared more than once", function.name, function.params.len());
+                    return Err(at(fail("XQST0034", message)));
+                }
+                self.functions.entry(key).or_default().push(declared);
             }
+            D::Variable(variable) => {
+                let name = types::resolve(&variable.name, "", &self.context)?;
+                if source.namespace.as_ref().is_some_and(|uri| *uri != name.uri) {
+                    let message = format!(
+                        "variable ${} is not in the module's target namespace; use the module's prefix",
+                        variable.name
+                    );
+                    self.tolerate(at(fail("XQST0048", message)))?;
+                }
+                let private = self.annotations(&variable.annotations, "XQST0116").map_err(at)?;
+                if self.updating_annotation(&variable.annotations).map_err(at)?.is_some() {
+                    return Err(at(fail("XUST0032", "a variable must not be annotated %updating or %simple")));
+                }
+                let declared = Declared { index: *globals, module: self.module, private };
+                *globals += 1;
+                // A query may declare a variable that the host provides as well.
+                let given = self.given;
+                let others = self.variables.entry(name.clone()).or_default();
+                others.retain(|other| other.index >= given);
+                if self.collides(declared, &self.variables[&name]) {
+                    return Err(at(fail(
+                        "XQST0049",
+                        format!("variable ${} is declared more than once", variable.name),
+                    )));
+                }
+                self.variables.entry(name).or_default().push(declared);
+            }
+            _ => {}
         }
         Ok(())
     }
@@ -104,7 +122,9 @@ impl Compiler {
         for declaration in &source.module.prolog {
             let at = |error: Box<Error>| error.at(declaration.span.start, declaration.span.end);
             match &declaration.kind {
-                D::Function(function) => program.functions.push(self.function(function, program).map_err(at)?),
+                D::Function(function) => {
+                    program.functions.push(self.function(function, program.functions.len()).map_err(at)?)
+                }
                 D::Variable(variable) => {
                     let name = types::resolve(&variable.name, "", &self.context)?;
                     let context = self.context();
@@ -142,21 +162,23 @@ impl Compiler {
     }
 
     /// Compiles an expression that has a frame of its own. Returns the number of its slots as well.
-    fn standalone(&mut self, expr: &ast::Expr) -> Result<(Plan, usize)> {
+    pub(super) fn standalone(&mut self, expr: &ast::Expr) -> Result<(Plan, usize)> {
         self.scopes.push_frame();
         let plan = self.expr(expr);
         let (_, slots) = self.scopes.pop_frame();
         Ok((plan?, slots))
     }
 
-    fn function(&mut self, function: &ast::FunctionDecl, program: &Program) -> Result<Arc<FunctionPlan>> {
+    pub(super) fn function(&mut self, function: &ast::FunctionDecl, index: usize) -> Result<Arc<FunctionPlan>> {
         let default = self.context.default_function_namespace.clone();
         let name = types::resolve(&function.name, &default, &self.context)?;
         let private = self.annotations(&function.annotations, "XQST0106")?;
-        let updating = self.updating_functions[program.functions.len()];
+        let updating = self.updating_functions[index];
         self.scopes.push_frame();
-        self.tail_of = Some(program.functions.len());
-        let compiled = self.function_body(&function.params, function.result.as_ref(), function.body.as_ref());
+        self.tail_of = Some(index);
+        // In BaseX, the values of `update:output` are not part of the result, whose type is usually empty.
+        let result = function.result.as_ref().filter(|_| !(updating && self.context.is_basex));
+        let compiled = self.function_body(&function.params, result, function.body.as_ref());
         self.tail_of = None;
         let (_, slots) = self.scopes.pop_frame();
         let (params, result, body) = compiled?;

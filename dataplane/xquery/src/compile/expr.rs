@@ -34,7 +34,12 @@ impl Compiler {
         let result = stacker::maybe_grow(limits::STACK_RED_ZONE_BYTES, limits::STACK_SEGMENT_BYTES, || self.op(expr));
         let result = result.and_then(|op| self.categorized(expr, op));
         self.updates |= outer;
-        let op = result.map_err(|error| error.at(expr.span.start, expr.span.end))?;
+        let op = match result {
+            Ok(op) => op,
+            Err(error) => {
+                self.tolerate(error.at(expr.span.start, expr.span.end)).map(|()| Op::Const(Sequence::Empty))?
+            }
+        };
         let op = if self.context.dialect == Dialect::XQuery { op } else { self.in_stylesheet(op) };
         Ok(Plan { op, span: expr.span })
     }
@@ -150,7 +155,10 @@ impl Compiler {
             ExprKind::FunctionRef { name, arity } => {
                 let count =
                     arity.parse::<usize>().map_err(|_| fail("FOAR0002", format!("arity {arity} is out of range")))?;
-                Op::FunctionRef(self.function_ref(name, count)?)
+                match self.basex_reference(name, count)? {
+                    Some(op) => op,
+                    None => Op::FunctionRef(self.function_ref(name, count)?),
+                }
             }
             ExprKind::InlineFunction(function) => self.inline_function(function)?,
             ExprKind::Filter { base, predicates } => {

@@ -8,6 +8,7 @@
 //!                                                                     plan.rs ─► rewrite ─► plan.rs ─► explain.rs
 //! ```
 
+mod basex;
 pub(crate) mod builtins;
 mod call;
 mod construct;
@@ -25,24 +26,25 @@ mod rewrite;
 mod scope;
 mod score;
 mod static_context;
+mod survey;
 pub(crate) mod types;
 mod update;
 pub(crate) mod xpath;
 
 pub(crate) use construct::check_attribute_name;
 pub(crate) use explain::explain;
-pub(crate) use modules::compile_program;
+pub(crate) use modules::{compile_program, module_context};
 pub(crate) use path::is_condition;
 pub(crate) use rewrite::{
     Scope, access_children_mut, children, children_mut, clause_children, clause_children_mut, dependencies, optimize,
     prune_groups, reads,
 };
 pub(crate) use score::SearchCall;
-pub(crate) use static_context::build_context;
+pub(crate) use survey::survey;
 
 use crate::context::StaticContext;
 use crate::functions::collation;
-use phoenixmldb_xdm::error::{Result, fail};
+use phoenixmldb_xdm::error::{Error, Result, fail};
 use phoenixmldb_xdm::{QName, Str};
 use plan::SharedCollation;
 use scope::Scopes;
@@ -83,6 +85,8 @@ pub(crate) struct Compiler {
     given: usize,
     /// Operations that have been copied for score variables.
     scored_operations: usize,
+    /// If set, an expression that does not compile is recorded here, and replaced by the empty sequence.
+    findings: Option<Vec<Error>>,
 }
 
 impl Compiler {
@@ -101,6 +105,7 @@ impl Compiler {
             direct_namespaces: Vec::new(),
             given,
             scored_operations: 0,
+            findings: None,
         }
     }
 

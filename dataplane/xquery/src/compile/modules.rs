@@ -10,12 +10,13 @@
 use super::plan::{Global, Program};
 use super::static_context::build_context;
 use super::{Compiler, Declared};
+use crate::basex;
 use crate::context::{Options, REST_NAMESPACE, Resolver, StaticContext};
 use crate::foreign;
 use crate::functions::collation;
 use crate::stack::for_tree;
 use crate::syntax::ast::{self, DeclarationKind as D, Module, ModuleKind};
-use crate::syntax::{locate, parse_module};
+use crate::syntax::{Directive, locate, parse_module};
 use crate::web::{REQUEST_NAMESPACE, WEB_NAMESPACE};
 use phoenixmldb_xdm::Str;
 use phoenixmldb_xdm::error::{Error, Result, fail, quoted};
@@ -32,6 +33,99 @@ pub(super) struct Source {
     pub(super) context: Arc<StaticContext>,
     /// Namespaces of the modules that it imports.
     imports: Vec<Str>,
+    directive: Option<Directive>,
+}
+
+impl Source {
+    pub(super) fn new(module: Module, text: &str, uri: Option<Str>, options: &Options) -> Result<Self> {
+        let namespace = match &module.kind {
+            ModuleKind::Library { uri, .. } => Some(uri.clone()),
+            ModuleKind::Main(_) => None,
+        };
+        let mut base = Options { base_uri: uri.clone().or_else(|| options.base_uri.clone()), ..options.clone() };
+        // The libraries of the dialect name documents as a query does.
+        base.base_uri.take_if(|uri| uri.starts_with(basex::LIBRARY));
+        for (prefix, bound) in options.main_namespaces.iter().filter(|_| namespace.is_none()) {
+            match prefix.is_empty() {
+                true => base.default_element_namespace = bound.clone(),
+                false => base.namespaces.push((prefix.clone(), bound.clone())),
+            }
+        }
+        let mut source = Self {
+            namespace,
+            uri,
+            text: Str::from(crate::syntax::normalize_lines(text).as_ref()),
+            context: Arc::new(StaticContext::new(&base)),
+            module,
+            imports: Vec::new(),
+            directive: Directive::of(text),
+        };
+        let built = module_context(&source.module, text, base).map_err(|error| placed(error, &source))?;
+        source.context = Arc::new(built.0);
+        source.imports = built.1;
+        Ok(source)
+    }
+
+    /// Its imports, including the libraries that the BaseX dialect imports implicitly.
+    pub(super) fn module_imports(&self) -> Vec<(ast::ModuleImport, ast::Span)> {
+        let written = self.module.prolog.iter().filter_map(|declaration| match &declaration.kind {
+            D::ImportModule(import) => Some((import.clone(), declaration.span)),
+            _ => None,
+        });
+        let libraries = self.imports.iter().filter(|uri| uri.starts_with(basex::LIBRARY)).cloned();
+        let implicit = libraries.map(|uri| ast::ModuleImport { prefix: None, uri, locations: Vec::new() });
+        written.chain(implicit.map(|import| (import, ast::Span::default()))).collect()
+    }
+
+    /// The name under which the resolver knows an imported module.
+    fn stored_name<'a>(&'a self, import: &'a ast::ModuleImport) -> &'a str {
+        let file = self.directive.as_ref().and_then(|directive| directive.imports.get(import.uri.as_str()));
+        file.map_or(&import.uri, String::as_str)
+    }
+
+    /// The locations and texts of what it imports. There are none if the functions are built in.
+    pub(super) fn resolve(
+        &self,
+        import: &ast::ModuleImport,
+        resolver: &dyn Resolver,
+    ) -> Result<Vec<(Option<Str>, String)>> {
+        let name = self.stored_name(import);
+        if let Some(text) = basex::library_text(name) {
+            return Ok(vec![(Some(import.uri.clone()), text.to_owned())]);
+        }
+        if self.context.is_basex && basex::is_built_in(name) {
+            return Ok(Vec::new());
+        }
+        let mut error = match resolver.module(name, &import.locations) {
+            // Other processors need these imports.
+            Err(_) if [REST_NAMESPACE, REQUEST_NAMESPACE, WEB_NAMESPACE].contains(&name) => return Ok(Vec::new()),
+            Ok(found) if found.is_empty() => fail("XQST0059", format!("no module found for namespace {name}")),
+            Ok(found) => return Ok(found),
+            Err(error) => error,
+        };
+        error.message.extend(foreign::prefix_of(name).and_then(foreign::module_advice));
+        Err(error)
+    }
+
+    /// Whether it is the module that a resolver has returned.
+    pub(super) fn is(&self, location: Option<&Str>, text: &str) -> bool {
+        let file = self.directive.as_ref().and_then(|directive| directive.location.as_ref());
+        self.uri.as_ref() == location && (location.is_some() || *self.text == *text)
+            || self.namespace.is_some()
+                && file.is_some()
+                && file == Directive::of(text).and_then(|it| it.location).as_ref()
+    }
+}
+
+/// The static context of a module in its dialect, and the namespaces that it imports.
+pub(crate) fn module_context(module: &Module, text: &str, mut options: Options) -> Result<(StaticContext, Vec<Str>)> {
+    let Some(directive) = Directive::of(text) else { return build_context(module, &options) };
+    options.base_uri = directive.location.map(Str::from).or(options.base_uri);
+    options.namespaces.splice(..0, basex::namespaces(text));
+    let (mut context, mut imports) = build_context(module, &options)?;
+    context.is_basex = true;
+    imports.extend(basex::libraries_for(text, &context));
+    Ok((context, imports))
 }
 
 /// Compiles a main module and what it imports.
@@ -106,37 +200,17 @@ fn read_all(text: &str, options: &Options, resolver: &dyn Resolver) -> Result<Ve
     let mut known: HashSet<(Str, Vec<Str>)> = HashSet::new();
     let mut next = 0;
     while next < sources.len() {
-        let imports: Vec<(ast::ModuleImport, ast::Span)> = sources[next]
-            .module
-            .prolog
-            .iter()
-            .filter_map(|declaration| match &declaration.kind {
-                D::ImportModule(import) => Some((import.clone(), declaration.span)),
-                _ => None,
-            })
-            .collect();
-        for (import, span) in imports {
+        for (import, span) in sources[next].module_imports() {
             // An error inside the imported module already has its place.
             let here = |error: Box<Error>, source: &Source| placed(error.at(span.start, span.end), source);
             // Importing a namespace from the same locations again gives the same modules.
-            if !known.insert((import.uri.clone(), import.locations.clone())) {
+            if !known.insert((sources[next].stored_name(&import).into(), import.locations.clone())) {
                 continue;
             }
-            let missing = |mut error: Box<Error>| {
-                error.message.extend(foreign::prefix_of(&import.uri).and_then(foreign::module_advice));
-                here(error, &sources[next])
-            };
-            let found = match resolver.module(&import.uri, &import.locations) {
-                // Other processors need these imports. Here the functions are built in.
-                Err(_) if [REST_NAMESPACE, REQUEST_NAMESPACE, WEB_NAMESPACE].contains(&import.uri.as_str()) => continue,
-                found => found.map_err(missing)?,
-            };
-            if found.is_empty() {
-                return Err(missing(fail("XQST0059", format!("no module found for namespace {}", import.uri))));
-            }
-            for (location, text) in found {
-                let known = |source: &Source| source.uri == location && (location.is_some() || *source.text == text);
-                if sources.iter().any(known) {
+            for (location, text) in
+                sources[next].resolve(&import, resolver).map_err(|error| here(error, &sources[next]))?
+            {
+                if sources.iter().any(|source| source.is(location.as_ref(), &text)) {
                     continue;
                 }
                 let source = read(&text, location, options)?;
@@ -156,28 +230,5 @@ fn read_all(text: &str, options: &Options, resolver: &dyn Resolver) -> Result<Ve
 }
 
 fn read(text: &str, uri: Option<Str>, options: &Options) -> Result<Source> {
-    let module = parse_module(text, uri.as_ref())?;
-    let namespace = match &module.kind {
-        ModuleKind::Library { uri, .. } => Some(uri.clone()),
-        ModuleKind::Main(_) => None,
-    };
-    let mut base = Options { base_uri: uri.clone().or_else(|| options.base_uri.clone()), ..options.clone() };
-    for (prefix, bound) in options.main_namespaces.iter().filter(|_| namespace.is_none()) {
-        match prefix.is_empty() {
-            true => base.default_element_namespace = bound.clone(),
-            false => base.namespaces.push((prefix.clone(), bound.clone())),
-        }
-    }
-    let mut source = Source {
-        namespace,
-        uri,
-        text: Str::from(crate::syntax::normalize_lines(text).as_ref()),
-        context: Arc::new(StaticContext::new(&base)),
-        module,
-        imports: Vec::new(),
-    };
-    let built = build_context(&source.module, &base).map_err(|error| placed(error, &source))?;
-    source.context = Arc::new(built.0);
-    source.imports = built.1;
-    Ok(source)
+    Source::new(parse_module(text, uri.as_ref())?, text, uri, options)
 }

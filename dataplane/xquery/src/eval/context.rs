@@ -87,6 +87,8 @@ pub struct Evaluator {
     pub(crate) searches: HashMap<SearchKey, (Arc<Search>, usize)>,
     /// The pending updates of everything evaluated so far.
     pub(crate) pending: PendingUpdates,
+    /// The attributes of the request and of its session, in the BaseX dialect.
+    pub(crate) attributes: HashMap<Str, Sequence>,
     /// Index of the program that is being evaluated: 0 is the query, others are modules that it has loaded.
     pub(crate) home: usize,
     /// The other programs by index. The place of the current one is empty, its state is in the fields above.
@@ -147,6 +149,7 @@ impl Evaluator {
             accesses: Accesses::default(),
             text_sets: TextSets::default(),
             open_tries: 0,
+            attributes: HashMap::new(),
             uncharged: Cell::new(0),
             regexes,
             searches: HashMap::new(),

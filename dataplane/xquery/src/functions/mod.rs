@@ -21,6 +21,7 @@ pub(crate) mod format;
 pub(crate) mod fulltext;
 pub(crate) mod higher_order;
 mod highlight;
+mod host;
 mod json;
 pub mod limits;
 mod lookup;

@@ -151,6 +151,7 @@ pub static FUNCTIONS: &[&[FunctionEntry]] = &[
     super::fulltext::TABLE,
     super::highlight::TABLE,
     super::higher_order::TABLE,
+    super::host::TABLE,
     super::json::TABLE,
     super::lookup::TABLE,
     super::maps::TABLE,

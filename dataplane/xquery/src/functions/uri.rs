@@ -102,7 +102,7 @@ fn escape(text: &str, keep: impl Fn(char) -> bool) -> String {
 }
 
 /// Escapes everything but unreserved characters.
-pub(super) fn encode_component(text: &str) -> String {
+pub(crate) fn encode_component(text: &str) -> String {
     escape(text, |c| c.is_ascii_alphanumeric() || "-_.~".contains(c))
 }
 

@@ -62,7 +62,7 @@ pub(super) const TABLE: &[FunctionEntry] = &[
         .depends(Depends::Call),
 ];
 
-fn request<'a>(ctx: &'a CallContext<'_>) -> Result<&'a Request> {
+pub(super) fn request<'a>(ctx: &'a CallContext<'_>) -> Result<&'a Request> {
     let request = ctx.evaluator.dynamic.resolver.request();
     request.ok_or_else(|| fail("XPDY0002", "there is no HTTP request: this function works only in an endpoint"))
 }

@@ -20,6 +20,9 @@ pub(super) struct Cursor<'a> {
     height: usize,
     /// Set for XPath in a stylesheet, where a span identifies the element that contains the expression.
     pub(super) xpath_span: Option<Span>,
+    pub(super) is_basex: bool,
+    /// If set, the parser records the errors from which it can recover.
+    pub(super) findings: Option<Vec<Error>>,
 }
 
 /// Converts a byte offset to line and column.
@@ -42,7 +45,7 @@ fn offset(pos: usize) -> u32 {
 
 impl<'a> Cursor<'a> {
     pub(super) fn new(text: &'a str) -> Self {
-        Self { text, pos: 0, depth: 0, type_depth: 0, height: 0, xpath_span: None }
+        Self { text, pos: 0, depth: 0, type_depth: 0, height: 0, xpath_span: None, is_basex: false, findings: None }
     }
 
     pub(super) fn rest(&self) -> &'a str {

@@ -11,6 +11,7 @@ mod documents;
 mod endpoints;
 mod namespaces;
 mod numbers;
+mod ported;
 mod queries;
 mod revocation;
 mod roles;
@@ -138,6 +139,7 @@ async fn transactions_retries_and_applications_work_through_any_node() {
     formed(&mut cluster).await;
     let nodes: Vec<Api> = cluster.endpoints().into_iter().map(Api).collect();
     transactions::check(&nodes).await;
+    ported::check(&nodes).await;
     // Last, because it secures the cluster.
     applications::check(&nodes).await;
 }

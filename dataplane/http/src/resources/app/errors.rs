@@ -133,13 +133,16 @@ impl Visit {
         let Some(page) = error_page(&snapshot.table, &self.target, failure.endpoint, codes) else { return Ok(None) };
         let definition = snapshot.table.runnable(page, &self.context.catalog.access())?;
         let properties = properties(&failure.problem, &codes[0]);
-        let mut call = self.prepare(page, definition, &properties, snapshot.as_of < self.arrived)?;
+        let mut call = self.prepare(page, definition, &properties, snapshot.as_of < self.arrived).await?;
         call.output.status = Some(failure.problem.status);
         Box::pin(self.execute(call)).await.map(Some)
     }
 
     pub(super) async fn explain(&mut self, snapshot: &Snapshot, mut failure: Failure<'_>) -> Result<Response, Problem> {
         let table = &*snapshot.table;
+        if self.cross_site.is_some() && self.admission.is_none() {
+            return Err(failure.problem);
+        }
         // The gate has refused the caller, and has logged that.
         if failure.problem.error.code == Code::Unauthenticated || lacks_call_grant(&failure.problem) {
             return Err(failure.problem);

@@ -2,6 +2,7 @@
 
 mod errors;
 mod files;
+mod other_sites;
 mod retries;
 mod run;
 
@@ -18,7 +19,9 @@ use crate::parameters::{decode, quoted};
 use crate::prefix::PathPrefix;
 use axum::http::{StatusCode, header};
 use axum::response::Response;
+use other_sites::Admission;
 use phoenixmldb_access::EndpointCall;
+use phoenixmldb_proto::CrossSite;
 use phoenixmldb_proto::problem::Problem;
 use phoenixmldb_types::Code;
 use std::collections::BTreeSet;
@@ -41,6 +44,9 @@ struct Visit {
     /// The path lacks `/app`, as only a host for applications allows.
     is_at_root: bool,
     arrived: Instant,
+    /// Set if a page of another site has sent the request.
+    cross_site: Option<CrossSite>,
+    admission: Option<Admission>,
 }
 
 /// Why a request has no response yet.
@@ -103,17 +109,38 @@ impl Visit {
             path: segments.map(decode).collect::<Result<_, _>>()?,
             content_type: ContentType::of(&context.headers).essence,
             accepted: preferences(&context.headers, header::ACCEPT),
+            is_preflight: false,
         };
         let root = format!("{}{}", prefix.as_str(), &sent[..sent.len() - routed.len()]);
         let path = format!("{}{sent}", prefix.as_str());
         let is_at_root = routed == sent;
-        Ok(Self { context, body, delivery, input: None, target, root, path, is_at_root, arrived: Instant::now() })
+        Ok(Self {
+            context,
+            body,
+            delivery,
+            input: None,
+            target,
+            root,
+            path,
+            is_at_root,
+            arrived: Instant::now(),
+            cross_site: None,
+            admission: None,
+        })
     }
 
     async fn attempt<'a>(&mut self, snapshot: &'a Snapshot) -> Result<Response, Failure<'a>> {
         let table = &*snapshot.table;
         let may_be_outdated = snapshot.as_of < self.arrived;
-        match route(table, &self.target) {
+        let route = route(table, &self.target);
+        if let Some(CrossSite(refusal)) = self.cross_site.clone() {
+            self.admission = Box::pin(self.admission(table, &route)).await;
+            self.admission.ok_or_else(|| Failure::new(refusal.into(), None))?;
+            if let Some(response) = self.preflight_response() {
+                return Ok(response);
+            }
+        }
+        match route {
             Route::Endpoint(found) => {
                 // A change of the settings waits only until tables of the usual age have expired.
                 let is_overdue = self.arrived.saturating_duration_since(snapshot.as_of) >= TABLE_AGE_MAX;
@@ -171,10 +198,26 @@ impl Visit {
     }
 }
 
-pub(crate) async fn invoke(context: Context, body: RequestBody, delivery: Delivery) -> Result<Response, Problem> {
+pub(crate) async fn invoke(
+    context: Context,
+    body: RequestBody,
+    delivery: Delivery,
+    cross_site: Option<CrossSite>,
+) -> Result<Response, Problem> {
     let prefix = PathPrefix::of(&context.headers)?;
-    let mut visit = Visit::new(context, body, delivery)?;
-    let mut response = visit.respond().await?;
+    let mut visit = Visit { cross_site, ..Visit::new(context, body, delivery)? };
+    if let Some(method) = visit.announced_method().filter(|_| visit.cross_site.is_some()) {
+        visit.target.method = method.to_str().unwrap_or_default().to_owned();
+        visit.target.is_preflight = true;
+    }
+    let mut response = match (visit.respond().await, visit.cross_site.take()) {
+        (outcome, None) => outcome?,
+        (outcome, Some(CrossSite(refusal))) => {
+            let response = outcome.unwrap_or_else(|problem| problem.into_response().map(Into::into));
+            let help = "add the page's origin to corsOrigins in application.json, or to http.corsOrigins";
+            visit.shared(response).ok_or_else(|| refusal.help(help))?
+        }
+    };
     prefix.remove_from(response.headers_mut(), &visit.root);
     Ok(response)
 }

@@ -2,6 +2,9 @@
 
 use super::retries::Retry;
 use super::{Failure, Visit, errors};
+use phoenixmldb_types::Code;
+
+use crate::applications::folder::media_type_of;
 use crate::auto_commit::{AutoCommit, Statement};
 use crate::endpoints::arguments::{Arguments, as_xml_text};
 use crate::endpoints::definition::{Definition, Origin};
@@ -9,8 +12,9 @@ use crate::endpoints::input::{Field, Input, cookies};
 use crate::endpoints::output::Output;
 use crate::endpoints::routing::Match;
 use crate::endpoints::table::{Endpoint, Table};
-use crate::media::CSV;
+use crate::media::{CSV, FORM};
 use crate::services::Services;
+use crate::sessions::Session;
 use crate::{headers, json_doubles};
 use axum::http::{HeaderValue, StatusCode, header};
 use axum::response::Response;
@@ -18,7 +22,7 @@ use futures::StreamExt;
 use phoenixmldb_proto::problem::Problem;
 use phoenixmldb_proto::v1::{ExecuteRequest, Isolation, QueryOptions, TransactionExecuteRequest, Variable};
 use phoenixmldb_xquery::web::{Invocation, Request};
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, PoisonError};
 
 /// A query with everything that it needs.
 pub(super) struct Call<'a> {
@@ -27,7 +31,14 @@ pub(super) struct Call<'a> {
     invocation: Arc<Invocation>,
     services: Services,
     variables: Vec<Variable>,
+    session: Option<Session>,
     pub(super) output: Output,
+}
+
+/// The cause must not invite a retry, which would repeat the update.
+fn after_commit(cause: &Problem) -> Problem {
+    let message = format!("the update was committed, but the session was not saved: {}", cause.error.message);
+    Problem::new(Code::OutcomeUnknown, message).help("reload the page instead of repeating the request")
 }
 
 impl Visit {
@@ -36,6 +47,9 @@ impl Visit {
         let headers = self.context.headers.iter();
         let headers = headers.filter(|(name, _)| ![header::AUTHORIZATION, header::PROXY_AUTHORIZATION].contains(name));
         let text = |value: &HeaderValue| String::from_utf8_lossy(value.as_bytes()).into_owned();
+        let scheme = if self.context.services.is_tls() { "https" } else { "http" };
+        let host =
+            self.context.uri.authority().map(ToString::to_string).or(self.context.headers.get(header::HOST).map(text));
         Request {
             method: self.target.method.clone(),
             path: self.path.clone(),
@@ -49,6 +63,10 @@ impl Visit {
                 .collect(),
             headers: headers.map(|(name, value)| (name.to_string(), text(value))).collect(),
             cookies: cookies(&self.context.headers),
+            origin: format!("{scheme}://{}", host.unwrap_or_default()),
+            client_address: self.context.services.client_address().map(|it| it.to_string()).unwrap_or_default(),
+            media_type_of: Some(media_type_of),
+            ..Request::default()
         }
     }
 
@@ -58,8 +76,8 @@ impl Visit {
     }
 
     /// Binds the parameters. `bindings` are the variables of the template, or the properties of an error.
-    pub(super) fn prepare<'a>(
-        &self,
+    pub(super) async fn prepare<'a>(
+        &mut self,
         endpoint: &'a Endpoint,
         definition: &'a Definition,
         bindings: &[(String, String)],
@@ -80,6 +98,13 @@ impl Visit {
             }
             request.parameters.iter_mut().for_each(|(_, value)| *value = as_xml_text(value));
         }
+        let mut session = None;
+        if definition.has_session {
+            let owner = endpoint.application.clone().unwrap_or_else(|| endpoint.source.document());
+            let now_ms = jiff::Timestamp::now().as_millisecond().unsigned_abs();
+            session =
+                Some(Box::pin(Session::open(&self.context.catalog.services, &owner, &mut request, now_ms)).await?);
+        }
         let imports_as_caller = !definition.is_function && endpoint.call.role.is_none() && !endpoint.call.is_public;
         let invocation = Arc::new(Invocation {
             code: endpoint.code.clone(),
@@ -87,17 +112,19 @@ impl Visit {
             imports_as_caller,
             needs_single_json: definition.is_function,
             request,
+            session_change: Mutex::default(),
         });
         let output = Output {
             serialization: definition.serialization.clone(),
             // An endpoint that declares text/csv may build the text itself, so it is never overridden.
             is_csv: definition.produces.is_empty() && self.weight_of(CSV) > self.weight_of(content_type),
             is_function: definition.is_function,
+            is_basex: definition.is_basex,
             is_committed: definition.is_updating,
             status: None,
         };
         let services = self.context.services.for_endpoint(&endpoint.call).with_invocation(invocation.clone());
-        Ok(Call { endpoint, definition, invocation, services, variables, output })
+        Ok(Call { endpoint, definition, invocation, services, variables, session, output })
     }
 
     /// The conditional headers that the endpoint can evaluate itself.
@@ -110,6 +137,17 @@ impl Visit {
         headers::CONDITIONS.into_iter().filter(is_read).map(str::to_owned).collect()
     }
 
+    /// BaseX lets GET update. The port admits a GET that follows a link from another site, because others never do.
+    fn check_not_linked(&self, definition: &Definition) -> Result<(), Problem> {
+        let is_linked = self.context.headers.get("sec-fetch-mode").is_some_and(|mode| mode == "navigate")
+            && self.context.headers.get("sec-fetch-site").is_some_and(|site| site != "same-origin" && site != "none");
+        if definition.is_updating && self.context.method.is_safe() && is_linked {
+            let problem = Problem::new(Code::PermissionDenied, "a link from another site cannot run an update");
+            return Err(problem.help("open this address from the application itself, or from the address bar"));
+        }
+        Ok(())
+    }
+
     async fn read_input(&mut self, endpoint: &Endpoint, definition: &Definition) -> Result<(), Problem> {
         if self.input.is_none() && !self.body.is_empty() {
             // A stranger must not be able to make the node hold a body.
@@ -117,6 +155,7 @@ impl Visit {
             self.input = Some(Input::read(&self.context.headers, &mut self.body).await?);
         }
         let wants_fields = definition.takes(Origin::Form)
+            || definition.is_basex && self.target.content_type == FORM && !definition.takes(Origin::Body)
             || !definition.takes(Origin::Body) && (!definition.is_function || endpoint.reads_request);
         match self.input.as_mut().filter(|_| wants_fields) {
             Some(input) => input.parse_fields(&self.context.headers, &mut self.body).await,
@@ -135,19 +174,20 @@ impl Visit {
         let definition =
             definition.map_err(|problem| failed(problem.with_status(StatusCode::INTERNAL_SERVER_ERROR)))?;
         self.check_headers(&Self::conditions_of(endpoint, definition)).map_err(failed)?;
+        self.check_not_linked(definition).map_err(failed)?;
         if let Err(problem) = self.read_input(endpoint, definition).await {
             // A body that has been read in part cannot be read again.
             let is_lost = self.input.is_none() && self.body.has_begun();
             return Err(Failure { is_verified: is_lost, ..failed(problem) });
         }
-        let mut call = self.prepare(endpoint, definition, &bindings, may_be_outdated).map_err(failed)?;
+        let mut call = self.prepare(endpoint, definition, &bindings, may_be_outdated).await.map_err(failed)?;
         let serialization = &mut call.output.serialization;
         serialization.media_type = serialization.media_type.take().or(produced.map(str::to_owned));
         let may_expect_doubles = !definition.is_function && json_doubles::has_json(&call.variables);
         let mut outcome = Box::pin(self.execute(call)).await;
         // Main modules may have been written when JSON numbers were doubles. The failed run has changed nothing.
         if may_expect_doubles && outcome.as_ref().is_err_and(json_doubles::may_cure) {
-            let mut call = self.prepare(endpoint, definition, &bindings, may_be_outdated).map_err(failed)?;
+            let mut call = self.prepare(endpoint, definition, &bindings, may_be_outdated).await.map_err(failed)?;
             call.services = call.services.with_json_doubles();
             let second = Box::pin(self.execute(call)).await;
             if !second.as_ref().is_err_and(json_doubles::may_cure) {
@@ -160,8 +200,24 @@ impl Visit {
         })
     }
 
-    pub(super) async fn execute(&mut self, call: Call<'_>) -> Result<Response, Problem> {
-        let Call { endpoint, definition, invocation, services, mut variables, output } = call;
+    pub(super) async fn execute(&mut self, mut call: Call<'_>) -> Result<Response, Problem> {
+        let session = call.session.take();
+        let invocation = call.invocation.clone();
+        let is_updating = call.definition.is_updating;
+        let mut response = self.evaluate(call).await?;
+        if let Some(session) = session {
+            let change = std::mem::take(&mut *invocation.session_change.lock().unwrap_or_else(PoisonError::into_inner));
+            let saved = Box::pin(session.save(change, &invocation.request)).await;
+            let cookie = saved.map_err(|problem| if is_updating { after_commit(&problem) } else { problem })?;
+            if let Some(cookie) = cookie.and_then(|cookie| HeaderValue::try_from(cookie).ok()) {
+                response.headers_mut().append(header::SET_COOKIE, cookie);
+            }
+        }
+        self.delivery.finish(response).await
+    }
+
+    async fn evaluate(&mut self, call: Call<'_>) -> Result<Response, Problem> {
+        let Call { endpoint, definition, invocation, services, mut variables, output, .. } = call;
         let context = &self.context.with_services(services);
         let query = definition.query();
         let options = output.is_csv.then(|| QueryOptions { method: "csv".to_owned(), ..QueryOptions::default() });
@@ -169,15 +225,16 @@ impl Visit {
             let variables = context.services.variables(variables);
             let request = ExecuteRequest { query, variables, options, accepts_packed: true, ..Default::default() };
             let messages = context.services.queries().execute(request).await?.into_inner().boxed();
-            let response = output.respond(context, messages).await?;
-            return self.delivery.finish(response).await;
+            return output.respond(context, messages).await;
         }
         let retry = Retry::of(context, endpoint, definition, &invocation.request).await?;
         variables.extend(retry.as_ref().and_then(|retry| retry.digest.clone()));
         let statement =
             Statement::Execute(TransactionExecuteRequest { query, variables, options, ..Default::default() });
         let write_id = retry.as_ref().map(|retry| retry.write_id.clone());
-        let transaction = AutoCommit::single(statement, Isolation::Snapshot);
+        // BaseX locks whole databases, so code such as `count(…) + 1` relies on running alone.
+        let isolation = if definition.is_basex { Isolation::Serializable } else { Isolation::Snapshot };
+        let transaction = AutoCommit::single(statement, isolation);
         let mut committed = transaction.run_with(&context.services, write_id).await?;
         let messages = futures::stream::iter(committed.take_messages()).map(Ok).boxed();
         let mut response = output.respond(context, messages).await?;
@@ -185,6 +242,6 @@ impl Visit {
             retry.check_replay(&response)?;
         }
         committed.describe(&mut response);
-        self.delivery.finish(response).await
+        Ok(response)
     }
 }

@@ -30,12 +30,14 @@ use std::sync::Arc;
 
 /// The rewrites of one program.
 struct Rewriter {
+    /// Any call may read or change a session, so variables are evaluated where they are written.
+    keeps_bindings: bool,
     done: Optimized,
 }
 
 /// Rewrites all expressions of a program.
 pub(crate) fn optimize(program: &mut Program) {
-    let mut rewriter = Rewriter { done: Optimized::default() };
+    let mut rewriter = Rewriter { done: Optimized::default(), keeps_bindings: program.context.is_basex };
     rewriter.frame(&mut program.body);
     for global in &mut program.globals {
         if let Some((value, _)) = &mut global.value {
@@ -53,7 +55,7 @@ pub(crate) fn optimize(program: &mut Program) {
 
 /// Rewrites one expression of a stylesheet. `done` numbers the states of all its expressions.
 pub(crate) fn optimize_expression(plan: &mut Plan, done: &mut Optimized) {
-    let mut rewriter = Rewriter { done: std::mem::take(done) };
+    let mut rewriter = Rewriter { done: std::mem::take(done), keeps_bindings: false };
     rewriter.closures(plan);
     rewriter.fold_constants(plan);
     rewriter.inline_variables(plan);
@@ -73,7 +75,9 @@ impl Rewriter {
         self.fold_constants(plan);
         prune_groups(plan);
         unused_groups::prune_sorted_variables(plan);
-        self.inline_variables(plan);
+        if !self.keeps_bindings {
+            self.inline_variables(plan);
+        }
         self.joins(plan);
         self.use_path_summary(plan);
         self.remember_loop_invariants(plan);

@@ -22,6 +22,17 @@ impl Drop for Module {
 }
 
 impl Module {
+    /// All expressions of its variables, functions and body, at any depth.
+    pub fn expressions(&self) -> impl Iterator<Item = &Expr> {
+        let declared = self.prolog.iter().filter_map(|declaration| match &declaration.kind {
+            DeclarationKind::Variable(variable) => variable.value.as_ref(),
+            DeclarationKind::Function(function) => function.body.as_ref(),
+            _ => None,
+        });
+        let mut waiting: Vec<&Expr> = declared.chain(self.body()).collect();
+        std::iter::from_fn(move || waiting.pop().inspect(|expr| waiting.extend(expr.operands())))
+    }
+
     /// The body of a main module; `None` for a library module.
     #[must_use]
     pub fn body(&self) -> Option<&Expr> {

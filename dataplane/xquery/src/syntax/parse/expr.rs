@@ -86,14 +86,13 @@ impl Cursor<'_> {
             if let Some(expr) = this.update_expr()? {
                 return Ok(expr);
             }
-            if this.rest().starts_with("update") {
-                for verb in ["insert", "replace", "value", "rename", "delete"] {
-                    if this.eat_words(&["update", verb])? {
-                        return Err(this.error("XPST0003", crate::foreign::UPDATE_STATEMENT));
-                    }
-                }
+            if this.rest().starts_with("update")
+                && let Some(expr) = this.update_statement()?
+            {
+                return Ok(expr);
             }
-            this.binary(1)
+            let expr = this.binary(1)?;
+            if this.parses_extensions() { this.conditional_operators(expr) } else { Ok(expr) }
         })
     }
 
@@ -103,7 +102,7 @@ impl Cursor<'_> {
     }
 
     /// Parses binary operators of at least this precedence.
-    fn binary(&mut self, least: u8) -> Result<Expr> {
+    pub(super) fn binary(&mut self, least: u8) -> Result<Expr> {
         let start = {
             self.space()?;
             self.pos
@@ -116,6 +115,14 @@ impl Cursor<'_> {
             if least <= CONTAINS_LEVEL && self.byte() == b'c' && self.eat_words(&["contains", "text"])? {
                 self.chained()?;
                 (left, last, is_search) = (self.full_text(left, start)?, None, true);
+                continue;
+            }
+            if least <= CONTAINS_LEVEL && self.parses_extensions() && self.eat_word("otherwise")? {
+                self.extended("the operator otherwise", "if (exists($a)) then $a else $b")?;
+                self.chained()?;
+                let fallback = self.nested(|this| this.binary(CONTAINS_LEVEL))?;
+                left = super::basex::otherwise(left, fallback, self.span(start));
+                last = None;
                 continue;
             }
             let Some(op) = self.infix()? else {
@@ -200,6 +207,10 @@ impl Cursor<'_> {
         self.space()?;
         let start = self.pos;
         let mut expr = self.arrow()?;
+        if self.parses_extensions() {
+            expr = self.update_operators(expr, start)?;
+            expr = self.arrows(expr, start)?;
+        }
         if self.eat_words(&["transform", "with"])? {
             let modify = Box::new(self.enclosed()?);
             expr = Expr::new(ExprKind::TransformWith { input: Box::new(expr), modify }, self.span(start));
@@ -225,7 +236,11 @@ impl Cursor<'_> {
 
     fn arrow(&mut self) -> Result<Expr> {
         let start = self.pos;
-        let mut expr = self.unary()?;
+        let input = self.unary()?;
+        self.arrows(input, start)
+    }
+
+    fn arrows(&mut self, mut expr: Expr, start: usize) -> Result<Expr> {
         while self.eat("=>")? {
             self.chained()?;
             self.space()?;
@@ -308,7 +323,7 @@ impl Cursor<'_> {
         let mut parts = vec![first];
         loop {
             self.space()?;
-            if self.byte() != b'!' || self.byte_at(1) == b'=' {
+            if self.byte() != b'!' || self.byte_at(1) == b'=' || self.sees_conditional_operator() {
                 break;
             }
             self.pos += 1;

@@ -219,6 +219,9 @@ impl Cursor<'_> {
     fn conditional(&mut self) -> Result<ExprKind> {
         self.expect_word("if")?;
         let condition = self.condition()?;
+        if self.parses_extensions() {
+            return self.lenient_branches(*condition);
+        }
         self.expect_word("then")?;
         let then = Box::new(self.expr_single()?);
         self.expect_word("else")?;

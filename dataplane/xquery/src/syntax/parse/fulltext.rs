@@ -104,7 +104,10 @@ impl Cursor<'_> {
     /// Parses the arguments of `ft:contains`, `ft:mark` or `ft:snippets`, whose second one may be a selection. `None`: the
     /// call is another one, and nothing has been read.
     pub(super) fn search_call(&mut self, name: &Name) -> Result<Option<ExprKind>> {
-        let highlights = is_highlighting(name);
+        // In BaseX, these always take the search from their first argument.
+        let repeats_search =
+            self.is_basex && ["mark", "extract", "count"].iter().any(|it| is_search_function(name, it));
+        let highlights = is_highlighting(name) || repeats_search;
         let is_ours = highlights || is_search_function(name, "contains");
         if !is_ours || self.sees_all(&["(", "?"])? || self.sees_all(&["(", ")"])? || !self.eat("(")? {
             return Ok(None);
@@ -124,9 +127,9 @@ impl Cursor<'_> {
             }
         }
         self.expect(")")?;
-        if highlights && args.len() == 1 {
+        if highlights && args.len() == 1 || repeats_search {
             let searches = self.searches_in(&args[0], name)?;
-            args.push(Expr::new(ExprKind::Sequence(searches), self.span(start)));
+            args.insert(1, Expr::new(ExprKind::Sequence(searches), self.span(start)));
         }
         Ok(Some(ExprKind::Call { name: name.clone(), args: args.into_iter().map(Argument::Expr).collect() }))
     }
@@ -161,7 +164,7 @@ impl Cursor<'_> {
                 pending.extend(operands);
                 continue;
             };
-            let is_plain = is_search_function(name, "contains");
+            let is_plain = is_search_function(name, "contains") || self.is_basex && is_search_function(name, "search");
             let first = if is_search_function(name, SELECT_WITHOUT) { 2 } else { 1 };
             if is_plain || is_search_function(name, SELECT) || first == 2 {
                 let search = operands.get(first..).unwrap_or_default();
@@ -170,6 +173,9 @@ impl Cursor<'_> {
                 }
                 let members: Vec<Expr> = search.iter().copied().cloned().collect();
                 let kind = match (is_plain, members.len()) {
+                    (true, _) if self.is_basex => {
+                        self.search_function("translated", members, expr.span.start as usize).kind
+                    }
                     (true, 2) => self.search_function(WITH_OPTIONS, members, expr.span.start as usize).kind,
                     (true, _) => ExprKind::Sequence(members),
                     (false, _) => ExprKind::SquareArray(members),

@@ -7,6 +7,7 @@
 //!
 //! Errors are XPST0003 and the XQST codes that need no resolved names, each with line and column.
 
+mod basex;
 mod construct;
 mod expr;
 mod flwor;
@@ -14,6 +15,7 @@ mod fulltext;
 mod path;
 mod primary;
 mod prolog;
+mod recovery;
 mod types;
 mod update;
 mod xpath;
@@ -25,6 +27,7 @@ pub(crate) use fulltext::{SELECT, SELECT_WITHOUT, WITH_OPTIONS, parse_selection}
 
 use super::ast::{Module, SequenceType};
 use super::cursor::{Cursor, locate};
+use super::directive::Directive;
 use crate::limits;
 use crate::stack::for_tree;
 use phoenixmldb_xdm::Str;
@@ -33,13 +36,29 @@ use std::borrow::Cow;
 
 /// Parses a module. Errors name its `uri`, which is `None` for a main module.
 pub fn parse_module(text: &str, uri: Option<&Str>) -> Result<Module> {
+    parse(text, uri, &mut None)
+}
+
+/// Parses as much of a module as possible, and adds the errors in the rest to `findings`.
+pub fn parse_leniently(text: &str, findings: &mut Vec<Error>) -> Result<Module> {
+    let mut recorded = Some(Vec::new());
+    let module = parse(text, None, &mut recorded);
+    findings.extend(recorded.into_iter().flatten());
+    module
+}
+
+fn parse(text: &str, uri: Option<&Str>, findings: &mut Option<Vec<Error>>) -> Result<Module> {
     let text = normalize_lines(text);
     if text.len() > limits::QUERY_BYTES_MAX {
         let max = limits::QUERY_BYTES_MAX;
         return Err(fail("XPST0003", format!("the module is {} bytes, which exceeds the limit of {max}", text.len())));
     }
     let mut cursor = Cursor::new(&text);
-    for_tree(|| cursor.module()).map_err(|error| placed(error, &text, uri))
+    cursor.is_basex = Directive::of(&text).is_some();
+    cursor.findings = findings.take();
+    let module = for_tree(|| cursor.module());
+    *findings = cursor.findings;
+    module.map_err(|error| placed(error, &text, uri))
 }
 
 /// Parses a sequence type that stands alone.

@@ -118,7 +118,7 @@ impl Cursor<'_> {
         self.pos = after_word;
         let whole_word = word != "Q" || self.byte() != b'{';
         self.pos = start;
-        if whole_word && self.begins_primary(word)? {
+        if whole_word && self.begins_primary(word)? || self.parses_extensions() && self.sees_extended_keyword()? {
             return Ok(None);
         }
         let Some(test) = self.name_test()? else { return Ok(None) };
@@ -231,7 +231,7 @@ impl Cursor<'_> {
                     let args = self.arguments()?;
                     expr = Expr::new(ExprKind::DynamicCall { function: Box::new(expr), args }, self.span(start));
                 }
-                b'?' => {
+                b'?' if !self.sees_conditional_operator() => {
                     self.chained()?;
                     self.pos += 1;
                     let key = self.lookup_key()?;

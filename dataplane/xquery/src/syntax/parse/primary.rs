@@ -53,6 +53,11 @@ impl Cursor<'_> {
     pub(super) fn primary(&mut self) -> Result<Expr> {
         self.space()?;
         let start = self.pos;
+        if self.parses_extensions()
+            && let Some(kind) = self.extended_primary()?
+        {
+            return Ok(Expr::new(kind, self.span(start)));
+        }
         let kind = match self.byte() {
             b'0'..=b'9' => self.number()?,
             b'.' if self.byte_at(1).is_ascii_digit() => self.number()?,
@@ -285,7 +290,7 @@ impl Cursor<'_> {
         Ok(ComputedName::Name(name))
     }
 
-    fn map_entries(&mut self) -> Result<Vec<(Expr, Expr)>> {
+    pub(super) fn map_entries(&mut self) -> Result<Vec<(Expr, Expr)>> {
         self.expect("{")?;
         let mut entries = Vec::new();
         if self.eat("}")? {
@@ -293,7 +298,11 @@ impl Cursor<'_> {
         }
         loop {
             let key = self.expr_single()?;
-            self.expect(":")?;
+            if self.parses_extensions() && self.eat(":=")? {
+                self.extended(":= in a map", "a colon")?;
+            } else {
+                self.expect(":")?;
+            }
             entries.push((key, self.expr_single()?));
             if !self.eat(",")? {
                 break;

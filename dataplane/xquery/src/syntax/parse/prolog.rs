@@ -2,12 +2,12 @@
 
 use crate::syntax::ast::{
     Annotation, AnnotationValue, ConstructionMode, ContextItemDecl, DecimalFormatDecl, DecimalFormatProperty,
-    Declaration, DeclarationKind as D, EmptyOrder, ExprKind, FunctionDecl, Module, ModuleImport, ModuleKind, Name,
-    Qualifier, RevalidationMode, SchemaImport, SchemaPrefix, VariableDecl, VersionDecl,
+    Declaration, DeclarationKind as D, EmptyOrder, Expr, ExprKind, FunctionDecl, Module, ModuleImport, ModuleKind,
+    Name, RevalidationMode, SchemaImport, SchemaPrefix, VariableDecl, VersionDecl,
 };
 use crate::syntax::cursor::Cursor;
 use phoenixmldb_xdm::Str;
-use phoenixmldb_xdm::error::Result;
+use phoenixmldb_xdm::error::{Result, fail};
 use phoenixmldb_xdm::names::{XML_NAMESPACE, XMLNS_NAMESPACE};
 
 /// A declaration that may occur once, with the error code for a second one.
@@ -39,12 +39,15 @@ impl Cursor<'_> {
             }
             self.check_binding(&prefix, &uri)?;
             let prolog = self.prolog()?;
-            self.module_end()?;
+            self.module_end().or_else(|error| self.tolerate(error))?;
             return Ok(Module { version, kind: ModuleKind::Library { prefix, uri, span }, prolog });
         }
         let prolog = self.prolog()?;
-        let body = self.expr()?;
-        self.module_end()?;
+        let body = if self.at_end() && self.has_findings_beyond(0) {
+            Expr::empty(self.span(self.pos))
+        } else {
+            self.body_or_nothing(|this| this.expr().and_then(|body| this.module_end().map(|()| body)))?
+        };
         Ok(Module { version, kind: ModuleKind::Main(body), prolog })
     }
 
@@ -63,7 +66,9 @@ impl Cursor<'_> {
                 return Ok(None);
             }
             let version = self.string()?;
-            if !matches!(&*version, "1.0" | "3.0" | "3.1") {
+            if version == "4.0" && self.parses_extensions() {
+                self.extended("XQuery 4.0", "version 3.1")?;
+            } else if !matches!(&*version, "1.0" | "3.0" | "3.1") {
                 return Err(self.error(
                     "XQST0031",
                     format!("XQuery {version} is not supported; the supported versions are 1.0, 3.0 and 3.1"),
@@ -92,22 +97,30 @@ impl Cursor<'_> {
         loop {
             self.space()?;
             let start = self.pos;
-            let (kind, once) = if self.eat_words(&["import", "module"])? {
-                (self.import_module()?, None)
+            let findings = self.findings.as_ref().map_or(0, Vec::len);
+            let parsed = if self.eat_words(&["import", "module"])? {
+                self.import_module().map(|import| (import, None))
             } else if self.eat_words(&["import", "schema"])? {
-                (self.import_schema()?, None)
+                self.import_schema().map(|import| (import, None))
             } else if self.begins_declaration()? {
                 self.expect_word("declare")?;
-                self.declaration()?
+                self.declaration()
             } else {
                 return Ok(prolog);
             };
+            let (kind, once) = match parsed {
+                Ok(parsed) => parsed,
+                Err(error) => {
+                    self.skip_declaration(start, error)?;
+                    continue;
+                }
+            };
+            let here = self.span(start).start;
             let in_second = matches!(kind, D::Variable(_) | D::Function(_) | D::Option { .. } | D::ContextItem(_));
             if second_part && !in_second {
-                self.pos = start;
                 let message = "setters, namespace declarations and imports must precede variable, function and option \
                      declarations";
-                return Err(self.error("XPST0003", message));
+                self.tolerate(fail("XPST0003", message).at(here, here))?;
             }
             second_part |= in_second;
             let once = match (&kind, once) {
@@ -117,12 +130,19 @@ impl Cursor<'_> {
             };
             if let Some((what, code)) = once {
                 if seen.contains(&what) {
-                    self.pos = start;
-                    return Err(self.error(code, format!("{what} is declared more than once")));
+                    self.skip_declaration(
+                        start,
+                        fail(code, format!("{what} is declared more than once")).at(here, here),
+                    )?;
+                    continue;
                 }
                 seen.push(what);
             }
-            self.expect(";")?;
+            if let Err(error) = self.expect(";")
+                && !self.has_findings_beyond(findings)
+            {
+                self.skip_declaration(start, error)?;
+            }
             prolog.push(Declaration { kind, span: self.span(start) });
         }
     }
@@ -167,8 +187,7 @@ impl Cursor<'_> {
     fn declaration(&mut self) -> Result<(D, Option<Once>)> {
         self.space()?;
         if self.byte() == b'%' {
-            let annotations = self.annotations()?;
-            return Ok((self.annotated(annotations)?, None));
+            return Ok((self.annotated()?, None));
         }
         let start = self.pos;
         let word = self.ncname()?;
@@ -216,13 +235,9 @@ impl Cursor<'_> {
                 self.expect_word("item")?;
                 (self.context_item()?, Some(("context item", "XQST0099")))
             }
-            "variable" | "function" => {
+            "variable" | "function" | "updating" => {
                 self.pos = start;
-                (self.annotated(Vec::new())?, None)
-            }
-            "updating" => {
-                let name = Name { qualifier: Qualifier::None, local: "updating".into(), span: self.span(start) };
-                (self.annotated(vec![Annotation { name, values: Vec::new() }])?, None)
+                (self.annotated()?, None)
             }
             "option" => {
                 let name = self.name()?;
@@ -338,16 +353,26 @@ impl Cursor<'_> {
     }
 
     /// Parses `:= value`, `external` or `external := value`.
-    fn external_value(&mut self) -> Result<(bool, Option<crate::syntax::ast::Expr>)> {
+    fn external_value(&mut self) -> Result<(bool, Option<Expr>)> {
         let external = self.eat_word("external")?;
         if external && !self.sees(":=")? {
             return Ok((true, None));
         }
+        if self.parses_extensions() && self.sees("{")? {
+            self.extended("a variable with braces", ":= instead of the braces")?;
+            return Ok((false, Some(self.body_or_nothing(Self::enclosed)?)));
+        }
         self.expect(":=")?;
-        Ok((external, Some(self.expr_single()?)))
+        Ok((external, Some(self.body_or_nothing(Self::expr_single)?)))
     }
 
-    fn annotated(&mut self, annotations: Vec<Annotation>) -> Result<D> {
+    fn annotated(&mut self) -> Result<D> {
+        let mut annotations = self.annotations()?;
+        let start = self.pos;
+        if self.eat_word("updating")? {
+            annotations.push(Annotation { name: Name::local("updating", self.span(start)), values: Vec::new() });
+            annotations.extend(self.annotations()?);
+        }
         if self.eat_word("variable")? {
             let name = self.variable()?;
             let declared_type = self.type_declaration()?;
@@ -358,7 +383,7 @@ impl Cursor<'_> {
         let name = self.function_name()?;
         let params = self.params()?;
         let result = self.type_declaration()?;
-        let body = if self.eat_word("external")? { None } else { Some(self.enclosed()?) };
+        let body = if self.eat_word("external")? { None } else { Some(self.body_or_nothing(Self::enclosed)?) };
         Ok(D::Function(Box::new(FunctionDecl { annotations, name, params, result, body })))
     }
 

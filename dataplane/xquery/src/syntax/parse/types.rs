@@ -83,6 +83,9 @@ impl Cursor<'_> {
             self.expect("(")?;
             let found = if self.eat("*")? {
                 ItemType::AnyMap
+            } else if self.sees(")")? {
+                self.tolerate(self.error("XPST0003", "the type of any map is written map(*)"))?;
+                ItemType::AnyMap
             } else {
                 let key = self.name()?;
                 self.expect(",")?;
