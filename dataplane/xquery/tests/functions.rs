@@ -86,6 +86,10 @@ fn the_function_table_is_complete() {
         (phoenixmldb_xquery::context::MATH_NAMESPACE, MATH),
         (phoenixmldb_xquery::context::MAP_NAMESPACE, MAP),
         (phoenixmldb_xquery::context::ARRAY_NAMESPACE, ARRAY),
+        (
+            "urn:phoenixmldb:host",
+            "decode 2, files 1, media-type 1, request 1, save-session 2, set-state 2, state 1, utf-8 1",
+        ),
     ] {
         for entry in list.split(", ") {
             let (name, arities) = entry.split_once(' ').unwrap();

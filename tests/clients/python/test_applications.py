@@ -27,6 +27,17 @@ def write(folder: Path, files: dict[str, str]) -> Path:
     return folder
 
 
+def test_an_application_for_basex_takes_its_other_files_along(shared_cluster: Cluster, tmp_path: Path) -> None:
+    files = {
+        "application.json": '{"path": "/ported", "dialect": "basex"}',
+        "page.xqm": "module namespace p = 'urn:p'; declare %rest:path('/') function p:home() { doc('page.xml') };",
+        "page.xml": "<page/>",
+    }
+    with Client(shared_cluster.endpoints) as client:
+        planned = client.deploy(write(tmp_path / "ported", files), dry_run=True)
+    assert ("file", "page.xml") in [(change.kind, change.name) for change in planned.changes]
+
+
 def test_an_application_is_deployed_served_and_removed(shared_cluster: Cluster, tmp_path: Path) -> None:
     manifest = json.dumps({"path": "/python-shop"})
     folder = write(tmp_path / "shop", {"application.json": manifest, "shop.xqm": MODULE, "static/a.css": "p {}"})

@@ -54,7 +54,18 @@ fn static_error(source: &str) -> Option<PublicError> {
 impl ApplicationService for DocumentNode {
     /// The application `stuck` never accepts its uploads, and `privileged` needs the permission `admin`.
     async fn deploy(&self, request: Request<DeployRequest>) -> Answer<DeployResponse> {
-        let DeployRequest { name, files, dry_run, .. } = request.into_inner();
+        let DeployRequest { name, files, dry_run, list_obstacles } = request.into_inner();
+        if list_obstacles {
+            let whole = Obstacle {
+                file: "sum.xq".into(),
+                message: "not supported".into(),
+                is_warning: true,
+                ..Default::default()
+            };
+            let placed =
+                Obstacle { line: 1, column: 5, message: "not declared".into(), is_warning: false, ..whole.clone() };
+            return Ok(Response::new(DeployResponse { obstacles: vec![whole, placed], ..Default::default() }));
+        }
         if name == "privileged" {
             let error = PublicError::new(Code::PermissionDenied, "the role clerk is not yours");
             return Err(error.help("ask an administrator").with("needs", "admin").into());
