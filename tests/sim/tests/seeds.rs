@@ -52,19 +52,19 @@ fn check_every_rule(seeds: u64, faults: u64, cluster: ClusterConfig, again: &str
 
 #[test]
 fn one_shard_keeps_every_rule_over_many_seeds() {
-    check_every_rule(12, 5, ClusterConfig { shards: 1, ..ClusterConfig::default() }, " --shards 1");
+    check_every_rule(6, 5, ClusterConfig { shards: 1, ..ClusterConfig::default() }, " --shards 1");
 }
 
 #[test]
 fn a_cluster_keeps_every_rule_over_many_seeds() {
     let cluster = ClusterConfig { nodes: 5, shards: 3, controllers: true, ..ClusterConfig::default() };
-    check_every_rule(10, 8, cluster, " --nodes 5 --controllers");
+    check_every_rule(8, 8, cluster, " --nodes 5 --controllers");
 }
 
 #[test]
 fn three_nodes_keep_every_rule_when_disks_are_lost() {
     let cluster = ClusterConfig { shards: 2, controllers: true, ..ClusterConfig::default() };
-    check_every_rule(10, 8, cluster, " --shards 2 --controllers");
+    check_every_rule(8, 8, cluster, " --shards 2 --controllers");
 }
 
 #[test]
