@@ -133,5 +133,7 @@ pub(crate) fn may_have_routes(text: &str) -> bool {
         && (text.contains("rest:")
             || text.contains("restxq:")
             || text.contains("/restxq")
+            // The BaseX dialect predeclares the prefix, and a guard needs no other annotation.
+            || text.contains("perm:check")
             || text.contains(PERMISSIONS_NAMESPACE))
 }

@@ -116,6 +116,9 @@ async fn the_report_has_every_obstacle(api: &Api) {
     let twice = [("application.json", r#"{"dialect": "basex"}"#), ("a.xqm", LOGIN), ("b.xqm", LOGIN)];
     let report = json(200, deploy(api, "faulty?listObstacles=true", &twice).await);
     assert!(report["obstacles"][2]["message"].as_str().unwrap().contains("a.xqm:6 answers the same"), "{report}");
+    let guard = "module namespace g = 'urn:guard'; declare %perm:check('/') function g:f() { () };";
+    let guarded = [("application.json", r#"{"dialect": "basex"}"#), ("a.xqm", LOGIN), ("guard.xqm", guard)];
+    problem(400, "is not supported", deploy(api, "faulty", &guarded).await);
     problem(400, "dialekt", deploy(api, "faulty", &[("application.json", r#"{"dialekt": "basex"}"#)]).await);
     problem(
         400,
