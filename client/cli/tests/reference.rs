@@ -4,22 +4,29 @@
 
 use clap::{Arg, Command};
 use phoenixmldb_cli::args::{GROUPS, grammar};
+use std::collections::BTreeMap;
 use std::path::Path;
 
 /// The manual's maximum line length for prose.
 const LINE_WIDTH: usize = 132;
+
+/// The most words of a description that only repeats the name of its argument, such as "Container name".
+const OBVIOUS_WORDS: usize = 2;
+
+/// The most words of a description that is repeated rather than linked when several commands share the option.
+const REPEATED_WORDS: usize = 5;
 
 const INTRODUCTION: &str = "\
 # Command reference
 
 <!-- Generated from the CLI definition by client/cli/tests/reference.rs. Regenerate with PHOENIXMLDB_GOLDEN=write. -->
 
-This page lists every command of `phoenixmldb-cluster` with its arguments and options. `phoenixmldb-cluster help COMMAND` prints
-the same information. For exit codes and error codes, see [Errors](errors.md).";
+This page lists every command of `phoenixmldb-cluster` with its arguments and options. `phoenixmldb-cluster help COMMAND` also
+shows examples and notes. For exit codes and error codes, see [Errors](errors.md).";
 
 /// Escapes the characters of help text that Markdown would interpret.
 fn escaped(text: &str) -> String {
-    text.replace('*', "\\*").replace('<', "\\<").replace('|', "\\|")
+    text.replace('*', "\\*").replace('<', "\\<")
 }
 
 /// Formats help text as a Markdown paragraph.
@@ -43,14 +50,18 @@ fn sentence(text: &str) -> String {
     format!("{}.", words.join(" ").trim_end_matches('.'))
 }
 
-fn code_block(language: &str, lines: &[&str]) -> String {
+fn code_block(lines: &[&str]) -> String {
     let lines: Vec<&str> = lines.iter().map(|line| line.trim()).collect();
-    format!("```{language}\n{}\n```", lines.join("\n"))
+    format!("```text\n{}\n```", lines.join("\n"))
 }
 
-/// The table row of an argument or option: its syntax, description, possible values and default.
-fn row(arg: &Arg) -> String {
+fn syntax(arg: &Arg) -> String {
     let short = arg.get_short().map(|short| format!("-{short}, ")).unwrap_or_default();
+    format!("`{short}{arg}`")
+}
+
+/// The help of an argument or option, with its possible values and default.
+fn description(arg: &Arg) -> String {
     let help = arg.get_long_help().or(arg.get_help()).map(ToString::to_string);
     let mut parts = vec![sentence(&help.unwrap_or_else(|| panic!("{arg} has no help")))];
     if arg.get_action().takes_values() {
@@ -71,59 +82,52 @@ fn row(arg: &Arg) -> String {
     if arg.is_required_set() && !arg.is_positional() {
         parts.push("Required.".to_owned());
     }
-    format!("| `{short}{arg}` | {} |", escaped(&parts.join(" ")))
+    escaped(&parts.join(" "))
 }
 
-/// A table of the visible arguments among `args`, or `None` if there are none.
-fn table<'a>(title: &str, args: impl Iterator<Item = &'a Arg>) -> Option<String> {
-    let rows: Vec<String> = args.filter(|arg| !arg.is_hide_set()).map(row).collect();
-    (!rows.is_empty()).then(|| format!("| {title} | Description |\n|---|---|\n{}", rows.join("\n")))
-}
+/// For the list item of each option, the first command that has it.
+type FirstUses = BTreeMap<String, String>;
 
-/// The code block language for a line of the text that follows the options in `--help`, or `None` for prose.
-fn language(line: &str) -> Option<&'static str> {
-    if line.starts_with("  ") {
-        Some("sh")
-    } else if line.starts_with(|first: char| first.is_ascii_digit()) {
-        // A row in the table of exit codes.
-        Some("text")
-    } else {
-        None
-    }
-}
-
-/// The examples and notes that follow the options in `--help`.
-fn notes(command: &Command) -> Vec<String> {
-    let text = command.get_after_help().map(ToString::to_string).unwrap_or_default();
-    let mut blocks = Vec::new();
-    for part in text.split("\n\n") {
-        let lines: Vec<&str> = part.lines().collect();
-        for run in lines.chunk_by(|a, b| language(a) == language(b)) {
-            blocks.push(match language(run[0]) {
-                Some(language) => code_block(language, run),
-                None => paragraph(&run.join(" ")),
-            });
+/// Lists the visible arguments of the command `path`. Options that an earlier command has described link to it.
+fn list<'a>(args: impl Iterator<Item = &'a Arg>, path: &str, first_uses: &mut FirstUses) -> Option<String> {
+    let mut items = Vec::new();
+    let mut shared: BTreeMap<String, Vec<String>> = BTreeMap::new();
+    for arg in args.filter(|arg| !arg.is_hide_set()) {
+        let text = description(arg);
+        let words = text.split_whitespace().count();
+        let item = format!("- {}: {text}", syntax(arg));
+        if let Some(long) = arg.get_long() {
+            let first = first_uses.entry(item.clone()).or_insert_with(|| path.to_owned());
+            if first.as_str() == path || words <= REPEATED_WORDS {
+                items.push(item);
+            } else {
+                shared.entry(first.clone()).or_default().push(format!("`--{long}`"));
+            }
+        } else if words > OBVIOUS_WORDS {
+            items.push(item);
         }
     }
-    blocks
+    for (first, options) in shared {
+        items.push(format!("- {}: As for [`{first}`](#{}).", options.join(", "), first.replace(' ', "-")));
+    }
+    (!items.is_empty()).then(|| items.join("\n"))
 }
 
 /// Appends the sections of a command and its subcommands. `path` is the command as typed after the program name.
-fn describe(command: &Command, path: &str, level: usize, blocks: &mut Vec<String>) {
+fn describe(command: &Command, path: &str, level: usize, first_uses: &mut FirstUses, blocks: &mut Vec<String>) {
     blocks.push(format!("{} {path}", "#".repeat(level)));
     let about = command.get_long_about().or(command.get_about()).map(ToString::to_string);
     let about = about.unwrap_or_else(|| panic!("{path} has no summary"));
     blocks.extend(about.split("\n\n").map(|part| paragraph(&sentence(part))));
     let usage = command.clone().render_usage().to_string();
     let usage: Vec<&str> = usage.trim_start_matches("Usage:").lines().collect();
-    blocks.push(code_block("text", &usage));
-    blocks.extend(table("Argument", command.get_positionals()));
+    blocks.push(code_block(&usage));
     let is_own_option = |arg: &&Arg| !arg.is_positional() && !arg.is_global_set() && arg.get_long() != Some("help");
-    blocks.extend(table("Option", command.get_arguments().filter(is_own_option)));
-    blocks.extend(notes(command));
+    let args = command.get_positionals().chain(command.get_arguments().filter(is_own_option));
+    blocks.extend(list(args, path, first_uses));
     for subcommand in command.get_subcommands() {
         if !subcommand.is_hide_set() && subcommand.get_name() != "help" {
-            describe(subcommand, &format!("{path} {}", subcommand.get_name()), level + 1, blocks);
+            describe(subcommand, &format!("{path} {}", subcommand.get_name()), level + 1, first_uses, blocks);
         }
     }
 }
@@ -140,11 +144,12 @@ fn page() -> String {
     blocks.push(overview.join("\n"));
     blocks.push("## Global options".to_owned());
     blocks.push("Every command accepts these options, before or after the command name.".to_owned());
-    blocks.extend(table("Option", grammar.get_arguments().filter(|arg| arg.is_global_set())));
+    let mut first_uses = FirstUses::new();
+    blocks.extend(list(grammar.get_arguments().filter(|arg| arg.is_global_set()), "global options", &mut first_uses));
     for (heading, names) in GROUPS {
         blocks.push(format!("## {heading} commands"));
         for name in *names {
-            describe(grammar.find_subcommand(name).unwrap(), name, 3, &mut blocks);
+            describe(grammar.find_subcommand(name).unwrap(), name, 3, &mut first_uses, &mut blocks);
         }
     }
     blocks.join("\n\n") + "\n"
