@@ -20,6 +20,17 @@ const TEST_NAME_MAX: usize = 70;
 /// Most words of a doc comment that only repeats a name.
 const SHORT_COMMENT_WORDS: usize = 3;
 
+/// Most words of each section of the manual, as `wc -w` counts them.
+const SECTION_WORDS_MAX: &[(&str, usize)] = &[
+    ("start", 1_900),
+    ("concepts", 3_200),
+    ("develop", 21_200),
+    ("operate", 16_900),
+    ("reference", 38_500),
+    ("internals", 16_500),
+    ("decisions", 11_000),
+];
+
 /// Crates that others import. There the lint `missing_docs` holds, and a short comment is better than none.
 const DOCUMENTED: &[&str] = &["client", "proto", "types", "xdm", "xquery"];
 
@@ -401,6 +412,17 @@ fn the_index_lists_every_page_of_the_manual() {
     let missing: Vec<String> =
         pages.keys().filter(needs_entry).filter(|path| !listed.contains(*path)).map(|path| name(path)).collect();
     assert!(missing.is_empty(), "docs/README.md does not list {missing:?}");
+}
+
+#[test]
+fn each_section_of_the_manual_stays_within_its_word_limit() {
+    let pages = files(".md");
+    for &(section, limit) in SECTION_WORDS_MAX {
+        let folder = root().join("docs").join(section);
+        let own = pages.iter().filter(|page| page.starts_with(&folder));
+        let words: usize = own.map(|page| fs::read_to_string(page).unwrap().split_whitespace().count()).sum();
+        assert!(words <= limit, "docs/{section} has {words} words; shorten it to {limit}");
+    }
 }
 
 #[test]
