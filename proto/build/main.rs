@@ -4,6 +4,7 @@
 
 #![allow(clippy::print_stdout)] // how a build script talks to cargo
 
+mod stubs;
 mod unary;
 
 use std::{env, error::Error, ffi::OsStr, fs, path::PathBuf};

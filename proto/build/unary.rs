@@ -27,7 +27,11 @@ impl ServiceGenerator for Generator {
         rewriter.visit_file_mut(&mut file);
         let expected = 2 * unary_methods(&service).count();
         assert_eq!(rewriter.rewritten, expected, "tonic's generated code has changed; adapt {}", file!());
-        output.push_str(&file.into_token_stream().to_string());
+        output.push_str(&file.to_token_stream().to_string());
+        if service.package != "phoenixmldb.internal.v1" {
+            let Some(syn::Item::Mod(server)) = file.items.last() else { panic!("tonic generates the server last") };
+            output.push_str(&crate::stubs::generate(&service, &server.ident));
+        }
 
         for method in unary_methods(&service) {
             for (name, rust_type) in

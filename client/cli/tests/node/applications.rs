@@ -2,7 +2,6 @@
 
 use super::{Answer, BEGUN_MS, DocumentNode};
 use phoenixmldb_proto::PublicError;
-use phoenixmldb_proto::v1::application_service_server::ApplicationService;
 use phoenixmldb_proto::v1::*;
 use phoenixmldb_types::Code;
 use tonic::{Request, Response, Status};
@@ -51,7 +50,7 @@ fn static_error(source: &str) -> Option<PublicError> {
 }
 
 #[tonic::async_trait]
-impl ApplicationService for DocumentNode {
+impl ApplicationServiceStub for DocumentNode {
     /// The application `stuck` never accepts its uploads, and `privileged` needs the permission `admin`.
     async fn deploy(&self, request: Request<DeployRequest>) -> Answer<DeployResponse> {
         let DeployRequest { name, files, dry_run, list_obstacles } = request.into_inner();

@@ -2,7 +2,6 @@
 
 use super::{Answer, COMMITTED, DocumentNode, metadata};
 use phoenixmldb_proto::PublicError;
-use phoenixmldb_proto::v1::change_service_server::ChangeService;
 use phoenixmldb_proto::v1::*;
 use phoenixmldb_types::{Code, Timestamp};
 use std::time::Duration;
@@ -44,7 +43,7 @@ fn events(list: &ListChangesRequest) -> Vec<ChangeEvent> {
 }
 
 #[tonic::async_trait]
-impl ChangeService for DocumentNode {
+impl ChangeServiceStub for DocumentNode {
     /// Ignores the limit, so that the command has to stop within a page.
     async fn list_changes(&self, list: Request<ListChangesRequest>) -> Answer<ListChangesResponse> {
         let list = list.into_inner();

@@ -1,7 +1,6 @@
 //! The cluster service of a node, with fixed answers.
 
 use phoenixmldb_proto::PublicError;
-use phoenixmldb_proto::admin::cluster_service_server::ClusterService;
 use phoenixmldb_proto::admin::*;
 use phoenixmldb_proto::admin::{SplitShardRequest, SplitShardResponse, SplitStep};
 use phoenixmldb_types::Code;
@@ -52,30 +51,12 @@ pub(crate) struct Cluster(pub(crate) ClusterSnapshot, pub(crate) Vec<ShardCheck>
 type Answers<T> = Pin<Box<dyn Stream<Item = Result<T, Status>> + Send>>;
 
 #[tonic::async_trait]
-impl ClusterService for Cluster {
+impl ClusterServiceStub for Cluster {
     type WatchClusterStream = Answers<WatchClusterResponse>;
     type WatchTopologyStream = Answers<WatchTopologyResponse>;
 
     async fn get_cluster(&self, _: Request<GetClusterRequest>) -> Result<Response<GetClusterResponse>, Status> {
         Ok(Response::new(GetClusterResponse { cluster: Some(self.0.clone()) }))
-    }
-
-    async fn watch_cluster(
-        &self,
-        _: Request<WatchClusterRequest>,
-    ) -> Result<Response<Self::WatchClusterStream>, Status> {
-        Err(Status::unimplemented("the command line calls GetCluster again and again instead"))
-    }
-
-    async fn get_topology(&self, _: Request<GetTopologyRequest>) -> Result<Response<GetTopologyResponse>, Status> {
-        Err(Status::unimplemented("no command needs it"))
-    }
-
-    async fn watch_topology(
-        &self,
-        _: Request<WatchTopologyRequest>,
-    ) -> Result<Response<Self::WatchTopologyStream>, Status> {
-        Err(Status::unimplemented("no command needs it"))
     }
 
     async fn locate(&self, _: Request<LocateRequest>) -> Result<Response<LocateResponse>, Status> {

@@ -2,7 +2,6 @@
 
 use super::DocumentNode;
 use phoenixmldb_proto::PublicError;
-use phoenixmldb_proto::v1::index_service_server::IndexService;
 use phoenixmldb_proto::v1::*;
 use phoenixmldb_types::{Code, IndexDefinition};
 use tonic::{Request, Response, Status};
@@ -22,7 +21,7 @@ fn known() -> [IndexInfo; 4] {
 }
 
 #[tonic::async_trait]
-impl IndexService for DocumentNode {
+impl IndexServiceStub for DocumentNode {
     async fn create_index(
         &self,
         request: Request<CreateIndexRequest>,
@@ -67,12 +66,5 @@ impl IndexService for DocumentNode {
         _: Request<RebuildIndexesRequest>,
     ) -> Result<Response<RebuildIndexesResponse>, Status> {
         Ok(Response::new(RebuildIndexesResponse { indexes: vec![index("total", "building", 0)] }))
-    }
-
-    async fn cancel_index_build(
-        &self,
-        _: Request<CancelIndexBuildRequest>,
-    ) -> Result<Response<CancelIndexBuildResponse>, Status> {
-        Err(Status::unimplemented("no script needs it"))
     }
 }

@@ -14,9 +14,6 @@ pub(crate) mod queries;
 mod rules;
 
 use phoenixmldb_proto::PublicError;
-use phoenixmldb_proto::v1::container_service_server::ContainerService;
-use phoenixmldb_proto::v1::document_service_server::DocumentService;
-use phoenixmldb_proto::v1::transaction_service_server::TransactionService;
 use phoenixmldb_proto::v1::*;
 use phoenixmldb_types::Code;
 use phoenixmldb_types::xquery_module::MODULES_CONTAINER;
@@ -189,23 +186,10 @@ pub(crate) async fn serve(services: Router) -> String {
 
 type Answer<T> = Result<Response<T>, Status>;
 
+/// Lacks `GetDocuments`, like a node of an earlier release.
 #[tonic::async_trait]
-impl DocumentService for DocumentNode {
+impl DocumentServiceStub for DocumentNode {
     type GetDocumentStreamStream = tokio_stream::Empty<Result<GetDocumentPiece, Status>>;
-
-    async fn put_document_stream(
-        &self,
-        _: Request<tonic::Streaming<PutDocumentPiece>>,
-    ) -> Result<Response<PutDocumentResponse>, Status> {
-        Err(Status::unimplemented("this node has no large documents"))
-    }
-
-    async fn get_document_stream(
-        &self,
-        _: Request<GetDocumentRequest>,
-    ) -> Result<Response<Self::GetDocumentStreamStream>, Status> {
-        Err(Status::unimplemented("this node has no large documents"))
-    }
 
     async fn put_document(&self, put: Request<PutDocumentRequest>) -> Answer<PutDocumentResponse> {
         let put = put.into_inner();
@@ -226,15 +210,6 @@ impl DocumentService for DocumentNode {
         }
         let document = Some(replaceable(&put.container, &put.name, put.if_version)?);
         Ok(Response::new(PutDocumentResponse { document, created: is_module }))
-    }
-
-    /// Like a node of an earlier release.
-    async fn get_documents(&self, _: Request<GetDocumentsRequest>) -> Answer<GetDocumentsResponse> {
-        Err(Status::unimplemented("GetDocuments"))
-    }
-
-    async fn restore_documents(&self, _: Request<PutDocumentsRequest>) -> Answer<PutDocumentsResponse> {
-        Err(Status::unimplemented("RestoreDocuments"))
     }
 
     async fn put_documents(&self, put: Request<PutDocumentsRequest>) -> Answer<PutDocumentsResponse> {
@@ -269,10 +244,6 @@ impl DocumentService for DocumentNode {
         }))
     }
 
-    async fn document_exists(&self, _: Request<DocumentExistsRequest>) -> Answer<DocumentExistsResponse> {
-        Err(Status::unimplemented("no command needs it"))
-    }
-
     async fn delete_document(&self, _: Request<DeleteDocumentRequest>) -> Answer<DeleteDocumentResponse> {
         Ok(Response::new(DeleteDocumentResponse { deleted: true, ..DeleteDocumentResponse::default() }))
     }
@@ -295,7 +266,7 @@ impl DocumentService for DocumentNode {
 }
 
 #[tonic::async_trait]
-impl ContainerService for DocumentNode {
+impl ContainerServiceStub for DocumentNode {
     async fn create_container(&self, create: Request<CreateContainerRequest>) -> Answer<CreateContainerResponse> {
         let create = create.into_inner();
         // The one that there is has no index.
@@ -307,10 +278,6 @@ impl ContainerService for DocumentNode {
         HAS_MODULES_CONTAINER.fetch_or(create.name == MODULES_CONTAINER, Ordering::Relaxed);
         let container = ContainerInfo { name: create.name, options: create.options, ..ContainerInfo::default() };
         Ok(Response::new(CreateContainerResponse { container: Some(container), created: true }))
-    }
-
-    async fn get_container(&self, _: Request<GetContainerRequest>) -> Answer<GetContainerResponse> {
-        Err(Status::unimplemented("no command needs it"))
     }
 
     /// Counts are with the shards, and these have no leader.
@@ -344,14 +311,10 @@ impl ContainerService for DocumentNode {
     async fn rename_container(&self, _: Request<RenameContainerRequest>) -> Answer<RenameContainerResponse> {
         Ok(Response::new(RenameContainerResponse::default()))
     }
-
-    async fn delete_container(&self, _: Request<DeleteContainerRequest>) -> Answer<DeleteContainerResponse> {
-        Err(Status::unimplemented("no command needs it"))
-    }
 }
 
 #[tonic::async_trait]
-impl TransactionService for DocumentNode {
+impl TransactionServiceStub for DocumentNode {
     type TransactionExecuteStream = tokio_stream::Once<Result<TransactionExecuteResponse, Status>>;
 
     async fn begin_transaction(&self, begin: Request<BeginTransactionRequest>) -> Answer<BeginTransactionResponse> {

@@ -2,7 +2,6 @@
 
 use super::BEGUN_MS;
 use phoenixmldb_proto::PublicError;
-use phoenixmldb_proto::v1::query_service_server::QueryService;
 use phoenixmldb_proto::v1::*;
 use phoenixmldb_types::Code;
 use tonic::{Request, Response, Status};
@@ -14,7 +13,7 @@ pub(crate) const NAMED: [(&str, &str); 3] =
 pub(crate) struct RunningQueries;
 
 #[tonic::async_trait]
-impl QueryService for RunningQueries {
+impl QueryServiceStub for RunningQueries {
     type ExecuteStream = tokio_stream::Once<Result<ExecuteResponse, Status>>;
     type RunBulkUpdateStream = tokio_stream::Once<Result<BulkUpdateProgress, Status>>;
 
@@ -23,14 +22,6 @@ impl QueryService for RunningQueries {
         let killed = PublicError::new(Code::QueryKilled, "an operator ended the query");
         let killed = killed.help("ask whoever runs the cluster before you send it again: it may have held up others");
         Ok(Response::new(tokio_stream::once(Err(killed.into()))))
-    }
-
-    async fn compile(&self, _: Request<CompileRequest>) -> Result<Response<CompileResponse>, Status> {
-        Err(Status::unimplemented("no script needs it"))
-    }
-
-    async fn explain(&self, _: Request<ExplainRequest>) -> Result<Response<ExplainResponse>, Status> {
-        Err(Status::unimplemented("no script needs it"))
     }
 
     async fn list_queries(&self, _: Request<ListQueriesRequest>) -> Result<Response<ListQueriesResponse>, Status> {
@@ -70,20 +61,6 @@ impl QueryService for RunningQueries {
         }
         statistics.shapes.truncate(request.limit as usize);
         Ok(Response::new(statistics))
-    }
-
-    async fn prepare_bulk_update(
-        &self,
-        _: Request<PrepareBulkUpdateRequest>,
-    ) -> Result<Response<PrepareBulkUpdateResponse>, Status> {
-        Err(Status::unimplemented("no script runs a bulk update"))
-    }
-
-    async fn run_bulk_update(
-        &self,
-        _: Request<RunBulkUpdateRequest>,
-    ) -> Result<Response<Self::RunBulkUpdateStream>, Status> {
-        Err(Status::unimplemented("no script runs a bulk update"))
     }
 
     async fn kill_query(&self, request: Request<KillQueryRequest>) -> Result<Response<KillQueryResponse>, Status> {

@@ -2,7 +2,6 @@
 
 use super::{Answer, DocumentNode};
 use phoenixmldb_proto::PublicError;
-use phoenixmldb_proto::v1::rule_service_server::RuleService;
 use phoenixmldb_proto::v1::*;
 use phoenixmldb_types::Code;
 use tonic::{Request, Response};
@@ -31,7 +30,7 @@ pub(super) fn put_invalid(put: &PutDocumentRequest) -> Answer<PutDocumentRespons
 }
 
 #[tonic::async_trait]
-impl RuleService for DocumentNode {
+impl RuleServiceStub for DocumentNode {
     async fn set_rules(&self, request: Request<SetRulesRequest>) -> Answer<SetRulesResponse> {
         let SetRulesRequest { container: name, change, create, .. } = request.into_inner();
         let RulesChange { rules, mut schemas, .. } = change.unwrap_or_default();
