@@ -55,16 +55,15 @@ pub fn alerts() -> Vec<Alert> {
     found
 }
 
-/// The queries of the dashboard, each with the title of its panel.
-pub fn dashboard() -> Vec<(String, String)> {
+/// The queries of the dashboard.
+pub fn dashboard() -> Vec<String> {
     let dashboard: serde_json::Value =
         serde_json::from_str(&text("deploy/observability/grafana/dashboard.json")).unwrap();
     let mut found = Vec::new();
     for panel in dashboard["panels"].as_array().unwrap() {
         for target in panel["targets"].as_array().into_iter().flatten() {
             // Grafana fills these in.
-            let query = target["expr"].as_str().unwrap().replace("$__rate_interval", "5m");
-            found.push((panel["title"].as_str().unwrap().to_owned(), query));
+            found.push(target["expr"].as_str().unwrap().replace("$__rate_interval", "5m"));
         }
     }
     found

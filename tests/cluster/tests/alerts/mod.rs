@@ -3,23 +3,23 @@
 //! | file | what is in it |
 //! |---|---|
 //! | `files` | reads the alerts, the dashboard and the documented metrics |
-//! | `promql` | reads and evaluates expressions |
+//! | `promtool` | evaluates expressions |
 //!
-//! No Prometheus is needed. So the time for which a condition has to hold is not tested, nor are the alerts that
-//! compare values over a period. Where `promtool` is installed, it checks the files too.
+//! Alerts are evaluated over a single scrape, so these tests cover neither how long a condition has to hold nor the alerts
+//! that compare values over a period. See `tests/packages/alerts` for tests over time.
 
 #![allow(clippy::unwrap_used, clippy::print_stdout)] // a step that fails is a failed test; progress is printed
 #![allow(unreachable_pub)] // a test program has no users
 
 mod files;
-mod promql;
+mod promtool;
 
 use phoenixmldb_client::admin_v1::LastBackup;
 use phoenixmldb_client::v1::ContainerOptions;
 use phoenixmldb_cluster_tests::metrics::scrape;
 use phoenixmldb_cluster_tests::{LONG_TIMEOUTS, cli, formed, healthy, ok, single, skipped, turn, until};
 use phoenixmldb_local::LocalCluster;
-use promql::{Labels, Sample, Selector, parse};
+use promtool::{Labels, Sample};
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::Write;
 use std::path::Path;
@@ -38,38 +38,63 @@ const DISK_BYTES: u64 = 512 << 20;
 /// What is left free on it, in bytes: between a full disk, at 32 MiB, and one that is not filling up, at a tenth.
 const LEFT_BYTES: u64 = 40 << 20;
 
-#[test]
-fn alerts_and_dashboard_use_metrics_and_labels_that_exist() {
+fn words(text: &str) -> impl Iterator<Item = &str> {
+    text.split(|c: char| !c.is_ascii_alphanumeric() && c != '_').filter(|word| !word.is_empty())
+}
+
+/// Checks the metrics and labels of an expression against the documentation, and returns the labels of its result.
+/// Prometheus cannot do this: to it, a misspelled name is just a series without data.
+fn check_names(expr: &str) -> BTreeSet<String> {
     let mut metrics = files::metrics();
     // Prometheus records this one itself, for every target.
     metrics.insert("up".to_owned(), ("gauge".to_owned(), BTreeSet::new()));
-    let labels_of = |selector: &Selector| {
-        let name = selector.metric.as_str();
-        let histogram = ["_bucket", "_sum", "_count"].iter().find_map(|part| name.strip_suffix(part));
-        let histogram = histogram.and_then(|name| metrics.get(name)).filter(|(kind, _)| kind == "histogram");
-        let (kind, labels) = match histogram {
-            Some((_, labels)) => ("counter", labels),
-            None => metrics
-                .get(name)
-                .map(|(kind, labels)| (kind.as_str(), labels))
-                .ok_or(format!("{name} is not exported"))?,
-        };
-        if selector.is_range != (kind == "counter") {
-            return Err(format!("{name} is a {kind}: counters, and only they, are compared over a period"));
+    let unquoted: String = expr.split('"').step_by(2).collect();
+    let (mut rest, mut grouped, mut result) = (unquoted.as_str(), BTreeSet::new(), None);
+    let mut selected = Vec::new();
+    while let Some(word) = words(rest).next() {
+        rest = rest.split_once(word).unwrap().1.trim_start();
+        match word {
+            "by" | "on" => {
+                let (list, after) = rest.split_once(')').unwrap();
+                grouped.extend(words(list).map(str::to_owned));
+                result.get_or_insert_with(|| grouped.clone());
+                rest = after;
+            }
+            "sum" | "min" | "max" | "count" if rest.starts_with('(') => result = result.or(Some(BTreeSet::new())),
+            "sum" | "min" | "max" | "count" | "and" | "or" | "unless" => {}
+            _ if rest.starts_with('(') || word.starts_with(|c: char| c.is_ascii_digit()) => {}
+            name => {
+                let histogram = ["_bucket", "_sum", "_count"].iter().find_map(|part| name.strip_suffix(part));
+                let histogram = histogram.and_then(|name| metrics.get(name)).filter(|(kind, _)| kind == "histogram");
+                let (kind, own) = histogram.or(metrics.get(name)).unwrap_or_else(|| panic!("{name} is not exported"));
+                let added = TARGET_LABELS.into_iter().chain(name.ends_with("_bucket").then_some("le"));
+                let labels: BTreeSet<String> = own.iter().cloned().chain(added.map(str::to_owned)).collect();
+                if let Some((matchers, after)) = rest.strip_prefix('{').and_then(|rest| rest.split_once('}')) {
+                    assert!(words(matchers).all(|label| labels.contains(label)), "{expr}: {name} has {labels:?}");
+                    rest = after;
+                }
+                let is_counter = histogram.is_some() || kind == "counter";
+                assert_eq!(rest.starts_with('['), is_counter, "{expr}: counters, and only counters, take a range");
+                result.get_or_insert_with(|| labels.clone());
+                selected.push(labels);
+            }
         }
-        let le = name.ends_with("_bucket").then_some("le");
-        Ok(labels.iter().map(String::as_str).chain(TARGET_LABELS).chain(le).map(str::to_owned).collect::<BTreeSet<_>>())
-    };
+    }
+    assert!(selected.iter().all(|labels| grouped.is_subset(labels)), "{expr}: a metric lacks one of {grouped:?}");
+    let mut result = result.unwrap();
+    assert!(!expr.contains("histogram_quantile") || result.remove("le"), "{expr}: a quantile needs the label le");
+    result
+}
+
+#[test]
+fn alerts_and_dashboard_use_metrics_and_labels_that_exist() {
     let mut checked = 0;
-    for (title, query) in files::dashboard() {
-        let labels = parse(&query).and_then(|query| query.labels(&labels_of));
-        assert!(labels.is_ok(), "{title:?} in the dashboard: {labels:?}\n{query}");
+    for query in files::dashboard() {
+        check_names(&query);
         checked += 1;
     }
     for alert in files::alerts() {
-        let expr = &alert.fields["expr"];
-        let labels = parse(expr).and_then(|expr| expr.labels(&labels_of));
-        let labels = labels.unwrap_or_else(|error| panic!("{}: {error}\n{expr}", alert.name));
+        let labels = check_names(&alert.fields["expr"]);
         for text in [&alert.fields["summary"], &alert.fields["description"]] {
             for (_, rest) in text.match_indices("$labels.").map(|(at, found)| text.split_at(at + found.len())) {
                 let label = rest.split([' ', '}']).next().unwrap();
@@ -105,13 +130,15 @@ fn every_alert_gives_a_reason_and_a_command_that_exists() {
 
 #[test]
 fn promtool_accepts_the_files_where_it_is_installed() {
+    if promtool::is_missing() {
+        return;
+    }
     let folder = files::path("deploy/observability");
     for (kind, file) in [("rules", "alerts.yml"), ("config", "prometheus.yml")] {
-        match Command::new("promtool").args(["check", kind, file]).current_dir(&folder).output() {
-            Ok(output) => drop(ok(&output)),
-            Err(error) => phoenixmldb_cluster_tests::skipped(&format!("promtool does not run here: {error}")),
-        }
+        drop(ok(&Command::new("promtool").args(["check", kind, file]).current_dir(&folder).output().unwrap()));
     }
+    let queries = Vec::from_iter(files::dashboard().into_iter().map(|query| format!("({query})")));
+    assert!(promtool::evaluate(&queries.join(" or "), &[]).is_empty());
 }
 
 /// What Prometheus would have of these nodes.
@@ -132,11 +159,13 @@ async fn samples(nodes: &[String]) -> Vec<Sample> {
 /// The alerts whose condition holds, with the labels of each case.
 fn holding(samples: &[Sample]) -> BTreeMap<String, Vec<Labels>> {
     let alerts = files::alerts().into_iter().filter(|alert| !OVER_A_PERIOD.contains(&alert.name.as_str()));
-    let cases = alerts.map(|alert| {
-        let cases = parse(&alert.fields["expr"]).and_then(|expr| expr.evaluate(samples));
-        (alert.name, cases.unwrap().into_iter().map(|(labels, _)| labels).collect())
-    });
-    cases.filter(|(_, cases): &(String, Vec<Labels>)| !cases.is_empty()).collect()
+    // A single expression needs only one run of promtool.
+    let named = alerts.map(|it| format!(r#"label_replace({}, "alertname", "{}", "", "")"#, it.fields["expr"], it.name));
+    let mut cases: BTreeMap<String, Vec<Labels>> = BTreeMap::new();
+    for mut labels in promtool::evaluate(&Vec::from_iter(named).join(" or "), samples) {
+        cases.entry(labels.remove("alertname").unwrap()).or_default().push(labels);
+    }
+    cases
 }
 
 fn sample(metric: &str, labels: &[(&str, &str)], value: f64) -> Sample {
@@ -146,6 +175,9 @@ fn sample(metric: &str, labels: &[(&str, &str)], value: f64) -> Sample {
 
 #[test]
 fn one_of_several_clusters_that_is_down_is_one_alert() {
+    if promtool::is_missing() {
+        return;
+    }
     let up =
         |cluster, node, value| sample("up", &[("job", "phoenixmldb"), ("cluster", cluster), ("instance", node)], value);
     let info = sample("phoenixmldb_build_info", &[("cluster", "a")], 1.0);
@@ -157,9 +189,12 @@ fn one_of_several_clusters_that_is_down_is_one_alert() {
 
 #[test]
 fn a_certificate_that_expires_soon_is_an_alert() {
-    let (now, day) = (1.8e9, 86_400.0);
+    if promtool::is_missing() {
+        return;
+    }
+    let (now, day) = (f64::from(promtool::NOW_SECONDS), 86_400.0);
     for (end, fires) in [(0.0, false), (now + 21.0 * day, false), (now + 19.0 * day, true), (now - day, true)] {
-        let page = [sample("time", &[], now), sample("phoenixmldb_certificate_end_timestamp_seconds", &[], end)];
+        let page = [sample("phoenixmldb_certificate_end_timestamp_seconds", &[], end)];
         assert_eq!(holding(&page).contains_key("PhoenixmlDbCertificateExpiring"), fires, "{end}");
     }
 }
@@ -182,6 +217,9 @@ async fn until_holding(nodes: &[String], expected: &[&str]) -> BTreeMap<String, 
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn alerts_hold_in_their_state_and_never_in_a_healthy_cluster() {
+    if promtool::is_missing() {
+        return;
+    }
     let _turn = turn().await;
     let folder = tempfile::tempdir().unwrap();
     let mut cluster = LocalCluster::combined(folder.path(), 3, LONG_TIMEOUTS).unwrap();
@@ -266,6 +304,9 @@ impl Drop for SmallDisk<'_> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_disk_that_fills_up_is_an_alert() {
+    if promtool::is_missing() {
+        return;
+    }
     let _turn = turn().await;
     let folder = tempfile::tempdir().unwrap();
     let Some(disk) = SmallDisk::mount(folder.path()) else { return skipped("mounting a small disk needs root") };
