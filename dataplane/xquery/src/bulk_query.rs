@@ -10,6 +10,7 @@
 //! around that scan also handle each item on its own, the updates of the query are those of all batches together. The host
 //! has to ensure that a batch changes only its own documents, and reads no others of their container.
 
+use crate::compile::expressions::{each_plan, is_call_of, is_streaming};
 use crate::compile::operators::{Access, Collection, Mode, Scan};
 use crate::compile::plan::{Clause, Global, Op, Plan, Program, Step, Update};
 use crate::compile::{compile_program, dependencies, optimize};
@@ -19,7 +20,6 @@ use crate::eval::{Env, Evaluator};
 use crate::fault::guarded;
 use crate::fragment::FRAGMENT_NAMESPACE;
 use crate::planner::declarations::{Declaration, Declarations, Reached};
-use crate::planner::expressions::{each_plan, is_call_of, is_streaming};
 use crate::query::Query;
 use crate::shards::ShardRequest;
 use crate::stack::for_tree;

@@ -1,7 +1,7 @@
 //! Finds the request headers that a program can read.
 
+use crate::compile::expressions::each_plan;
 use crate::compile::plan::{FunctionRef, Op, Plan, Program};
-use crate::planner::expressions::each_plan;
 use crate::web::REQUEST_NAMESPACE;
 use std::collections::BTreeSet;
 

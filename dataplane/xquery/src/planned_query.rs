@@ -1,6 +1,7 @@
 //! A query that is planned for a database, and the description of its operators.
 
 use crate::compile::explain::{constructor, label};
+use crate::compile::expressions::{each_plan, is_call_of, literal_argument};
 use crate::compile::operators::{Access, Collection, Mode, Remote, Test};
 use crate::compile::plan::{Clause, Op, Plan, Program, Slot};
 use crate::compile::{Scope, children, clause_children, compile_program, dependencies, optimize};
@@ -13,7 +14,6 @@ use crate::fault::guarded;
 use crate::functions::placeholders;
 use crate::functions::signature::Depends;
 use crate::planner::declarations::{Declaration, Declarations, Reached, Traits};
-use crate::planner::expressions::{each_plan, is_call_of, literal_argument};
 use crate::query::Query;
 use crate::shards::{Shape, ShardRequest};
 use crate::stack::{deeper, for_tree};

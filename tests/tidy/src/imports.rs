@@ -33,6 +33,15 @@ pub fn circles(src: &Path) -> Vec<Vec<String>> {
     circles_of(&sources)
 }
 
+/// The imports between the files below a `src` folder: the importing file and the imported one, named as in [`circles`].
+#[must_use]
+pub fn edges(src: &Path) -> Vec<(String, String)> {
+    let mut sources = BTreeMap::new();
+    read(src, &Vec::new(), &mut sources);
+    let imports = import_graph(&sources, true);
+    imports.iter().flat_map(|(from, all)| all.iter().map(|to| (from.join("/"), to.join("/")))).collect()
+}
+
 fn read(folder: &Path, module: &Module, sources: &mut BTreeMap<Module, Source>) {
     let has_library = folder.join("lib.rs").exists();
     for entry in fs::read_dir(folder).into_iter().flatten().flatten() {
@@ -224,8 +233,8 @@ fn circles_of(sources: &BTreeMap<Module, Source>) -> Vec<Vec<String>> {
     circles.iter().map(|circle| circle.iter().map(|member| member.join("/")).collect()).collect()
 }
 
-/// The sets of modules that all reach each other. `into_folders` counts what a module uses from its own folder.
-fn components(sources: &BTreeMap<Module, Source>, into_folders: bool) -> BTreeSet<Vec<Module>> {
+/// What each module imports. `into_folders` counts what a module uses from its own folder.
+fn import_graph(sources: &BTreeMap<Module, Source>, into_folders: bool) -> BTreeMap<Module, BTreeSet<Module>> {
     let imports_of = |(module, source): (&Module, &Source)| {
         let names = source.names.iter().map(|(name, path)| (path, source.exported.contains(name)));
         let import = |(path, is_export): (&Vec<String>, bool)| {
@@ -235,7 +244,12 @@ fn components(sources: &BTreeMap<Module, Source>, into_folders: bool) -> BTreeSe
         let found = names.chain(source.paths.iter().map(|path| (path, false))).filter_map(import);
         (module.clone(), found.collect::<BTreeSet<Module>>())
     };
-    let imports: BTreeMap<Module, BTreeSet<Module>> = sources.iter().map(imports_of).collect();
+    sources.iter().map(imports_of).collect()
+}
+
+/// The sets of modules that all reach each other.
+fn components(sources: &BTreeMap<Module, Source>, into_folders: bool) -> BTreeSet<Vec<Module>> {
+    let imports = import_graph(sources, into_folders);
     let reachable = |from: &Module| {
         let (mut found, mut next) = (BTreeSet::new(), vec![from]);
         while let Some(module) = next.pop() {

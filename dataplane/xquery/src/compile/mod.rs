@@ -17,6 +17,7 @@ pub(crate) mod explain;
 #[cfg(test)]
 mod explain_test;
 mod expr;
+pub(crate) mod expressions;
 mod flwor;
 mod modules;
 pub(crate) mod operators;

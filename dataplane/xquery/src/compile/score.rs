@@ -10,14 +10,14 @@
 //! The statistics cover the *population*: the searched expression without its predicates, over all iterations of the
 //! loops in the same FLWOR expression. No later stage has to know about score variables.
 
+use super::expressions::{
+    Mention, bound_slots, each_plan_mut, each_slot, each_slot_of_clause, is_call_of, size, uses_focus,
+};
 use super::plan::{Clause, Op, Plan, Predicate, Slot, Step, StepTest};
 use super::{Compiler, builtins, dependencies};
 use crate::context::{FN_NAMESPACE, FULL_TEXT_NAMESPACE};
 use crate::functions::ranking::{RELEVANCE, STATISTICS, TEXT_WITHOUT};
 use crate::limits::SCORED_OPERATIONS_MAX;
-use crate::planner::expressions::{
-    Mention, bound_slots, each_plan_mut, each_slot, each_slot_of_clause, is_call_of, size, uses_focus,
-};
 use crate::stack::deeper;
 use crate::syntax::ast::Span;
 use crate::syntax::{SELECT, SELECT_WITHOUT};

@@ -14,9 +14,9 @@
 use super::nodes::{name_test, standard_call};
 use super::usage::{Reading, Usage};
 use super::variables::holds_documents;
+use crate::compile::expressions::{each_plan, each_plan_mut};
 use crate::compile::plan::{Op, Plan, Predicate, Program, Slot, Step, StepTest};
 use crate::context::{ARRAY_NAMESPACE, FN_NAMESPACE, MAP_NAMESPACE};
-use crate::planner::expressions::{each_plan, each_plan_mut};
 use phoenixmldb_xdm::axes::Axis;
 use phoenixmldb_xdm::types::{ItemType, KindTest, NameTest, Occurrence, SequenceType};
 use std::sync::Arc;

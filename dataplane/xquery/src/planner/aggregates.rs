@@ -9,10 +9,12 @@
 //! so sorting is dropped and the loops of a join may be exchanged.
 
 use super::distributive::input_of;
-use super::expressions::{call, empty, flwor, integer, literal_argument, local, member, simple_map, take};
 use super::shipment::Shipment;
 use super::state::Planner;
 use crate::compile::dependencies;
+use crate::compile::expressions::{
+    call, empty, flwor, integer, is_streaming, literal_argument, local, member, simple_map, take,
+};
 use crate::compile::operators::{Choice, Mode, Test};
 use crate::compile::plan::{Clause, Op, Plan};
 use crate::context::{FN_NAMESPACE, StaticContext};
@@ -142,7 +144,7 @@ impl Planner {
             && aggregate != Aggregate::Distinct
             && let Some(at) = self.blocking_clause(clauses)
             && matches!(clauses[at], Clause::OrderBy { .. })
-            && clauses[at + 1..].iter().all(super::expressions::is_streaming)
+            && clauses[at + 1..].iter().all(is_streaming)
         {
             clauses.remove(at);
         }

@@ -8,12 +8,12 @@
 //! whatever is hard to express is left out: a positional predicate is ignored, and a variable whose value is not known
 //! is marked as such. Order and duplicates do not matter.
 
-use super::expressions::{
+use super::state::Planner;
+use super::static_types::is_nodes;
+use crate::compile::expressions::{
     bind_focus, call, id_arguments, is_call_of, is_empty, is_streaming, local, omits_node_argument, reads_focus, take,
     tokens_of, uses_position, with_step,
 };
-use super::state::Planner;
-use super::static_types::is_nodes;
 use crate::compile::plan::{Clause, Op, Plan, Predicate, Slot, Step};
 use crate::context::CODEPOINT_COLLATION;
 use crate::stack::deeper;

@@ -1,6 +1,6 @@
 //! What the planner knows about the functions and variables of a program.
 
-use super::expressions::{each_plan, is_call_of};
+use crate::compile::expressions::{each_plan, is_call_of};
 use crate::compile::plan::{FunctionPlan, FunctionRef, Global, Op, Plan, Program};
 use crate::context::StaticContext;
 use crate::fragment::FRAGMENT_NAMESPACE;

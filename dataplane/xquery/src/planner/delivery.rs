@@ -3,10 +3,10 @@
 //! Soundness: the expression distributes over its collection, so merging the results of the shards by document name
 //! gives its result. A final `order by` is applied to the merged tuples, and is stable.
 
-use super::expressions::{first_scan, flwor, take};
 use super::scans::Detached;
 use super::shipment::Shipment;
 use super::state::Planner;
+use crate::compile::expressions::{first_scan, flwor, take};
 use crate::compile::operators::Delivery;
 use crate::compile::plan::{Clause, Op, Plan, SortKey};
 use crate::functions::parsing::has_parameter_document;

@@ -4,9 +4,9 @@
 //! Soundness: every operation on the way from the input handles each item on its own, without its position. A path also
 //! sorts its nodes and removes duplicates, so it distributes only if they stay within the documents of the batch.
 
-use super::expressions::{are_conditions, first_operand, is_call_of, is_streaming, uses_position};
 use super::state::Planner;
 use super::static_types::is_nodes;
+use crate::compile::expressions::{are_conditions, first_operand, is_call_of, is_streaming, uses_position};
 use crate::compile::plan::{Clause, Op, Plan, Slot, Step};
 use crate::context::FN_NAMESPACE;
 use crate::stack::deeper;

@@ -9,11 +9,13 @@
 //! cut out where the fragment reads nothing but its typed value or its truth. An expression that reads other documents
 //! and cannot become a parameter is not sent at all.
 
-use super::expressions::{bound_slots, is_call_of, literal_argument, local, reads_focus, size, take, uses_focus};
 use super::print::{FragmentParts, Variable, print};
 use super::shipment::Shipment;
 use super::state::{Planner, Site};
 use super::static_types::is_atomic;
+use crate::compile::expressions::{
+    bound_slots, count_where, is_call_of, literal_argument, local, reads_focus, size, take, uses_focus,
+};
 use crate::compile::operators::{Parameter, Remote};
 use crate::compile::plan::{Construct, FunctionPlan, FunctionRef, Naming, Op, Plan, Slot, shifted};
 use crate::compile::{Scope, children_mut, dependencies};
@@ -219,7 +221,7 @@ impl Extraction<'_> {
             return false;
         }
         let traits = self.planner.declarations.traits(plan);
-        let has_global = || super::expressions::count_where(plan, &|plan| matches!(plan.op, Op::Global(_))) > 0;
+        let has_global = || count_where(plan, &|plan| matches!(plan.op, Op::Global(_))) > 0;
         !traits.updates && (has_focus || !free.is_empty() || traits.reads_documents || has_global())
     }
 

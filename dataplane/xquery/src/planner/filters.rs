@@ -5,12 +5,12 @@
 //! other side takes in that loop, which holds whenever the original does.
 
 use super::chain::Link;
-use super::expressions::{
-    call, flwor, for_clause, id_arguments, integer, literal_argument, local, simple_map, take, tokens_of,
-};
 use super::shipment::Shipment;
 use super::state::{Planner, Site};
 use crate::compile::dependencies;
+use crate::compile::expressions::{
+    call, flwor, for_clause, id_arguments, integer, is_call_of, literal_argument, local, simple_map, take, tokens_of,
+};
 use crate::compile::operators::{Access, Collection, LookupKey, Remote};
 use crate::compile::plan::{Clause, Op, Plan, Slot, Step, StepTest, mirrored};
 use crate::context::StaticContext;
@@ -370,7 +370,7 @@ fn self_join_path(links: &Links, join: &Comparison, documents: Slot, name: Optio
     let (own_root, own_path) = links.rooted_path(&join.own)?;
     let (other_root, other_path) = links.rooted_path(&join.other)?;
     let is_same_collection = matches!(own_root.op, Op::Local(slot) if slot == documents)
-        && super::expressions::is_call_of(other_root, "collection")
+        && is_call_of(other_root, "collection")
         && name.is_some()
         && literal_argument(other_root).as_deref() == name;
     let is_equality = join.op == compare::Op::Eq && join.id_context.is_none();

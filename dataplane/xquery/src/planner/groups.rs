@@ -12,9 +12,11 @@
 
 use super::aggregates::Aggregate;
 use super::distributive::{Yields, input_of};
-use super::expressions::{bound_slots, call, first_operand, flwor, for_clause, local, member, take, uses_focus};
 use super::shipment::Shipment;
 use super::state::Planner;
+use crate::compile::expressions::{
+    bound_slots, call, first_operand, flwor, for_clause, local, member, take, uses_focus,
+};
 use crate::compile::operators::{Choice, Mode, Test};
 use crate::compile::plan::{Clause, GroupKey, Op, Plan, Slot, Step};
 use crate::compile::{children_mut, dependencies, reads};

@@ -4,12 +4,12 @@
 //! use the focus, which it would not have had. A global variable that holds a path through a collection equals that
 //! path, because collections are stable. `filter`, `for-each` and `sort` equal loops, because `order by` is stable too.
 
-use super::expressions::{
+use super::state::Planner;
+use super::static_types::{is_atomic, is_nodes};
+use crate::compile::expressions::{
     count_where, each_plan_mut, each_slot, flwor, for_clause, is_call_of, is_empty, is_pinned, local, size, take,
     uses_focus,
 };
-use super::state::Planner;
-use super::static_types::{is_atomic, is_nodes};
 use crate::compile::plan::{Calling, Clause, FunctionPlan, FunctionRef, Op, Plan, SetOp, Slot, SortKey, Step, shifted};
 use crate::compile::{children_mut, dependencies};
 use crate::context::CODEPOINT_COLLATION;

@@ -14,14 +14,14 @@
 //! the evaluator discards an error of this fragment and computes the aggregates itself.
 
 use super::chain::token_equality;
-use super::expressions::{
-    are_conditions, bind_focus, call, count_where, each_plan_mut, each_slot, empty, flwor, for_clause, integer, local,
-    take, uses_focus,
-};
 use super::print::{FragmentParts, Variable, print};
 use super::shipment::Shipment;
 use super::state::{Planner, Site};
 use crate::compile::dependencies;
+use crate::compile::expressions::{
+    are_conditions, bind_focus, call, count_where, each_plan_mut, each_slot, empty, flwor, for_clause, integer, local,
+    take, uses_focus,
+};
 use crate::compile::operators::{KeyedAggregate, Parameter};
 use crate::compile::plan::{Clause, GroupKey, Op, Plan, Predicate, Slot, Step};
 use crate::stack::deeper;

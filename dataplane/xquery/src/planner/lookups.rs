@@ -9,10 +9,10 @@
 //! Soundness: a prefetch yields its input unchanged. A lookup uses prefetched documents only after checking that its own
 //! keys and parameters were among those fetched, so a wrong guess here costs a request and never a result.
 
-use super::expressions::{
+use super::state::Planner;
+use crate::compile::expressions::{
     are_conditions, count_where, flwor, for_clause, local, simple_map, take, uses_focus, with_step,
 };
-use super::state::Planner;
 use crate::compile::operators::{Access, BatchedLookup, Mode, Prefetch, Scan};
 use crate::compile::plan::{Clause, Op, Plan, Predicate, Slot, Step};
 use crate::compile::{Scope, access_children_mut, children_mut, clause_children_mut, reads};

@@ -19,7 +19,6 @@ mod chain;
 pub(crate) mod declarations;
 mod delivery;
 mod distributive;
-pub(crate) mod expressions;
 mod extract;
 mod filters;
 mod groups;

@@ -12,11 +12,11 @@
 
 use super::aggregates::Aggregate;
 use super::distributive::Yields;
-use super::expressions::{
-    are_conditions, each_plan_mut, first_operand, flwor, integer, is_pinned, take, uses_focus, uses_position,
-};
 use super::state::{Planner, Site};
 use super::static_types::is_nodes;
+use crate::compile::expressions::{
+    are_conditions, each_plan_mut, first_operand, flwor, integer, is_pinned, take, uses_focus, uses_position,
+};
 use crate::compile::plan::{Clause, Op, Plan, Predicate, Slot, Step};
 use crate::compile::{Scope, children, children_mut, dependencies, reads};
 use crate::stack::deeper;

@@ -12,10 +12,12 @@
 //! Placeholders fill the positions before the range, and the query fails if the consumer selects one.
 
 use super::delivery::with_sort_keys;
-use super::expressions::{integer, is_call_of, simple_map, size, take, uses_focus};
 use super::shipment::Shipment;
 use super::state::Planner;
 use crate::compile::dependencies;
+use crate::compile::expressions::{
+    bound_slots, count_where, integer, is_call_of, reads_focus, simple_map, size, take, uses_focus,
+};
 use crate::compile::operators::{Last, Mode, Page};
 use crate::compile::plan::{Builtin, Calling, Clause, Op, Plan, Predicate, Slot};
 use crate::functions::placeholders;
@@ -109,9 +111,8 @@ fn sliced(plan: &mut Plan) -> Option<(&mut Plan, Bounds)> {
                 Predicate::Position(position) => Bounds::at(&integer(*position)),
                 Predicate::General(position) if !uses_focus(position) => Bounds::of_predicate(position),
                 Predicate::General(condition) => {
-                    let reads_focus =
-                        super::expressions::count_where(condition, &|plan| super::expressions::reads_focus(&plan.op));
-                    let compares = super::expressions::count_where(condition, &|plan| matches!(plan.op, Op::Position));
+                    let reads_focus = count_where(condition, &|plan| reads_focus(&plan.op));
+                    let compares = count_where(condition, &|plan| matches!(plan.op, Op::Position));
                     Bounds::of_condition(condition, &|plan| matches!(plan.op, Op::Position))
                         .filter(|_| reads_focus == compares)?
                 }
@@ -189,7 +190,7 @@ impl Planner {
     fn plan_counted_page(&mut self, plan: &mut Plan) -> bool {
         let bound_here = match &plan.op {
             Op::Flwor(clauses, _) if clauses.iter().any(|clause| matches!(clause, Clause::Count(_))) => {
-                super::expressions::bound_slots(plan)
+                bound_slots(plan)
             }
             _ => return false,
         };

@@ -11,10 +11,10 @@
 //! Soundness: statistics are sums of integers over the items of an operand that distributes over the collection.
 //! `ft:score` yields one score for each node, so a position identifies the same node in both sequences.
 
-use super::expressions::{count_where, each_plan_mut, empty, local, size, take};
 use super::shipment::Shipment;
 use super::state::Planner;
 use super::static_types::is_nodes;
+use crate::compile::expressions::{count_where, each_plan_mut, empty, local, size, take};
 use crate::compile::operators::Mode;
 use crate::compile::plan::{Clause, Op, Plan, Predicate, Slot};
 use crate::compile::{builtins, children_mut, reads};

@@ -8,12 +8,13 @@
 //! would raise goes unreported, as XQuery 3.1 §2.3.4 allows.
 
 use super::distributive::input_of;
-use super::expressions::{
-    call, flwor, for_clause, integer, is_streaming, local, member, simple_map, size, take, uses_focus, uses_position,
-};
 use super::extract::{Use, uses_of};
 use super::state::{Planner, Site};
 use super::static_types::is_atomic;
+use crate::compile::expressions::{
+    call, count_where, flwor, for_clause, integer, is_streaming, local, member, simple_map, size, take, uses_focus,
+    uses_position,
+};
 use crate::compile::operators::{Access, Mode, Scan};
 use crate::compile::plan::{Clause, Op, Plan, Slot, SortKey, Step};
 use crate::compile::{Scope, children_mut, clause_children_mut};
@@ -204,7 +205,7 @@ impl Planner {
     fn has_one_inner_collection(&self, body: &Plan) -> bool {
         let Op::Flwor(clauses, _) = &body.op else { return false };
         let is_loop = |clause: &Clause| matches!(clause, Clause::For { allowing_empty: false, position: None, input, .. } if self.is_driven(input));
-        super::expressions::count_where(body, &|plan| self.declarations.is_collection(plan)) == 1
+        count_where(body, &|plan| self.declarations.is_collection(plan)) == 1
             && clauses.iter().take_while(|clause| is_streaming(clause)).any(is_loop)
     }
 

@@ -10,8 +10,8 @@
 //! Soundness: as for the substitution in `normalize`. An expression that constructs nodes is evaluated several times
 //! only if all but one of its uses just count them, or if it yields none of them.
 
-use super::expressions::{count_where, first_scan, take};
 use super::state::Planner;
+use crate::compile::expressions::{count_where, first_scan, take};
 use crate::compile::operators::{Access, Choice, Mode, Test};
 use crate::compile::plan::{Op, Plan};
 use crate::compile::{dependencies, reads};

@@ -8,8 +8,8 @@
 //! Soundness: the consumer handles each item on its own, without its position. An axis step puts its nodes into document
 //! order, which for stored nodes does not depend on the order of the tuples.
 
-use super::expressions::{are_conditions, is_streaming, take, uses_position};
 use super::state::Planner;
+use crate::compile::expressions::{are_conditions, is_streaming, take, uses_position};
 use crate::compile::plan::{Clause, Op, Plan, Step};
 use phoenixmldb_xdm::types::Occurrence;
 

@@ -4,8 +4,8 @@
 //! variable, and every copy of an expression gets new slots to keep it so.
 
 use super::declarations::Declarations;
-use super::expressions::{bound_slots, each_plan_mut, each_slot, size, uses_focus};
 use crate::compile::dependencies;
+use crate::compile::expressions::{bound_slots, each_plan_mut, each_slot, size, uses_focus};
 use crate::compile::plan::{FunctionPlan, Op, Plan, Slot, SortKey};
 use crate::limits::PLANNER_COPIED_OPERATIONS_MAX;
 use phoenixmldb_xdm::types::SequenceType;

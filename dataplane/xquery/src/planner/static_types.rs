@@ -1,7 +1,7 @@
 //! Static types, as far as the planner needs them. A type may be too wide, but never too narrow.
 
-use super::expressions::{is_call_of, is_streaming};
 use super::state::Planner;
+use crate::compile::expressions::{is_call_of, is_streaming};
 use crate::compile::plan::{Clause, Construct, Naming, Op, Plan, SetOp, Slot, Step, StepTest};
 use crate::compile::{children, clause_children};
 use crate::stack::deeper;

@@ -19,12 +19,12 @@
 
 use super::aggregates::Aggregate;
 use super::distributive::{Yields, input_of, keeps_own_nodes};
-use super::expressions::{
-    are_conditions, empty, flwor, is_call_of, is_empty, literal_argument, size, take, uses_focus,
-};
 use super::scans::Consumer;
 use super::state::Planner;
 use super::static_types::is_nodes;
+use crate::compile::expressions::{
+    are_conditions, empty, flwor, is_call_of, is_empty, literal_argument, size, take, uses_focus,
+};
 use crate::compile::operators::Mode;
 use crate::compile::plan::{Op, Plan, SetOp};
 use crate::limits::CONTAINER_NAME_BYTES_MAX;

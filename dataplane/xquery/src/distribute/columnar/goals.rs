@@ -3,6 +3,7 @@
 use super::expression::{Aggregate, ColumnPlan, DOCUMENT, Direction, Expression, Goal};
 use super::translate::{Translator, is_constant};
 use crate::compile::dependencies;
+use crate::compile::expressions::size;
 use crate::compile::plan::{Clause, GroupKey, Op, Plan};
 use crate::context::DynamicContext;
 use crate::distribute::combine::Combine;
@@ -12,7 +13,6 @@ use crate::distribute::reduction::Reduction;
 use crate::distribute::text_search::{texts_of, word_query};
 use crate::fulltext::inverted::WordQuery;
 use crate::limits::COLUMN_OPERATIONS_MAX;
-use crate::planner::expressions::size;
 
 impl ColumnPlan {
     pub(in crate::distribute) fn of(compiled: &Compiled, reduction: &Reduction) -> Self {

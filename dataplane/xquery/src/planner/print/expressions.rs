@@ -468,7 +468,7 @@ impl Printer<'_> {
                 (Axis::Child, StepTest::Name(name)) => self.name_test(name, true),
                 (Axis::Attribute, StepTest::Name(name)) => format!("@{}", self.name_test(name, false)),
                 (Axis::Descendant, StepTest::Name(name))
-                    if !is_first && crate::planner::expressions::are_conditions(predicates) =>
+                    if !is_first && crate::compile::expressions::are_conditions(predicates) =>
                 {
                     format!("/{}", self.name_test(name, true))
                 }

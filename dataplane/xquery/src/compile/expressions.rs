@@ -1,53 +1,53 @@
 //! Small questions about plans, and small changes to them.
 
-use crate::compile::operators::{Access, Scan, Test};
-use crate::compile::plan::{Clause, FunctionRef, Key, Op, Plan, Predicate, Slot, Step, Update};
-use crate::compile::{Scope, builtins, children, children_mut};
+use super::operators::{Access, Scan, Test};
+use super::plan::{Clause, FunctionRef, Key, Op, Plan, Predicate, Slot, Step, Update};
+use super::{Scope, builtins, children, children_mut};
 use crate::context::{FN_NAMESPACE, StaticContext};
 use crate::stack::deeper;
 use phoenixmldb_xdm::{Atomic, QName, Sequence};
 use std::sync::Arc;
 
-pub(super) fn take(plan: &mut Plan) -> Plan {
+pub(crate) fn take(plan: &mut Plan) -> Plan {
     std::mem::replace(plan, Plan::from(Op::Const(Sequence::Empty)))
 }
 
-pub(super) fn local(slot: Slot) -> Plan {
+pub(crate) fn local(slot: Slot) -> Plan {
     Plan::from(Op::Local(slot))
 }
 
-pub(super) fn integer(value: i64) -> Plan {
+pub(crate) fn integer(value: i64) -> Plan {
     Plan::from(Op::Const(Atomic::integer(value).into()))
 }
 
-pub(super) fn empty() -> Plan {
+pub(crate) fn empty() -> Plan {
     Plan::from(Op::Const(Sequence::Empty))
 }
 
-pub(super) const fn is_empty(plan: &Plan) -> bool {
+pub(crate) const fn is_empty(plan: &Plan) -> bool {
     matches!(plan.op, Op::Const(Sequence::Empty))
 }
 
-pub(super) const fn for_clause(slot: Slot, input: Plan) -> Clause {
+pub(crate) const fn for_clause(slot: Slot, input: Plan) -> Clause {
     Clause::For { slot, declared_type: None, allowing_empty: false, position: None, input }
 }
 
-pub(super) fn flwor(clauses: Vec<Clause>, result: Plan) -> Plan {
+pub(crate) fn flwor(clauses: Vec<Clause>, result: Plan) -> Plan {
     if clauses.is_empty() { result } else { Plan::from(Op::Flwor(clauses, Box::new(result))) }
 }
 
-pub(super) fn simple_map(input: Plan, each: Plan) -> Plan {
+pub(crate) fn simple_map(input: Plan, each: Plan) -> Plan {
     Plan::from(Op::SimpleMap(Box::new(input), Box::new(each)))
 }
 
 /// A member of each of some arrays; `index` counts from 0.
-pub(super) fn member(arrays: Plan, index: usize) -> Plan {
+pub(crate) fn member(arrays: Plan, index: usize) -> Plan {
     let position = Plan::from(Op::Const(Atomic::count(index + 1).into()));
     Plan::from(Op::Lookup(Box::new(arrays), Key::Values(Box::new(position))))
 }
 
 /// A call of a function in the namespace `fn`.
-pub(super) fn call(name: &str, arguments: Vec<Plan>, context: &Arc<StaticContext>) -> Plan {
+pub(crate) fn call(name: &str, arguments: Vec<Plan>, context: &Arc<StaticContext>) -> Plan {
     let builtin = builtins::find(&QName::new("", FN_NAMESPACE, name), arguments.len());
     Plan::from(Op::CallBuiltin(builtin.expect("the planner calls standard functions"), arguments, context.clone()))
 }
@@ -78,7 +78,7 @@ pub(crate) fn each_plan_mut(plan: &mut Plan, visit: &mut dyn FnMut(&mut Plan)) {
     visit(plan);
 }
 
-pub(super) fn count_where(plan: &Plan, holds: &dyn Fn(&Plan) -> bool) -> usize {
+pub(crate) fn count_where(plan: &Plan, holds: &dyn Fn(&Plan) -> bool) -> usize {
     let mut count = 0;
     each_plan(plan, &mut |plan| count += usize::from(holds(plan)));
     count
@@ -89,7 +89,7 @@ pub(crate) fn size(plan: &Plan) -> usize {
 }
 
 /// The first scan in a plan, in the order of evaluation.
-pub(super) fn first_scan(plan: &Plan) -> Option<Scan> {
+pub(crate) fn first_scan(plan: &Plan) -> Option<Scan> {
     let mut found = None;
     each_plan(plan, &mut |plan| {
         if let (Op::Scan(scan), None) = (&plan.op, &found) {
@@ -100,7 +100,7 @@ pub(super) fn first_scan(plan: &Plan) -> Option<Scan> {
 }
 
 /// Whether an operation itself reads the focus, whatever its operands do.
-pub(super) fn reads_focus(op: &Op) -> bool {
+pub(crate) fn reads_focus(op: &Op) -> bool {
     match op {
         Op::ContextItem | Op::Position | Op::Last | Op::Root | Op::Path(None, _) => true,
         Op::CallBuiltin(builtin, arguments, _) => builtin.reads_focus(arguments.len()),
@@ -122,7 +122,7 @@ pub(crate) fn uses_focus(plan: &Plan) -> bool {
 }
 
 /// Whether an expression may depend on the position or the size of its focus.
-pub(super) fn uses_position(plan: &Plan) -> bool {
+pub(crate) fn uses_position(plan: &Plan) -> bool {
     any_under_own_focus(plan, &|op| match op {
         Op::CallBuiltin(builtin, ..) | Op::FunctionRef(FunctionRef::Builtin(builtin, ..)) => {
             matches!(builtin.entry.local, "position" | "last" | "function-lookup")
@@ -132,25 +132,25 @@ pub(super) fn uses_position(plan: &Plan) -> bool {
 }
 
 /// Whether a call takes the context item in place of a last argument that selects the document.
-pub(super) fn omits_node_argument(op: &Op) -> bool {
+pub(crate) fn omits_node_argument(op: &Op) -> bool {
     matches!(op, Op::CallBuiltin(builtin, arguments, _) if builtin.entry.namespace == FN_NAMESPACE
         && matches!((builtin.entry.local, arguments.len()), ("root", 0) | ("id" | "element-with-id", 1)))
 }
 
 /// The two arguments of a call that finds elements by their IDs: the IDs, and a node of the document.
-pub(super) fn id_arguments(plan: &Plan) -> Option<[&Plan; 2]> {
+pub(crate) fn id_arguments(plan: &Plan) -> Option<[&Plan; 2]> {
     let Op::CallBuiltin(_, arguments, _) = &plan.op else { return None };
     let [ids, node] = &arguments[..] else { return None };
     (is_call_of(plan, "id") || is_call_of(plan, "element-with-id")).then_some([ids, node])
 }
 
 /// The whitespace-separated tokens of each of some values.
-pub(super) fn tokens_of(values: Plan, context: &Arc<StaticContext>) -> Plan {
+pub(crate) fn tokens_of(values: Plan, context: &Arc<StaticContext>) -> Plan {
     simple_map(call("data", vec![values], context), call("tokenize", vec![Plan::from(Op::ContextItem)], context))
 }
 
 /// Makes an expression read its context item from a slot. It must not use the position.
-pub(super) fn bind_focus(plan: &mut Plan, slot: Slot) {
+pub(crate) fn bind_focus(plan: &mut Plan, slot: Slot) {
     children_mut(&mut plan.op, &mut |child, scope| {
         if scope != Scope::Focus {
             deeper(|| bind_focus(child, slot));
@@ -171,7 +171,7 @@ pub(crate) fn are_conditions(predicates: &[Predicate]) -> bool {
 }
 
 /// Appends a step to an expression.
-pub(super) fn with_step(mut base: Plan, step: Step) -> Plan {
+pub(crate) fn with_step(mut base: Plan, step: Step) -> Plan {
     if let Op::Path(_, steps) = &mut base.op
         && matches!(steps.last(), Some(Step::Axis { .. }))
     {
@@ -188,7 +188,7 @@ pub(crate) const fn is_streaming(clause: &Clause) -> bool {
 }
 
 /// Whether a slot is read by a closure or by `group by`, where no expression can take its place.
-pub(super) fn is_pinned(plan: &Plan, slot: Slot) -> bool {
+pub(crate) fn is_pinned(plan: &Plan, slot: Slot) -> bool {
     let groups = |clause: &Clause| matches!(clause, Clause::GroupBy { others, .. } if others.contains(&slot));
     let mut found = match &plan.op {
         Op::Closure(_, captures) => captures.iter().any(|(outer, _)| *outer == slot),
@@ -277,7 +277,7 @@ pub(crate) fn bound_slots(plan: &mut Plan) -> Vec<Slot> {
 const PLANNED_FUNCTIONS: [&str; 8] = ["avg", "data", "distinct-values", "head", "max", "min", "subsequence", "sum"];
 
 /// The operand that an operation evaluates first, if the planner looks for a collection there.
-pub(super) fn first_operand(op: &mut Op) -> Option<&mut Plan> {
+pub(crate) fn first_operand(op: &mut Op) -> Option<&mut Plan> {
     match op {
         Op::Path(Some(first), _)
         | Op::Filter(first, _)
