@@ -36,7 +36,7 @@ use openraft::storage::{IOFlushed, LogState, RaftLogReader, RaftLogStorage};
 use parking_lot::Mutex;
 use phoenixmldb_types::GroupId;
 use phoenixmldb_types::planted::{self, Bug};
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeMap, VecDeque};
 use std::fmt::Debug;
 use std::io;
 use std::ops::{Bound, RangeBounds};
@@ -119,6 +119,13 @@ fn bounds(range: &impl RangeBounds<u64>) -> (u64, u64) {
 
 fn invalid(text: String) -> io::Error {
     io::Error::new(io::ErrorKind::InvalidData, text)
+}
+
+fn append_membership(term: u64, index: u64, voters: BTreeMap<u64, Peer>) -> io::Result<LogOp> {
+    let members = openraft::Membership::new(vec![voters.keys().copied().collect()], voters);
+    let payload = EntryPayload::Membership(members.map_err(|error| invalid(error.to_string()))?);
+    let entry = Entry { log_id: openraft::LogId::<CommittedLeader>::new_term_index(term, index), payload };
+    Ok(LogOp::Append(vec![(index, encode(&entry))]))
 }
 
 impl LogStore {
@@ -382,12 +389,9 @@ impl LogStore {
             self.submit_and_wait(LogOp::Purge(applied.index, encode(&applied))).await?;
         }
         let index = last.max(applied).map_or(0, |end| end.index + 1);
-        let log_id = openraft::LogId::<CommittedLeader>::new_term_index(term, index);
-        let members = openraft::Membership::new(vec![BTreeSet::from([id])], BTreeMap::from([(id, own)]));
-        let members = members.map_err(|error| invalid(error.to_string()))?;
-        let entry = Entry { log_id, payload: EntryPayload::Membership(members) };
+        let append = append_membership(term, index, BTreeMap::from([(id, own)]))?;
         self.submit_and_wait(LogOp::Vote(encode(&Vote::new(term, id)))).await?;
-        self.submit_and_wait(LogOp::Append(vec![(index, encode(&entry))])).await
+        self.submit_and_wait(append).await
     }
 
     /// Votes for `own` in a term that no other replica has reached, and returns a position in it that is beyond every log.
@@ -416,10 +420,7 @@ impl LogStore {
         if self.last().is_some() || !self.may_campaign() {
             return Ok(());
         }
-        let members = openraft::Membership::new(vec![members.keys().copied().collect()], members);
-        let payload = EntryPayload::Membership(members.map_err(|error| invalid(error.to_string()))?);
-        let entry = Entry { log_id: openraft::LogId::<CommittedLeader>::new_term_index(0, 0), payload };
-        self.submit_and_wait(LogOp::Append(vec![(0, encode(&entry))])).await
+        self.submit_and_wait(append_membership(0, 0, members)?).await
     }
 
     async fn submit_and_wait(&self, op: LogOp) -> io::Result<()> {

@@ -18,7 +18,7 @@ use phoenixmldb_shard::{ShardCommand, apply, meta};
 use phoenixmldb_store::apply_cache::ApplyCache;
 use phoenixmldb_store::keyspace::{self, MetaTag};
 use phoenixmldb_store::kv::Overlay;
-use phoenixmldb_store::{Batch, Cf, Kv, KvError};
+use phoenixmldb_store::{Batch, Cf, Kv, KvError, Snapshot};
 use phoenixmldb_types::planted::{self, Bug};
 use phoenixmldb_types::{ShardId, Timestamp, crash_point};
 use std::path::Path;
@@ -83,37 +83,45 @@ impl ShardMachine {
     }
 }
 
-/// True for a command that reads whole containers or removes many entries. Before such a command is applied, the
-/// runtime moves the other tasks of the thread away: heartbeats are among them. Every new command has to be listed
-/// here.
+/// How long a command takes to apply, which decides where it runs.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Cost {
+    Fast,
+    /// Reads whole containers or removes many entries. The thread's other tasks, including heartbeats, are moved away first.
+    Slow,
+    /// Both applying it and writing its batch run [`aside`].
+    Large,
+}
+
 #[deny(clippy::wildcard_enum_match_arm)]
-fn is_slow(command: &ShardCommand) -> bool {
-    match command {
+fn cost(view: &dyn Snapshot, shard: ShardId, command: &ShardCommand) -> Result<Cost, KvError> {
+    Ok(match command {
+        ShardCommand::Transaction(step) if participant::is_large(view, shard, step)? => Cost::Large,
+        ShardCommand::Split(SplitCommand::Import(import)) if !import.is_urgent => Cost::Large,
+        ShardCommand::IndexDocuments(_) | ShardCommand::UpdateSegments(_) | ShardCommand::Columns(_) => Cost::Large,
         ShardCommand::Transaction(step) => match step {
-            TxnCommand::CommitOnePhase { reads, .. } => reads.has_ranges(),
-            TxnCommand::Forget { .. } => true,
-            TxnCommand::Prepare { .. }
+            TxnCommand::CommitOnePhase { reads, .. } if reads.has_ranges() => Cost::Slow,
+            TxnCommand::Forget { .. } => Cost::Slow,
+            TxnCommand::CommitOnePhase { .. }
+            | TxnCommand::Prepare { .. }
             | TxnCommand::CommitLast { .. }
             | TxnCommand::Finish { .. }
             | TxnCommand::Decide { .. }
             | TxnCommand::DecideOnce { .. }
             | TxnCommand::Abort { .. }
             | TxnCommand::Push { .. }
-            | TxnCommand::Resolve { .. } => false,
+            | TxnCommand::Resolve { .. } => Cost::Fast,
         },
         ShardCommand::CollectGarbage { .. }
         | ShardCommand::RetainContainers { .. }
         | ShardCommand::SetContainers(_)
         | ShardCommand::Purge(_)
         | ShardCommand::DefineIndexes(_)
-        | ShardCommand::IndexDocuments(_)
-        | ShardCommand::UpdateSegments(_)
-        | ShardCommand::Columns(_)
         | ShardCommand::StartTallies
         | ShardCommand::FenceSchemas { .. }
         | ShardCommand::Split(_)
         | ShardCommand::Upload(_)
-        | ShardCommand::ForgetSessions { .. } => true,
+        | ShardCommand::ForgetSessions { .. } => Cost::Slow,
         ShardCommand::Write { .. }
         | ShardCommand::AdvanceResolved { .. }
         | ShardCommand::Configure { .. }
@@ -122,8 +130,8 @@ fn is_slow(command: &ShardCommand) -> bool {
         | ShardCommand::Reservation(_)
         | ShardCommand::Compare
         | ShardCommand::SetRetention(_)
-        | ShardCommand::GiveUp { .. } => false,
-    }
+        | ShardCommand::GiveUp { .. } => Cost::Fast,
+    })
 }
 
 /// Runs a part of a large commit. The threads of Raft have a raised priority, with which the shards of one commit would
@@ -163,19 +171,12 @@ impl ReplicatedState for ShardMachine {
             if let ShardCommand::Purge(purge) = &command {
                 purged.push(purge.container);
             }
-            let is_large = match &command {
-                ShardCommand::Transaction(step) => {
-                    participant::is_large(&overlay, self.shard, step).map_err(&broken)?
-                }
-                ShardCommand::Split(SplitCommand::Import(import)) => !import.is_urgent,
-                ShardCommand::IndexDocuments(_) | ShardCommand::UpdateSegments(_) | ShardCommand::Columns(_) => true,
-                _ => false,
-            };
-            has_large_step |= is_large;
-            let outcome = match is_slow(&command) {
-                _ if is_large => aside(|| apply(&mut overlay, self.shard, &command)),
-                true => blocking(|| apply(&mut overlay, self.shard, &command)),
-                false => apply(&mut overlay, self.shard, &command),
+            let cost = cost(&overlay, self.shard, &command).map_err(&broken)?;
+            has_large_step |= cost == Cost::Large;
+            let outcome = match cost {
+                Cost::Large => aside(|| apply(&mut overlay, self.shard, &command)),
+                Cost::Slow => blocking(|| apply(&mut overlay, self.shard, &command)),
+                Cost::Fast => apply(&mut overlay, self.shard, &command),
             };
             let outcome = outcome.map_err(&broken)?;
             replies.push(Bytes::from(outcome.to_bytes()));

@@ -120,13 +120,7 @@ impl InFlight {
             }
         };
         let Some(number) = write.filter(|_| !planted::on(Bug::GetPastWrites)) else { return };
-        loop {
-            let changed = self.changed.notified();
-            if !self.writes.lock().open.contains_key(&number) {
-                return;
-            }
-            changed.await;
-        }
+        self.wait_while(|writes| writes.open.contains_key(&number)).await;
     }
 
     /// Waits until a new snapshot includes the writes to a document that have arrived so far. Cancel safe.
@@ -144,13 +138,7 @@ impl InFlight {
     /// Waits until no registered write can commit the transaction that began at `start_ts`. Cancel safe.
     pub(crate) async fn wait_commit_decided(&self, start_ts: Timestamp) {
         let registered = self.writes.lock().next;
-        loop {
-            let changed = self.changed.notified();
-            if !self.writes.lock().commits.range(..registered).any(|(_, start)| *start == start_ts) {
-                return;
-            }
-            changed.await;
-        }
+        self.wait_while(|writes| writes.commits.range(..registered).any(|(_, start)| *start == start_ts)).await;
     }
 
     /// Waits until no write can commit at or below `at`. Call it after `at` was given out. Cancel safe.
@@ -167,14 +155,19 @@ impl InFlight {
     async fn wait_decided_except(&self, own: Option<u64>, at: Timestamp) {
         // Writes that register from now on get larger timestamps. Waiting for them as well might never end.
         let registered = self.writes.lock().next;
+        let is_in_the_way =
+            |(number, ts): (&u64, &Option<Timestamp>)| Some(*number) != own && ts.is_none_or(|ts| ts <= at);
+        self.wait_while(|writes| {
+            writes.open.range(..registered).any(is_in_the_way) && !planted::on(Bug::ReadPastWrites)
+        })
+        .await;
+    }
+
+    async fn wait_while(&self, must_wait: impl Fn(&Writes) -> bool) {
         loop {
+            // Created before the check, so that it receives a `notify_waiters` between the check and the wait.
             let changed = self.changed.notified();
-            tokio::pin!(changed);
-            changed.as_mut().enable();
-            let is_in_the_way =
-                |(number, ts): (&u64, &Option<Timestamp>)| Some(*number) != own && ts.is_none_or(|ts| ts <= at);
-            let must_wait = self.writes.lock().open.range(..registered).any(is_in_the_way);
-            if !must_wait || planted::on(Bug::ReadPastWrites) {
+            if !must_wait(&self.writes.lock()) {
                 return;
             }
             changed.await;
