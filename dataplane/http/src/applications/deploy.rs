@@ -28,6 +28,7 @@ use phoenixmldb_proto::v1::{
     ApplicationFile, DeleteDocumentRequest, DeployResponse, DeploymentChange, Isolation, ListDocumentsRequest,
     ListDocumentsResponse, Obstacle, PutDocumentRequest, TransactionDeleteRequest, TransactionPutRequest,
 };
+use phoenixmldb_types::generation::COMPLETE_UPGRADE;
 use phoenixmldb_types::xquery_module::{ENDPOINTS_CONTAINER, MODULES_CONTAINER};
 use phoenixmldb_types::{Access, Code, Feature, MediaType, Timestamp};
 use std::collections::{BTreeMap, BTreeSet, HashSet};
@@ -384,13 +385,22 @@ impl Author {
         let folder = Arc::new(compiling(move || Folder::read(&name, files)).await??);
         let is_basex = folder.settings.dialect.is_some();
         if is_basex && !self.catalog.supports(Feature::BaseXApplications) {
-            let problem = Problem::new(Code::Unsupported, "the BaseX dialect needs release 0.5.0 on every node");
-            return Err(problem.help("finish the upgrade, and deploy again"));
+            return Err(Problem::new(Code::Unsupported, Feature::BaseXApplications.refusal()).help(COMPLETE_UPGRADE));
         }
         let mut response = retrying(|| self.deploy_once(&folder, is_dry_run)).await?;
         if (is_basex || is_dry_run) && response.missing_files.is_empty() {
-            let found = self.survey(folder).await?.into_iter().filter(|obstacle| obstacle.is_warning);
-            response.warnings.extend(found.map(|it| format!("{}:{}: {}", it.file, it.line.max(1), it.message)));
+            match self.survey(folder).await {
+                Ok(obstacles) => {
+                    let found = obstacles.into_iter().filter(|obstacle| obstacle.is_warning);
+                    response.warnings.extend(found.map(|it| format!("{}:{}: {}", it.file, it.line.max(1), it.message)));
+                }
+                Err(problem) if is_dry_run => return Err(problem),
+                // The deployment has been committed, so it must not be reported as failed.
+                Err(problem) => {
+                    let cause = &problem.error.message;
+                    response.warnings.push(format!("the code was not checked for compatibility: {cause}"));
+                }
+            }
         }
         Ok(response)
     }
