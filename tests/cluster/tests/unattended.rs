@@ -60,6 +60,10 @@ async fn a_cluster_secures_itself_and_admits_a_node_once_it_has_a_token() {
     assert_eq!(refusal(client_without_retries(cluster.endpoints()).get_cluster().await).code, Code::TlsRequired);
     until("logins are required", || async { admin.who_am_i().await.unwrap().login_required }).await;
     assert_eq!(refusal(encrypted(first, folder, None).get_cluster().await).code, Code::Unauthenticated);
+    for node in &cluster.nodes {
+        let log = std::fs::read_to_string(folder.join(format!("{}.log", node.name))).unwrap();
+        assert!(!log.contains("incomplete: the certificate authorities are shared only"), "{log}");
+    }
 
     // A data node cannot sign, so it has to request its names from a controller.
     let ports = free_ports(2).unwrap();

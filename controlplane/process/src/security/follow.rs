@@ -145,8 +145,9 @@ impl Follower {
         if votes && !self.signer.is_ready(&map.security) {
             match self.client.share_authorities().await {
                 Ok(shared) => self.signer.take(&shared, &map.security)?,
-                // The other controllers get their certificates at this moment.
-                Err(error) if !is_encrypted => {
+                // The controllers get their certificates at about the same time, so this call may have been the first to
+                // find that the leader has none yet.
+                Err(error) if is_due || !is_encrypted || plain_peers() > 0 => {
                     tracing::debug!(%error, "no controller has shared the certificate authorities yet");
                     return Ok(false);
                 }
