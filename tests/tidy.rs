@@ -80,7 +80,8 @@ const IMPORTS: &[(&str, &[&str])] = &[
         ],
     ),
     ("client", &["proto", "tls", "types"]),
-    ("backup", &["types"]),
+    ("backup", &["access", "bucket", "client", "status", "types"]),
+    ("import", &["backup", "client", "status", "types", "xquery", "xdm"]),
     ("bucket", &[]),
     ("drills", &["client", "status", "types"]),
     ("http", &["access", "proto", "status", "types", "xdm", "xquery"]),
@@ -91,7 +92,7 @@ const IMPORTS: &[(&str, &[&str])] = &[
     (
         "cli",
         &[
-            "access", "client", "backup", "bucket", "drills", "local", "status", "types", "usage", "tui", "schema",
+            "access", "client", "backup", "import", "drills", "local", "status", "types", "usage", "tui", "schema",
             "xquery", "xdm",
         ],
     ),

@@ -23,7 +23,7 @@ pub struct Version {
 }
 
 /// The versions of a container's documents, in the order of their names.
-pub type Versions<'a> = Box<dyn Iterator<Item = Result<Version, BackupError>> + 'a>;
+pub type Versions<'a> = Box<dyn Iterator<Item = Result<Version, BackupError>> + Send + 'a>;
 
 pub struct Earlier<R> {
     base: Option<Archive<R>>,
@@ -46,7 +46,7 @@ impl<R: Read + Seek> Earlier<R> {
     /// Returns what the backup has of a container, and begins to record what it will have after the next layer.
     pub fn begin<'a>(&mut self, container: u64) -> Versions<'a>
     where
-        R: 'a,
+        R: Send + 'a,
     {
         self.open.start = self.open.end;
         self.pending.clear();

@@ -1,4 +1,7 @@
-//! The format of backups: a tar archive with the documents of a cluster at one timestamp.
+//! Backups of a cluster. [`take`] writes them, [`storage`] finds and opens them, and [`restore`] and [`restore_node`] put
+//! them back. These report through the errors and the observer of [`job`], and print nothing.
+//!
+//! The other modules define the format: a tar archive with the documents of a cluster at one timestamp.
 //!
 //! ```text
 //! documents-00000001.ndjson.zst    documents of a container, one JSON object in each line
@@ -31,7 +34,7 @@
 //! | [`secrets`] | users, roles and keys, encrypted |
 //! | [`error`] | why an archive is refused |
 
-#![allow(missing_docs)] // Only the command line imports this crate: a comment that repeats a name helps nobody.
+#![allow(missing_docs)] // In the modules of the format, most comments would only repeat a name.
 
 pub mod chain;
 pub mod content;
@@ -51,6 +54,17 @@ pub mod read;
 pub mod repository;
 pub mod secrets;
 pub mod write;
+
+#[warn(missing_docs)]
+pub mod job;
+#[warn(missing_docs)]
+pub mod restore;
+#[warn(missing_docs)]
+pub mod restore_node;
+#[warn(missing_docs)]
+pub mod storage;
+#[warn(missing_docs)]
+pub mod take;
 
 pub use content::{Content, Entry};
 pub use document::Document;

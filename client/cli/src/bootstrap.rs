@@ -4,8 +4,9 @@
 use crate::contexts::{Contexts, client_port};
 use crate::error::CliError;
 use crate::exit::Exit;
-use crate::files::{make_private, replace};
+use crate::files::make_private;
 use crate::output::{Out, quoted};
+use phoenixmldb_import::replace;
 use phoenixmldb_types::intent::{BootstrapIntent, INTENT_FILE, PEER_PORT_DEFAULT};
 use phoenixmldb_types::{ClusterId, NodeName};
 use std::path::{Path, PathBuf};

@@ -3,45 +3,22 @@
 use crate::error::CliError;
 use crate::output::Out;
 use crate::table::table;
+use phoenixmldb_backup::job;
+use phoenixmldb_client::Client;
 use phoenixmldb_client::admin_v1::{ClusterSnapshot, ShardView};
 use phoenixmldb_client::states::ReplicaStatus;
-use phoenixmldb_client::{Client, ClientError, Code};
 use phoenixmldb_status::facts::lag_entries;
-use std::time::Duration;
-use tokio::time::Instant;
 
-/// Time between two looks at the cluster while a command waits for it to change.
-pub(crate) const POLL: Duration = Duration::from_millis(100);
+pub(crate) use phoenixmldb_backup::job::POLL;
 
-/// The cluster as a majority of its controllers has it, if one of the given nodes can reach a majority. Waits for a
-/// starting node until the timeout.
+/// [`job::snapshot`], with the error of a command.
 pub(crate) async fn snapshot(client: &Client) -> Result<ClusterSnapshot, CliError> {
-    let deadline = Instant::now() + client.options().request_timeout;
-    loop {
-        let view = client.get_confirmed_cluster().await;
-        if !view.as_ref().is_err_and(|error| error.code() == Some(Code::Forming)) || Instant::now() + POLL >= deadline {
-            return as_snapshot(view);
-        }
-        tokio::time::sleep(POLL).await;
-    }
+    Ok(job::snapshot(client).await?)
 }
 
-/// Like [`snapshot`], for commands that report a starting node instead of waiting for it.
+/// [`job::current_snapshot`], with the error of a command.
 pub(crate) async fn current_snapshot(client: &Client) -> Result<ClusterSnapshot, CliError> {
-    as_snapshot(client.get_confirmed_cluster().await)
-}
-
-/// A node that is still forming refuses the call, and says in its refusal how far it is: that becomes a snapshot, too.
-fn as_snapshot(view: Result<ClusterSnapshot, ClientError>) -> Result<ClusterSnapshot, CliError> {
-    match view {
-        Err(ClientError::Refused { error, .. }) if error.code == Code::Forming => Ok(ClusterSnapshot {
-            cluster_id: error.get("cluster_id").unwrap_or_default().to_owned(),
-            formation: error.message.clone(),
-            leaderless_ms: error.get("waiting_ms").and_then(|ms| ms.parse().ok()).unwrap_or(0),
-            ..ClusterSnapshot::default()
-        }),
-        other => Ok(other?),
-    }
+    Ok(job::current_snapshot(client).await?)
 }
 
 pub(crate) fn node_table(out: &Out, cluster: &ClusterSnapshot) -> String {

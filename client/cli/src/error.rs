@@ -1,9 +1,9 @@
 //! What went wrong, in three lines: what was not done, why, and what to type next.
 
 use crate::exit::Exit;
-use phoenixmldb_bucket::BucketError;
+use phoenixmldb_backup::job::{Cause, JobError, reason};
 use phoenixmldb_client::options::OptionsError;
-use phoenixmldb_client::{ClientError, Code, PublicError};
+use phoenixmldb_client::{ClientError, Code};
 use phoenixmldb_local::LocalError;
 use phoenixmldb_types::IndexDefinition;
 
@@ -36,11 +36,7 @@ impl CliError {
 
     /// A file, a folder or a bucket cannot be used.
     pub fn io(error: &std::io::Error) -> Self {
-        if let Some(error) = BucketError::behind(error) {
-            return error.clone().into();
-        }
-        Self::new(Exit::Failed, error.to_string())
-            .next("check the path, its permissions and the free space on its disk")
+        JobError::io(error).into()
     }
 
     /// The three lines. `aim` is what the command was to do.
@@ -51,12 +47,6 @@ impl CliError {
     }
 }
 
-/// Whether a node of an earlier release is in the way. Such a node demands `admin` for a call that it does not know.
-pub(crate) fn needs_upgrade(error: &ClientError) -> bool {
-    let ClientError::Refused { error, .. } = error else { return false };
-    matches!(error.code, Code::Unsupported | Code::Refused) || error.get("needs") == Some("admin")
-}
-
 /// Converts the error of a call with these index definitions, and adds advice if one of them is invalid.
 pub(crate) fn with_index_advice(error: ClientError, definitions: &[String]) -> CliError {
     let is_invalid = definitions.iter().any(|definition| IndexDefinition::parse(definition).is_err());
@@ -65,11 +55,6 @@ pub(crate) fn with_index_advice(error: ClientError, definitions: &[String]) -> C
         return error;
     }
     error.next("write a definition such as total, line/@sku or 'date as dateTime'; see docs/develop/indexes.md")
-}
-
-/// The places of a schema violation that its message does not name, each after `separator`.
-pub(crate) fn further_places(error: &PublicError, separator: &str) -> String {
-    error.violations().iter().skip(1).map(|place| format!("{separator}{place}")).collect()
 }
 
 /// The exit code for a refusal of the cluster.
@@ -122,9 +107,25 @@ fn handshake_advice(tried: &[(String, String)]) -> &'static str {
     known.map_or("", |(_, advice)| advice)
 }
 
-impl From<BucketError> for CliError {
-    fn from(error: BucketError) -> Self {
-        Self::new(Exit::Failed, error.why).next(error.next)
+impl From<JobError> for CliError {
+    fn from(error: JobError) -> Self {
+        let JobError { cause, is_partial, why, mut next } = error;
+        let exit = match cause {
+            Cause::Client(error) => {
+                let call = Self::from(*error);
+                if next.is_empty() {
+                    next = call.next;
+                }
+                call.exit
+            }
+            Cause::Archive(_) | Cause::Storage | Cause::Failed => Exit::Failed,
+            Cause::Invalid => Exit::Usage,
+            Cause::Auth => Exit::Auth,
+            Cause::Unhealthy => Exit::Unhealthy,
+            Cause::Timeout => Exit::Timeout,
+            Cause::Refused => Exit::Refused,
+        };
+        Self { exit: if is_partial { Exit::Partial } else { exit }, why, next }
     }
 }
 
@@ -136,17 +137,14 @@ impl From<LocalError> for CliError {
 
 impl From<ClientError> for CliError {
     fn from(error: ClientError) -> Self {
-        let why = error.to_string();
+        let why = reason(&error);
         match error {
             ClientError::Options(OptionsError::Tls { help, .. }) => Self::usage(why).next(help),
             ClientError::Options(_) => Self::usage(why),
             ClientError::Unreachable { tried } => Self::new(Exit::Unreachable, why).next(handshake_advice(&tried)),
             ClientError::Timeout { tried, .. } => Self::new(Exit::Timeout, why).next(handshake_advice(&tried)),
             ClientError::Custom(_) => Self::new(Exit::Failed, why),
-            ClientError::Refused { error, .. } => {
-                let named = error.get("xquery_code").map(|code| format!("{code}: {why}")).unwrap_or(why);
-                Self::new(exit(error.code), named + &further_places(&error, "\n        ")).next(error.help)
-            }
+            ClientError::Refused { error, .. } => Self::new(exit(error.code), why).next(error.help),
         }
     }
 }
@@ -178,6 +176,16 @@ mod tests {
             assert_eq!(error.exit, Exit::Unreachable);
             assert!(error.lines("connect").contains(next), "{error:?}");
         }
+    }
+
+    #[test]
+    fn a_call_that_fails_in_a_job_keeps_its_exit_code_and_advice() {
+        let call = || ClientError::Unreachable { tried: vec![("node1".into(), "its certificate has expired".into())] };
+        let direct = CliError::from(call());
+        assert_eq!(CliError::from(JobError::from(call())), direct);
+        assert_eq!(CliError::from(JobError::from(call()).next("retry")), direct.clone().next("retry"));
+        let partial = JobError { is_partial: true, ..call().into() };
+        assert_eq!(CliError::from(partial), CliError { exit: Exit::Partial, ..direct });
     }
 
     /// A new code fails here until somebody has chosen its exit code.

@@ -11,13 +11,12 @@
 //! | `login`, `login_flags`, `secrets` | who a command signs in as; passwords and keys, which are never arguments |
 //! | [`output`], `table`, `confirm` | results to stdout, notes and questions to stderr |
 //! | `progress_line` | the progress of an operation that a command waits for |
-//! | `rules` | the schemas and namespaces of a container in exports and backups |
 //! | [`error`], [`exit`] | what went wrong, and the table of exit codes |
 //! | `warnings` | the schema warnings of a write |
 //! | `cluster` | nodes and shards as tables |
 //! | `applications` | deployments and endpoints as text and JSON, and their errors |
 //! | `bootstrap` | what `init` and `join` leave in a node's folder |
-//! | [`files`] | documents as files, for `export` and `import` |
+//! | `files` | reads and saves the files that commands name |
 //! | [`diagnostic`] | errors of queries, with the wrong part underlined |
 //!
 //! No file imports one that imports it: `commands` import the files below them in this table, [`args`] imports
@@ -39,15 +38,13 @@ pub mod diagnostic;
 pub mod encryption;
 pub mod error;
 pub mod exit;
-pub mod files;
+mod files;
 pub mod global;
 mod login;
 mod login_flags;
 pub mod output;
 mod progress_line;
-mod rules;
 mod secrets;
 mod table;
-mod time_of_day;
 mod values;
 mod warnings;

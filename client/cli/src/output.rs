@@ -5,11 +5,14 @@
 
 use crate::error::CliError;
 use crate::exit::Exit;
+use phoenixmldb_backup::job::{Observer, Stage, Tally};
 use phoenixmldb_status::format::is_obeyed;
 use serde_json::{Value, json};
 use std::borrow::Cow;
 use std::io::{ErrorKind, IsTerminal, Write};
 use std::sync::atomic::{AtomicBool, Ordering};
+
+pub use phoenixmldb_backup::job::quoted;
 
 /// Version of the JSON format.
 const API_VERSION: &str = "phoenixmldb.io/v1";
@@ -191,6 +194,30 @@ impl Out {
     }
 }
 
+impl Observer for Out {
+    fn note(&self, text: &str) {
+        Self::note(self, text);
+    }
+
+    fn warn(&self, text: &str) {
+        report(text);
+    }
+
+    fn progress(&self, tally: Tally) {
+        let Tally { stage, documents, total, bytes } = tally;
+        let done = match stage {
+            Stage::Read => "read",
+            Stage::Checked => "checked",
+            Stage::Restored => "restored",
+            Stage::Processed => "processed",
+            Stage::Sent => "sent",
+        };
+        let of = if total > 0 { format!(" of {total}") } else { String::new() };
+        let noun = if documents.max(total) == 1 { "document" } else { "documents" };
+        self.note(&format!("{documents}{of} {noun} {done}, {}", bytesize::ByteSize(bytes)));
+    }
+}
+
 /// A value as programs get it: its fields beside `apiVersion` and `kind`. A list becomes the field `items`.
 pub(crate) fn document(kind: &str, value: &impl serde::Serialize) -> Result<Value, CliError> {
     let value = serde_json::to_value(value).map_err(|error| CliError::new(Exit::Failed, error.to_string()))?;
@@ -247,13 +274,6 @@ pub fn shown(text: &str) -> Cow<'_, str> {
         if is_obeyed(character) { all.extend(character.escape_unicode()) } else { all.push(character) }
     }
     Cow::from(all)
-}
-
-/// A word as it has to be typed in a shell.
-#[must_use]
-pub fn quoted(word: &str) -> String {
-    // Only a NUL cannot be quoted, and no name or path has one.
-    shlex::try_quote(word).map_or_else(|_| word.to_owned(), Cow::into_owned)
 }
 
 /// Colours the first state of each line: green for healthy, yellow for impaired, red for missing.

@@ -6,7 +6,6 @@ use crate::applications::{
 use crate::command::Command;
 use crate::error::CliError;
 use crate::exit::Exit;
-use crate::files::from_json;
 use crate::global::Global;
 use crate::output::Out;
 use crate::progress_line::ProgressLine;
@@ -14,6 +13,7 @@ use bytesize::ByteSize;
 use phoenixmldb_client::applications::{Application, Remaining, SkipReason, Skipped};
 use phoenixmldb_client::v1::{DeployResponse, EndpointInfo, Obstacle};
 use phoenixmldb_client::{Client, ClientError};
+use phoenixmldb_import::from_json;
 use phoenixmldb_xdm::input::decode_text;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;

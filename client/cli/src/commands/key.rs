@@ -3,7 +3,7 @@
 use crate::command::Command;
 use crate::error::CliError;
 use crate::exit::Exit;
-use crate::files::{extended, replace};
+use crate::files::save;
 use crate::global::Global;
 use crate::table::{day, table};
 use std::path::PathBuf;
@@ -88,8 +88,7 @@ impl Command for Key {
             }
             Self::Certificate { owner, to } => {
                 let made = client.create_certificate(&owner).await?;
-                replace(&to, &extended(&to, ".partial"), made.as_bytes(), true)
-                    .map_err(|error| CliError::io(&error))?;
+                save(&to, made.as_bytes(), true)?;
                 if out.json() {
                     out.value("Certificate", &serde_json::json!({ "user": owner, "file": to }))?;
                 }

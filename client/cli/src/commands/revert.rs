@@ -4,9 +4,9 @@ use crate::command::Command;
 use crate::error::CliError;
 use crate::exit::Exit;
 use crate::global::Global;
-use crate::time_of_day::check_clocks;
 use crate::values::moment;
 use crate::warnings::tell_warnings;
+use phoenixmldb_backup::job::check_clocks;
 use serde_json::json;
 
 /// Restore an earlier version of a document, even a deleted one

@@ -1,15 +1,16 @@
 //! `rm`: deletes documents.
 
 use crate::command::Command;
-use crate::commands::import::{CALLS_MAX, patient};
 use crate::error::CliError;
 use crate::exit::Exit;
 use crate::global::Global;
 use futures::StreamExt;
+use phoenixmldb_backup::job::patient;
 use phoenixmldb_client::documents::ListOptions;
 use phoenixmldb_client::v1::ListDocumentsResponse;
 use phoenixmldb_client::v1::purge_history_request::Documents;
 use phoenixmldb_client::{Client, ClientError, Code};
+use phoenixmldb_import::limits::CALLS_MAX;
 use serde_json::json;
 
 /// Delete a document, or all documents with a prefix

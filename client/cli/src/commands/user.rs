@@ -4,7 +4,7 @@ use crate::cluster::POLL;
 use crate::command::Command;
 use crate::error::CliError;
 use crate::exit::Exit;
-use crate::files::{extended, replace};
+use crate::files::save;
 use crate::global::Global;
 use crate::table::table;
 use phoenixmldb_access::{AccessError, names, password};
@@ -99,7 +99,7 @@ async fn reset_through(folder: &Path, name: &str, password: &str, limit: Duratio
     let file = folder.join(USER_RESET_FILE);
     let asked = UserReset { name, password: Hidden(password), refused: None };
     let text = serde_json::to_vec(&asked).map_err(|error| CliError::new(Exit::Failed, error.to_string()))?;
-    replace(&file, &extended(&file, ".partial"), &text, true).map_err(|error| CliError::io(&error))?;
+    save(&file, &text, true)?;
     let deadline = Instant::now() + limit;
     loop {
         let answer = match fs_err::read(&file) {

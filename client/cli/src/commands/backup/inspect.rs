@@ -1,23 +1,19 @@
 //! `backup ls` and `backup verify`: look at archives, without a cluster.
 
-use super::containers::settings_of;
-use super::new_file::PARTIAL;
-use super::origin::{OriginFlags, read_whole};
-use super::repository::Repository;
-use super::storage::Storage;
 use crate::commands::container::add_settings;
 use crate::error::CliError;
 use crate::exit::Exit;
 use crate::output::{Out, shown};
-use crate::rules;
 use crate::table::table;
 use bytesize::ByteSize;
-use phoenixmldb_backup::repository::{Name, Record};
+use phoenixmldb_backup::job::{rules, settings_of};
+use phoenixmldb_backup::repository::Record;
+use phoenixmldb_backup::storage::{
+    Inventory, ListedBackup, Origin, RepositoryCheck, Storage, UnusableFile, read_whole,
+};
 use phoenixmldb_backup::{Archive, Input};
-use phoenixmldb_bucket::Object;
 use phoenixmldb_status::format::plural;
 use serde_json::{Value, json};
-use std::collections::BTreeMap;
 use std::path::Path;
 
 fn record_of(archive: &Archive<Input>) -> Record {
@@ -25,8 +21,8 @@ fn record_of(archive: &Archive<Input>) -> Record {
 }
 
 /// Says whether an archive, or a backup of a repository, is whole.
-pub(super) fn verify(out: &Out, storage: &Storage, file: &Path, origin: &OriginFlags) -> Result<Exit, CliError> {
-    let archive = origin.open_in(out, storage, file)?;
+pub(super) fn verify(out: &Out, storage: &Storage, file: &Path, origin: &Origin) -> Result<Exit, CliError> {
+    let archive = origin.open(out, storage, file)?;
     read_whole(&archive)?;
     let record = record_of(&archive);
     if out.json() {
@@ -40,20 +36,8 @@ pub(super) fn verify(out: &Out, storage: &Storage, file: &Path, origin: &OriginF
 }
 
 /// Compares every archive of a repository with its record, which needs no key.
-pub(super) fn verify_all(out: &Out, storage: &Storage, folder: &Path, origin: &OriginFlags) -> Result<Exit, CliError> {
-    let Some(repository) = origin.repository(storage, folder)? else {
-        let why = format!("{} is not a repository with backups", folder.display());
-        return Err(CliError::new(Exit::Failed, why).next("omit --all, or name the location of --repository"));
-    };
-    let restorable = repository.catalog.restorable();
-    let mut problems = Vec::new();
-    for stored in repository.catalog.archives() {
-        problems.extend(repository.damage(stored.name)?);
-        if !restorable.contains_key(&stored.name.time_ms) {
-            problems.push(format!("{} depends on a backup that is missing", stored.name));
-        }
-    }
-    let backups = repository.catalog.archives().count();
+pub(super) fn verify_all(out: &Out, storage: &Storage, folder: &Path, origin: &Origin) -> Result<Exit, CliError> {
+    let RepositoryCheck { backups, problems } = storage.check_repository(folder, origin)?;
     if out.json() {
         let value = json!({ "repository": folder.display().to_string(), "backups": backups, "problems": problems });
         out.value("RepositoryCheck", &value)?;
@@ -71,8 +55,8 @@ pub(super) fn verify_all(out: &Out, storage: &Storage, folder: &Path, origin: &O
 
 /// Lists the containers of an archive, or the archives of a directory or a prefix.
 pub(super) fn list(out: &Out, storage: &Storage, path: &Path) -> Result<Exit, CliError> {
-    match storage.list(path)? {
-        Some(files) => list_folder(out, &Repository::new(storage, path, &files), files),
+    match storage.inventory(path)? {
+        Some(inventory) => list_folder(out, path, inventory),
         None => list_containers(out, path, &storage.open(path)?),
     }
 }
@@ -120,58 +104,28 @@ fn list_containers(out: &Out, file: &Path, archive: &Archive<Input>) -> Result<E
     Ok(Exit::Ok)
 }
 
-/// Archives are sorted by the time that they show. Files that are no archives are left out, unless they end in `.tar`,
-/// `.age` or `.partial`.
-fn list_folder(out: &Out, repository: &Repository<'_>, files: Vec<Object>) -> Result<Exit, CliError> {
-    let Repository { storage, folder, catalog } = repository;
-    let names: Vec<Name> = catalog.archives().map(|stored| stored.name).collect();
-    let mut records: BTreeMap<Name, Option<Record>> =
-        names.iter().copied().zip(storage.records(folder, &names)?).collect();
-    let restorable = catalog.restorable();
-    let mut found = Vec::new();
-    let mut refused = Vec::new();
-    for file in files {
-        let dated = Name::parse(&file.name);
-        if file.name.ends_with(PARTIAL) {
-            refused.push((file.name, "unfinished; delete it unless a command is still writing it".to_owned()));
-        } else if dated.is_some_and(|name| !restorable.contains_key(&name.time_ms)) {
-            refused.push((file.name, "a backup that it depends on is missing".to_owned()));
-        } else if let Some(record) = dated.and_then(|name| records.remove(&name).flatten()) {
-            found.push((file, record));
-        } else if dated.is_some() || !Name::is_of_repository(&file.name) {
-            match storage.open(&folder.join(&file.name)) {
-                Ok(archive) => found.push((file, record_of(&archive))),
-                Err(error) if file.name.ends_with(".tar") || file.name.ends_with(".age") => {
-                    refused.push((file.name, error.why));
-                }
-                Err(_) => {}
-            }
-        }
-    }
-    found.sort_by(|a, b| (a.1.timestamp, &a.0.name).cmp(&(b.1.timestamp, &b.0.name)));
-    refused.sort();
+fn list_folder(out: &Out, folder: &Path, inventory: Inventory) -> Result<Exit, CliError> {
+    let Inventory { found, refused } = inventory;
     if out.json() {
         let mut values: Vec<Value> =
-            found.iter().map(|(file, record)| summary(&folder.join(&file.name), record)).collect();
-        values.extend(
-            refused
-                .iter()
-                .map(|(name, why)| json!({ "file": folder.join(name).display().to_string(), "refused": why })),
-        );
+            found.iter().map(|backup| summary(&folder.join(&backup.name), &backup.record)).collect();
+        values.extend(refused.iter().map(
+            |UnusableFile { name, why }| json!({ "file": folder.join(name).display().to_string(), "refused": why }),
+        ));
         out.value("BackupList", &values)?;
         return Ok(Exit::Ok);
     }
     let header = ["FILE", "TIME", "CLUSTER", "CONTAINERS", "DOCUMENTS", "SIZE", "KIND", "BASE"];
     let mut rows = vec![header.map(str::to_owned).to_vec()];
-    rows.extend(found.into_iter().map(|(file, record)| {
+    rows.extend(found.into_iter().map(|ListedBackup { name, bytes, record }| {
         let counts = [record.containers.len() as u64, record.documents()].map(|count| count.to_string());
         let [containers, documents] = counts;
         let (kind, base) = record.base_time.map_or(("full", "-".to_owned()), |time| ("incremental", time));
-        let size = ByteSize(file.bytes).to_string();
-        vec![file.name, record.time, record.cluster_id, containers, documents, size, kind.to_owned(), base]
+        let size = ByteSize(bytes).to_string();
+        vec![name, record.time, record.cluster_id, containers, documents, size, kind.to_owned(), base]
     }));
     out.text(&table(&rows))?;
-    refused.iter().for_each(|(name, why)| out.note(&format!("{}: {why}", shown(name))));
+    refused.iter().for_each(|UnusableFile { name, why }| out.note(&format!("{}: {why}", shown(name))));
     Ok(Exit::Ok)
 }
 

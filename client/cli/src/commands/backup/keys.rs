@@ -1,14 +1,16 @@
 //! The keys with which archives are encrypted and decrypted, and `backup keygen`.
 
-use super::new_file::NewFile;
+use super::interruption::INTERRUPTED;
 use crate::error::CliError;
 use crate::exit::Exit;
+use crate::global::Global;
 use crate::output::Out;
 use phoenixmldb_backup::BackupError;
-use phoenixmldb_backup::encryption::{Identities, KeyPair, Recipients, has_secret_key};
+use phoenixmldb_backup::encryption::{Identities, Recipients, has_secret_key};
 use phoenixmldb_backup::limits::KEY_FILE_BYTES_MAX;
+use phoenixmldb_backup::storage::{Storage, create_key};
 use serde_json::json;
-use std::io::{Read, Write};
+use std::io::Read;
 use std::path::{Path, PathBuf};
 
 #[derive(clap::Args)]
@@ -41,13 +43,13 @@ fn read(flag: &str, file: &Path) -> Result<String, CliError> {
 }
 
 impl IdentityFlags {
-    pub(super) fn read(&self) -> Result<Identities, CliError> {
+    pub(super) fn storage(&self, global: &Global) -> Result<Storage, CliError> {
         let mut identities = Identities::default();
         for file in &self.files {
             let text = read("--identity", file)?;
             identities.add(&text).map_err(|error| invalid(&format!("--identity {}", file.display()), &error))?;
         }
-        Ok(identities)
+        Ok(Storage::new(identities, global.timeout, &INTERRUPTED))
     }
 }
 
@@ -64,14 +66,7 @@ pub(super) fn recipients(values: &[String]) -> Result<Recipients, CliError> {
 }
 
 pub(super) fn generate(out: &Out, file: &Path) -> Result<Exit, CliError> {
-    if file.symlink_metadata().is_ok() || super::pipes::is_dash(file) {
-        let why = format!("{} is not a new file, and a key never replaces one", file.display());
-        return Err(CliError::new(Exit::Failed, why).next("choose another file name"));
-    }
-    let KeyPair { public_key, identity_file } = KeyPair::generate();
-    let new = NewFile::create(file, false)?;
-    new.file().write_all(identity_file.as_bytes()).map_err(|error| CliError::io(&error))?;
-    new.publish(false)?;
+    let public_key = create_key(file)?;
     if out.json() {
         out.value("BackupKey", &json!({ "file": file.display().to_string(), "publicKey": public_key }))?;
     } else {

@@ -2,50 +2,19 @@
 //!
 //! | file | what |
 //! |---|---|
-//! | `single` | `--to`: one archive |
-//! | `schedule` | `--repository`: the backup that is due, and retention |
-//! | `take` | chooses the moment and the containers, and writes the archive |
-//! | `changes` | what has changed since the base, from the change feed |
-//! | `pass` | adds to an archive what it lacks of each container |
 //! | `summary` | reports a finished backup |
-//! | `download` | reads documents in bounded memory; also for `restore` |
-//! | `storage` | files and objects in buckets |
-//! | `repository` | finds and opens the backups of a repository |
+//! | `inspect` | `backup ls` and `backup verify` |
 //! | `origin` | what `restore`, `restore-node` and `verify` read |
-//! | `pipes` | standard output and standard input; also for `restore` |
-//! | `new_file` | a file that appears when it is whole, and not before |
-//! | `overwrite` | whether an existing backup may be replaced |
 //! | `keys` | the keys of encrypted archives |
 //! | `secrets` | users, roles and keys; also for `restore` |
-//! | `inspect` | `backup ls` and `backup verify` |
-//! | `containers` | which containers there are; also for `restore` |
-//! | `earlier_time` | the names and settings that containers had at `--at` |
-//! | `calls` | calls side by side, within a bound of memory; also for `restore` |
 //! | `interruption` | Ctrl-C; also for `restore` |
-//! | `progress` | how far a long command is; also for `restore` |
 
-pub(crate) mod batches;
-pub(crate) mod calls;
-mod changes;
-pub(crate) mod containers;
-pub(crate) mod download;
-mod earlier_time;
 mod inspect;
 pub(crate) mod interruption;
 mod keys;
-mod new_file;
 pub(crate) mod origin;
-mod overwrite;
-mod pass;
-pub(crate) mod pipes;
-pub(crate) mod progress;
-mod repository;
-mod schedule;
 pub(crate) mod secrets;
-mod single;
-pub(crate) mod storage;
 mod summary;
-mod take;
 
 use crate::command::Command;
 use crate::error::CliError;
@@ -55,11 +24,11 @@ use crate::values::{duration, moment};
 use interruption::unless_interrupted;
 use keys::IdentityFlags;
 use origin::OriginFlags;
-use phoenixmldb_backup::{BackupError, Secrets};
+use phoenixmldb_backup::storage::{check_one_input, is_dash, shown};
+use phoenixmldb_backup::take;
 use phoenixmldb_types::ContainerName;
 use std::path::PathBuf;
 use std::time::Duration;
-use storage::{Storage, shown};
 use tokio::time::Instant;
 
 /// Write a consistent snapshot of all documents to a file, a bucket or a repository
@@ -130,9 +99,6 @@ struct What {
     identities: IdentityFlags,
     #[command(flatten)]
     secrets: secrets::SecretFlags,
-    /// The users that these flags ask for, once they have been fetched.
-    #[arg(skip)]
-    sealed_secrets: Option<Secrets>,
     /// Maximum time spent reading at one timestamp [default: as long as the cluster retains its versions]
     #[arg(long, hide = true, value_parser = duration)]
     round: Option<Duration>,
@@ -199,9 +165,9 @@ impl Command for Backup {
             }
             Some(Look::Verify { file, origin, all }) => {
                 let verify = if all { inspect::verify_all } else { inspect::verify };
-                verify(&out, &Storage::new(&global, &origin.identities)?, &file, &origin)
+                verify(&out, &origin.storage(&global)?, &file, &origin.origin())
             }
-            Some(Look::Ls { path, identities }) => inspect::list(&out, &Storage::new(&global, &identities)?, &path),
+            Some(Look::Ls { path, identities }) => inspect::list(&out, &identities.storage(&global)?, &path),
             Some(Look::Keygen { file }) => keys::generate(&out, &file),
         }
     }
@@ -209,25 +175,37 @@ impl Command for Backup {
 
 impl Backup {
     async fn take(self, global: &Global) -> Result<Exit, CliError> {
-        let Self { to, repository, retention, mut what, .. } = self;
+        let Self { to, repository, retention, what, .. } = self;
         let out = global.out()?;
         let client = global.client()?;
         let begun = Instant::now();
-        let storage = Storage::new(global, &what.identities)?;
+        let storage = what.identities.storage(global)?;
         // What may read standard input comes first, while Ctrl-C still ends the process at once.
-        pipes::check_one_input(&[what.since.as_deref(), what.secrets.passphrase_file()])?;
+        check_one_input(&[what.since.as_deref(), what.secrets.passphrase_file()])?;
         let since = to.as_deref().zip(what.since.as_deref());
-        let base = since.map(|(to, since)| single::open_base(&storage, to, since)).transpose()?;
-        what.sealed_secrets = what.secrets.take(global, &client).await?;
+        let base = since.map(|(to, since)| take::open_base(&storage, to, since)).transpose()?;
+        let sealed_secrets = what.secrets.take(global, &client).await?;
+        let options = take::Options {
+            containers: what.containers,
+            at: what.at,
+            stale: what.stale,
+            overwrite: what.overwrite,
+            recipients: keys::recipients(&what.encrypt_to)?,
+            sealed_secrets,
+            round: what.round,
+        };
+        let retention =
+            take::Retention { keep: retention.keep, full_every: retention.full_every, full: retention.full };
+        let backup = take::Backup { client: &client, storage: &storage, options: &options, observer: &out };
         let taken = unless_interrupted(Box::pin(async {
             match (&to, &repository) {
-                (Some(to), _) => single::run(global, &storage, to, base, &what).await,
-                (None, Some(folder)) => schedule::run(global, &storage, folder, &what, &retention).await,
+                (Some(to), _) => Ok(backup.write_archive(to, base).await?),
+                (None, Some(folder)) => Ok(backup.add_to_repository(folder, &retention).await?),
                 (None, None) => Err(CliError::usage("--to or --repository is required")),
             }
         }));
         let taken = taken.await.map_err(|error| match error.exit {
-            Exit::Interrupted if to.as_deref().is_some_and(pipes::is_dash) => {
+            Exit::Interrupted if to.as_deref().is_some_and(is_dash) => {
                 error.next("the output is incomplete; discard it and run the command again")
             }
             Exit::Interrupted => error.next("the partial backup was removed; run the command again"),
@@ -236,15 +214,7 @@ impl Backup {
             }
             _ => error,
         })?;
-        summary::record(&out, &client, &what, &taken.written).await;
+        backup.record(&taken.written).await;
         summary::tell(&out, taken, begun.elapsed())
-    }
-}
-
-/// The error for an archive that cannot be written or used.
-pub(crate) fn refused(error: BackupError) -> CliError {
-    match &error {
-        BackupError::Io(error) => CliError::io(error),
-        _ => CliError::new(Exit::Failed, error.to_string()).next(error.help()),
     }
 }

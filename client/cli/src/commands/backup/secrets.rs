@@ -1,11 +1,11 @@
 //! `--with-secrets`: users, roles and keys go into a backup, and come back from it, encrypted with a passphrase.
 
-use super::refused;
 use crate::error::CliError;
 use crate::exit::Exit;
 use crate::global::Global;
 use crate::secrets::read;
 use phoenixmldb_access::password::PASSWORD_BYTES_MIN;
+use phoenixmldb_backup::job::JobError;
 use phoenixmldb_backup::{Manifest, Secrets};
 use phoenixmldb_client::Client;
 use phoenixmldb_status::format::plural;
@@ -40,7 +40,7 @@ impl SecretFlags {
             return Err(CliError::usage(why).next("use three or four unrelated words"));
         }
         let exported = client.export_access().await?;
-        Secrets::encrypt(&exported, &passphrase, uuid::Uuid::new_v4().into_bytes()).map(Some).map_err(refused)
+        Ok(Some(Secrets::encrypt(&exported, &passphrase, uuid::Uuid::new_v4().into_bytes()).map_err(JobError::from)?))
     }
 
     /// The users of a backup, as the cluster takes them. `None`: they are not wanted. Errors: the backup has none, or the
@@ -57,6 +57,6 @@ impl SecretFlags {
             Some(file) => read(FLAG, file)?,
             None => global.ask_for(FLAG, "Backup passphrase: ")?,
         };
-        secrets.decrypt(&passphrase).map(Some).map_err(refused)
+        Ok(Some(secrets.decrypt(&passphrase).map_err(JobError::from)?))
     }
 }

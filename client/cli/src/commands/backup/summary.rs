@@ -1,43 +1,18 @@
-//! Tells the cluster and the user about a finished backup.
+//! Tells the user about a finished backup.
 
-use super::What;
-use super::overwrite::unfinished_restores;
-use super::pipes::is_dash;
-use super::take::{Taken, Written};
 use crate::error::CliError;
 use crate::exit::Exit;
 use crate::output::{Out, complain, document};
 use bytesize::ByteSize;
-use phoenixmldb_client::Client;
-use phoenixmldb_client::admin_v1::LastBackup;
+use phoenixmldb_backup::storage::is_dash;
+use phoenixmldb_backup::take::{Taken, Written};
 use phoenixmldb_status::format::plural;
-use phoenixmldb_types::Timestamp;
 use serde_json::json;
 use std::time::Duration;
 
-/// Records a backup of all containers in the cluster, whose monitoring knows the age of the last one.
-pub(super) async fn record(out: &Out, client: &Client, what: &What, written: &Written) {
-    let Written { manifest, cluster, .. } = written;
-    if let Some(containers) = unfinished_restores(cluster) {
-        complain(&format!(
-            "warning: the restore of {containers} is unfinished, so this backup may lack documents; keep the earlier \
-             backups\n"
-        ));
-    } else if what.containers.is_empty() && !what.stale {
-        let backup = LastBackup {
-            at_ms: Timestamp(manifest.source.timestamp).ms(),
-            documents: manifest.documents(),
-            bytes: manifest.bytes(),
-        };
-        // The backup is whole, whatever the cluster says. An older release does not know the call.
-        if let Err(error) = client.record_backup(backup).await {
-            out.note(&format!("the backup could not be recorded in the cluster: {error}"));
-        }
-    }
-}
-
 pub(super) fn tell(out: &Out, taken: Taken, took: Duration) -> Result<Exit, CliError> {
     let Taken { path, written: Written { manifest, file_bytes, .. }, expired, failure } = taken;
+    let failure = failure.map(CliError::from);
     let timestamp = manifest.source.timestamp;
     if out.json() {
         let mut value = json!({

@@ -7,10 +7,10 @@ mod validate;
 use crate::command::Command;
 use crate::commands::ls::list_containers;
 use crate::consistency::Reads;
-use crate::error::{CliError, needs_upgrade, with_index_advice};
+use crate::error::{CliError, with_index_advice};
 use crate::exit::Exit;
 use crate::global::Global;
-use crate::output::{Out, report};
+use crate::output::Out;
 use crate::table::table;
 use phoenixmldb_client::Client;
 use phoenixmldb_client::v1::{
@@ -359,32 +359,6 @@ pub(crate) fn add_settings(value: &mut serde_json::Value, settings: ContainerSet
     if let Some(ms) = settings.expire_after_ms {
         value["expireAfterMs"] = ms.into();
     }
-}
-
-/// Gives a new container the settings of an export or backup. With all of them off it makes no call, which a cluster of an
-/// earlier release would reject.
-pub(crate) async fn apply_settings(client: &Client, name: &str, settings: ContainerSettings) -> Result<(), CliError> {
-    let flags: Vec<String> = [("--history", settings.history_ms), ("--expire-after", settings.expire_after_ms)]
-        .into_iter()
-        .filter_map(|(flag, ms)| ms.filter(|ms| *ms > 0).map(|ms| format!("{flag} {}", period_text(ms))))
-        .collect();
-    if flags.is_empty() {
-        return Ok(());
-    }
-    let Err(error) = client.update_container(name, settings).await else {
-        if let Some(ms) = settings.expire_after_ms.filter(|ms| *ms > 0) {
-            report(&format!("note: as in the source, documents of {name} expire after {}", period_text(ms)));
-        }
-        return Ok(());
-    };
-    let command = format!("phoenixmldb-cluster container set {name} {}", flags.join(" "));
-    let why = format!("container {name} was created, but its settings were not applied: {error}");
-    // Rolling back to an earlier release must not make the documents impossible to load.
-    if needs_upgrade(&error) {
-        report(&format!("warning: {why}; after upgrading the cluster, run: {command}"));
-        return Ok(());
-    }
-    Err(CliError::new(CliError::from(error).exit, why).next(format!("{command}, then run this command again")))
 }
 
 fn add_figures(value: &mut serde_json::Value, figures: &ContainerStatistics) {

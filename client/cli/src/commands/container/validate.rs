@@ -1,10 +1,10 @@
 //! `container validate`: checks stored documents, and prints the findings as they arrive.
 
-use crate::commands::import::patient;
 use crate::error::CliError;
 use crate::exit::Exit;
 use crate::output::{Out, quoted};
 use crate::progress_line::ProgressLine;
+use phoenixmldb_backup::job::patient;
 use phoenixmldb_client::Client;
 use phoenixmldb_client::v1::ValidationReport;
 use phoenixmldb_status::format::plural;

@@ -2,7 +2,7 @@
 
 use crate::error::CliError;
 use crate::exit::Exit;
-use crate::files::{extended, replace};
+use crate::files::save;
 use crate::output::{Out, document};
 use phoenixmldb_drills::Report;
 use std::ffi::OsStr;
@@ -29,7 +29,7 @@ pub(super) fn keep(folder: &Path, report: &Report) -> Result<PathBuf, CliError> 
     let json = format!("{:#}\n", document(KIND, report)?);
     for (ending, text) in [("json", json), ("txt", report.text())] {
         let file = folder.join(format!("{name}.{ending}"));
-        replace(&file, &extended(&file, ".partial"), text.as_bytes(), false).map_err(io)?;
+        save(&file, text.as_bytes(), false)?;
     }
     Ok(folder.join(name + ".txt"))
 }

@@ -1,8 +1,8 @@
 //! The progress of an import, on a terminal.
 
-use crate::files::place::Counter;
 use crate::output::Out;
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
+use phoenixmldb_import::ImportProgress;
 use phoenixmldb_status::format::plural;
 use std::time::Duration;
 
@@ -11,15 +11,19 @@ const REFRESH: Duration = Duration::from_millis(200);
 
 pub(super) struct Progress {
     bar: ProgressBar,
-    counter: Counter,
-    /// What was read before the import began, to see what there is. Standard input is read once.
-    before: u64,
+    is_quiet: bool,
 }
 
 impl Progress {
-    /// `bytes`: how many there are to read, if that is known. Without a terminal nothing is shown.
-    pub(super) fn new(out: &Out, counter: Counter, bytes: Option<u64>) -> Self {
-        let target = if out.is_quiet() { ProgressDrawTarget::hidden() } else { ProgressDrawTarget::stderr() };
+    pub(super) fn new(out: &Out) -> Self {
+        Self { bar: ProgressBar::hidden(), is_quiet: out.is_quiet() }
+    }
+}
+
+impl ImportProgress for Progress {
+    /// Without a terminal nothing is shown.
+    fn begin(&mut self, bytes: Option<u64>) {
+        let target = if self.is_quiet { ProgressDrawTarget::hidden() } else { ProgressDrawTarget::stderr() };
         let bar = ProgressBar::with_draw_target(bytes, target);
         let template = match bytes {
             Some(_) => "{bar:30} {percent}% of {total_bytes}, {msg}, {eta} left",
@@ -32,20 +36,17 @@ impl Progress {
         if !bar.is_hidden() {
             bar.enable_steady_tick(REFRESH);
         }
-        let before = if bytes.is_some() { counter.bytes() } else { 0 };
-        let progress = Self { bar, counter, before };
-        progress.show(0);
-        progress
+        self.bar = bar;
     }
 
-    pub(super) fn show(&self, documents: u64) {
+    fn advance(&mut self, documents: u64, read_bytes: u64) {
         if !self.bar.is_hidden() {
             self.bar.set_message(plural(documents as usize, "document"));
-            self.bar.set_position(self.counter.bytes() - self.before);
+            self.bar.set_position(read_bytes);
         }
     }
 
-    pub(super) fn end(&self) {
+    fn end(&mut self) {
         self.bar.finish_and_clear();
     }
 }

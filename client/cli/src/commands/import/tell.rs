@@ -1,25 +1,14 @@
 //! What an import says at its end: every file that was not stored is counted, and named with the reason.
 
-use crate::commands::import::store::Done;
 use crate::error::CliError;
-use crate::files::listing::{Listing, Refusal};
 use crate::output::Out;
 use crate::warnings::tell_warnings;
 use phoenixmldb_client::violations::with_list;
+use phoenixmldb_import::{Done, Listing, Refusal, shortened};
 use phoenixmldb_status::format::plural;
 use serde_json::json;
 use std::collections::BTreeMap;
 use std::time::Duration;
-
-/// Longest list of files or reasons in one line of output.
-const LISTED_MAX: usize = 5;
-
-/// The first texts of a list, and how many more there are.
-pub(super) fn shortened(all: &[String]) -> String {
-    let more = all.len().saturating_sub(LISTED_MAX);
-    let first = all.iter().take(LISTED_MAX).cloned().collect::<Vec<_>>().join(", ");
-    if more > 0 { format!("{first} and {more} more") } else { first }
-}
 
 pub(super) struct Told<'a> {
     pub(super) done: &'a Done,

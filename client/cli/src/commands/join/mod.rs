@@ -9,7 +9,7 @@ use crate::bootstrap::{Ports, clients_of, folder, record, refuse_used, server_li
 use crate::command::Command;
 use crate::error::CliError;
 use crate::exit::Exit;
-use crate::files::{extended, read_text, replace};
+use crate::files::{read_text, save};
 use crate::global::Global;
 use crate::output::Out;
 use crate::values::duration;
@@ -171,7 +171,7 @@ fn with_token(
         }
     }
     let left = folder.join(JOIN_TOKEN_FILE);
-    replace(&left, &extended(&left, ".partial"), token.as_bytes(), true).map_err(|error| CliError::io(&error))?;
+    save(&left, token.as_bytes(), true)?;
     if out.json() {
         out.value("BootstrapIntent", intent)?;
     } else {

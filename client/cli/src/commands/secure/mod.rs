@@ -15,7 +15,7 @@ mod text;
 use crate::command::Command;
 use crate::error::CliError;
 use crate::exit::Exit;
-use crate::files::{extended, read_text, replace};
+use crate::files::{read_text, save};
 use crate::global::Global;
 use crate::output::{Out, quoted};
 use futures::future::join_all;
@@ -89,7 +89,7 @@ fn write(out: &Out, view: &SecurityView, text: &str, file: &Path, next: &str) ->
         let why = "the control leader does not have the CA key yet, or its version does not support this";
         return Err(CliError::new(Exit::Unhealthy, why).next("try again in a moment"));
     }
-    replace(file, &extended(file, ".partial"), text.as_bytes(), false).map_err(|error| CliError::io(&error))?;
+    save(file, text.as_bytes(), false)?;
     out.note(&format!("written; {next}"));
     Ok(())
 }

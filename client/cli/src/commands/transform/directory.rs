@@ -4,10 +4,9 @@
 use super::runner::{encoded, folder_of};
 use crate::error::CliError;
 use crate::exit::Exit;
-use crate::files::names::PARTIAL;
-use crate::files::replace;
 use crate::output::Out;
 use phoenixmldb_client::transform::{OUTPUT_ROOT, ResultDocument};
+use phoenixmldb_import::{PARTIAL, replace};
 use phoenixmldb_status::format::plural;
 use phoenixmldb_types::escapes::unescaped;
 use serde_json::json;

@@ -5,7 +5,6 @@ use super::runner::{Runner, failure_of, folder_of, is_slow, report_warnings};
 use crate::consistency::tell_age;
 use crate::error::CliError;
 use crate::exit::Exit;
-use crate::files::limits::CONCURRENT_TRANSFORMS_MAX;
 use crate::output::{Out, quoted, report};
 use crate::progress_line::ProgressLine;
 use futures::StreamExt;
@@ -15,6 +14,9 @@ use phoenixmldb_client::{ClientError, Code};
 use phoenixmldb_status::format::plural;
 use std::time::Duration;
 use tokio::time::Instant;
+
+/// Documents that `transform` has in progress. Each occupies a core of a node, and holds all its results in memory here.
+const CONCURRENT_TRANSFORMS_MAX: usize = 4;
 
 /// A shorter run shows no progress.
 const PROGRESS_DELAY: Duration = Duration::from_secs(2);

@@ -5,16 +5,15 @@ mod folder;
 mod runner;
 
 use crate::command::Command;
-use crate::commands::import::patient;
 use crate::commands::query::variables;
 use crate::consistency::{Reads, tell_age};
 use crate::error::CliError;
 use crate::exit::Exit;
 use crate::global::Global;
 use crate::output::{Out, report};
-use crate::time_of_day::check_clocks;
 use crate::values::moment;
 use directory::OutputDirectory;
+use phoenixmldb_backup::job::{check_clocks, patient};
 use phoenixmldb_client::transform::{self, ResultDocument};
 use phoenixmldb_client::v1::{Consistency, QueryOptions};
 use phoenixmldb_status::format::plural;

@@ -2,6 +2,7 @@
 
 use crate::error::CliError;
 use crate::exit::Exit;
+use phoenixmldb_backup::job::extended;
 use std::io::{self, ErrorKind, Write};
 use std::path::{Path, PathBuf};
 
@@ -19,9 +20,7 @@ impl CursorFile {
     /// Errors: the file exists without a cursor, or could not be saved later.
     pub(super) fn open(path: &Path) -> Result<Self, CliError> {
         let cursor = read(path)?;
-        let mut partial = path.as_os_str().to_owned();
-        partial.push(".partial");
-        let file = Self { path: path.to_owned(), partial: partial.into(), cursor };
+        let file = Self { path: path.to_owned(), partial: extended(path, ".partial"), cursor };
         // Otherwise every run would print its first page before it fails.
         file.create_partial().and_then(|_| fs_err::remove_file(&file.partial)).map_err(|error| CliError::io(&error))?;
         Ok(file)

@@ -8,9 +8,9 @@ use crate::error::CliError;
 use crate::exit::Exit;
 use crate::global::Global;
 use crate::output::{Out, Stdout, report};
-use crate::time_of_day::check_clocks;
 use crate::values::moment;
 use cursor_file::CursorFile;
+use phoenixmldb_backup::job::check_clocks;
 use phoenixmldb_client::Client;
 use phoenixmldb_client::changes::{ChangeFeed, WatchOptions, WatchStart};
 use phoenixmldb_client::v1::{ChangeEvent, ListChangesRequest};
@@ -133,7 +133,9 @@ impl Watch {
             Some(Point::At(until)) if matches!(start, WatchStart::Since(since) if *since > until) => {
                 Err(CliError::usage("--until is earlier than --since").next("phoenixmldb-cluster watch --help"))
             }
-            Some(Point::At(until)) => check_clocks(client, Some(until)).await.map(|()| Some(until)),
+            Some(Point::At(until)) => {
+                check_clocks(client, Some(until)).await.map_err(CliError::from).map(|()| Some(until))
+            }
         }
     }
 

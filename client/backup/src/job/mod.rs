@@ -1,0 +1,21 @@
+//! What backups, restores, imports and exports share: errors, progress reports, and bulk access to a cluster.
+
+pub(crate) mod batches;
+pub(crate) mod calls;
+mod cluster;
+pub(crate) mod containers;
+pub(crate) mod download;
+mod error;
+mod paths;
+pub(crate) mod progress;
+pub mod rules;
+pub(crate) mod time_of_day;
+
+pub use batches::{Batch, BatchReader, BatchResponse, RESPONSE_BYTES_MAX};
+pub use calls::{Calls, READS_MAX};
+pub use cluster::{POLL, current_snapshot, patient, snapshot};
+pub use containers::{apply_settings, settings_of};
+pub use error::{Cause, JobError, further_places, needs_upgrade, reason};
+pub use paths::{extended, quoted};
+pub use progress::{Observer, Stage, Tally};
+pub use time_of_day::check_clocks;

@@ -1,0 +1,112 @@
+//! Takes backups: writes the documents of a cluster to an archive, as they are at one moment.
+//!
+//! | file | what |
+//! |---|---|
+//! | `single` | one archive |
+//! | `schedule` | the backup that is due in a repository, and retention |
+//! | `passes` | chooses the moment and the containers, and writes the archive |
+//! | `pass` | adds to an archive what it lacks of each container |
+//! | `changes` | what has changed since the base, from the change feed |
+//! | `overwrite` | whether an existing backup may be replaced |
+//! | `earlier_time` | the names and settings that containers had at an earlier time |
+
+mod changes;
+mod earlier_time;
+mod overwrite;
+mod pass;
+mod passes;
+mod schedule;
+mod single;
+
+use crate::encryption::Recipients;
+use crate::job::{JobError, Observer};
+use crate::storage::Storage;
+use crate::{Archive, Input, Secrets};
+use overwrite::unfinished_restores;
+use phoenixmldb_client::Client;
+use phoenixmldb_client::admin_v1::LastBackup;
+use phoenixmldb_types::{ContainerName, Timestamp};
+use std::path::Path;
+use std::time::Duration;
+
+pub use passes::{Taken, Written};
+pub use single::open_base;
+
+/// What is backed up, and how it is stored.
+#[derive(Default)]
+pub struct Options {
+    /// The containers to back up; all of them if this is empty.
+    pub containers: Vec<ContainerName>,
+    /// The timestamp to read at, instead of the present.
+    pub at: Option<u64>,
+    /// Read from the surviving replicas after a permanent loss of quorum.
+    pub stale: bool,
+    /// Replace an existing file, unless it is a backup of another cluster.
+    pub overwrite: bool,
+    /// The keys to encrypt to; without any, the archive is not encrypted.
+    pub recipients: Recipients,
+    /// The users, roles and API keys to include.
+    pub sealed_secrets: Option<Secrets>,
+    /// The longest time to read at one timestamp; by default, as long as the cluster retains it.
+    pub round: Option<Duration>,
+}
+
+/// Which backups a repository gets and keeps.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Retention {
+    /// The period that must stay restorable; `None` keeps all backups.
+    pub keep: Option<Duration>,
+    /// The time between full backups; a day by default.
+    pub full_every: Option<Duration>,
+    /// Take a full backup even if none is due.
+    pub full: bool,
+}
+
+/// A backup to be taken. Dropping the future that writes it removes the unfinished archive.
+pub struct Backup<'a> {
+    /// The cluster to read from.
+    pub client: &'a Client,
+    /// Creates the archive, and opens earlier ones.
+    pub storage: &'a Storage,
+    /// What the archive is to contain.
+    pub options: &'a Options,
+    /// Receives notes, warnings and progress.
+    pub observer: &'a dyn Observer,
+}
+
+impl Backup<'_> {
+    /// Writes one archive. With a `base` from [`open_base`], it contains only the changes since then.
+    #[phoenixmldb_types::boxed]
+    pub async fn write_archive(&self, to: &Path, base: Option<Archive<Input>>) -> Result<Taken, JobError> {
+        single::run(self, to, base).await
+    }
+
+    /// Adds the backup that is due, full or incremental, and deletes those that have expired.
+    #[phoenixmldb_types::boxed]
+    pub async fn add_to_repository(&self, folder: &Path, retention: &Retention) -> Result<Taken, JobError> {
+        schedule::run(self, folder, retention).await
+    }
+
+    /// Records a backup of all containers in the cluster, whose monitoring knows the age of the last one.
+    #[phoenixmldb_types::boxed]
+    pub async fn record(&self, written: &Written) {
+        let Self { client, options, observer, .. } = *self;
+        let Written { manifest, cluster, .. } = written;
+        if let Some(containers) = unfinished_restores(cluster) {
+            observer.warn(&format!(
+            "warning: the restore of {containers} is unfinished, so this backup may lack documents; keep the earlier \
+             backups"
+        ));
+        } else if options.containers.is_empty() && !options.stale {
+            let backup = LastBackup {
+                at_ms: Timestamp(manifest.source.timestamp).ms(),
+                documents: manifest.documents(),
+                bytes: manifest.bytes(),
+            };
+            // The backup is whole, whatever the cluster says. An older release does not know the call.
+            if let Err(error) = client.record_backup(backup).await {
+                observer.note(&format!("the backup could not be recorded in the cluster: {error}"));
+            }
+        }
+    }
+}

@@ -1,0 +1,94 @@
+//! `backup --to`: writes one archive to a file, an object or standard output.
+
+use super::changes::collect;
+use super::overwrite::Existing;
+use super::passes::{Base, Inputs, Method, Snapshot, Taken, Written, write};
+use super::{Backup, Options};
+use crate::job::containers::known;
+use crate::job::{Cause, JobError};
+use crate::repository::Record;
+use crate::storage::locations::{Storage, address};
+use crate::storage::new_file::NewFile;
+use crate::storage::origin::open_file;
+use crate::storage::pipes::is_dash;
+use crate::{Archive, Input};
+use phoenixmldb_client::Client;
+use std::path::Path;
+
+/// The backup at `to`, if the command would replace one.
+fn existing<'a>(storage: &Storage, to: &'a Path, what: &Options) -> Result<Option<Existing<'a>>, JobError> {
+    // Opening a pipe would block.
+    if !what.overwrite || is_dash(to) || !storage.is_file(to)? {
+        return Ok(None);
+    }
+    Existing::of(to, storage.input(to).map(|input| storage.archive(input)))
+}
+
+/// Error: the new backup must not replace the file. The file and the cluster are examined again, because another backup
+/// or a restore may have started in the meantime.
+async fn check_replacement(
+    client: &Client,
+    existing: Existing<'_>,
+    what: &Options,
+    written: &Written,
+) -> Result<(), JobError> {
+    existing.check_cluster(&written.cluster)?;
+    // A complete backup is not discarded merely because the cluster has just become unreachable.
+    if let Ok(cluster) = known(client, what.stale).await {
+        existing.check_cluster(&cluster)?;
+    }
+    if what.containers.is_empty() { existing.check_contents(&written.manifest) } else { Ok(()) }
+}
+
+/// Opens `since` as the base of an incremental backup that will be written to `to`.
+///
+/// Errors: the base has only changes itself, or the new backup would replace it.
+pub fn open_base(storage: &Storage, to: &Path, since: &Path) -> Result<Archive<Input>, JobError> {
+    let base = open_file(storage, since)?;
+    let target = address(to)?;
+    if NewFile::would_destroy(to, since) || target.is_some() && target == address(since)? {
+        let why = format!("this would destroy {}, the base that the incremental backup needs", since.display());
+        let next = "choose another file name for --to, or omit --since to take a full backup";
+        return Err(JobError::new(Cause::Failed, why).next(next));
+    }
+    base.complete().map_err(|error| JobError::from(error).next("pass a full backup to --since"))?;
+    Ok(base)
+}
+
+/// Errors: the base is newer than the snapshot, or from another cluster.
+async fn based_on(archive: Archive<Input>, snapshot: &Snapshot, what: &Options) -> Result<Base, JobError> {
+    let record = Record::of(archive.manifest(), archive.sha256());
+    if record.timestamp > snapshot.at {
+        let why = format!("the --since backup is newer than the requested snapshot: {}", record.time);
+        return Err(JobError::new(Cause::Failed, why).next("choose an earlier backup"));
+    }
+    let cluster = known(&snapshot.client, what.stale).await?;
+    if record.incarnation != cluster.incarnation {
+        let why = format!("the --since backup was not taken from cluster {}", cluster.cluster_id);
+        return Err(JobError::new(Cause::Failed, why).next("omit --since"));
+    }
+    // Only a comparison can move to a later snapshot.
+    let changes = match what.round {
+        Some(_) => None,
+        None => collect(&snapshot.client, &record, &what.containers, snapshot.at).await?.ok(),
+    };
+    Ok(Base { record, method: changes.map_or_else(|| Method::Comparison(Box::new(archive)), Method::Feed) })
+}
+
+pub(super) async fn run(backup: &Backup<'_>, to: &Path, base: Option<Archive<Input>>) -> Result<Taken, JobError> {
+    let Backup { client, storage, options: what, observer } = *backup;
+    let mut destination = storage.create(to, what.overwrite)?;
+    let replaced = existing(storage, to, what)?;
+    let snapshot = Snapshot::choose(client, what).await?;
+    let base = match base {
+        Some(archive) => Some(Box::pin(based_on(archive, &snapshot, what)).await?),
+        None => None,
+    };
+    let inputs = Inputs { what, base, existing: replaced };
+    let written = Box::pin(write(observer, &snapshot, &mut destination, inputs)).await?;
+    if let Some(replaced) = existing(storage, to, what)? {
+        check_replacement(client, replaced, what, &written).await?;
+    }
+    destination.publish(observer, storage)?;
+    Ok(Taken { path: to.to_owned(), written, expired: None, failure: None })
+}

@@ -1,0 +1,149 @@
+//! The flags of `import --csv`. Each one overrides something that is otherwise detected.
+
+use encoding_rs::Encoding;
+use phoenixmldb_import::limits::CSV_FOOTER_ROWS_MAX;
+use phoenixmldb_import::{CsvOptions, DateFormat, Quote};
+
+#[derive(Clone, Debug, Default, clap::Args)]
+#[command(next_help_heading = "CSV options")]
+pub(super) struct CsvFlags {
+    /// Store each row of CSV files as a JSON document, with the column names as keys
+    #[arg(long, conflicts_with = "split")]
+    csv: bool,
+    /// Field delimiter: one character, or tab [default: detected]
+    #[arg(long, value_name = "CHAR", requires = "csv", value_parser = delimiter)]
+    delimiter: Option<u8>,
+    /// Character that encloses values, or none [default: "]
+    #[arg(long, value_name = "CHAR", requires = "csv", value_parser = quote)]
+    quote: Option<Quote>,
+    /// Character encoding, such as windows-1251 or shift_jis [default: detected]
+    #[arg(long, value_name = "NAME", requires = "csv", value_parser = encoding)]
+    encoding: Option<&'static Encoding>,
+    /// Line that has the column names, or 0 if there is none [default: detected]
+    #[arg(long, value_name = "LINE", requires = "csv")]
+    header_line: Option<u64>,
+    /// Number of rows to skip at the end of each file, such as totals; empty rows do not count
+    #[arg(long, value_name = "ROWS", requires = "csv", value_parser = clap::value_parser!(u16).range(..=i64::from(CSV_FOOTER_ROWS_MAX)))]
+    skip_footer: Option<u16>,
+    /// Decimal separator [default: detected]
+    #[arg(long, value_enum, requires = "csv")]
+    decimal: Option<Decimal>,
+    /// Order of dates: dmy, mdy, ymd or a pattern such as DD.MM.YYYY; none stores dates as written [default: detected]
+    #[arg(long, value_name = "FORMAT", requires = "csv", value_parser = DateFormat::parse)]
+    date_format: Option<DateFormat>,
+    /// Store this value, such as NA, as null; repeatable
+    #[arg(long, value_name = "WORD", requires = "csv", allow_hyphen_values = true)]
+    null: Vec<String>,
+    /// Store this column as strings, or all columns with '*'; repeatable
+    #[arg(long, value_name = "COLUMN", requires = "csv")]
+    text_column: Vec<String>,
+    /// Store the numbers in this column as numbers, whatever else it contains; repeatable
+    #[arg(long, value_name = "COLUMN", requires = "csv")]
+    number_column: Vec<String>,
+    /// Convert values as release 0.3.0 did: dates and accounting numbers stay strings
+    #[arg(long, requires = "csv", conflicts_with = "date_format")]
+    legacy_types: bool,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug, clap::ValueEnum)]
+enum Decimal {
+    /// Decimal point, as in 1,234.5
+    Point,
+    /// Decimal comma, as in 1.234,5
+    Comma,
+}
+
+fn quote(text: &str) -> Result<Quote, String> {
+    match text.as_bytes() {
+        b"none" | b"" => Ok(Quote(None)),
+        [byte] if byte.is_ascii_punctuation() => Ok(Quote(Some(*byte))),
+        _ => Err("expected none, or one ASCII punctuation character".to_owned()),
+    }
+}
+
+fn delimiter(text: &str) -> Result<u8, String> {
+    match text.as_bytes() {
+        b"tab" | b"\\t" => Ok(b'\t'),
+        [byte] if !matches!(byte, b'"' | b'\r' | b'\n') => Ok(*byte),
+        _ => Err("expected tab, or one ASCII character other than a quote".to_owned()),
+    }
+}
+
+fn encoding(label: &str) -> Result<&'static Encoding, String> {
+    let known = Encoding::for_label_no_replacement(label.as_bytes());
+    known.ok_or_else(|| "unknown encoding; use a name such as utf-8, windows-1251 or shift_jis".to_owned())
+}
+
+impl CsvFlags {
+    pub(super) fn options(&self) -> Option<CsvOptions> {
+        let decimal = self.decimal.map(|decimal| match decimal {
+            Decimal::Point => phoenixmldb_import::Decimal::Point,
+            Decimal::Comma => phoenixmldb_import::Decimal::Comma,
+        });
+        self.csv.then(|| CsvOptions {
+            delimiter: self.delimiter,
+            quote: self.quote,
+            encoding: self.encoding,
+            header_line: self.header_line,
+            skip_footer: self.skip_footer,
+            decimal,
+            date_format: self.date_format.clone(),
+            null: self.null.clone(),
+            text_column: self.text_column.clone(),
+            number_column: self.number_column.clone(),
+            legacy_types: self.legacy_types,
+        })
+    }
+
+    /// The flags as they are written on a command line.
+    #[must_use]
+    pub(super) fn arguments(&self) -> Vec<String> {
+        let decimal = self.decimal.map(|decimal| if decimal == Decimal::Comma { "comma" } else { "point" });
+        let quote =
+            self.quote.map(|quote| quote.0.map_or_else(|| "none".to_owned(), |byte| char::from(byte).to_string()));
+        let flags = [
+            self.csv.then(|| "--csv".to_owned()),
+            self.delimiter.map(|byte| format!("--delimiter={}", char::from(byte).to_string().replace('\t', "tab"))),
+            self.encoding.map(|encoding| format!("--encoding={}", encoding.name())),
+            self.header_line.map(|line| format!("--header-line={line}")),
+            decimal.map(|decimal| format!("--decimal={decimal}")),
+            quote.map(|quote| format!("--quote={quote}")),
+            self.skip_footer.map(|rows| format!("--skip-footer={rows}")),
+            self.date_format.as_ref().map(|format| format!("--date-format={}", format.written)),
+            self.legacy_types.then(|| "--legacy-types".to_owned()),
+        ];
+        let lists = [("null", &self.null), ("text-column", &self.text_column), ("number-column", &self.number_column)];
+        let repeated =
+            lists.into_iter().flat_map(|(flag, values)| values.iter().map(move |value| format!("--{flag}={value}")));
+        flags.into_iter().flatten().chain(repeated).collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use clap::Parser;
+
+    #[derive(Parser)]
+    struct Flags {
+        #[command(flatten)]
+        csv: CsvFlags,
+        #[arg(long)]
+        split: Option<String>,
+    }
+
+    #[test]
+    fn a_resumed_import_has_the_same_options() {
+        for flags in [
+            "",
+            "--legacy-types --quote none --null NA --null -",
+            "--date-format mdy --quote ' --text-column a --number-column b --skip-footer 2",
+            "--date-format none --delimiter tab --encoding shift_jis --header-line 0 --decimal comma",
+        ] {
+            let given = Flags::parse_from(["import", "--csv"].into_iter().chain(flags.split_whitespace()));
+            let resumed = Flags::parse_from(std::iter::once("import".to_owned()).chain(given.csv.arguments()));
+            assert!(resumed.split.is_none());
+            assert_eq!(format!("{:?}", resumed.csv.options().unwrap()), format!("{:?}", given.csv.options().unwrap()));
+        }
+    }
+}

@@ -1,0 +1,46 @@
+//! Reads and saves the single files that commands name.
+
+use crate::error::CliError;
+use phoenixmldb_backup::job::extended;
+use phoenixmldb_import::replace;
+use std::path::Path;
+
+/// Reads a file. `-` is standard input.
+pub(crate) fn read_input(file: &Path) -> Result<Vec<u8>, CliError> {
+    use std::io::Read;
+    let mut bytes = Vec::new();
+    let read = match file == Path::new("-") {
+        true => std::io::stdin().lock().read_to_end(&mut bytes).map(|_| bytes),
+        false => fs_err::read(file),
+    };
+    read.map_err(|error| CliError::io(&error))
+}
+
+/// Reads a query or a module: in UTF-8, or as its byte order mark says. PowerShell writes UTF-16. `name` is for the error.
+pub(crate) fn read_text(file: &Path, name: &str) -> Result<String, CliError> {
+    let text = phoenixmldb_xdm::input::decode_text(&read_input(file)?, None);
+    text.map_err(|error| CliError::usage(format!("{name}: {}", error.message)).next("save the file as UTF-8"))
+}
+
+/// Replaces a file atomically. With `is_private`, only its owner can read it.
+pub(crate) fn save(file: &Path, bytes: &[u8], is_private: bool) -> Result<(), CliError> {
+    replace(file, &extended(file, ".partial"), bytes, is_private).map_err(|error| CliError::io(&error))
+}
+
+/// Creates a folder, and its parents, if it does not exist. Only its owner can enter the new folder, from its first
+/// moment on.
+pub(crate) fn make_private(folder: &Path) -> std::io::Result<()> {
+    if folder.is_dir() {
+        return Ok(());
+    }
+    if let Some(parent) = folder.parent().filter(|parent| !parent.as_os_str().is_empty() && !parent.exists()) {
+        fs_err::create_dir_all(parent)?;
+    }
+    #[allow(unused_mut)] // only changed on Unix
+    let mut builder = std::fs::DirBuilder::new();
+    #[cfg(unix)]
+    std::os::unix::fs::DirBuilderExt::mode(&mut builder, 0o700);
+    builder.create(folder).map_err(|error| {
+        std::io::Error::new(error.kind(), format!("failed to create directory `{}`: {error}", folder.display()))
+    })
+}

@@ -1,0 +1,126 @@
+//! Writes documents to files below one folder. Their names come from a server that may be hostile: nothing is written
+//! outside the folder, and no symbolic link is followed.
+
+use crate::names::{self, CONTAINER, MARKED, MEDIA_TYPE, METADATA, PARTIAL, Spellings};
+use crate::settings::Settings;
+use crate::{listing, replace};
+use phoenixmldb_backup::job::extended;
+use phoenixmldb_types::DocumentName;
+use std::collections::{BTreeMap, HashSet};
+use std::io::{Error, ErrorKind, Result};
+use std::path::{Path, PathBuf};
+
+/// A folder for documents. Files that exist already are replaced.
+#[derive(Debug)]
+pub(crate) struct Folder {
+    root: PathBuf,
+    partial: PathBuf,
+    /// The folder was empty: there are no files of an earlier export to remove.
+    is_new: bool,
+    /// Folders below the root that exist and are no links.
+    known: HashSet<PathBuf>,
+    /// `None`: the file system tells upper from lower case.
+    spellings: Option<Spellings>,
+}
+
+/// Removes a file or a link, if it exists. A folder stays.
+fn remove(path: &Path) -> Result<()> {
+    match fs_err::symlink_metadata(path) {
+        Ok(found) if !found.is_dir() => fs_err::remove_file(path),
+        Ok(_) => Ok(()),
+        Err(error) if error.kind() == ErrorKind::NotFound => Ok(()),
+        Err(error) => Err(error),
+    }
+}
+
+impl Folder {
+    /// Creates the folder if it does not exist.
+    pub(crate) fn open(root: &Path) -> Result<Self> {
+        fs_err::create_dir_all(root)?;
+        let is_new = fs_err::read_dir(root)?.next().is_none();
+        let partial = root.join(format!("{PARTIAL}-{}", std::process::id()));
+        // Only the file system itself can tell whether it ignores the case of letters.
+        fs_err::write(&partial, "")?;
+        let folds = root.join(format!("{}-{}", PARTIAL.to_uppercase(), std::process::id())).exists();
+        fs_err::remove_file(&partial)?;
+        let spellings = folds.then(Spellings::default);
+        Ok(Self { root: root.to_owned(), partial, is_new, known: HashSet::new(), spellings })
+    }
+
+    /// Writes the container's settings. `None`: they need no file, because they are the defaults.
+    pub(crate) fn write_settings(&self, settings: Option<&Settings>) -> Result<()> {
+        let file = self.root.join(CONTAINER);
+        match settings {
+            Some(settings) => replace(&file, &self.partial, settings.text().as_bytes(), false),
+            None => remove(&file),
+        }
+    }
+
+    /// Creates a folder below the root. If a document's file has that name, it is renamed.
+    fn make(&mut self, relative: &Path) -> Result<()> {
+        if self.known.contains(relative) {
+            return Ok(());
+        }
+        let path = self.root.join(relative);
+        if let Err(error) = fs_err::create_dir(&path) {
+            let found = fs_err::symlink_metadata(&path).map_err(|_| error)?;
+            if found.is_file() {
+                let marked = extended(&path, MARKED);
+                for suffix in [METADATA, MEDIA_TYPE] {
+                    let beside = extended(&path, suffix);
+                    if beside.exists() {
+                        fs_err::rename(beside, extended(&marked, suffix))?;
+                    }
+                }
+                fs_err::rename(&path, marked)?;
+                fs_err::create_dir(&path)?;
+            } else if !found.is_dir() {
+                return Err(Error::other(format!("{} is a symbolic link, which is not followed", path.display())));
+            }
+        }
+        self.known.insert(relative.to_owned());
+        Ok(())
+    }
+
+    /// Writes a document and its metadata. Only a binary document has a media type.
+    pub(crate) fn write(
+        &mut self,
+        name: &DocumentName,
+        content: &[u8],
+        metadata: &BTreeMap<String, String>,
+        media_type: Option<&str>,
+    ) -> Result<()> {
+        let parts = names::path(name, self.spellings.as_mut());
+        let mut relative = PathBuf::new();
+        for (number, part) in (1..).zip(&parts) {
+            relative.push(part);
+            if number < parts.len() {
+                self.make(&relative)?;
+            }
+        }
+        let plain = self.root.join(&relative);
+        let marked = extended(&plain, MARKED);
+        let is_taken = fs_err::symlink_metadata(&plain).is_ok_and(|found| found.is_dir());
+        let (file, other) = if is_taken || listing::has_lines(&plain) { (marked, plain) } else { (plain, marked) };
+        replace(&file, &self.partial, content, false)?;
+        let beside = extended(&file, METADATA);
+        if !metadata.is_empty() {
+            let text = serde_json::to_vec_pretty(metadata).map_err(Error::other)?;
+            replace(&beside, &self.partial, &text, false)?;
+        } else if !self.is_new {
+            remove(&beside)?;
+        }
+        match media_type {
+            Some(text) => replace(&extended(&file, MEDIA_TYPE), &self.partial, format!("{text}\n").as_bytes(), false)?,
+            None if !self.is_new => remove(&extended(&file, MEDIA_TYPE))?,
+            None => {}
+        }
+        if !self.is_new {
+            // An earlier export may have written this document under its other name.
+            remove(&other)?;
+            remove(&extended(&other, METADATA))?;
+            remove(&extended(&other, MEDIA_TYPE))?;
+        }
+        Ok(())
+    }
+}

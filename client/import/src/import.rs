@@ -1,0 +1,253 @@
+//! An import from start to end: lists the files, creates the container if they are an export, and stores the documents.
+
+use crate::csv::CsvImport;
+use crate::csv::options::CsvOptions;
+use crate::documents::Source;
+use crate::dtd_defaults::DtdDefaults;
+use crate::listing::{Listing, Looking, Refusal, has_rows};
+use crate::naming::Naming;
+use crate::numbering::Numbering;
+use crate::place::Counter;
+use crate::settings::Settings;
+use crate::split::path::SplitPath;
+use crate::store::{Done, Files, Store};
+use crate::template::Template;
+use phoenixmldb_backup::job::{Cause, JobError, Observer, apply_settings, needs_upgrade, patient, quoted, rules};
+use phoenixmldb_client::{Client, Code};
+use std::ops::ControlFlow;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+/// What is imported, and how files become documents.
+#[derive(Default)]
+pub struct ImportOptions {
+    /// The container must exist, unless the files are an export with settings.
+    pub container: String,
+    /// Files, directories, zip or tar archives, or `-` for standard input.
+    pub paths: Vec<PathBuf>,
+    /// Prepended to the name of every document.
+    pub prefix: String,
+    /// Names documents by their content instead of their paths.
+    pub template: Option<Template>,
+    /// Store each element at this path as a document.
+    pub split: Option<SplitPath>,
+    /// Read the files as CSV, and store each row as a JSON document.
+    pub csv: Option<CsvOptions>,
+    /// Also store files that are not XML or JSON, as binary documents.
+    pub all: bool,
+    /// Replace `xi:include` elements with the files that they refer to.
+    pub xinclude: bool,
+    /// Apply an external DTD even if the document can be parsed without it.
+    pub dtd_defaults: bool,
+    /// Convert invalid names to the closest valid ones.
+    pub rename: bool,
+    /// Skip documents that already exist.
+    pub resume: bool,
+}
+
+/// Follows an import document by document, for example to draw a progress bar.
+pub trait ImportProgress: Send {
+    /// Called before the first document, with the size of the input if that is known.
+    fn begin(&mut self, total_bytes: Option<u64>);
+
+    /// Reports the documents that were stored or found present so far, and how much of the input has been read.
+    fn advance(&mut self, documents: u64, read_bytes: u64);
+
+    /// Called after the last document, and before the closing notes.
+    fn end(&mut self);
+}
+
+/// The result of an import, which is incomplete if [`Done::ended`] is set.
+pub struct Imported {
+    /// What became of the documents.
+    pub done: Done,
+    /// The files that were skipped or renamed.
+    pub listing: Listing,
+    /// The unique prefix under which standard input was stored, if it needed one.
+    pub input_prefix: Option<String>,
+}
+
+/// An import whose files have been found.
+pub struct Import {
+    options: ImportOptions,
+    naming: Naming,
+    counter: Counter,
+    listing: Listing,
+    dtd_defaults: Arc<DtdDefaults>,
+}
+
+impl Import {
+    /// Finds the files, and blocks while it does. Fails if the settings of an export cannot be read.
+    pub fn list(mut options: ImportOptions) -> Result<Self, JobError> {
+        let counter = Counter::default();
+        let naming = Naming::new(&options.prefix, options.rename, options.template.take());
+        let looking = Looking {
+            naming: &naming,
+            is_csv: options.csv.is_some(),
+            splits: options.split.is_some(),
+            takes_all: options.all,
+            counter: &counter,
+        };
+        let listing = Listing::of(&options.paths, looking).map_err(|why| JobError::new(Cause::Failed, why))?;
+        let dtd_defaults = Arc::new(DtdDefaults::new(options.dtd_defaults));
+        Ok(Self { options, naming, counter, listing, dtd_defaults })
+    }
+
+    /// Passes the documents to `take` instead of storing them, and blocks while it does.
+    pub fn read(mut self, mut take: impl FnMut(Result<Source, Refusal>) -> ControlFlow<()>) -> ControlFlow<()> {
+        self.take_files().read(&mut take)
+    }
+
+    /// Stores the documents. Once one has been stored, a failure is returned in [`Done::ended`], beside the counts.
+    #[phoenixmldb_types::boxed]
+    pub async fn run(
+        mut self,
+        observer: &dyn Observer,
+        client: &Client,
+        progress: &mut dyn ImportProgress,
+    ) -> Result<Imported, JobError> {
+        self.check()?;
+        let files = self.take_files();
+        let Self { options, counter, mut listing, dtd_defaults, .. } = self;
+        let client = patient(client).await?;
+        if let Some(settings) = listing.settings.first() {
+            create(observer, &client, &options.container, settings).await?;
+        }
+        // An import that resumes looks for its own documents under their original names.
+        let is_numbered = files.naming.template.is_none() && !options.resume;
+        let numbering = match files.found.iter().find(|found| is_numbered && found.is_numbered_input()) {
+            Some(input) => Some(Box::pin(Numbering::begin(observer, &client, &options.container, &input.name)).await?),
+            None => None,
+        };
+        // Files that were read for the listing are read again, but standard input is read only once.
+        let listed_bytes = if listing.is_endless { 0 } else { counter.bytes() };
+        progress.begin((!listing.is_endless).then(|| files.found.iter().map(|found| found.bytes).sum()));
+        let mut advance = |documents| progress.advance(documents, counter.bytes() - listed_bytes);
+        advance(0);
+        let csv = files.csv.clone();
+        let store = Store::new(&client, &options.container, options.resume, numbering.as_ref());
+        let mut done = store.all(files, std::mem::take(&mut listing.refused), advance).await;
+        progress.end();
+        if let Some(warning) = dtd_defaults.warning() {
+            observer.warn(warning);
+        }
+        csv.take_notes().iter().for_each(|note| observer.note(note));
+        let names_csv = options.paths.iter().any(|path| has_rows(&path.to_string_lossy()));
+        if names_csv && options.csv.is_none() && !done.refused.is_empty() {
+            observer.note("csv: add --csv to store each row of a CSV file as a document");
+        }
+        // Nothing was stored: the error is all there is to tell.
+        if let Some(error) = done.ended.take_if(|_| done.documents == 0) {
+            return Err(error);
+        }
+        let input_prefix = numbering.as_ref().and_then(Numbering::moved_to).map(str::to_owned);
+        Ok(Imported { done, listing, input_prefix })
+    }
+
+    fn take_files(&mut self) -> Files {
+        let mut found = std::mem::take(&mut self.listing.found);
+        for file in &mut found {
+            file.neighbors.expands_inclusions = self.options.xinclude;
+            file.neighbors.dtd_defaults = self.dtd_defaults.clone();
+        }
+        Files {
+            found,
+            split: self.options.split.clone(),
+            csv: CsvImport::new(self.options.csv.clone().unwrap_or_default()),
+            naming: std::mem::take(&mut self.naming),
+            counter: self.counter.clone(),
+        }
+    }
+
+    /// Errors: there are no documents, or two files would become the same document.
+    fn check(&mut self) -> Result<(), JobError> {
+        let Self { options, naming, listing, .. } = self;
+        // An empty file, or a container without documents, is no error.
+        let is_none = listing.found.is_empty() && listing.refused.is_empty() && listing.settings.is_empty();
+        if is_none && !listing.has_empty() {
+            if options.csv.is_some() {
+                return Err(
+                    JobError::invalid("no CSV files were found").next("to import other files, list them explicitly")
+                );
+            }
+            let error = JobError::invalid("no XML or JSON files were found");
+            return Err(error
+                .next("to import other files, list them explicitly, or add --all to store them as binary documents"));
+        }
+        let clashes = if naming.template.is_some() { Vec::new() } else { listing.clashes(options.split.as_ref()) };
+        if clashes.is_empty() {
+            return Ok(());
+        }
+        let pairs: Vec<String> = clashes
+            .iter()
+            .map(|(first, second, name)| format!("{first} and {second} would both be stored as {name}"))
+            .collect();
+        let (first, second) = (Path::new(&clashes[0].0), Path::new(&clashes[0].1));
+        if options.paths.iter().any(|path| first.starts_with(path) && second.starts_with(path)) {
+            let next = "rename one of them, or import it separately with --prefix";
+            return Err(JobError::new(Cause::Refused, shortened(&pairs)).next(next));
+        }
+        // The advice is to import the second file's folder alone, with the folder's name as prefix.
+        let path = options.paths.iter().rfind(|path| second.starts_with(path)).map_or(second, PathBuf::as_path);
+        let folder = if path.is_dir() { path.file_name() } else { path.parent().and_then(Path::file_name) };
+        let prefix = folder.map_or_else(|| "more".to_owned(), |name| name.to_string_lossy().into_owned());
+        let again = [&options.container, &path.display().to_string()].map(|word| quoted(word)).join(" ");
+        let prefix = quoted(&(prefix + "/"));
+        let next = format!("import them separately: phoenixmldb-cluster import {again} --prefix {prefix}");
+        Err(JobError::new(Cause::Refused, shortened(&pairs)).next(next))
+    }
+}
+
+/// Creates the container with the settings of the exported one, if there is none yet.
+async fn create(
+    observer: &dyn Observer,
+    client: &Client,
+    container: &str,
+    settings: &Settings,
+) -> Result<(), JobError> {
+    let note_difference = || {
+        let look = format!("phoenixmldb-cluster container info {}", quoted(container));
+        observer
+            .note(&format!("container {container} keeps its settings, which differ from the exported ones: {look}"));
+    };
+    // Creating needs the container permission even if the container exists. If the lookup fails, creating tells why.
+    if let Ok(existing) = client.get_container(container).await {
+        if !settings.is_equivalent(&Settings::of(existing)) {
+            note_difference();
+        }
+        return Ok(());
+    }
+    let change = rules::change_of(settings.rules.clone());
+    let has_rules = change.rules.is_some();
+    let created = match client.create_container_with_rules(container, settings.options(), change, true).await {
+        Err(error) if has_rules && needs_upgrade(&error) => {
+            rules::tell_not_applied(observer, container, &error);
+            client.create_container(container, settings.options(), true).await
+        }
+        created => created,
+    };
+    match created {
+        Ok(answer) => {
+            if answer.created {
+                apply_settings(observer, client, container, settings.changeable()).await?;
+                observer.note(&format!("created container {container} with the exported settings"));
+            }
+            Ok(())
+        }
+        Err(error) if error.code() == Some(Code::ContainerExists) => {
+            note_difference();
+            Ok(())
+        }
+        Err(error) => Err(error.into()),
+    }
+}
+
+/// Longest list of files or reasons in one line of output.
+const LISTED_MAX: usize = 5;
+
+/// The first texts of a list, and how many more there are.
+pub fn shortened(all: &[String]) -> String {
+    let more = all.len().saturating_sub(LISTED_MAX);
+    let first = all.iter().take(LISTED_MAX).cloned().collect::<Vec<_>>().join(", ");
+    if more > 0 { format!("{first} and {more} more") } else { first }
+}
