@@ -1,5 +1,6 @@
 //! Reads the folder of an application: its code into memory, and the hashes of its other files.
 
+use super::manifest::Manifest;
 use crate::ClientError;
 use crate::limits::{
     APPLICATION_CODE_BYTES_MAX, APPLICATION_DATA_BYTES_MAX, APPLICATION_ENTRIES_MAX, STATIC_FILE_BYTES_MAX,
@@ -149,19 +150,22 @@ impl Application {
 
     /// Finds the files below `root`, which is canonical, without reading them.
     fn list(&mut self, root: &Path) -> Result<(), ClientError> {
-        let other_files = reads_own_files(root).then_some(Kind::Static);
+        let manifest = read_manifest(root);
+        let other_files = manifest.is_basex.then_some(Kind::Static);
         let mut folders = vec![(root.to_owned(), String::new())];
         let mut entries = 0;
         while let Some((folder, prefix)) = folders.pop() {
             for entry in std::fs::read_dir(&folder).map_err(|error| unreadable(&folder, &error))? {
-                entries += 1;
+                let entry = entry.map_err(|error| unreadable(&folder, &error))?;
+                let name = entry.file_name();
+                let path = format!("{prefix}{}", name.to_string_lossy());
+                // The server reads the manifest even if it excludes itself.
+                let is_excluded = manifest.excludes(&path) && path != Self::MANIFEST;
+                entries += usize::from(!is_excluded);
                 if entries > APPLICATION_ENTRIES_MAX {
                     let why = format!("the folder has more than {APPLICATION_ENTRIES_MAX} files and subfolders");
                     return Err(rejection(Code::TooLarge, why, "move what is not part of the application elsewhere"));
                 }
-                let entry = entry.map_err(|error| unreadable(&folder, &error))?;
-                let name = entry.file_name();
-                let path = format!("{prefix}{}", name.to_string_lossy());
                 if is_hidden(&name) {
                     self.skipped.push(Skipped { path, reason: SkipReason::Hidden });
                     continue;
@@ -178,6 +182,7 @@ impl Application {
                 match (location, Kind::of(&path).or(other_files)) {
                     (Err(reason), _) => self.skipped.push(Skipped { path, reason }),
                     (Ok(_), None) => self.skipped.push(Skipped { path, reason: SkipReason::Unused }),
+                    (Ok(_), Some(_)) if is_excluded => {}
                     (Ok(_), Some(_)) if entry.path().strip_prefix(root).is_ok_and(|it| it.to_str().is_none()) => {
                         let why = format!("the name {path:?} is not valid UTF-8");
                         return Err(rejection(Code::InvalidArgument, why, "rename the file"));
@@ -213,14 +218,10 @@ impl Application {
     }
 }
 
-/// Whether the manifest selects the BaseX dialect, whose code can read any file of its folder. Only the server parses it.
-fn reads_own_files(root: &Path) -> bool {
+fn read_manifest(root: &Path) -> Manifest {
     let is_small = |file: &PathBuf| file.metadata().is_ok_and(|it| it.len() <= APPLICATION_CODE_BYTES_MAX);
     let manifest = link_target(root, &root.join(Application::MANIFEST)).filter(is_small);
-    let mut bytes = manifest.and_then(|file| std::fs::read(file).ok()).unwrap_or_default();
-    // This removes white space, and the other half of each character in UTF-16.
-    bytes.retain(u8::is_ascii_graphic);
-    String::from_utf8_lossy(&bytes).contains(r#""dialect":"basex""#)
+    Manifest::parse(&manifest.and_then(|file| std::fs::read(file).ok()).unwrap_or_default())
 }
 
 fn is_hidden(name: &std::ffi::OsStr) -> bool {
@@ -298,6 +299,17 @@ mod tests {
         assert_eq!(files, ["static/a.txt", "static/in"]);
         let skipped: Vec<&str> = application.skipped.iter().map(|skipped| skipped.path.as_str()).collect();
         assert_eq!(skipped, [".env", "README.md", "static/out", "static/secret", "static/self", "static/up"]);
+    }
+
+    #[test]
+    fn excluded_files_are_neither_sent_nor_counted() {
+        let folder = folder_with(&["old/film.mp4", "older.txt"]);
+        let manifest = r#"{"dialect": "basex", "exclude": ["./old/", "application.json"]}"#;
+        std::fs::write(folder.path().join(Application::MANIFEST), manifest).unwrap();
+        std::fs::File::create(folder.path().join("old/film.mp4")).unwrap().set_len(STATIC_FILE_BYTES_MAX + 1).unwrap();
+        let application = Application::read(folder.path()).unwrap();
+        let files: Vec<&str> = application.files.iter().map(|file| file.path.as_str()).collect();
+        assert_eq!(files, ["application.json", "older.txt"]);
     }
 
     #[test]

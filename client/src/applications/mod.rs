@@ -5,6 +5,7 @@
 //! before version 0.4.0 rejects them with `UNSUPPORTED`, or with `PERMISSION_DENIED` unless the caller has `admin`.
 
 mod folder;
+mod manifest;
 mod uploads;
 
 pub use folder::{Application, SkipReason, Skipped};
