@@ -6,21 +6,17 @@ use crate::sign_in::Channel;
 use crate::{Client, ClientError, ClusterClientOptions, Code, LoadBalancing, PublicError, RetryPolicy};
 use parking_lot::Mutex;
 use phoenixmldb_proto::admin::{Topology, TopologyNode, TopologyShard};
-use phoenixmldb_proto::v1::container_service_server::{ContainerService, ContainerServiceServer};
+use phoenixmldb_proto::v1::ContainerServiceStub;
+use phoenixmldb_proto::v1::DocumentServiceStub;
+use phoenixmldb_proto::v1::QueryServiceStub;
+use phoenixmldb_proto::v1::container_service_server::ContainerServiceServer;
 use phoenixmldb_proto::v1::document_service_client::DocumentServiceClient;
-use phoenixmldb_proto::v1::document_service_server::{DocumentService, DocumentServiceServer};
-use phoenixmldb_proto::v1::query_service_server::{QueryService, QueryServiceServer};
+use phoenixmldb_proto::v1::document_service_server::DocumentServiceServer;
+use phoenixmldb_proto::v1::query_service_server::QueryServiceServer;
 use phoenixmldb_proto::v1::{
-    BulkUpdateProgress, CompileRequest, CompileResponse, ContainerOptions, CreateContainerRequest,
-    CreateContainerResponse, DeleteContainerRequest, DeleteContainerResponse, DeleteDocumentRequest,
-    DeleteDocumentResponse, DocumentExistsRequest, DocumentExistsResponse, ExecuteRequest, ExecuteResponse,
-    ExplainRequest, ExplainResponse, GetContainerRequest, GetContainerResponse, GetDocumentRequest,
-    GetDocumentResponse, GetDocumentsRequest, GetDocumentsResponse, KillQueryRequest, KillQueryResponse,
-    ListContainersRequest, ListContainersResponse, ListDocumentsRequest, ListDocumentsResponse, ListQueriesRequest,
-    ListQueriesResponse, ListQueryStatisticsRequest, ListQueryStatisticsResponse, PrepareBulkUpdateRequest,
-    PrepareBulkUpdateResponse, PutDocumentRequest, PutDocumentResponse, PutDocumentsRequest, PutDocumentsResponse,
-    QuerySummary, RenameContainerRequest, RenameContainerResponse, RunBulkUpdateRequest, UpdateContainerRequest,
-    UpdateContainerResponse,
+    BulkUpdateProgress, ContainerOptions, CreateContainerRequest, CreateContainerResponse, DeleteContainerRequest,
+    DeleteContainerResponse, DocumentExistsRequest, DocumentExistsResponse, ExecuteRequest, ExecuteResponse,
+    GetDocumentRequest, GetDocumentResponse, PutDocumentRequest, PutDocumentResponse, QuerySummary,
 };
 use std::collections::VecDeque;
 use std::io::ErrorKind;
@@ -72,45 +68,12 @@ impl Node {
     }
 }
 
-fn unused<T>() -> Result<Response<T>, Status> {
-    Err(Status::unimplemented("no test calls this"))
-}
-
 #[tonic::async_trait]
-impl DocumentService for Node {
+impl DocumentServiceStub for Node {
     type GetDocumentStreamStream = tokio_stream::Empty<Result<crate::v1::GetDocumentPiece, Status>>;
-
-    async fn put_document_stream(
-        &self,
-        _: Request<tonic::Streaming<crate::v1::PutDocumentPiece>>,
-    ) -> Result<Response<PutDocumentResponse>, Status> {
-        unused()
-    }
-
-    async fn get_document_stream(
-        &self,
-        _: Request<GetDocumentRequest>,
-    ) -> Result<Response<Self::GetDocumentStreamStream>, Status> {
-        unused()
-    }
 
     async fn put_document(&self, put: Request<PutDocumentRequest>) -> Result<Response<PutDocumentResponse>, Status> {
         self.hear(Asked::Put(put.into_inner()))
-    }
-
-    async fn get_documents(&self, _: Request<GetDocumentsRequest>) -> Result<Response<GetDocumentsResponse>, Status> {
-        unused()
-    }
-
-    async fn restore_documents(
-        &self,
-        _: Request<PutDocumentsRequest>,
-    ) -> Result<Response<PutDocumentsResponse>, Status> {
-        unused()
-    }
-
-    async fn put_documents(&self, _: Request<PutDocumentsRequest>) -> Result<Response<PutDocumentsResponse>, Status> {
-        unused()
     }
 
     async fn get_document(&self, _: Request<GetDocumentRequest>) -> Result<Response<GetDocumentResponse>, Status> {
@@ -123,54 +86,15 @@ impl DocumentService for Node {
     ) -> Result<Response<DocumentExistsResponse>, Status> {
         self.hear(Asked::Get)
     }
-
-    async fn delete_document(
-        &self,
-        _: Request<DeleteDocumentRequest>,
-    ) -> Result<Response<DeleteDocumentResponse>, Status> {
-        unused()
-    }
-
-    async fn list_documents(
-        &self,
-        _: Request<ListDocumentsRequest>,
-    ) -> Result<Response<ListDocumentsResponse>, Status> {
-        unused()
-    }
 }
 
 #[tonic::async_trait]
-impl ContainerService for Node {
+impl ContainerServiceStub for Node {
     async fn create_container(
         &self,
         create: Request<CreateContainerRequest>,
     ) -> Result<Response<CreateContainerResponse>, Status> {
         self.hear(Asked::Create(create.into_inner()))
-    }
-
-    async fn get_container(&self, _: Request<GetContainerRequest>) -> Result<Response<GetContainerResponse>, Status> {
-        unused()
-    }
-
-    async fn list_containers(
-        &self,
-        _: Request<ListContainersRequest>,
-    ) -> Result<Response<ListContainersResponse>, Status> {
-        unused()
-    }
-
-    async fn update_container(
-        &self,
-        _: Request<UpdateContainerRequest>,
-    ) -> Result<Response<UpdateContainerResponse>, Status> {
-        unused()
-    }
-
-    async fn rename_container(
-        &self,
-        _: Request<RenameContainerRequest>,
-    ) -> Result<Response<RenameContainerResponse>, Status> {
-        unused()
     }
 
     async fn delete_container(
@@ -182,7 +106,7 @@ impl ContainerService for Node {
 }
 
 #[tonic::async_trait]
-impl QueryService for Node {
+impl QueryServiceStub for Node {
     type RunBulkUpdateStream = futures::stream::Empty<Result<BulkUpdateProgress, Status>>;
     type ExecuteStream = tokio_stream::Once<Result<ExecuteResponse, Status>>;
 
@@ -190,43 +114,6 @@ impl QueryService for Node {
         self.hear::<()>(Asked::Query)?;
         let summary = Some(QuerySummary::default());
         Ok(Response::new(tokio_stream::once(Ok(ExecuteResponse { summary, ..ExecuteResponse::default() }))))
-    }
-
-    async fn compile(&self, _: Request<CompileRequest>) -> Result<Response<CompileResponse>, Status> {
-        unused()
-    }
-
-    async fn explain(&self, _: Request<ExplainRequest>) -> Result<Response<ExplainResponse>, Status> {
-        unused()
-    }
-
-    async fn list_queries(&self, _: Request<ListQueriesRequest>) -> Result<Response<ListQueriesResponse>, Status> {
-        unused()
-    }
-
-    async fn list_query_statistics(
-        &self,
-        _: Request<ListQueryStatisticsRequest>,
-    ) -> Result<Response<ListQueryStatisticsResponse>, Status> {
-        unused()
-    }
-
-    async fn kill_query(&self, _: Request<KillQueryRequest>) -> Result<Response<KillQueryResponse>, Status> {
-        unused()
-    }
-
-    async fn prepare_bulk_update(
-        &self,
-        _: Request<PrepareBulkUpdateRequest>,
-    ) -> Result<Response<PrepareBulkUpdateResponse>, Status> {
-        unused()
-    }
-
-    async fn run_bulk_update(
-        &self,
-        _: Request<RunBulkUpdateRequest>,
-    ) -> Result<Response<Self::RunBulkUpdateStream>, Status> {
-        unused()
     }
 }
 

@@ -3,10 +3,9 @@
 use crate::changes::{WatchOptions, WatchStart};
 use crate::{Client, ClusterClientOptions, Code, LoadBalancing, PublicError, RetryPolicy};
 use parking_lot::Mutex;
-use phoenixmldb_proto::v1::change_service_server::{ChangeService, ChangeServiceServer};
-use phoenixmldb_proto::v1::{
-    ChangeEvent, ListChangesRequest, ListChangesResponse, ListVersionsRequest, ListVersionsResponse,
-};
+use phoenixmldb_proto::v1::ChangeServiceStub;
+use phoenixmldb_proto::v1::change_service_server::ChangeServiceServer;
+use phoenixmldb_proto::v1::{ChangeEvent, ListChangesRequest, ListChangesResponse};
 use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
@@ -23,7 +22,7 @@ struct Node {
 }
 
 #[tonic::async_trait]
-impl ChangeService for Node {
+impl ChangeServiceStub for Node {
     async fn list_changes(&self, list: Request<ListChangesRequest>) -> Result<Response<ListChangesResponse>, Status> {
         let list = list.into_inner();
         self.requests.lock().push(list.clone());
@@ -33,10 +32,6 @@ impl ChangeService for Node {
             return Ok(Response::new(page(&[], "idle")));
         };
         next.map(Response::new).map_err(|code| PublicError::new(code, "why").into())
-    }
-
-    async fn list_versions(&self, _: Request<ListVersionsRequest>) -> Result<Response<ListVersionsResponse>, Status> {
-        Err(Status::unimplemented("no test needs it"))
     }
 }
 

@@ -4,7 +4,7 @@
 use super::*;
 use crate::{ClusterClientOptions, RetryPolicy};
 use parking_lot::Mutex;
-use phoenixmldb_proto::v1::transaction_service_server::{TransactionService, TransactionServiceServer};
+use phoenixmldb_proto::v1::transaction_service_server::TransactionServiceServer;
 use phoenixmldb_proto::v1::*;
 use std::collections::VecDeque;
 use tokio_stream::wrappers::TcpListenerStream;
@@ -66,12 +66,8 @@ impl Node {
     }
 }
 
-fn unused<T>() -> Result<Response<T>, Status> {
-    Err(Status::unimplemented("no test calls this"))
-}
-
 #[tonic::async_trait]
-impl TransactionService for Node {
+impl TransactionServiceStub for Node {
     type TransactionExecuteStream = tokio_stream::Empty<Result<TransactionExecuteResponse, Status>>;
 
     async fn begin_transaction(
@@ -107,48 +103,6 @@ impl TransactionService for Node {
         }
         let info = TransactionInfo { state: self.state.to_owned(), ..TransactionInfo::default() };
         self.hear("get", GetTransactionResponse { transaction: Some(info) })
-    }
-
-    async fn transaction_get(
-        &self,
-        _: Request<TransactionGetRequest>,
-    ) -> Result<Response<TransactionGetResponse>, Status> {
-        unused()
-    }
-
-    async fn transaction_put(
-        &self,
-        _: Request<TransactionPutRequest>,
-    ) -> Result<Response<TransactionPutResponse>, Status> {
-        unused()
-    }
-
-    async fn transaction_set_metadata(
-        &self,
-        _: Request<TransactionSetMetadataRequest>,
-    ) -> Result<Response<TransactionSetMetadataResponse>, Status> {
-        unused()
-    }
-
-    async fn transaction_delete(
-        &self,
-        _: Request<TransactionDeleteRequest>,
-    ) -> Result<Response<TransactionDeleteResponse>, Status> {
-        unused()
-    }
-
-    async fn transaction_execute(
-        &self,
-        _: Request<TransactionExecuteRequest>,
-    ) -> Result<Response<Self::TransactionExecuteStream>, Status> {
-        unused()
-    }
-
-    async fn list_transactions(
-        &self,
-        _: Request<ListTransactionsRequest>,
-    ) -> Result<Response<ListTransactionsResponse>, Status> {
-        unused()
     }
 }
 
