@@ -6,7 +6,7 @@
 
 export PHOENIXMLDB_CACHE="${PHOENIXMLDB_CACHE:-$HOME/.cache/phoenixmldb}"
 export CARGO_TARGET_DIR="${CARGO_TARGET_DIR:-$PHOENIXMLDB_CACHE/target}"
-export PATH="$PATH:$PHOENIXMLDB_CACHE/tools/bin"
+export PATH="$PATH:$PHOENIXMLDB_CACHE/tools/bin:$PHOENIXMLDB_CACHE/promtool/usr/bin"
 # The packages that tests are built from. Only ./check --long compiles the benchmarks.
 TESTED_PACKAGES=(--workspace --exclude phoenixmldb-bench --exclude phoenixmldb-bench-xquery)
 . deploy/build/shipped.sh

@@ -14,7 +14,7 @@ use bytes::Bytes;
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
 use phoenixmldb_types::clock::{Clock, offset_ms};
-use phoenixmldb_types::{ClusterMap, Feature, GroupId, MapNode};
+use phoenixmldb_types::{ClusterMap, GroupId, MapNode};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;
@@ -25,10 +25,6 @@ const UNSUPPORTED: [&str; 2] = ["the request for timestamps is malformed", "this
 
 /// The other nodes whose clocks count. The members of the oracle come first, because its leader can always reach one.
 fn witnesses(map: &ClusterMap, own: u64) -> Vec<Peer> {
-    if !map.supports(Feature::Leases) {
-        // Releases before 0.3.0 do not know request frames.
-        return Vec::new();
-    }
     let is_oracle = |node: &MapNode| map.shards.clock.iter().any(|replica| replica.raft_id == node.raft_id);
     let mut nodes: Vec<&MapNode> = map.nodes.iter().filter(|node| node.raft_id.0 != own).collect();
     nodes.sort_by_key(|node| (!is_oracle(node), !node.controller));

@@ -13,7 +13,7 @@
 
 use crate::error::GroupError;
 use crate::group::RaftGroup;
-use crate::heartbeat::{Answer, Heartbeat, Sent, heartbeat_kind};
+use crate::heartbeat::{Answer, Heartbeat, Sent};
 use crate::limits::TRANSFER_ASK_MS;
 use crate::openraft_errors::raft_error;
 use crate::peer::Peer;
@@ -180,12 +180,10 @@ impl RaftGroup {
     /// Whether a voter follows this leader; `None` if no answer came.
     async fn ask_voter(&self, peer: &Peer, term: u64, question: Bytes) -> Option<bool> {
         let sent = Sent { runtime_time: self.contact().now(), lease_time: self.lease_policy().now() };
-        let kind = heartbeat_kind(self.lease_policy());
-        let answer = self.transport().call(peer, Lane::Urgent, self.id(), kind, question).await;
-        match answer.map(|body| Answer::decode(kind, &body)) {
+        let answer = self.transport().call(peer, Lane::Urgent, self.id(), Kind::LeaseHeartbeat, question).await;
+        match answer.map(|body| Answer::decode(&body)) {
             Ok(Ok(answer)) => Some(answer.record(self, term, peer.raft_id, sent, None)),
             Err(TransportError::Unreachable { .. }) => None,
-            // The voter runs a release that knows heartbeats of single groups only.
             Ok(Err(_)) | Err(TransportError::Refused { .. }) => Some(false),
         }
     }

@@ -68,7 +68,7 @@ pub struct GroupsConfig {
     /// Runs all Raft tasks. Nothing else should run there, because heartbeats must not wait.
     pub runtime: tokio::runtime::Handle,
     pub on_fatal: OnFatal,
-    /// Whether this process gives lease promises and relies on them, once [`Groups::use_lease_heartbeats`] was called.
+    /// Whether this process gives lease promises and relies on them.
     pub allows_leases: bool,
     pub lease_clock: LeaseClock,
     pub ticker: Ticker,
@@ -152,11 +152,6 @@ impl Groups {
     /// Changes the settings of all groups, those that are open included.
     pub fn tune(&self, tuning: Tuning) {
         self.tuning.set(tuning);
-    }
-
-    /// Sends heartbeats with watermarks and lease requests from now on. Call it once every node understands them.
-    pub fn use_lease_heartbeats(&self) {
-        self.lease_policy.set_understood();
     }
 
     /// Lets leases grow with the election timeout. Call it once every node understands that.

@@ -19,7 +19,6 @@ use crate::groups::Groups;
 use crate::last_contact::Leadership;
 use crate::leadership_transfer::{end_failed_transfer, step_down};
 use crate::lease::Promise;
-use crate::lease_policy::LeasePolicy;
 use crate::limits::{HEARTBEAT_ANSWER_MS_MAX, RUNTIME_STALL_MS_MAX};
 use crate::meter::count;
 use crate::peer::Peer;
@@ -84,7 +83,7 @@ struct LeaseAnswer {
 #[derive(Serialize, Deserialize)]
 struct Pings(bool);
 
-/// What a peer has answered to a heartbeat of either kind.
+/// What a peer has answered to a heartbeat with a lease request.
 pub(crate) struct Answer {
     not_following: BTreeSet<u32>,
     disk: Option<DiskReport>,
@@ -94,24 +93,14 @@ pub(crate) struct Answer {
 }
 
 impl Answer {
-    pub(crate) fn decode(kind: Kind, body: &[u8]) -> std::io::Result<Self> {
-        if kind == Kind::LeaseHeartbeat {
-            let (LeaseAnswer { not_following, disk, not_promised }, pings) = decode_more("heartbeat response", body)?;
-            let pings = matches!(pings, Some(Pings(true)));
-            let not_promised = not_promised.or_else(|| planted::on(Bug::LeaseFromOldAnswer).then(BTreeSet::new));
-            // The third part, which release 0.4 does not send.
-            let promise = decode::<(LeaseAnswer, Pings, Promise)>("heartbeat response", body)
-                .map_or(Promise::SHORTEST, |(.., promise)| promise);
-            return Ok(Self { not_following, disk: Some(disk), not_promised, pings, promise });
-        }
-        let (not_following, disk) = decode_more("heartbeat response", body)?;
-        Ok(Self {
-            not_following,
-            disk,
-            not_promised: planted::on(Bug::LeaseFromOldAnswer).then(BTreeSet::new),
-            pings: false,
-            promise: Promise::SHORTEST,
-        })
+    pub(crate) fn decode(body: &[u8]) -> std::io::Result<Self> {
+        let (LeaseAnswer { not_following, disk, not_promised }, pings) = decode_more("heartbeat response", body)?;
+        let pings = matches!(pings, Some(Pings(true)));
+        let not_promised = not_promised.or_else(|| planted::on(Bug::LeaseFromOldAnswer).then(BTreeSet::new));
+        // The third part, which release 0.4 does not send.
+        let promise = decode::<(LeaseAnswer, Pings, Promise)>("heartbeat response", body)
+            .map_or(Promise::SHORTEST, |(.., promise)| promise);
+        Ok(Self { not_following, disk: Some(disk), not_promised, pings, promise })
     }
 
     /// Records the answer of `member` in a group that was led in `term`. Returns whether the member follows.
@@ -164,11 +153,6 @@ struct Outgoing {
     announcements: Announcements,
     /// The metrics of its groups.
     counters: Vec<Arc<AtomicU64>>,
-}
-
-/// The kind of heartbeat that every node understands.
-pub(crate) fn heartbeat_kind(policy: &LeasePolicy) -> Kind {
-    if policy.is_understood() { Kind::LeaseHeartbeat } else { Kind::Heartbeat }
 }
 
 /// Whether a leader sends heartbeats although no majority has answered for `quorum_age_ms`. Heartbeats keep followers
@@ -312,7 +296,6 @@ impl Groups {
         let mut heartbeats = BTreeMap::new();
         self.with_open(|open| open.values().for_each(|group| group.add_to(&mut heartbeats, sent.runtime_time, timing)));
         self.sent_heartbeats().retain(|peer| heartbeats.contains_key(&peer));
-        let kind = heartbeat_kind(self.lease_policy());
         for (peer, outgoing) in heartbeats {
             let plain = outgoing.announcements.0.is_empty().then(|| encode(&outgoing.heartbeat));
             if let Some(confirmed) = self.sent_heartbeats().repeatable(peer, plain.as_deref(), sent.runtime_time) {
@@ -321,7 +304,7 @@ impl Groups {
             }
             outgoing.counters.iter().for_each(|counter| count(counter));
             self.reachability().sent_to(peer, sent.runtime_time);
-            tokio::spawn(send_heartbeat(Arc::downgrade(self), self.transport(), kind, outgoing, sent));
+            tokio::spawn(send_heartbeat(Arc::downgrade(self), self.transport(), outgoing, sent));
         }
     }
 
@@ -334,12 +317,7 @@ impl Groups {
     /// Shows a leader that this node can call it. The answer does not matter.
     fn ping_leader(&self, leader: u64) {
         let Some(peer) = self.with_open(|open| open.values().find_map(|group| group.member(leader))) else { return };
-        let body = encode(&Heartbeat { leader: self.config().own.raft_id, led: Vec::new() });
-        let transport = self.transport();
-        tokio::spawn(async move {
-            let answer = transport.call(&peer, Lane::Heartbeat, GroupId::CLOCK, Kind::Heartbeat, body);
-            drop(tokio::time::timeout(Duration::from_millis(HEARTBEAT_ANSWER_MS_MAX), answer).await);
-        });
+        tokio::spawn(self.ping_on(Lane::Heartbeat, peer, Duration::from_millis(HEARTBEAT_ANSWER_MS_MAX)));
     }
 
     /// The groups that are led here although a majority of their voters cannot call this node.
@@ -428,26 +406,26 @@ impl Groups {
     /// connection with log entries or client requests, and is answered by the Raft runtime, so a busy node responds too.
     #[boxed]
     pub async fn ping(&self, peer: &Peer, limit: Duration) -> bool {
+        self.ping_on(Lane::Urgent, peer.clone(), limit).await
+    }
+
+    fn ping_on(&self, lane: Lane, peer: Peer, limit: Duration) -> impl Future<Output = bool> + use<> {
         let body = encode(&Heartbeat { leader: self.config().own.raft_id, led: Vec::new() });
         let transport = self.transport();
-        let answer = transport.call(peer, Lane::Urgent, GroupId::CLOCK, Kind::Heartbeat, body);
-        matches!(tokio::time::timeout(limit, answer).await, Ok(Ok(_) | Err(TransportError::Refused { .. })))
+        async move {
+            let answer = transport.call(&peer, lane, GroupId::CLOCK, Kind::Heartbeat, body);
+            matches!(tokio::time::timeout(limit, answer).await, Ok(Ok(_) | Err(TransportError::Refused { .. })))
+        }
     }
 }
 
 /// Sends a heartbeat and notes who follows. Holds no group while it waits, so that a process that stops can close its
 /// groups at once.
-async fn send_heartbeat(
-    groups: Weak<Groups>,
-    transport: Arc<dyn Transport>,
-    kind: Kind,
-    outgoing: Outgoing,
-    sent: Sent,
-) {
+async fn send_heartbeat(groups: Weak<Groups>, transport: Arc<dyn Transport>, outgoing: Outgoing, sent: Sent) {
     let Outgoing { peer, heartbeat, announcements, counters } = outgoing;
     let Some(first) = heartbeat.led.first().map(|(id, _)| GroupId(*id)) else { return };
-    let body = if kind == Kind::LeaseHeartbeat { encode(&(&heartbeat, announcements)) } else { encode(&heartbeat) };
-    let answer = transport.call(&peer, Lane::Heartbeat, first, kind, body);
+    let body = encode(&(&heartbeat, announcements));
+    let answer = transport.call(&peer, Lane::Heartbeat, first, Kind::LeaseHeartbeat, body);
     let answer = tokio::time::timeout(Duration::from_millis(HEARTBEAT_ANSWER_MS_MAX), answer).await;
     if let Ok(Err(error)) = &answer
         && let Some(groups) = groups.upgrade()
@@ -455,11 +433,11 @@ async fn send_heartbeat(
         groups.fence().note_failure(first, error);
     }
     let answer = match answer {
-        Ok(Ok(body)) => match Answer::decode(kind, &body) {
+        Ok(Ok(body)) => match Answer::decode(&body) {
             Ok(answer) => answer,
             Err(_) => return,
         },
-        // The node runs an older release, which knows only openraft's heartbeats.
+        // A node that refuses the heartbeat follows none of its groups.
         Ok(Err(TransportError::Refused { .. })) => Answer {
             not_following: heartbeat.led.iter().map(|(id, _)| *id).collect(),
             disk: None,

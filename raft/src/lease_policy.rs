@@ -19,8 +19,6 @@ pub(crate) struct LeasePolicy {
     runtime_clock: Arc<RuntimeClock>,
     /// The operator trusts this machine's clock.
     is_allowed: bool,
-    /// Every node understands [`Kind::LeaseHeartbeat`](crate::transport::Kind::LeaseHeartbeat).
-    is_understood: AtomicBool,
     /// No node can be rolled back to a release that would forget a long promise.
     allows_long_promises: AtomicBool,
     has_begun_marking: AtomicBool,
@@ -34,7 +32,6 @@ impl LeasePolicy {
             clock,
             runtime_clock,
             is_allowed,
-            is_understood: AtomicBool::new(false),
             allows_long_promises: AtomicBool::new(false),
             has_begun_marking: AtomicBool::new(false),
             is_marked: Arc::default(),
@@ -69,14 +66,6 @@ impl LeasePolicy {
             engine.submit(GroupId::NODE, LogOp::Vote(encode(&Promise::LONGEST)), Box::new(done));
         }
         Some(Promise::SHORTEST)
-    }
-
-    pub(crate) fn is_understood(&self) -> bool {
-        self.is_understood.load(Ordering::Relaxed)
-    }
-
-    pub(crate) fn set_understood(&self) {
-        self.is_understood.store(true, Ordering::Relaxed);
     }
 }
 

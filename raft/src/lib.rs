@@ -33,6 +33,7 @@
 //! | `cluster_clock`, `clock_comparison` | the time of day that most nodes agree on; asks them for it |
 //! | [`limits`], [`error`] | bounds, errors |
 //! | `ticker` | the timer that periodic work shares |
+//! | [`durable_file`] | replaces a small file atomically |
 //! | [`host`] | the memory and disk space available to the process |
 //! | [`meter`], `round_trips` | counters and latencies; the round-trip time to each peer |
 //! | `testing` | a simulated network and disk, behind the feature of that name |
@@ -92,6 +93,7 @@ mod commit_notices;
 mod confirm_leadership;
 mod disk_health;
 pub mod drill_faults;
+pub mod durable_file;
 mod election;
 pub mod encryption;
 pub mod error;

@@ -196,9 +196,8 @@ impl Link {
 
     /// Whether an append may follow an unanswered one. If so, `confirm_leadership.rs` stops trusting openraft's confirmations.
     fn allow_overlap(&self) -> bool {
-        let Network { transport, lease_policy, new_copies, meter, .. } = &self.network;
+        let Network { transport, new_copies, meter, .. } = &self.network;
         let is_allowed = transport.distance() >= Duration::from_millis(DISTANT_ROUND_TRIP_MS_MIN)
-            && lease_policy.is_understood()
             && !new_copies.contains(self.peer.raft_id);
         if is_allowed {
             meter.has_overlapped.store(true, Ordering::SeqCst);

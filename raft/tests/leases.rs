@@ -9,7 +9,6 @@ use phoenixmldb_raft::{Timing, Tuning, Watermark};
 
 async fn with_leases() -> (Sim, usize) {
     let sim = Sim::start(7, Shape::default()).await;
-    (0..3).for_each(|at| sim.groups(at).use_lease_heartbeats());
     let leader = sim.write("first").await;
     pass(200).await;
     (sim, leader)

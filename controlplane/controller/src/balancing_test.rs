@@ -1,7 +1,7 @@
 //! Nodes become even, and stay so.
 
 use super::*;
-use crate::fixture::{WALL_MS, join, name};
+use crate::fixture::{WALL_MS, current_heartbeat, join, name};
 use crate::heartbeats::Heartbeat;
 use phoenixmldb_proto::admin::NodeLoad;
 use phoenixmldb_proto::internal::GroupReport;
@@ -106,7 +106,7 @@ impl Cluster {
                     load.disk_used_bytes = (1 << 30) - free_bytes + self.bytes * state.copies_on(name) as u64;
                 }
                 let epoch = Epoch(u64::MAX);
-                let heartbeat = Heartbeat { at: self.now, groups, epoch, load, ..Heartbeat::default() };
+                let heartbeat = Heartbeat { at: self.now, groups, epoch, load, ..current_heartbeat() };
                 self.heartbeats.record(name.clone(), heartbeat);
             }
         }

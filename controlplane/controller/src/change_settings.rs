@@ -1,13 +1,13 @@
 //! Operators change settings of the running cluster.
 
 use crate::controller::Controller;
+use crate::generation::require;
 use phoenixmldb_proto::PublicError;
 use phoenixmldb_proto::admin::{ChangeSettingsRequest, ChangeSettingsResponse, ClusterSetting};
 use phoenixmldb_state::ClusterState;
 use phoenixmldb_state::Command;
 use phoenixmldb_state::settings::{Read, SETTINGS, Setting, check, shown};
 use phoenixmldb_types::Feature;
-use phoenixmldb_types::generation::COMPLETE_UPGRADE;
 use phoenixmldb_types::{Code, Settings, boxed};
 use std::collections::BTreeSet;
 
@@ -31,11 +31,7 @@ fn changed(old: &Settings, request: &ChangeSettingsRequest) -> Result<Settings, 
 }
 
 fn check_leader_zone(state: &ClusterState, zone: &str) -> Result<(), PublicError> {
-    if state.cluster_generation() < Feature::LeaderZone.generation() {
-        let error =
-            PublicError::new(Code::Refused, "sharding.leaderZone is unavailable until the upgrade is finalized");
-        return Err(error.help(COMPLETE_UPGRADE));
-    }
+    require(state, Feature::LeaderZone)?;
     let zones = BTreeSet::from_iter(state.staying().map(|node| node.zone.as_str()).filter(|zone| !zone.is_empty()));
     if zones.contains(zone) {
         return Ok(());
@@ -78,15 +74,12 @@ impl Controller {
             return Err(PublicError::new(Code::InvalidArgument, message).help(help));
         }
         // A controller of an earlier release would drop the setting.
-        if new.max_shard_bytes != old.max_shard_bytes && state.cluster_generation() < Feature::ShardSplits.generation()
-        {
-            let error = PublicError::new(Code::Refused, "shards cannot be split until the upgrade is finalized");
-            return Err(error.help(COMPLETE_UPGRADE));
+        if new.max_shard_bytes != old.max_shard_bytes {
+            require(&state, Feature::ShardSplits)?;
         }
         let scrub = |settings: &Settings| (settings.scrub_interval_ms, settings.scrub_bytes_per_s);
-        if scrub(&new) != scrub(&old) && state.cluster_generation() < Feature::Scrub.generation() {
-            let error = PublicError::new(Code::Refused, "the scrub is unavailable until the cluster is upgraded");
-            return Err(error.help("finish the upgrade; see: phoenixmldb-cluster members -o wide"));
+        if scrub(&new) != scrub(&old) {
+            require(&state, Feature::Scrub)?;
         }
         if new.leader_zone != old.leader_zone && !new.leader_zone.is_empty() {
             check_leader_zone(&state, &new.leader_zone)?;

@@ -3,7 +3,7 @@
 use crate::absentees::{Absentees, Recall};
 use crate::balancing::{Balancer, FailedMoves};
 use crate::cluster_view::{Viewpoint, snapshot};
-use crate::heartbeats::{Health, Heartbeat, Heartbeats};
+use crate::heartbeats::{Heartbeat, Heartbeats};
 use crate::limits::{HEARTBEAT_POLL_MS, HEARTBEAT_WAIT_MS, LEADER_SEARCH_MS, OPERATION_STEPS_MAX};
 use crate::machine::ControlMachine;
 use crate::membership::{Member, Membership};
@@ -21,7 +21,7 @@ use phoenixmldb_proto::PublicError;
 use phoenixmldb_proto::admin::{BalanceView, ClusterSnapshot};
 use phoenixmldb_proto::internal::{NodeDescription, RecallResponse};
 use phoenixmldb_raft::{GroupError, Groups, Peer, RaftGroup, StateFault, Ticker};
-use phoenixmldb_state::{Balancing, ClusterState, Command, Finding, GENERATION, Outcome, Refusal};
+use phoenixmldb_state::{Balancing, ClusterState, Command, Finding, Outcome, Refusal};
 use phoenixmldb_types::clock::Clock;
 use phoenixmldb_types::intent::{DISK_ABANDONED, IDENTITY_LOST};
 use phoenixmldb_types::{Code, GroupId, MapNode, NodeName, RaftId, Settings, ShardId, boxed};
@@ -153,25 +153,10 @@ impl Controller {
     }
 
     /// Proposes a command and waits until it is applied. Errors: this node does not lead the group (with the leader's
-    /// address), there is no quorum, or the command is refused. A command that older releases do not know is also refused
-    /// while a controller may have such a program: its replica would stop.
+    /// address), there is no quorum, or the command is refused.
     #[boxed]
     pub async fn propose(&self, command: &Command) -> Result<Outcome, PublicError> {
-        // Without the oracle an upgrade could never be finalized, so its restart cannot wait for that, nor for lost controllers.
-        let restarts_oracle = matches!(command, Command::RecordLoss { loss, .. } if loss.oracle.is_some());
-        let is_lost = |name: &NodeName| self.heartbeats.lock().health(name, self.clock.monotonic()) == Health::Down;
-        let mut outdated = self.outdated_controllers(command.generation()).into_iter();
-        if let Some(outdated) = outdated.find(|name| !(restarts_oracle && is_lost(name))) {
-            let message =
-                format!("{outdated} runs an older version, or has not been seen since {} became leader", self.own);
-            let help = format!(
-                "upgrade {outdated} to the version of the other nodes; see: phoenixmldb-cluster members -o wide"
-            );
-            return Err(PublicError::new(Code::Refused, message).help(help));
-        }
-        if !restarts_oracle {
-            self.check_upgrade_allows(command)?;
-        }
+        self.check_generation(command)?;
         let limit = Duration::from_millis(LEADER_SEARCH_MS);
         let proposed = tokio::time::timeout(limit, self.group.propose(Bytes::from(command.to_bytes()))).await;
         let reply = match proposed {
@@ -184,22 +169,6 @@ impl Controller {
             Outcome::Refused(refusal) => Err(refused(&refusal)),
             outcome => Ok(outcome),
         }
-    }
-
-    /// A controller that may not know commands of this generation.
-    pub(crate) fn outdated_controller(&self, generation: u32) -> Option<NodeName> {
-        self.outdated_controllers(generation).into_iter().next()
-    }
-
-    fn outdated_controllers(&self, generation: u32) -> Vec<NodeName> {
-        let state = self.state.borrow();
-        if generation <= state.generation {
-            return Vec::new();
-        }
-        let heartbeats = self.heartbeats.lock();
-        let knows = |name: &NodeName| heartbeats.get(name).is_some_and(|last| last.command_generation >= generation);
-        let controllers = state.nodes.values().map(|record| &record.node).filter(|node| node.controller);
-        controllers.map(|node| &node.name).filter(|name| !knows(name)).cloned().collect()
     }
 
     /// Makes sure that this node leads the control group and has a quorum. Error: the leader's address, if there is
@@ -389,13 +358,7 @@ impl Controller {
 
     /// How even the nodes are, with the next steps, `most` at the most.
     pub(crate) fn balance(&self, state: &ClusterState, most: usize) -> BalanceView {
-        let mut view = self.ask_balancer(state, |balancer| balancer.view(most));
-        if !view.balanced && view.waits_for.is_empty() {
-            let outdated = self.outdated_controller(GENERATION);
-            view.waits_for =
-                outdated.map(|name| format!("{name} runs an older version or is not responding")).unwrap_or_default();
-        }
-        view
+        self.ask_balancer(state, |balancer| balancer.view(most))
     }
 
     /// Why no move may begin now that only evens out the nodes.
@@ -442,8 +405,8 @@ mod tests {
     use crate::state_file::DiskFile;
     use phoenixmldb_raft::limits::{LOG_BYTES_MAX, PURGE_MARGIN_ENTRIES};
     use phoenixmldb_raft::{Addresses, GroupsConfig, MemoryLog, Tuning, rpc};
-    use phoenixmldb_types::ClusterId;
     use phoenixmldb_types::clock::SystemClock;
+    use phoenixmldb_types::{ClusterId, GENERATION};
     use std::path::Path;
 
     /// The only controller of a cluster that was formed with the default settings.
@@ -565,7 +528,7 @@ mod tests {
     }
 
     fn report_generation(controller: &Controller, name: &str, disk: u64) {
-        let heartbeat = Heartbeat { command_generation: phoenixmldb_state::GENERATION, ..Heartbeat::default() };
+        let heartbeat = Heartbeat { command_generation: GENERATION, ..Heartbeat::default() };
         controller.heartbeat(NodeName::parse(name).unwrap(), RaftId(disk), heartbeat).unwrap();
     }
 
@@ -575,8 +538,8 @@ mod tests {
         let controller = alone(folder.path(), Settings::default()).await;
         register(&controller, "c1", 1).await;
         let newest = Command::CancelSplit { by_operator: true, reason: String::new(), now_ms: 3 };
-        let held_at = newest.generation() - 1;
-        let earlier = Command::CompleteIndexes { all: Vec::new(), known_by_all: held_at, now_ms: 2 };
+        let held_at = newest.feature().unwrap().generation() - 1;
+        let earlier = Command::raise_generation(held_at, 2);
         controller.propose(&earlier).await.unwrap();
         let report = |command_generation| {
             let heartbeat = Heartbeat { command_generation, holds_generation: true, ..Heartbeat::default() };
@@ -605,6 +568,6 @@ mod tests {
         controller.perform_duties().await.unwrap();
         let state = controller.state.borrow().clone();
         assert!(state.shards.is_formed());
-        assert_eq!(state.cluster_generation(), phoenixmldb_state::GENERATION);
+        assert_eq!(state.cluster_generation(), GENERATION);
     }
 }

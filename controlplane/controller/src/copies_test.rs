@@ -1,7 +1,7 @@
 //! Groups get the copies that they lack, and lose those that they do not need.
 
 use super::*;
-use crate::fixture::{join, name};
+use crate::fixture::{current_heartbeat, join, name};
 use crate::heartbeats::Heartbeat;
 use phoenixmldb_proto::admin::NodeLoad;
 use phoenixmldb_state::{Balancing, apply};
@@ -36,8 +36,8 @@ fn sent(nodes: u64, voters: &[u64]) -> Heartbeats {
     };
     let groups = (16..20).chain([GroupId::CLOCK.0]).map(report).collect();
     let epoch = Epoch(u64::MAX);
-    heartbeats.record(name(1), Heartbeat { at: NOW, groups, epoch, ..Heartbeat::default() });
-    (2..=nodes).for_each(|n| heartbeats.record(name(n), Heartbeat { at: NOW, epoch, ..Heartbeat::default() }));
+    heartbeats.record(name(1), Heartbeat { at: NOW, groups, epoch, ..current_heartbeat() });
+    (2..=nodes).for_each(|n| heartbeats.record(name(n), Heartbeat { at: NOW, epoch, ..current_heartbeat() }));
     heartbeats
 }
 
@@ -76,7 +76,7 @@ fn a_new_node_gets_copies_until_all_of_them_vote() {
     assert_eq!(state.shards.clock.len(), 3);
 
     let mut unaware = sent(3, &[1]);
-    unaware.record(name(3), Heartbeat { at: NOW, ..Heartbeat::default() });
+    unaware.record(name(3), Heartbeat { at: NOW, ..current_heartbeat() });
     assert_eq!(steps(&state, &unaware, NOW, 5), Steps::default(), "the third has an old map");
     let next = steps(&state, &sent(3, &[1]), NOW, 5);
     assert_eq!((next.changes.len(), next.command), (5, None), "four shards and the clock");

@@ -40,7 +40,7 @@ impl Controller {
 
     async fn restart_groups(&self, state: &ClusterState, accepted: &Acceptance, loss: Loss) -> Result<(), PublicError> {
         // The earlier command keeps a held upgrade reversible.
-        if state.cluster_generation() < Feature::Timelines.generation() && loss.oracle.is_none() {
+        if !state.supports(Feature::Timelines) && loss.oracle.is_none() {
             return self
                 .propose(&Command::AcceptDataLoss { shards: loss.restarts, now_ms: self.now_ms() })
                 .await

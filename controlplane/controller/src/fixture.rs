@@ -131,7 +131,12 @@ impl Beat {
         let groups = [GroupId::CLOCK, SHARD, GroupId(17)].map(|group| (group.0, report(group)));
         let corruption = if self.is_corrupt { "checksum mismatch" } else { "" }.to_owned();
         let repaired = if self.was_repaired { "checksum mismatch" } else { "" }.to_owned();
-        let scrubbed = Heartbeat { corruption, is_repairing: self.is_repairing, repaired, ..Heartbeat::default() };
+        let scrubbed = Heartbeat { corruption, is_repairing: self.is_repairing, repaired, ..current_heartbeat() };
         heartbeats.record(name(node), Heartbeat { at: now, load, groups: groups.into(), ..scrubbed });
     }
+}
+
+/// An empty heartbeat from a node of this release.
+pub(crate) fn current_heartbeat() -> Heartbeat {
+    Heartbeat { command_generation: phoenixmldb_types::GENERATION, ..Heartbeat::default() }
 }

@@ -1,43 +1,56 @@
-//! Raises the cluster generation: automatically once every member runs this release, or on request if nodes hold it.
+//! The generation gate of the control plane, and the raising of the generation. `upgrade.rs` decides when.
 
 use crate::controller::Controller;
 use crate::heartbeats::Health;
-use crate::upgrade::{is_held, outdated};
+use crate::upgrade::{due_generation, outdated};
 use phoenixmldb_proto::PublicError;
-use phoenixmldb_state::{ClusterState, Command, GENERATION};
-use phoenixmldb_types::generation::{COMPLETE_UPGRADE, FIRST_PUBLISHED_GENERATION};
-use phoenixmldb_types::{Code, NodeName, RaftId, boxed};
+use phoenixmldb_state::{ClusterState, Command};
+use phoenixmldb_types::generation::COMPLETE_UPGRADE;
+use phoenixmldb_types::{Code, Feature, GENERATION, NodeName, RaftId, boxed};
+
+fn refusal(feature: Feature) -> PublicError {
+    PublicError::new(Code::Refused, feature.refusal()).help(COMPLETE_UPGRADE)
+}
+
+/// Fails unless every member understands the feature.
+pub(crate) fn require(state: &ClusterState, feature: Feature) -> Result<(), PublicError> {
+    if state.supports(feature) { Ok(()) } else { Err(refusal(feature)) }
+}
 
 impl Controller {
-    /// Fails for a command that would end the possibility of a rollback as a side effect.
-    pub(crate) fn check_upgrade_allows(&self, command: &Command) -> Result<(), PublicError> {
+    /// Fails for a command that would stop a controller, or end the possibility of a rollback as a side effect.
+    pub(crate) fn check_generation(&self, command: &Command) -> Result<(), PublicError> {
         let state = self.state.borrow().clone();
-        let is_raise = matches!(command, Command::CompleteIndexes { .. });
-        let is_new = !is_raise && command.generation() > state.generation;
-        if is_new && (command.generation() > FIRST_PUBLISHED_GENERATION || is_held(&state, &self.heartbeats.lock())) {
-            let message = "this change is unavailable until the upgrade is finalized";
-            return Err(PublicError::new(Code::Refused, message).help(COMPLETE_UPGRADE));
+        let Some(feature) = command.feature().filter(|feature| feature.generation() > state.generation) else {
+            return Ok(());
+        };
+        // Without the oracle an upgrade could never be finalized, so its restart cannot wait for that, nor for lost controllers.
+        if !matches!(command, Command::RecordLoss { loss, .. } if loss.oracle.is_some()) {
+            return Err(refusal(feature));
         }
-        Ok(())
+        let heartbeats = self.heartbeats.lock();
+        let would_stop = |name: &&NodeName| {
+            heartbeats.health(name, self.clock.monotonic()) != Health::Down
+                && heartbeats.get(name).is_none_or(|last| last.command_generation < feature.generation())
+        };
+        let controllers = state.nodes.iter().filter(|(_, record)| record.node.controller);
+        let Some(outdated) = controllers.map(|(name, _)| name).find(would_stop) else { return Ok(()) };
+        let message =
+            format!("{outdated} runs an older version, or has not been seen since {} became leader", self.own);
+        let help =
+            format!("upgrade {outdated} to the version of the other nodes; see: phoenixmldb-cluster members -o wide");
+        Err(PublicError::new(Code::Refused, message).help(help))
     }
 
-    /// Records that all nodes know the newest commands, as soon as that is so. Later, when one of them is lost, nobody could
-    /// tell, and the command that replaces it, or a new index, would be refused.
-    pub(crate) async fn raise_generation(&self, state: &ClusterState) -> Result<(), PublicError> {
+    /// Raises the generation as soon as that is due, because a member that is lost later could no longer report its release.
+    /// A new cluster that `places_shards` does not wait for founders that have yet to start.
+    pub(crate) async fn raise_generation(&self, state: &ClusterState, places_shards: bool) -> Result<(), PublicError> {
         if state.cluster_generation() >= GENERATION {
             return Ok(());
         }
-        let is_due = {
-            let heartbeats = self.heartbeats.lock();
-            !is_held(state, &heartbeats) && outdated(state, &heartbeats).is_empty()
-        };
-        if is_due && self.all_voters_registered(state) { self.propose_raise().await } else { Ok(()) }
-    }
-
-    async fn propose_raise(&self) -> Result<(), PublicError> {
-        // Changes nothing but the generations.
-        let raise = Command::CompleteIndexes { all: Vec::new(), known_by_all: GENERATION, now_ms: self.now_ms() };
-        self.propose(&raise).await.map(drop)
+        let knows_all_members = places_shards || self.all_voters_registered(state);
+        let Some(due) = due_generation(state, &self.heartbeats.lock(), knows_all_members) else { return Ok(()) };
+        self.propose(&Command::raise_generation(due, self.now_ms())).await.map(drop)
     }
 
     /// Raises the generation although it is held, and returns whether that was still to do. Error: a member has not
@@ -63,10 +76,7 @@ impl Controller {
             let help = "upgrade, start or remove these nodes; see: phoenixmldb-cluster members -o wide";
             return Err(PublicError::new(Code::Refused, message).help(help));
         }
-        self.propose_raise().await?;
-        // The operator may use a new feature through any node next.
-        let version = self.state.borrow().version;
-        self.wait_until_known(version).await;
+        self.propose_and_publish(&Command::raise_generation(GENERATION, self.now_ms())).await?;
         Ok(true)
     }
 }

@@ -8,18 +8,8 @@ use phoenixmldb_proto::internal::{GroupReport, IndexBuildReport};
 use phoenixmldb_proto::states::OperationKind;
 use phoenixmldb_state::{ClusterState, CompleteIndexes};
 use phoenixmldb_types::declared_index::BUILD_CANCELED;
-use phoenixmldb_types::{GroupId, MapContainer, NodeName};
+use phoenixmldb_types::{GroupId, MapContainer};
 use std::time::Duration;
-
-/// A data node that may not know definitions of indexes of this generation, and would not write to such indexes.
-pub(crate) fn outdated_data_node(state: &ClusterState, heartbeats: &Heartbeats, generation: u32) -> Option<NodeName> {
-    // Once all have known them, a node that is down need not be waited for: a replica of an older release would stop.
-    if state.index_generation >= generation {
-        return None;
-    }
-    let knows = |name: &NodeName| heartbeats.get(name).is_some_and(|last| last.command_generation >= generation);
-    state.data_nodes().map(|node| &node.name).find(|name| !knows(name)).cloned()
-}
 
 /// What the leader of a shard says about the indexes of a container.
 fn report_of<'a>(leader: &'a GroupReport, container: &MapContainer) -> Option<&'a IndexBuildReport> {
@@ -169,7 +159,7 @@ mod tests {
         let groups = state.shards.shards.iter().map(report).collect();
         let mut heartbeats = Heartbeats::since(Duration::ZERO);
         let node = state.data_nodes().next().unwrap().name.clone();
-        heartbeats.record(node, Heartbeat { groups, command_generation: 5, ..Heartbeat::default() });
+        heartbeats.record(node, Heartbeat { groups, ..Heartbeat::default() });
         heartbeats
     }
 
@@ -205,16 +195,6 @@ mod tests {
         apply(&mut state, &Command::ChangeIndexes { container, change: IndexChange::Cancel, call_id: None, now_ms: 6 });
         let cancelled = seen(&state);
         assert!(cancelled.state == "waiting" && cancelled.waits_for.contains("index rebuild orders"), "{cancelled:?}");
-    }
-
-    #[test]
-    fn indexes_wait_until_every_data_node_can_write_to_them() {
-        let mut state = building();
-        let heartbeats = heard(&state, 0, false);
-        assert!(outdated_data_node(&state, &heartbeats, 5).is_some(), "only one node was heard of");
-        apply(&mut state, &Command::CompleteIndexes { all: Vec::new(), known_by_all: 5, now_ms: 9 });
-        assert_eq!(outdated_data_node(&state, &heartbeats, 5), None);
-        assert!(outdated_data_node(&state, &heartbeats, 6).is_some(), "definitions of a later release");
     }
 
     #[test]

@@ -64,7 +64,7 @@ impl Controller {
         let expected = self.expected_data_nodes(&state) as usize;
         let may_place = !state.shards.is_formed() && nodes.len() >= expected.max(1) && !self.awaits_releases(&state);
         // Before the shards are placed, or a new cluster would reject its newest features during its first moments.
-        self.raise_generation(&state).await?;
+        self.raise_generation(&state, may_place).await?;
         if may_place {
             let settings = &state.settings;
             let shards = place(settings.shard_count, settings.replication_factor, &nodes)

@@ -89,7 +89,6 @@ impl Controller {
         let text = format!("leadership of {noun} {list} is pinned to {to} for at least {last}");
         let pin = Command::PinLeaders { shards: ids.clone(), until_ms: now_ms.saturating_add(pin_ms), text, now_ms };
         if let Err(error) = self.propose(&pin).await {
-            // While some controllers have an older release, nobody evens out leaders either.
             tracing::debug!(%error, "leaders are not pinned");
         }
         self.prefer_leader(to, &ids).await

@@ -19,6 +19,7 @@
 //! | [`removal`] | operators remove nodes, and replace lost disks |
 //! | [`absentees`] | silent members, and whether they are running on an empty disk; pure |
 //! | `access` | admins change users, roles and keys |
+//! | `requests` | carries out each `ControlRequest` of a data node |
 //! | `renames` | containers are renamed, and their previous names released |
 //! | `data_loss` | carries out and records accepted losses of data |
 //! | `lost_groups` | pure: which groups have lost their majority, how they can continue, and what to advise |
@@ -36,9 +37,9 @@
 //! | `backlogs`, `incoming` | whether replicas keep up with applying their logs; whether a node has yet to receive replicas; pure |
 //! | [`cluster_view`], [`problems`] | what operators see, and what needs them; pure |
 //! | `log_ages`, `event_text`, `pins` | replication lag as a time; events as they are shown; pinned leaders; pure |
-//! | [`machine`], [`state_file`], [`durable_file`] | the replicated state behind Raft, and its file |
+//! | [`machine`], [`state_file`] | the replicated state behind Raft, and its file |
 //! | [`membership`] | the cluster that a disk belongs to |
-//! | [`peers`], [`time_span`], [`limits`] | channels to other nodes; `3d 4h`; bounds |
+//! | [`peers`], `json`, [`time_span`], [`limits`] | channels to other nodes; JSON in their messages; `3d 4h`; bounds |
 //!
 //! The simulation runs all of it. Only the [`peers::Dialer`], the [`state_file::StateFile`], the [`link::Reporter`] and the
 //! [`service::Identities`] come from outside, in production from `controlplane/process`.
@@ -58,7 +59,6 @@ mod copies;
 mod data_loss;
 mod deletions;
 pub mod disk_space;
-pub mod durable_file;
 mod event_text;
 #[cfg(test)]
 mod fixture;
@@ -67,6 +67,7 @@ pub mod heartbeats;
 mod incoming;
 mod index_builds;
 mod index_changes;
+mod json;
 mod leader_duties;
 mod leadership;
 pub mod limits;
@@ -86,6 +87,7 @@ mod quorum_loss;
 pub mod removal;
 mod renames;
 mod request_rates;
+mod requests;
 mod restores;
 mod security;
 mod security_view;

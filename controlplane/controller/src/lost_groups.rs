@@ -195,7 +195,7 @@ impl Observations<'_> {
         if is_wanted && !self.is_restarted(GroupId::CLOCK) && !planted::on(Bug::LossWithoutOracle) {
             loss.oracle = Some(self.last_replica(GroupId::CLOCK)?);
             // Together, the lost replicas could issue timestamps again. Earlier releases take this for a recovered control group.
-            if self.state.cluster_generation() >= Feature::Timelines.generation() {
+            if self.state.supports(Feature::Timelines) {
                 let lost =
                     accepted.nodes().filter(|node| self.is_down(node)).filter_map(|node| self.state.nodes.get(node));
                 loss.abandoned = lost.map(|record| record.node.raft_id).collect();

@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::balancing::FailedMoves;
-use crate::fixture::{WALL_MS, cluster, control, join, name};
+use crate::fixture::{WALL_MS, cluster, control, current_heartbeat, join, name};
 use crate::heartbeats::Heartbeat;
 use phoenixmldb_proto::internal::GroupReport;
 use phoenixmldb_state::{Command, Outcome, apply};
@@ -22,7 +22,7 @@ fn heard(state: &ClusterState, nodes: &[u64], voters: &[u64]) -> Heartbeats {
             (group, GroupReport { group, term: 1, role, voters, last_index: 100, matched, ..GroupReport::default() })
         };
         let groups = state.shards.groups().map(report).collect();
-        let beat = Heartbeat { at: NOW, groups, epoch: Epoch(u64::MAX), can_vote: true, ..Heartbeat::default() };
+        let beat = Heartbeat { at: NOW, groups, epoch: Epoch(u64::MAX), can_vote: true, ..current_heartbeat() };
         heartbeats.record(name(*n), beat);
     }
     heartbeats

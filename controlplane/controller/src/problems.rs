@@ -191,8 +191,7 @@ impl Observations<'_> {
     }
 
     fn unrepaired_loss(&self) -> Option<Problem> {
-        let is_repairing =
-            self.state.shards.awaits_repair() && self.state.cluster_generation() >= Feature::Timelines.generation();
+        let is_repairing = self.state.shards.awaits_repair() && self.state.supports(Feature::Timelines);
         is_repairing.then(|| {
             let text = "name directories are being repaired after a loss of data".to_owned();
             let next = "this needs all shards; wait for it: phoenixmldb-cluster status --wait healthy".to_owned();

@@ -4,7 +4,7 @@ use crate::controller::Controller;
 use crate::heartbeats::Heartbeats;
 use phoenixmldb_proto::PublicError;
 use phoenixmldb_state::{ClusterState, Command, Outcome};
-use phoenixmldb_types::{CallId, Code, ContainerName, MapContainer, boxed};
+use phoenixmldb_types::{CallId, ContainerName};
 
 /// The version of the cluster map that every data node has, if that frees a name.
 fn releasing_version(state: &ClusterState, heartbeats: &Heartbeats) -> Option<u64> {
@@ -17,26 +17,20 @@ fn releasing_version(state: &ClusterState, heartbeats: &Heartbeats) -> Option<u6
 impl Controller {
     /// Renames a container. Returns when the healthy nodes know the new name; if all are healthy, the previous name is
     /// free by then.
-    #[boxed]
-    pub async fn rename_container(
+    pub(crate) async fn rename_container(
         &self,
         name: ContainerName,
         new_name: ContainerName,
         call_id: Option<CallId>,
-    ) -> Result<MapContainer, PublicError> {
+    ) -> Result<Outcome, PublicError> {
         self.wait_for_heartbeats().await;
         let at = self.change_timestamp().await;
         let command = Command::RenameContainer { name, new_name, at, call_id, now_ms: self.now_ms() };
-        let container = match self.propose(&command).await? {
-            Outcome::Container(container, _) => container,
-            other => return Err(PublicError::new(Code::Internal, format!("renaming a container: {other:?}"))),
-        };
-        let version = self.state().borrow().version;
-        self.wait_until_known(version).await;
+        let outcome = self.propose_and_publish(&command).await?;
         let state = self.state().borrow().clone();
         // The rename has happened either way, and the leader's next round releases the name.
         drop(self.release_names(&state).await);
-        Ok(container)
+        Ok(outcome)
     }
 
     pub(crate) async fn release_names(&self, state: &ClusterState) -> Result<(), PublicError> {

@@ -51,8 +51,8 @@ impl Splitter<'_> {
     pub(crate) fn obstacle(&self, shard: ShardId) -> Option<Obstacle> {
         let state = self.state;
         let obstacle = |reason: String, next: &str| Some(Obstacle { reason, next: next.to_owned() });
-        if state.cluster_generation() < Feature::ShardSplits.generation() {
-            return obstacle("shards cannot be split until the upgrade is finalized".to_owned(), COMPLETE_UPGRADE);
+        if !state.supports(Feature::ShardSplits) {
+            return obstacle(Feature::ShardSplits.refusal().to_owned(), COMPLETE_UPGRADE);
         }
         if let Some((name, _)) = state.nodes.iter().find(|(_, record)| record.draining) {
             return obstacle(format!("{name} is being removed"), "wait for that; see: phoenixmldb-cluster ops ls");
@@ -163,7 +163,7 @@ impl Splitter<'_> {
         if let Some(node) = full.filter(|_| !split.is_canceled) {
             let reason = format!("{node} {LACKS_SPACE}");
             let give_up = Command::GiveUpSplit { reason: reason.clone(), now_ms };
-            let is_known = self.state.cluster_generation() >= give_up.generation();
+            let is_known = self.state.supports(Feature::AbandonedSplits);
             return Some(if is_known { give_up } else { Command::CancelSplit { by_operator: false, reason, now_ms } });
         }
         // Repairs and removals have to move replicas, and are more urgent. The request stays.

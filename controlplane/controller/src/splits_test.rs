@@ -17,7 +17,7 @@ impl Cluster {
     /// Shard 0 holds this many bytes, of which `largest_key_bytes` have one key.
     fn new(bytes: u64, largest_key_bytes: Option<u64>) -> Self {
         let mut cluster = Self { state: fixture::cluster(), heartbeats: Heartbeats::default() };
-        cluster.apply(&Command::CompleteIndexes { all: Vec::new(), known_by_all: GENERATION, now_ms: WALL_MS });
+        cluster.apply(&Command::raise_generation(GENERATION, WALL_MS));
         cluster.state.settings.max_shard_bytes = 4 * GB;
         (1..=3).for_each(|node| Beat::default().send(node, NOW, &mut cluster.heartbeats));
         cluster.report(0, |report| (report.bytes, report.largest_key_bytes) = (bytes, largest_key_bytes));
@@ -127,7 +127,10 @@ fn every_obstacle_says_why_and_what_to_do() {
     };
     assert_eq!(reason(&|_| {}), None);
     let check = |change: &dyn Fn(&mut Cluster), expected: &str| assert_eq!(reason(change).as_deref(), Some(expected));
-    check(&|cluster| cluster.state.index_generation = 11, "shards cannot be split until the upgrade is finalized");
+    check(
+        &|cluster| cluster.state.index_generation = 11,
+        "splitting a shard is unavailable until the upgrade is finalized",
+    );
     check(
         &|cluster| cluster.heartbeats.expect_newcomer(name(2), NOW),
         "shard 0 has a replica on node2, which is not responding",

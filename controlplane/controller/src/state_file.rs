@@ -1,7 +1,7 @@
 //! Where a controller keeps its state between restarts.
 
-use crate::durable_file::write_durably;
 use fs_err as fs;
+use phoenixmldb_raft::durable_file::write_durably;
 use std::fmt;
 use std::io::{ErrorKind, Result};
 use std::path::{Path, PathBuf};

@@ -44,7 +44,7 @@ impl Controller {
     /// The timestamp at which a container changes its name or settings, or is deleted. `None` until the cluster is upgraded.
     pub(crate) async fn change_timestamp(&self) -> Option<Timestamp> {
         let state = self.state.borrow().clone();
-        if state.cluster_generation() < Feature::Undeletion.generation() {
+        if !state.supports(Feature::Undeletion) {
             return None;
         }
         let issued = if self.group.leadership().is_some() { self.timestamp(&state).await } else { None };

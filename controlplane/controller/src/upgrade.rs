@@ -5,8 +5,9 @@
 
 use crate::heartbeats::Heartbeats;
 use phoenixmldb_proto::admin::UpgradeView;
-use phoenixmldb_state::{ClusterState, GENERATION};
-use phoenixmldb_types::NodeName;
+use phoenixmldb_state::ClusterState;
+use phoenixmldb_types::generation::BASELINE_GENERATION;
+use phoenixmldb_types::{GENERATION, NodeName};
 
 fn holding<'a>(state: &'a ClusterState, heartbeats: &'a Heartbeats) -> impl Iterator<Item = &'a NodeName> {
     state.nodes.keys().filter(|name| heartbeats.get(name).is_some_and(|last| last.holds_generation))
@@ -14,7 +15,7 @@ fn holding<'a>(state: &'a ClusterState, heartbeats: &'a Heartbeats) -> impl Iter
 
 /// A cluster without a generation is new, and has no earlier release to return to. Nor has one in which
 /// a recovery needed a command of this release.
-pub(crate) fn is_held(state: &ClusterState, heartbeats: &Heartbeats) -> bool {
+fn is_held(state: &ClusterState, heartbeats: &Heartbeats) -> bool {
     state.cluster_generation() > 0 && state.generation < GENERATION && holding(state, heartbeats).next().is_some()
 }
 
@@ -25,6 +26,15 @@ pub(crate) fn outdated(state: &ClusterState, heartbeats: &Heartbeats) -> Vec<Str
     }
     let is_current = |name: &NodeName| heartbeats.get(name).is_some_and(|last| last.command_generation >= GENERATION);
     state.nodes.keys().filter(|name| !is_current(name)).map(ToString::to_string).collect()
+}
+
+/// The generation to raise the cluster to now, if any.
+pub(crate) fn due_generation(state: &ClusterState, heartbeats: &Heartbeats, knows_all_members: bool) -> Option<u32> {
+    if knows_all_members && !is_held(state, heartbeats) && outdated(state, heartbeats).is_empty() {
+        return Some(GENERATION);
+    }
+    // Nodes of this release use the baseline's features regardless, so neither a hold nor an absent member delays it.
+    (state.shards.is_formed() && state.cluster_generation() < BASELINE_GENERATION).then_some(BASELINE_GENERATION)
 }
 
 pub(crate) fn view(state: &ClusterState, heartbeats: &Heartbeats) -> UpgradeView {
@@ -54,13 +64,26 @@ mod tests {
     /// The state of an upgrade and whom it waits for, if the three nodes report these generations and holds.
     fn shown(generation: u32, reports: [(u32, bool); 3]) -> (String, Vec<String>) {
         let mut state = cluster();
-        apply(&mut state, &Command::CompleteIndexes { all: Vec::new(), known_by_all: generation, now_ms: 5 });
+        apply(&mut state, &Command::raise_generation(generation, 5));
         let mut heartbeats = Heartbeats::since(Duration::ZERO);
         for (n, (command_generation, holds_generation)) in (1..).zip(reports) {
             heartbeats.record(name(n), Heartbeat { command_generation, holds_generation, ..Heartbeat::default() });
         }
         let UpgradeView { state, waiting_for, .. } = view(&state, &heartbeats);
         (state, waiting_for)
+    }
+
+    #[test]
+    fn data_from_before_the_baseline_reaches_it_despite_a_hold_and_absent_members() {
+        let mut state = cluster();
+        apply(&mut state, &Command::raise_generation(BASELINE_GENERATION - 1, 5));
+        assert!(!state.admits_generation(BASELINE_GENERATION - 1));
+        let mut heartbeats = Heartbeats::since(Duration::ZERO);
+        let holds = Heartbeat { command_generation: GENERATION, holds_generation: true, ..Heartbeat::default() };
+        heartbeats.record(name(1), holds);
+        assert_eq!(due_generation(&state, &heartbeats, true), Some(BASELINE_GENERATION));
+        apply(&mut state, &Command::raise_generation(BASELINE_GENERATION, 6));
+        assert_eq!(due_generation(&state, &heartbeats, true), None);
     }
 
     #[test]

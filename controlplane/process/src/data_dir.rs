@@ -17,9 +17,8 @@
 use crate::error::StartError;
 use crate::predecessor::acquire_when_released;
 use fs_err as fs;
-use fs2::FileExt;
-use phoenixmldb_controller::durable_file::write_durably;
-use phoenixmldb_types::generation::FIRST_PUBLISHED_GENERATION;
+use phoenixmldb_raft::durable_file::write_durably;
+use phoenixmldb_types::generation::BASELINE_GENERATION;
 use phoenixmldb_types::{GENERATION, NodeName, RaftId};
 use serde::{Deserialize, Serialize};
 use std::io::{Read, Write};
@@ -85,7 +84,7 @@ impl DataDir {
         let name = path.join("LOCK");
         let mut lock =
             std::fs::OpenOptions::new().create(true).truncate(false).read(true).write(true).open(&name).map_err(io)?;
-        if lock.try_lock_exclusive().is_err() {
+        if lock.try_lock().is_err() {
             let mut pid = String::new();
             drop(lock.read_to_string(&mut pid));
             return Err(StartError::InUse { path: path.to_owned(), pid: pid.trim().to_owned() });
@@ -146,7 +145,7 @@ impl DataDir {
     /// Records the cluster's generation, so that an earlier release refuses to start on this directory. Call it before
     /// anything uses that generation.
     pub fn mark_generation(&self, generation: u32) -> Result<(), StartError> {
-        if generation < FIRST_PUBLISHED_GENERATION {
+        if generation < BASELINE_GENERATION {
             return Ok(());
         }
         match self.read::<Identity>(IDENTITY_FILE)? {
@@ -226,6 +225,15 @@ mod tests {
         let older = r#"{"format":1,"nodeId":"node1","raftId":7}"#;
         std::fs::write(path.join("node.json"), older).unwrap();
         assert!(!DataDir::open(&path).unwrap().identity(&name("node1")).unwrap().answers_near_only);
+    }
+
+    /// Earlier releases call `flock`, which the standard library does not guarantee to keep using.
+    #[test]
+    fn the_lock_of_an_earlier_release_is_respected() {
+        let folder = tempfile::tempdir().unwrap();
+        let earlier = std::fs::File::create(folder.path().join("LOCK")).unwrap();
+        rustix::fs::flock(&earlier, rustix::fs::FlockOperation::NonBlockingLockExclusive).unwrap();
+        assert!(matches!(DataDir::open(folder.path()), Err(StartError::InUse { .. })));
     }
 
     #[tokio::test(start_paused = true)]

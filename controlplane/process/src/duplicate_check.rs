@@ -92,12 +92,13 @@ impl Process {
         StartError::Duplicate { name: self.own.name.to_string(), address: other.address }
     }
 
-    /// Returns when this process has to end: a peer belongs to another incarnation of the cluster, or another process
-    /// has its identity.
+    /// Returns when this process has to end: a peer is too old or belongs to another incarnation of the cluster, or
+    /// another process has its identity.
     #[boxed]
     pub async fn until_conflict(&self, membership: &Membership) -> StartError {
         tokio::select! {
             error = self.until_other_incarnation(membership) => error,
+            error = self.until_outdated_peer(membership) => error,
             address = self.readiness.until_replaced() => {
                 StartError::Duplicate { name: self.own.name.to_string(), address }
             }

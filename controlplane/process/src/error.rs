@@ -78,6 +78,9 @@ pub enum StartError {
     /// The node joined in order to vote in the control group, and is started without the controller role.
     #[error("this node joined with --as-controller, but --roles omits the controller role")]
     NoController,
+    /// A peer runs a release that this one cannot run beside.
+    #[error("{name} runs an earlier release, and rolling upgrades require a cluster that has reached 0.3.0")]
+    OutdatedPeer { name: String },
     /// The peers belong to another cluster, or to another incarnation of it.
     #[error("{0}")]
     WrongCluster(String),
@@ -115,6 +118,11 @@ impl StartError {
                 "specify a host name or address that the other nodes can reach: --advertise host:port".to_owned()
             }
             Self::ShardCount { origin, known, .. } => format!("remove the {origin}, or set it to {known}"),
+            Self::OutdatedPeer { .. } => {
+                "stop all nodes and start them with this version; or, to avoid downtime, first \
+                 upgrade every node to 0.4.0 and finalize that upgrade"
+                    .to_owned()
+            }
             Self::NoController => "add controller to --roles, or omit --roles".to_owned(),
             Self::WrongCluster(_) => {
                 "check --cluster-id and --peers; a data directory belongs to only one cluster".to_owned()

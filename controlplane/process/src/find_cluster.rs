@@ -74,6 +74,7 @@ impl Process {
             self.publish_membership(&known);
             self.resolve_shared_names().await;
             self.ensure_unique_identity(&known).await?;
+            self.check_upgrade_window(&known).await?;
             return Ok(known);
         }
         let mut search = Search {
@@ -106,6 +107,7 @@ impl Process {
                     );
                     self.resolve_shared_names().await;
                     self.ensure_unique_identity(&membership).await?;
+                    self.check_upgrade_window(&membership).await?;
                     return Ok(membership);
                 }
                 Step::Wait(reason) => self.readiness.set_waiting(reason),

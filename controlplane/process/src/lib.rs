@@ -10,6 +10,7 @@
 //! |---|---|
 //! | [`process`] | starts a node, serves it, and stops it |
 //! | `find_cluster`, `duplicate_check`, `greet` | greets peers until the node has a cluster; ends one of two processes with the same identity |
+//! | `upgrade_window` | refuses to run beside a release that is too old |
 //! | [`forming`] | greetings, and what is decided from them; pure |
 //! | [`config`] | flags, environment and file |
 //! | [`data_dir`], [`descriptors`], [`signals`], [`program`] | the folder; file descriptors; SIGTERM; log, errors and exit codes |
@@ -65,6 +66,7 @@ pub mod security;
 mod service_manager;
 pub mod signals;
 pub mod standalone;
+mod upgrade_window;
 pub mod verify;
 pub mod view;
 

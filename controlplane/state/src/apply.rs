@@ -15,7 +15,7 @@ use crate::{
     access, balancing, certificates, controllers, deletions, indexes, lost_disks, maintenance, moving, nodes, placing,
     renames, restores, retention, rules, settings, splitting,
 };
-use phoenixmldb_types::generation::{FIRST_PUBLISHED_GENERATION, Feature};
+use phoenixmldb_types::generation::{BASELINE_GENERATION, Feature};
 use phoenixmldb_types::{ContainerId, ContainerOptions, GroupId, IndexChanges, MapContainer, Settings};
 
 /// Applies a command. A repeated call that has created, renamed or deleted a container changes nothing more: it gets
@@ -31,7 +31,7 @@ pub fn apply(state: &mut ClusterState, command: &Command) -> Outcome {
         state.generation = state.generation.max(command.generation());
     }
     // Earlier releases do not count a new generation as a change of the map, and all replicas have to agree.
-    if state.cluster_generation() > generation.max(FIRST_PUBLISHED_GENERATION - 1) {
+    if state.cluster_generation() > generation.max(BASELINE_GENERATION - 1) {
         state.version += 1;
     }
     if let (Some(id), Outcome::Container(_, true) | Outcome::ContainerDeleted(Some(_))) = (call_id, &outcome) {
@@ -84,11 +84,9 @@ fn change(state: &mut ClusterState, command: &Command) -> Result<Outcome, Refusa
             let id = ContainerId(state.next_container);
             let ContainerOptions { strip_whitespace, shard_key_path, indexes } = options;
             let (name, created_ms) = (name.clone(), *now_ms);
-            let extends_first =
-                !indexes.is_empty() && state.cluster_generation() >= Feature::AutomaticIndexes.generation();
-            let covers_first = extends_first && state.cluster_generation() >= Feature::CoveringIndexes.generation();
-            let first_are_exhaustive =
-                extends_first && state.cluster_generation() >= Feature::ExhaustiveIndexes.generation();
+            let extends_first = !indexes.is_empty() && state.cluster_generation() >= BASELINE_GENERATION;
+            let covers_first = extends_first && state.supports(Feature::CoveringIndexes);
+            let first_are_exhaustive = extends_first && state.supports(Feature::ExhaustiveIndexes);
             let index_changes =
                 IndexChanges { extends_first, covers_first, first_are_exhaustive, ..IndexChanges::default() };
             let container = MapContainer {

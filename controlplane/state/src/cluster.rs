@@ -8,7 +8,7 @@ use crate::node_state::{Level, NodeState};
 use crate::outcome::Outcome;
 use crate::refusal::Refusal;
 use crate::split_goal::SplitGoal;
-use phoenixmldb_types::generation::FIRST_PUBLISHED_GENERATION;
+use phoenixmldb_types::generation::{BASELINE_GENERATION, Feature};
 use phoenixmldb_types::planted::{self, Bug};
 use phoenixmldb_types::shard_map::Replica;
 use phoenixmldb_types::{
@@ -183,8 +183,7 @@ pub struct ClusterState {
     /// The highest generation of the commands so far. Every controller knows commands of this generation.
     #[serde(default, skip_serializing_if = "is_zero")]
     pub generation: u32,
-    /// Every data node knows definitions of indexes up to this generation of commands. An older one would not write to newer
-    /// indexes.
+    /// The generation to which the cluster was last raised. The name is part of the stored format.
     #[serde(default, skip_serializing_if = "is_zero")]
     pub index_generation: u32,
     /// The latest events, oldest first.
@@ -240,9 +239,7 @@ impl ClusterState {
             security: self.security.clone(),
             access: self.access.clone(),
             // Earlier generations are reached without a new version of the map.
-            generation: Some(self.cluster_generation())
-                .filter(|reached| *reached >= FIRST_PUBLISHED_GENERATION)
-                .unwrap_or(0),
+            generation: Some(self.cluster_generation()).filter(|reached| *reached >= BASELINE_GENERATION).unwrap_or(0),
         })
     }
 
@@ -252,11 +249,16 @@ impl ClusterState {
         self.generation.min(self.index_generation)
     }
 
-    /// Whether a node of this generation may join and hold replicas. Releases before the first published generation do
-    /// not report theirs when they register, so until then every node may.
+    /// Whether every member understands the feature.
+    #[must_use]
+    pub fn supports(&self, feature: Feature) -> bool {
+        self.cluster_generation() >= feature.generation()
+    }
+
+    /// Whether a node of this generation may join and hold replicas.
     #[must_use]
     pub fn admits_generation(&self, generation: u32) -> bool {
-        self.cluster_generation() < FIRST_PUBLISHED_GENERATION || generation >= self.cluster_generation()
+        generation >= self.cluster_generation().max(BASELINE_GENERATION)
     }
 
     pub fn data_nodes(&self) -> impl Iterator<Item = &MapNode> {

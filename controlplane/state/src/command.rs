@@ -13,9 +13,6 @@ use phoenixmldb_types::{
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 
-/// Generation of the newest commands. A controller says it to the leader, who proposes nothing that others cannot read.
-pub const GENERATION: u32 = phoenixmldb_types::GENERATION;
-
 /// Indexes that all shards have completed.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct CompleteIndexes {
@@ -353,59 +350,6 @@ impl Command {
 
     pub fn from_bytes(bytes: &[u8]) -> Result<Self, DecodeError> {
         decode("a control command", bytes)
-    }
-
-    /// How many times commands had been added when this one was. Release 0.1.0 has generation 0.
-    ///
-    /// A replica stops at a command that it does not know. So a command may be proposed only if every controller has a
-    /// program of its generation.
-    #[must_use]
-    pub fn generation(&self) -> u32 {
-        match self {
-            Self::DeleteContainer { at: Some(_), .. }
-            | Self::RenameContainer { at: Some(_), .. }
-            | Self::UpdateContainer { at: Some(_), .. }
-            | Self::GiveUpSplit { .. }
-            | Self::RecordLoss { .. }
-            | Self::RecordRepair { .. }
-            | Self::UndeleteContainer { .. }
-            | Self::PurgeContainers { .. } => 13,
-            Self::Form { .. }
-            | Self::Register { .. }
-            | Self::Place { .. }
-            | Self::CreateContainer { .. }
-            | Self::DeleteContainer { .. }
-            | Self::NodeStateChanged { .. }
-            | Self::LeadersChanged { .. }
-            | Self::SetSettings { .. }
-            | Self::Record { .. }
-            | Self::Announce { .. }
-            | Self::ShardsChecked { .. }
-            | Self::Arrange { .. }
-            | Self::BeginMoves { .. }
-            | Self::EndMove { .. }
-            | Self::SetDraining { .. }
-            | Self::Forget { .. } => 0,
-            Self::SetBalancing { .. } | Self::PinLeaders { .. } => 1,
-            Self::SetControllers { .. } | Self::Drain { .. } | Self::ReplaceDisk { .. } => 2,
-            Self::SetMaintenance { .. } | Self::RecordBackup { .. } => 3,
-            Self::AcceptDataLoss { .. } => 4,
-            Self::ChangeIndexes { change: IndexChange::Create { definition, .. }, .. } => definition.generation(),
-            Self::ChangeIndexes { change: IndexChange::Observe { .. } | IndexChange::Age, .. } => 11,
-            Self::ChangeIndexes { .. } => 5,
-            // Says that nodes know definitions of this generation, so that it belongs to it.
-            Self::CompleteIndexes { known_by_all, .. } => 5.max(*known_by_all),
-            Self::TrustAuthorities { .. } | Self::SetSecurityLevel { .. } => 8,
-            Self::SetChain { .. } | Self::ChangeAccess { change: AccessChange::Import { .. }, .. } => 10,
-            Self::ChangeAccess { .. } => 9,
-            Self::BeginRestore { restore, .. } | Self::EndRestore { restore, .. } if restore.is_atomic => 12,
-            Self::BeginRestore { .. } | Self::EndRestore { .. } => 11,
-            Self::RenameContainer { .. } | Self::ReleaseNames { .. } => 11,
-            Self::UpdateContainer { .. } | Self::SetRules { .. } => 12,
-            Self::RequestSplit { .. } | Self::BeginSplit { .. } | Self::CancelSplit { .. } | Self::EndSplit { .. } => {
-                12
-            }
-        }
     }
 
     /// The client's call, for commands that may be repeated.

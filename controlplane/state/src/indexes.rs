@@ -10,6 +10,7 @@ use crate::index_list::{add, keep_replaced, release_replaced, remove};
 use crate::node_state::Level;
 use crate::outcome::Outcome;
 use crate::refusal::Refusal;
+use phoenixmldb_types::generation::BASELINE_GENERATION;
 use phoenixmldb_types::limits::INDEXES_MAX;
 use phoenixmldb_types::{ContainerName, Feature, IndexChange, MapContainer};
 
@@ -20,10 +21,10 @@ pub(crate) fn change(
     change: &IndexChange,
     now_ms: u64,
 ) -> Result<Outcome, Refusal> {
-    let extends = state.cluster_generation() >= Feature::AutomaticIndexes.generation();
-    let covers = state.cluster_generation() >= Feature::CoveringIndexes.generation();
-    let segments = state.cluster_generation() >= Feature::TextSegments.generation();
-    let repairs = state.cluster_generation() >= Feature::ExhaustiveIndexes.generation();
+    let extends = state.cluster_generation() >= BASELINE_GENERATION;
+    let covers = state.supports(Feature::CoveringIndexes);
+    let segments = state.supports(Feature::TextSegments);
+    let repairs = state.supports(Feature::ExhaustiveIndexes);
     let Some(container) = state.containers.get_mut(name) else {
         return Err(Refusal::ContainerNotFound(name.to_string()));
     };

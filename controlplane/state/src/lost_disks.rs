@@ -65,7 +65,7 @@ pub(crate) fn accept_data_loss(
             wrong.shard
         )));
     }
-    if state.cluster_generation() >= Feature::Changes.generation() {
+    if state.supports(Feature::Changes) {
         state.shards.begin_timeline(now_ms);
     }
     for Arrangement { shard, replicas } in shards {

@@ -7,10 +7,7 @@ use crate::node_state::{Level, NodeState};
 use crate::outcome::Outcome;
 use crate::refusal::Refusal;
 use phoenixmldb_types::limits::IDENTIFIER_BYTES_MAX;
-use phoenixmldb_types::{MapNode, NodeName};
-
-/// The first generation in which a member that registers again keeps its vote as it is.
-const KEPT_VOTES_GENERATION: u32 = 12;
+use phoenixmldb_types::{Feature, MapNode, NodeName};
 
 /// Checks the description that a node registers with.
 fn check_node(node: &MapNode, version: &str) -> Result<(), Refusal> {
@@ -108,7 +105,7 @@ pub(crate) fn register(
         Some(known) => {
             record = NodeRecord { node: record.node, version: record.version, ..known.clone() };
             // The vote in the command may predate a change of the voters. Earlier releases apply it all the same.
-            if state.cluster_generation() >= KEPT_VOTES_GENERATION {
+            if state.supports(Feature::KeptVotes) {
                 record.node.controller = known.node.controller;
             }
             if *known == record {

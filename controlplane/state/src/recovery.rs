@@ -49,7 +49,7 @@ impl Recovery<'_> {
         let renamed_containers = self.keep_unlisted_containers(&mut state)?;
         state.shards.recovered_from = Some(state.version);
         state.version += RECOVERY_LEAP_MIN;
-        if state.cluster_generation() >= Feature::Undeletion.generation() {
+        if state.supports(Feature::Undeletion) {
             // A shard may have heard of a deletion that no surviving map has.
             state.deleted.revision = state.version;
         }

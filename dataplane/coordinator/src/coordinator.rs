@@ -21,7 +21,6 @@ use crate::spill_space::SpillSpace;
 use crate::stylesheet_cache::StylesheetCache;
 use crate::transactions::attempt::RecentConflicts;
 use crate::transactions::table::TransactionTable;
-use parking_lot::Mutex;
 use phoenixmldb_access::{Call, Permission, Permissions};
 use phoenixmldb_protocol::error::CoordinatorError;
 use phoenixmldb_protocol::kept_trees::KeptTrees;
@@ -32,26 +31,44 @@ use phoenixmldb_types::clock::Clock;
 use phoenixmldb_types::idempotency::IdempotencyKey;
 use phoenixmldb_types::limits::{LEADER_WAIT_MS, TRANSACTION_BYTES_MAX};
 use phoenixmldb_types::planted::{self, Bug};
-use phoenixmldb_types::{
-    ClusterMap, Code, ContainerId, ContainerName, MapContainer, MapNode, RaftId, ShardId, Timestamp,
-};
+use phoenixmldb_types::{ClusterMap, Code, ContainerId, ContainerName, MapContainer, MapNode, ShardId, Timestamp};
 use phoenixmldb_xquery::distribute::FragmentPlan;
-use std::collections::HashSet;
 use std::future::Future;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// Serves the requests of clients on one node. Cloning is cheap: clones share everything.
+/// Serves the requests of clients on one node. Cloning is cheap, and each request works on a clone with its own options.
 #[derive(Clone)]
 pub struct Coordinator {
+    shared: Arc<Shared>,
+    /// A strong read that finds no leader is repeated as a stale read.
+    has_stale_fallback: bool,
+    /// Puts store their text as it is, because it is restored from a backup.
+    is_verbatim: bool,
+    /// The request may use a container that an atomic restore has not finished.
+    sees_restores: bool,
+    /// The container that the request means, whatever its name has stood for at other times.
+    meant_container: Option<ContainerId>,
+    /// The timestamp at which the client has asked to read.
+    given_timestamp: Option<Timestamp>,
+    /// The shard that has the uploaded blocks of the put. Its children do not.
+    upload_shard: Option<ShardId>,
+    idempotency_key: Option<IdempotencyKey>,
+    /// The request that is served: who has sent it, and what it needs on the containers that it names.
+    call: Call,
+}
+
+/// What all requests on a node share.
+#[derive(Clone)]
+struct Shared {
     router: Arc<Router>,
     transport: Arc<dyn ShardTransport>,
     control: Arc<dyn ControlPlane>,
     transactions: Arc<TransactionTable>,
-    pub(crate) conflicts: Arc<RecentConflicts>,
-    pub(crate) remote_reads: Arc<RemoteReads>,
+    conflicts: Arc<RecentConflicts>,
+    remote_reads: Arc<RemoteReads>,
     transaction_bytes_max: u64,
     queries: QueryAdmission,
     spill_space: Option<Arc<SpillSpace>>,
@@ -66,32 +83,15 @@ pub struct Coordinator {
     bundle_loads: Arc<tokio::sync::Mutex<()>>,
     /// For Schematron rules that ask for the date.
     clock: Option<Arc<dyn Clock>>,
-    /// The disks of the peers that have answered the generation probe.
-    probed_peers: Arc<Mutex<HashSet<RaftId>>>,
     kept_trees: Option<Arc<dyn KeptTrees>>,
     /// The runtime stands still while the engine evaluates a query.
     pauses_for_engine: bool,
-    /// A strong read that finds no leader is repeated as a stale read.
-    has_stale_fallback: bool,
-    /// Puts store their text as it is, because it is restored from a backup.
-    is_verbatim: bool,
-    /// The request may use a container that an atomic restore has not finished.
-    sees_restores: bool,
-    /// The container that the request means, whatever its name has stood for at other times.
-    meant_container: Option<ContainerId>,
-    /// The timestamp at which the client has asked to read.
-    pub(crate) given_timestamp: Option<Timestamp>,
-    /// The shard that has the uploaded blocks of the put. Its children do not.
-    upload_shard: Option<ShardId>,
-    idempotency_key: Option<IdempotencyKey>,
-    /// The request that is served: who has sent it, and what it needs on the containers that it names.
-    call: Call,
 }
 
 impl Coordinator {
     #[must_use]
     pub fn new(router: Arc<Router>, transport: Arc<dyn ShardTransport>, control: Arc<dyn ControlPlane>) -> Self {
-        Self {
+        let shared = Shared {
             router,
             transport,
             control,
@@ -111,9 +111,11 @@ impl Coordinator {
             validators: Arc::default(),
             bundle_loads: Arc::default(),
             clock: None,
-            probed_peers: Arc::default(),
             kept_trees: None,
             pauses_for_engine: false,
+        };
+        Self {
+            shared: Arc::new(shared),
             has_stale_fallback: false,
             is_verbatim: false,
             sees_restores: false,
@@ -125,106 +127,117 @@ impl Coordinator {
         }
     }
 
+    fn configured(mut self, change: impl FnOnce(&mut Shared)) -> Self {
+        change(Arc::make_mut(&mut self.shared));
+        self
+    }
+
     /// Sets another bound on the changes of one transaction, in bytes; at most [`TRANSACTION_BYTES_MAX`].
     #[must_use]
     pub fn with_transaction_bytes_max(self, bytes: u64) -> Self {
-        Self { transaction_bytes_max: bytes.min(TRANSACTION_BYTES_MAX), ..self }
+        self.configured(|shared| shared.transaction_bytes_max = bytes.min(TRANSACTION_BYTES_MAX))
     }
 
     /// Sets the limit on the buffered changes of all open transactions together, in bytes.
     #[must_use]
     pub fn with_buffered_bytes_max(self, bytes: u64) -> Self {
-        Self { transactions: Arc::new(TransactionTable::new(bytes)), ..self }
+        self.configured(|shared| shared.transactions = Arc::new(TransactionTable::new(bytes)))
     }
 
     /// Lets large sorts spill to unnamed temporary files in this directory.
     #[must_use]
     pub fn with_spill_directory(self, directory: PathBuf) -> Self {
-        Self { spill_space: Some(Arc::new(SpillSpace::new(directory, crate::limits::SPILLED_BYTES_MAX))), ..self }
+        self.configured(|shared| {
+            shared.spill_space = Some(Arc::new(SpillSpace::new(directory, crate::limits::SPILLED_BYTES_MAX)))
+        })
     }
 
     #[must_use]
     pub fn spill_space(&self) -> Option<&Arc<SpillSpace>> {
-        self.spill_space.as_ref()
+        self.shared.spill_space.as_ref()
     }
 
     /// Sets another time from which queries are logged as slow; `None`: none is.
     #[must_use]
     pub fn with_slow_queries_from(self, threshold: Option<Duration>) -> Self {
-        Self { slow_queries: Arc::new(SlowQueries::new(threshold)), ..self }
+        self.configured(|shared| shared.slow_queries = Arc::new(SlowQueries::new(threshold)))
     }
 
     /// Lets queries that run on this node share the trees of large documents.
     #[must_use]
     pub fn with_kept_trees(self, trees: Arc<dyn KeptTrees>) -> Self {
-        Self { kept_trees: Some(trees), ..self }
+        self.configured(|shared| shared.kept_trees = Some(trees))
     }
 
     /// For the simulation, whose tasks must run in the same order however fast the engine's thread is. A query whose
     /// engine waits for shards, rather than being replayed, then blocks forever.
     #[must_use]
     pub fn pausing_for_engine(self) -> Self {
-        Self { pauses_for_engine: true, ..self }
+        self.configured(|shared| shared.pauses_for_engine = true)
     }
 
     #[must_use]
     pub fn pauses_for_engine(&self) -> bool {
-        self.pauses_for_engine
+        self.shared.pauses_for_engine
     }
 
     pub(crate) fn kept_trees(&self) -> Option<&dyn KeptTrees> {
-        self.kept_trees.as_deref()
+        self.shared.kept_trees.as_deref()
     }
 
-    pub(crate) fn probed_peers(&self) -> &Mutex<HashSet<RaftId>> {
-        &self.probed_peers
+    pub(crate) fn conflicts(&self) -> &RecentConflicts {
+        &self.shared.conflicts
+    }
+
+    pub(crate) fn remote_reads(&self) -> &Arc<RemoteReads> {
+        &self.shared.remote_reads
     }
 
     pub(crate) fn compiled_queries(&self) -> &QueryCache<CompiledQuery> {
-        &self.compiled_queries
+        &self.shared.compiled_queries
     }
 
     pub(crate) fn stylesheet_cache(&self) -> &StylesheetCache {
-        &self.stylesheet_cache
+        &self.shared.stylesheet_cache
     }
 
     pub(crate) fn query_mentions(&self) -> &QueryCache<Arc<Mentions>> {
-        &self.query_mentions
+        &self.shared.query_mentions
     }
 
     pub(crate) fn validators(&self) -> &ValidatorCache {
-        &self.validators
+        &self.shared.validators
     }
 
     pub(crate) fn bundle_loads(&self) -> &tokio::sync::Mutex<()> {
-        &self.bundle_loads
+        &self.shared.bundle_loads
     }
 
     #[must_use]
     pub fn with_clock(self, clock: Arc<dyn Clock>) -> Self {
-        Self { clock: Some(clock), ..self }
+        self.configured(|shared| shared.clock = Some(clock))
     }
 
     pub(crate) fn wall_ms(&self) -> u64 {
-        self.clock.as_ref().map_or(0, |clock| clock.wall_ms())
+        self.shared.clock.as_ref().map_or(0, |clock| clock.wall_ms())
     }
 
     /// The plan of a fragment, from the cache that this coordinator shares with the replicas of its node.
     pub fn fragment_plan(&self, text: &str) -> phoenixmldb_xdm::error::Result<Arc<FragmentPlan>> {
-        if let Some(plan) = self.fragment_plans.get(text) {
+        if let Some(plan) = self.shared.fragment_plans.get(text) {
             return Ok(plan);
         }
         let plan = Arc::new(FragmentPlan::analyze(text)?);
-        self.fragment_plans.put(text, &plan);
+        self.shared.fragment_plans.put(text, &plan);
         Ok(plan)
     }
 
     pub(crate) fn slow_queries(&self) -> &SlowQueries {
-        &self.slow_queries
+        &self.shared.slow_queries
     }
 
     pub(crate) fn shape_statistics(&self) -> &Arc<ShapeStatistics> {
-        &self.shape_statistics
+        &self.shared.shape_statistics
     }
 
     /// A clone for one read. If the read has a stale fallback, it does not wait for a leader until its deadline.
@@ -310,40 +323,40 @@ impl Coordinator {
 
     #[must_use]
     pub fn router(&self) -> &Arc<Router> {
-        &self.router
+        &self.shared.router
     }
 
     pub(crate) fn transport(&self) -> &Arc<dyn ShardTransport> {
-        &self.transport
+        &self.shared.transport
     }
 
     #[must_use]
     pub fn control(&self) -> &Arc<dyn ControlPlane> {
-        &self.control
+        &self.shared.control
     }
 
     /// The transactions that clients opened on this node.
     pub(crate) fn transactions(&self) -> &Arc<TransactionTable> {
-        &self.transactions
+        &self.shared.transactions
     }
 
     pub(crate) fn transaction_bytes_max(&self) -> u64 {
-        self.transaction_bytes_max
+        self.shared.transaction_bytes_max
     }
 
     #[must_use]
     pub fn admission(&self) -> &QueryAdmission {
-        &self.queries
+        &self.shared.queries
     }
 
     /// Waits for a place for the caller's query with this text. Error: it has waited for too much of `limit`.
     pub(crate) async fn admit(&self, text: &str, limit: Duration) -> Result<Slot, CoordinatorError> {
-        self.queries.admit(self.user(), text, limit).await
+        self.shared.queries.admit(self.user(), text, limit).await
     }
 
     /// The queries that clients asked of this node.
     pub(crate) fn running_queries(&self) -> &Arc<RunningQueries> {
-        &self.running_queries
+        &self.shared.running_queries
     }
 
     /// The container with this name. If the map of this node does not list the container, it may just have been created
@@ -352,13 +365,13 @@ impl Coordinator {
     /// Errors: the caller lacks a permission on it; or may do nothing with it, and then it does not exist for the caller.
     pub(crate) async fn find_container(&self, name: &ContainerName) -> Result<MapContainer, CoordinatorError> {
         self.check_container(name)?;
-        let map = self.router.map()?;
+        let map = self.shared.router.map()?;
         if let Ok(container) = self.usable_container(&map, name) {
             return Ok(container);
         }
         let confirmed = self.confirm_map(name).await;
         // Even after a failure, the container may have arrived with a map from elsewhere.
-        self.usable_container(&*self.router.map()?, name).map_err(|missing| confirmed.err().unwrap_or(missing))
+        self.usable_container(&*self.shared.router.map()?, name).map_err(|missing| confirmed.err().unwrap_or(missing))
     }
 
     fn usable_container(&self, map: &ClusterMap, name: &ContainerName) -> Result<MapContainer, CoordinatorError> {
@@ -380,14 +393,14 @@ impl Coordinator {
     /// Fetches the newest map before this node says that a container does not exist. From an outdated map, that would be a
     /// stale answer to a strong read.
     pub(crate) async fn confirm_map(&self, container: &ContainerName) -> Result<(), CoordinatorError> {
-        match self.control.refresh().await {
+        match self.shared.control.refresh().await {
             Ok(()) => Ok(()),
             Err(_) if planted::on(Bug::MissingWithoutMap) => Ok(()),
             Err(error) => Err(CoordinatorError::Control {
                 code: Code::NoQuorum,
                 message: format!(
                     "{} cannot confirm whether the container {container} exists: {error}",
-                    self.router.own()
+                    self.shared.router.own()
                 ),
                 help:
                     "check the name, start the controllers, or retry on another node; see: phoenixmldb-cluster status"
@@ -402,7 +415,7 @@ impl Coordinator {
             true => Ok(()),
             // As for a container that does not exist, the state of the cluster comes first.
             false => {
-                self.router.map()?;
+                self.shared.router.map()?;
                 Err(CoordinatorError::ContainerNotFound { name: name.to_string() })
             }
         }
@@ -428,7 +441,7 @@ impl Coordinator {
     /// The present map, without the containers that the request may not use. Never ask it which containers still exist:
     /// those that it lacks would be taken for deleted ones.
     pub fn visible_map(&self) -> Result<Arc<ClusterMap>, CoordinatorError> {
-        let map = self.router.map()?;
+        let map = self.shared.router.map()?;
         // Not `Call::sees`, which would name every container in the audit log.
         let is_visible = |container: &MapContainer| {
             matches!(self.call.caller.check_container(container.name.as_str(), self.call.needed), Ok(true))
@@ -461,7 +474,7 @@ impl Coordinator {
             result => return result,
         };
         self.confirm_map(name).await?;
-        let container = self.usable_container(&*self.router.map()?, name)?;
+        let container = self.usable_container(&*self.shared.router.map()?, name)?;
         if Some(container.id) == deleted {
             return Err(CoordinatorError::ContainerNotFound { name: name.to_string() });
         }
@@ -478,7 +491,7 @@ impl Coordinator {
 
     /// The name of a container, or of the container that a directory belongs to, for error messages.
     pub(crate) fn container_name(&self, id: ContainerId) -> String {
-        let map = self.router.map().ok();
+        let map = self.shared.router.map().ok();
         let id = id.base();
         let known = map.and_then(|map| Some(map.containers.iter().find(|c| c.id == id)?.name.to_string()));
         known.unwrap_or_else(|| format!("container {}", id.0))
@@ -504,7 +517,8 @@ impl Coordinator {
         F: Fn(MapNode, Duration) -> Fut,
         Fut: Future<Output = Result<T, TransportError>>,
     {
-        ask_leader(&self.router, shard, deadline, kind, self.leader_wait(kind), &self.transport, ask).await
+        ask_leader(&self.shared.router, shard, deadline, kind, self.leader_wait(kind), &self.shared.transport, ask)
+            .await
     }
 
     /// Asks a replica that may serve this kind of read: the leader, or any replica.
@@ -520,7 +534,7 @@ impl Coordinator {
         Fut: Future<Output = Result<T, TransportError>>,
     {
         if read.is_stale() {
-            ask_any(&self.router, shard, deadline, ask).await
+            ask_any(&self.shared.router, shard, deadline, ask).await
         } else {
             self.ask_leader(shard, deadline, RequestKind::Read, ask).await
         }
@@ -533,7 +547,7 @@ impl Coordinator {
         command: &ShardCommand,
         deadline: Instant,
     ) -> Result<Outcome, CoordinatorError> {
-        let transport = &self.transport;
+        let transport = &self.shared.transport;
         self.ask_leader(shard, deadline, RequestKind::Read, |node, left| async move {
             transport.write(&node, shard, command, left).await
         })
@@ -547,8 +561,8 @@ impl Coordinator {
         command: &ShardCommand,
         deadline: Instant,
     ) -> Result<Outcome, CoordinatorError> {
-        self.check_generation(command).await?;
-        let transport = &self.transport;
+        self.check_generation(command)?;
+        let transport = &self.shared.transport;
         self.ask_leader(shard, deadline, RequestKind::IdempotentWrite, |node, left| async move {
             transport.write(&node, shard, command, left).await
         })

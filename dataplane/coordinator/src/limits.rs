@@ -136,9 +136,6 @@ pub const ENDPOINT_VARIABLES_BYTES_MAX: usize = 32 << 20;
 /// Containers whose documents are counted at the same time, in containers: each count asks all shards.
 pub const CONTAINERS_COUNTED_MAX: usize = 16;
 
-/// Longest wait for a peer to show its generation, in milliseconds: a write that needs the answer waits this long.
-pub const GENERATION_PROBE_MS_MAX: u64 = 500;
-
 /// Names that one call checks when it repairs a name directory: each may need a transaction, and the call has a deadline.
 pub const DIRECTORY_REPAIR_PAGE_ENTRIES: u32 = 500;
 
@@ -261,9 +258,6 @@ pub const COMPILED_PER_TEXT_BYTES: usize = 24;
 
 /// Lowest estimate for the memory of a compiled query, in bytes: a short text may import modules.
 pub const COMPILED_BYTES_MIN: usize = 32 << 10;
-
-/// Names of the documents that a query asks one shard for, in bytes: they travel in one message. Beyond that it asks for all.
-pub const SCANNED_NAMES_BYTES_MAX: usize = 8 << 20;
 
 /// Memory of a sorted result or of partial groups from which they are spilled or folded, in bytes: small enough for many
 /// queries at once, and large enough that a gigabyte makes only a few runs.

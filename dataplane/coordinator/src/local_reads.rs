@@ -14,7 +14,7 @@ use tokio::time::Instant;
 impl Coordinator {
     /// The timestamp of a read that followers may serve. One that the client has chosen may precede a purge that they lack.
     pub(crate) fn snapshot_of(&self, read: Read) -> Option<Timestamp> {
-        if let (Read::At(at), None) = (read, self.given_timestamp) { Some(at) } else { None }
+        if let (Read::At(at), None) = (read, self.given_timestamp()) { Some(at) } else { None }
     }
 
     pub(crate) fn follows(&self, shard: ShardId) -> bool {
@@ -27,7 +27,7 @@ impl Coordinator {
 
     /// Counts a round trip of a snapshot, and prepares the followers if it has made several.
     pub(crate) fn record_remote_read(&self, at: Timestamp) {
-        if !self.remote_reads.record(at) || !self.router().map().is_ok_and(|map| map.supports(Feature::LocalReads)) {
+        if !self.remote_reads().record(at) || !self.router().map().is_ok_and(|map| map.supports(Feature::LocalReads)) {
             return;
         }
         let mut by_leader: BTreeMap<NodeName, (MapNode, Vec<ShardId>)> = BTreeMap::new();
@@ -41,7 +41,7 @@ impl Coordinator {
         }
         for (node, shards) in by_leader.into_values() {
             let transport = self.transport().clone();
-            let reads = self.remote_reads.clone();
+            let reads = self.remote_reads().clone();
             tokio::spawn(async move {
                 let limit = Duration::from_millis(LOCAL_READ_PREPARATION_MS_MAX);
                 if transport.prepare_local_reads(&node, &shards, at, limit).await.is_ok() {
@@ -68,7 +68,7 @@ impl Coordinator {
         let Some(at) = self.snapshot_of(read).filter(|_| self.follows(shard)) else { return remote.await };
         let local = Box::pin(async {
             loop {
-                let prepared = self.remote_reads.prepared.notified();
+                let prepared = self.remote_reads().prepared.notified();
                 if self.transport().may_read_locally(shard, at) {
                     break;
                 }

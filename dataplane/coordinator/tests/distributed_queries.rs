@@ -2,7 +2,7 @@
 
 #![allow(clippy::unwrap_used)] // a step that fails is a failed test
 
-use futures::{StreamExt, TryStreamExt};
+use futures::{FutureExt, StreamExt, TryStreamExt};
 use phoenixmldb_allocator::TrackingAllocator;
 use phoenixmldb_coordinator::{
     ControlPlane, Coordinator, CoordinatorError, OpenTransaction, QueryRequest, Read, ReadConsistency, ResultPart,
@@ -14,18 +14,17 @@ use phoenixmldb_protocol::query_info::QueryInfo;
 use phoenixmldb_protocol::query_totals::QueryTotals;
 use phoenixmldb_protocol::transport::RefreshRequest;
 use phoenixmldb_protocol::transport::{
-    BlocksRequest, DocumentContent, DocumentStream, FragmentPart, FragmentRequest, FragmentStream, FragmentSummary,
-    Output, PageRequest, ReadRequest, SelectedDocument, Served, ShardChanges, ShardChangesRequest, ShardPage,
-    ShardVersions, ShardVersionsRequest, Stored, Tuple, Unfinished,
+    BlocksRequest, DocumentContent, DocumentStream, FragmentPart, FragmentRequest, FragmentStart, FragmentStream,
+    FragmentSummary, Output, PageRequest, ReadRequest, SelectedDocument, Served, ShardChanges, ShardChangesRequest,
+    ShardPage, ShardVersions, ShardVersionsRequest, Stored, Tuple, Unfinished,
 };
 use phoenixmldb_shard::txn::TxnStatus;
 use phoenixmldb_shard::{Outcome, Refusal, ShardCommand};
 use phoenixmldb_store::EncodedDocument;
 use phoenixmldb_types::shard_map::{Epoch, HashRange, Replica, Shard, ShardMap};
 use phoenixmldb_types::{
-    CallId, ClusterId, ClusterMap, Code, ContainerId, ContainerName, ContainerOptions, ControlRequest, Digest,
-    DocumentName, IndexChange, IndexKey, MapContainer, MapNode, NodeName, RaftId, RetentionChange, RulesUpdate,
-    ShardId, Timestamp, TxnId,
+    ClusterId, ClusterMap, Code, ContainerId, ContainerName, ControlRequest, ControlResponse, Digest, DocumentName,
+    IndexKey, MapContainer, MapNode, NodeName, RaftId, ShardId, Timestamp, TxnId,
 };
 use phoenixmldb_xdm::ParseOptions;
 use phoenixmldb_xdm::atomic::Atomic;
@@ -158,7 +157,7 @@ impl ShardTransport for Shards {
         _: ShardId,
         _: ContainerId,
         _: Duration,
-    ) -> Result<Option<phoenixmldb_store::statistics::ContainerStatistics>, TransportError> {
+    ) -> Result<phoenixmldb_store::statistics::ContainerStatistics, TransportError> {
         gone()
     }
 
@@ -177,54 +176,14 @@ impl ShardTransport for Shards {
         gone()
     }
 
-    async fn fragment(
-        &self,
+    fn fragments(
+        self: Arc<Self>,
         node: &MapNode,
-        shard: ShardId,
-        request: Arc<FragmentRequest>,
+        shards: &[ShardId],
+        request: &Arc<FragmentRequest>,
         limit: Duration,
-    ) -> Result<FragmentStream, TransportError> {
-        assert!(Some(shard) != self.0.panics, "nobody has foreseen this");
-        self.0.fragments.lock().unwrap().push(request.query.clone());
-        let summary = FragmentSummary { documents: 1, ..FragmentSummary::default() };
-        assert!(!self.0.is_previous_release || request.output == Output::Items);
-        if matches!(request.output, Output::Documents { .. }) {
-            let part = move |document: Option<(Stored, EncodedDocument)>| match document {
-                Some((stored, content)) => {
-                    let documents = vec![SelectedDocument { stored, content: DocumentContent::Encoded(content) }];
-                    FragmentPart { documents, ..FragmentPart::default() }
-                }
-                None => FragmentPart { summary: Some(summary.clone()), ..FragmentPart::default() },
-            };
-            return Ok(self
-                .scan(node, shard, request.container, None, request.read, limit)
-                .await?
-                .map_ok(part)
-                .boxed());
-        }
-        let finds = request.aggregate && !self.0.finds_nothing;
-        let value = if request.query.contains("exists") { Atomic::Boolean(true) } else { Atomic::integer(100) };
-        let values = if finds { vec![value] } else { Vec::new() };
-        let mut parts = vec![Ok(FragmentPart { values, summary: Some(summary), ..FragmentPart::default() })];
-        if request.sort_keys > 0 {
-            // Later names have smaller keys. Each tuple has two items, the second one in a part of its own.
-            let item = |text: &str| vec![ResultItem { text: format!("{shard}{text}"), ..ResultItem::default() }];
-            let keys = vec![vec![Atomic::integer(-i64::from(shard.0))]];
-            let part = FragmentPart { document: format!("{shard}.xml"), items: item("a"), ..FragmentPart::default() };
-            parts.insert(
-                0,
-                Ok(FragmentPart { tuples: vec![Tuple { first: 0, keys, ..Tuple::default() }], ..part.clone() }),
-            );
-            parts.insert(1, Ok(FragmentPart { items: item("b"), ..part }));
-        }
-        if self.0.is_previous_release && shard.0 % 2 == 1 {
-            let items = vec![ResultItem::default()];
-            parts.insert(0, Ok(FragmentPart { document: format!("{shard}-0.xml"), items, ..FragmentPart::default() }));
-        }
-        if Some(shard) == self.0.cut_off {
-            parts.pop();
-        }
-        Ok(futures::stream::iter(parts).boxed())
+    ) -> Vec<FragmentStart> {
+        shards.iter().map(|shard| self.clone().fragment(node.clone(), *shard, request.clone(), limit).boxed()).collect()
     }
 
     async fn scan(
@@ -323,67 +282,59 @@ impl ShardTransport for Shards {
     }
 }
 
+impl Shards {
+    async fn fragment(
+        self: Arc<Self>,
+        node: MapNode,
+        shard: ShardId,
+        request: Arc<FragmentRequest>,
+        limit: Duration,
+    ) -> Result<FragmentStream, TransportError> {
+        assert!(Some(shard) != self.0.panics, "nobody has foreseen this");
+        self.0.fragments.lock().unwrap().push(request.query.clone());
+        let summary = FragmentSummary { documents: 1, ..FragmentSummary::default() };
+        if matches!(request.output, Output::Documents { .. }) {
+            let part = move |document: Option<(Stored, EncodedDocument)>| match document {
+                Some((stored, content)) => {
+                    let documents = vec![SelectedDocument { stored, content: DocumentContent::Encoded(content) }];
+                    FragmentPart { documents, ..FragmentPart::default() }
+                }
+                None => FragmentPart { summary: Some(summary.clone()), ..FragmentPart::default() },
+            };
+            return Ok(self
+                .scan(&node, shard, request.container, None, request.read, limit)
+                .await?
+                .map_ok(part)
+                .boxed());
+        }
+        let finds = request.aggregate && !self.0.finds_nothing;
+        let value = if request.query.contains("exists") { Atomic::Boolean(true) } else { Atomic::integer(100) };
+        let values = if finds { vec![value] } else { Vec::new() };
+        let mut parts = vec![Ok(FragmentPart { values, summary: Some(summary), ..FragmentPart::default() })];
+        if request.sort_keys > 0 {
+            // Later names have smaller keys. Each tuple has two items, the second one in a part of its own.
+            let item = |text: &str| vec![ResultItem { text: format!("{shard}{text}"), ..ResultItem::default() }];
+            let keys = vec![vec![Atomic::integer(-i64::from(shard.0))]];
+            let part = FragmentPart { document: format!("{shard}.xml"), items: item("a"), ..FragmentPart::default() };
+            parts.insert(
+                0,
+                Ok(FragmentPart { tuples: vec![Tuple { first: 0, keys, ..Tuple::default() }], ..part.clone() }),
+            );
+            parts.insert(1, Ok(FragmentPart { items: item("b"), ..part }));
+        }
+        if Some(shard) == self.0.cut_off {
+            parts.pop();
+        }
+        Ok(futures::stream::iter(parts).boxed())
+    }
+}
+
 struct NoControl;
 
 #[phoenixmldb_types::boxed]
 impl ControlPlane for NoControl {
-    async fn call(&self, _: &ControlRequest) -> Result<(), CoordinatorError> {
+    async fn call(&self, _: ControlRequest) -> Result<ControlResponse, CoordinatorError> {
         unreachable!("queries do not call the control leader")
-    }
-
-    async fn create_container(
-        &self,
-        _: &ContainerName,
-        _: &ContainerOptions,
-        _: bool,
-        _: Option<CallId>,
-    ) -> Result<(MapContainer, bool), CoordinatorError> {
-        Err(CoordinatorError::Forming { waiting: "there is no control plane".to_owned() })
-    }
-
-    async fn delete_container(
-        &self,
-        _: &ContainerName,
-        _: bool,
-        _: Option<CallId>,
-    ) -> Result<Option<ContainerId>, CoordinatorError> {
-        Err(CoordinatorError::Forming { waiting: "there is no control plane".to_owned() })
-    }
-
-    async fn set_rules(
-        &self,
-        _: &ContainerName,
-        _: &RulesUpdate,
-        _: Option<CallId>,
-    ) -> Result<(MapContainer, bool), CoordinatorError> {
-        unreachable!("queries change no rules")
-    }
-
-    async fn update_container(
-        &self,
-        _: &ContainerName,
-        _: RetentionChange,
-        _: Option<CallId>,
-    ) -> Result<MapContainer, CoordinatorError> {
-        unreachable!("queries change no settings")
-    }
-
-    async fn rename_container(
-        &self,
-        _: &ContainerName,
-        _: &ContainerName,
-        _: Option<CallId>,
-    ) -> Result<MapContainer, CoordinatorError> {
-        Err(CoordinatorError::Forming { waiting: "there is no control plane".to_owned() })
-    }
-
-    async fn change_indexes(
-        &self,
-        _: &ContainerName,
-        _: &IndexChange,
-        _: Option<CallId>,
-    ) -> Result<(MapContainer, bool), CoordinatorError> {
-        Err(CoordinatorError::Forming { waiting: "there is no control plane".to_owned() })
     }
 
     async fn refresh(&self) -> Result<(), CoordinatorError> {
@@ -442,7 +393,7 @@ fn map() -> ClusterMap {
 
 fn coordinator(script: &Arc<Script>) -> Coordinator {
     let (own, map) = match script.is_previous_release {
-        true => ("node2", ClusterMap { generation: 0, ..map() }),
+        true => ("node2", ClusterMap { generation: phoenixmldb_types::generation::BASELINE_GENERATION, ..map() }),
         false => ("node1", map()),
     };
     let router =
@@ -504,20 +455,6 @@ async fn a_panic_is_an_error_of_its_query() {
 async fn results_of_all_shards_are_sorted_by_their_keys() {
     let sorted = ask(&Arc::default(), "for $b in collection()/a/b order by -$b return ($b, $b)").await.unwrap().0;
     assert_eq!(sorted, ["3a", "3b", "2a", "2b", "1a", "1b", "0a", "0b"]);
-}
-
-#[tokio::test]
-async fn the_previous_release_is_asked_for_names_and_then_for_documents() {
-    for (text, expected) in [
-        ("reverse(collection('bank')/a[b = 100]) ! base-uri()", &["3-0", "1-0"][..]),
-        ("reverse(collection('bank')) ! base-uri()", &["3-0", "2-0", "1-0", "0-0"]),
-    ] {
-        // Only the shards with odd numbers report a match.
-        let script = Arc::new(Script { is_previous_release: true, ..Script::default() });
-        let uris: Vec<String> = expected.iter().map(|name| format!("phoenixmldb:///bank/{name}.xml")).collect();
-        assert_eq!(ask(&script, text).await.unwrap().0, uris, "{text}");
-        assert_eq!(script.scanned.load(Ordering::Relaxed), expected.len() as u64, "{text}");
-    }
 }
 
 #[tokio::test]

@@ -3,7 +3,7 @@
 //! The program listens on the two ports, because the controller role has services there as well.
 
 use crate::automatic_indexes::AutomaticIndexes;
-use crate::limits::{GENERATION_PROBE_INTERVAL_MS, MESSAGE_BYTES_MAX, RECENT_COMMITS_BYTES_MAX};
+use crate::limits::{MESSAGE_BYTES_MAX, RECENT_COMMITS_BYTES_MAX};
 use crate::memory::{block_cache_bytes, buffered_bytes_max, write_bytes_max};
 use crate::metrics::counters::NodeCounters;
 use crate::metrics::document_counts::DocumentCounts;
@@ -169,17 +169,7 @@ impl DataNode {
                 }
             }
         });
-        let probe_task = tokio::spawn({
-            let coordinator = coordinator.clone();
-            let ticker = groups.ticker();
-            async move {
-                loop {
-                    coordinator.probe_generations().await;
-                    ticker.tick(GENERATION_PROBE_INTERVAL_MS).await;
-                }
-            }
-        });
-        let mut background_tasks = vec![replicas_task, probe_task, count_task, reclaim_task, sweep_task, scrub_task];
+        let mut background_tasks = vec![replicas_task, count_task, reclaim_task, sweep_task, scrub_task];
         background_tasks.push(tokio::spawn(crate::index_upgrade::run(replicas.clone(), control.clone())));
         background_tasks.push(tokio::spawn({
             let coordinator = coordinator.clone();

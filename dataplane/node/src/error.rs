@@ -152,7 +152,6 @@ pub(crate) fn public_error(error: &CoordinatorError) -> PublicError {
         | CoordinatorError::ShuttingDown
         | CoordinatorError::Control { .. }
         | CoordinatorError::ReadOnly { .. }
-        | CoordinatorError::OlderRelease
         | CoordinatorError::Internal { .. } => public,
     }
 }

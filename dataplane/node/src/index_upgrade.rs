@@ -7,6 +7,7 @@ use crate::limits::{COVERED_SHARD_BYTES_MIN, INDEX_CHECK_INTERVAL_MS, INDEX_REPO
 use crate::replicas::Replicas;
 use phoenixmldb_coordinator::ControlPlane;
 use phoenixmldb_store::tally;
+use phoenixmldb_types::ContainerChange;
 use phoenixmldb_types::{DeclaredIndex, Feature, IndexChange, IndexType, MapContainer, ShardId};
 use phoenixmldb_xquery::fulltext::WORDS_VERSION;
 use std::sync::Arc;
@@ -52,7 +53,8 @@ pub(crate) async fn run(replicas: Arc<Replicas>, control: Arc<dyn ControlPlane>)
             let Some(container) = map.containers.get(at).filter(|_| !replicas.is_disk_full()) else { break };
             let Some(change) = next_rebuild(container, is_worth_covering(&replicas, container)) else { continue };
             let limit = Duration::from_millis(INDEX_REPORT_MS_MAX);
-            let requested = tokio::time::timeout(limit, control.change_indexes(&container.name, &change, None)).await;
+            let call = control.change_container(&container.name, ContainerChange::Indexes(change), None);
+            let requested = tokio::time::timeout(limit, call).await;
             if !matches!(requested, Ok(Ok(_))) {
                 tracing::debug!(container = %container.name, "requesting an index rebuild failed; will retry");
             }

@@ -334,10 +334,6 @@ pub const STAGED_BACKUP_IDLE_MS_MAX: u64 = 600_000;
 /// Longest repair of one page of a name directory, in milliseconds: within a client's default timeout.
 pub const DIRECTORY_REPAIR_PAGE_MS_MAX: u64 = 25_000;
 
-/// Time between two probes of peers while the cluster map has no generation, in milliseconds: less than an operator
-/// takes between the nodes of a rolling upgrade.
-pub const GENERATION_PROBE_INTERVAL_MS: u64 = 200;
-
 /// Time between two reviews of the conditions that queries have used, in milliseconds: short beside an index build.
 pub const INDEX_REVIEW_INTERVAL_MS: u64 = 200;
 
@@ -459,6 +455,9 @@ pub const SPLIT_DRAIN_MS_MAX: u64 = 300;
 
 /// Pause between two looks at the unfinished commits of a draining shard, in milliseconds: about one log entry.
 pub const SPLIT_DRAIN_POLL_MS: u64 = 2;
+
+/// Pause before a blocked split checks its obstacle again, in milliseconds: short, so that few writes accumulate meanwhile.
+pub const SPLIT_OBSTACLE_POLL_MS: u64 = 100;
 
 /// Pause after a drain that failed, in milliseconds: commits are then held back less than a quarter of the time.
 pub const SPLIT_RETRY_MS: u64 = 1_000;

@@ -280,9 +280,6 @@ pub enum CoordinatorError {
     /// The control plane refused the request.
     #[error("{message}")]
     Control { code: Code, message: String, help: String },
-    /// A replica does not know a call, and the caller has no other way.
-    #[error("sending a request to a shard: it runs an older release")]
-    OlderRelease,
     /// An invariant of this program is broken.
     #[error("{what}: {reason}")]
     Internal {
@@ -436,7 +433,7 @@ impl CoordinatorError {
             Self::ShuttingDown => Code::ShuttingDown,
             Self::ReadOnly { .. } => Code::ReadOnly,
             Self::Control { code, .. } | Self::Cursor { code, .. } => *code,
-            Self::OlderRelease | Self::Internal { .. } => Code::Internal,
+            Self::Internal { .. } => Code::Internal,
         }
     }
 
@@ -567,7 +564,6 @@ impl CoordinatorError {
             Self::TransactionTooLarge { .. } => {
                 return format!("{USE_BATCHES}; or commit the changes made so far and continue in a new transaction");
             }
-            Self::OlderRelease => "upgrade all nodes; see: phoenixmldb-cluster members -o wide",
             // RocksDB's word for a checksum mismatch. It crosses the network as text.
             Self::Internal { reason, .. } if reason.contains("Corruption:") => {
                 "retry while the damaged replica is repaired; see: phoenixmldb-cluster status"

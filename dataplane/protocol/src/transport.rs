@@ -7,7 +7,6 @@ use crate::limits::PROJECTED_DOCUMENT_BYTES_MIN;
 use crate::query_info::QueryInfo;
 use crate::query_totals::QueryTotals;
 use async_trait::async_trait;
-use futures::FutureExt;
 use futures::future::BoxFuture;
 use futures::stream::BoxStream;
 use phoenixmldb_memory::Shortage;
@@ -73,9 +72,6 @@ pub enum TransportError {
     /// happened.
     #[error("read-only: {0}")]
     ReadOnly(String),
-    /// The node does not know the call.
-    #[error("it runs an older release")]
-    OlderRelease,
     #[error("failed: {0}")]
     Failed(String),
     /// The fragment of a query failed.
@@ -108,7 +104,6 @@ impl TransportError {
             Self::ContainerDropped(container) => CoordinatorError::ContainerDropped { container },
             Self::Overloaded(what) => CoordinatorError::Overloaded { what },
             Self::ReadOnly(why) => CoordinatorError::ReadOnly { why },
-            Self::OlderRelease => CoordinatorError::OlderRelease,
             Self::Failed(reason) => CoordinatorError::Internal { what: "running a query on a shard", reason },
             error @ (Self::Unreachable(_)
             | Self::Lost(_)
@@ -260,7 +255,7 @@ pub struct FragmentRequest {
     pub container: ContainerId,
     /// For the URIs of documents.
     pub container_name: String,
-    /// If not empty, the fragment sees only the names with this prefix. Requires `Feature::Folders`.
+    /// If not empty, the fragment sees only the names with this prefix.
     pub folder: String,
     pub read: Read,
     /// The text of the fragment.
@@ -563,7 +558,7 @@ pub trait ShardTransport: Send + Sync + 'static {
         limit: Duration,
     ) -> Result<(Option<(Stored, Option<EncodedDocument>)>, Served), TransportError>;
 
-    /// Error: [`TransportError::OlderRelease`] if the node does not know the call.
+    /// Requires `Feature::BatchReads`.
     async fn get_many(
         &self,
         node: &MapNode,
@@ -629,44 +624,26 @@ pub trait ShardTransport: Send + Sync + 'static {
         limit: Duration,
     ) -> Result<Vec<(u64, u64)>, TransportError>;
 
-    /// The sizes of a container on a shard, from its leader. `None`: the leader runs an older release.
+    /// The sizes of a container on a shard, from its leader.
     async fn statistics(
         &self,
         node: &MapNode,
         shard: ShardId,
         container: ContainerId,
         limit: Duration,
-    ) -> Result<Option<ContainerStatistics>, TransportError>;
+    ) -> Result<ContainerStatistics, TransportError>;
 
-    /// Starts a fragment on several shards of one node, which has to understand `Feature::NodeFragments`. Returns one
-    /// future for each shard. The shards are independent: none waits for another to start, or for its reader.
+    /// Starts a fragment on several shards of one node. Returns one future for each shard.
+    /// The shards are independent: none waits for another to start, or for its reader.
     fn fragments(
         self: Arc<Self>,
         node: &MapNode,
         shards: &[ShardId],
         request: &Arc<FragmentRequest>,
         limit: Duration,
-    ) -> Vec<FragmentStart> {
-        let start = |&shard: &ShardId| {
-            let transport = self.clone();
-            let node = node.clone();
-            let request = request.clone();
-            async move { transport.fragment(&node, shard, request, limit).await }.boxed()
-        };
-        shards.iter().map(start).collect()
-    }
+    ) -> Vec<FragmentStart>;
 
-    /// Starts a fragment on one shard, with the request that every release understands.
-    async fn fragment(
-        &self,
-        node: &MapNode,
-        shard: ShardId,
-        request: Arc<FragmentRequest>,
-        limit: Duration,
-    ) -> Result<FragmentStream, TransportError>;
-
-    /// Reads all documents of a container, or those with these `names`, which are in their order. A node of an earlier release sends
-    /// all.
+    /// Reads all documents of a container, or those with these `names`, which are in their order.
     async fn scan(
         &self,
         node: &MapNode,

@@ -5,10 +5,7 @@ use phoenixmldb_node::{ComparisonLog, ControlPlane, CoordinatorError};
 use phoenixmldb_process::Link;
 use phoenixmldb_proto::PublicError;
 use phoenixmldb_proto::internal::ShardFinding;
-use phoenixmldb_types::{
-    CallId, ContainerId, ContainerName, ContainerOptions, ControlRequest, IndexChange, MapContainer, RetentionChange,
-    RulesUpdate, ShardId,
-};
+use phoenixmldb_types::{ControlRequest, ControlResponse, ShardId};
 
 pub(crate) struct Control(pub(crate) Link);
 
@@ -18,67 +15,8 @@ fn refused(error: PublicError) -> CoordinatorError {
 
 #[phoenixmldb_types::boxed]
 impl ControlPlane for Control {
-    async fn create_container(
-        &self,
-        name: &ContainerName,
-        options: &ContainerOptions,
-        if_not_exists: bool,
-        call_id: Option<CallId>,
-    ) -> Result<(MapContainer, bool), CoordinatorError> {
-        self.0
-            .then_fetch_map(self.0.client().create_container(name, options, if_not_exists, call_id))
-            .await
-            .map_err(refused)
-    }
-
-    async fn delete_container(
-        &self,
-        name: &ContainerName,
-        if_exists: bool,
-        call_id: Option<CallId>,
-    ) -> Result<Option<ContainerId>, CoordinatorError> {
-        self.0.then_fetch_map(self.0.client().delete_container(name, if_exists, call_id)).await.map_err(refused)
-    }
-
-    async fn rename_container(
-        &self,
-        name: &ContainerName,
-        new_name: &ContainerName,
-        call_id: Option<CallId>,
-    ) -> Result<MapContainer, CoordinatorError> {
-        self.0.then_fetch_map(self.0.client().rename_container(name, new_name, call_id)).await.map_err(refused)
-    }
-
-    async fn set_rules(
-        &self,
-        name: &ContainerName,
-        update: &RulesUpdate,
-        call_id: Option<CallId>,
-    ) -> Result<(MapContainer, bool), CoordinatorError> {
-        self.0.then_fetch_map(self.0.client().set_rules(name, update, call_id)).await.map_err(refused)
-    }
-
-    async fn update_container(
-        &self,
-        name: &ContainerName,
-        change: RetentionChange,
-        call_id: Option<CallId>,
-    ) -> Result<MapContainer, CoordinatorError> {
-        self.0.then_fetch_map(self.0.client().update_container(name, change, call_id)).await.map_err(refused)
-    }
-
-    async fn change_indexes(
-        &self,
-        name: &ContainerName,
-        change: &IndexChange,
-        call_id: Option<CallId>,
-    ) -> Result<(MapContainer, bool), CoordinatorError> {
-        self.0.then_fetch_map(self.0.client().change_indexes(name, change, call_id)).await.map_err(refused)
-    }
-
-    async fn call(&self, request: &ControlRequest) -> Result<(), CoordinatorError> {
-        self.0.client().call(request).await.map_err(refused)?;
-        self.refresh().await
+    async fn call(&self, request: ControlRequest) -> Result<ControlResponse, CoordinatorError> {
+        self.0.call(request).await.map_err(refused)
     }
 
     async fn refresh(&self) -> Result<(), CoordinatorError> {

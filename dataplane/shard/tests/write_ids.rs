@@ -105,7 +105,6 @@ fn a_different_write_with_a_used_id_is_refused() {
     };
     for other in [delete(20, Some(2)), prepare(20, Some(stamp(Some(2)))), give_up] {
         assert_eq!(shard.apply(&other), REUSED);
-        assert_eq!(other.feature(), Some(Feature::WriteFingerprints));
     }
     assert_eq!(shard.apply(&delete(30, Some(1))), first, "the first answer is still there");
 }
@@ -117,7 +116,6 @@ fn a_retry_across_an_upgrade_gets_the_first_answer() {
         let answer = shard.apply(&delete(10, first));
         assert_eq!(shard.apply(&delete(20, retry)), answer);
     }
-    assert_eq!(delete(10, None).feature(), None);
 }
 
 #[test]

@@ -139,7 +139,7 @@ pub struct MapNode {
 }
 
 /// The options with which a container is created. Only its indexes can be changed later.
-#[derive(Clone, PartialEq, Eq, Debug, Default)]
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 pub struct ContainerOptions {
     /// Drop text that is only white space when parsing documents.
     pub strip_whitespace: bool,

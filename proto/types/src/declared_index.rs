@@ -211,18 +211,6 @@ impl IndexDefinition {
     pub fn has_word_positions(&self) -> bool {
         matches!(self.value_type, IndexType::Text { .. }) && !self.is_of_metadata()
     }
-
-    /// The generation of control commands since when nodes can read this definition.
-    #[must_use]
-    pub fn generation(&self) -> u32 {
-        let is_first_form =
-            self.value_type == IndexType::Any && self.paths.iter().all(|path| path.only_name().is_some());
-        match self.value_type {
-            _ if is_first_form => 5,
-            IndexType::Text { .. } => 7,
-            _ => 6,
-        }
-    }
 }
 
 impl IndexDefinition {

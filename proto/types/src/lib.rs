@@ -63,7 +63,7 @@ pub use cluster_map::{
 };
 pub use code::{Code, Retry};
 pub use connection::{Connection, Identity, NEWCOMER, is_near};
-pub use control_request::ControlRequest;
+pub use control_request::{ContainerChange, ContainerRequest, ControlRequest, ControlResponse};
 pub use declared_index::{
     COLUMNS_NAME, DeclaredIndex, DeclinedIndex, IndexChange, IndexChanges, IndexDefinition, IndexType, TEXT_LANGUAGES,
 };

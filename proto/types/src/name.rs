@@ -268,18 +268,16 @@ impl DocumentName {
         (*composed != *self.0).then(|| Self(composed.into_owned()))
     }
 
-    /// Whether the name has only letters, digits, `-`, `_`, `.` and `/`. The first releases know no other names, and a
-    /// replica of theirs would stop at one.
+    /// Whether the name has only letters, digits, `-`, `_`, `.` and `/`. The first release allowed no other names.
     #[must_use]
     pub fn is_plain(&self) -> bool {
         self.0.chars().all(is_plain_char)
     }
 
-    /// What every node must understand before the name is used; `None` for a plain name.
+    /// What every node must understand before the name is used.
     #[must_use]
     pub fn feature(&self) -> Option<Feature> {
-        let feature = if self.0.contains([':', '%']) { Feature::ColonAndPercentNames } else { Feature::ExtendedNames };
-        (!self.is_plain()).then_some(feature)
+        self.0.contains([':', '%']).then_some(Feature::ColonAndPercentNames)
     }
 }
 

@@ -118,7 +118,7 @@ async fn start(folder: &std::path::Path) -> (LocalCluster, Client, [Node; 3]) {
     let connect = |at: usize| Endpoint::from_shared(format!("http://{}", cluster.nodes[at].client)).unwrap();
     let nodes = [0, 1, 2].map(|at| Node(connect(at).connect_lazy()));
     for node in &nodes {
-        until("the node knows the cluster generation", || async { node.begin_once(0, "").await.is_ok() }).await;
+        until("the node has the cluster map", || async { node.begin_once(0, "").await.is_ok() }).await;
     }
     (cluster, client, nodes)
 }

@@ -113,6 +113,28 @@ async fn data_and_backups_of_the_fourth_release_open_whole() {
     check_data_and_backups("ea7ccefd").await;
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn data_from_before_the_upgrade_window_is_served_without_one_node_and_closed_to_its_release() {
+    let _turn = turn().await;
+    let archive = Path::new(env!("CARGO_MANIFEST_DIR")).join("released/dd45701/data.tar.gz");
+    let folder = tempfile::tempdir().unwrap();
+    drop(ok(&Command::new("tar").arg("-xzf").arg(archive).arg("-C").arg(folder.path()).output().unwrap()));
+    let mut cluster = LocalCluster::combined(folder.path(), 3, LONG_TIMEOUTS).unwrap();
+    for node in &mut cluster.nodes[..2] {
+        node.set_arg("--cluster-id", "compat");
+        node.start().unwrap();
+    }
+    let client = client(cluster.endpoints());
+    until("a write succeeds", || async { client.put_document("orders", "new order.xml", "<order/>").await.is_ok() })
+        .await;
+    let identity = std::fs::read_to_string(folder.path().join("node1/node.json")).unwrap();
+    assert!(identity.contains(r#""generation": 11"#), "{identity}");
+    until("the cluster reaches the baseline", || async {
+        client.get_cluster().await.is_ok_and(|seen| seen.upgrade.is_some_and(|upgrade| upgrade.generation == 11))
+    })
+    .await;
+}
+
 /// Queries that ea7ccefd answers wrongly from the indexes in its data, each with the right result.
 const REPAIRED: [(&str, &str); 5] = [
     // These letters have changed their shard key.

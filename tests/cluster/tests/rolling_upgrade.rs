@@ -3,9 +3,9 @@
 use phoenixmldb_client::admin_v1::UpgradeView;
 use phoenixmldb_client::v1::{Consistency, ContainerOptions};
 use phoenixmldb_client::{Client, ClientError};
-use phoenixmldb_cluster_tests::{LONG_TIMEOUTS, cli, formed, healthy, ok, on_two_shards, skipped, turn, until};
+use phoenixmldb_cluster_tests::{LONG_TIMEOUTS, cli, formed, healthy, ok, on_two_shards, skipped, stored, turn, until};
 use phoenixmldb_drills::load::{Load, Shape, lost};
-use phoenixmldb_local::{LocalCluster, sibling};
+use phoenixmldb_local::{LocalCluster, LocalNode, sibling};
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -54,26 +54,106 @@ fn check_bulk_reads(endpoints: &[String]) {
     }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_rolling_upgrade_under_load_fails_no_call() {
-    upgrade_under_load(false).await;
+/// Changes a container through each node, whose release may differ from that of the control leader.
+fn check_container_changes(endpoints: &[String]) {
+    for endpoint in endpoints.chunks(1) {
+        let name = &format!("c{}", rand::random::<u32>());
+        let new_name = &format!("{name}-renamed");
+        for command in [
+            &["container", "create", name][..],
+            &["index", "create", name, "total"],
+            &["container", "rename", name, new_name],
+            &["container", "delete", new_name, "--yes"],
+        ] {
+            drop(ok(&cli(endpoint, command)));
+        }
+    }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_held_upgrade_is_rolled_back_and_finalized_without_a_failed_call() {
-    upgrade_under_load(true).await;
-}
-
-async fn upgrade_under_load(is_held: bool) {
-    let Some(previous) = std::env::var_os("PHOENIXMLDB_PREVIOUS_SERVER") else {
-        return skipped("it needs the last release, which ./check --long builds");
+/// The server of an earlier release, which `tests/cluster/released-servers` builds.
+fn released_server(version: &str) -> Option<PathBuf> {
+    let Some(directory) = std::env::var_os("PHOENIXMLDB_RELEASED_SERVERS") else {
+        skipped("it needs earlier releases, which ./check --long builds");
+        return None;
     };
+    Some(PathBuf::from(directory).join(version).join("phoenixmldb-server"))
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_rolling_upgrade_from_0_3_fails_no_call() {
+    upgrade_under_load("0.3.0", None).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_rolling_upgrade_from_0_4_fails_no_call() {
+    upgrade_under_load("0.4.0", None).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_held_upgrade_from_0_3_is_rolled_back_and_finalized_without_a_failed_call() {
+    upgrade_under_load("0.3.0", Some(11)).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_held_upgrade_from_0_4_is_rolled_back_and_finalized_without_a_failed_call() {
+    upgrade_under_load("0.4.0", Some(12)).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_rolling_upgrade_from_0_2_is_refused_with_steps_that_work() {
+    let Some(previous) = released_server("0.2.0") else { return };
+    let current = sibling("phoenixmldb-server").unwrap();
     let _turn = turn().await;
     let folder = tempfile::tempdir().unwrap();
     let mut cluster = LocalCluster::combined(folder.path(), 3, LONG_TIMEOUTS).unwrap();
-    cluster.nodes.iter_mut().for_each(|node| node.set_program(previous.clone().into()));
-    if is_held {
-        // The previous release ignores the variable, so it stays set throughout.
+    cluster.nodes.iter_mut().for_each(|node| node.set_program(previous.clone()));
+    let client = formed(&mut cluster).await;
+    client.create_container("orders", ContainerOptions::default(), false).await.unwrap();
+    client.put_document("orders", "old.xml", "<old/>").await.unwrap();
+    let restart = |node: &mut LocalNode, program: &PathBuf| {
+        tokio::task::block_in_place(|| node.stop().unwrap());
+        node.set_program(program.clone());
+        node.start().unwrap();
+    };
+    let until_refused = async |node: &mut LocalNode| {
+        until("the node has exited", || std::future::ready(node.ended().is_some())).await;
+        let log = std::fs::read_to_string(folder.path().join(format!("{}.log", node.name))).unwrap();
+        assert!(log.contains("rolling upgrades require a cluster that has reached 0.3.0"), "{log}");
+        assert!(log.contains("stop all nodes and start them with this version"), "{log}");
+    };
+    restart(&mut cluster.nodes[0], &current);
+    until_refused(&mut cluster.nodes[0]).await;
+    // The refusal has left the data directory as it was.
+    restart(&mut cluster.nodes[0], &previous);
+    healthy(&client).await;
+
+    // The order in which the releases start does not matter.
+    cluster.stop().unwrap();
+    restart(&mut cluster.nodes[1], &current);
+    let identity = folder.path().join("node2/node.json");
+    until("the node has passed its check", || async {
+        std::fs::read_to_string(&identity).unwrap().contains("generation")
+    })
+    .await;
+    restart(&mut cluster.nodes[2], &previous);
+    until_refused(&mut cluster.nodes[1]).await;
+
+    cluster.stop().unwrap();
+    cluster.nodes.iter_mut().for_each(|node| node.set_program(current.clone()));
+    let client = formed(&mut cluster).await;
+    assert_eq!(stored(&client, "orders", "old.xml").await.as_deref(), Some("<old/>"));
+    client.put_document("orders", "new.xml", "<new/>").await.unwrap();
+}
+
+/// `held_at` is the generation of the earlier release, if the upgrade is to be held and rolled back first.
+async fn upgrade_under_load(version: &str, held_at: Option<u32>) {
+    let Some(previous) = released_server(version) else { return };
+    let _turn = turn().await;
+    let folder = tempfile::tempdir().unwrap();
+    let mut cluster = LocalCluster::combined(folder.path(), 3, LONG_TIMEOUTS).unwrap();
+    cluster.nodes.iter_mut().for_each(|node| node.set_program(previous.clone()));
+    if held_at.is_some() {
+        // The variable does not affect the previous release, so it stays set throughout.
         cluster.nodes.iter_mut().for_each(|node| node.set_variable("PHOENIXMLDB_HOLD_GENERATION", "true"));
     }
     let client = formed(&mut cluster).await;
@@ -116,6 +196,7 @@ async fn upgrade_under_load(is_held: bool) {
     let mut roll_out = async |program: PathBuf| {
         for node in &mut cluster.nodes {
             tokio::task::block_in_place(|| check_bulk_reads(&endpoints));
+            tokio::task::block_in_place(|| check_container_changes(&endpoints));
             tokio::task::block_in_place(|| node.stop().unwrap());
             node.set_program(program.clone());
             node.start().unwrap();
@@ -130,15 +211,20 @@ async fn upgrade_under_load(is_held: bool) {
     };
     let current = sibling("phoenixmldb-server").unwrap();
     roll_out(current.clone()).await;
-    if is_held {
+    if let Some(generation) = held_at {
         until_upgrade_is("held").await;
-        assert!(ok(&run(&["status"])).contains("Upgrade: held at generation 12; roll back, or run:"));
+        assert!(
+            ok(&run(&["status"])).contains(&format!("Upgrade: held at generation {generation}; roll back, or run:"))
+        );
         // The previous release has to read what this one writes to the control log and to the indexes.
         drop(ok(&run(&["index", "create", "archive", "a"])));
         serve_rounds().await;
 
-        roll_out(previous.into()).await;
-        assert!(ok(&run(&["finalize", "--yes"])).starts_with("nothing to finalize"));
+        roll_out(previous).await;
+        // Release 0.3.0 lacks the command.
+        if version != "0.3.0" {
+            assert!(ok(&run(&["finalize", "--yes"])).starts_with("nothing to finalize"));
+        }
         roll_out(current).await;
         until_upgrade_is("held").await;
         assert_eq!(index().await, released);

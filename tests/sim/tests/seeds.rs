@@ -1,19 +1,27 @@
 //! Runs many seeds of the simulation, and checks that a seed always gives the same history.
 //!
-//! `./check --sim SEED` repeats a seed that fails here. `PHOENIXMLDB_LONG=1` runs a thousand seeds of each kind.
+//! `./check --sim SEED` repeats a seed that fails here. `PHOENIXMLDB_LONG=1` runs a thousand seeds of each kind,
+//! or as many as `PHOENIXMLDB_LONG_SEEDS` says.
 
 #![allow(clippy::print_stdout)] // long runs report their figures
 
 use phoenixmldb_sim::{ClusterConfig, RunConfig, cores, disasters, run, run_in_order};
+use std::collections::BTreeSet;
 
 /// Longest pause of a client, in milliseconds. The duration of a run depends on the number of operations.
 const PAUSE_MS_MAX: u64 = 500;
+
+/// The number of seeds of each kind, if this is a long run.
+fn long_run_seeds() -> Option<u64> {
+    std::env::var_os("PHOENIXMLDB_LONG")?;
+    Some(std::env::var("PHOENIXMLDB_LONG_SEEDS").map_or(1_000, |count| count.parse().expect("a number of seeds")))
+}
 
 /// Runs the first seeds on all cores: `seeds`, or a thousand in a long run. Every seed has to keep every rule, and
 /// everything that is counted has to happen in some seed.
 #[track_caller]
 fn check_every_rule(seeds: u64, faults: u64, cluster: ClusterConfig, again: &str) {
-    let seeds = if std::env::var_os("PHOENIXMLDB_LONG").is_some() { 1_000 } else { seeds };
+    let seeds = long_run_seeds().unwrap_or(seeds);
     let (mut broken, mut total, mut lost_disks, mut moved_votes) = (Vec::new(), [0_u64; 8], 0, 0);
     let mut splits = 0;
     let work = |seed| run(seed, RunConfig { faults, cluster, pause_ms_max: PAUSE_MS_MAX, ..RunConfig::default() });
@@ -82,10 +90,10 @@ fn a_seed_always_gives_the_same_history() {
 #[test]
 fn the_advice_leads_out_of_every_disaster() {
     // The later ones lose disks at the end of a split, and while votes or replicas leave a node.
-    let sample = vec![1, 3, 30, 145, 178, 179, 183, 192];
-    let seeds = if std::env::var_os("PHOENIXMLDB_LONG").is_some() { (1..=500).collect() } else { sample };
+    let sample = [1, 3, 30, 145, 178, 179, 183, 192];
+    let seeds = BTreeSet::from_iter((1..=long_run_seeds().unwrap_or(0) / 2).chain(sample));
     let mut reports = Vec::new();
-    run_in_order(seeds, cores(), |seed| disasters::run(seed, false), |report| reports.push(report));
+    run_in_order(Vec::from_iter(seeds), cores(), |seed| disasters::run(seed, false), |report| reports.push(report));
     let broken: Vec<_> = reports.iter().filter(|report| !report.violations.is_empty()).collect();
     assert!(broken.is_empty(), "./check --sim SEED --disasters: {broken:#?}");
     assert!(reports.iter().any(|report| report.control_recoveries > 0 && report.lost_writes > 0));

@@ -3,7 +3,7 @@
 use super::*;
 use crate::membership::Member;
 use crate::peers::TcpDialer;
-use phoenixmldb_types::ClusterId;
+use phoenixmldb_types::{ClusterId, NodeName};
 
 pub(crate) fn client(given: &[&str], voters: &[&str]) -> ControlClient {
     let voter = |address: &&str| Member {

@@ -4,23 +4,23 @@
 //! |---|---|
 //! | `node_link` | registers the node, follows the cluster map and sends heartbeats |
 //! | `reporter` | what the link needs from its process, and what it tells it |
-//! | `client`, `finalize`, `rules` | finds the control leader, and calls it |
+//! | `client`, `admin_calls`, `legacy_calls` | finds the control leader, and calls it |
 //! | `own_controller` | starts and stops the node's controller as the map says |
 //! | `recall` | the control leader calls silent members |
 //! | `recovery` | restarts the control group after the permanent loss of its quorum |
 //! | `hand_over` | a node in maintenance transfers its leaderships |
 //! | `raft_settings` | the Raft groups follow the cluster settings |
 
+mod admin_calls;
 mod client;
-mod finalize;
 mod hand_over;
+mod legacy_calls;
 mod node_link;
 mod own_controller;
 mod raft_settings;
 mod recall;
 mod recovery;
 mod reporter;
-mod rules;
 
 pub use client::{ClientConfig, ControlClient, unavailable};
 pub use node_link::{Link, LinkConfig, MapStore};

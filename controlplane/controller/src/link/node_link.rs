@@ -11,7 +11,7 @@ use phoenixmldb_proto::PublicError;
 use phoenixmldb_proto::internal::{GroupReport, HeartbeatRequest, NodeDescription};
 use phoenixmldb_raft::{ABANDONED, Addresses, Groups, Role};
 use phoenixmldb_types::planted::{self, Bug};
-use phoenixmldb_types::{ClusterMap, Code, MapNode, RaftId, boxed};
+use phoenixmldb_types::{ClusterMap, Code, ControlRequest, ControlResponse, MapNode, RaftId, boxed};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;
@@ -169,13 +169,19 @@ impl Link {
         Err(PublicError::new(Code::ReadOnly, message).help("free disk space on that node"))
     }
 
-    /// Awaits a change that this node has asked for, and fetches the map that has it.
-    pub async fn then_fetch_map<T>(&self, change: impl Future<Output = T>) -> T {
-        let answer = change.await;
+    /// Has the control leader carry out a request, and fetches the map with its effect.
+    #[boxed]
+    pub async fn call(&self, request: ControlRequest) -> Result<ControlResponse, PublicError> {
+        if !matches!(request, ControlRequest::Container(_)) {
+            let response = self.client.call(request).await?;
+            return self.fetch_map().await.map(|()| response);
+        }
+        // The response describes the change, so the map is optional. A refusal suggests that this node's map is outdated.
+        let response = self.client.call(request).await;
         if let Err(error) = self.fetch_map().await {
             tracing::debug!(%error, "cannot fetch the latest cluster map");
         }
-        answer
+        response
     }
 
     /// Registers, then follows the map, sends heartbeats and does what their answers say. Never returns.
@@ -233,14 +239,8 @@ impl Link {
     /// Accepts the map of every controller that responds. A controller without a quorum may still know of changes that
     /// this node missed while it was down.
     async fn fetch_map_without_leader(&self) {
-        let fetches = self.client.addresses().into_iter().map(|address| async move {
-            let fetch = async {
-                // With the known version, a controller that has nothing newer would not respond.
-                let mut stream = self.client.watch(&address, 0).await.ok()?;
-                decode_map(&stream.message().await.ok()??.map).ok()
-            };
-            tokio::time::timeout(Duration::from_millis(CALL_TIMEOUT_MS), fetch).await.ok().flatten()
-        });
+        let addresses = self.client.addresses();
+        let fetches = addresses.iter().map(|address| self.client.map_at(address));
         for map in futures::future::join_all(fetches).await.into_iter().flatten() {
             self.accept_map(map);
         }

@@ -30,11 +30,6 @@ pub async fn follow_settings(groups: Weak<Groups>, mut map: watch::Receiver<Opti
     loop {
         let wanted = map.borrow_and_update().as_ref().map(|map| tuning(&map.settings));
         let Some(present) = groups.upgrade().map(|groups| groups.tuning()) else { return };
-        if map.borrow().as_ref().is_some_and(|map| map.supports(Feature::Leases))
-            && let Some(groups) = groups.upgrade()
-        {
-            groups.use_lease_heartbeats();
-        }
         if let Some((map, groups)) = map.borrow().as_ref().zip(groups.upgrade()) {
             groups.shut_out(&map.shards.abandoned);
             if map.supports(Feature::LongPromises) {

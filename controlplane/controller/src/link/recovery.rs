@@ -7,10 +7,10 @@
 //!
 //! Nothing changes before that write, and a survey after it finds the nodes abandoned, so the call can be repeated.
 
-use super::client::{ControlClient, decode_map};
+use super::client::{ControlClient, Timeouts, ask, decode_map};
 use super::own_controller::OwnController;
 use crate::controller::Controller;
-use crate::limits::{CALL_TIMEOUT_MS, MESSAGE_BYTES_MAX, RECOVERY_MS_MAX, SURVEY_EVENTS_MAX, SURVEY_MS_MAX};
+use crate::limits::{CALL_TIMEOUT_MS, MESSAGE_BYTES_MAX, SURVEY_EVENTS_MAX, SURVEY_MS_MAX};
 use crate::quorum_loss::{Answer, RESTORE_ELSEWHERE, Survey, Survivor, unconfirmed};
 use phoenixmldb_proto::PublicError;
 use phoenixmldb_proto::admin::{
@@ -19,17 +19,16 @@ use phoenixmldb_proto::admin::{
 use phoenixmldb_proto::internal::control_service_client::ControlServiceClient;
 use phoenixmldb_proto::internal::shard_service_client::ShardServiceClient;
 use phoenixmldb_proto::internal::{
-    ControlAcceptDataLossRequest, ControlCallRequest, ControlRecoverQuorumRequest, InventoryRequest, InventoryResponse,
-    RequestContext, SurveyRequest, SurveyResponse,
+    ControlAcceptDataLossRequest, ControlRecoverQuorumRequest, InventoryRequest, InventoryResponse, RequestContext,
+    SurveyRequest, SurveyResponse,
 };
 use phoenixmldb_state::Recovered;
-use phoenixmldb_types::{ClusterMap, Code, ControlRequest, MapNode, NodeName, boxed};
+use phoenixmldb_types::{ClusterMap, Code, MapNode, NodeName, boxed};
 use prost::Message;
 use std::collections::BTreeMap;
 use std::time::Duration;
 use tokio::time::timeout;
 
-const RECOVERY_LIMIT: Duration = Duration::from_millis(RECOVERY_MS_MAX);
 const SURVEY_LIMIT: Duration = Duration::from_millis(SURVEY_MS_MAX);
 
 fn internal(what: &str, error: &dyn std::fmt::Display) -> PublicError {
@@ -40,24 +39,13 @@ impl ControlClient {
     /// Restarts groups that have lost their majority for good.
     #[boxed]
     pub async fn accept_data_loss(&self, asked: &AcceptDataLossRequest) -> Result<AcceptDataLossResponse, PublicError> {
-        let (cluster_id, incarnation) = self.cluster();
         let AcceptDataLossRequest { shards, oracle, removed_nodes, rebuilt_nodes } = asked.clone();
-        let request =
-            &ControlAcceptDataLossRequest { cluster_id, incarnation, shards, oracle, removed_nodes, rebuilt_nodes };
-        let answer = self.ask_within(RECOVERY_LIMIT, RECOVERY_LIMIT, |mut client| async move {
-            client.accept_data_loss(request.clone()).await
-        });
-        AcceptDataLossResponse::decode(answer.await?.response).map_err(|error| internal("reading a response", &error))
-    }
-
-    #[boxed]
-    pub async fn call(&self, request: &ControlRequest) -> Result<(), PublicError> {
-        let (cluster_id, incarnation) = self.cluster();
-        let request = serde_json::to_vec(request).map_err(|error| internal("writing a request", &error))?.into();
-        let request = &ControlCallRequest { cluster_id, incarnation, request };
-        self.ask_within(RECOVERY_LIMIT, RECOVERY_LIMIT, |mut client| async move { client.call(request.clone()).await })
-            .await
-            .map(drop)
+        let answer = ask!(
+            self,
+            accept_data_loss(ControlAcceptDataLossRequest { shards, oracle, removed_nodes, rebuilt_nodes }),
+            Timeouts::RECOVERY
+        );
+        AcceptDataLossResponse::decode(answer?.response).map_err(|error| internal("reading a response", &error))
     }
 
     /// What the member at an address knows by itself. `None`: it does not respond.
@@ -73,13 +61,13 @@ impl ControlClient {
     /// Finds the controller that is to continue alone, and has it carry out the recovery.
     #[boxed]
     pub async fn recover_quorum(&self, asked: &RecoverQuorumRequest) -> Result<RecoverQuorumResponse, PublicError> {
-        let (cluster_id, incarnation) = self.cluster();
         let RecoverQuorumRequest { lost_nodes, accept_data_loss } = asked.clone();
-        let request = &ControlRecoverQuorumRequest { cluster_id, incarnation, lost_nodes, accept_data_loss };
-        let answer = self.ask_within(RECOVERY_LIMIT, RECOVERY_LIMIT, |mut client| async move {
-            client.recover_quorum(request.clone()).await
-        });
-        let answer = answer.await.map_err(|error| {
+        let answer = ask!(
+            self,
+            recover_quorum(ControlRecoverQuorumRequest { lost_nodes, accept_data_loss }),
+            Timeouts::RECOVERY
+        );
+        let answer = answer.map_err(|error| {
             if error.code != Code::ControlUnavailable {
                 return error;
             }

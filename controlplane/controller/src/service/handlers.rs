@@ -2,10 +2,12 @@
 
 use super::caller::check_sender;
 use super::identities::Identities;
+use super::legacy_calls::LegacyCall;
 use super::restore_marks::mark_command;
 use crate::cluster_view::events;
 use crate::controller::Controller;
 use crate::heartbeats::Heartbeat;
+use crate::json;
 use crate::limits::EVENTS_PAGE_MAX;
 use crate::link::{Link, OwnController};
 use crate::lost_groups::Acceptance;
@@ -37,11 +39,8 @@ use phoenixmldb_proto::internal::{
     ControlRecoverQuorumResponse, SurveyRequest, SurveyResponse,
 };
 use phoenixmldb_proto::internal::{SplitRequest, SplitResponse};
-use phoenixmldb_state::{Backup, ClusterState, Command, Finding, Outcome};
-use phoenixmldb_types::{
-    CallId, Code, ContainerName, ControlRequest, Epoch, Index, MapNode, NodeName, RaftId, RetentionChange, ShardId,
-    ShardKeyPath,
-};
+use phoenixmldb_state::{Backup, ClusterState, Command, Finding};
+use phoenixmldb_types::{Code, Epoch, MapNode, NodeName, RaftId, ShardId};
 use prost::Message;
 use std::pin::Pin;
 use std::sync::Arc;
@@ -79,7 +78,7 @@ impl ControlRpc {
     }
 
     /// The controller, if the caller means this cluster and this incarnation of it.
-    fn controller(&self, cluster_id: &str, incarnation: &str) -> Result<Arc<Controller>, Status> {
+    pub(super) fn controller(&self, cluster_id: &str, incarnation: &str) -> Result<Arc<Controller>, Status> {
         self.identities.check_cluster(cluster_id, incarnation)?;
         self.member.as_ref().and_then(|(controller, _)| controller.get()).ok_or_else(|| {
             let error = PublicError::new(Code::NotLeader, "this node is not a controller");
@@ -89,20 +88,13 @@ impl ControlRpc {
     }
 }
 
-fn invalid(error: impl std::fmt::Display) -> Status {
+pub(super) fn invalid(error: impl std::fmt::Display) -> Status {
     PublicError::new(Code::InvalidArgument, error.to_string()).into()
-}
-
-fn call_id(wire: Option<&[u8]>) -> Result<Option<CallId>, Status> {
-    let read = |bytes| CallId::from_bytes(bytes).ok_or_else(|| invalid("call_id: must be 16 bytes"));
-    wire.map(read).transpose()
 }
 
 fn map_bytes(state: &ClusterState) -> Result<Bytes, Status> {
     let map = state.map().ok_or_else(|| PublicError::new(Code::Forming, "the cluster is bootstrapping"))?;
-    let bytes = serde_json::to_vec(&map)
-        .map_err(|error| PublicError::new(Code::Internal, format!("writing the cluster map: {error}")))?;
-    Ok(bytes.into())
+    Ok(json::encode("the cluster map", &map)?)
 }
 
 #[phoenixmldb_types::boxed]
@@ -186,158 +178,59 @@ impl ControlService for ControlRpc {
         Ok(Response::new(HeartbeatResponse { map_version, maintenance: controller.maintained(), incoming_replicas }))
     }
 
+    async fn call(&self, request: Request<ControlCallRequest>) -> Result<Response<ControlCallResponse>, Status> {
+        let request = request.into_inner();
+        let controller = self.controller(&request.cluster_id, &request.incarnation)?;
+        let response = controller.execute(serde_json::from_slice(&request.request).map_err(invalid)?).await?;
+        Ok(Response::new(ControlCallResponse { response: json::encode("a response", &response)? }))
+    }
+
     async fn create_container(
         &self,
         request: Request<ControlCreateContainerRequest>,
     ) -> Result<Response<ControlCreateContainerResponse>, Status> {
-        let request = request.into_inner();
-        let controller = self.controller(&request.cluster_id, &request.incarnation)?;
-        let path = Some(request.shard_key_path.as_str()).filter(|path| !path.is_empty());
-        let shard_key_path = path.map(ShardKeyPath::parse).transpose();
-        let shard_key_path = shard_key_path
-            .map_err(|error| PublicError::new(Code::InvalidArgument, error.to_string()).help(error.help()))?;
-        let command = Command::CreateContainer {
-            name: ContainerName::parse(&request.name).map_err(invalid)?,
-            strip_whitespace: request.strip_whitespace,
-            shard_key_path,
-            indexes: request
-                .indexes
-                .iter()
-                .map(|index| Index::parse(index))
-                .collect::<Result<_, _>>()
-                .map_err(invalid)?,
-            if_not_exists: request.if_not_exists,
-            call_id: call_id(request.call_id.as_deref())?,
-            now_ms: controller.now_ms(),
-        };
-        match controller.propose(&command).await? {
-            Outcome::Container(container, created) => {
-                let container = serde_json::to_vec(&container)
-                    .map_err(|error| PublicError::new(Code::Internal, format!("writing a container: {error}")))?;
-                Ok(Response::new(ControlCreateContainerResponse { container: container.into(), created }))
-            }
-            other => Err(PublicError::new(Code::Internal, format!("creating a container: {other:?}")).into()),
-        }
-    }
-
-    async fn call(&self, request: Request<ControlCallRequest>) -> Result<Response<ControlCallResponse>, Status> {
-        let request = request.into_inner();
-        let controller = self.controller(&request.cluster_id, &request.incarnation)?;
-        let now_ms = controller.now_ms();
-        match serde_json::from_slice(&request.request).map_err(invalid)? {
-            ControlRequest::Undelete { container, name } => controller.undelete(container, name).await?,
-            ControlRequest::RecordLogLoss { shards, intact_until } => {
-                controller.record_log_loss(shards, intact_until).await?
-            }
-            ControlRequest::Purge(deletions) => {
-                controller.propose(&Command::PurgeContainers { deletions, lacks_space: false, now_ms }).await?;
-            }
-            ControlRequest::RecordRepair(timeline) => {
-                controller.propose(&Command::RecordRepair { timeline, now_ms }).await?;
-            }
-        }
-        Ok(Response::new(ControlCallResponse {}))
+        let done = LegacyCall::create(request.into_inner())?.execute(self).await?;
+        Ok(Response::new(ControlCreateContainerResponse { container: done.container, created: done.is_changed }))
     }
 
     async fn delete_container(
         &self,
         request: Request<ControlDeleteContainerRequest>,
     ) -> Result<Response<ControlDeleteContainerResponse>, Status> {
-        let request = request.into_inner();
-        let controller = self.controller(&request.cluster_id, &request.incarnation)?;
-        let command = Command::DeleteContainer {
-            name: ContainerName::parse(&request.name).map_err(invalid)?,
-            if_exists: request.if_exists,
-            at: controller.change_timestamp().await,
-            call_id: call_id(request.call_id.as_deref())?,
-            now_ms: controller.now_ms(),
-        };
-        match controller.propose(&command).await? {
-            Outcome::ContainerDeleted(id) => {
-                let (deleted, container) = (id.is_some(), id.map_or(0, |id| id.0));
-                Ok(Response::new(ControlDeleteContainerResponse { deleted, container }))
-            }
-            other => Err(PublicError::new(Code::Internal, format!("deleting a container: {other:?}")).into()),
-        }
+        let done = LegacyCall::delete(request.into_inner()).execute(self).await?;
+        Ok(Response::new(ControlDeleteContainerResponse { container: done.deleted_id, deleted: done.is_changed }))
     }
 
     async fn rename_container(
         &self,
         request: Request<ControlRenameContainerRequest>,
     ) -> Result<Response<ControlRenameContainerResponse>, Status> {
-        let request = request.into_inner();
-        let controller = self.controller(&request.cluster_id, &request.incarnation)?;
-        let name = ContainerName::parse(&request.name).map_err(invalid)?;
-        let new_name = ContainerName::parse(&request.new_name).map_err(invalid)?;
-        let call_id = call_id(request.call_id.as_deref())?;
-        let container = controller.rename_container(name, new_name, call_id).await?;
-        let container = serde_json::to_vec(&container)
-            .map_err(|error| PublicError::new(Code::Internal, format!("writing a container: {error}")))?;
-        Ok(Response::new(ControlRenameContainerResponse { container: container.into() }))
+        let done = LegacyCall::rename(request.into_inner())?.execute(self).await?;
+        Ok(Response::new(ControlRenameContainerResponse { container: done.container }))
     }
 
     async fn update_container(
         &self,
         request: Request<ControlUpdateContainerRequest>,
     ) -> Result<Response<ControlUpdateContainerResponse>, Status> {
-        let request = request.into_inner();
-        let controller = self.controller(&request.cluster_id, &request.incarnation)?;
-        let command = Command::UpdateContainer {
-            at: controller.change_timestamp().await,
-            name: ContainerName::parse(&request.name).map_err(invalid)?,
-            change: RetentionChange { history_ms: request.history_ms, expire_after_ms: request.expire_after_ms },
-            call_id: call_id(request.call_id.as_deref())?,
-            now_ms: controller.now_ms(),
-        };
-        let container = match controller.propose(&command).await? {
-            Outcome::Container(container, _) => serde_json::to_vec(&container).map_err(|error| error.to_string()),
-            other => Err(format!("{other:?}")),
-        };
-        let container =
-            container.map_err(|reason| PublicError::new(Code::Internal, format!("updating a container: {reason}")))?;
-        // The client may ask any node for the settings next.
-        let version = controller.state().borrow().version;
-        controller.wait_until_known(version).await;
-        Ok(Response::new(ControlUpdateContainerResponse { container: container.into() }))
+        let done = LegacyCall::retention(request.into_inner()).execute(self).await?;
+        Ok(Response::new(ControlUpdateContainerResponse { container: done.container }))
     }
 
     async fn set_rules(
         &self,
         request: Request<ControlSetRulesRequest>,
     ) -> Result<Response<ControlSetRulesResponse>, Status> {
-        let request = request.into_inner();
-        let controller = self.controller(&request.cluster_id, &request.incarnation)?;
-        let internal = |reason: String| PublicError::new(Code::Internal, format!("setting rules: {reason}"));
-        let command = Command::SetRules {
-            name: ContainerName::parse(&request.name).map_err(invalid)?,
-            update: serde_json::from_slice(&request.update).map_err(|error| internal(error.to_string()))?,
-            call_id: call_id(request.call_id.as_deref())?,
-            now_ms: controller.now_ms(),
-        };
-        let (container, applied) = match controller.propose(&command).await? {
-            Outcome::Container(container, applied) => (container, applied),
-            other => return Err(internal(format!("{other:?}")).into()),
-        };
-        let container = serde_json::to_vec(&container).map_err(|error| internal(error.to_string()))?;
-        // The client may send a query with the new prefixes to any node next.
-        let version = controller.state().borrow().version;
-        controller.wait_until_known(version).await;
-        Ok(Response::new(ControlSetRulesResponse { container: container.into(), applied }))
+        let done = LegacyCall::rules(request.into_inner())?.execute(self).await?;
+        Ok(Response::new(ControlSetRulesResponse { container: done.container, applied: done.is_changed }))
     }
 
     async fn change_indexes(
         &self,
         request: Request<ControlChangeIndexesRequest>,
     ) -> Result<Response<ControlChangeIndexesResponse>, Status> {
-        let request = request.into_inner();
-        let controller = self.controller(&request.cluster_id, &request.incarnation)?;
-        let container = ContainerName::parse(&request.container).map_err(invalid)?;
-        let change = serde_json::from_slice(&request.change).map_err(invalid)?;
-        let call_id = call_id(request.call_id.as_deref())?;
-        let (container, changed) = controller.change_indexes(container, change, call_id).await?;
-        let container = serde_json::to_vec(&container)
-            .map_err(|error| PublicError::new(Code::Internal, format!("writing a container: {error}")))?;
-        Ok(Response::new(ControlChangeIndexesResponse { container: container.into(), changed }))
+        let done = LegacyCall::indexes(request.into_inner())?.execute(self).await?;
+        Ok(Response::new(ControlChangeIndexesResponse { container: done.container, changed: done.is_changed }))
     }
 
     async fn get_snapshot(

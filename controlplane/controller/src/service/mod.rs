@@ -3,6 +3,7 @@
 mod caller;
 mod handlers;
 mod identities;
+mod legacy_calls;
 mod restore_marks;
 
 pub use caller::proven;

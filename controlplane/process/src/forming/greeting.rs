@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use phoenixmldb_controller::membership::Member;
 use phoenixmldb_proto::internal::{Greeting, NodeDescription};
-use phoenixmldb_types::{ClusterId, NodeName, RaftId, Settings};
+use phoenixmldb_types::{ClusterId, GENERATION, NodeName, RaftId, Settings};
 
 #[derive(Clone, PartialEq, Debug)]
 pub struct Hello {
@@ -57,7 +57,11 @@ pub fn hello_to_wire(hello: &Hello) -> Greeting {
     Greeting {
         cluster_id: hello.cluster_id.as_ref().map(ToString::to_string).unwrap_or_default(),
         incarnation: hello.incarnation.clone().unwrap_or_default(),
-        sender: Some(NodeDescription { boot_id: hello.boot_id, ..describe(&hello.member, hello.controller) }),
+        sender: Some(NodeDescription {
+            boot_id: hello.boot_id,
+            generation: GENERATION,
+            ..describe(&hello.member, hello.controller)
+        }),
         peers: hello.peers.clone(),
         voters: hello.voters.iter().map(|voter| describe(voter, true)).collect(),
         settings: hello.settings.as_ref().map(settings_to_wire).unwrap_or_default(),

@@ -24,6 +24,7 @@ use phoenixmldb_state::access::{changed, left_out};
 use phoenixmldb_state::{AccessChange, AccessRefusal};
 use phoenixmldb_types::access::{Access, Hidden, Key};
 use phoenixmldb_types::clock::Clock;
+use phoenixmldb_types::generation::COMPLETE_UPGRADE;
 use phoenixmldb_types::{Code, Feature, NodeName};
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -72,8 +73,7 @@ impl AccessRpc {
         if has_call_grant(&change)
             && !self.view.map.borrow().as_ref().is_some_and(|map| map.supports(Feature::CallGrants))
         {
-            return Err(PublicError::new(Code::Unsupported, "call grants need an upgrade of all nodes to be complete")
-                .help("upgrade the remaining nodes, and check with: phoenixmldb-cluster status"));
+            return Err(PublicError::new(Code::Unsupported, Feature::CallGrants.refusal()).help(COMPLETE_UPGRADE));
         }
         let done = self.view.client.change_access(&change, user.as_deref().unwrap_or("operator")).await?;
         let mut map = self.view.map.clone();

@@ -8,7 +8,7 @@
 //! | `authorities-before.json` | those before them: the cluster may not have agreed on the new ones |
 
 use fs_err as fs;
-use phoenixmldb_controller::durable_file::write_durably;
+use phoenixmldb_raft::durable_file::write_durably;
 use phoenixmldb_tls::{Authority, Pair, TlsError, check_private};
 use phoenixmldb_types::intent::JOIN_TOKEN_FILE;
 use serde::{Deserialize, Serialize};

@@ -2,9 +2,9 @@
 //! the programs of the node, so that the file gives nobody new powers.
 
 use crate::limits::RESET_POLL_MS;
-use phoenixmldb_controller::durable_file::write_durably;
 use phoenixmldb_controller::link::ControlClient;
 use phoenixmldb_raft::Ticker;
+use phoenixmldb_raft::durable_file::write_durably;
 use phoenixmldb_state::AccessChange;
 use phoenixmldb_tls::check_private;
 use phoenixmldb_types::user_reset::{USER_RESET_FILE, UserReset};

@@ -7,6 +7,7 @@ use crate::documents::request::{DocumentInfo, DocumentRef};
 use crate::documents::validation::Admitted;
 use crate::documents::write::SingleWrite;
 use crate::fingerprint::Fingerprint;
+use crate::fingerprint::stamped;
 use crate::limits::{BACKGROUND_BATCH_BYTES_MIN, BATCH_COPIES_MAX, BATCH_ENCODED_BYTES_MAX, BATCH_VIOLATIONS_MAX};
 use crate::shards::splits::Doubt;
 use futures::future::try_join_all;
@@ -111,7 +112,7 @@ impl Coordinator {
         if bytes > BATCH_BYTES_MAX {
             return Err(CoordinatorError::TooLarge { what: "the text of all documents", bytes, max: BATCH_BYTES_MAX });
         }
-        let stamp = self.stamped_for_shards(stamp, || fingerprint(container, documents));
+        let stamp = stamped(stamp, || fingerprint(container, documents));
         let name = &ContainerName::parse(container)?;
         let mut results = self.put_by_name(name, documents, stamp, deadline).await?;
         // Only the documents that shards have turned away are validated again: the others are stored.
@@ -205,7 +206,7 @@ impl Coordinator {
                 }
             }
         }
-        self.check_names(&seen).await?;
+        self.check_names(&seen)?;
         if let Some(first) = prepared.first() {
             self.claim_key(DocumentRef { container, name: &first.name }, stamp, deadline).await?;
         }

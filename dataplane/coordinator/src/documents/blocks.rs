@@ -12,9 +12,14 @@ use phoenixmldb_protocol::transport::{BlocksRequest, TransportError};
 use phoenixmldb_store::encode::decode_block;
 use phoenixmldb_store::references::BlockSource;
 use phoenixmldb_store::{EncodedDocument, content};
-use phoenixmldb_types::{Feature, MapContainer, ShardId, Timestamp, boxed};
+use phoenixmldb_types::{MapContainer, ShardId, Timestamp, boxed};
 use std::time::Duration;
 use tokio::time::Instant;
+
+/// Whether a write of this document had better refer to the blocks that the shard has already.
+pub(crate) fn may_refer_to_blocks(document: &EncodedDocument) -> bool {
+    document.blocks.len() >= phoenixmldb_store::limits::UNCHANGED_BLOCKS_MIN
+}
 
 impl Coordinator {
     /// The next blocks of a document from the place `from` on, at least one: some megabytes at most, unless one is larger.
@@ -105,12 +110,6 @@ impl Coordinator {
         let is_stored = info.stored.version != Timestamp::ZERO;
         let schema_revision = if is_stored { container.rules.schema_revision } else { document.schema_revision };
         Ok(EncodedDocument { postings: values.finish(), schema_revision, ..document })
-    }
-
-    /// Whether a write of this document had better refer to the blocks that the shard has already.
-    pub(crate) async fn may_refer_to_blocks(&self, document: &EncodedDocument) -> Result<bool, CoordinatorError> {
-        Ok(document.blocks.len() >= phoenixmldb_store::limits::UNCHANGED_BLOCKS_MIN
-            && self.supports(Feature::BlockStorage).await?)
     }
 
     /// An intact block from a replica on another node. Error: what each of them has answered.

@@ -14,8 +14,8 @@ use phoenixmldb_shard::{Outcome, ShardCommand};
 use phoenixmldb_store::statistics::ContainerStatistics;
 use phoenixmldb_types::xquery_module::{ENDPOINTS_CONTAINER, MODULES_CONTAINER};
 use phoenixmldb_types::{
-    CallId, ContainerName, ContainerOptions, Digest, Feature, IndexChange, IndexKey, MapContainer, ShardId, Timestamp,
-    boxed,
+    CallId, ContainerChange, ContainerName, ContainerOptions, ControlRequest, ControlResponse, Digest, Feature,
+    IndexChange, IndexKey, MapContainer, ShardId, Timestamp, boxed,
 };
 use std::time::Duration;
 use tokio::time::Instant;
@@ -52,7 +52,8 @@ impl Coordinator {
         self.call().caller.check_container_right(name.as_str(), self.call().needed)?;
         let create = async {
             self.check_majority_side().await?;
-            let (container, created) = self.control().create_container(&name, options, if_not_exists, call_id).await?;
+            let change = ContainerChange::Create { options: options.clone(), if_not_exists };
+            let (container, created) = self.control().change_container(&name, change, call_id).await?;
             self.router().wait_for_container(container.id).await;
             self.tell_shards_which_containers_exist(deadline).await.map(|()| (container, created))
         };
@@ -79,14 +80,15 @@ impl Coordinator {
         }
         let delete = async {
             self.check_majority_side().await?;
-            let deleted = self.control().delete_container(&name, if_exists, call_id).await;
-            if let Ok(Some(id)) = deleted {
+            let request = ControlRequest::container(&name, ContainerChange::Delete { if_exists }, call_id);
+            let deleted = self.control().call(request).await;
+            if let Ok(ControlResponse::Deleted(id)) = deleted {
                 self.router().wait_for_deletion(id).await;
             }
             // Even if there was no container: an earlier attempt may have deleted it, and failed before all shards were
             // told.
             self.tell_shards_which_containers_exist(deadline).await?;
-            deleted.map(|id| id.is_some())
+            deleted.map(|response| matches!(response, ControlResponse::Deleted(_)))
         };
         tokio::time::timeout(limit, delete).await.map_err(|_| CoordinatorError::Deadline { limit })?
     }
@@ -109,10 +111,10 @@ impl Coordinator {
         self.call().caller.check_container_right(new_name.as_str(), self.call().needed)?;
         check_renamable("name", &name)?;
         check_renamable("new_name", &new_name)?;
-        self.require(Feature::ContainerRenames).await?;
         let rename = async {
             self.check_majority_side().await?;
-            let container = self.control().rename_container(&name, &new_name, call_id).await?;
+            let (container, _) =
+                self.control().change_container(&name, ContainerChange::Rename(new_name), call_id).await?;
             // The new name may be that of a deleted container, which a node with an outdated map must not serve.
             self.tell_shards_which_containers_exist(deadline).await.map(|()| container)
         };
@@ -132,7 +134,8 @@ impl Coordinator {
         let name = ContainerName::parse(name)?;
         self.check_container(&name)?;
         self.check_majority_side().await?;
-        let changed = tokio::time::timeout(limit, self.control().change_indexes(&name, change, call_id)).await;
+        let change = ContainerChange::Indexes(change.clone());
+        let changed = tokio::time::timeout(limit, self.control().change_container(&name, change, call_id)).await;
         changed.map_err(|_| CoordinatorError::Deadline { limit })?
     }
 
@@ -140,7 +143,7 @@ impl Coordinator {
     pub async fn rebuild_columns(&self, container: &str, limit: Duration) -> Result<(), CoordinatorError> {
         let deadline = Instant::now() + limit;
         let rebuild = |container: MapContainer| async move {
-            self.require(Feature::Columns).await?;
+            self.require(Feature::Columns)?;
             let command = &ShardCommand::Columns(ColumnCommand::Build(container.id));
             self.ask_every_shard(FAN_OUT_MAX, |shard| self.send_idempotent(shard, command, deadline)).await.map(drop)
         };
@@ -177,13 +180,13 @@ impl Coordinator {
         Ok((0..indexes.len()).map(of_index).collect())
     }
 
-    /// The sizes of a container on each shard, in shard order. `None`: the leader of a shard runs an older release.
+    /// The sizes of a container on each shard, in shard order.
     #[boxed]
     pub async fn statistics(
         &self,
         container: &MapContainer,
         limit: Duration,
-    ) -> Result<Option<Vec<(ShardId, ContainerStatistics)>>, CoordinatorError> {
+    ) -> Result<Vec<(ShardId, ContainerStatistics)>, CoordinatorError> {
         let deadline = Instant::now() + limit;
         let transport = self.transport();
         let id = container.id;
@@ -192,8 +195,7 @@ impl Coordinator {
                 transport.statistics(&node, shard, id, left).await
             })
         };
-        let found = self.ask_every_shard(STATISTICS_SCANS_MAX, scan).await?;
-        Ok(found.into_iter().map(|(shard, statistics)| Some((shard, statistics?))).collect())
+        self.ask_every_shard(STATISTICS_SCANS_MAX, scan).await
     }
 
     /// The digest of a container's documents at a timestamp. The shard leaders read the record of every version for it.
@@ -201,6 +203,7 @@ impl Coordinator {
     pub async fn digest(&self, name: &str, at: Timestamp, limit: Duration) -> Result<Digest, CoordinatorError> {
         let deadline = Instant::now() + limit;
         let container = self.find_container(&ContainerName::parse(name)?).await?;
+        self.require(Feature::Changes)?;
         self.check_given_timestamp(at.0, ReadConsistency::Strong, limit).await?;
         self.clone().with_given_timestamp(Some(at.0)).check_snapshot(&container, Read::At(at), None)?;
         let transport = self.transport();

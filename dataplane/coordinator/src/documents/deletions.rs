@@ -44,7 +44,7 @@ impl Coordinator {
         let name = ContainerName::parse(name)?;
         self.call().note(name.as_str());
         self.call().caller.check_container_right(name.as_str(), self.call().needed)?;
-        self.require(Feature::Undeletion).await?;
+        self.require(Feature::Undeletion)?;
         self.check_majority_side().await?;
         self.control().refresh().await?;
         let map = self.router().map()?;
@@ -60,7 +60,7 @@ impl Coordinator {
         if stored.is_some_and(|stored| stored != name) {
             check_renamable("name", &name)?;
         }
-        self.control().call(&ControlRequest::Undelete { container: id, name }).await?;
+        self.control().call(ControlRequest::Undelete { container: id, name }).await?;
         self.tell_shards_which_containers_exist(deadline).await
     }
 
@@ -77,7 +77,7 @@ impl Coordinator {
             deleted.iter().filter(|one| one.container.name == name).map(|one| one.map_version).collect();
         let purged = deletions.len();
         if purged > 0 {
-            self.control().call(&ControlRequest::Purge(deletions)).await?;
+            self.control().call(ControlRequest::Purge(deletions)).await?;
         }
         self.tell_shards_which_containers_exist(deadline).await.map(|()| purged)
     }
@@ -103,7 +103,7 @@ impl Coordinator {
             Purged::Prefix(prefix) => (Vec::new(), Some(prefix.to_owned())),
         };
         let purge = |container: MapContainer| async move {
-            self.require(Feature::Undeletion).await?;
+            self.require(Feature::Undeletion)?;
             let until = self.now(limit).await?;
             // The directory comes first, so that no entry ever leads to a version that is gone.
             for id in container.is_keyed().then_some(container.id.directory()).into_iter().chain([container.id]) {

@@ -65,6 +65,7 @@ use crate::documents::encode::{encode_binary, encode_document_with};
 use crate::documents::put::PutMetadata;
 use crate::documents::request::DocumentRef;
 use crate::documents::write::SingleWrite;
+use crate::fingerprint::stamped;
 use phoenixmldb_protocol::error::CoordinatorError;
 use phoenixmldb_shard::{Change, Precondition, SessionStamp};
 use phoenixmldb_types::{ContainerName, DocumentName, MapContainer, Timestamp, boxed};
@@ -82,8 +83,8 @@ impl Coordinator {
     ) -> Result<DocumentInfo, CoordinatorError> {
         let deadline = Instant::now() + limit;
         let container = ContainerName::parse(request.container)?;
-        self.check_names([&DocumentName::parse(request.name)?]).await?;
-        let stamp = self.stamped_for_shards(request.stamp, || request.fingerprint().content(request.content).finish());
+        self.check_names([&DocumentName::parse(request.name)?])?;
+        let stamp = stamped(request.stamp, || request.fingerprint().content(request.content).finish());
         let request = &PutRequest { stamp, ..request };
         let put = |container: MapContainer| async move {
             let name = &self.meant_name(&container, request.name, deadline).await?;
@@ -124,9 +125,9 @@ impl Coordinator {
     ) -> Result<(bool, Timestamp), CoordinatorError> {
         let deadline = Instant::now() + limit;
         let request = DeleteRequest { container, name, if_version, if_exists, stamp };
-        let stamp = self.stamped_for_shards(stamp, || request.fingerprint());
+        let stamp = stamped(stamp, || request.fingerprint());
         let container = &ContainerName::parse(container)?;
-        self.check_names([&DocumentName::parse(name)?]).await?;
+        self.check_names([&DocumentName::parse(name)?])?;
         let precondition = match (if_version, if_exists) {
             (Some(version), _) => Precondition::Version(Timestamp(version)),
             (None, true) => Precondition::Any,

@@ -9,15 +9,11 @@ use tokio::time::Instant;
 
 impl Coordinator {
     /// Checks that every node understands these names, before any work is done for them.
-    pub(crate) async fn check_names<'n>(
+    pub(crate) fn check_names<'n>(
         &self,
         names: impl IntoIterator<Item = &'n DocumentName>,
     ) -> Result<(), CoordinatorError> {
-        let newest = names.into_iter().filter_map(DocumentName::feature).max_by_key(|feature| feature.generation());
-        match newest {
-            Some(feature) => self.require(feature).await,
-            None => Ok(()),
-        }
+        names.into_iter().filter_map(DocumentName::feature).try_for_each(|feature| self.require(feature))
     }
 
     /// Whether no document can have this name yet. Shards of the previous release fail when they are asked for it.

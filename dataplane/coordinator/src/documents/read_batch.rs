@@ -10,7 +10,7 @@ use phoenixmldb_protocol::error::CoordinatorError;
 use phoenixmldb_protocol::transport::{BatchReadRequest, Read, ReadConsistency, Served, Stored};
 use phoenixmldb_store::EncodedDocument;
 use phoenixmldb_types::limits::{BATCH_BYTES_MAX, BATCH_DOCUMENTS_MAX};
-use phoenixmldb_types::{ContainerId, ContainerName, DocumentName, MapContainer, ShardId, boxed};
+use phoenixmldb_types::{Code, ContainerId, ContainerName, DocumentName, Feature, MapContainer, ShardId, boxed};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use tokio::time::Instant;
@@ -54,14 +54,15 @@ fn parse_names(names: &[String]) -> Result<Vec<DocumentName>, CoordinatorError> 
 }
 
 impl Coordinator {
-    /// Returns an entry for each name, in their order. Error: [`CoordinatorError::OlderRelease`] if the replica of a shard
-    /// does not support batches.
+    /// Returns an entry for each name, in their order.
     #[boxed]
     pub async fn get_documents<'a>(
         &'a self,
         request: GetManyRequest<'a>,
         limit: Duration,
     ) -> Result<(Vec<BatchEntry>, Served), CoordinatorError> {
+        // Clients fall back to single reads on this code, as they do for a node that lacks the call.
+        self.require_or(Feature::BatchReads, Code::Unsupported)?;
         let GetManyRequest { mut consistency, at, .. } = request;
         let deadline = Instant::now() + limit;
         let this = &self.for_reads(consistency).with_given_timestamp(at);

@@ -12,7 +12,8 @@ use phoenixmldb_types::planted::{self, Bug};
 use phoenixmldb_types::retention::check_period;
 use phoenixmldb_types::xquery_module::{ENDPOINTS_CONTAINER, MODULES_CONTAINER};
 use phoenixmldb_types::{
-    CallId, Code, ContainerName, DocumentName, Feature, MapContainer, RetentionChange, Timestamp, boxed,
+    CallId, Code, ContainerChange, ContainerName, DocumentName, Feature, MapContainer, RetentionChange, Timestamp,
+    boxed,
 };
 use std::time::Duration;
 use tokio::time::Instant;
@@ -40,10 +41,11 @@ impl Coordinator {
                 return Err(CoordinatorError::Field { field: "expire_after_ms", rule });
             }
         }
-        self.require(Feature::Retention).await?;
+        self.require(Feature::Retention)?;
         self.check_majority_side().await?;
-        let updated = tokio::time::timeout(limit, self.control().update_container(&name, change, call_id)).await;
-        let container = updated.map_err(|_| CoordinatorError::Deadline { limit })??;
+        let change = ContainerChange::Retention(change);
+        let updated = tokio::time::timeout(limit, self.control().change_container(&name, change, call_id)).await;
+        let (container, _) = updated.map_err(|_| CoordinatorError::Deadline { limit })??;
         let command = &ShardCommand::SetRetention(ContainerRetention::of(&container));
         match self.ask_every_shard(FAN_OUT_MAX, |shard| self.send_idempotent(shard, command, deadline)).await {
             Ok(_) => Ok(container),

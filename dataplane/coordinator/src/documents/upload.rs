@@ -13,6 +13,7 @@ use crate::documents::encode::bounded_metadata;
 use crate::documents::put::PutMetadata;
 use crate::documents::request::{DocumentInfo, DocumentRef, PutRequest};
 use crate::documents::shard_key::{KeyFinder, placement_by_name};
+use crate::fingerprint::stamped;
 use crate::limits::{UPLOAD_CANCEL_MS_MAX, UPLOAD_ENTRY_BYTES};
 use futures::stream::BoxStream;
 use futures::{StreamExt, TryStreamExt};
@@ -28,7 +29,7 @@ use phoenixmldb_store::EncodedDocument;
 use phoenixmldb_store::encode::decode_block;
 use phoenixmldb_store::references::{BlockReferences, BlockSource};
 use phoenixmldb_types::limits::{DOCUMENT_BYTES_MAX, STREAMED_DOCUMENT_BYTES_MAX};
-use phoenixmldb_types::{ContainerName, DocumentName, Feature, MediaType, Metadata, ShardId, Timestamp, boxed};
+use phoenixmldb_types::{ContainerName, DocumentName, MediaType, Metadata, ShardId, Timestamp, boxed};
 use phoenixmldb_xdm::pieces::PieceParser;
 use std::cell::OnceCell;
 use std::collections::VecDeque;
@@ -56,15 +57,12 @@ impl Coordinator {
     ) -> Result<DocumentInfo, CoordinatorError> {
         let deadline = Instant::now() + limit;
         let container = self.find_container(&ContainerName::parse(request.container)?).await?;
-        self.check_names([&DocumentName::parse(request.name)?]).await?;
+        self.check_names([&DocumentName::parse(request.name)?])?;
         let name = self.meant_name(&container, request.name, deadline).await?;
         let document = DocumentRef { container: &container, name: &name };
         let PutMetadata { metadata, based_on } = self.metadata_of_put(document, &request, deadline).await?;
         let metadata = metadata.map(bounded_metadata).transpose()?;
         let media_type = request.media_type.clone();
-        if media_type.is_some() {
-            self.require(Feature::BinaryDocuments).await?;
-        }
         let fingerprint = Arc::new(Mutex::new(request.fingerprint()));
         let pieces = pieces.inspect_ok({
             let fingerprint = fingerprint.clone();
@@ -86,7 +84,7 @@ impl Coordinator {
             encoded.map(|encoded| (encoded, upload.begun))
         });
         let ((encoded, report), begun) = encoded.await.map_err(internal)??;
-        let stamp = self.stamped_for_shards(request.stamp, || fingerprint.lock().finish());
+        let stamp = stamped(request.stamp, || fingerprint.lock().finish());
         let request = PutRequest { stamp, ..request };
         let this = self.with_upload_shard(begun.map(|(shard, _)| shard));
         let put = async {
@@ -301,7 +299,6 @@ impl<'a> Upload<'a> {
     }
 
     async fn begin(&self) -> Result<Begun, CoordinatorError> {
-        self.coordinator.require(Feature::BlockStorage).await?;
         let hash = match &self.key {
             Some(key) => key.placement(self.document)?.hash,
             None => self.document.name_hash(),

@@ -62,7 +62,7 @@ impl Coordinator {
         let count = page_size("limit", request.count)?;
         let transport = self.transport();
         let list = |container: MapContainer| async move {
-            self.require(Feature::Changes).await?;
+            self.require(Feature::Changes)?;
             let name = self.meant_name(&container, request.name, deadline).await?;
             let at = self.now(limit).await?.min(request.before.unwrap_or(Timestamp::MAX).prev());
             if self.is_premature_name(&name).await? {

@@ -15,14 +15,13 @@
 
 use crate::coordinator::Coordinator;
 use crate::documents::request::DocumentRef;
-use crate::fingerprint::stamped;
 use crate::limits::{CONFLICT_MS_MAX, CONFLICT_PAUSE_MS_MAX, CONFLICT_PAUSE_MS_MIN, CONFLICT_TIME_PERCENT};
 use crate::shards::retry::RequestKind;
 use crate::shards::splits::Doubt;
 use phoenixmldb_protocol::error::CoordinatorError;
 use phoenixmldb_shard::{Change, Outcome, Precondition, Refusal, SessionStamp, ShardCommand, WriteOp, Written};
 use phoenixmldb_types::planted::{self, Bug};
-use phoenixmldb_types::{ContainerId, Feature, Timestamp, TxnHandle};
+use phoenixmldb_types::{ContainerId, Timestamp, TxnHandle};
 use std::time::Duration;
 use tokio::time::Instant;
 
@@ -185,16 +184,6 @@ fn pause(attempt: u32, seed: u32) -> Duration {
 }
 
 impl Coordinator {
-    /// As [`stamped`], for a stamp that goes to a shard: it is left as it is until every replica can decode a fingerprint.
-    pub(crate) fn stamped_for_shards(
-        &self,
-        stamp: Option<SessionStamp>,
-        fingerprint: impl FnOnce() -> u64,
-    ) -> Option<SessionStamp> {
-        let is_supported = self.router().map().is_ok_and(|map| map.supports(Feature::WriteFingerprints));
-        if is_supported { stamped(stamp, fingerprint) } else { stamp }
-    }
-
     /// Writes a document on the shard that its name decides. Waits while a transaction holds the document.
     ///
     /// Dropping the future stops further attempts. An attempt that has been sent may still be carried out.
@@ -255,7 +244,7 @@ impl Coordinator {
                 }
             }
             let (transport, command) = (self.transport(), &*command);
-            self.check_generation(command).await?;
+            self.check_generation(command)?;
             let asked = self.ask_leader(shard.id, deadline, kind, |node, left| async move {
                 transport.write(&node, shard.id, command, left).await
             });

@@ -136,7 +136,7 @@ impl Coordinator {
         let name = ContainerName::parse(request.container)?;
         let Cursor { feed, position: after } = self.first_cursor(&name, request.start, limit).await?;
         let container = self.followed_container(feed, &name).await?;
-        self.require(Feature::Changes).await?;
+        self.require(Feature::Changes)?;
         let selection = Selection::new(request.filter, &container.rules.namespaces, request.with_content).await?;
         let prefix = request.prefix.to_owned();
         let mut wanted = ShardChangesRequest { container: container.id, prefix, after, until: Timestamp::MAX, count };

@@ -11,7 +11,7 @@ use phoenixmldb_protocol::trees::unreadable;
 use phoenixmldb_protocol::uris::{document_uri, path_of};
 use phoenixmldb_shard::Change;
 use phoenixmldb_store::EncodedDocument;
-use phoenixmldb_types::{ContainerName, DocumentName, Feature, MapContainer, MediaType, ShardId};
+use phoenixmldb_types::{ContainerName, DocumentName, MapContainer, MediaType, ShardId};
 use phoenixmldb_xdm::error::Result;
 use phoenixmldb_xdm::{Node, Str};
 use std::sync::atomic::Ordering;
@@ -100,9 +100,6 @@ impl ClusterReader {
     }
 
     async fn binary_names(&self, container: &str, prefix: &str) -> Fetched<Vec<DocumentName>> {
-        if !self.coordinator.router().map()?.supports(Feature::BinaryDocuments) {
-            return Ok(Vec::new());
-        }
         let container = &self.find_container(&ContainerName::parse(container)?).await?;
         let mut shards = match self.restricted_shard(container)? {
             Some(only) => vec![only],

@@ -28,14 +28,13 @@ pub(crate) struct LargeDocument<'a> {
 }
 
 impl Coordinator {
-    /// The tree with these parts.
-    /// `None`: a replica has a release that gives out no blocks. Decodes on the thread of the caller.
+    /// The tree with these parts. Decodes on the thread of the caller.
     pub(crate) async fn fetch_parts(
         &self,
         LargeDocument { container, info, beginning }: LargeDocument<'_>,
         parts: &Parts,
         deadline: Instant,
-    ) -> Result<Option<Arc<Tree>>, CoordinatorError> {
+    ) -> Result<Arc<Tree>, CoordinatorError> {
         let (stored, names) = (&info.stored, wanted_names(parts));
         let mut tree = builder(info.container.as_str(), stored, beginning).map_err(unreadable)?;
         tree.start_document().map_err(unreadable)?;
@@ -46,15 +45,12 @@ impl Coordinator {
             let wanted = Some(WantedNames { inside: projector.inside(), ..names.clone() });
             let (name, version) = (stored.name.clone(), stored.version);
             let request = BlocksRequest { container, name, version, places, is_repair: false, wanted };
-            let blocks = match self.ask_for_blocks(info, &request, deadline).await {
-                Err(CoordinatorError::OlderRelease) => return Ok(None),
-                blocks => blocks?,
-            };
+            let blocks = self.ask_for_blocks(info, &request, deadline).await?;
             next += blocks.len();
             blocks.iter().try_for_each(|block| projector.block(block, &mut Grafting(&mut tree))).map_err(unreadable)?;
             phoenixmldb_memory::check()?;
         }
         tree.end_document().map_err(unreadable)?;
-        Ok(Some(tree.finish()))
+        Ok(tree.finish())
     }
 }

@@ -4,16 +4,15 @@
 
 use crate::coordinator::Coordinator;
 use crate::limits::LOCAL_LOOKUP_DISTANCE_MS_MIN;
-use crate::query::previous_release;
 use crate::shards::splits::ask_successors;
+use futures::StreamExt;
 use futures::future::join_all;
-use futures::{FutureExt, StreamExt};
 use parking_lot::Mutex;
 use phoenixmldb_memory::Meter;
 use phoenixmldb_protocol::error::CoordinatorError;
 use phoenixmldb_protocol::indexing::values::indexed_conditions;
 use phoenixmldb_protocol::transport::{FragmentRequest, FragmentStart, FragmentStream, Read};
-use phoenixmldb_types::{Feature, MapNode, NodeName, ShardId};
+use phoenixmldb_types::{MapNode, NodeName, ShardId};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -47,7 +46,7 @@ impl Coordinator {
         let mut local = self.start_on_followers(shards, request, left).await;
         let others = Vec::from_iter(shards.iter().copied().filter(|shard| !local.contains_key(shard)));
         for (node, shards) in self.by_first_candidate(&others, request) {
-            let starts = self.send_fragments(&node, &shards, request, left);
+            let starts = self.transport().clone().fragments(&node, &shards, request, left);
             first_attempts.extend(shards.into_iter().zip(starts.into_iter().map(|start| (node.name.clone(), start))));
         }
         let attempts = shards.iter().map(|&shard| {
@@ -63,7 +62,7 @@ impl Coordinator {
                         let sent = first.lock().take().filter(|(asked, of, _)| *asked == node.name && *of == shard);
                         match sent {
                             Some((.., start)) => start,
-                            None => self.send_fragments(&node, &[shard], request, left).remove(0),
+                            None => self.transport().clone().fragments(&node, &[shard], request, left).remove(0),
                         }
                     };
                     self.ask_reader(shard, deadline, request.read, attempt)
@@ -127,24 +126,6 @@ impl Coordinator {
             }
         }
         groups.into_values().collect()
-    }
-
-    fn send_fragments(
-        &self,
-        node: &MapNode,
-        shards: &[ShardId],
-        request: &Arc<FragmentRequest>,
-        limit: Duration,
-    ) -> Vec<FragmentStart> {
-        let is_current = node.name == *self.router().own()
-            || self.router().map().is_ok_and(|map| map.supports(Feature::NodeFragments));
-        if is_current {
-            return self.transport().clone().fragments(node, shards, request, limit);
-        }
-        let start = |shard: &ShardId| {
-            previous_release::start(self.clone(), node.clone(), *shard, request.clone(), limit).boxed()
-        };
-        shards.iter().map(start).collect()
     }
 }
 

@@ -33,11 +33,11 @@ use phoenixmldb_types::Feature;
 use phoenixmldb_xdm::budget::out_of_memory;
 use phoenixmldb_xdm::error::fail;
 use phoenixmldb_xdm::serialize::auto;
-use phoenixmldb_xdm::serialize::{Method, Parameters, sequence_within};
+use phoenixmldb_xdm::serialize::{Parameters, sequence_within};
 use phoenixmldb_xdm::{Item, NodeKind, size};
 use phoenixmldb_xquery::functions::parsing::has_parameter_document;
 use phoenixmldb_xquery::web_response::{RESPONSE_KIND, ResponseHead};
-use phoenixmldb_xquery::{NoResolver, Produced, Sources};
+use phoenixmldb_xquery::{Produced, Sources};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use tokio::sync::mpsc;
@@ -131,13 +131,7 @@ impl QueryRun<'_> {
         if self.may_respond() {
             resolver.shards.may_deliver.store(false, Ordering::Relaxed);
         }
-        if request.style.is_auto() && !coordinator.router().map()?.supports(Feature::AutoSerialization) {
-            resolver.shards.may_deliver.store(false, Ordering::Relaxed);
-        }
         if request.style.json_nodes && !coordinator.router().map()?.supports(Feature::JsonNodes) {
-            resolver.shards.may_deliver.store(false, Ordering::Relaxed);
-        }
-        if !coordinator.router().map()?.supports(Feature::CsvSerialization) && self.may_be_csv() {
             resolver.shards.may_deliver.store(false, Ordering::Relaxed);
         }
         let ended = self.produce(&resolver, &mut guard, output).await;
@@ -160,12 +154,6 @@ impl QueryRun<'_> {
         // The cookie of a session is part of the head too.
         let mut invocation = self.request.invocation.iter();
         invocation.any(|invocation| self.compiled.planned.may_respond() || !invocation.request.session_id.is_empty())
-    }
-
-    /// A parameter document, which cannot be read yet, may also select the method.
-    fn may_be_csv(&self) -> bool {
-        let parameters = self.request.style.parameters(self.compiled.planned.query(), &NoResolver);
-        !parameters.is_ok_and(|parameters| parameters.method != Method::Csv)
     }
 
     async fn produce(

@@ -17,7 +17,7 @@
 //! | `stylesheets` | checks the modules of cached XSLT stylesheets |
 //! | `history` | reads earlier versions of documents |
 //! | `binary` | reads and lists binary documents |
-//! | `requests`, `pruning`, `fan_out`, `previous_release` | starts a fragment on the shards that it concerns |
+//! | `requests`, `pruning`, `fan_out` | starts a fragment on the shards that it concerns |
 //! | `selection`, `pushdown` | receives selected documents, and results that the shards have computed |
 //! | `reloading` | limits what an operator holds, and reads released documents again |
 //! | `deep_pages` | asks each shard for only its share of a page |
@@ -61,7 +61,6 @@ mod module_lookup;
 pub(crate) mod modules;
 pub(crate) mod namespaces;
 mod partial_groups;
-mod previous_release;
 mod pruning;
 mod pushdown;
 mod query_run;

@@ -5,8 +5,8 @@ use super::reader::{ClusterReader, Fetched};
 use crate::limits::{FAN_OUT_MAX, MODULE_FOLDER_LISTING_MS_MAX, MODULE_LOOKUPS_MAX};
 use futures::StreamExt;
 use phoenixmldb_protocol::transport::PageRequest;
+use phoenixmldb_types::ContainerName;
 use phoenixmldb_types::xquery_module::MODULES_CONTAINER;
-use phoenixmldb_types::{ContainerName, Feature};
 use std::time::Duration;
 use tokio::time::Instant;
 
@@ -30,7 +30,7 @@ impl ClusterReader {
     async fn lacks_module_folder(&self, prefix: &str) -> Fetched<bool> {
         let Self { coordinator, scope, .. } = self;
         let modules = self.find_container(&ContainerName::parse(MODULES_CONTAINER)?).await?;
-        if self.is_written(&modules, prefix) || !coordinator.router().map()?.supports(Feature::Folders) {
+        if self.is_written(&modules, prefix) {
             return Ok(false);
         }
         let deadline = scope.deadline.min(Instant::now() + Duration::from_millis(MODULE_FOLDER_LISTING_MS_MAX));

@@ -179,11 +179,8 @@ impl ClusterReader {
                 while let Some((stored, content)) =
                     stream.next().await.ok_or_else(|| cut_off(shard))?.map_err(|error| error.for_query(shard))?
                 {
-                    // A node of an early release sends all documents.
-                    if names.contains(&stored.name) {
-                        phoenixmldb_memory::check()?;
-                        found.push((shard, SelectedDocument { stored, content: DocumentContent::Encoded(content) }));
-                    }
+                    phoenixmldb_memory::check()?;
+                    found.push((shard, SelectedDocument { stored, content: DocumentContent::Encoded(content) }));
                 }
                 Fetched::Ok(found)
             };

@@ -333,10 +333,9 @@ impl ClusterReader {
                 needed = needed.with(known);
             }
             let large = LargeDocument { container: container.id, info: &info, beginning: &content };
-            if let Some(tree) = Box::pin(self.coordinator.fetch_parts(large, &needed, deadline)).await? {
-                parts = Some(needed);
-                break (info.stored, self.register(container, key, &tree));
-            }
+            let tree = Box::pin(self.coordinator.fetch_parts(large, &needed, deadline)).await?;
+            parts = Some(needed);
+            break (info.stored, self.register(container, key, &tree));
         };
         if let Some(trees) = self.kept_trees().filter(|_| stored.bytes >= KEPT_TREE_BYTES_MIN) {
             // A handle of its own does not keep this query's origin alive.

@@ -9,7 +9,6 @@ use phoenixmldb_protocol::limits::JOINED_BYTES_MAX;
 use phoenixmldb_protocol::transport::{FragmentRequest, FragmentStream, Output, Read, TransportError};
 use phoenixmldb_types::{ContainerName, Feature, MapContainer, ShardId};
 use phoenixmldb_xdm::atomic::json_number;
-use phoenixmldb_xdm::facts::VERSION_KEY;
 use phoenixmldb_xquery::distribute::documents_variable;
 use phoenixmldb_xquery::distribute::{FragmentPlan, Needs};
 use phoenixmldb_xquery::shards::ShardRequest;
@@ -33,24 +32,12 @@ pub(crate) fn is_static_error(error: &CoordinatorError) -> bool {
     matches!(error, CoordinatorError::Query { code, .. } if code.starts_with("XPST") || code.starts_with("XQST"))
 }
 
-/// Whether a fragment mentions the version of documents, for which a shard of an earlier release would find no value.
-fn mentions_version(request: &ShardRequest) -> bool {
-    let mut values = request.variables.iter().flat_map(|(_, values)| values);
-    request.fragment.as_ref().is_some_and(|fragment| fragment.text(Some(1)).contains(VERSION_KEY))
-        || values.any(|value| value.as_text().is_some_and(|text| text.contains(VERSION_KEY)))
-}
-
 impl ClusterReader {
     pub(crate) async fn target(&self, container: &str, request: &ShardRequest) -> Fetched<Target> {
         let container = self.find_container(&ContainerName::parse(container)?).await?;
         let folder = self.folder_of(request.collection.as_deref())?;
         if !folder.is_empty() {
-            Box::pin(self.coordinator.require(Feature::Folders)).await?;
             Box::pin(self.require_folder(container.name.as_str(), &folder, request.collection.as_deref())).await?;
-        }
-        let knows_versions = self.coordinator.router().map()?.supports(Feature::VersionMetadata);
-        if !knows_versions && mentions_version(request) {
-            Box::pin(self.coordinator.require(Feature::VersionMetadata)).await?;
         }
         let keys = key_path(&container).zip(request.fragment.as_ref()).and_then(|(path, fragment)| {
             let plan = self.coordinator.fragment_plan(&fragment.text(Some(1))).ok()?;

@@ -5,6 +5,7 @@
 //! ```
 
 use crate::change::{DocumentKey, Write};
+use crate::documents::blocks::may_refer_to_blocks;
 use crate::documents::request::DocumentRef;
 use crate::documents::shard_key::with_placement;
 use crate::documents::validation::add_warnings;
@@ -21,7 +22,7 @@ use phoenixmldb_shard::Change;
 use phoenixmldb_store::EncodedDocument;
 use phoenixmldb_store::unchanged::reuse_blocks;
 use phoenixmldb_types::limits::DOCUMENT_BYTES_MAX;
-use phoenixmldb_types::{Feature, MediaType, Metadata, Timestamp, content_type};
+use phoenixmldb_types::{MediaType, Metadata, Timestamp, content_type};
 use phoenixmldb_xdm::error::{Result, fail, quoted};
 use phoenixmldb_xdm::json_keys::{DuplicateKey, added_duplicate};
 use phoenixmldb_xdm::serialize::Parameters;
@@ -114,7 +115,7 @@ impl ChangeSet<'_> {
                 Source::Node(stored) => self.of_node(address, stored)?,
                 Source::Json(text) => EncodedDocument::from_text(text.as_bytes(), &ParseOptions::default())
                     .map_err(|error| fail("FODC0006", format!("cannot store {address} as JSON: {}", error.message)))?,
-                Source::Binary { bytes, media_type } => self.of_bytes(address, bytes, *media_type)?,
+                Source::Binary { bytes, media_type } => Self::of_bytes(address, bytes, *media_type)?,
                 Source::Document { address: source, overwrite } => {
                     if !*overwrite {
                         self.fetched(self.check_vacant(address))?;
@@ -240,10 +241,9 @@ impl ChangeSet<'_> {
         replaced.map_or(Ok(false), |content| content.is_json().map_err(unreadable))
     }
 
-    fn of_bytes(&self, address: &Address, bytes: &[u8], media_type: Option<&str>) -> Result<EncodedDocument> {
+    fn of_bytes(address: &Address, bytes: &[u8], media_type: Option<&str>) -> Result<EncodedDocument> {
         let media_type = MediaType::parse(media_type.unwrap_or(MediaType::UNKNOWN))
             .map_err(|error| fail("FORG0001", format!("cannot store {address}: {error}")))?;
-        self.fetched(self.reader.runtime.block_on(self.reader.coordinator.require(Feature::BinaryDocuments)))?;
         Ok(EncodedDocument::from_binary(bytes, media_type))
     }
 
@@ -256,7 +256,7 @@ impl ChangeSet<'_> {
         let indexed = coordinator.with_fetched_postings(&container, &info, content, scope.deadline);
         let content = self.fetched(runtime.block_on(indexed))?;
         let is_stored = info.stored.version != Timestamp::ZERO && content.is_whole();
-        if is_stored && self.fetched(runtime.block_on(coordinator.may_refer_to_blocks(&content)))? {
+        if is_stored && may_refer_to_blocks(&content) {
             return Ok(content.referring_to(info.stored.version).without_referred_blocks());
         }
         Ok(content)
@@ -321,7 +321,7 @@ impl ClusterReader {
             // With another shard key the document may go to a shard that has none of its blocks.
             let hash = |content: &EncodedDocument| content.placement.map(|placement| placement.hash);
             match before.filter(|before| hash(before) == hash(&content)) {
-                Some(before) if self.runtime.block_on(self.coordinator.may_refer_to_blocks(&content))? => {
+                Some(before) if may_refer_to_blocks(&content) => {
                     let damaged =
                         |error| CoordinatorError::Internal { what: "comparing blocks", reason: format!("{error}") };
                     reuse_blocks(content, before).map_err(damaged)

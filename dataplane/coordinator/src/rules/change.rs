@@ -18,8 +18,8 @@ use phoenixmldb_shard::{Outcome, Refusal, ShardCommand};
 use phoenixmldb_types::rules::changed_namespaces;
 use phoenixmldb_types::xquery_module::{ENDPOINTS_CONTAINER, MODULES_CONTAINER};
 use phoenixmldb_types::{
-    CallId, Code, ContainerName, ContainerRules, Feature, MapContainer, Namespaces, RulesUpdate, Schemas, Timestamp,
-    ValidationMode, boxed,
+    CallId, Code, ContainerChange, ContainerName, ContainerRules, Feature, MapContainer, Namespaces, RulesUpdate,
+    Schemas, Timestamp, ValidationMode, boxed,
 };
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -184,7 +184,7 @@ impl Coordinator {
                 format!("{name} is a system container; set rules on a container of data"),
             ));
         }
-        self.require(Feature::ContainerRules).await?;
+        self.require(Feature::ContainerRules)?;
         let mut rules = existing.map(|container| (*container.rules).clone()).unwrap_or_default();
         rules.revision += 1;
         if change.clears_namespaces {
@@ -231,7 +231,7 @@ impl Coordinator {
     ) -> Result<Option<Bundle>, CoordinatorError> {
         let slot = self.admit("container set", sources.time_left()).await?;
         let this = self.clone();
-        let extension = self.require(Feature::ExtendedSchemas).await;
+        let extension = self.require(Feature::ExtendedSchemas);
         run_engine(move || {
             let _slot = slot;
             let gathered = change.gather(frozen.as_ref(), &mut sources);
@@ -263,7 +263,9 @@ impl Coordinator {
             self.store_bundle(before, *stored_as, bundle, deadline).await?;
         }
         let update = RulesUpdate { container: before.id, rules };
-        let set = tokio::time::timeout_at(deadline, self.control().set_rules(&before.name, &update, call_id)).await;
+        let change = ContainerChange::Rules(update.clone().into());
+        let set =
+            tokio::time::timeout_at(deadline, self.control().change_container(&before.name, change, call_id)).await;
         let (after, is_applied) = set.map_err(|_| CoordinatorError::Deadline { limit })??;
         if is_applied && update.rules.schema_revision != before.rules.schema_revision {
             self.fence_shards(&after, limit).await?;

@@ -110,7 +110,6 @@ impl Round {
             TransportError::Failed(reason) => {
                 Err(CoordinatorError::Internal { what: "sending a request to a shard", reason })
             }
-            TransportError::OlderRelease => Err(CoordinatorError::OlderRelease),
             TransportError::Overloaded(what) => Err(CoordinatorError::Overloaded { what }),
             TransportError::ReadOnly(why) => Err(CoordinatorError::ReadOnly { why }),
             TransportError::ContainerDropped(container) => Err(CoordinatorError::ContainerDropped { container }),

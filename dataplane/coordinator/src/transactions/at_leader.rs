@@ -39,12 +39,12 @@ impl Coordinator {
         let placed = |(container, name)| PlacedDocument { shard, key: DocumentKey { container, name } };
         let priority = Priority { reservation, documents: documents.into_iter().map(placed).collect() };
         let owner = self.call().caller.user.clone();
-        self.conflicts.record_retry(failed, NextAttempt { owner, priority, shard: Some(shard) });
+        self.conflicts().record_retry(failed, NextAttempt { owner, priority, shard: Some(shard) });
     }
 
     /// Call it once a retry has begun, because only one transaction may inherit from a failed one.
     pub fn forget_retry(&self, failed: TxnHandle) {
-        self.conflicts.forget_retry(failed);
+        self.conflicts().forget_retry(failed);
     }
 
     /// A snapshot that costs no round trip, for a retry that has just got its reservations. It follows every commit that was

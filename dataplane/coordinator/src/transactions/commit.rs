@@ -86,7 +86,7 @@ impl Coordinator {
             // Asking first spares the logs a commit that would probably lose.
             let is_at_risk = |placed: &&PlacedDocument| {
                 buffer.writes.contains_key(&placed.key)
-                    && self.conflicts.is_contended(&placed.key)
+                    && self.conflicts().is_contended(&placed.key)
                     && !own.priority.documents.contains(placed)
             };
             let contended = Vec::from_iter(touched.iter().filter(is_at_risk).cloned());
@@ -141,7 +141,7 @@ impl Coordinator {
     ) -> Result<CommitDriver, CoordinatorError> {
         let phase_ms = commit_phase_ms(buffer.writes.len(), buffer.bytes(), limit);
         let deadline = Instant::now() + limit.min(Duration::from_millis(phase_ms));
-        self.check_names(buffer.writes.keys().map(|key| &key.name)).await?;
+        self.check_names(buffer.writes.keys().map(|key| &key.name))?;
         let start_ts = transaction.read_ts();
         let validated = if transaction.is_serializable() { &buffer.reads } else { &buffer.locked };
         let documents = buffer.writes.keys().chain(validated.documents.keys());
@@ -151,7 +151,7 @@ impl Coordinator {
         let contended = buffer
             .writes
             .keys()
-            .filter_map(|key| Some((self.conflicts.last_lost(key)?, key)))
+            .filter_map(|key| Some((self.conflicts().last_lost(key)?, key)))
             .max()
             .map(|(_, key)| key);
         let mut footprint = Footprint {

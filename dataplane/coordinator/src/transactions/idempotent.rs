@@ -59,7 +59,6 @@ impl Coordinator {
             let rule = "a read-only transaction commits nothing; omit the write id".to_owned();
             return Err(CoordinatorError::Field { field: "write_id", rule });
         }
-        self.require(Feature::IdempotentCommits).await?;
         let stamp = SessionStamp { fingerprint: Some(Fingerprint::of("transaction").field(digest).finish()), ..stamp };
         // The predecessor has looked for a commit when it failed.
         let predecessor = if let Retry::Of(failed) = retry { self.active_transaction(failed).ok() } else { None };

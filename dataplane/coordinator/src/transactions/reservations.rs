@@ -77,7 +77,7 @@ impl Coordinator {
 
     /// What a failed attempt of the same caller has left on this node.
     pub(super) fn next_attempt(&self, failed: TxnHandle) -> Option<NextAttempt> {
-        self.conflicts.retry(failed).filter(|next| self.call().caller.owns(next.owner.as_deref()))
+        self.conflicts().retry(failed).filter(|next| self.call().caller.owns(next.owner.as_deref()))
     }
 
     /// Waits for the documents that a failed attempt has lost.
@@ -144,14 +144,14 @@ impl Coordinator {
         touched
             .iter()
             .filter(|placed| is_lost(&placed.key))
-            .for_each(|placed| self.conflicts.record_document(&placed.key));
+            .for_each(|placed| self.conflicts().record_document(&placed.key));
         let mut priority =
             attempt.map_or_else(|| Priority::of_first(transaction.handle), |attempt| attempt.priority.clone());
-        priority.documents.extend(touched.iter().filter(|placed| self.conflicts.is_contended(&placed.key)).cloned());
+        priority.documents.extend(touched.iter().filter(|placed| self.conflicts().is_contended(&placed.key)).cloned());
         let priority = priority.next(transaction.begun.elapsed(), touched.iter().cloned());
         let mut shards = touched.iter().chain(&priority.documents).map(|placed| placed.shard);
         let shard = shards.next().filter(|first| shards.all(|other| other == *first));
-        self.conflicts
+        self.conflicts()
             .record_retry(transaction.handle, NextAttempt { owner: transaction.owner.clone(), priority, shard });
     }
 }

@@ -152,11 +152,10 @@ impl CommitDriver {
     /// locks, so both need the anchor to prepare. So does an anchor without a quorum: a failed prepare lets the other
     /// shards roll back at once, whereas a failed `CommitLast` leaves their locks until the anchor returns.
     pub(super) fn lets_anchor_commit_last(&self) -> bool {
-        let needed = if self.commit_stamp.is_some() { Feature::DelegatedWriteIds } else { Feature::AnchorLastCommits };
         self.plan.reads.is_empty()
             && self.stamp.is_none()
             && !self.coordinator.router().has_lost_quorum(self.txn.anchor)
-            && self.coordinator.router().map().is_ok_and(|map| map.supports(needed))
+            && (self.commit_stamp.is_none() || self.coordinator.require(Feature::DelegatedWriteIds).is_ok())
     }
 
     fn last_step(&self, epoch: Epoch, participants: &[ShardId]) -> TxnCommand {

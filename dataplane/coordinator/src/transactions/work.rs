@@ -2,6 +2,7 @@
 
 use crate::change::{DocumentKey, Write};
 use crate::coordinator::Coordinator;
+use crate::documents::blocks::may_refer_to_blocks;
 use crate::documents::encode::{bounded_metadata, encode_binary, encode_document};
 use crate::documents::prefetch::ReadOptions;
 use crate::documents::request::{DeleteRequest, DocumentInfo, DocumentRef, PutRequest, ReadAnswer};
@@ -364,10 +365,7 @@ impl Coordinator {
         }
         let metadata = request.metadata_to_write(stored.as_ref());
         let encoded = match &request.media_type {
-            Some(media_type) => {
-                self.require(Feature::BinaryDocuments).await?;
-                encode_binary(document, request.content, media_type, metadata.as_ref())?
-            }
+            Some(media_type) => encode_binary(document, request.content, media_type, metadata.as_ref())?,
             None => encode_document(document, request.content, metadata.as_ref())?,
         };
         let validation = self.validation(&container, deadline).await?;
@@ -426,7 +424,7 @@ impl Coordinator {
         let metadata = bounded_metadata(before.changed(request.remove, request.set))?;
         let content = EncodedDocument { metadata: Some(metadata.clone()), ..content };
         let mut content = self.with_fetched_postings(&container, &info, content, deadline).await?;
-        if info.stored.version != Timestamp::ZERO && content.is_whole() && self.may_refer_to_blocks(&content).await? {
+        if info.stored.version != Timestamp::ZERO && content.is_whole() && may_refer_to_blocks(&content) {
             content = content.referring_to(info.stored.version).without_referred_blocks();
         }
         self.buffer_write(&mut guard, document, Change::Put(content))?;

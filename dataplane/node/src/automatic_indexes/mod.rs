@@ -20,7 +20,9 @@ use phoenixmldb_executor::{Access, AccessObserver};
 use phoenixmldb_protocol::blocking::run_at_process_priority;
 use phoenixmldb_protocol::indexing::values::indexed_conditions;
 use phoenixmldb_store::{KvError, Snapshot};
-use phoenixmldb_types::{ClusterMap, ContainerId, Feature, IndexChange, IndexDefinition, IndexKey, MapContainer};
+use phoenixmldb_types::{
+    ClusterMap, ContainerChange, ContainerId, IndexChange, IndexDefinition, IndexKey, MapContainer,
+};
 use phoenixmldb_xquery::fulltext::WORDS_VERSION;
 use sample::Sample;
 use std::collections::{BTreeMap, BTreeSet};
@@ -99,7 +101,7 @@ impl AutomaticIndexes {
     pub(crate) async fn run(self: Arc<Self>, replicas: Arc<Replicas>, control: Arc<dyn ControlPlane>) {
         loop {
             replicas.ticker().tick(INDEX_REVIEW_INTERVAL_MS).await;
-            let Some(map) = replicas.map().filter(|map| map.supports(Feature::AutomaticIndexes)) else { continue };
+            let Some(map) = replicas.map() else { continue };
             let mut proposals = self.proposals(&map);
             let mut used = std::mem::take(&mut *self.used.lock());
             for container in &map.containers {
@@ -191,7 +193,8 @@ impl AutomaticIndexes {
     ) {
         let change = IndexChange::Observe { wanted, used: used.clone(), words_version: WORDS_VERSION };
         let limit = Duration::from_millis(INDEX_REPORT_MS_MAX);
-        let reported = tokio::time::timeout(limit, control.change_indexes(&container.name, &change, None)).await;
+        let call = control.change_container(&container.name, ContainerChange::Indexes(change), None);
+        let reported = tokio::time::timeout(limit, call).await;
         if !matches!(reported, Ok(Ok(_))) {
             tracing::debug!(container = %container.name, "reporting automatic indexes failed; will retry");
             self.used.lock().entry(container.id).or_default().extend(used);

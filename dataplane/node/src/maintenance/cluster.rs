@@ -35,7 +35,7 @@ impl Repair {
     async fn step(&mut self, coordinator: &Coordinator, map: &ClusterMap) -> Result<(), CoordinatorError> {
         let is_pending = |one: &&MapContainer| !self.done.contains(&one.id) && !planted::on(Bug::LossWithoutRepair);
         let Some(container) = map.containers.iter().filter(is_pending).min_by_key(|container| container.id) else {
-            return coordinator.control().call(&ControlRequest::RecordRepair(self.timeline)).await;
+            return coordinator.control().call(ControlRequest::RecordRepair(self.timeline)).await.map(drop);
         };
         let coordinator = coordinator.clone().meaning_container(Some(container.id));
         let limit = Duration::from_millis(DIRECTORY_REPAIR_PAGE_MS_MAX);
@@ -76,7 +76,7 @@ async fn purge_expired(replicas: &Replicas, coordinator: &Coordinator, map: &Clu
         |one: &&DeletedContainer| one.deleted_at <= ages.older_than(retention_ms(one, replicas.history_ms()));
     let expired: Vec<u64> = map.deleted.containers.iter().filter(has_expired).map(|one| one.map_version).collect();
     if !expired.is_empty()
-        && let Err(error) = coordinator.control().call(&ControlRequest::Purge(expired)).await
+        && let Err(error) = coordinator.control().call(ControlRequest::Purge(expired)).await
     {
         tracing::debug!(%error, "failed to purge deleted containers; will retry");
     }

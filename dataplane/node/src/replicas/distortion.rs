@@ -11,7 +11,7 @@ use futures::StreamExt;
 use futures::stream::FuturesUnordered;
 use phoenixmldb_raft::Peer;
 use phoenixmldb_shard::age::{Ages, Gaps};
-use phoenixmldb_types::{Feature, GroupId, MapNode, Timestamp};
+use phoenixmldb_types::{GroupId, MapNode, Timestamp};
 use std::time::Duration;
 use tokio::time::Instant;
 
@@ -51,10 +51,8 @@ impl Replicas {
     async fn ask_distortion(&self, node: &MapNode) -> Option<Bytes> {
         if node.name == self.own {
             self.tell_distortion().await.ok()
-        } else if self.supports(Feature::Leases) {
-            self.groups.request(&Peer::from(node), GroupId::CLOCK, Bytes::new()).await.ok()
         } else {
-            None
+            self.groups.request(&Peer::from(node), GroupId::CLOCK, Bytes::new()).await.ok()
         }
     }
 

@@ -26,8 +26,8 @@ impl Replicas {
         );
         let request = ControlRequest::RecordLogLoss { shards, intact_until };
         while let Ok(coordinator) = self.coordinator() {
-            match coordinator.control().call(&request).await {
-                Ok(()) => return self.unreported_losses.lock().clear(),
+            match coordinator.control().call(request.clone()).await {
+                Ok(_) => return self.unreported_losses.lock().clear(),
                 Err(error) => tracing::debug!(%error, "failed to record the loss of the write-ahead log; will retry"),
             }
             self.ticker().tick(RESOLVED_INTERVAL_MS).await;

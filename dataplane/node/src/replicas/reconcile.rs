@@ -114,7 +114,7 @@ impl Replicas {
                     next_second = self.ticker().next(RESOLVED_INTERVAL_MS);
                     self.feed_windows.evict_idle();
                 }
-                let announces = known.supports(Feature::Leases) && !led.is_empty() && self.is_distributed(&known);
+                let announces = !led.is_empty() && self.is_distributed(&known);
                 if announces && (is_new_second || has_new_shard) {
                     let (this, timestamps) = (self.clone(), timestamps.clone());
                     tokio::spawn(async move { this.announce_resolved(led, &timestamps).await });
@@ -300,7 +300,7 @@ impl Replicas {
             self.fail_back(group, placed, token.term).await;
         }
         let is_maintained = self.maintain(shard, group, token, timestamps).await;
-        let was_unresolved = self.log_resolved(shard, group, token, map, timestamps).await;
+        let was_unresolved = self.log_resolved(shard, group, token, timestamps).await;
         if let Some(split) = map.shards.split.as_ref().filter(|split| split.parent == shard && !split.is_canceled) {
             // Later rounds return from here at once, so they keep the shard maintained meanwhile.
             futures::join!(self.drive_split(leading, split), self.build_derived_data(shard, group, token));

@@ -11,14 +11,13 @@ use crate::limits::RESOLVED_INTERVAL_MS;
 use crate::timestamps::Timestamps;
 use bytes::Bytes;
 use phoenixmldb_protocol::transport::TransportError;
-use phoenixmldb_raft::status::DiskState;
 use phoenixmldb_raft::{LeaderToken, RaftGroup, Watermark};
 use phoenixmldb_shard::txn::lock;
 use phoenixmldb_shard::{ShardCommand, meta};
 use phoenixmldb_store::KvError;
 use phoenixmldb_store::keyspace::MetaTag;
 use phoenixmldb_types::planted::{self, Bug};
-use phoenixmldb_types::{ClusterMap, Feature, GroupId, ShardId, Timestamp};
+use phoenixmldb_types::{ClusterMap, GroupId, ShardId, Timestamp};
 use std::time::Duration;
 
 impl Replicas {
@@ -43,7 +42,6 @@ impl Replicas {
         shard: ShardId,
         group: &RaftGroup,
         token: LeaderToken,
-        map: &ClusterMap,
         timestamps: &Timestamps,
     ) -> bool {
         let has_new_commit = {
@@ -51,18 +49,15 @@ impl Replicas {
             let at = |tag| meta::timestamp(&*view, shard, tag).unwrap_or_default();
             at(MetaTag::LastCommit) > at(MetaTag::Resolved)
         };
-        let cannot_announce = !map.supports(Feature::Leases) && self.is_distributed(map);
-        // Followers with exhausted disks need their allowance for entries that cannot be omitted.
-        let has_space = group.blocking_disks(DiskState::Exhausted).is_empty();
         // Waits for registered writes that may commit at or below `ts`. Writes that register later get larger timestamps.
-        if (has_new_commit || cannot_announce && has_space)
+        if has_new_commit
             && let Ok(ts) = timestamps.next().await
             && self.wait_decided(shard, group, ts).await.is_ok()
         {
             let command = ShardCommand::AdvanceResolved { ts };
             drop(group.propose_as(token, Bytes::from(command.to_bytes())).await);
         }
-        has_new_commit || cannot_announce
+        has_new_commit
     }
 
     /// Resolves one timestamp on all these shards, and announces it to their followers.

@@ -152,9 +152,8 @@ impl ContainerRpc {
         let map = coordinator.router().map().ok();
         let info = Some(container_to_wire(map.as_deref(), &container, counts));
         let mut response = GetContainerResponse { container: info, ..GetContainerResponse::default() };
-        if (with_statistics || per_shard)
-            && let Some(shards) = coordinator.statistics(&container, limit).await.map_err(status)?
-        {
+        if with_statistics || per_shard {
+            let shards = coordinator.statistics(&container, limit).await.map_err(status)?;
             add_statistics(&mut response, &shards, per_shard);
         }
         Ok(Response::new(response))

@@ -1,26 +1,12 @@
 //! Turns the documents of a batch read into a response of limited size.
 
 use super::wire::{document_text, document_to_wire, metadata_to_wire};
-use crate::error::status;
-use phoenixmldb_coordinator::CoordinatorError;
 use phoenixmldb_coordinator::documents::{BatchEntry, DocumentInfo};
-use phoenixmldb_proto::PublicError;
 use phoenixmldb_proto::v1::{DocumentFormat, GetDocumentResponse, GetDocumentsResponse};
 use phoenixmldb_protocol::blocking::run_blocking;
 use phoenixmldb_store::EncodedDocument;
-use phoenixmldb_types::Code;
 use phoenixmldb_types::limits::BATCH_BYTES_MAX;
 use prost::Message;
-use tonic::Status;
-
-/// Clients fall back to single reads when a node does not know the call, so a replica that does not must look the same.
-pub(super) fn batch_status(error: CoordinatorError) -> Status {
-    if !matches!(error, CoordinatorError::OlderRelease) {
-        return status(error);
-    }
-    let message = "a node of the cluster runs a release without GetDocuments";
-    PublicError::new(Code::Unsupported, message).help("use GetDocument until all nodes are upgraded").into()
-}
 
 /// `None` if the document cannot be serialized. Reading it alone reports why.
 fn serialize(info: DocumentInfo, content: &EncodedDocument) -> Option<GetDocumentResponse> {

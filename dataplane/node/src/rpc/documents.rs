@@ -1,6 +1,6 @@
 //! `DocumentService`, through this node's coordinator.
 
-use super::document_batches::{batch_response, batch_status};
+use super::document_batches::batch_response;
 use super::document_streams::{binary_pieces_of, next_piece, pieces_of, text_of};
 use super::page_token;
 use super::wire::{
@@ -182,7 +182,7 @@ impl DocumentRpc {
         let GetDocumentsRequest { container, names, consistency, at_timestamp } = request.into_inner();
         let consistency = consistency_from_wire(consistency);
         let asked = GetManyRequest { container: &container, names: &names, consistency, at: at_timestamp };
-        let (entries, served) = coordinator.get_documents(asked, limit).await.map_err(batch_status)?;
+        let (entries, served) = coordinator.get_documents(asked, limit).await.map_err(status)?;
         Ok(Response::new(GetDocumentsResponse { read: self.read_info(&served), ..batch_response(names, entries) }))
     }
 

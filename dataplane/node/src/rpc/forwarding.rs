@@ -8,8 +8,6 @@
 //! | `CommitTransaction` | the transaction is settled on the shards: it has committed, or it is aborted now |
 //! | `TransactionExecute` without a write id | `OUTCOME_UNKNOWN` if the call may have arrived |
 //! | all others | `NOT_LEADER` with that node's address, which the client may be able to reach |
-//!
-//! A node of an earlier release accepts no forwarded calls, so its clients always get `NOT_LEADER`.
 
 use super::transaction_id::TransactionId;
 use super::transactions::{ExecuteStream, TransactionRpc, with_result};
@@ -173,7 +171,7 @@ impl ForwardingRpc {
                 let message = format!("the query may have run on {name}, which coordinates the transaction: {reason}");
                 PublicError::new(Code::OutcomeUnknown, message).help("roll back and retry the transaction").into()
             }
-            ForwardFailure::Lost(_) | ForwardFailure::Unreachable | ForwardFailure::Unsupported => redirect.clone(),
+            ForwardFailure::Lost(_) | ForwardFailure::Unreachable => redirect.clone(),
         };
         let envelope = envelope("TransactionExecute", &request, &call);
         let mut responses = self.forwarder.execute(&remote.node, envelope).await.map_err(&failed)?;
@@ -189,7 +187,6 @@ impl ForwardingRpc {
         };
         let unsettled = match self.forward(&remote, "CommitTransaction", &request).await {
             Ok(answer) => return answer,
-            Err(ForwardFailure::Unsupported) => return Err(self.redirect(&remote)),
             Err(ForwardFailure::Unreachable) => self.redirect(&remote),
             Err(ForwardFailure::Lost(reason)) => {
                 let reason = format!("its coordinator {} did not respond: {reason}", remote.node.name);
@@ -213,12 +210,10 @@ impl ForwardingRpc {
     }
 
     async fn show(&self, request: Request<GetTransactionRequest>) -> Answer<GetTransactionResponse> {
-        if let Some(remote) = self.remote(&request.get_ref().transaction_id) {
-            match self.forward(&remote, "GetTransaction", &request).await {
-                Ok(answer) => return answer,
-                Err(ForwardFailure::Unsupported) => return Err(self.redirect(&remote)),
-                Err(ForwardFailure::Unreachable | ForwardFailure::Lost(_)) => {}
-            }
+        if let Some(remote) = self.remote(&request.get_ref().transaction_id)
+            && let Ok(answer) = self.forward(&remote, "GetTransaction", &request).await
+        {
+            return answer;
         }
         self.local.show(request).await
     }
@@ -236,7 +231,7 @@ impl TransactionService for ForwardingRpc {
         let answer = async {
             // A coordinator of an earlier release would ignore the field.
             if request.get_ref().for_update {
-                self.local.coordinator.require(Feature::Reservations).await.map_err(status)?;
+                self.local.coordinator.require(Feature::Reservations).map_err(status)?;
             }
             match self.remote(&request.get_ref().transaction_id) {
                 Some(remote) => self.forward_or_redirect(&remote, "TransactionGet", &request).await,

@@ -8,12 +8,13 @@ use crate::limits::{SCRUB_POLL_MS, SCRUB_RETRY_MS_MAX, SCRUB_RETRY_MS_MIN};
 use crate::metrics::counters::increment;
 use crate::replicas::Replicas;
 use phoenixmldb_engine::{RocksEngine, TableError};
+use phoenixmldb_raft::durable_file::write_durably;
 use phoenixmldb_raft::{StateFault, blocking};
 use phoenixmldb_store::Cf;
 use phoenixmldb_types::clock::Clock;
 use phoenixmldb_types::{ClusterMap, Feature, GroupId, NodeName, ShardId};
-use std::fs::{self, File};
-use std::io::{self, Write};
+use std::fs;
+use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -77,15 +78,6 @@ fn name(group: GroupId) -> String {
 
 fn is_on(map: &ClusterMap) -> bool {
     map.supports(Feature::Scrub) && map.settings.scrub_interval_ms > 0
-}
-
-fn write_durably(path: &Path, record: &Record) -> io::Result<()> {
-    let partial = path.with_extension("partial");
-    let mut file = File::create(&partial)?;
-    file.write_all(&serde_json::to_vec(record)?)?;
-    file.sync_all()?;
-    fs::rename(&partial, path)?;
-    path.parent().map_or(Ok(()), |directory| File::open(directory)?.sync_all())
 }
 
 impl Scrubber {
@@ -429,7 +421,7 @@ impl Scrubber {
         let before = self.record.clone();
         self.record.begin_repair(finding, is_whole, self.clock.wall_ms());
         // A repair that is not counted could be repeated without end by a node that keeps crashing.
-        if let Err(error) = blocking(|| write_durably(&self.file, &self.record)) {
+        if let Err(error) = self.save() {
             self.record = before;
             return Ok(Err(format!("{} cannot be written: {error}", self.file.display())));
         }
@@ -498,8 +490,12 @@ impl Scrubber {
         report.repaired = self.record.notice(now_ms).map(str::to_owned);
     }
 
+    fn save(&self) -> io::Result<()> {
+        blocking(|| write_durably(&self.file, &serde_json::to_vec(&self.record)?))
+    }
+
     fn save_or_warn(&self) {
-        if let Err(error) = blocking(|| write_durably(&self.file, &self.record)) {
+        if let Err(error) = self.save() {
             tracing::warn!(%error, "cannot write {}; after a restart the scrub will repeat work", self.file.display());
         }
     }

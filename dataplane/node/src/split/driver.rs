@@ -7,8 +7,8 @@ use super::registry::Claim;
 use crate::error::failed;
 use crate::limits::{
     SPLIT_DRAIN_MS_MAX, SPLIT_DRAIN_POLL_MS, SPLIT_IMPORT_MS_MAX, SPLIT_IMPORT_RETRY_MS, SPLIT_LAST_PASS_MS,
-    SPLIT_LAST_PASS_MS_MAX, SPLIT_RECORD_INTERVAL_MS, SPLIT_RETRY_MS, SPLIT_UPLOAD_WAIT_MS_MAX, SPLIT_YIELD_FACTOR_MAX,
-    SPLIT_YIELD_WRITES_MIN,
+    SPLIT_LAST_PASS_MS_MAX, SPLIT_OBSTACLE_POLL_MS, SPLIT_RECORD_INTERVAL_MS, SPLIT_RETRY_MS, SPLIT_UPLOAD_WAIT_MS_MAX,
+    SPLIT_YIELD_FACTOR_MAX, SPLIT_YIELD_WRITES_MIN,
 };
 use crate::replicas::{Leading, Replicas};
 use futures::future::try_join_all;
@@ -137,7 +137,7 @@ impl Driver<'_> {
             let waited = ready_since.get_or_insert_with(Instant::now).elapsed();
             if waited < Duration::from_millis(SPLIT_UPLOAD_WAIT_MS_MAX) && self.read(upload::has_open)? {
                 self.claim.set_waits_for("a streamed put to finish".to_owned());
-                sleep(Duration::from_millis(SPLIT_LAST_PASS_MS)).await;
+                sleep(Duration::from_millis(SPLIT_OBSTACLE_POLL_MS)).await;
                 continue;
             }
             reach("before", "seal").await;
@@ -262,7 +262,7 @@ impl Driver<'_> {
                 }
             };
             self.claim.set_waits_for(obstacle);
-            sleep(Duration::from_millis(SPLIT_LAST_PASS_MS)).await;
+            sleep(Duration::from_millis(SPLIT_OBSTACLE_POLL_MS)).await;
         }
     }
 

@@ -8,7 +8,7 @@ use phoenixmldb_shard::txn::record;
 use phoenixmldb_shard::txn::unfinished::{self, UnfinishedTxn};
 use phoenixmldb_shard::txn::{TxnStatus, lock};
 use phoenixmldb_types::planted::{self, Bug};
-use phoenixmldb_types::{Feature, ShardId, Timestamp, TxnId};
+use phoenixmldb_types::{ShardId, Timestamp, TxnId};
 use std::collections::BTreeMap;
 
 impl Replicas {
@@ -46,7 +46,7 @@ impl Replicas {
         txn: TxnId,
         commit_ts: Timestamp,
     ) -> Result<Option<TxnStatus>, TransportError> {
-        if txn.anchor != shard || !self.supports(Feature::AnchorLastCommits) {
+        if txn.anchor != shard {
             return Ok(None);
         }
         let committed =

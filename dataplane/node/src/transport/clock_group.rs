@@ -7,7 +7,7 @@ use crate::oracle_search::OracleMembers;
 use crate::replicas::Replicas;
 use phoenixmldb_proto::internal::{GrantRequest, RequestContext};
 use phoenixmldb_protocol::transport::TransportError;
-use phoenixmldb_types::{Feature, MapNode, NodeName, Timestamp};
+use phoenixmldb_types::{MapNode, NodeName, Timestamp};
 use std::sync::Arc;
 
 pub struct ClockGroup {
@@ -30,10 +30,7 @@ impl OracleMembers for ClockGroup {
         if member.name == self.own {
             return self.replicas.grant(count).await;
         }
-        if is_known_leader
-            && self.replicas.supports(Feature::Leases)
-            && let Some(first) = self.replicas.request_grant(member, count).await?
-        {
+        if is_known_leader && let Some(first) = self.replicas.request_grant(member, count).await? {
             return Ok(first);
         }
         let context = RequestContext {

@@ -19,8 +19,6 @@ use tonic::Status;
 /// Why a forwarded call has no response.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) enum ForwardFailure {
-    /// The node runs a release that accepts no forwarded calls.
-    Unsupported,
     /// The call did not arrive.
     Unreachable,
     /// The call may have been executed, for this reason.
@@ -29,13 +27,7 @@ pub(crate) enum ForwardFailure {
 
 impl From<Status> for ForwardFailure {
     fn from(status: Status) -> Self {
-        if status.code() == tonic::Code::Unimplemented {
-            Self::Unsupported
-        } else if may_have_happened(&status) {
-            Self::Lost(PublicError::from(&status).message)
-        } else {
-            Self::Unreachable
-        }
+        if may_have_happened(&status) { Self::Lost(PublicError::from(&status).message) } else { Self::Unreachable }
     }
 }
 

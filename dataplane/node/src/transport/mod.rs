@@ -48,8 +48,8 @@ use phoenixmldb_protocol::query_info::QueryInfo;
 use phoenixmldb_protocol::query_totals::QueryTotals;
 use phoenixmldb_protocol::transport::{
     BatchRead, BatchReadRequest, BlocksRequest, ContentWanted, DocumentStream, FragmentRequest, FragmentStart,
-    FragmentStream, LostContact, PageRequest, Read, ReadRequest, Served, ShardChanges, ShardChangesRequest, ShardPage,
-    ShardTransport, ShardVersions, ShardVersionsRequest, Stored, TransportError, Unfinished,
+    LostContact, PageRequest, Read, ReadRequest, Served, ShardChanges, ShardChangesRequest, ShardPage, ShardTransport,
+    ShardVersions, ShardVersionsRequest, Stored, TransportError, Unfinished,
 };
 use phoenixmldb_shard::txn::TxnStatus;
 use phoenixmldb_shard::{Outcome, Refusal, ShardCommand};
@@ -223,7 +223,6 @@ impl ShardTransport for NodeTransport {
         self.read_remote(node, shard, read, limit, async move {
             match client.get_many(request).await {
                 Ok(answer) => answer.into_inner().documents.into_iter().map(document).collect(),
-                Err(status) if status.code() == tonic::Code::Unimplemented => Err(TransportError::OlderRelease),
                 Err(status) => Err(error_from_wire(&status)),
             }
         })
@@ -315,7 +314,6 @@ impl ShardTransport for NodeTransport {
         with_limit(limit, async move {
             match client.blocks(request).await {
                 Ok(answer) => Ok(answer.into_inner().blocks.into_iter().map(Vec::from).collect()),
-                Err(status) if status.code() == tonic::Code::Unimplemented => Err(TransportError::OlderRelease),
                 Err(status) => Err(error_from_wire(&status)),
             }
         })
@@ -378,33 +376,6 @@ impl ShardTransport for NodeTransport {
             async move { transport.read_remote(&node, shard, read, limit, start).await }.boxed()
         };
         multiplex::request(start, call).into_iter().zip(shards).map(limited).collect()
-    }
-
-    async fn fragment(
-        &self,
-        node: &MapNode,
-        shard: ShardId,
-        request: Arc<FragmentRequest>,
-        limit: Duration,
-    ) -> Result<FragmentStream, TransportError> {
-        if node.name == self.own {
-            return with_limit(limit, self.replicas.fragments(&[shard], request, limit, Reader::Local).remove(0)).await;
-        }
-        let read = request.read;
-        let wire = fragment_wire::request_to_wire(self.context(limit), shard, &request);
-        let mut client = self.peers.query_client(&node.peer_address)?;
-        self.read_remote(node, shard, read, limit, async move {
-            let stream = open_stream(async move { client.fragment(wire).await })
-                .await
-                .map_err(|status| error_from_wire(&status))?
-                .into_inner();
-            let parts = stream.map(|part| match part {
-                Ok(part) => fragment_wire::part_from_wire(part),
-                Err(status) => Err(error_from_wire(&status)),
-            });
-            Ok(parts.boxed())
-        })
-        .await
     }
 
     async fn scan(
@@ -482,7 +453,6 @@ impl ShardTransport for NodeTransport {
         self.call_remote(shard, limit, async move {
             match client.digest(request).await {
                 Ok(answer) => Ok(Digest(answer.into_inner().digest)),
-                Err(status) if status.code() == tonic::Code::Unimplemented => Err(TransportError::OlderRelease),
                 Err(status) => Err(error_from_wire(&status)),
             }
         })
@@ -495,16 +465,15 @@ impl ShardTransport for NodeTransport {
         shard: ShardId,
         container: ContainerId,
         limit: Duration,
-    ) -> Result<Option<ContainerStatistics>, TransportError> {
+    ) -> Result<ContainerStatistics, TransportError> {
         if node.name == self.own {
-            return with_limit(limit, self.replicas.statistics(shard, container, limit)).await.map(Some);
+            return with_limit(limit, self.replicas.statistics(shard, container, limit)).await;
         }
         let request = ShardCountRequest { context: self.context(limit), shard: shard.0, container: container.0 };
         let mut client = self.peers.client(&node.peer_address)?;
         self.call_remote(shard, limit, async move {
             match client.statistics(request).await {
-                Ok(answer) => Ok(Some(statistics_from_wire(answer.into_inner()))),
-                Err(status) if status.code() == tonic::Code::Unimplemented => Ok(None),
+                Ok(answer) => Ok(statistics_from_wire(answer.into_inner())),
                 Err(status) => Err(error_from_wire(&status)),
             }
         })

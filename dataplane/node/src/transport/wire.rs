@@ -44,7 +44,6 @@ pub(crate) fn error_to_wire(error: TransportError) -> PublicError {
         TransportError::ReadOnly(why) => PublicError::new(Code::ReadOnly, why),
         TransportError::Unreachable(reason) => PublicError::new(Code::ShardUnavailable, reason),
         TransportError::Lost(reason) => PublicError::new(Code::ShardUnavailable, reason).with("lost", true),
-        TransportError::OlderRelease => PublicError::new(Code::Internal, message),
         TransportError::Failed(reason) => PublicError::new(Code::Internal, reason),
         TransportError::Query { code, message, offset } => {
             let error = PublicError::new(Code::QueryDynamic, message).with("xquery_code", code);

@@ -4,10 +4,7 @@ use super::World;
 use phoenixmldb_controller::link::Link;
 use phoenixmldb_coordinator::{ControlPlane, CoordinatorError};
 use phoenixmldb_proto::PublicError;
-use phoenixmldb_types::{
-    CallId, ClusterMap, ContainerId, ContainerName, ContainerOptions, ControlRequest, IndexChange, MapContainer,
-    RetentionChange, RulesUpdate,
-};
+use phoenixmldb_types::{ClusterMap, ContainerChange, ContainerRequest, ControlRequest, ControlResponse};
 use std::sync::{Arc, Weak};
 
 pub(super) struct Linked(pub(super) Link);
@@ -18,65 +15,8 @@ fn refused(error: PublicError) -> CoordinatorError {
 
 #[phoenixmldb_types::boxed]
 impl ControlPlane for Linked {
-    async fn create_container(
-        &self,
-        name: &ContainerName,
-        options: &ContainerOptions,
-        if_not_exists: bool,
-        call_id: Option<CallId>,
-    ) -> Result<(MapContainer, bool), CoordinatorError> {
-        let created = self.0.client().create_container(name, options, if_not_exists, call_id);
-        self.0.then_fetch_map(created).await.map_err(refused)
-    }
-
-    async fn delete_container(
-        &self,
-        name: &ContainerName,
-        if_exists: bool,
-        call_id: Option<CallId>,
-    ) -> Result<Option<ContainerId>, CoordinatorError> {
-        self.0.then_fetch_map(self.0.client().delete_container(name, if_exists, call_id)).await.map_err(refused)
-    }
-
-    async fn rename_container(
-        &self,
-        name: &ContainerName,
-        new_name: &ContainerName,
-        call_id: Option<CallId>,
-    ) -> Result<MapContainer, CoordinatorError> {
-        self.0.then_fetch_map(self.0.client().rename_container(name, new_name, call_id)).await.map_err(refused)
-    }
-
-    async fn set_rules(
-        &self,
-        name: &ContainerName,
-        update: &RulesUpdate,
-        call_id: Option<CallId>,
-    ) -> Result<(MapContainer, bool), CoordinatorError> {
-        self.0.then_fetch_map(self.0.client().set_rules(name, update, call_id)).await.map_err(refused)
-    }
-
-    async fn update_container(
-        &self,
-        name: &ContainerName,
-        change: RetentionChange,
-        call_id: Option<CallId>,
-    ) -> Result<MapContainer, CoordinatorError> {
-        self.0.then_fetch_map(self.0.client().update_container(name, change, call_id)).await.map_err(refused)
-    }
-
-    async fn change_indexes(
-        &self,
-        name: &ContainerName,
-        change: &IndexChange,
-        call_id: Option<CallId>,
-    ) -> Result<(MapContainer, bool), CoordinatorError> {
-        self.0.then_fetch_map(self.0.client().change_indexes(name, change, call_id)).await.map_err(refused)
-    }
-
-    async fn call(&self, request: &ControlRequest) -> Result<(), CoordinatorError> {
-        self.0.client().call(request).await.map_err(refused)?;
-        self.refresh().await
+    async fn call(&self, request: ControlRequest) -> Result<ControlResponse, CoordinatorError> {
+        self.0.call(request).await.map_err(refused)
     }
 
     async fn refresh(&self) -> Result<(), CoordinatorError> {
@@ -107,70 +47,28 @@ impl Scripted {
 
 #[phoenixmldb_types::boxed]
 impl ControlPlane for Scripted {
-    async fn create_container(
-        &self,
-        name: &ContainerName,
-        _: &ContainerOptions,
-        _: bool,
-        _: Option<CallId>,
-    ) -> Result<(MapContainer, bool), CoordinatorError> {
-        let there = self.change(|world| world.change_container(name, true))?.container(name).cloned();
-        Ok((there.ok_or_else(|| CoordinatorError::ContainerNotFound { name: name.to_string() })?, true))
-    }
-
-    async fn delete_container(
-        &self,
-        name: &ContainerName,
-        _: bool,
-        _: Option<CallId>,
-    ) -> Result<Option<ContainerId>, CoordinatorError> {
-        let mut deleted = None;
-        self.change(|world| {
-            deleted = world.map().container(name).map(|known| known.id);
-            world.change_container(name, false);
-        })?;
-        Ok(deleted)
-    }
-
-    async fn rename_container(
-        &self,
-        _: &ContainerName,
-        _: &ContainerName,
-        _: Option<CallId>,
-    ) -> Result<MapContainer, CoordinatorError> {
-        Err(not_simulated("renaming a container"))
-    }
-
-    async fn set_rules(
-        &self,
-        _: &ContainerName,
-        _: &RulesUpdate,
-        _: Option<CallId>,
-    ) -> Result<(MapContainer, bool), CoordinatorError> {
-        Err(not_simulated("setting the rules of a container"))
-    }
-
-    async fn update_container(
-        &self,
-        name: &ContainerName,
-        change: RetentionChange,
-        _: Option<CallId>,
-    ) -> Result<MapContainer, CoordinatorError> {
-        let there = self.change(|world| world.change_retention(name, change))?.container(name).cloned();
-        there.ok_or_else(|| CoordinatorError::ContainerNotFound { name: name.to_string() })
-    }
-
-    async fn change_indexes(
-        &self,
-        _: &ContainerName,
-        _: &IndexChange,
-        _: Option<CallId>,
-    ) -> Result<(MapContainer, bool), CoordinatorError> {
-        Err(not_simulated("changing indexes through a coordinator"))
-    }
-
-    async fn call(&self, _: &ControlRequest) -> Result<(), CoordinatorError> {
-        Err(not_simulated("calling the control leader"))
+    async fn call(&self, request: ControlRequest) -> Result<ControlResponse, CoordinatorError> {
+        let ControlRequest::Container(ContainerRequest { name, change, .. }) = &request else {
+            return Err(not_simulated("calling the control leader"));
+        };
+        let map = match change {
+            ContainerChange::Create { .. } => self.change(|world| world.change_container(name, true))?,
+            ContainerChange::Retention(change) => self.change(|world| world.change_retention(name, *change))?,
+            ContainerChange::Delete { .. } => {
+                let mut deleted = None;
+                self.change(|world| {
+                    deleted = world.map().container(name).map(|known| known.id);
+                    world.change_container(name, false);
+                })?;
+                return Ok(deleted.map_or(ControlResponse::Done, ControlResponse::Deleted));
+            }
+            ContainerChange::Rename(_) | ContainerChange::Rules(_) | ContainerChange::Indexes(_) => {
+                return Err(not_simulated("changing a container"));
+            }
+        };
+        let container =
+            map.container(name).ok_or_else(|| CoordinatorError::ContainerNotFound { name: name.to_string() })?;
+        Ok(ControlResponse::Container(container.clone().into(), true))
     }
 
     async fn refresh(&self) -> Result<(), CoordinatorError> {

@@ -6,7 +6,9 @@ use super::{MAP_DELAY_MS_MAX, Node, World};
 use phoenixmldb_raft::testing::Dice;
 use phoenixmldb_state::{CompleteIndexes, change_container};
 use phoenixmldb_types::shard_map::Replica;
-use phoenixmldb_types::{ClusterMap, ContainerName, GroupId, IndexChange, MapNode, RetentionChange, ShardId};
+use phoenixmldb_types::{
+    ClusterMap, ContainerChange, ContainerName, ControlRequest, GroupId, IndexChange, MapNode, RetentionChange, ShardId,
+};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -99,7 +101,8 @@ impl World {
     /// Asks for a change of the indexes of a container, which may be refused.
     pub(crate) async fn change_indexes(self: &Arc<Self>, name: &ContainerName, change: &IndexChange) {
         if self.config.controllers {
-            return drop(self.operator.change_indexes(name, change, None).await);
+            let request = ControlRequest::container(name, ContainerChange::Indexes(change.clone()), None);
+            return drop(self.operator.call(request).await);
         }
         let mut map = ClusterMap::clone(&self.map());
         map.version += 1;

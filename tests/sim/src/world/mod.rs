@@ -54,10 +54,12 @@ use phoenixmldb_node::timestamps::Timestamps;
 use phoenixmldb_proto::PublicError;
 use phoenixmldb_raft::testing::{SimLog, SimNetwork};
 use phoenixmldb_raft::{Groups, Peer, RaftGroup};
-use phoenixmldb_state::Command;
 use phoenixmldb_store::MemoryKv;
+use phoenixmldb_types::generation::BASELINE_GENERATION;
 use phoenixmldb_types::shard_map::Replica;
-use phoenixmldb_types::{ClusterMap, ContainerOptions, GENERATION, GroupId, NodeName, RaftId, Settings};
+use phoenixmldb_types::{
+    ClusterMap, ContainerChange, ContainerOptions, ControlRequest, GENERATION, GroupId, NodeName, RaftId, Settings,
+};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};
 use std::time::Duration;
@@ -74,9 +76,6 @@ const SLOW_SYNC_MS_MAX: u64 = 30;
 
 /// Longest time until the cluster is formed, in simulated milliseconds.
 const FORMING_MS_MAX: u64 = 30_000;
-
-/// The generation of release 0.2.0, at which some seeds begin.
-const FIRST_GENERATION: u32 = 10;
 
 /// True for a quarter of the seeds, with both isolation levels among them.
 fn is_upgraded_midway(seed: u64) -> bool {
@@ -243,7 +242,7 @@ impl World {
             lost_logs: AtomicU64::new(0),
             is_in_doubt: AtomicBool::new(false),
             generation: AtomicU32::new(if config.controllers && is_upgraded_midway(seed) {
-                FIRST_GENERATION
+                BASELINE_GENERATION
             } else {
                 GENERATION
             }),
@@ -269,20 +268,13 @@ impl World {
                 drop(self.nodes[at].map.subscribe().wait_for(|map| map.as_deref().is_some_and(has)).await);
             }
         };
-        until_all_have(&|map| map.shards.is_formed()).await;
+        until_all_have(&|map| map.shards.is_formed() && map.generation >= self.generation_of_nodes()).await;
         let pause = || tokio::time::sleep(Duration::from_millis(100));
-        // This release raises the generation only to its own, so this is the proposal of an earlier leader.
-        while self.control_state().is_none_or(|state| state.cluster_generation() < self.generation_of_nodes()) {
-            let raise =
-                Command::CompleteIndexes { all: Vec::new(), known_by_all: self.generation_of_nodes(), now_ms: 0 };
-            if let Some(leader) = self.leading(GroupId::CONTROL).and_then(|running| running.controller()) {
-                drop(leader.propose(&raise).await);
-            }
-            pause().await;
-        }
         for (name, shard_key_path) in containers() {
             let options = ContainerOptions { strip_whitespace: false, shard_key_path, indexes: indexes() };
-            while self.operator.create_container(&name, &options, true, None).await.is_err() {
+            let create =
+                ControlRequest::container(&name, ContainerChange::Create { options, if_not_exists: true }, None);
+            while self.operator.call(create.clone()).await.is_err() {
                 pause().await;
             }
         }

@@ -7,7 +7,7 @@ use phoenixmldb_proto::PublicError;
 use phoenixmldb_proto::admin::{RecoverQuorumRequest, RecoverQuorumResponse};
 use phoenixmldb_raft::ABANDONED;
 use phoenixmldb_sim::ClusterConfig;
-use phoenixmldb_types::{Code, ContainerName, ContainerOptions};
+use phoenixmldb_types::{Code, ContainerChange, ContainerName, ContainerOptions, ControlRequest, ControlResponse};
 use std::time::Duration;
 use tokio::time::{sleep, timeout};
 
@@ -75,7 +75,11 @@ fn an_outdated_controller_keeps_what_only_the_data_nodes_know() {
     operate(ClusterConfig { copies: 5, ..nodes(5) }, async |cluster| {
         let create = async |name: &str| {
             let name = ContainerName::parse(name).unwrap();
-            cluster.world.operator.create_container(&name, &ContainerOptions::default(), false, None).await.unwrap().0
+            let create = ContainerChange::Create { options: ContainerOptions::default(), if_not_exists: false };
+            match cluster.world.operator.call(ControlRequest::container(&name, create, None)).await.unwrap() {
+                ControlResponse::Container(container, _) => *container,
+                other => panic!("{other:?}"),
+            }
         };
         cluster.kill("node3").await;
         let late = create("late").await;

@@ -8,6 +8,7 @@ mod conflicts;
 mod connectivity;
 mod containers;
 mod contention;
+mod control_calls;
 mod control_recovery;
 mod data_loss;
 mod deletions;

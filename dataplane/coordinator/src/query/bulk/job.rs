@@ -133,7 +133,7 @@ impl Coordinator {
         at: Timestamp,
         deadline: Instant,
     ) -> Result<Job, CoordinatorError> {
-        self.require(Feature::BulkUpdates).await?;
+        self.require(Feature::BulkUpdates)?;
         let BulkRequest { query, encoded_variables, start_after } = request;
         if !start_after.is_empty() {
             let invalid = |error| CoordinatorError::Field { field: "start_after", rule: format!("{error}") };

@@ -1,0 +1,189 @@
+//! The calls to the control leader for operators and for certificates.
+
+use super::client::{ControlClient, Timeouts, ask};
+use crate::json;
+use bytes::Bytes;
+use phoenixmldb_proto::PublicError;
+use phoenixmldb_proto::admin::{
+    BalanceView, ChangeSettingsRequest, ChangeSettingsResponse, ClusterSnapshot, FinalizeUpgradeResponse, LastBackup,
+    ListEventsResponse, MarkRestoreRequest, RebalanceRequest, SecurityView, SetSecurityLevelRequest, SplitShardRequest,
+    SplitShardResponse, TransferLeadershipRequest,
+};
+use phoenixmldb_proto::internal::{
+    BalanceRequest, CertifyRequest, CertifyUserRequest, ChangeAccessRequest, ChangeAccessResponse,
+    ControlChangeSettingsRequest, ControlFinalizeUpgradeRequest, ControlMarkRestoreRequest,
+    ControlPostponeRebuildRequest, GetSnapshotRequest, InviteRequest, ReadEventsRequest, RecordBackupRequest,
+    RecordCheckRequest, RecordVerbRequest, RemoveRequest, RemoveResponse, ReplaceDiskRequest, ReplaceDiskResponse,
+    SecureRequest, SetMaintenanceRequest, ShardFinding, ShareAuthoritiesRequest, SplitRequest, TransferControlRequest,
+    TransferControlResponse,
+};
+use phoenixmldb_state::AccessChange;
+use phoenixmldb_types::{Code, NodeName, RaftId, boxed};
+use prost::Message;
+use std::time::Duration;
+
+fn decode<T: Message + Default>(what: &str, bytes: Bytes) -> Result<T, PublicError> {
+    T::decode(bytes).map_err(|error| PublicError::new(Code::Internal, format!("reading {what}: {error}")))
+}
+
+impl ControlClient {
+    /// The cluster as the leader sees it.
+    #[boxed]
+    pub async fn snapshot(&self, limit: Duration) -> Result<ClusterSnapshot, PublicError> {
+        decode("a snapshot", ask!(self, get_snapshot(GetSnapshotRequest {}), Timeouts::within(limit))?.snapshot)
+    }
+
+    #[boxed]
+    pub async fn events(&self, after_id: u64, limit: u32) -> Result<ListEventsResponse, PublicError> {
+        decode("events", ask!(self, read_events(ReadEventsRequest { after_id, limit }))?.events)
+    }
+
+    /// Moves the leadership of the control group, or of shards.
+    #[boxed]
+    pub async fn transfer(&self, asked: TransferLeadershipRequest) -> Result<TransferControlResponse, PublicError> {
+        let TransferLeadershipRequest { to, shards, all_shards, pin_ms } = asked;
+        ask!(self, transfer_control(TransferControlRequest { to, shards, all_shards, pin_ms }))
+    }
+
+    /// Gets a certificate for the key of this node.
+    #[boxed]
+    pub async fn certify(
+        &self,
+        node: &NodeName,
+        raft_id: RaftId,
+        names: &[String],
+        key: &[u8],
+    ) -> Result<String, PublicError> {
+        let node = node.to_string();
+        let key = Bytes::copy_from_slice(key);
+        Ok(ask!(self, certify(CertifyRequest { node, raft_id: raft_id.0, key, names: names.to_vec() }))?.certificate)
+    }
+
+    /// Gets a certificate for the key of a user.
+    #[boxed]
+    pub async fn certify_user(&self, user: &str, key: &[u8]) -> Result<String, PublicError> {
+        let key = Bytes::copy_from_slice(key);
+        Ok(ask!(self, certify_user(CertifyUserRequest { user: user.to_owned(), key }))?.certificate)
+    }
+
+    /// Makes a token with which a node of this name can join.
+    #[boxed]
+    pub async fn invite(&self, node: &str) -> Result<String, PublicError> {
+        Ok(ask!(self, invite(InviteRequest { node: node.to_owned() }))?.token)
+    }
+
+    /// Gets the authorities for certificates from another controller.
+    #[boxed]
+    pub async fn share_authorities(&self) -> Result<Bytes, PublicError> {
+        Ok(ask!(self, share_authorities(ShareAuthoritiesRequest {}))?.authorities)
+    }
+
+    /// Changes the security level or the authorities. The default request only reads them.
+    #[boxed]
+    pub async fn secure(&self, asked: &SetSecurityLevelRequest) -> Result<SecurityView, PublicError> {
+        let SetSecurityLevelRequest { level, force, new_authority, chain } = asked.clone();
+        let response = ask!(self, secure(SecureRequest { level, force, new_authority, chain }))?;
+        decode("the security status", response.security)
+    }
+
+    /// Evens out the nodes, or says what would move.
+    #[boxed]
+    pub async fn rebalance(&self, asked: &RebalanceRequest) -> Result<BalanceView, PublicError> {
+        let request = asked.encode_to_vec().into();
+        decode("the balance report", ask!(self, balance(BalanceRequest { request }))?.balance)
+    }
+
+    /// Starts, plans or cancels splits.
+    #[boxed]
+    pub async fn split_shard(&self, asked: &SplitShardRequest) -> Result<SplitShardResponse, PublicError> {
+        let request = asked.encode_to_vec().into();
+        decode("the plan of a split", ask!(self, split(SplitRequest { request }))?.plan)
+    }
+
+    /// Changes settings of the cluster, and returns all of them.
+    #[boxed]
+    pub async fn change_settings(&self, asked: &ChangeSettingsRequest) -> Result<ChangeSettingsResponse, PublicError> {
+        let request = asked.encode_to_vec().into();
+        decode("settings", ask!(self, change_settings(ControlChangeSettingsRequest { request }))?.settings)
+    }
+
+    /// Records the results of comparing replicas.
+    #[boxed]
+    pub async fn record_check(&self, findings: &[ShardFinding]) -> Result<(), PublicError> {
+        ask!(self, record_check(RecordCheckRequest { findings: findings.to_vec() })).map(drop)
+    }
+
+    /// Begins or ends the maintenance of these nodes.
+    #[boxed]
+    pub async fn set_maintenance(&self, nodes: &[String], begins: bool) -> Result<(), PublicError> {
+        ask!(self, set_maintenance(SetMaintenanceRequest { nodes: nodes.to_vec(), begins })).map(drop)
+    }
+
+    /// Marks the containers of a restore as unfinished, or removes the marks. `atomic` is the `restored_timestamp` of an
+    /// atomic restore.
+    #[boxed]
+    pub async fn mark_restore(&self, mark: &MarkRestoreRequest, atomic: Option<u64>) -> Result<(), PublicError> {
+        ask!(
+            self,
+            mark_restore(ControlMarkRestoreRequest {
+                containers: mark.containers.clone(),
+                backup: mark.backup.clone(),
+                backup_time: mark.backup_time.clone(),
+                finished: mark.finished,
+                atomic: atomic.is_some(),
+                restored_timestamp: atomic.unwrap_or_default()
+            })
+        )
+        .map(drop)
+    }
+
+    /// Records a backup of all containers.
+    #[boxed]
+    pub async fn record_backup(&self, LastBackup { at_ms, documents, bytes }: LastBackup) -> Result<(), PublicError> {
+        ask!(self, record_backup(RecordBackupRequest { at_ms, documents, bytes })).map(drop)
+    }
+
+    /// Records what an operator has asked for, and why it was refused if it was.
+    #[boxed]
+    pub async fn record_verb(
+        &self,
+        subject: &str,
+        verb: &str,
+        (who, verified): (&str, bool),
+        refusal: &str,
+    ) -> Result<(), PublicError> {
+        let [subject, verb, who, refusal] = [subject, verb, who, refusal].map(str::to_owned);
+        ask!(self, record_verb(RecordVerbRequest { subject, verb, who, refusal, verified })).map(drop)
+    }
+
+    /// Changes who may do what. `by` is who asks for it.
+    #[boxed]
+    pub async fn change_access(&self, change: &AccessChange, by: &str) -> Result<ChangeAccessResponse, PublicError> {
+        let change = json::encode("a change", change)?;
+        ask!(self, change_access(ChangeAccessRequest { change, by: by.to_owned() }))
+    }
+
+    /// Begins to remove a node, or cancels that.
+    #[boxed]
+    pub async fn remove(&self, node: &str, cancel: bool) -> Result<RemoveResponse, PublicError> {
+        ask!(self, remove(RemoveRequest { node: node.to_owned(), cancel }))
+    }
+
+    /// Postpones the re-replication of a node's lost disk; 0 ends the postponement.
+    #[boxed]
+    pub async fn postpone_rebuild(&self, node: &str, postpone_ms: u64) -> Result<(), PublicError> {
+        ask!(self, postpone_rebuild(ControlPostponeRebuildRequest { node: node.to_owned(), postpone_ms })).map(drop)
+    }
+
+    /// Declares a node's disk lost, which frees its name for another disk.
+    #[boxed]
+    pub async fn replace_disk(&self, node: &str) -> Result<ReplaceDiskResponse, PublicError> {
+        ask!(self, replace_disk(ReplaceDiskRequest { node: node.to_owned() }))
+    }
+
+    #[boxed]
+    pub async fn finalize_upgrade(&self) -> Result<FinalizeUpgradeResponse, PublicError> {
+        let done = ask!(self, finalize_upgrade(ControlFinalizeUpgradeRequest {}), Timeouts::PUBLICATION)?;
+        Ok(FinalizeUpgradeResponse { finalized: done.finalized, generation: done.generation })
+    }
+}

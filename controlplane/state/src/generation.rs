@@ -1,0 +1,94 @@
+//! Which release understands each control command. A replica stops at a command that it cannot decode.
+
+use crate::AccessChange;
+use crate::command::Command;
+use phoenixmldb_types::{Feature, IndexChange, IndexDefinition, IndexType};
+
+enum Introduced {
+    With(Feature),
+    /// Needs no gate. The number is kept because applying the command records it, and all replicas must agree.
+    In(u32),
+}
+
+fn of_definition(definition: &IndexDefinition) -> u32 {
+    match definition.value_type() {
+        IndexType::Any if definition.paths().iter().all(|path| path.only_name().is_some()) => 5,
+        IndexType::Text { .. } => 7,
+        _ => 6,
+    }
+}
+
+impl Command {
+    /// What every controller must understand before the command is proposed.
+    #[must_use]
+    pub fn feature(&self) -> Option<Feature> {
+        match self.introduced() {
+            Introduced::With(feature) => Some(feature),
+            Introduced::In(_) => None,
+        }
+    }
+
+    /// The generation that applying the command records in [`ClusterState::generation`](crate::ClusterState::generation).
+    pub(crate) fn generation(&self) -> u32 {
+        match self.introduced() {
+            Introduced::With(feature) => feature.generation(),
+            Introduced::In(generation) => generation,
+        }
+    }
+
+    /// The command that raises the cluster generation, in an encoding that every supported release applies.
+    #[must_use]
+    pub const fn raise_generation(generation: u32, now_ms: u64) -> Self {
+        Self::CompleteIndexes { all: Vec::new(), known_by_all: generation, now_ms }
+    }
+
+    fn introduced(&self) -> Introduced {
+        use Introduced::{In, With};
+        match self {
+            Self::DeleteContainer { at: Some(_), .. }
+            | Self::RenameContainer { at: Some(_), .. }
+            | Self::UpdateContainer { at: Some(_), .. }
+            | Self::UndeleteContainer { .. }
+            | Self::PurgeContainers { .. } => With(Feature::Undeletion),
+            Self::GiveUpSplit { .. } => With(Feature::AbandonedSplits),
+            Self::RecordLoss { .. } | Self::RecordRepair { .. } => With(Feature::Timelines),
+            Self::BeginRestore { restore, .. } | Self::EndRestore { restore, .. } if restore.is_atomic => {
+                With(Feature::AtomicRestores)
+            }
+            Self::UpdateContainer { .. } => With(Feature::Retention),
+            Self::SetRules { .. } => With(Feature::ContainerRules),
+            Self::RequestSplit { .. } | Self::BeginSplit { .. } | Self::CancelSplit { .. } | Self::EndSplit { .. } => {
+                With(Feature::ShardSplits)
+            }
+            Self::Form { .. }
+            | Self::Register { .. }
+            | Self::Place { .. }
+            | Self::CreateContainer { .. }
+            | Self::DeleteContainer { .. }
+            | Self::NodeStateChanged { .. }
+            | Self::LeadersChanged { .. }
+            | Self::SetSettings { .. }
+            | Self::Record { .. }
+            | Self::Announce { .. }
+            | Self::ShardsChecked { .. }
+            | Self::Arrange { .. }
+            | Self::BeginMoves { .. }
+            | Self::EndMove { .. }
+            | Self::SetDraining { .. }
+            | Self::Forget { .. } => In(0),
+            Self::SetBalancing { .. } | Self::PinLeaders { .. } => In(1),
+            Self::SetControllers { .. } | Self::Drain { .. } | Self::ReplaceDisk { .. } => In(2),
+            Self::SetMaintenance { .. } | Self::RecordBackup { .. } => In(3),
+            Self::AcceptDataLoss { .. } => In(4),
+            Self::ChangeIndexes { change: IndexChange::Create { definition, .. }, .. } => In(of_definition(definition)),
+            Self::ChangeIndexes { change: IndexChange::Observe { .. } | IndexChange::Age, .. } => In(11),
+            Self::ChangeIndexes { .. } => In(5),
+            Self::CompleteIndexes { known_by_all, .. } => In(5.max(*known_by_all)),
+            Self::TrustAuthorities { .. } | Self::SetSecurityLevel { .. } => In(8),
+            Self::SetChain { .. } | Self::ChangeAccess { change: AccessChange::Import { .. }, .. } => In(10),
+            Self::ChangeAccess { .. } => In(9),
+            Self::BeginRestore { .. } | Self::EndRestore { .. } => In(11),
+            Self::RenameContainer { .. } | Self::ReleaseNames { .. } => In(11),
+        }
+    }
+}
