@@ -36,16 +36,6 @@ async fn an_idle_leader_stays() {
     sim.assert_no_faults();
 }
 
-#[tokio::test(start_paused = true)]
-async fn followers_of_an_older_release_keep_their_leader() {
-    let sim = Sim::start(73, Shape { knows_node_heartbeats: false, ..Shape::default() }).await;
-    let at = sim.leader().await;
-    let term = sim.group(at).status().term;
-    pass(60_000).await;
-    assert_eq!((sim.leader().await, sim.group(at).status().term), (at, term));
-    sim.assert_no_faults();
-}
-
 /// Starts three nodes with one Raft thread each, as on a small machine.
 fn cluster(groups: &[GroupId]) -> Vec<(Runtime, Node)> {
     let start = |id| {

@@ -8,7 +8,7 @@ use phoenixmldb_raft::transport::Kind;
 use phoenixmldb_raft::{Timing, Tuning, Watermark};
 
 async fn with_leases() -> (Sim, usize) {
-    let sim = Sim::start(7, Shape::default()).await;
+    let sim = Sim::start(7, Shape { allows_leases: true, ..Shape::default() }).await;
     let leader = sim.write("first").await;
     pass(200).await;
     (sim, leader)
@@ -33,7 +33,7 @@ async fn a_quorum_barrier_does_not_rely_on_the_lease() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn there_is_no_lease_until_every_node_understands_it() {
+async fn there_is_no_lease_unless_the_nodes_allow_it() {
     let sim = Sim::start(7, Shape::default()).await;
     let leader = sim.write("first").await;
     pass(200).await;

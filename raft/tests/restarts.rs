@@ -13,7 +13,7 @@ const SHORT: Shape = Shape {
     purge_margin_entries: 0,
     log_bytes_max: phoenixmldb_raft::limits::LOG_BYTES_MAX,
     sync_ms: (0, 1),
-    knows_node_heartbeats: true,
+    allows_leases: false,
 };
 
 /// Writes between two restarts. They are too few for a snapshot.

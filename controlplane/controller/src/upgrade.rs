@@ -74,7 +74,7 @@ mod tests {
     }
 
     #[test]
-    fn data_from_before_the_baseline_reaches_it_despite_a_hold_and_absent_members() {
+    fn old_data_reaches_the_baseline_despite_a_hold_and_absent_members() {
         let mut state = cluster();
         apply(&mut state, &Command::raise_generation(BASELINE_GENERATION - 1, 5));
         assert!(!state.admits_generation(BASELINE_GENERATION - 1));

@@ -359,17 +359,21 @@ impl Process {
         OwnController::open(config, is_voter).await.map_err(|fault| StartError::Storage(fault.to_string()))
     }
 
-    /// The link to the control plane. `votes`: this node has a controller.
-    #[must_use]
-    pub fn link(&self, membership: &Membership, votes: bool) -> Link {
+    pub(crate) fn control_client(&self, membership: &Membership, votes: bool) -> ControlClient {
         let own = votes.then_some(&self.own.peer_address);
-        let client = ControlClient::new(ClientConfig {
+        ControlClient::new(ClientConfig {
             membership,
             own: self.own.raft_id,
             given: own.into_iter().chain(&self.config.bootstrap).chain(&self.config.peers).cloned().collect(),
             dialer: Arc::new(TcpDialer::default()),
             new_call_id: Box::new(|| CallId(uuid::Uuid::new_v4().as_u128())),
-        });
+        })
+    }
+
+    /// The link to the control plane. `votes`: this node has a controller.
+    #[must_use]
+    pub fn link(&self, membership: &Membership, votes: bool) -> Link {
+        let client = self.control_client(membership, votes);
         let node = NodeDescription {
             name: self.own.name.to_string(),
             raft_id: self.own.raft_id.0,

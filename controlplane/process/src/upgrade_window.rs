@@ -8,6 +8,7 @@ use crate::forming::greeting::hello_to_wire;
 use crate::greet::hello;
 use crate::limits::HELLO_INTERVAL_MS;
 use crate::process::Process;
+use crate::verify::MAP_FILE;
 use futures::future::join_all;
 use phoenixmldb_controller::membership::Membership;
 use phoenixmldb_types::ClusterMap;
@@ -42,15 +43,15 @@ impl Process {
                 return error;
             }
             tokio::time::sleep(Duration::from_millis(HELLO_INTERVAL_MS)).await;
-            map = self.dir.read("map.json").unwrap_or(map);
+            map = self.dir.read(MAP_FILE).unwrap_or(map);
         }
         std::future::pending().await
     }
 
     async fn check_peer_releases(&self, membership: &Membership) -> Result<(), StartError> {
-        let link = self.link(membership, false);
+        let client = self.control_client(membership, false);
         let saved = self.saved_map.get();
-        let mut addresses = BTreeSet::from_iter(link.client().addresses());
+        let mut addresses = BTreeSet::from_iter(client.addresses());
         addresses.extend(saved.iter().flat_map(|map| &map.nodes).map(|node| node.peer_address.clone()));
         let greeting = hello_to_wire(&self.greeting_state.lock());
         let answers = join_all(addresses.iter().map(|address| hello(address, greeting.clone()))).await;
@@ -60,7 +61,7 @@ impl Process {
             return Ok(());
         };
         // This node may have been down while the others were upgraded.
-        let maps = join_all(addresses.iter().map(|address| link.client().map_at(address))).await;
+        let maps = join_all(addresses.iter().map(|address| client.map_at(address))).await;
         if maps.iter().flatten().chain(saved).max_by_key(|map| map.version).is_some_and(precedes_baseline) {
             return Err(StartError::OutdatedPeer { name: peer.name });
         }

@@ -558,7 +558,7 @@ pub trait ShardTransport: Send + Sync + 'static {
         limit: Duration,
     ) -> Result<(Option<(Stored, Option<EncodedDocument>)>, Served), TransportError>;
 
-    /// Requires `Feature::BatchReads`.
+    /// The caller has to check that every node understands `Feature::BatchReads`.
     async fn get_many(
         &self,
         node: &MapNode,

@@ -135,7 +135,7 @@ impl Node {
         let peer = Peer { raft_id: id, name: format!("node{id}"), address };
         let runtime = tokio::runtime::Handle::current();
         let config = GroupsConfig {
-            allows_leases: true,
+            allows_leases: false,
             lease_clock: Arc::new(phoenixmldb_raft::host::boot_time),
             ticker: phoenixmldb_raft::Ticker::start(),
             own: peer.clone(),

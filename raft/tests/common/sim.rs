@@ -6,10 +6,7 @@ use super::{Kept, Toy};
 use bytes::Bytes;
 use parking_lot::Mutex;
 use phoenixmldb_raft::testing::{SimImage, SimLog, SimNetwork};
-use phoenixmldb_raft::transport::{Kind, Lane};
-use phoenixmldb_raft::{
-    GroupError, Groups, GroupsConfig, Peer, RaftGroup, SnapshotReader, StateFault, Transport, TransportError, Tuning,
-};
+use phoenixmldb_raft::{GroupError, Groups, GroupsConfig, Peer, RaftGroup, StateFault, Tuning};
 use phoenixmldb_types::GroupId;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -27,39 +24,8 @@ pub struct Shape {
     pub purge_margin_entries: u64,
     pub log_bytes_max: u64,
     pub sync_ms: (u64, u64),
-    /// Whether the nodes know heartbeats for all groups. Those of older releases refuse them.
-    pub knows_node_heartbeats: bool,
-}
-
-/// Carries everything but heartbeats for all groups, as nodes of older releases do.
-struct WithoutNodeHeartbeats(Arc<dyn Transport>);
-
-#[phoenixmldb_types::boxed]
-impl Transport for WithoutNodeHeartbeats {
-    async fn call(
-        &self,
-        peer: &Peer,
-        lane: Lane,
-        group: GroupId,
-        kind: Kind,
-        body: Bytes,
-    ) -> Result<Bytes, TransportError> {
-        if kind == Kind::Heartbeat {
-            return Err(TransportError::Refused { peer: peer.to_string(), reason: "kind 5 is not known".to_owned() });
-        }
-        self.0.call(peer, lane, group, kind, body).await
-    }
-
-    async fn send_snapshot(
-        &self,
-        peer: &Peer,
-        group: GroupId,
-        vote: Bytes,
-        meta: Bytes,
-        chunks: Box<dyn SnapshotReader>,
-    ) -> Result<Bytes, TransportError> {
-        self.0.send_snapshot(peer, group, vote, meta, chunks).await
-    }
+    /// Without leases, every read barrier asks a quorum, so a leader that is cut off fails it at once.
+    pub allows_leases: bool,
 }
 
 impl Default for Shape {
@@ -71,7 +37,7 @@ impl Default for Shape {
             purge_margin_entries: phoenixmldb_raft::limits::PURGE_MARGIN_ENTRIES,
             log_bytes_max: phoenixmldb_raft::limits::LOG_BYTES_MAX,
             sync_ms: (0, 1),
-            knows_node_heartbeats: true,
+            allows_leases: false,
         }
     }
 }
@@ -191,7 +157,7 @@ impl Sim {
         let dying = Arc::new(AtomicBool::new(false));
         let (asked_to, faults, id) = (dying.clone(), self.faults.clone(), node.id);
         let config = GroupsConfig {
-            allows_leases: true,
+            allows_leases: shape.allows_leases,
             lease_clock: phoenixmldb_raft::testing::runtime_lease_clock(),
             ticker: phoenixmldb_raft::Ticker::start(),
             own: peer(id),
@@ -211,8 +177,6 @@ impl Sim {
             }),
         };
         let transport = net.transport("sim", id);
-        let transport =
-            if shape.knows_node_heartbeats { transport } else { Arc::new(WithoutNodeHeartbeats(transport)) };
         let groups = Groups::new(config, Arc::new(node.log.clone()), transport);
         let group = groups.open_copy(GROUP, Box::new(node.toy.clone()), shape.nodes > 1).await?;
         net.attach(&groups);

@@ -114,7 +114,7 @@ async fn data_and_backups_of_the_fourth_release_open_whole() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn data_from_before_the_upgrade_window_is_served_without_one_node_and_closed_to_its_release() {
+async fn old_data_is_served_by_a_majority_and_closed_to_its_release() {
     let _turn = turn().await;
     let archive = Path::new(env!("CARGO_MANIFEST_DIR")).join("released/dd45701/data.tar.gz");
     let folder = tempfile::tempdir().unwrap();

@@ -90,12 +90,12 @@ async fn a_rolling_upgrade_from_0_4_fails_no_call() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_held_upgrade_from_0_3_is_rolled_back_and_finalized_without_a_failed_call() {
+async fn a_held_upgrade_from_0_3_is_rolled_back_and_finalized_unnoticed() {
     upgrade_under_load("0.3.0", Some(11)).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_held_upgrade_from_0_4_is_rolled_back_and_finalized_without_a_failed_call() {
+async fn a_held_upgrade_from_0_4_is_rolled_back_and_finalized_unnoticed() {
     upgrade_under_load("0.4.0", Some(12)).await;
 }
 

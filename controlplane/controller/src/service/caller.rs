@@ -1,7 +1,11 @@
-//! Which node has sent a message, as far as its connection proves it.
+//! Which node has sent a message, as far as its connection proves it, and the error for a malformed one.
 
 use phoenixmldb_proto::PublicError;
 use phoenixmldb_types::{Code, Connection, RaftId};
+
+pub(super) fn invalid(error: impl std::fmt::Display) -> tonic::Status {
+    PublicError::new(Code::InvalidArgument, error.to_string()).into()
+}
 
 /// The node that a caller is, as its certificate proves.
 #[must_use]

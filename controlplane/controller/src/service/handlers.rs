@@ -1,6 +1,6 @@
 //! Turns the calls of `ControlService` into those of the controller.
 
-use super::caller::check_sender;
+use super::caller::{check_sender, invalid};
 use super::identities::Identities;
 use super::legacy_calls::LegacyCall;
 use super::restore_marks::mark_command;
@@ -78,7 +78,7 @@ impl ControlRpc {
     }
 
     /// The controller, if the caller means this cluster and this incarnation of it.
-    pub(super) fn controller(&self, cluster_id: &str, incarnation: &str) -> Result<Arc<Controller>, Status> {
+    fn controller(&self, cluster_id: &str, incarnation: &str) -> Result<Arc<Controller>, Status> {
         self.identities.check_cluster(cluster_id, incarnation)?;
         self.member.as_ref().and_then(|(controller, _)| controller.get()).ok_or_else(|| {
             let error = PublicError::new(Code::NotLeader, "this node is not a controller");
@@ -86,10 +86,6 @@ impl ControlRpc {
             controllers.take(1).fold(error, |error, address| error.with("leader_address", address)).into()
         })
     }
-}
-
-pub(super) fn invalid(error: impl std::fmt::Display) -> Status {
-    PublicError::new(Code::InvalidArgument, error.to_string()).into()
 }
 
 fn map_bytes(state: &ClusterState) -> Result<Bytes, Status> {
@@ -189,7 +185,8 @@ impl ControlService for ControlRpc {
         &self,
         request: Request<ControlCreateContainerRequest>,
     ) -> Result<Response<ControlCreateContainerResponse>, Status> {
-        let done = LegacyCall::create(request.into_inner())?.execute(self).await?;
+        let controller = self.controller(&request.get_ref().cluster_id, &request.get_ref().incarnation)?;
+        let done = LegacyCall::create(request.into_inner())?.execute(&controller).await?;
         Ok(Response::new(ControlCreateContainerResponse { container: done.container, created: done.is_changed }))
     }
 
@@ -197,7 +194,8 @@ impl ControlService for ControlRpc {
         &self,
         request: Request<ControlDeleteContainerRequest>,
     ) -> Result<Response<ControlDeleteContainerResponse>, Status> {
-        let done = LegacyCall::delete(request.into_inner()).execute(self).await?;
+        let controller = self.controller(&request.get_ref().cluster_id, &request.get_ref().incarnation)?;
+        let done = LegacyCall::delete(request.into_inner()).execute(&controller).await?;
         Ok(Response::new(ControlDeleteContainerResponse { container: done.deleted_id, deleted: done.is_changed }))
     }
 
@@ -205,7 +203,8 @@ impl ControlService for ControlRpc {
         &self,
         request: Request<ControlRenameContainerRequest>,
     ) -> Result<Response<ControlRenameContainerResponse>, Status> {
-        let done = LegacyCall::rename(request.into_inner())?.execute(self).await?;
+        let controller = self.controller(&request.get_ref().cluster_id, &request.get_ref().incarnation)?;
+        let done = LegacyCall::rename(request.into_inner())?.execute(&controller).await?;
         Ok(Response::new(ControlRenameContainerResponse { container: done.container }))
     }
 
@@ -213,7 +212,8 @@ impl ControlService for ControlRpc {
         &self,
         request: Request<ControlUpdateContainerRequest>,
     ) -> Result<Response<ControlUpdateContainerResponse>, Status> {
-        let done = LegacyCall::retention(request.into_inner()).execute(self).await?;
+        let controller = self.controller(&request.get_ref().cluster_id, &request.get_ref().incarnation)?;
+        let done = LegacyCall::retention(request.into_inner()).execute(&controller).await?;
         Ok(Response::new(ControlUpdateContainerResponse { container: done.container }))
     }
 
@@ -221,7 +221,8 @@ impl ControlService for ControlRpc {
         &self,
         request: Request<ControlSetRulesRequest>,
     ) -> Result<Response<ControlSetRulesResponse>, Status> {
-        let done = LegacyCall::rules(request.into_inner())?.execute(self).await?;
+        let controller = self.controller(&request.get_ref().cluster_id, &request.get_ref().incarnation)?;
+        let done = LegacyCall::rules(request.into_inner())?.execute(&controller).await?;
         Ok(Response::new(ControlSetRulesResponse { container: done.container, applied: done.is_changed }))
     }
 
@@ -229,7 +230,8 @@ impl ControlService for ControlRpc {
         &self,
         request: Request<ControlChangeIndexesRequest>,
     ) -> Result<Response<ControlChangeIndexesResponse>, Status> {
-        let done = LegacyCall::indexes(request.into_inner())?.execute(self).await?;
+        let controller = self.controller(&request.get_ref().cluster_id, &request.get_ref().incarnation)?;
+        let done = LegacyCall::indexes(request.into_inner())?.execute(&controller).await?;
         Ok(Response::new(ControlChangeIndexesResponse { container: done.container, changed: done.is_changed }))
     }
 

@@ -1,7 +1,8 @@
 //! Translates the container calls of releases before `Feature::ControlCall` into a [`ControlRequest`].
 //! `link/legacy_calls.rs` sends them.
 
-use super::handlers::{ControlRpc, invalid};
+use super::caller::invalid;
+use crate::controller::Controller;
 use crate::json;
 use bytes::Bytes;
 use phoenixmldb_proto::PublicError;
@@ -16,8 +17,6 @@ use phoenixmldb_types::{
 use tonic::Status;
 
 pub(super) struct LegacyCall {
-    cluster_id: String,
-    incarnation: String,
     name: String,
     change: ContainerChange,
     call_id: Option<Bytes>,
@@ -33,7 +32,7 @@ pub(super) struct LegacyResponse {
 
 impl LegacyCall {
     pub(super) fn create(request: ControlCreateContainerRequest) -> Result<Self, Status> {
-        let ControlCreateContainerRequest { cluster_id, incarnation, name, call_id, .. } = request;
+        let ControlCreateContainerRequest { name, call_id, .. } = request;
         let path = Some(request.shard_key_path.as_str()).filter(|path| !path.is_empty());
         let indexes: Result<_, _> = request.indexes.iter().map(|index| Index::parse(index)).collect();
         let options = ContainerOptions {
@@ -43,41 +42,39 @@ impl LegacyCall {
             indexes: indexes.map_err(invalid)?,
         };
         let change = ContainerChange::Create { options, if_not_exists: request.if_not_exists };
-        Ok(Self { cluster_id, incarnation, name, change, call_id })
+        Ok(Self { name, change, call_id })
     }
 
     pub(super) fn delete(request: ControlDeleteContainerRequest) -> Self {
-        let ControlDeleteContainerRequest { cluster_id, incarnation, name, if_exists, call_id } = request;
-        Self { cluster_id, incarnation, name, change: ContainerChange::Delete { if_exists }, call_id }
+        let ControlDeleteContainerRequest { name, if_exists, call_id, .. } = request;
+        Self { name, change: ContainerChange::Delete { if_exists }, call_id }
     }
 
     pub(super) fn rename(request: ControlRenameContainerRequest) -> Result<Self, Status> {
-        let ControlRenameContainerRequest { cluster_id, incarnation, name, new_name, call_id } = request;
+        let ControlRenameContainerRequest { name, new_name, call_id, .. } = request;
         let change = ContainerChange::Rename(ContainerName::parse(&new_name).map_err(invalid)?);
-        Ok(Self { cluster_id, incarnation, name, change, call_id })
+        Ok(Self { name, change, call_id })
     }
 
     pub(super) fn retention(request: ControlUpdateContainerRequest) -> Self {
-        let ControlUpdateContainerRequest { cluster_id, incarnation, name, history_ms, expire_after_ms, call_id } =
-            request;
+        let ControlUpdateContainerRequest { name, history_ms, expire_after_ms, call_id, .. } = request;
         let change = ContainerChange::Retention(RetentionChange { history_ms, expire_after_ms });
-        Self { cluster_id, incarnation, name, change, call_id }
+        Self { name, change, call_id }
     }
 
     pub(super) fn rules(request: ControlSetRulesRequest) -> Result<Self, Status> {
-        let ControlSetRulesRequest { cluster_id, incarnation, name, update, call_id } = request;
+        let ControlSetRulesRequest { name, update, call_id, .. } = request;
         let change = ContainerChange::Rules(json::decode("rules", &update)?);
-        Ok(Self { cluster_id, incarnation, name, change, call_id })
+        Ok(Self { name, change, call_id })
     }
 
     pub(super) fn indexes(request: ControlChangeIndexesRequest) -> Result<Self, Status> {
-        let ControlChangeIndexesRequest { cluster_id, incarnation, container: name, change, call_id } = request;
+        let ControlChangeIndexesRequest { container: name, change, call_id, .. } = request;
         let change = ContainerChange::Indexes(serde_json::from_slice(&change).map_err(invalid)?);
-        Ok(Self { cluster_id, incarnation, name, change, call_id })
+        Ok(Self { name, change, call_id })
     }
 
-    pub(super) async fn execute(self, service: &ControlRpc) -> Result<LegacyResponse, Status> {
-        let controller = service.controller(&self.cluster_id, &self.incarnation)?;
+    pub(super) async fn execute(self, controller: &Controller) -> Result<LegacyResponse, Status> {
         let name = ContainerName::parse(&self.name).map_err(invalid)?;
         let read_id = |bytes| CallId::from_bytes(bytes).ok_or_else(|| invalid("call_id: must be 16 bytes"));
         let call_id = self.call_id.as_deref().map(read_id).transpose()?;
