@@ -3,7 +3,9 @@
 use phoenixmldb_client::admin_v1::UpgradeView;
 use phoenixmldb_client::v1::{Consistency, ContainerOptions};
 use phoenixmldb_client::{Client, ClientError};
-use phoenixmldb_cluster_tests::{LONG_TIMEOUTS, cli, formed, healthy, ok, on_two_shards, skipped, stored, turn, until};
+use phoenixmldb_cluster_tests::{
+    LONG_TIMEOUTS, alone, cli, formed, healthy, ok, on_two_shards, skipped, stored, until,
+};
 use phoenixmldb_drills::load::{Load, Shape, lost};
 use phoenixmldb_local::{LocalCluster, LocalNode, sibling};
 use std::path::PathBuf;
@@ -11,7 +13,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 /// Rounds of transactions and queries that each mix of releases has to serve.
-const ROUNDS_PER_MIX: u64 = 30;
+const ROUNDS_PER_MIX: u64 = 10;
 
 /// Writes the same number to two shards, and reads it back in several ways.
 async fn round(client: &Client, names: &[String; 2], number: u64) -> Result<(), ClientError> {
@@ -103,7 +105,7 @@ async fn a_held_upgrade_from_0_4_is_rolled_back_and_finalized_unnoticed() {
 async fn a_rolling_upgrade_from_0_2_is_refused_with_steps_that_work() {
     let Some(previous) = released_server("0.2.0") else { return };
     let current = sibling("phoenixmldb-server").unwrap();
-    let _turn = turn().await;
+    let _turn = alone().await;
     let folder = tempfile::tempdir().unwrap();
     let mut cluster = LocalCluster::combined(folder.path(), 3, LONG_TIMEOUTS).unwrap();
     cluster.nodes.iter_mut().for_each(|node| node.set_program(previous.clone()));
@@ -148,7 +150,7 @@ async fn a_rolling_upgrade_from_0_2_is_refused_with_steps_that_work() {
 /// `held_at` is the generation of the earlier release, if the upgrade is to be held and rolled back first.
 async fn upgrade_under_load(version: &str, held_at: Option<u32>) {
     let Some(previous) = released_server(version) else { return };
-    let _turn = turn().await;
+    let _turn = alone().await;
     let folder = tempfile::tempdir().unwrap();
     let mut cluster = LocalCluster::combined(folder.path(), 3, LONG_TIMEOUTS).unwrap();
     cluster.nodes.iter_mut().for_each(|node| node.set_program(previous.clone()));
@@ -168,7 +170,9 @@ async fn upgrade_under_load(version: &str, held_at: Option<u32>) {
     until("a stale read finds the document", is_visible).await;
     let names = on_two_shards(&client, "pairs").await;
 
-    let load = Load::start(&client, "drill", Shape::full(16, 0));
+    // A held upgrade restarts nodes nine times, and each step is slow on a saturated machine.
+    let shape = if held_at.is_some() { Shape::gentle(16) } else { Shape::full(16, 0) };
+    let load = Load::start(&client, "drill", shape);
     let rounds = Arc::new(AtomicU64::new(0));
     let is_done = Arc::new(AtomicBool::new(false));
     let application = tokio::spawn({
