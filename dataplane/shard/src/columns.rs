@@ -1,4 +1,4 @@
-//! The log entries that maintain the [columns](phoenixmldb_store::columns) of a container.
+//! The log entries that maintain the [columns] of a container.
 
 use crate::containers::is_dropped;
 use phoenixmldb_store::codec::{Reader, Writer};

@@ -301,7 +301,7 @@ pub struct Postings {
     pub entries: BTreeSet<Posting>,
     /// The entries are complete for the indexes that the container had at this index version.
     pub index_version: u64,
-    /// See [`crate::cover`]. Once the version is committed, it is stored as an [`Attachment`] instead.
+    /// For covering indexes. Once the version is committed, it is stored as an [`Attachment`] instead.
     pub cover: Option<Vec<u8>>,
 }
 

@@ -6,7 +6,7 @@
 //!                └─ XPath ─► crate::compile ─► Plan ─► crate::eval
 //! ```
 //!
-//! A stylesheet is a [`Program`] like a query, so both share functions, limits and the resolver. Expressions return
+//! A stylesheet is a `Program` like a query, so both share functions, limits and the resolver. Expressions return
 //! values, whereas instructions write to an output, so that nested templates build one tree without copying.
 
 mod cache;
