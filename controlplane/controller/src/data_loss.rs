@@ -103,9 +103,6 @@ impl Controller {
 
     /// Returns when no healthy node honors the cursors and tokens of the previous timeline.
     async fn begin_timeline(&self, loss: Loss) -> Result<(), PublicError> {
-        self.propose(&Command::RecordLoss { loss, now_ms: self.now_ms() }).await?;
-        let version = self.state.borrow().version;
-        self.wait_until_known(version).await;
-        Ok(())
+        self.propose_and_publish(&Command::RecordLoss { loss, now_ms: self.now_ms() }).await.map(drop)
     }
 }

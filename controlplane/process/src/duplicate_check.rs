@@ -7,7 +7,7 @@ use crate::error::StartError;
 use crate::forming::decide::incarnation_conflict;
 use crate::forming::duplicate::{Claim, GreetingRound};
 use crate::forming::greeting::{hello_from_wire, hello_to_wire};
-use crate::greet::{Unanswered, hello};
+use crate::greet::{Unanswered, hello_each};
 use crate::limits::{HELLO_INTERVAL_MS, SEEN_ADDRESSES_MAX};
 use crate::process::Process;
 use phoenixmldb_controller::membership::{Member, Membership};
@@ -61,9 +61,8 @@ impl Process {
     async fn greet_all(&self, addresses: &BTreeSet<String>) -> Result<(GreetingRound, BTreeSet<String>), StartError> {
         let own = self.greeting_state.lock().clone();
         let greeting = hello_to_wire(&own);
-        let asked = addresses.iter().map(|address| hello(address, greeting.clone()));
         let (mut round, mut seen_at) = (GreetingRound::default(), BTreeSet::new());
-        for answer in futures::future::join_all(asked).await {
+        for answer in hello_each(addresses, &greeting).await {
             match answer.as_ref().map(hello_from_wire) {
                 Ok(Ok(other)) if Claim::from(&own).yields_to(&Claim::from(&other)) => {
                     return Err(self.duplicate(Claim::from(&other)));
@@ -111,8 +110,7 @@ impl Process {
         let mut left: Vec<String> = self.config.peers.iter().chain(&self.config.bootstrap).cloned().collect();
         while !left.is_empty() {
             let greeting = hello_to_wire(&self.greeting_state.lock());
-            let asked = left.iter().map(|address| hello(address, greeting.clone()));
-            let answers = futures::future::join_all(asked).await;
+            let answers = hello_each(&left, &greeting).await;
             let mut silent = Vec::new();
             for (address, answer) in left.into_iter().zip(answers) {
                 match answer.as_ref().map(hello_from_wire) {

@@ -8,7 +8,7 @@ use crate::forming::decide::{PeerAnswers, Peers, Step, decide, enter};
 use crate::forming::duplicate::Claim;
 use crate::forming::greeting::{Hello, hello_from_wire, hello_to_wire};
 use crate::forming::recall::Recalled;
-use crate::greet::{Unanswered, hello};
+use crate::greet::{Unanswered, hello, hello_each};
 use crate::limits::{FORMING_STEADY_MS, HELLO_INTERVAL_MS, RECALL_VALID_MS, SHARED_NAME_VOTES_MAX};
 use crate::process::{Process, apply_intent};
 use crate::readiness::NOT_INITIALISED;
@@ -51,7 +51,7 @@ async fn addresses_of(peer: &str) -> Vec<String> {
 /// Greets all addresses of a peer.
 async fn greet(peer: &str, greeting: &Greeting) -> Vec<(String, Result<Greeting, Unanswered>)> {
     let addresses = addresses_of(peer).await;
-    let answers = futures::future::join_all(addresses.iter().map(|address| hello(address, greeting.clone()))).await;
+    let answers = hello_each(&addresses, greeting).await;
     addresses.into_iter().zip(answers).collect()
 }
 

@@ -37,6 +37,14 @@ pub(crate) async fn hello(address: &str, greeting: Greeting) -> Result<Greeting,
     }
 }
 
+/// Greets the addresses concurrently, and returns the answers in the same order.
+pub(crate) async fn hello_each(
+    addresses: impl IntoIterator<Item = &String>,
+    greeting: &Greeting,
+) -> Vec<Result<Greeting, Unanswered>> {
+    futures::future::join_all(addresses.into_iter().map(|address| hello(address, greeting.clone()))).await
+}
+
 /// The error of a call that was never sent, because the certificate at this address is not one of this cluster.
 fn distrusted(address: &str, status: &tonic::Status) -> Option<PublicError> {
     let mut causes = std::iter::successors(std::error::Error::source(status), |error| (*error).source());

@@ -5,7 +5,7 @@
 
 use crate::error::StartError;
 use crate::forming::greeting::hello_to_wire;
-use crate::greet::hello;
+use crate::greet::hello_each;
 use crate::limits::HELLO_INTERVAL_MS;
 use crate::process::Process;
 use crate::verify::MAP_FILE;
@@ -54,7 +54,7 @@ impl Process {
         let mut addresses = BTreeSet::from_iter(client.addresses());
         addresses.extend(saved.iter().flat_map(|map| &map.nodes).map(|node| node.peer_address.clone()));
         let greeting = hello_to_wire(&self.greeting_state.lock());
-        let answers = join_all(addresses.iter().map(|address| hello(address, greeting.clone()))).await;
+        let answers = hello_each(&addresses, &greeting).await;
         let members = answers.into_iter().flatten().filter(|answer| answer.incarnation == membership.incarnation);
         let Some(peer) = members.filter_map(|answer| answer.sender).find(|peer| peer.generation < BASELINE_GENERATION)
         else {
