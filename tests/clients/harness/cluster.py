@@ -58,6 +58,14 @@ class Node:
                 env=_neutral_environment(),
             )
 
+    def stop(self, timeout: float = 120) -> None:
+        """Sends SIGTERM, and raises unless the process exits normally within `timeout` seconds."""
+        if self._process is not None:
+            self._process.terminate()
+            if self._process.wait(timeout) != 0:
+                self.check_alive()
+            self._process = None
+
     def kill(self) -> None:
         """Sends SIGKILL, so that the node cannot hand over its shards."""
         if self._process is not None:
@@ -108,8 +116,7 @@ class Cluster:
                 node.start()
             self.wait_healthy()
             if self.secured:
-                secret = self._write_secret("admin", self.password)
-                self.cli("secure", "--all", "--user", self.user, "--secret-file", secret, "--ca", str(self.ca), "--yes")
+                self.secure()
         except BaseException:
             self.__exit__()
             raise
@@ -163,6 +170,12 @@ class Cluster:
             return all(self.run_cli(*status, "--endpoint", node.address).returncode == 0 for node in self.nodes)
 
         wait_until(is_healthy, "a healthy cluster")
+
+    def secure(self) -> None:
+        """Turns on TLS and authentication in the running cluster."""
+        secret = self._write_secret("admin", self.password)
+        self.cli("secure", "--all", "--user", self.user, "--secret-file", secret, "--ca", str(self.ca), "--yes")
+        self.secured = True
 
     def add_user(self, name: str, role: str, password: str) -> None:
         self.cli("user", "add", name, "--role", role, "--password-file", self._write_secret(name, password))
