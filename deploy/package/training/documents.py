@@ -1,14 +1,12 @@
-"""Operations on single documents, and transactions. The field numbers are those of proto/public."""
+"""Operations on single documents, and transactions."""
 
 import json
 import uuid
 
 from data import RANDOM, logbook, shipment, vessel
-from load import Client
-from wire import Message, decode, encode
 
-PUT, GET, EXISTS, DELETE, BEGIN, TRANSACTION_GET, TRANSACTION_PUT, COMMIT = 1, 2, 3, 4, 5, 6, 7, 9
-STRONG, STALE = 1, 2
+from client import Client, Message
+
 LIVE = "/v1/containers/live"
 # Generated in advance, which leaves the CPU to the servers.
 CONTENTS = [make(n).encode() for make, count in ((shipment, 850), (vessel, 120), (logbook, 30)) for n in range(count)]
@@ -20,37 +18,37 @@ def _new_name() -> str:
     return f"{RANDOM.randrange(20)}/{RANDOM.getrandbits(48):x}"
 
 
+def _write(client: Client, name: str) -> Message:
+    return {"container": "live", "name": name, "content": RANDOM.choice(CONTENTS), "write_id": client.write_id()}
+
+
 async def put(client: Client) -> None:
-    name, shard = RANDOM.choice(_stored) if len(_stored) > 200 and RANDOM.random() < 0.7 else (_new_name(), -1)
-    response = await client.rpc(PUT, {1: "live", 2: name, 3: RANDOM.choice(CONTENTS), 6: client.write_id()}, shard)
+    name, shard = RANDOM.choice(_stored) if len(_stored) > 200 and RANDOM.random() < 0.5 else (_new_name(), -1)
+    response = await client.rpc("PutDocument", shard, **_write(client, name))
     if shard < 0:
-        _stored.append((name, decode(response[1]).get(9, 0)))
+        _stored.append((name, response.document.shard))
 
 
 async def get(client: Client) -> None:
     name, shard = RANDOM.choice(_stored)
-    await client.rpc(GET, {1: "live", 2: name, 3: STRONG}, shard)
+    await client.rpc("GetDocument", shard, container="live", name=name, consistency="CONSISTENCY_STRONG")
 
 
 async def other_calls(client: Client) -> None:
-    document: Message = {1: "live", 2: _new_name()}
-    write: Message = {**document, 3: RANDOM.choice(CONTENTS), 6: client.write_id()}
-    for name, method, request in (("PutDocument", PUT, write), ("GetDocument", GET, document)):
-        if not await client.channel.call(f"DocumentService/{name}", encode(request)):
-            # Only a multiplexed call tells this client the reason for a failure.
-            await client.rpc(method, request)
-    await client.rpc(EXISTS, {**document, 3: STALE})
-    await client.rpc(DELETE, {**document, 5: client.write_id()})
+    name = _new_name()
+    await client.connection.call("PutDocument", _write(client, name))
+    await client.connection.call("GetDocument", {"container": "live", "name": name})
+    await client.rpc("DocumentExists", container="live", name=name, consistency="CONSISTENCY_STALE")
+    await client.rpc("DeleteDocument", container="live", name=name, write_id=client.write_id())
 
 
 async def transaction(client: Client) -> None:
-    begun = await client.rpc(BEGIN, {1: RANDOM.choice([1, 1, 2])})
-    identifier = decode(begun[1])[2]
+    isolation = "ISOLATION_SERIALIZABLE" if RANDOM.random() < 0.3 else "ISOLATION_SNAPSHOT"
+    identifier = (await client.rpc("BeginTransaction", isolation=isolation)).transaction.transaction_id
     for name, _ in RANDOM.choices(_stored, k=RANDOM.choice([1, 1, 2, 2, 4])):
-        document: Message = {1: identifier, 2: "live", 3: name}
-        await client.rpc(TRANSACTION_GET, document)
-        await client.rpc(TRANSACTION_PUT, {**document, 4: RANDOM.choice(CONTENTS), 7: client.write_id()})
-    await client.rpc(COMMIT, {1: identifier})
+        await client.rpc("TransactionGet", transaction_id=identifier, container="live", name=name)
+        await client.rpc("TransactionPut", transaction_id=identifier, **_write(client, name))
+    await client.rpc("CommitTransaction", transaction_id=identifier)
 
 
 async def http_write(client: Client) -> None:

@@ -46,18 +46,18 @@ class Training:
 def grpc_documents(training: Training) -> None:
     training.cli("container", "create", "live")
     for clients in (1, 16, 64):
-        training.repeat(documents.put, seconds=3.5, clients=clients)
-        training.repeat(documents.get, seconds=2, clients=clients)
-    training.repeat(documents.other_calls, seconds=2, clients=16)
+        training.repeat(documents.put, seconds=15, clients=clients)
+        training.repeat(documents.get, seconds=5, clients=clients)
+    training.repeat(documents.other_calls, seconds=5, clients=16)
 
 
 def http_documents(training: Training) -> None:
-    training.repeat(documents.http_write, documents.http_read, seconds=3, clients=16)
+    training.repeat(documents.http_write, documents.http_read, seconds=6, clients=16)
     training.repeat(documents.browse, seconds=0.5, clients=2)
 
 
 def transactions(training: Training) -> None:
-    training.repeat(documents.transaction, seconds=2.5, clients=16)
+    training.repeat(documents.transaction, seconds=8, clients=16)
     training.repeat(documents.http_transaction, seconds=1, clients=8)
 
 
@@ -103,7 +103,7 @@ def validated_import(training: Training) -> None:
 
 
 def queries_without_indexes(training: Training) -> None:
-    training.repeat(*queries("lookups", "records", "prose", "search", "language"), seconds=9)
+    training.repeat(*queries("lookups", "records", "prose", "search", "language"), seconds=15)
 
 
 def index_builds(training: Training) -> None:
@@ -114,14 +114,14 @@ def index_builds(training: Training) -> None:
 
 def queries_with_indexes(training: Training) -> None:
     """The updates come first, so that the queries also meet documents that are newer than their columns."""
-    training.repeat(*queries("updates", "records", "search"), seconds=5, clients=2)
+    training.repeat(*queries("updates", "records", "search"), seconds=10, clients=2)
     training.repeat(*queries("lookups"), seconds=2, clients=8)
 
 
 def xslt_and_restxq(training: Training) -> None:
     training.cli("role", "set", "edition", "query:edition-*", "put:edition-notes")
     training.cli("deploy", HERE.parents[2] / "docs/samples/edition")
-    training.repeat(render, visit_edition, seconds=3, clients=2)
+    training.repeat(render, visit_edition, seconds=5, clients=2)
 
 
 def export_and_backup(training: Training) -> None:

@@ -4,8 +4,9 @@ from functools import partial
 from pathlib import Path
 
 from data import PORTS, RANDOM, VOCABULARY, day
-from load import Client, Operation, RetryableError
-from wire import encode
+from load import Operation
+
+from client import Client
 
 QUERIES = Path(__file__).with_name("queries")
 PROLOG = "declare namespace l = 'urn:log'; declare namespace m = 'urn:meta';\n"
@@ -34,14 +35,13 @@ async def _query(text: str, route: str, client: Client) -> None:
     if RANDOM.random() < 0.2:
         # A new text misses the cache of compiled queries, which trains the parser and the planner.
         source += f" (: {RANDOM.random()} :)"
-    over_grpc = route == "query" and RANDOM.random() < 0.5
-    if over_grpc:
-        bindings = b"".join(encode({2: {1: name, 2: {1: kind, 2: value}}}) for name, kind, value in used)
-        if 2 in await client.channel.call("QueryService/Execute", encode({1: source, 4: True}) + bindings):
-            return
-    # A query that failed over gRPC is repeated here to learn the reason.
-    request = {"query": source, "variables": {name: {"type": kind, "value": value} for name, kind, value in used}}
+    values = {name: {"type": kind, "value": value} for name, kind, value in used}
     try:
+        if route == "query" and RANDOM.random() < 0.5:
+            variables = [{"name": name, "values": [value]} for name, value in values.items()]
+            await client.connection.call("Execute", {"query": source, "variables": variables, "accepts_packed": True})
+            return
+        request = {"query": source, "variables": values}
         result = await client.http("POST", f"/v1/{route}?timeout=2m", request, accept=RANDOM.choice(FORMATS))
         # A streamed result reports a late failure at its end.
         if b"urn:phoenixmldb:error:" in result:
@@ -49,8 +49,6 @@ async def _query(text: str, route: str, client: Client) -> None:
     except RuntimeError as error:
         error.add_note(text)
         raise
-    if over_grpc:
-        raise RetryableError(f"this query failed only over gRPC:\n{text}", 0.1)
 
 
 async def render(client: Client) -> None:

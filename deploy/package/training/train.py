@@ -23,7 +23,8 @@ def main() -> None:
     os.environ["PHOENIXMLDB_BIN"] = arguments.binaries
     # A canceled build must unwind, or it would leave servers behind.
     signal.signal(signal.SIGTERM, signal.default_int_handler)
-    sys.path.insert(0, str(Path(__file__).resolve().parents[3] / "tests/clients"))
+    root = Path(__file__).resolve().parents[3]
+    sys.path += [str(root / "tests/clients"), str(root / "proto/public")]
     from phases import PHASES_BY_NODES, Training
 
     from harness import Cluster
