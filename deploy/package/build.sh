@@ -9,7 +9,8 @@
 #   dotnet     the NuGet package of the C# client
 #   all        all of the above
 #
-#   PHOENIXMLDB_PROGRAMS       a directory of binaries to package; by default, the profile `dist` is compiled
+#   PHOENIXMLDB_PROGRAMS       a directory of binaries to package; by default, compile.sh builds them
+#   PHOENIXMLDB_PGO            `off` omits profile-guided optimization; the name of a stored profile omits the training
 #   PHOENIXMLDB_DIST           replaces dist/
 #   PHOENIXMLDB_IMAGE          the image's only tag; by default, phoenixmldb/server:VERSION and :latest
 #   PHOENIXMLDB_MAINTAINER     "Name <address>" for the Debian packages
@@ -46,7 +47,8 @@ fast) gzip_level=-1 deb_compression=(-Zgzip -z1) ;;
 *) bad_usage "PHOENIXMLDB_COMPRESSION must be best or fast" ;;
 esac
 
-# Both paths are relative to the caller's directory.
+# Paths are relative to the caller's directory.
+caller=$PWD
 dist=$(realpath -m "${PHOENIXMLDB_DIST:-$here/../../dist}")
 [ -z "${PHOENIXMLDB_PROGRAMS:-}" ] || PHOENIXMLDB_PROGRAMS=$(realpath -m "$PHOENIXMLDB_PROGRAMS")
 cd "$here/../.."
@@ -66,11 +68,7 @@ export SOURCE_DATE_EPOCH LC_ALL=C.UTF-8
 ! wants dotnet || need_conda dotnet dotnet-sdk=10 lib/dotnet
 
 if wants 'tarball|deb|image'; then
-    if [ -z "${PHOENIXMLDB_PROGRAMS:-}" ]; then
-        . deploy/build/setup.sh
-        build_binaries dist
-        PHOENIXMLDB_PROGRAMS=$(binaries_dir dist)
-    fi
+    [ -n "${PHOENIXMLDB_PROGRAMS:-}" ] || PHOENIXMLDB_PROGRAMS=$(cd "$caller" && "$here/compile.sh")
     export PHOENIXMLDB_PROGRAMS
     . deploy/build/binaries.sh
     for binary in "${SHIPPED_BINARIES[@]}"; do

@@ -6,7 +6,7 @@ import zipfile
 
 import pytest
 
-from artifacts import BINARIES, BUILD, VERSION, attempt, build, run
+from artifacts import BINARIES, BUILD, PROGRAMS, VERSION, attempt, build, run
 
 
 def checksums(dist):
@@ -21,6 +21,7 @@ def checksums(dist):
         (["tarball", "floppy"], {}, "unknown artifact floppy"),
         (["deb"], {"PHOENIXMLDB_COMPRESSION": "zip"}, "must be best or fast"),
         (["deb"], {"SOURCE_DATE_EPOCH": "yesterday"}, "must be a number"),
+        (["tarball"], {"PHOENIXMLDB_PROGRAMS": "", "PHOENIXMLDB_PGO": "lost.profdata"}, "must be on, off or an"),
     ],
 )
 def test_bad_usage_builds_nothing(tmp_path, arguments, variables, message):
@@ -45,6 +46,13 @@ def test_the_wheel_is_importable_and_listed(tmp_path):
     assert list(checksums(tmp_path)) == [f"phoenixmldb-{VERSION}-py3-none-any.whl"]
     script = "import phoenixmldb; print(phoenixmldb.__file__)"
     assert run(sys.executable, "-c", script, env={"PYTHONPATH": str(wheel)}).startswith(str(wheel))
+
+
+@pytest.mark.slow
+def test_the_training_workload_runs_every_phase():
+    result = attempt(BUILD.parent / "training/run", PROGRAMS, "--scale", "0.01")
+    assert result.returncode == 0, result.stderr
+    assert "export and backup" in result.stderr
 
 
 @pytest.mark.slow
