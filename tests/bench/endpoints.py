@@ -1,18 +1,21 @@
 #!/usr/bin/env python3
 """Compares the latency of a stored page with that of the same query through /v1/query.
 
-Usage: tests/bench/endpoints.py HOST:PORT
+Usage: tests/bench/endpoints.py BINARIES
 
-It needs a cluster without users, and deploys an application of its own, which it removes afterwards.
+It starts a standalone database on the loopback interface, with the binaries in that directory, and prints JSON.
 """
 
 import http.client
 import json
+import os
 import statistics
 import sys
 import time
+from pathlib import Path
 from urllib.parse import urlencode
 
+ROOT = Path(__file__).resolve().parents[2]
 DOCUMENTS = 1_000
 ROUNDS = 20
 REQUESTS_PER_ROUND = 200
@@ -43,8 +46,7 @@ def url(form: str, number: int) -> str:
     return f"/app/bench/{form}/{number}"
 
 
-def main() -> None:
-    connection = http.client.HTTPConnection(sys.argv[1])
+def measure(connection: http.client.HTTPConnection) -> dict[str, float]:
     files = {"application.json": '{"path": "/bench"}', "view.xqm": VIEW + FUNCTION, "bench-page.xq": QUERY}
     for number in range(DOCUMENTS):
         paragraphs = f"<p>{'A line of the letter. ' * 10}</p>" * 10
@@ -64,11 +66,19 @@ def main() -> None:
             for page in pages_of_form[first : first + REQUESTS_PER_ROUND]:
                 send(connection, "GET", page)
             means_us[form].append((time.perf_counter() - began) / REQUESTS_PER_ROUND * 1e6)
-    for form, means in means_us.items():
-        ratio = statistics.mean(means) / statistics.mean(means_us["query"])
-        print(f"{form:10} {statistics.mean(means):6.0f} µs  {ratio:.2f} times the query")
-    send(connection, "DELETE", "/v1/applications/bench")
-    send(connection, "DELETE", "/v1/containers/bench-letters")
+    return {form: statistics.mean(means) for form, means in means_us.items()}
+
+
+def main() -> None:
+    if len(sys.argv) != 2:
+        sys.exit(__doc__)
+    os.environ["PHOENIXMLDB_BIN"] = str(Path(sys.argv[1]).resolve())
+    sys.path.insert(0, str(ROOT / "tests/clients"))
+    from harness import Cluster
+
+    with Cluster(1, shards=None) as cluster:
+        mean_us = measure(http.client.HTTPConnection(cluster.endpoints))
+    print(json.dumps({"requests": ROUNDS * REQUESTS_PER_ROUND, "mean_us": mean_us}, indent=2))
 
 
 if __name__ == "__main__":

@@ -3,7 +3,7 @@
 
 Usage: tests/bench/validation.py BINARIES [DOCUMENTS]
 
-It starts a standalone database on the loopback interface, with the binaries in that directory.
+It starts a standalone database on the loopback interface, with the binaries in that directory, and prints JSON.
 """
 
 import json
@@ -51,10 +51,8 @@ def main() -> None:
                 rates[form].append(documents / (time.perf_counter() - begun))
                 if json.loads(result)["documents"] != documents:
                     sys.exit(f"not all documents were stored: {result}")
-        print(f"{documents:,} orders of {orders.stat().st_size // documents:,} bytes, median of {ROUNDS} rounds")
-    for form, each in rates.items():
-        print(f"{form} a schema: {statistics.median(each):,.0f} documents/s ({min(each):,.0f} to {max(each):,.0f})")
-    print(f"ratio: {statistics.median(rates['with']) / statistics.median(rates['without']):.2f}")
+    medians = {form: statistics.median(each) for form, each in rates.items()}
+    print(json.dumps({"documents": documents, "rounds": ROUNDS, "per_second": medians, "samples": rates}, indent=2))
 
 
 if __name__ == "__main__":

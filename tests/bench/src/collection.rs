@@ -80,7 +80,7 @@ const QUERIES: [(&str, &str, &str); 12] = [
 ];
 
 /// A query that is also measured on a node whose container has an index for it: its place in [`QUERIES`], and the index.
-pub(crate) const INDEXED: (usize, &str) = (4, "total");
+const INDEXED: (usize, &str) = (4, "total");
 
 /// Documents in one call, and calls at once, while the documents are stored.
 const LOAD: (u32, usize) = (256, 4);

@@ -33,7 +33,7 @@
 //! | [`scaling`], [`quota`] | `--quota`: three nodes against six, and the timestamp oracle |
 //! | [`splits`] | `--split` and `--split-quota`: what a split costs, and what it gains |
 //! | [`changes`] | `--changes`: the change feed, and what history costs current reads |
-//! | [`page`], [`markdown`] | `--render`: the benchmarks page, from the results of `tests/bench/run` |
+//! | [`page`], [`markdown`], [`chart`] | `--render`: the benchmarks page, from the results of `tests/bench/run` |
 
 mod applications;
 mod applications_data;
@@ -41,6 +41,7 @@ mod basex;
 mod bulk;
 mod busy_machine;
 mod changes;
+mod chart;
 mod collection;
 mod contention;
 mod distance;
@@ -203,6 +204,9 @@ struct Args {
     /// Print the benchmarks page for the results that tests/bench/run has stored, without measuring
     #[arg(long, value_name = "FILE")]
     render: Option<PathBuf>,
+    /// For --render: write the charts to this directory
+    #[arg(long, value_name = "DIRECTORY", requires = "render")]
+    charts: Option<PathBuf>,
     /// For --grow: the number of nodes before and after
     #[arg(long, value_delimiter = ',', num_args = 1..=2, default_value = "3,5")]
     nodes: Vec<usize>,
@@ -259,8 +263,14 @@ async fn main() -> Result<()> {
     if let Some(file) = &args.render {
         let stored = std::fs::read_to_string(file).with_context(|| format!("reading {}", file.display()))?;
         let results: serde_json::Value = serde_json::from_str(&stored).context("parsing the results")?;
-        let text = page::render(&results)?;
-        return std::io::stdout().write_all(text.as_bytes()).context("writing the page");
+        let page = page::render(&results)?;
+        if let Some(directory) = &args.charts {
+            for (name, svg) in &page.charts {
+                let file = directory.join(name);
+                std::fs::write(&file, svg).with_context(|| format!("writing {}", file.display()))?;
+            }
+        }
+        return std::io::stdout().write_all(page.markdown.as_bytes()).context("writing the page");
     }
     ensure!(args.seconds > 0.0 && args.seconds <= SECONDS_MAX, "--seconds is between 0 and {SECONDS_MAX}");
     ensure!(args.rounds > 0 && args.clients.iter().all(|&clients| clients > 0), "--rounds and --clients begin at 1");

@@ -7,14 +7,14 @@ use super::workload::{Database, Totals, Workload};
 use crate::load::LEAD_IN;
 use anyhow::{Result, ensure};
 use futures::future::join_all;
-use serde::{Deserialize, Serialize};
+use serde::Serialize;
 use std::cell::Cell;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
 const PAUSE_AFTER_FAILURE: Duration = Duration::from_millis(100);
 
-#[derive(Debug, Serialize, Deserialize)]
+#[derive(Debug, Serialize)]
 pub(super) struct Sample {
     pub(super) per_second: f64,
     pub(super) p99_ms: f64,

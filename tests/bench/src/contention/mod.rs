@@ -6,20 +6,20 @@ mod postgres;
 mod workload;
 
 use crate::machine::{self, Machine};
-use crate::markdown::{figure, paragraph, table};
+use crate::markdown::{figure, table};
 use anyhow::{Context, Result};
 use clients::{Clients, Sample};
 use cluster::Cluster;
 use phoenixmldb_local::Relay;
 use postgres::Postgres;
-use serde::{Deserialize, Serialize};
+use serde::Serialize;
 use std::path::Path;
 use std::time::Duration;
 use workload::{Database, WORKLOADS};
 
 const ROUND_TRIP_MS: u64 = 2;
 
-#[derive(Debug, Serialize, Deserialize)]
+#[derive(Debug, Serialize)]
 struct Line {
     workload: String,
     clients: usize,
@@ -29,7 +29,7 @@ struct Line {
     ratio: Option<f64>,
 }
 
-#[derive(Debug, Serialize, Deserialize)]
+#[derive(Debug, Serialize)]
 pub(crate) struct Report {
     machine: Machine,
     round_trip_ms: u64,
@@ -78,11 +78,6 @@ pub(crate) async fn measure(
 
 impl Report {
     pub(crate) fn table(&self) -> String {
-        format!("{}\n\n{}\n", self.machine, self.blocks().join("\n\n"))
-    }
-
-    /// The section of the benchmarks page.
-    pub(crate) fn blocks(&self) -> Vec<String> {
         let head = [
             "Workload",
             "Clients",
@@ -103,13 +98,10 @@ impl Report {
             row.resize(head.len(), "n/a".to_owned());
             row
         };
-        let text = format!(
-            "Clients write the same documents on three nodes, and the same rows in PostgreSQL with a synchronous \
-             standby. A round trip between servers takes {} ms. Each figure is one measurement of {} s, and latencies \
-             include retries. The ratio is PhoenixmlDb's rate divided by PostgreSQL's. See the \
-             [method](../internals/benchmarking.md#contention-and-distance).",
-            self.round_trip_ms, self.seconds
-        );
-        vec![paragraph(&text), table(&head, 1, &self.contention.iter().map(row).collect::<Vec<_>>())]
+        let table = table(&head, 1, &self.contention.iter().map(row).collect::<Vec<_>>());
+        format!(
+            "{}\nround trips of {} ms, measurements of {} s\n\n{table}\n",
+            self.machine, self.round_trip_ms, self.seconds
+        )
     }
 }

@@ -13,6 +13,7 @@
 
 mod answers;
 mod cgroup;
+mod charts;
 mod confinement;
 mod database;
 mod duckdb;

@@ -17,7 +17,7 @@ fn cpu_s(outcome: &Outcome) -> Option<f64> {
     if let Outcome::Time(time) = outcome { Some(time.cpu_s) } else { None }
 }
 
-fn wall_s(outcome: &Outcome) -> Option<f64> {
+pub(super) fn wall_s(outcome: &Outcome) -> Option<f64> {
     if let Outcome::Time(time) = outcome { Some(time.wall_s) } else { None }
 }
 
@@ -72,7 +72,7 @@ impl Report {
     }
 
     /// The rows in the order of a complete run, whatever the order in which they were measured.
-    fn rows(&self) -> Vec<&Row> {
+    pub(super) fn rows(&self) -> Vec<&Row> {
         let mut rows: Vec<&Row> = self.figures.iter().map(|figure| &figure.row).collect();
         let place = |row: &Row| QUERIES.iter().position(|query| query.name() == row.name);
         rows.sort_by_key(|row| (row.step, place(row), row.name.clone(), row.phase));
@@ -115,14 +115,13 @@ impl Report {
              stores XML on one node with {SHARDS} shards and default settings. PostgreSQL stores `jsonb`, with \
              expression indexes, a GIN text index and a quarter of the memory as shared buffers. The server restarts \
              before the first run of each query, and every answer is checked. The value indexes cover the identifier, \
-             the total and the status, but not the keys of \"ten groups\" and \"n/10 groups\". CPU time is that of all \
-             server processes, and a ratio is PhoenixmlDb's figure divided by PostgreSQL's. See \
-             [Large containers](../internals/benchmarking.md#large-containers) for the method."
+             the total and the status, but not the keys of \"ten groups\" and \"n/10 groups\". Most figures are \
+             single measurements. See [Large containers](../internals/benchmarking.md#large-containers) for the method."
         ))
     }
 
-    /// The paragraphs and tables of the section on the benchmarks page.
-    pub(crate) fn blocks(&self) -> Vec<String> {
+    /// The method, and warnings about figures that are not comparable.
+    pub(crate) fn preface(&self) -> Vec<String> {
         let mut blocks = vec![self.method()];
         if self.conditions.memory_bytes.is_none() {
             blocks.push(paragraph(
@@ -137,20 +136,25 @@ impl Report {
                 self.versions(false)
             )));
         }
+        blocks
+    }
+
+    pub(crate) fn sizes(&self) -> Option<String> {
+        let rows = self.rows().into_iter().filter(|row| row.phase == Phase::Size);
+        let rows: Vec<_> = rows.map(|row| [&[label(row)][..], &self.cells(row, megabytes)].concat()).collect();
+        (!rows.is_empty()).then(|| table(&["Size", "PhoenixmlDb (MB)", "PostgreSQL (MB)", "Ratio"], 1, &rows))
+    }
+
+    fn times(&self) -> String {
         let has_limit = self.figures.iter().any(|figure| figure.system == System::DuckDb);
         let mut times = Vec::new();
-        let mut sizes = Vec::new();
-        for row in self.rows() {
-            if row.phase == Phase::Size {
-                sizes.push([&[label(row)][..], &self.cells(row, megabytes)].concat());
-            } else {
-                let labels = [label(row), phase_label(row.phase)];
-                let limit = self
-                    .get(System::DuckDb, row)
-                    .and_then(|found| Some(number(cpu_s(&found.outcome)?) + self.mark(&[found])));
-                let limit = has_limit.then(|| limit.unwrap_or_default());
-                times.push([&labels[..], &self.cells(row, cpu_s), &self.cells(row, wall_s), limit.as_slice()].concat());
-            }
+        for row in self.rows().into_iter().filter(|row| row.phase != Phase::Size) {
+            let labels = [label(row), phase_label(row.phase)];
+            let limit = self
+                .get(System::DuckDb, row)
+                .and_then(|found| Some(number(cpu_s(&found.outcome)?) + self.mark(&[found])));
+            let limit = has_limit.then(|| limit.unwrap_or_default());
+            times.push([&labels[..], &self.cells(row, cpu_s), &self.cells(row, wall_s), limit.as_slice()].concat());
         }
         let head = [
             "Operation",
@@ -162,17 +166,14 @@ impl Report {
             "PostgreSQL wall (s)",
             "Wall ratio",
         ];
-        blocks.push(table(&[&head, has_limit.then_some("DuckDB CPU (s)").as_slice()].concat(), 2, &times));
-        if !sizes.is_empty() {
-            blocks.push(table(&["Size", "PhoenixmlDb (MB)", "PostgreSQL (MB)", "Ratio"], 1, &sizes));
-        }
-        blocks
+        table(&[&head, has_limit.then_some("DuckDB CPU (s)").as_slice()].concat(), 2, &times)
     }
 
-    /// The section, preceded by the environment that the benchmarks page otherwise gives in its introduction.
+    /// All figures, for the terminal.
     pub(crate) fn table(&self) -> String {
         let environment = paragraph(&format!("Measured with {} on {}.", self.versions(true), self.machine));
-        format!("{environment}\n\n{}\n", self.blocks().join("\n\n"))
+        let blocks: Vec<String> = self.preface().into_iter().chain([self.times()]).chain(self.sizes()).collect();
+        format!("{environment}\n\n{}\n", blocks.join("\n\n"))
     }
 }
 

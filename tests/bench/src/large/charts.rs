@@ -1,0 +1,52 @@
+//! Selects the comparisons that the benchmarks page shows. All are of wall time.
+
+use super::report::{Phase, Report, Row, Step, System};
+use super::section::wall_s;
+use crate::chart::{Case, Chart, verdict};
+use crate::markdown::paragraph;
+use anyhow::{Context, Result};
+
+fn is_first_scan(row: &Row) -> bool {
+    row.step == Step::Scans && row.phase == Phase::First
+}
+
+impl Report {
+    /// Loads and builds are in seconds, and queries in milliseconds.
+    fn cases(&self, peer: System, is_shown: fn(&Row) -> bool) -> Result<Vec<Case>> {
+        let case = |row: &Row| {
+            let scale = if row.phase == Phase::Once { 1.0 } else { 1e3 };
+            let time = |system: System| {
+                let seconds = self.get(system, row).and_then(|figure| wall_s(&figure.outcome));
+                seconds.with_context(|| format!("{} has no time for {}", system.name(), row.name))
+            };
+            Ok(Case::of_times(&row.name, time(System::PhoenixmlDb)? * scale, time(peer)? * scale))
+        };
+        self.rows().into_iter().filter(|row| is_shown(row)).map(case).collect()
+    }
+
+    pub(crate) fn charts(&self) -> Result<Vec<Chart>> {
+        let chart = |name, title, is_shown: fn(&Row) -> bool| {
+            self.cases(System::PostgreSql, is_shown).map(|cases| Chart { name, title, peer: "PostgreSQL", cases })
+        };
+        let mut charts = vec![
+            chart("large-loading", "Loading and indexing (s)", |row| row.phase == Phase::Once)?,
+            chart("large-scans", "Queries without an index, first run (ms)", is_first_scan)?,
+            chart("large-indexes", "Queries with indexes, second run (ms)", |row| {
+                row.step != Step::Scans && row.phase == Phase::Second
+            })?,
+            chart("large-writes", "Queries with indexes, under writes (ms)", |row| row.phase == Phase::Writes)?,
+        ];
+        charts.retain(|chart| !chart.cases.is_empty());
+        Ok(charts)
+    }
+
+    pub(crate) fn against_duckdb(&self) -> Result<Option<String>> {
+        if self.figures.iter().all(|figure| figure.system != System::DuckDb) {
+            return Ok(None);
+        }
+        let verdict = verdict("DuckDB", &self.cases(System::DuckDb, is_first_scan)?);
+        Ok(Some(paragraph(&format!(
+            "DuckDB, with typed columns, shows the limit for first runs without an index. {verdict}"
+        ))))
+    }
+}
