@@ -23,12 +23,12 @@ const SHORT_COMMENT_WORDS: usize = 3;
 /// Most words of each section of the manual, as `wc -w` counts them.
 const SECTION_WORDS_MAX: &[(&str, usize)] = &[
     ("start", 1_900),
-    ("concepts", 3_200),
-    ("develop", 21_200),
-    ("operate", 16_900),
-    ("reference", 38_500),
-    ("internals", 16_500),
-    ("decisions", 11_000),
+    ("concepts", 3_000),
+    ("develop", 20_000),
+    ("operate", 16_300),
+    ("reference", 35_800),
+    ("internals", 15_400),
+    ("decisions", 10_800),
 ];
 
 /// Crates that others import. There the lint `missing_docs` holds, and a short comment is better than none.

@@ -57,7 +57,7 @@ umask 022
 version=$(sed -n 's/^version = "\(.*\)"$/\1/p' Cargo.toml)
 SOURCE_DATE_EPOCH=${SOURCE_DATE_EPOCH:-$(git log -1 --format=%ct 2>/dev/null || stat --format=%Y CHANGELOG.md)}
 [[ $SOURCE_DATE_EPOCH =~ ^[0-9]+$ ]] || bad_usage "SOURCE_DATE_EPOCH must be a number of seconds since 1970"
-export SOURCE_DATE_EPOCH LC_ALL=C.UTF-8
+export LC_ALL=C.UTF-8
 
 # Looks for all tools first, so that a missing one does not surface after a long compilation.
 . deploy/package/tools.sh
@@ -76,6 +76,9 @@ if wants 'tarball|deb|image'; then
         [ "$found" = "$version" ] || fail "$binaries/$binary has version $found, but this checkout is $version; rebuild it"
     done
 fi
+
+# Only now, because a new value makes Cargo compile again everything that depends on C code.
+export SOURCE_DATE_EPOCH
 
 . deploy/package/tree.sh
 . deploy/package/debian/build.sh

@@ -75,6 +75,7 @@ pub(crate) fn comparison(peer: &str, cases: &[(String, f64)]) -> String {
     let counts = format!("PhoenixmlDb is faster than {peer} in {faster} of {total} cases");
     let counts = match (level, slower) {
         (0, 0) => format!("{counts}."),
+        _ if slower == total => format!("PhoenixmlDb is slower than {peer} in every case."),
         (0, _) => format!("{counts} and slower in {slower}."),
         (_, 0) => format!("{counts} and within 10% in {level}."),
         _ => format!("{counts}, within 10% in {level} and slower in {slower}."),
@@ -111,6 +112,7 @@ mod tests {
     fn a_comparison_follows_the_figures() {
         let case = |name: &str, speedup: f64| (name.to_owned(), speedup);
         assert_eq!(comparison("X", &[case("a", 2.0), case("b", 3.0)]), "PhoenixmlDb is faster than X in 2 of 2 cases.");
+        assert!(comparison("X", &[case("a", 0.5)]).starts_with("PhoenixmlDb is slower than X in every case. X leads"));
         assert_eq!(
             comparison("X", &[case("a", 2.0), case("b", 0.95), case("c", 0.25), case("d", 0.5)]),
             "PhoenixmlDb is faster than X in 1 of 4 cases, within 10% in 1 and slower in 2. \

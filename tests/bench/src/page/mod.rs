@@ -93,8 +93,8 @@ fn introduction(results: &Value) -> Result<Vec<String>> {
         paragraph(
             "All servers and clients share this machine's cores and disk, and communicate locally without TLS. The \
              figures therefore include no network latency unless a section adds it, and do not predict the capacity of \
-             a cluster on separate machines. Compare figures only within a table or chart. The bars of the charts are \
-             logarithmic.",
+             a cluster on separate machines. Compare figures only within a table or chart, and expect short latencies to \
+             vary widely between runs. The bars of the charts are logarithmic.",
         ),
         paragraph(
             "All systems must return the same query results. PhoenixmlDb is queried over gRPC, whereas BaseX is embedded \
