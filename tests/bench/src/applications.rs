@@ -6,6 +6,7 @@
 
 use crate::applications_data::{CONTAINERS, Data};
 use crate::basex;
+use crate::comparison::geometric_mean;
 use crate::machine::{self, Machine};
 use crate::measured::{Measured, size_of_files};
 use crate::parameterized::{Query, Workload, measures_basex, store};
@@ -129,7 +130,6 @@ impl Report {
         for (place, name) in self.queries.iter().enumerate() {
             row(&format!("{name}, ms"), &|measured| measured.query_ms[place]);
         }
-        let geometric_mean = |times: &[f64]| (times.iter().map(|ms| ms.ln()).sum::<f64>() / times.len() as f64).exp();
         row("geometric mean, ms", &|measured| geometric_mean(&measured.query_ms));
         row("geometric mean of first runs, ms", &|measured| geometric_mean(&measured.first_ms));
         text + "\n"

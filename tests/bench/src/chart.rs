@@ -1,6 +1,7 @@
 //! Draws a comparison with a peer as an SVG image: one row per case, with both figures and a bar for their ratio.
 
-use crate::markdown::{comparison, figure};
+use crate::comparison::Case;
+use crate::markdown::figure;
 use anyhow::{Result, ensure};
 use plotters::prelude::*;
 use plotters::style::text_anchor::{HPos, Pos, VPos};
@@ -27,29 +28,6 @@ const SLOWER: RGBColor = RGBColor(213, 94, 0);
 const INK: RGBColor = RGBColor(31, 35, 40);
 const STRIPE: RGBColor = RGBColor(243, 245, 247);
 
-pub(crate) struct Case {
-    name: String,
-    own: f64,
-    peer: f64,
-    /// Above 1 where PhoenixmlDb is faster.
-    speedup: f64,
-}
-
-impl Case {
-    pub(crate) fn of_times(name: impl Into<String>, own: f64, peer: f64) -> Self {
-        Self { name: name.into(), own, peer, speedup: peer / own }
-    }
-
-    pub(crate) fn of_rates(name: impl Into<String>, own: f64, peer: f64) -> Self {
-        Self { name: name.into(), own, peer, speedup: own / peer }
-    }
-
-    /// The lead of whichever system is faster.
-    fn factor(&self) -> f64 {
-        self.speedup.max(1.0 / self.speedup)
-    }
-}
-
 pub(crate) struct Chart {
     /// The name of the image, without its extension.
     pub(crate) name: &'static str,
@@ -57,16 +35,6 @@ pub(crate) struct Chart {
     pub(crate) title: &'static str,
     pub(crate) peer: &'static str,
     pub(crate) cases: Vec<Case>,
-}
-
-/// Sums up some cases in one or two sentences.
-pub(crate) fn verdict(peer: &str, cases: &[Case]) -> String {
-    comparison(peer, &cases.iter().map(|case| (case.name.clone(), case.speedup)).collect::<Vec<_>>())
-}
-
-/// The geometric mean of PhoenixmlDb's time divided by the peer's.
-pub(crate) fn relative_time(cases: &[Case]) -> f64 {
-    (cases.iter().map(|case| -case.speedup.ln()).sum::<f64>() / cases.len() as f64).exp()
 }
 
 fn font(color: &RGBColor, anchor: HPos) -> TextStyle<'static> {

@@ -33,7 +33,7 @@
 //! | [`scaling`], [`quota`] | `--quota`: three nodes against six, and the timestamp oracle |
 //! | [`splits`] | `--split` and `--split-quota`: what a split costs, and what it gains |
 //! | [`changes`] | `--changes`: the change feed, and what history costs current reads |
-//! | [`page`], [`markdown`], [`chart`] | `--render`: the benchmarks page, from the results of `tests/bench/run` |
+//! | [`page`], [`markdown`], [`chart`], [`comparison`] | `--render`: the benchmarks page, from the results of `tests/bench/run` |
 
 mod applications;
 mod applications_data;
@@ -43,6 +43,7 @@ mod busy_machine;
 mod changes;
 mod chart;
 mod collection;
+mod comparison;
 mod contention;
 mod distance;
 mod encrypted;

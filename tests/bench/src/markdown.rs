@@ -1,10 +1,7 @@
-//! Formats the numbers, tables, paragraphs and comparisons of the benchmarks page.
+//! Formats the numbers, tables and paragraphs of the benchmarks page.
 
 /// The manual's limit on the length of a line of prose.
 const WIDTH: usize = 132;
-
-/// Two figures count as level unless one exceeds the other by this factor.
-const MARGIN: f64 = 1.1;
 
 /// A rounded number with thousands separators.
 pub(crate) fn whole(number: f64) -> String {
@@ -65,29 +62,6 @@ pub(crate) fn list(items: &[String]) -> String {
     items.join("\n")
 }
 
-/// Says how often PhoenixmlDb is faster and slower than a peer, and where the peer's lead is largest. Each case has a
-/// name and a speedup, which is above 1 where PhoenixmlDb is faster.
-pub(crate) fn comparison(peer: &str, cases: &[(String, f64)]) -> String {
-    let faster = cases.iter().filter(|case| case.1 > MARGIN).count();
-    let slower = cases.iter().filter(|case| case.1 < 1.0 / MARGIN).count();
-    let total = cases.len();
-    let level = total - faster - slower;
-    let counts = format!("PhoenixmlDb is faster than {peer} in {faster} of {total} cases");
-    let counts = match (level, slower) {
-        (0, 0) => format!("{counts}."),
-        _ if slower == total => format!("PhoenixmlDb is slower than {peer} in every case."),
-        (0, _) => format!("{counts} and slower in {slower}."),
-        (_, 0) => format!("{counts} and within 10% in {level}."),
-        _ => format!("{counts}, within 10% in {level} and slower in {slower}."),
-    };
-    match cases.iter().min_by(|a, b| a.1.total_cmp(&b.1)) {
-        Some((name, speedup)) if slower > 0 => {
-            format!("{counts} {peer} leads by up to a factor of {} ({name}).", figure(1.0 / *speedup))
-        }
-        _ => counts,
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -106,17 +80,5 @@ mod tests {
         assert!(lines[0].starts_with("- word") && lines[0].len() <= WIDTH, "{text}");
         assert!(lines[1].starts_with("  word"), "{text}");
         assert_eq!(lines[2], "- short");
-    }
-
-    #[test]
-    fn a_comparison_follows_the_figures() {
-        let case = |name: &str, speedup: f64| (name.to_owned(), speedup);
-        assert_eq!(comparison("X", &[case("a", 2.0), case("b", 3.0)]), "PhoenixmlDb is faster than X in 2 of 2 cases.");
-        assert!(comparison("X", &[case("a", 0.5)]).starts_with("PhoenixmlDb is slower than X in every case. X leads"));
-        assert_eq!(
-            comparison("X", &[case("a", 2.0), case("b", 0.95), case("c", 0.25), case("d", 0.5)]),
-            "PhoenixmlDb is faster than X in 1 of 4 cases, within 10% in 1 and slower in 2. \
-             X leads by up to a factor of 4.00 (c)."
-        );
     }
 }

@@ -2,7 +2,8 @@
 
 use super::report::{Phase, Report, Row, Step, System};
 use super::section::wall_s;
-use crate::chart::{Case, Chart, verdict};
+use crate::chart::Chart;
+use crate::comparison::{Case, verdict};
 use crate::markdown::paragraph;
 use anyhow::{Context, Result};
 

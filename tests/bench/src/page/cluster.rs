@@ -1,7 +1,8 @@
 //! The sections on clusters: throughput, failover, transactions, scaling and idle cost.
 
 use super::section::{Section, items, number, text};
-use crate::chart::{Case, Chart};
+use crate::chart::Chart;
+use crate::comparison::Case;
 use crate::markdown::{figure, paragraph, table, whole};
 use crate::phoenixmldb::SHARDS;
 use anyhow::{Context, Result};

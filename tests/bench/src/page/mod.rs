@@ -8,7 +8,7 @@ mod loading;
 mod queries;
 mod section;
 
-use crate::chart::verdict;
+use crate::comparison::verdict;
 use crate::markdown::{figure, list, paragraph, whole};
 use anyhow::{Context, Result};
 use section::{Section, number, text};

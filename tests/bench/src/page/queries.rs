@@ -1,7 +1,8 @@
 //! The sections on queries, beside BaseX, Saxon-HE and PostgreSQL.
 
 use super::section::{Section, items, number, text};
-use crate::chart::{Case, Chart, relative_time, verdict};
+use crate::chart::Chart;
+use crate::comparison::{Case, geometric_mean, verdict};
 use crate::markdown::{figure, list, paragraph, whole};
 use crate::measured::RUNS;
 use crate::postgresql;
@@ -32,10 +33,11 @@ pub(super) fn applications(report: &Value) -> Result<Section> {
          indexes. BaseX has its default indexes. Latencies are medians of {RUNS} runs, each with another parameter value.",
         whole(number(report, "/documents")?)
     );
+    let ratios: Vec<f64> = cases.iter().map(|case| case.own / case.peer).collect();
     let totals = format!(
         "The geometric mean of PhoenixmlDb's latency divided by BaseX's is {}. Peak memory is {} MB in PhoenixmlDb and {} \
          MB in BaseX.",
-        figure(relative_time(&cases)),
+        figure(geometric_mean(&ratios)),
         memory("phoenixmldb")?,
         memory("basex")?
     );
