@@ -55,10 +55,17 @@ pub fn parse_json(bytes: &[u8], document_uri: Option<Str>) -> Result<Arc<Tree>, 
 pub fn parse_json_into(bytes: &[u8], sink: &mut dyn EventSink) -> Result<(), ParseError> {
     let text = crate::input::decode(bytes)?;
     let mut reader = Reader::begin(sink)?;
-    for event in SliceJsonParser::new(text.as_bytes()) {
-        reader.send(event.map_err(|error| at(&text, error.location().start.offset, error.message()))?)?;
+    let mut parser = LowLevelJsonParser::new();
+    let mut parsed_bytes = 0;
+    loop {
+        let parsed = parser.parse_next(&text.as_bytes()[parsed_bytes..], true);
+        parsed_bytes += parsed.consumed_bytes;
+        match parsed.event {
+            Some(Ok(event)) => reader.send(event).map_err(|message| at_last_token(&text[..parsed_bytes], message))?,
+            Some(Err(error)) => return Err(at(&text, error.location().start.offset, error.message())),
+            None => return reader.end(),
+        }
     }
-    reader.end()
 }
 
 /// The same as [`parse_json_into`], for a text that comes in pieces.
@@ -68,7 +75,9 @@ pub(crate) fn parse_window(window: &mut Window<'_>, sink: &mut dyn EventSink) ->
         let parsed = parser.parse_next(&window.text.as_bytes()[window.at..], window.is_last);
         window.at += parsed.consumed_bytes;
         match parsed.event {
-            Some(Ok(event)) => reader.send(event)?,
+            Some(Ok(event)) => reader
+                .send(event)
+                .map_err(|message| window.in_document(at_last_token(&window.text[..window.at], message)))?,
             Some(Err(error)) => {
                 window.look_ahead();
                 let offset = error.location().start.offset.saturating_sub(window.dropped_bytes as u64);
@@ -91,22 +100,24 @@ struct Reader<'a> {
     begun: Option<&'static str>,
 }
 
-fn refused(error: SinkError) -> ParseError {
-    ParseError::of_the_whole(error.to_string())
+fn refused(error: SinkError) -> String {
+    error.to_string()
 }
 
 impl<'a> Reader<'a> {
     fn begin(sink: &'a mut dyn EventSink) -> Result<Self, ParseError> {
-        sink.start_json().map_err(refused)?;
+        sink.start_json().map_err(refused).map_err(ParseError::of_the_whole)?;
         Ok(Self { sink, names: HashMap::new(), member: None, depth: 0, begun: None })
     }
 
     fn end(self) -> Result<(), ParseError> {
-        self.sink.end_document().map_err(refused)
+        self.sink.end_document().map_err(refused).map_err(ParseError::of_the_whole)
     }
 
-    fn send(&mut self, event: JsonEvent<'_>) -> Result<(), ParseError> {
-        let (whole, sink, begun) = (ParseError::of_the_whole, &mut *self.sink, self.begun.take());
+    /// The error is only a message, because events have no position.
+    fn send(&mut self, event: JsonEvent<'_>) -> Result<(), String> {
+        let sink = &mut *self.sink;
+        let begun = self.begun.take();
         let of_root = match &event {
             JsonEvent::StartObject => "map",
             JsonEvent::StartArray => "array",
@@ -119,7 +130,7 @@ impl<'a> Reader<'a> {
                 }
                 let known = self.names.entry_ref(&*key).or_insert_with(|| QName::local(&*element_name(&key)));
                 if known.local.len() > limits::XML_NAME_BYTES_MAX {
-                    return Err(whole(format!("a key is longer than {} bytes", limits::XML_NAME_BYTES_MAX)));
+                    return Err(format!("a key is longer than {} bytes", limits::XML_NAME_BYTES_MAX));
                 }
                 self.member = Some(known.clone());
                 return Ok(());
@@ -132,13 +143,10 @@ impl<'a> Reader<'a> {
                 return sink.end_element().map_err(refused);
             }
             _ if self.depth == 0 && of_root == ITEM => {
-                return Err(whole("a JSON document must be an object or an array".to_owned()));
+                return Err("a JSON document must be an object or an array".to_owned());
             }
             _ if self.depth == limits::XML_DEPTH_MAX => {
-                return Err(whole(format!(
-                    "objects and arrays are nested more than {} levels deep",
-                    limits::XML_DEPTH_MAX
-                )));
+                return Err(format!("objects and arrays are nested more than {} levels deep", limits::XML_DEPTH_MAX));
             }
             _ => {}
         }
@@ -187,6 +195,11 @@ fn at(text: &str, offset: u64, message: &str) -> ParseError {
     cursor.advance(text.floor_char_boundary(offset));
     let known = NO_JSON.iter().find(|(written, _)| written.iter().any(|text| cursor.rest().starts_with(text)));
     cursor.error(known.map_or(message, |(_, instead)| *instead))
+}
+
+/// Makes an error at the last character of the parsed text, where the offending token ends.
+fn at_last_token(parsed: &str, message: String) -> ParseError {
+    Cursor { text: parsed, at: parsed.floor_char_boundary(parsed.len().saturating_sub(1)) }.error(message)
 }
 
 /// The name of the element for the member with this key.

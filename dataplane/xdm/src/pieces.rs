@@ -148,6 +148,19 @@ mod tests {
     }
 
     #[test]
+    fn json_limits_are_reported_where_they_are_exceeded() {
+        use crate::limits::{XML_DEPTH_MAX, XML_NAME_BYTES_MAX};
+        let options = ParseOptions::default();
+        let deep = format!("[\"é\",\n{}", "[".repeat(XML_DEPTH_MAX + 5));
+        let long_key = format!("{{\n\"{}\": 1}}", "k".repeat(XML_NAME_BYTES_MAX + 1));
+        for (text, column) in [(deep, XML_DEPTH_MAX), (long_key, XML_NAME_BYTES_MAX + 3)] {
+            let error = whole(text.as_bytes(), &options).unwrap_err();
+            assert_eq!((error.line, error.column as usize), (2, column), "{error}");
+            assert_eq!(in_pieces(text.as_bytes(), 7, 1 << 20, &options), Err(error));
+        }
+    }
+
+    #[test]
     fn a_text_is_limited_by_its_length_without_escapes() {
         let options = ParseOptions::default();
         for unit in ["&lt;&#x85;", "]]&gt;\r\n", "&#x1D11E;", "é&amp;"] {
