@@ -78,11 +78,20 @@ pub(crate) fn even_voters(voters: usize) -> Option<String> {
     }
 }
 
+/// How a control group with one voter or an even number reaches an odd number that tolerates a failure.
+pub(crate) fn odd_voters_advice(voters: usize) -> String {
+    let add = "use an odd number of voters: phoenixmldb-cluster join --as-controller --help";
+    match voters {
+        ..=2 => add.to_owned(),
+        _ => format!("{add}; or remove a voter: phoenixmldb-cluster remove-node --help"),
+    }
+}
+
 /// Advice for a control group with an even number of voters, unless a removal or a rebuild is changing that number.
 pub(crate) fn even_control_group(cluster: &ClusterSnapshot) -> Option<Advice> {
     let is_changing =
         cluster.operations.iter().any(|one| matches!(one.kind(), OperationKind::Remove | OperationKind::Rebuild));
-    let why = even_voters(controllers(cluster).count()).filter(|_| cluster.formed && !is_changing)?;
-    let next = "use an odd number of voters: phoenixmldb-cluster join --as-controller --help".to_owned();
-    Some(Advice { what: format!("control group: {why}"), next })
+    let voters = controllers(cluster).count();
+    let why = even_voters(voters).filter(|_| cluster.formed && !is_changing)?;
+    Some(Advice { what: format!("control group: {why}"), next: odd_voters_advice(voters) })
 }

@@ -2,7 +2,7 @@
 //!
 //! It takes everything from [`crate::attention`], and adds risks and what only the metrics of each node show.
 
-use super::advice::{CORRUPTION, even_voters};
+use super::advice::{CORRUPTION, even_voters, odd_voters_advice};
 use super::attention::{CONTENT, CONTROL, COPIES, FORMING, JOIN, NODES, SETTINGS, SHARDS, VOTES, attention};
 use super::node_page::NodePage;
 use super::survival::Survival;
@@ -82,7 +82,12 @@ const CHECKS: &[Check] = &[
         "writes stop if that node fails, and data without another replica is lost with its disk",
         survival,
     ),
-    check("votes", "one more failure blocks writes, or changes to nodes, containers and settings", votes),
+    check("votes", "one more failure blocks writes, or changes to nodes, containers and settings", |known| {
+        votes(known, |voters| voters < VOTES_MIN)
+    }),
+    check("votes", "the quorum is larger, and neither side of an even network partition has one", |known| {
+        votes(known, |voters| voters > VOTES_MIN)
+    }),
     check("zones", "writes stop if that zone fails", zones),
     check("clock", "if most clocks are wrong, reads and backups at a time of day fail", |known| {
         reported(known, "clock")
@@ -159,17 +164,19 @@ fn survival(known: &Known<'_>) -> Vec<Found> {
 }
 
 /// An even number of votes bears no more losses than one vote less, and needs one more for every decision.
-fn votes(known: &Known<'_>) -> Vec<Found> {
+/// The groups with one voter or an even number, among those whose number of voters `is_selected`.
+fn votes(known: &Known<'_>, is_selected: fn(usize) -> bool) -> Vec<Found> {
     let cluster = known.cluster;
     if is_single(cluster) {
         return Vec::new();
     }
     let weak = |votes: usize| match votes {
+        _ if !is_selected(votes) => None,
         1 => Some("1 voter, which is a single point of failure".to_owned()),
         votes => even_voters(votes),
     };
-    let control = weak(controllers(cluster).count())
-        .map(|how| (format!("control group: {how}"), "phoenixmldb-cluster join --as-controller --help".to_owned()));
+    let voters = controllers(cluster).count();
+    let control = weak(voters).map(|how| (format!("control group: {how}"), odd_voters_advice(voters)));
     let clock = weak(cluster.clock_nodes.len()).map(|how| (format!("timestamp oracle: {how}"), JOIN.to_owned()));
     control.into_iter().chain(clock).collect()
 }

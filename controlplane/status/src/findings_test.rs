@@ -107,6 +107,17 @@ fn a_node_in_maintenance_has_to_be_resumed() {
 }
 
 #[test]
+fn only_fewer_than_three_voters_are_one_failure_from_an_outage() {
+    for voters in [1, 2, 4, 6] {
+        let cluster = ClusterSnapshot { clock_nodes: (1..=voters).map(|n| format!("node{n}")).collect(), ..well() };
+        let mut found = findings(&Known { cluster: &cluster, nodes: &BTreeMap::new(), backup_ms_max: u64::MAX });
+        found.retain(|found| found.check == "votes");
+        let [found] = &found[..] else { panic!("{found:?}") };
+        assert_eq!(found.cost.contains("one more failure"), voters < 3, "{found:?}");
+    }
+}
+
+#[test]
 fn what_only_a_node_knows_is_found_in_its_metrics() {
     let page = |ms: f64, sync_ms, descriptors| {
         let answered_ms = BTreeMap::from([("clock".to_owned(), 3.0), ("shard-1".to_owned(), ms)]);

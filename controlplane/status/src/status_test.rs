@@ -147,7 +147,7 @@ pub(crate) const FAULTS: &[(Change, Health, &str)] = &[
         |c| c.nodes.push(node("node4", "follower", 5)),
         Health::Healthy,
         "Attention: control group: 4 voters tolerate no more failures than 3. Next: use an odd number of voters: \
-         phoenixmldb-cluster join --as-controller --help",
+         phoenixmldb-cluster join --as-controller --help; or remove a voter: phoenixmldb-cluster remove-node --help",
     ),
     (
         |c| c.balance = Some(BalanceView { waits_for: "node3 is not responding".into(), ..BalanceView::default() }),
