@@ -16,7 +16,9 @@ pub(crate) fn unfinished(state: &ClusterState) -> Vec<Problem> {
     let report = |(time, names): (&str, Vec<&str>)| {
         let (named, others) = names.split_at(names.len().min(CONTAINERS_NAMED_MAX));
         let more = if others.is_empty() { String::new() } else { format!(" and {} more", others.len()) };
-        let text = format!("the restore of the backup of {time} is unfinished, so documents may be missing");
+        let text = format!(
+            "the restore of the backup of {time} is unfinished, so documents may be missing until it completes"
+        );
         let next = "if the restore is not running, repeat its command to finish it, or delete the containers";
         let subject = named.join(", ") + &more;
         Problem { kind: "restore".to_owned(), level: "notice".to_owned(), subject, text, next: next.to_owned() }

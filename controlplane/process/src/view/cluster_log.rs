@@ -39,7 +39,9 @@ impl ClusterLog {
         self.down.retain(|name| cluster.nodes.iter().any(|node| node.name == *name));
         let found = cluster.problems.iter().map(|problem| ((problem.kind.clone(), problem.subject.clone()), problem));
         for (_, problem) in found.clone().filter(|(key, _)| !self.problems.contains(key)) {
-            lines.push(Line::Warning(format!("{}: {}; {}", problem.subject, problem.text, problem.next)));
+            let text = format!("{}: {}; {}", problem.subject, problem.text, problem.next);
+            // Every restore is reported from its start, when nothing has gone wrong.
+            lines.push(if problem.kind == "restore" { Line::Info(text) } else { Line::Warning(text) });
         }
         self.problems = found.map(|(key, _)| key).collect();
         lines
@@ -82,6 +84,13 @@ mod tests {
         };
         assert_eq!(log.update(&cluster("healthy", vec![full(91)])), [bad("node3: disk 91% full; free space")]);
         assert_eq!(log.update(&cluster("healthy", vec![full(92)])), []);
+    }
+
+    #[test]
+    fn the_start_of_a_restore_is_not_a_warning() {
+        let restore = Problem { kind: "restore".into(), ..Problem::default() };
+        let lines = ClusterLog::default().update(&cluster("healthy", vec![restore]));
+        assert!(matches!(lines[..], [Line::Info(_)]), "{lines:?}");
     }
 
     #[test]
