@@ -143,7 +143,9 @@ async fn a_cluster_is_closed_under_load_without_a_failed_call() {
     let (code, error) = refused(&run(&["join", "--node-id", "node4", "--bootstrap-peer", &cluster.nodes[0].peer]));
     assert!(code != 0 && error.contains("requires nodes to present a certificate"), "{code} {error}");
     let ca = folder.path().join("ca.crt");
-    assert!(ok(&run(&["secure", "--ca", &ca.display().to_string()])).contains("Level: peers"));
+    let saved = run(&["secure", "--ca", &ca.display().to_string()]);
+    assert!(ok(&saved).contains("Level: peers"));
+    assert!(String::from_utf8_lossy(&saved.stderr).contains("CA certificate written"), "{saved:?}");
     assert!(encrypted(at.clone(), &ca).is_ready().await.unwrap(), "clients may encrypt");
 
     // A node without its certificate is shut out, until the operator goes back one level.

@@ -80,7 +80,7 @@ fn before(level: SecurityLevel) -> SecurityLevel {
 }
 
 /// Writes something of the cluster's authority to a file, and says what to do with it.
-fn write(out: &Out, view: &SecurityView, text: &str, file: &Path, next: &str) -> Result<(), CliError> {
+fn write(out: &Out, view: &SecurityView, text: &str, file: &Path, note: &str) -> Result<(), CliError> {
     if view.authorities.is_empty() {
         let why = "the cluster has no certificate authority yet";
         return Err(CliError::new(Exit::Refused, why).next("phoenixmldb-cluster secure tls"));
@@ -90,7 +90,7 @@ fn write(out: &Out, view: &SecurityView, text: &str, file: &Path, next: &str) ->
         return Err(CliError::new(Exit::Unhealthy, why).next("try again in a moment"));
     }
     save(file, text.as_bytes(), false)?;
-    out.note(&format!("written; {next}"));
+    out.note(note);
     Ok(())
 }
 
@@ -181,12 +181,13 @@ impl Command for Secure {
             }
         };
         if let Some(file) = &self.ca {
-            let next = format!("use it with: --tls-ca {}", quoted(&file.display().to_string()));
-            write(&out, &view, &view.authorities, file, &next)?;
+            let note = format!("CA certificate written; use it with: --tls-ca {}", quoted(&file.display().to_string()));
+            write(&out, &view, &view.authorities, file, &note)?;
         }
         if let Some(file) = &self.request {
-            let next = "have it signed, then: phoenixmldb-cluster secure --chain FILE";
-            write(&out, &view, &view.signing_request, file, next)?;
+            let note =
+                "certificate signing request written; have it signed, then: phoenixmldb-cluster secure --chain FILE";
+            write(&out, &view, &view.signing_request, file, note)?;
         }
         // Right after a change, the nodes may still report the certificates that it replaces.
         let is_change = self.level.is_some() || self.new_authority || self.chain.is_some() || self.no_chain;
