@@ -103,6 +103,21 @@ impl Connection {
     }
 }
 
+/// A web origin as browsers write it: in lower case, and without a default port or a final slash. `None` if the text is
+/// neither an origin nor `*`.
+#[must_use]
+pub fn normalize_origin(text: &str) -> Option<String> {
+    let origin = text.trim().trim_end_matches('/').to_ascii_lowercase();
+    let is_authority = |text: &str| !text.is_empty() && !text.contains(['/', '*', '@', '?', '#', ' ']);
+    let default_port = match origin.split_once("://") {
+        None if origin == "*" => return Some(origin),
+        Some(("http", authority)) if is_authority(authority) => ":80",
+        Some(("https", authority)) if is_authority(authority) => ":443",
+        _ => return None,
+    };
+    Some(origin.strip_suffix(default_port).unwrap_or(&origin).to_owned())
+}
+
 /// Whether an address belongs to a private network, or to this machine. Others reach a port from anywhere in the world.
 #[must_use]
 pub fn is_near(address: IpAddr) -> bool {

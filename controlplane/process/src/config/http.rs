@@ -2,6 +2,7 @@
 
 use super::error::{ConfigError, wrong};
 use super::section::Section;
+use phoenixmldb_types::connection::normalize_origin;
 
 /// A flag replaces the list in the file.
 #[derive(clap::Args, Clone, PartialEq, Eq, Debug, Default)]
@@ -28,17 +29,8 @@ fn host(text: &str) -> Result<String, String> {
     Err("expected a host name without scheme or port, such as db.example.com".to_owned())
 }
 
-/// Returns the origin as browsers write it: in lower case, and without a default port or a final slash.
 fn origin(text: &str) -> Result<String, String> {
-    let origin = text.trim().trim_end_matches('/').to_ascii_lowercase();
-    let is_authority = |text: &str| !text.is_empty() && !text.contains(['/', '*', '@', '?', '#', ' ']);
-    let default_port = match origin.split_once("://") {
-        None if origin == "*" => return Ok(origin),
-        Some(("http", authority)) if is_authority(authority) => ":80",
-        Some(("https", authority)) if is_authority(authority) => ":443",
-        _ => return Err("expected an origin such as https://app.example.com, or *".to_owned()),
-    };
-    Ok(origin.strip_suffix(default_port).unwrap_or(&origin).to_owned())
+    normalize_origin(text).ok_or_else(|| "expected an origin such as https://app.example.com, or *".to_owned())
 }
 
 fn list(

@@ -11,6 +11,7 @@ use bytes::Bytes;
 use phoenixmldb_access::{hexadecimal, names};
 use phoenixmldb_proto::problem::Problem;
 use phoenixmldb_proto::v1::{self, ApplicationFile, ContainerRules};
+use phoenixmldb_types::connection::normalize_origin;
 use phoenixmldb_types::{ContainerName, DocumentName, IndexDefinition, ValidationMode};
 use phoenixmldb_xdm::input::decode_text;
 use phoenixmldb_xquery::basex::deployment as basex;
@@ -176,16 +177,11 @@ fn mount(member: &str, path: &str) -> Result<String, Problem> {
 
 /// An origin as browsers write it, or `*`.
 fn origin(text: &str) -> Result<String, Problem> {
-    let origin = text.trim_end_matches('/').to_ascii_lowercase();
-    let is_plain = |character: char| character.is_ascii_alphanumeric() || "-._:[]".contains(character);
-    match origin.split_once("://") {
-        None if origin == "*" => Ok(origin),
-        Some((scheme @ ("http" | "https"), host)) if host.chars().all(is_plain) => {
-            Ok(origin.trim_end_matches(if scheme == "http" { ":80" } else { ":443" }).to_owned())
-        }
-        _ => Err(Problem::invalid(format!("corsOrigins has {}", quoted(text)))
-            .help("write origins such as https://example.com, or *")),
-    }
+    let is_plain = |character: char| character.is_ascii_alphanumeric() || "-._:[]/*".contains(character);
+    normalize_origin(text).filter(|origin| origin.chars().all(is_plain)).ok_or_else(|| {
+        Problem::invalid(format!("corsOrigins has {}", quoted(text)))
+            .help("write origins such as https://example.com, or *")
+    })
 }
 
 fn invalid(error: impl std::fmt::Display) -> Problem {
