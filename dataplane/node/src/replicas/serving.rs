@@ -9,20 +9,26 @@ use phoenixmldb_store::Snapshot;
 use phoenixmldb_types::ShardId;
 
 pub(crate) fn check(view: &dyn Snapshot, shard: ShardId) -> Result<(), TransportError> {
-    match SplitState::load(view, shard).map_err(|error| failed(&error))? {
-        None | Some(SplitState::Frozen { .. }) => Ok(()),
-        Some(SplitState::Sealed { epoch, .. }) => Err(TransportError::Sealed { epoch }),
-        Some(SplitState::Closed(_)) => Err(TransportError::Opening),
+    let state = SplitState::load(view, shard).map_err(|error| failed(&error))?;
+    state.and_then(|state| state.refusal()).map_or(Ok(()), |refusal| check_refusal(&refusal))
+}
+
+/// Fails if a split caused the refusal, so that the caller retries instead of reporting it.
+fn check_refusal(refusal: &Refusal) -> Result<(), TransportError> {
+    match refusal {
+        Refusal::Sealed(epoch) => Err(TransportError::Sealed { epoch: *epoch }),
+        Refusal::Closed => Err(TransportError::Opening),
+        _ => Ok(()),
     }
 }
 
 /// Decodes the reply to a log entry. An entry can follow the seal in the log although it was admitted before.
 pub(crate) fn served_outcome(reply: &[u8]) -> Result<Outcome, TransportError> {
-    match Outcome::from_bytes(reply).map_err(|error| failed(&error))? {
-        Outcome::Refused(Refusal::Sealed(epoch)) => Err(TransportError::Sealed { epoch }),
-        Outcome::Refused(Refusal::Closed) => Err(TransportError::Opening),
-        outcome => Ok(outcome),
+    let outcome = Outcome::from_bytes(reply).map_err(|error| failed(&error))?;
+    if let Outcome::Refused(refusal) = &outcome {
+        check_refusal(refusal)?;
     }
+    Ok(outcome)
 }
 
 impl Replicas {
