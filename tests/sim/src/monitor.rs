@@ -185,7 +185,7 @@ fn check_control_plane(world: &World) -> Result<(), Broken> {
     Ok(())
 }
 
-fn check_lease(world: &World, leader: u64, group: &RaftGroup) -> Result<(), String> {
+pub(crate) fn check_lease(world: &World, leader: u64, group: &RaftGroup) -> Result<(), String> {
     let Some(term) = unchallenged_term(group) else { return Ok(()) };
     // A replica that is not open cannot vote.
     let is_bound = |id: u64| {

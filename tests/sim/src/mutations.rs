@@ -1,4 +1,4 @@
-//! Puts known bugs back, one by one, and runs the bug's scenario and then seeds until a rule is broken. Fails if a
+//! Puts known bugs back, one by one, and runs the bug's scenario, or seeds until a rule is broken. Fails if a
 //! bug goes undetected.
 //!
 //! This is a separate program, so that nobody can mistake a simulation with bugs for the normal one.
@@ -17,9 +17,9 @@ struct Args {
     /// Bugs to put back [default: all of them]
     #[arg(value_name = "BUG", value_parser = known)]
     bugs: Vec<Bug>,
-    /// Seeds to run at most until a bug is caught, from 1 on
-    #[arg(long, default_value_t = 200)]
-    seeds: u64,
+    /// Run up to this many random seeds instead of the bug's scenario
+    #[arg(long)]
+    seeds: Option<u64>,
     /// Faults per run
     #[arg(long, default_value_t = 40)]
     faults: u64,
@@ -75,13 +75,14 @@ impl Hunt {
     }
 }
 
-/// Runs the bug's scenario, if it has one, and then seeds, until a rule is broken.
-fn hunt(bug: Bug, seeds: u64, faults: u64) -> Hunt {
+/// Runs the bug's scenario, or seeds until a rule is broken.
+fn hunt(bug: Bug, seeds: Option<u64>, faults: u64) -> Hunt {
     let config = RunConfig { faults, cluster: cluster(bug), ..RunConfig::default() };
     let mut hunt = Hunt { planted: bug.name(), seeds_run: 0, caught_by: None, seed: None, violation: None };
-    if hunt.attempt(bug, || scenarios::run(bug).unwrap_or_default()) {
+    let Some(seeds) = seeds else {
+        hunt.attempt(bug, || scenarios::run(bug));
         return hunt;
-    }
+    };
     for seed in 1..=seeds {
         hunt.seeds_run += 1;
         // A bug can also break assumptions of the simulation itself.

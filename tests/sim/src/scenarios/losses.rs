@@ -1,6 +1,6 @@
 //! Lost answers and lost disks.
 
-use super::steps::{LIMIT, coordinator, put, replica, store_on};
+use super::steps::{LIMIT, begin_replacing, coordinator, put, replica, store_on, text};
 use crate::disasters::destroy;
 use crate::history::History;
 use crate::panics;
@@ -24,6 +24,22 @@ pub(super) async fn a_write_whose_connection_breaks_is_not_sent_again(world: Arc
     };
     let (created, ()) = tokio::join!(through.put_document(put(CONTAINER, &name, "<a/>", false), LIMIT), crash);
     assert!(matches!(created, Err(CoordinatorError::WriteInDoubt { .. })), "{created:?}");
+}
+
+pub(super) async fn a_commit_whose_answer_is_lost_is_not_repeated(world: Arc<World>) {
+    let name = store_on(&world, ShardId(0)).await;
+    let through = coordinator(&world, 5);
+    let (txn, _) = begin_replacing(&through, &name).await;
+    world.network.cut(1, 5);
+    let commit = tokio::spawn(async move { through.commit(txn, LIMIT).await });
+    sleep(Duration::from_secs(1)).await;
+    let here = coordinator(&world, 1);
+    assert_eq!(text(&here, CONTAINER, &name).await.unwrap().as_deref(), Some("<b/>"));
+    here.put_document(put(CONTAINER, &name, "<c/>", true), LIMIT).await.unwrap();
+    // The commit outlives its caller's time limit.
+    drop(commit.await.unwrap());
+    sleep(LIMIT).await;
+    assert_eq!(text(&here, CONTAINER, &name).await.unwrap().as_deref(), Some("<c/>"));
 }
 
 /// Three dedicated controllers survive, and one of three data nodes. It runs without the monitor, which allows no loss.

@@ -1,4 +1,4 @@
-//! Scripted histories that expose the planted bugs which random seeds reach seldom or never. Each passes on correct code.
+//! Scripted histories that expose the planted bugs. Each passes on correct code.
 //!
 //! Without a control plane, a script begins when node n + 1 leads shard n. Node 1 has no replica other than that of shard 0, and the timestamp
 //! oracle is on the nodes 2 to 4.
@@ -8,9 +8,12 @@
 mod catch_up;
 mod changes;
 mod cluster_map;
+mod durability;
 mod leases;
 mod local_reads;
 mod losses;
+mod membership;
+mod postings;
 mod selections;
 mod splits;
 pub mod steps;
@@ -41,11 +44,28 @@ const NO_PROMISES_SEED: u64 = 5;
 /// Longest script, in simulated time.
 const SCRIPT_LIMIT: Duration = Duration::from_secs(120);
 
-/// Runs the scenario of a bug, whether or not the bug is planted, and returns the violations. `None` if it has no scenario.
+/// Runs the scenario of a bug, whether or not the bug is planted, and returns the violations.
 #[must_use]
-pub fn run(bug: Bug) -> Option<Vec<String>> {
-    Some(match bug {
-        Bug::ReadWithoutBarrier => play(PLAIN_SEED, leases::a_deposed_leader_serves_no_read),
+pub fn run(bug: Bug) -> Vec<String> {
+    match bug {
+        Bug::AckBeforeSync => play(PLAIN_SEED, durability::an_acknowledged_write_survives_a_power_cut),
+        Bug::AckBeforeQuorum => play(PLAIN_SEED, durability::a_write_waits_for_a_quorum),
+        Bug::ForgetVote => play(PLAIN_SEED, durability::a_vote_survives_a_restart),
+        Bug::ClockBelowBound => play(PLAIN_SEED, durability::timestamps_increase_although_clocks_go_back),
+        Bug::ApplyByBatch => play(PLAIN_SEED, durability::a_replica_that_applies_a_backlog_equals_the_others),
+        Bug::SnapshotWithoutSessions => {
+            play(SHORT_LOGS_SEED, durability::a_replica_that_installs_a_snapshot_equals_the_others)
+        }
+        Bug::NeverLookAgain => play(PLAIN_SEED, durability::a_replica_with_an_older_disk_equals_the_others),
+        Bug::UnpostShared => play(PLAIN_SEED, postings::a_collected_version_leaves_the_postings_that_it_shares),
+        Bug::ForgetUnknownIndex => {
+            play(PLAIN_SEED, postings::an_index_includes_the_write_of_a_node_that_does_not_know_it)
+        }
+        Bug::VoteAfterRestart => play(PLAIN_SEED, leases::a_restarted_voter_keeps_its_promise),
+        Bug::ReadAfterTransfer => play(PLAIN_SEED, leases::a_transfer_ends_the_lease),
+        Bug::LeaseFromAnyAnswer => play(PLAIN_SEED, leases::a_late_answer_renews_no_lease),
+        Bug::LeaseWithoutMargin => play(PLAIN_SEED, leases::a_lease_ends_before_the_promise_of_a_faster_clock),
+        Bug::ReadWithoutBarrier | Bug::LeaseOnRuntimeClock => play(PLAIN_SEED, leases::a_deposed_leader_serves_no_read),
         Bug::PromiseWhileVoting | Bug::RenewAfterVote => {
             play(PLAIN_SEED, leases::a_voter_that_is_voting_renews_no_lease)
         }
@@ -92,7 +112,7 @@ pub fn run(bug: Bug) -> Option<Vec<String>> {
         Bug::SplitWithoutTombstone => play(PLAIN_SEED, splits::a_document_whose_key_has_changed_is_in_one_child),
         Bug::CollectAcrossTombstone => play(PLAIN_SEED, splits::metadata_survives_a_return_to_the_first_key),
         Bug::BatchFollowsFirstDocument => play(PLAIN_SEED, splits::a_batch_is_divided_among_the_children),
-        Bug::SplitWithoutSessions => play(PLAIN_SEED, splits::a_retry_is_recognized_by_the_child),
+        Bug::NoSessions | Bug::SplitWithoutSessions => play(PLAIN_SEED, splits::a_retry_is_recognized_by_the_child),
         Bug::ImportFromOldTerm => play(PLAIN_SEED, splits::a_closed_child_refuses_a_late_import),
         Bug::ImportAfterOpen => play(PLAIN_SEED, splits::an_open_child_ignores_a_late_import),
         Bug::ResolveRetiredParticipant => {
@@ -120,8 +140,13 @@ pub fn run(bug: Bug) -> Option<Vec<String>> {
         Bug::AdmitOtherDisk => play_with_controllers(cluster_map::an_empty_disk_does_not_inherit_a_membership),
         Bug::LostIsUnreachable => play(PLAIN_SEED, losses::a_write_whose_connection_breaks_is_not_sent_again),
         Bug::LossWithoutOracle | Bug::LossWithoutRepair => losses::two_of_three_data_nodes_are_lost(),
-        _ => return None,
-    })
+        Bug::BlindRetry => play(PLAIN_SEED, losses::a_commit_whose_answer_is_lost_is_not_repeated),
+        Bug::ChangeByCaller => play(PLAIN_SEED, membership::a_change_of_voters_outlasts_its_caller),
+        Bug::EndMoveUnconfirmed | Bug::VoteGoesFirst => {
+            let cluster = ClusterConfig { nodes: 5, controllers: true, ..ClusterConfig::default() };
+            play_on(cluster, PLAIN_SEED, membership::a_node_leaves_only_after_its_successors_vote)
+        }
+    }
 }
 
 fn play<Fut: Future<Output = ()>>(seed: u64, script: impl FnOnce(Arc<World>) -> Fut) -> Vec<String> {

@@ -140,9 +140,10 @@ pub(super) async fn a_commit_is_remembered(world: Arc<World>) {
     assert!(matches!(outcome, TransactionOutcome::Committed { .. }), "{outcome:?}");
 }
 
+/// The lock is not on the anchor, where the transaction's record protects it as well.
 pub(super) async fn a_put_does_not_take_a_live_lock(world: Arc<World>) {
-    let name = store_on(&world, ANCHOR).await;
-    prepare(&world, &name, &[ANCHOR]).await;
+    let name = store_on(&world, ShardId(1)).await;
+    prepare(&world, &name, &[ANCHOR, ShardId(1)]).await;
     let written = coordinator(&world, 1).put_document(put(CONTAINER, &name, "<b/>", true), SHORT).await;
     assert!(written.is_err(), "a locked document was overwritten");
 }

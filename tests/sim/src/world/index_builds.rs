@@ -6,7 +6,7 @@ use phoenixmldb_store::index_state;
 use phoenixmldb_types::{GroupId, MapContainer, ShardId};
 
 /// Containers whose indexes are complete on all shards, and were not before.
-pub(super) fn complete_indexes(world: &World, containers: &[MapContainer], shards: &[ShardId]) -> Vec<CompleteIndexes> {
+pub(crate) fn complete_indexes(world: &World, containers: &[MapContainer], shards: &[ShardId]) -> Vec<CompleteIndexes> {
     let building = containers.iter().filter(|container| container.index_changes.is_building());
     let is_complete = |container: &&MapContainer| {
         shards.iter().all(|shard| {

@@ -81,7 +81,7 @@ impl World {
     }
 
     /// Makes this the newest map, and tells each node after its own delay.
-    fn spread_map(self: &Arc<Self>, map: ClusterMap, delay_ms: &mut impl FnMut() -> u64) {
+    pub(crate) fn spread_map(self: &Arc<Self>, map: ClusterMap, delay_ms: &mut impl FnMut() -> u64) {
         self.adopt_map(map);
         for at in 0..self.nodes.len() {
             let (world, map, delay) = (self.clone(), self.map(), Duration::from_millis(delay_ms()));

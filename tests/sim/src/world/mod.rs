@@ -38,6 +38,7 @@ mod process;
 pub use config::{CONTAINER, ClusterConfig};
 pub(crate) use config::{CONTROLLERS, KEYED_CONTAINER, LISTS_CONTAINER};
 pub(crate) use disks::DiskCopy;
+pub(crate) use index_builds::complete_indexes;
 
 use crate::history::History;
 use crate::invariants::clock::Grants;

@@ -1,12 +1,14 @@
-//! The scenarios of `./check --mutations`, without their bugs.
+//! Runs `./check --mutations`, because a change to the product can leave a scenario passing with its bug.
 
-use phoenixmldb_sim::scenarios;
 use phoenixmldb_types::planted::Bug;
+use std::process::Command;
 
 #[test]
-fn the_scenario_of_every_planted_bug_passes_without_it() {
-    let results: Vec<_> = Bug::ALL.iter().filter_map(|bug| Some((bug.name(), scenarios::run(*bug)?))).collect();
-    assert!(!results.is_empty());
-    let failed: Vec<_> = results.iter().filter(|(_, violations)| !violations.is_empty()).collect();
-    assert!(failed.is_empty(), "{failed:#?}");
+#[cfg_attr(not(debug_assertions), ignore = "only builds with debug assertions contain the planted bugs")]
+fn the_scenario_of_every_planted_bug_fails_with_it_and_passes_without_it() {
+    let output = Command::new(env!("CARGO_BIN_EXE_phoenixmldb-mutations")).env("RUST_BACKTRACE", "0").output().unwrap();
+    let results = String::from_utf8(output.stdout).unwrap();
+    let missed: Vec<_> = results.lines().filter(|result| result.contains(r#""caught_by":null"#)).collect();
+    assert!(output.status.success(), "{}: {missed:#?}", output.status);
+    assert_eq!(results.lines().count(), Bug::ALL.len());
 }

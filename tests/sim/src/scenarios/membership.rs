@@ -1,0 +1,23 @@
+//! Changes of the voters of a group.
+
+use super::steps::{eventually, replica};
+use crate::world::World;
+use phoenixmldb_types::ShardId;
+use std::future::ready;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::time::timeout;
+
+pub(super) async fn a_change_of_voters_outlasts_its_caller(world: Arc<World>) {
+    world.nodes.iter().for_each(|node| node.log.set_sync_ms((50, 50)));
+    let leader = replica(&world, 1, ShardId(0));
+    timeout(Duration::from_millis(20), leader.change_voters([1, 2].into())).await.expect_err("the caller gives up");
+    eventually(|| ready(Some(leader.status()).filter(|status| !status.joint && status.voters.len() == 2))).await;
+}
+
+/// The monitor checks the voters. Slow disks make each step last until it looks.
+pub(super) async fn a_node_leaves_only_after_its_successors_vote(world: Arc<World>) {
+    world.nodes.iter().for_each(|node| node.log.set_sync_ms((60, 60)));
+    eventually(|| async { world.operator.remove("node2", false).await.ok() }).await;
+    eventually(|| ready((!world.is_member(&world.nodes[1])).then_some(()))).await;
+}
