@@ -10,7 +10,7 @@ pub fn fetched(query: &str) -> String {
     let mut pieces = query.split("collection(");
     let mut text = pieces.next().unwrap_or_default().to_owned();
     for rest in pieces {
-        if text.ends_with(['-', ':']) {
+        if text.ends_with(|before: char| before.is_alphanumeric() || matches!(before, '-' | ':')) {
             text += "collection(";
         } else {
             let arity = usize::from(!rest.starts_with(')'));

@@ -49,6 +49,17 @@ pub fn is_long_run() -> bool {
     std::env::var_os("PHOENIXMLDB_LONG").is_some()
 }
 
+/// The size of a drill, such as its rounds: `short`, or in a long run `PHOENIXMLDB_DRILL_PERCENT` of `long` if that is more.
+#[must_use]
+pub fn drill_size(short: usize, long: usize) -> usize {
+    if !is_long_run() {
+        return short;
+    }
+    let percent: usize = std::env::var("PHOENIXMLDB_DRILL_PERCENT")
+        .map_or(100, |given| given.parse().expect("PHOENIXMLDB_DRILL_PERCENT is a whole number"));
+    short.max(long * percent / 100)
+}
+
 /// Under `cargo test`, one permit for each cluster test that may run concurrently. More would starve elections of CPU
 /// time on a small machine. nextest runs each test in its own process, and `.config/nextest.toml` does the same there.
 const CONCURRENT_TESTS: u32 = 2;

@@ -12,7 +12,7 @@ use futures::StreamExt;
 use phoenixmldb_client::v1::{ContainerOptions, QueryOptions};
 use phoenixmldb_client::{Client, Code};
 use phoenixmldb_cluster_tests::answers::{self, Answer, fetched};
-use phoenixmldb_cluster_tests::{LONG_TIMEOUTS, formed, is_long_run, skipped, turn};
+use phoenixmldb_cluster_tests::{LONG_TIMEOUTS, drill_size, formed, skipped, turn};
 use phoenixmldb_conformance::catalog::{Catalog, EnvironmentRef, Source, TestSet};
 use phoenixmldb_conformance::{lists, locate};
 use phoenixmldb_local::LocalCluster;
@@ -49,13 +49,18 @@ fn is_slow(name: &str, text: &str) -> bool {
     name.starts_with("same-key-02") || text.contains(" to ") && text.contains("0000")
 }
 
+/// Whether the calls that [`SHAPES`] add, `collection` among them, would name other functions.
+fn hides_builtin_functions(query: &str) -> bool {
+    query.replace("(::)", " ").contains("default function namespace")
+}
+
 /// The same query, whose paths begin at `documents` instead of at the document of `source`.
 fn over(documents: &str, source: &Source, body: &str) -> String {
     if let Some(variable) = source.role.as_deref().filter(|role| role.starts_with('$')) {
         return body.replace(variable, documents);
     }
     let mut query = String::new();
-    for character in body.replace("(/)", documents).chars() {
+    for character in body.replace("(/)", &format!("({documents})")).chars() {
         let before = query.trim_end();
         let begins_path = || before.is_empty() || ["(", ",", "{", ":=", " in"].iter().any(|end| before.ends_with(end));
         if character == '/' && begins_path() {
@@ -125,8 +130,9 @@ async fn queries_of_the_conformance_suite_give_the_same_result_on_the_shards() {
         }
     }
 
-    let step = if is_long_run() { 1 } else { SAMPLE };
-    let sample = queries.iter().step_by(step).filter(|(case, _)| case != OPTIONAL_ERROR);
+    let step = SAMPLE.div_ceil(drill_size(1, SAMPLE));
+    let sample =
+        queries.iter().step_by(step).filter(|(case, query)| case != OPTIONAL_ERROR && !hides_builtin_functions(query));
     let compared = futures::stream::iter(sample).map(|(case, query)| async move {
         let (expected, _) = answer(client, &fetched(query)).await;
         let (found, is_split) = answer(client, query).await;

@@ -12,7 +12,7 @@
 #![allow(clippy::unwrap_used, clippy::print_stdout)] // a step that fails is a failed test; the test prints figures
 
 use phoenixmldb_cluster_tests::hosts::{Hosts, server_command};
-use phoenixmldb_cluster_tests::{is_long_run, skipped, turn, until};
+use phoenixmldb_cluster_tests::{drill_size, skipped, turn, until};
 use phoenixmldb_types::crash_point;
 use rand::seq::SliceRandom;
 use std::collections::BTreeMap;
@@ -304,10 +304,8 @@ async fn a_commit_survives_a_crash_at_any_step() {
             cases.extend([(point, role, Crash::Kill), (point, role, Crash::PowerCut)]);
         }
     }
-    if !is_long_run() {
-        cases.shuffle(&mut rand::rng());
-        cases.truncate(SAMPLE);
-    }
+    cases.shuffle(&mut rand::rng());
+    cases.truncate(drill_size(SAMPLE, cases.len()));
     let (mut longest, mut by_role): (Duration, BTreeMap<Role, usize>) = Default::default();
     for (number, (point, role, crash)) in cases.iter().enumerate() {
         longest = longest.max(drill.case(number, *point, *role, *crash).await);

@@ -2,7 +2,7 @@
 //!
 //! With `PHOENIXMLDB_LONG=1` every drill runs that can run there.
 
-use phoenixmldb_cluster_tests::{LONG_TIMEOUTS, alone, cli, formed, is_long_run, ok, refused, signal};
+use phoenixmldb_cluster_tests::{LONG_TIMEOUTS, alone, cli, formed, is_long_run, ok, refused, signal, skipped};
 use phoenixmldb_local::{LocalCluster, sibling};
 use std::io::{BufRead, BufReader};
 use std::path::{Path, PathBuf};
@@ -115,7 +115,7 @@ async fn a_crowd_of_queries_causes_no_restart_election_or_loss() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn every_drill_passes_on_the_demo() {
     if !is_long_run() {
-        return;
+        return skipped("the complete set of drills is tested by ./check --long");
     }
     let _alone = alone().await;
     let demo = Demo::start();

@@ -7,7 +7,7 @@ use phoenixmldb_client::documents::NewDocument;
 use phoenixmldb_client::query::QueryResult;
 use phoenixmldb_client::v1::{ContainerOptions, QueryOptions, TypedValue, Variable};
 use phoenixmldb_client::{Client, ClientError, TransactionOptions};
-use phoenixmldb_cluster_tests::{LONG_TIMEOUTS, cli, formed, is_long_run, ok, random, turn};
+use phoenixmldb_cluster_tests::{LONG_TIMEOUTS, cli, drill_size, formed, ok, random, turn};
 use phoenixmldb_differential::{Answer, CONTAINERS, Case, Generator, MODULE, Model, Tally, Write};
 use phoenixmldb_local::LocalCluster;
 
@@ -112,7 +112,7 @@ impl Run {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn generated_queries_give_the_same_result_as_plain_evaluation() {
     let _turn = turn().await;
-    let default = if is_long_run() { 20_000 } else { 600 };
+    let default = drill_size(600, 20_000);
     let queries = std::env::var("PHOENIXMLDB_QUERIES").map_or(default, |count| count.parse().unwrap());
     let folder = tempfile::tempdir().unwrap();
     // With few shards, each has enough documents for indexes and caches to be worthwhile.

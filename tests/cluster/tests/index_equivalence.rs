@@ -3,7 +3,7 @@
 use phoenixmldb_client::documents::PutOptions;
 use phoenixmldb_client::v1::ContainerOptions;
 use phoenixmldb_client::{Client, ClientError};
-use phoenixmldb_cluster_tests::{cli, is_long_run, ok, random, single, turn};
+use phoenixmldb_cluster_tests::{cli, drill_size, ok, random, single, turn};
 use rand::rngs::SmallRng;
 use rand::{RngExt, SeedableRng};
 
@@ -166,7 +166,7 @@ async fn an_index_changes_no_result_and_no_error() {
         assert!(created.ends_with("is complete\n"), "{created}");
     }
     let (mut with, mut without, mut errors) = (0, 0, 0);
-    let rounds = if is_long_run() { 50 } else { 4 };
+    let rounds = drill_size(4, 50);
     for round in 0..rounds {
         for _ in 0..100 {
             let query = query(&mut random);

@@ -7,7 +7,7 @@
 #![allow(clippy::unwrap_used, clippy::print_stdout)] // a step that fails is a failed test; the test prints figures
 
 use phoenixmldb_cluster_tests::hosts::{Hosts, server_command};
-use phoenixmldb_cluster_tests::{alone, is_long_run, signal, skipped, within};
+use phoenixmldb_cluster_tests::{alone, drill_size, signal, skipped, within};
 use rand::RngExt;
 use std::collections::BTreeMap;
 use std::process::Stdio;
@@ -34,7 +34,7 @@ fn seconds() -> u64 {
     if let Ok(given) = std::env::var("PHOENIXMLDB_DRILL_SECONDS") {
         return given.parse().unwrap();
     }
-    if is_long_run() { 1_800 } else { 30 }
+    drill_size(30, 1_800) as u64
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]

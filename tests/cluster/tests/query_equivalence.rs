@@ -5,7 +5,7 @@
 use phoenixmldb_client::Client;
 use phoenixmldb_client::v1::{ContainerOptions, QueryOptions};
 use phoenixmldb_cluster_tests::answers::{self, Answer, fetched};
-use phoenixmldb_cluster_tests::{LONG_TIMEOUTS, client, formed, healthy, is_long_run, turn};
+use phoenixmldb_cluster_tests::{LONG_TIMEOUTS, client, drill_size, formed, healthy, turn};
 use phoenixmldb_local::orders;
 use phoenixmldb_local::{LocalCluster, LocalNode, free_ports};
 use tokio::task::JoinSet;
@@ -333,7 +333,7 @@ async fn answer(client: &Client, query: &str) -> Answer {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn queries_give_the_same_result_on_any_number_of_shards() {
     let _turn = turn().await;
-    let documents = if is_long_run() { 10_000 } else { 300 };
+    let documents = u32::try_from(drill_size(300, 10_000)).unwrap();
     let folder = tempfile::tempdir().unwrap();
     let mut node = LocalNode::single(folder.path(), free_ports(1).unwrap()[0]).unwrap();
     node.add_args(&["--shards", "1"]);

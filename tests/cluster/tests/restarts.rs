@@ -4,7 +4,7 @@
 
 use phoenixmldb_client::Client;
 use phoenixmldb_client::v1::{Consistency, ContainerOptions};
-use phoenixmldb_cluster_tests::{LONG_TIMEOUTS, cli, formed, healthy, http, is_long_run, ok, turn};
+use phoenixmldb_cluster_tests::{LONG_TIMEOUTS, cli, drill_size, formed, healthy, http, is_long_run, ok, turn};
 use phoenixmldb_local::LocalCluster;
 
 /// Documents that are overwritten in turn.
@@ -32,8 +32,13 @@ impl Drill {
         writes: 300,
         flags: &["--shards", "1", "--snapshot-threshold", "1000", "--max-log-entries", "1000"],
     };
+
     /// The same with the default settings.
-    const LONG: Self = Self { kills: 50, stops: 20, writes: 1_000, flags: &["--shards", "1"] };
+    fn long() -> Self {
+        let kills = drill_size(Self::SHORT.kills, 50);
+        let stops = drill_size(Self::SHORT.stops, 20);
+        Self { kills, stops, writes: 1_000, flags: &["--shards", "1"] }
+    }
 }
 
 /// Overwrites the documents in turn with growing numbers, and returns after the last acknowledgement. Each document has
@@ -67,7 +72,7 @@ async fn check(client: &Client, written: u64) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn nodes_restart_after_any_number_of_kills_and_stops() {
-    let drill = if is_long_run() { Drill::LONG } else { Drill::SHORT };
+    let drill = if is_long_run() { Drill::long() } else { Drill::SHORT };
     let _turn = turn().await;
     let folder = tempfile::tempdir().unwrap();
     let mut cluster = LocalCluster::combined(folder.path(), 3, &[LONG_TIMEOUTS, drill.flags].concat()).unwrap();

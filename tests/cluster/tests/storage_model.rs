@@ -8,7 +8,7 @@ use phoenixmldb_client::documents::ReadOptions;
 use phoenixmldb_client::v1::{ContainerOptions, QueryOptions};
 use phoenixmldb_client::{Client, Code};
 use phoenixmldb_cluster_tests::metrics::scrape;
-use phoenixmldb_cluster_tests::{LONG_TIMEOUTS, cli, formed, healthy, is_long_run, ok, random, turn, until};
+use phoenixmldb_cluster_tests::{LONG_TIMEOUTS, cli, drill_size, formed, healthy, ok, random, turn, until};
 use phoenixmldb_local::LocalCluster;
 use rand::rngs::SmallRng;
 use rand::{RngExt, SeedableRng};
@@ -225,7 +225,7 @@ async fn the_cluster_has_what_the_model_has_at_every_timestamp() {
     }
     let mut run =
         Run { client, random: SmallRng::seed_from_u64(random::seed()), model: Model::new(), past: Vec::new() };
-    for round in 0..if is_long_run() { 60 } else { 6 } {
+    for round in 0..drill_size(6, 60) {
         run.write(15).await;
         match round % 6 {
             2 => {

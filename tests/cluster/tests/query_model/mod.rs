@@ -20,7 +20,7 @@ use comparisons::Comparisons;
 use container::{Container, Definition};
 use model::Format;
 use phoenixmldb_client::{Client, TransactionOptions};
-use phoenixmldb_cluster_tests::{is_long_run, random, turn};
+use phoenixmldb_cluster_tests::{drill_size, is_long_run, random, turn};
 use rand::rngs::SmallRng;
 use rand::seq::SliceRandom;
 use rand::{RngExt, SeedableRng};
@@ -43,7 +43,7 @@ const CACHE_BYTES: [u64; 3] = [48 << 10, 256 << 10, 8 << 20];
 /// Names repeat, so these leave about 110 documents in a container.
 const INITIAL_PUTS: usize = 200;
 
-const LONG_RUN_COMPARISONS: u64 = 50_000;
+const LONG_RUN_COMPARISONS: usize = 50_000;
 
 /// Which paths a seed takes depends on the progress of index builds. While one is missing, further seeds run, up to this
 /// many comparisons.
@@ -139,7 +139,7 @@ async fn every_access_path_gives_the_answers_of_a_plain_model() {
     let _turn = turn().await;
     let mut seed = random::seed();
     let mut comparisons = Comparisons::default();
-    let wanted = if is_long_run() { LONG_RUN_COMPARISONS } else { 1 };
+    let wanted = drill_size(1, LONG_RUN_COMPARISONS) as u64;
     while comparisons.total < wanted
         || (comparisons.total < COVERAGE_COMPARISONS_MAX && !comparisons.paths.never_taken().is_empty())
     {
