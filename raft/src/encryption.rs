@@ -7,8 +7,8 @@
 //! | tls | is encrypted if the other node can, and plain otherwise |
 //! | peers and above | is encrypted, or does not open |
 //!
-//! When the rule changes, [`generation`] grows. Whoever keeps connections opens new ones then, and lets the old ones finish
-//! what is under way.
+//! [`generation`] grows when the rule changes, and when a node that was reached without encryption starts to accept TLS.
+//! Whoever keeps connections opens new ones then, and lets the old ones finish what is under way.
 
 use parking_lot::Mutex;
 use phoenixmldb_tls::{ClientStream, Connector, TlsError};
@@ -65,12 +65,13 @@ pub(crate) fn plain_among(members: &BTreeSet<String>) -> Vec<String> {
     plain.iter().cloned().collect()
 }
 
-/// Nothing is known any more about these addresses, and connections to them are opened anew.
+/// Stops counting these addresses as plain. If any was, kept connections are reopened, because some of them are still plain.
 pub(crate) fn forget(addresses: &[String]) {
     let mut plain = CURRENT.plain.lock();
+    let before = plain.len();
     plain.retain(|address| !addresses.contains(address));
-    drop(plain);
-    if !addresses.is_empty() {
+    // Under the lock, so that whoever sees the lower count also sees the new generation.
+    if plain.len() < before {
         CURRENT.generation.send_modify(|generation| *generation += 1);
     }
 }
@@ -101,7 +102,7 @@ where
     });
     match encrypted {
         Ok(stream) => {
-            CURRENT.plain.lock().remove(address);
+            forget(&[address.to_owned()]);
             Ok(Attempt::Encrypted(Box::new(stream)))
         }
         Err(error) if rule.is_required => Err(error),
@@ -110,5 +111,56 @@ where
             CURRENT.plain.lock().insert(address.to_owned());
             Ok(Attempt::Again)
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use phoenixmldb_tls::{Acceptor, Authority, Pair, Signs, Subject, Trust, authorities_from_text, new_key};
+    use phoenixmldb_types::clock::{Clock, SystemClock};
+    use phoenixmldb_types::{ClusterId, NodeName};
+    use tokio::io::duplex;
+
+    const ADDRESS: &str = "node2:5433";
+    const BUFFER_BYTES: usize = 1 << 16;
+
+    fn endpoints() -> (Connector, Acceptor) {
+        let now_ms = SystemClock.wall_ms();
+        let cluster = ClusterId::parse("c").unwrap();
+        let authority = Authority::new(&cluster, Signs::Nodes, now_ms).unwrap();
+        let identity = Identity::Node { name: NodeName::parse("node2").unwrap(), raft_id: RaftId(2) };
+        let (key, public) = new_key().unwrap();
+        let signed = authority.sign(&Subject { cluster, identity }, &["node2".to_owned()], &public, now_ms).unwrap();
+        let pair = Pair::from_text(&signed, &key).unwrap();
+        let trusted = authorities_from_text(&[authority.certificate().to_owned()]).unwrap();
+        (Connector::new(Trust::Nodes(trusted), None).unwrap(), Acceptor::new(&pair, &[]).unwrap())
+    }
+
+    async fn connect_with_tls(acceptor: &Acceptor) {
+        let (own, other) = duplex(BUFFER_BYTES);
+        let (attempt, _accepted) = tokio::join!(encrypt(ADDRESS, own), acceptor.accept(other));
+        assert!(matches!(attempt, Ok(Attempt::Encrypted(_))));
+    }
+
+    #[tokio::test]
+    async fn plain_connections_are_reopened_once_the_peer_accepts_tls() {
+        let (connector, acceptor) = endpoints();
+        set(Rule { connector: Some(connector), ..Rule::default() }, true);
+        let mut kept = generation();
+
+        let (own, without_tls) = duplex(BUFFER_BYTES);
+        drop(without_tls);
+        assert!(matches!(encrypt(ADDRESS, own).await, Ok(Attempt::Again)));
+        assert_eq!(plain_peers(), 1);
+
+        connect_with_tls(&acceptor).await;
+        assert_eq!(plain_peers(), 0);
+        assert!(kept.has_changed().unwrap(), "the plain connection stays in use, but is no longer counted");
+
+        kept.mark_unchanged();
+        connect_with_tls(&acceptor).await;
+        assert!(!kept.has_changed().unwrap(), "encrypted connections are reopened needlessly");
+        set(Rule::default(), false);
     }
 }

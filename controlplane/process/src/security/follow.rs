@@ -8,11 +8,11 @@ use crate::limits::{CERTIFICATE_CLOCK_SLACK_MS, CERTIFICATE_LOOK_MS, CERTIFICATE
 use phoenixmldb_controller::link::ControlClient;
 use phoenixmldb_proto::PublicError;
 use phoenixmldb_raft::ClusterClock;
-use phoenixmldb_raft::encryption::plain_peers;
+use phoenixmldb_raft::encryption::{generation, plain_peers};
 use phoenixmldb_raft::peer_connection::encrypt_the_rest;
 use phoenixmldb_tls::{CERTIFICATE_MS, Certificate, Pair, new_key};
 use phoenixmldb_types::clock::{Clock, offset_ms};
-use phoenixmldb_types::{ClusterMap, Code, NodeName, RaftId};
+use phoenixmldb_types::{ClusterMap, Code, NodeName, RaftId, SecurityLevel};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;
@@ -142,12 +142,14 @@ impl Follower {
         encrypt_the_rest(&others).await;
         let is_encrypted = plain_peers() == 0;
         let votes = map.nodes.iter().any(|node| node.raft_id == self.own.1 && node.controller);
-        if votes && !self.signer.is_ready(&map.security) {
+        // The authorities exist a moment before the level rises, and only an encrypted connection can carry them.
+        if votes && map.security.level >= SecurityLevel::Tls && !self.signer.is_ready(&map.security) {
+            let connections = generation();
             match self.client.share_authorities().await {
                 Ok(shared) => self.signer.take(&shared, &map.security)?,
                 // The controllers get their certificates at about the same time, so this call may have been the first to
-                // find that the leader has none yet.
-                Err(error) if is_due || !is_encrypted || plain_peers() > 0 => {
+                // find that the leader has none yet. If it has one by now, the generation has changed.
+                Err(error) if is_due || plain_peers() > 0 || matches!(connections.has_changed(), Ok(true)) => {
                     tracing::debug!(%error, "no controller has shared the certificate authorities yet");
                     return Ok(false);
                 }
