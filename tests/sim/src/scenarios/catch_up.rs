@@ -1,6 +1,6 @@
 //! Replicas that have lost their log, or have not applied it yet. Shard 0 is on the nodes 1 to 3.
 
-use super::steps::{LIMIT, SHORT, coordinator, eventually, put, replica, store_on, text};
+use super::steps::{SHORT, coordinator, eventually, put, read, replica, store_on, write};
 use crate::world::{CONTAINER, World};
 use phoenixmldb_raft::testing::set_apply_delay;
 use phoenixmldb_types::{GroupId, ShardId};
@@ -13,17 +13,6 @@ const SHARD: ShardId = ShardId(0);
 
 /// Makes the backlog of a few writes last longer than any wait of the protocol.
 const SLOW_ENTRY: Duration = Duration::from_secs(1);
-
-/// Node 5 has no replica of the shard.
-async fn write(world: &World, name: &str, content: &str) {
-    let outside = coordinator(world, 5);
-    eventually(|| async { outside.put_document(put(CONTAINER, name, content, true), LIMIT).await.ok() }).await;
-}
-
-async fn read(world: &World, name: &str) -> Option<String> {
-    let outside = coordinator(world, 5);
-    eventually(|| async { text(&outside, CONTAINER, name).await.ok() }).await
-}
 
 pub(super) async fn a_replica_that_lost_its_log_does_not_overrule_an_intact_one(world: Arc<World>) {
     let name = store_on(&world, SHARD).await;

@@ -1,16 +1,15 @@
 //! What an acknowledgment, a vote and a timestamp promise, and replicas that catch up. Shard 0 is on the nodes 1 to 3.
 
-use super::steps::{LIMIT, SHORT, coordinator, eventually, put, replica, store_on, text, timestamp};
+use super::steps::{LIMIT, SHORT, coordinator, eventually, put, read, replica, store_on, timestamp, write};
 use crate::invariants::copies;
 use crate::world::{CONTAINER, World};
 use futures::future::join_all;
 use phoenixmldb_coordinator::PutRequest;
+use phoenixmldb_raft::GroupStatus;
 use phoenixmldb_shard::SessionStamp;
-use phoenixmldb_types::{SessionId, ShardId};
+use phoenixmldb_types::{GroupId, SessionId, ShardId};
 use std::future::ready;
 use std::sync::Arc;
-use std::time::Duration;
-use tokio::time::sleep;
 
 const SHARD: ShardId = ShardId(0);
 
@@ -19,17 +18,21 @@ async fn cut_power_everywhere(world: &Arc<World>) {
     join_all((0..world.nodes.len()).map(|at| world.boot(at))).await;
 }
 
+/// Waits until a node that has just booted has opened its replica, and the replica's status meets a condition.
+async fn status_when(world: &World, node: usize, condition: impl Fn(&GroupStatus) -> bool) -> GroupStatus {
+    let status = || Some(world.running(node - 1)?.groups.get(GroupId::shard(SHARD))?.status());
+    eventually(|| ready(status().filter(&condition))).await
+}
+
 /// A random part of the unsynced writes survives a power cut, so there are several.
 pub(super) async fn an_acknowledged_write_survives_a_power_cut(world: Arc<World>) {
     let name = store_on(&world, SHARD).await;
     world.nodes.iter().for_each(|node| node.log.set_sync_ms((30, 30)));
     for round in 0..8 {
         let content = format!("<a>{round}</a>");
-        let before = coordinator(&world, 5);
-        eventually(|| async { before.put_document(put(CONTAINER, &name, &content, true), LIMIT).await.ok() }).await;
+        write(&world, &name, &content).await;
         cut_power_everywhere(&world).await;
-        let after = coordinator(&world, 5);
-        assert_eq!(eventually(|| async { text(&after, CONTAINER, &name).await.ok() }).await, Some(content));
+        assert_eq!(read(&world, &name).await, Some(content));
     }
 }
 
@@ -46,8 +49,7 @@ pub(super) async fn a_vote_survives_a_restart(world: Arc<World>) {
     world.network.isolate(&[2]);
     world.crash(1).await;
     world.boot(1).await;
-    sleep(Duration::from_millis(50)).await;
-    assert_eq!(replica(&world, 2, SHARD).status().term, term);
+    assert_eq!(status_when(&world, 2, |status| status.last_index > 0).await.term, term);
 }
 
 pub(super) async fn timestamps_increase_although_clocks_go_back(world: Arc<World>) {
@@ -81,7 +83,9 @@ pub(super) async fn a_replica_that_installs_a_snapshot_equals_the_others(world: 
     eventually(|| ready((replica(&world, 1, SHARD).status().purged > kept).then_some(()))).await;
     world.boot(2).await;
     // The replica cannot be read while it installs the snapshot.
-    eventually(|| async { copies::check(&world).await.ok() }).await;
+    let committed = replica(&world, 1, SHARD).status().committed;
+    status_when(&world, 3, |status| status.applied >= committed).await;
+    copies::check(&world).await.unwrap();
 }
 
 pub(super) async fn a_replica_with_an_older_disk_equals_the_others(world: Arc<World>) {

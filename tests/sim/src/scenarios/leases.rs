@@ -65,8 +65,7 @@ pub(super) async fn a_voter_that_is_voting_renews_no_lease(world: Arc<World>) {
 
 pub(super) async fn an_answer_without_a_promise_renews_no_lease(world: Arc<World>) {
     let leader = replica(&world, 1, SHARD);
-    world.network.isolate(&[3]);
-    sleep(Duration::from_millis(2 * PROMISE_MS)).await;
+    expire_promise(&world, 3).await;
     assert!(!leader.is_confirmed(), "the lease rests on node 2, which gives no promises");
     leader.read_barrier().await.expect("node 2 still confirms reads");
 }

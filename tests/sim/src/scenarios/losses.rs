@@ -1,6 +1,6 @@
 //! Lost answers and lost disks.
 
-use super::steps::{LIMIT, begin_replacing, coordinator, put, replica, store_on, text};
+use super::steps::{LIMIT, begin_replacing, coordinator, eventually, put, replica, store_on, text};
 use crate::disasters::destroy;
 use crate::history::History;
 use crate::panics;
@@ -32,9 +32,8 @@ pub(super) async fn a_commit_whose_answer_is_lost_is_not_repeated(world: Arc<Wor
     let (txn, _) = begin_replacing(&through, &name).await;
     world.network.cut(1, 5);
     let commit = tokio::spawn(async move { through.commit(txn, LIMIT).await });
-    sleep(Duration::from_secs(1)).await;
     let here = coordinator(&world, 1);
-    assert_eq!(text(&here, CONTAINER, &name).await.unwrap().as_deref(), Some("<b/>"));
+    eventually(|| async { text(&here, CONTAINER, &name).await.unwrap().filter(|found| found == "<b/>") }).await;
     here.put_document(put(CONTAINER, &name, "<c/>", true), LIMIT).await.unwrap();
     // The commit outlives its caller's time limit.
     drop(commit.await.unwrap());

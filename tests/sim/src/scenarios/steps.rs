@@ -177,3 +177,14 @@ pub(super) async fn text_at(world: &World, name: &str, at: Timestamp) -> Option<
     let found = here.get_document(CONTAINER, name, ReadConsistency::Strong, Some(at.0), true, LIMIT).await.unwrap();
     found.document.and_then(|(_, content)| Some(content?.to_xml().unwrap()))
 }
+
+/// Writes through node 5, which has no replica of shard 0, and repeats until the shard has a leader.
+pub(super) async fn write(world: &World, name: &str, content: &str) {
+    let outside = coordinator(world, 5);
+    eventually(|| async { outside.put_document(put(CONTAINER, name, content, true), LIMIT).await.ok() }).await;
+}
+
+pub(super) async fn read(world: &World, name: &str) -> Option<String> {
+    let outside = coordinator(world, 5);
+    eventually(|| async { text(&outside, CONTAINER, name).await.ok() }).await
+}

@@ -140,12 +140,15 @@ pub(super) async fn a_commit_is_remembered(world: Arc<World>) {
     assert!(matches!(outcome, TransactionOutcome::Committed { .. }), "{outcome:?}");
 }
 
-/// The lock is not on the anchor, where the transaction's record protects it as well.
+/// On the anchor, the transaction's record protects the lock as well.
 pub(super) async fn a_put_does_not_take_a_live_lock(world: Arc<World>) {
-    let name = store_on(&world, ShardId(1)).await;
-    prepare(&world, &name, &[ANCHOR, ShardId(1)]).await;
-    let written = coordinator(&world, 1).put_document(put(CONTAINER, &name, "<b/>", true), SHORT).await;
-    assert!(written.is_err(), "a locked document was overwritten");
+    for shards in [&[ANCHOR, ShardId(1)][..], &[ANCHOR]] {
+        let shard = *shards.last().unwrap();
+        let name = store_on(&world, shard).await;
+        prepare(&world, &name, shards).await;
+        let written = coordinator(&world, 1).put_document(put(CONTAINER, &name, "<b/>", true), SHORT).await;
+        assert!(written.is_err(), "a locked document on shard {shard} was overwritten");
+    }
 }
 
 pub(super) async fn an_abandoned_commit_is_finished_within_two_seconds(world: Arc<World>) {
