@@ -299,14 +299,10 @@ async fn hammer(seed: u64) -> Option<String> {
 
 #[test]
 fn snapshots_between_appends_never_stop_a_follower() {
-    for seed in 0..if is_long() { 20_000 } else { 300 } {
+    for seed in 0..phoenixmldb_scale::drill_size(300, 20_000) as u64 {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().start_paused(true).build().unwrap();
         assert_eq!(runtime.block_on(hammer(seed)), None, "seed {seed}");
     }
-}
-
-fn is_long() -> bool {
-    std::env::var_os("PHOENIXMLDB_LONG").is_some_and(|value| value == "1")
 }
 
 /// Panics when it gets entry 100.

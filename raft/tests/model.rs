@@ -9,6 +9,7 @@ use bytes::Bytes;
 use parking_lot::Mutex;
 use phoenixmldb_raft::GroupError;
 use phoenixmldb_raft::testing::{Dice, Weather};
+use phoenixmldb_scale::drill_size;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -161,19 +162,15 @@ fn run(name: &str, seeds: std::ops::Range<u64>, faults: u64, shape: Shape) {
     }
 }
 
-fn is_long() -> bool {
-    std::env::var_os("PHOENIXMLDB_LONG").is_some_and(|value| value == "1")
-}
-
 #[test]
 fn three_replicas_lose_nothing_acknowledged() {
-    let seeds = if is_long() { 0..400 } else { 0..12 };
+    let seeds = 0..drill_size(12, 400) as u64;
     run("three replicas", seeds, 40, Shape { sync_ms: (0, 20), ..Shape::default() });
 }
 
 #[test]
 fn five_replicas_with_many_snapshots_lose_nothing_acknowledged() {
     let shape = Shape { nodes: 5, snapshot_threshold: 20, max_log_entries: 25, sync_ms: (0, 60), ..Shape::default() };
-    let seeds = if is_long() { 1_000..1_300 } else { 1_000..1_008 };
+    let seeds = 1_000..1_000 + drill_size(8, 300) as u64;
     run("five replicas", seeds, 40, shape);
 }

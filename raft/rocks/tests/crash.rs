@@ -171,12 +171,11 @@ fn write_and_kill(folder: &Path, seed: u64, begin: &[u64], lines: u64) -> Vec<u6
 
 #[test]
 fn confirmed_operations_survive_a_kill() {
-    let long = std::env::var_os("PHOENIXMLDB_LONG").is_some_and(|value| value == "1");
     let seed = std::env::var("PHOENIXMLDB_SEED").ok().and_then(|seed| seed.parse().ok()).unwrap_or(7);
     let mut dice = Dice::new(seed);
     let folder = tempfile::tempdir().unwrap();
     let mut begin = vec![0; GROUPS as usize];
-    for kill in 0..if long { 300 } else { 8 } {
+    for kill in 0..phoenixmldb_scale::drill_size(8, 300) {
         let lines = dice.between(1, 600);
         let confirmed = write_and_kill(folder.path(), seed, &begin, lines);
         let log = RocksLog::open(&folder.path().join("raftdb")).unwrap();

@@ -29,6 +29,8 @@ pub mod secrets;
 mod slow_link;
 pub mod wall_clock;
 
+pub use phoenixmldb_scale::{drill_size, is_long_run};
+
 use phoenixmldb_client::admin_v1::ClusterSnapshot;
 use phoenixmldb_client::v1::Consistency;
 use phoenixmldb_client::{Client, ClusterClientOptions, Code, RetryPolicy};
@@ -42,23 +44,6 @@ use tokio::sync::{Semaphore, SemaphorePermit};
 
 /// Longer timeouts, for machines that run many tests at once. The long drills use the default ones.
 pub const LONG_TIMEOUTS: &[&str] = &["--election-timeout", "400-800ms", "--heartbeat-interval", "100ms"];
-
-/// Whether `PHOENIXMLDB_LONG=1` asks for the long drills.
-#[must_use]
-pub fn is_long_run() -> bool {
-    std::env::var_os("PHOENIXMLDB_LONG").is_some()
-}
-
-/// The size of a drill, such as its rounds: `short`, or in a long run `PHOENIXMLDB_DRILL_PERCENT` of `long` if that is more.
-#[must_use]
-pub fn drill_size(short: usize, long: usize) -> usize {
-    if !is_long_run() {
-        return short;
-    }
-    let percent: usize = std::env::var("PHOENIXMLDB_DRILL_PERCENT")
-        .map_or(100, |given| given.parse().expect("PHOENIXMLDB_DRILL_PERCENT is a whole number"));
-    short.max(long * percent / 100)
-}
 
 /// Under `cargo test`, one permit for each cluster test that may run concurrently. More would starve elections of CPU
 /// time on a small machine. nextest runs each test in its own process, and `.config/nextest.toml` does the same there.

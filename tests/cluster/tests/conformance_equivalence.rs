@@ -130,7 +130,8 @@ async fn queries_of_the_conformance_suite_give_the_same_result_on_the_shards() {
         }
     }
 
-    let step = SAMPLE.div_ceil(drill_size(1, SAMPLE));
+    // An even step would skip some of the shapes.
+    let step = SAMPLE.div_ceil(drill_size(1, SAMPLE)) | 1;
     let sample =
         queries.iter().step_by(step).filter(|(case, query)| case != OPTIONAL_ERROR && !hides_builtin_functions(query));
     let compared = futures::stream::iter(sample).map(|(case, query)| async move {
