@@ -125,6 +125,12 @@ impl Drill {
     }
 
     async fn lose_disk(&mut self, node: &str) {
+        // After an earlier loss, shards may still be moving between the nodes, and briefly have no leader.
+        until("the cluster is balanced", || async {
+            cli(&self.client.nodes(), &["rebalance"]).status.success()
+                && self.client.get_cluster().await.unwrap().moves.is_empty()
+        })
+        .await;
         let shards = self.client.get_cluster().await.unwrap().shards;
         let lost: Vec<String> =
             shards.iter().filter(|shard| shard.replicas[0].node == node).map(|shard| shard.id.to_string()).collect();
