@@ -124,13 +124,17 @@ impl Drill {
         self.until_serving().await;
     }
 
-    async fn lose_disk(&mut self, node: &str) {
-        // After an earlier loss, shards may still be moving between the nodes, and briefly have no leader.
+    /// After the loss of a disk, shards move between the nodes, and briefly have no leader.
+    async fn until_balanced(&self) {
         until("the cluster is balanced", || async {
             cli(&self.client.nodes(), &["rebalance"]).status.success()
                 && self.client.get_cluster().await.unwrap().moves.is_empty()
         })
         .await;
+    }
+
+    async fn lose_disk(&mut self, node: &str) {
+        self.until_balanced().await;
         let shards = self.client.get_cluster().await.unwrap().shards;
         let lost: Vec<String> =
             shards.iter().filter(|shard| shard.replicas[0].node == node).map(|shard| shard.id.to_string()).collect();
@@ -148,6 +152,7 @@ impl Drill {
         self.cluster.node(node).unwrap().stop().unwrap();
         self.cluster.node(node).unwrap().start().unwrap();
         self.until_serving().await;
+        self.until_balanced().await;
         self.write_and_back_up(&[]).await;
         self.cluster.node(node).unwrap().kill().unwrap();
         let data = self.folder.join(node);

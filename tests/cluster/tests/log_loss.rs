@@ -53,6 +53,34 @@ async fn a_standalone_server_needs_its_log_until_the_loss_is_accepted() {
 }
 
 #[tokio::test]
+async fn an_only_replica_keeps_what_was_moved_to_it_when_its_log_is_lost() {
+    let _turn = turn().await;
+    let folder = tempfile::tempdir().unwrap();
+    let mut cluster = LocalCluster::split(folder.path(), 1, 2, &["--replicas", "1", "--shards", "2"]).unwrap();
+    let client = formed(&mut cluster).await;
+    ok(&cli(&cluster.endpoints(), &["container", "create", "c"])).clear();
+    let names = Vec::from_iter((0..20).map(|number| format!("{number}.xml")));
+    for name in &names {
+        client.put_document("c", name, "<a/>").await.unwrap();
+    }
+    // This moves one shard and the timestamp oracle.
+    let source = client.get_cluster().await.unwrap().clock_nodes.remove(0);
+    let node = cluster.node(if source == "node1" { "node2" } else { "node1" }).unwrap();
+    ok(&cli(std::slice::from_ref(&node.client), &["remove-node", &source])).clear();
+
+    let data = folder.path().join(&node.name);
+    node.kill().unwrap();
+    delete_logs(&data);
+    ok(&admin("accept-log-loss", &data)).clear();
+    node.start().unwrap();
+    until("every shard serves", || async { client.query("count(collection('c'))").await.is_ok() }).await;
+    for name in &names {
+        assert_eq!(stored(&client, "c", name).await.as_deref(), Some("<a/>"), "{name}");
+    }
+    client.put_document("c", "new.xml", "<b/>").await.unwrap();
+}
+
+#[tokio::test]
 async fn a_node_without_its_log_catches_up_from_the_others() {
     let _turn = turn().await;
     let folder = tempfile::tempdir().unwrap();

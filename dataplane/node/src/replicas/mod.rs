@@ -61,6 +61,7 @@ pub(crate) mod write_queue;
 pub use read::Reader;
 pub(crate) use write::Leading;
 
+use crate::error::failed;
 use crate::limits::CUT_OFF_POLL_MS;
 use crate::maintenance::progress::MaintenanceProgress;
 use crate::memory::{decoded_bytes_max, feed_windows_bytes_max};
@@ -77,7 +78,7 @@ use phoenixmldb_coordinator::Coordinator;
 use phoenixmldb_executor::{Executor, FeedWindows, StateChanges};
 use phoenixmldb_protocol::kept_trees::KeptTrees;
 use phoenixmldb_protocol::transport::TransportError;
-use phoenixmldb_raft::{GroupError, Groups, Peer, RaftGroup};
+use phoenixmldb_raft::{GroupError, Groups, Peer, RaftGroup, blocking};
 use phoenixmldb_shard::clock::TimestampAllocator;
 use phoenixmldb_store::Kv;
 use phoenixmldb_types::clock::Clock;
@@ -363,7 +364,13 @@ impl Replicas {
             return Err(TransportError::Failed(format!("{id} has not restarted from its last surviving replica yet")));
         }
         let group = self.groups.get(id).ok_or(TransportError::NoReplica)?;
-        group.change_members(voters).await.map_err(|error| self.group_error(&group, &error))
+        let is_agreed = group.change_members(voters).await.map_err(|error| self.group_error(&group, &error))?;
+        // The answer lets the old replica be deleted. Without a flush, the only copy of the documents and of the
+        // membership would then be in the write-ahead log, and accepting its loss would leave an empty group without voters.
+        if is_agreed && voters.len() == 1 {
+            blocking(|| self.kv.flush()).map_err(|error| failed(&error))?;
+        }
+        Ok(is_agreed)
     }
 
     #[must_use]
