@@ -84,8 +84,6 @@ struct Shared {
     /// For Schematron rules that ask for the date.
     clock: Option<Arc<dyn Clock>>,
     kept_trees: Option<Arc<dyn KeptTrees>>,
-    /// The runtime stands still while the engine evaluates a query.
-    pauses_for_engine: bool,
 }
 
 impl Coordinator {
@@ -112,7 +110,6 @@ impl Coordinator {
             bundle_loads: Arc::default(),
             clock: None,
             kept_trees: None,
-            pauses_for_engine: false,
         };
         Self {
             shared: Arc::new(shared),
@@ -167,18 +164,6 @@ impl Coordinator {
     #[must_use]
     pub fn with_kept_trees(self, trees: Arc<dyn KeptTrees>) -> Self {
         self.configured(|shared| shared.kept_trees = Some(trees))
-    }
-
-    /// For the simulation, whose tasks must run in the same order however fast the engine's thread is. A query whose
-    /// engine waits for shards, rather than being replayed, then blocks forever.
-    #[must_use]
-    pub fn pausing_for_engine(self) -> Self {
-        self.configured(|shared| shared.pauses_for_engine = true)
-    }
-
-    #[must_use]
-    pub fn pauses_for_engine(&self) -> bool {
-        self.shared.pauses_for_engine
     }
 
     pub(crate) fn kept_trees(&self) -> Option<&dyn KeptTrees> {

@@ -7,16 +7,15 @@ use crate::limits::{VALIDATOR_THREADS_MAX, VALIDATOR_THREADS_MIN};
 use parking_lot::Mutex;
 use phoenixmldb_protocol::blocking::{catch_panic, run_at_process_priority};
 use phoenixmldb_protocol::error::CoordinatorError;
+use phoenixmldb_protocol::threads::executor::{self, Work};
 use std::sync::{Arc, LazyLock, mpsc};
 use tokio::sync::oneshot;
 
 pub(crate) const VALIDATING: &str = "validating a document";
 
-type Job = Box<dyn FnOnce() + Send>;
-
 /// Each admitted request waits for its job, which bounds the queue.
-static QUEUE: LazyLock<mpsc::Sender<Job>> = LazyLock::new(|| {
-    let (sender, receiver) = mpsc::channel::<Job>();
+static QUEUE: LazyLock<mpsc::Sender<Work>> = LazyLock::new(|| {
+    let (sender, receiver) = mpsc::channel::<Work>();
     let receiver = Arc::new(Mutex::new(receiver));
     let cores = std::thread::available_parallelism().map_or(1, usize::from);
     for _ in 0..cores.clamp(VALIDATOR_THREADS_MIN, VALIDATOR_THREADS_MAX) {
@@ -40,12 +39,16 @@ pub fn start() {
 pub(crate) async fn run<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> Result<T, CoordinatorError> {
     let (sender, receiver) = oneshot::channel();
     let account = phoenixmldb_memory::current().unwrap_or_default();
-    // Without a thread the job is dropped, which the receiver reports.
-    drop(QUEUE.send(Box::new(move || {
+    let job = Box::new(move || {
         if !sender.is_closed() {
             drop(sender.send(account.enter(|| catch_panic(VALIDATING, work))));
         }
-    })));
+    });
+    match executor::installed() {
+        Some(executor) => executor.spawn(job),
+        // Without a thread the job is dropped, which the receiver reports.
+        None => drop(QUEUE.send(job)),
+    }
     receiver
         .await
         .map_err(|_| CoordinatorError::Internal { what: VALIDATING, reason: "no thread could be started".to_owned() })?

@@ -15,7 +15,8 @@ mod family;
 mod reclaim;
 mod scrub;
 
-pub use scrub::TableError;
+pub use reclaim::Reclaim;
+pub use scrub::{Scrub, TableError};
 
 use bytes::Bytes;
 use cursor::RocksCursor;
@@ -140,17 +141,6 @@ impl RocksEngine {
         })
     }
 
-    /// The first corruption that an operation has run into since the database was opened or erased.
-    #[must_use]
-    pub fn corruption(&self) -> Option<String> {
-        self.corruption.lock().clone()
-    }
-
-    /// Remembers corruption, unless there is an earlier finding.
-    pub fn record_corruption(&self, reason: &str) {
-        self.corruption.lock().get_or_insert_with(|| reason.to_owned());
-    }
-
     /// As [`database`], and remembers corruption: callers may recover from it, or pass it on as text.
     fn failed(&self, what: &'static str) -> impl Fn(rocksdb::Error) -> KvError {
         self.failed_since(self.erasures.load(Ordering::Relaxed), what)
@@ -202,10 +192,16 @@ impl RocksEngine {
         }
         writes
     }
+}
 
+/// A database as its node sees it: the keys, and the upkeep of its files. The simulation keeps one in memory.
+pub trait Engine: Kv + Reclaim + Scrub {
     /// Size of the database's files, and of the changes in memory that are not yet in a file, in bytes.
-    #[must_use]
-    pub fn bytes(&self) -> u64 {
+    fn bytes(&self) -> u64;
+}
+
+impl Engine for RocksEngine {
+    fn bytes(&self) -> u64 {
         self.property(&Cf::ALL, "rocksdb.total-sst-files-size")
             + self.property(&Cf::ALL, "rocksdb.cur-size-all-mem-tables")
     }

@@ -13,38 +13,47 @@ use std::sync::atomic::Ordering;
 /// What one step of a compaction is expected to write besides level 0, in write buffers: part of the level below.
 const COMPACTION_WRITE_BUFFERS_MAX: u64 = 2;
 
-impl RocksEngine {
+/// Finds and frees the space that deleted keys still take.
+pub trait Reclaim {
     /// A number that grows whenever a range of documents is deleted.
-    #[must_use]
-    pub fn last_deletion(&self) -> u64 {
+    fn last_deletion(&self) -> u64;
+
+    /// Whether a snapshot from before the last deletion is open. Compactions retain what such a snapshot can read.
+    fn is_deletion_pinned(&self) -> bool;
+
+    /// The approximate space that a range takes in files, including deleted data.
+    fn stored_bytes(&self, cf: Cf, keys: &Range<Vec<u8>>) -> u64;
+
+    /// The free space that [`Reclaim::compact`] needs in a column family of which `deleted_bytes` are deleted.
+    fn compaction_bytes(&self, cf: Cf, deleted_bytes: u64) -> u64;
+
+    /// Rewrites the files of a range without its deleted data, and blocks until that is done. Readers see no change.
+    fn compact(&self, cf: Cf, keys: &Range<Vec<u8>>) -> Result<(), KvError>;
+}
+
+impl Reclaim for RocksEngine {
+    fn last_deletion(&self) -> u64 {
         self.last_deletion.load(Ordering::Acquire)
     }
 
-    /// Whether a snapshot from before the last deletion is open. Compactions retain what such a snapshot can read.
-    #[must_use]
-    pub fn is_deletion_pinned(&self) -> bool {
+    fn is_deletion_pinned(&self) -> bool {
         let oldest = self.db.property_int_value("rocksdb.oldest-snapshot-sequence").ok().flatten();
         // RocksDB reports 0 if there is no snapshot.
         oldest.is_some_and(|oldest| (1..self.last_deletion()).contains(&oldest))
     }
 
-    /// The approximate space that a range takes in files, including deleted data.
-    #[must_use]
-    pub fn stored_bytes(&self, cf: Cf, keys: &Range<Vec<u8>>) -> u64 {
+    fn stored_bytes(&self, cf: Cf, keys: &Range<Vec<u8>>) -> u64 {
         self.db.get_approximate_sizes_cf(&self.family(cf), &[rocksdb::Range::new(&keys.start, &keys.end)]).iter().sum()
     }
 
-    /// The free space that [`RocksEngine::compact`] needs in a column family of which `deleted_bytes` are deleted.
-    #[must_use]
-    pub fn compaction_bytes(&self, cf: Cf, deleted_bytes: u64) -> u64 {
+    fn compaction_bytes(&self, cf: Cf, deleted_bytes: u64) -> u64 {
         let live_bytes = self.property(&[cf], "rocksdb.live-sst-files-size").saturating_sub(deleted_bytes);
         let flushed_bytes = self.property(&Cf::ALL, "rocksdb.cur-size-all-mem-tables");
         let buffers = u64::from(level_0_files(cf, self.write_buffer_bytes)) + COMPACTION_WRITE_BUFFERS_MAX;
         flushed_bytes + live_bytes.min(buffers * self.write_buffer_bytes)
     }
 
-    /// Rewrites the files of a range without its deleted data, and blocks until that is done. Readers see no change.
-    pub fn compact(&self, cf: Cf, keys: &Range<Vec<u8>>) -> Result<(), KvError> {
+    fn compact(&self, cf: Cf, keys: &Range<Vec<u8>>) -> Result<(), KvError> {
         self.flush()?;
         let mut options = CompactOptions::default();
         options.set_exclusive_manual_compaction(false);

@@ -34,12 +34,55 @@ impl From<rocksdb::Error> for TableError {
     }
 }
 
-impl RocksEngine {
+/// Finds damage in the files of a database, and removes it.
+pub trait Scrub {
+    /// The first corruption that an operation has run into since the database was opened or erased.
+    fn corruption(&self) -> Option<String>;
+
+    /// Remembers corruption, unless there is an earlier finding.
+    fn record_corruption(&self, reason: &str);
+
+    /// Forgets a checksum error that a verification of all files did not confirm.
+    fn dismiss_corruption(&self);
+
     /// Reads a family from the disk, beginning at the key `from`. `proceeds` gets the size of each entry, and ends the call
     /// by returning false. Returns the key to continue at, or `None` at the end of the family.
     ///
     /// Obsolete files are not deleted during the call, so it should be short.
-    pub fn verify_tables(
+    fn verify_tables(
+        &self,
+        cf: Cf,
+        from: &[u8],
+        proceeds: &mut dyn FnMut(usize) -> bool,
+    ) -> Result<Option<Vec<u8>>, TableError>;
+
+    /// Whether these keys can be read. Unlike [`Scrub::verify_tables`], it skips what a deleted range covers, as all readers do.
+    fn is_readable(&self, cf: Cf, keys: Range<Vec<u8>>) -> bool;
+
+    /// Suspends or resumes the compactions of a family. A compaction that reads a damaged file fails all later writes.
+    fn suspend_compactions(&self, cf: Cf, is_suspended: bool) -> Result<(), KvError>;
+
+    fn has_suspended_compactions(&self) -> bool;
+
+    /// Removes all keys and all table files, without reading any. Open snapshots keep their files until they are dropped.
+    /// Nothing else may write meanwhile. After an error the database must not be used.
+    fn erase(&self) -> Result<(), KvError>;
+}
+
+impl Scrub for RocksEngine {
+    fn corruption(&self) -> Option<String> {
+        self.corruption.lock().clone()
+    }
+
+    fn record_corruption(&self, reason: &str) {
+        self.corruption.lock().get_or_insert_with(|| reason.to_owned());
+    }
+
+    fn dismiss_corruption(&self) {
+        *self.corruption.lock() = None;
+    }
+
+    fn verify_tables(
         &self,
         cf: Cf,
         from: &[u8],
@@ -55,6 +98,58 @@ impl RocksEngine {
         read
     }
 
+    fn is_readable(&self, cf: Cf, keys: Range<Vec<u8>>) -> bool {
+        let view = self.snapshot();
+        let mut entries = view.cursor(cf, keys.clone(), Caching::Bypass);
+        entries.seek(&keys.start);
+        while matches!(entries.entry(), Ok(Some(_))) {
+            entries.advance();
+        }
+        entries.entry().is_ok()
+    }
+
+    fn suspend_compactions(&self, cf: Cf, is_suspended: bool) -> Result<(), KvError> {
+        let option = [("disable_auto_compactions", if is_suspended { "true" } else { "false" })];
+        let changed = self.db.set_options_cf(&self.family(cf), &option);
+        let mut suspended = self.suspended.lock();
+        suspended.retain(|other| *other != cf);
+        suspended.extend(is_suspended.then_some(cf));
+        // RocksDB applies the option before it records it in a file, which is the step that can fail.
+        changed.map_err(database("configuring compactions"))
+    }
+
+    fn has_suspended_compactions(&self) -> bool {
+        !self.suspended.lock().is_empty()
+    }
+
+    fn erase(&self) -> Result<(), KvError> {
+        // Families are dropped one by one. Emptying all of them first, atomically, makes a crash in between harmless.
+        let mut batch = Batch::default();
+        for cf in Cf::ALL {
+            // Keys begin with the number of a shard, and no shard has the largest one.
+            batch.delete_range(cf, vec![0]..u32::MAX.to_be_bytes().to_vec());
+        }
+        self.write(batch)?;
+        self.flush()?;
+        // The files are deleted with the last handle, which must not happen while readers wait for the lock.
+        let old_families = Cf::ALL.map(|cf| self.family(cf));
+        {
+            let _exclusive = self.replacement.write();
+            self.erasures.fetch_add(1, std::sync::atomic::Ordering::Relaxed);
+            for cf in Cf::ALL {
+                self.db.drop_cf(cf.name()).map_err(database("dropping a column family"))?;
+                let options = family_options(cf, &self.cache, self.write_buffer_bytes);
+                self.db.create_cf(cf.name(), &options).map_err(database("creating a column family"))?;
+            }
+        }
+        drop(old_families);
+        self.suspended.lock().clear();
+        *self.corruption.lock() = None;
+        Ok(())
+    }
+}
+
+impl RocksEngine {
     /// Reads through a second, read-only instance, because this one's block cache would hide damage on the disk. Direct
     /// reads do the same for the page cache.
     fn read_tables(
@@ -91,67 +186,6 @@ impl RocksEngine {
         }
         entries.status()?;
         Ok(entries.key().map(<[u8]>::to_vec))
-    }
-
-    /// Whether these keys can be read. Unlike [`Self::verify_tables`], it skips what a deleted range covers, as all readers do.
-    #[must_use]
-    pub fn is_readable(&self, cf: Cf, keys: Range<Vec<u8>>) -> bool {
-        let view = self.snapshot();
-        let mut entries = view.cursor(cf, keys.clone(), Caching::Bypass);
-        entries.seek(&keys.start);
-        while matches!(entries.entry(), Ok(Some(_))) {
-            entries.advance();
-        }
-        entries.entry().is_ok()
-    }
-
-    /// Forgets a checksum error that a verification of all files did not confirm.
-    pub fn dismiss_corruption(&self) {
-        *self.corruption.lock() = None;
-    }
-
-    /// Suspends or resumes the compactions of a family. A compaction that reads a damaged file fails all later writes.
-    pub fn suspend_compactions(&self, cf: Cf, is_suspended: bool) -> Result<(), KvError> {
-        let option = [("disable_auto_compactions", if is_suspended { "true" } else { "false" })];
-        let changed = self.db.set_options_cf(&self.family(cf), &option);
-        let mut suspended = self.suspended.lock();
-        suspended.retain(|other| *other != cf);
-        suspended.extend(is_suspended.then_some(cf));
-        // RocksDB applies the option before it records it in a file, which is the step that can fail.
-        changed.map_err(database("configuring compactions"))
-    }
-
-    #[must_use]
-    pub fn has_suspended_compactions(&self) -> bool {
-        !self.suspended.lock().is_empty()
-    }
-
-    /// Removes all keys and all table files, without reading any. Open snapshots keep their files until they are dropped.
-    /// Nothing else may write meanwhile. After an error the database must not be used.
-    pub fn erase(&self) -> Result<(), KvError> {
-        // Families are dropped one by one. Emptying all of them first, atomically, makes a crash in between harmless.
-        let mut batch = Batch::default();
-        for cf in Cf::ALL {
-            // Keys begin with the number of a shard, and no shard has the largest one.
-            batch.delete_range(cf, vec![0]..u32::MAX.to_be_bytes().to_vec());
-        }
-        self.write(batch)?;
-        self.flush()?;
-        // The files are deleted with the last handle, which must not happen while readers wait for the lock.
-        let old_families = Cf::ALL.map(|cf| self.family(cf));
-        {
-            let _exclusive = self.replacement.write();
-            self.erasures.fetch_add(1, std::sync::atomic::Ordering::Relaxed);
-            for cf in Cf::ALL {
-                self.db.drop_cf(cf.name()).map_err(database("dropping a column family"))?;
-                let options = family_options(cf, &self.cache, self.write_buffer_bytes);
-                self.db.create_cf(cf.name(), &options).map_err(database("creating a column family"))?;
-            }
-        }
-        drop(old_families);
-        self.suspended.lock().clear();
-        *self.corruption.lock() = None;
-        Ok(())
     }
 }
 

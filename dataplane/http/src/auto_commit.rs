@@ -22,7 +22,7 @@ use phoenixmldb_types::Code;
 use phoenixmldb_types::idempotency::{CommitResult, ExpectedLookups, LastStatement};
 use phoenixmldb_types::limits::{REQUEST_DEADLINE_MS_DEFAULT, WARNINGS_MAX};
 use prost::Message;
-use rand::RngExt;
+use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 use std::time::Duration;
 use tokio::time::Instant;
 use tonic::Extensions;
@@ -248,7 +248,9 @@ impl AutoCommit {
                 Err(problem) if is_retryable(&problem) => problem,
                 outcome => return outcome,
             };
-            let wait = Duration::from_millis(rand::rng().random_range(1..=wait_ms));
+            // Transaction ids are unique, so they spread rivals like random numbers, and a simulation can replay them.
+            let jitter = BuildHasherDefault::<DefaultHasher>::default().hash_one(&begin.retry_of);
+            let wait = Duration::from_millis(1 + jitter % wait_ms);
             // An attempt that runs into the deadline would turn a clear conflict into an unknown outcome.
             if Instant::now() + wait + timeout / 10 >= deadline {
                 return Err(problem);

@@ -3,8 +3,9 @@
 //! The program listens on the two ports, because the controller role has services there as well.
 
 use crate::automatic_indexes::AutomaticIndexes;
-use crate::limits::{MESSAGE_BYTES_MAX, RECENT_COMMITS_BYTES_MAX};
-use crate::memory::{block_cache_bytes, buffered_bytes_max, write_bytes_max};
+use crate::environment::{Environment, database_path};
+use crate::limits::MESSAGE_BYTES_MAX;
+use crate::memory::{buffered_bytes_max, write_bytes_max};
 use crate::metrics::counters::NodeCounters;
 use crate::metrics::document_counts::DocumentCounts;
 use crate::metrics::export::NodeMetrics;
@@ -21,8 +22,6 @@ use crate::scrub::restore::ReplicaRestorer;
 use crate::timestamps::Timestamps;
 use crate::transport::{ClockGroup, Forwarder, NodeTransport, Peers, ScrubPeers};
 use phoenixmldb_coordinator::{ControlPlane, Coordinator, Router, SpillSpace, start_validator_threads};
-use phoenixmldb_engine::{EngineLimits, RocksEngine};
-use phoenixmldb_executor::scale::scaled_column_documents;
 use phoenixmldb_proto::internal::forward_service_server::ForwardServiceServer;
 use phoenixmldb_proto::internal::seed_service_server::SeedServiceServer;
 use phoenixmldb_proto::v1::change_service_server::ChangeServiceServer;
@@ -34,10 +33,7 @@ use phoenixmldb_proto::v1::query_service_server::QueryServiceServer;
 use phoenixmldb_proto::v1::restore_service_server::RestoreServiceServer;
 use phoenixmldb_proto::v1::rule_service_server::RuleServiceServer;
 use phoenixmldb_proto::v1::transaction_service_server::TransactionServiceServer;
-use phoenixmldb_raft::host::{DiskSpace, write_buffer_bytes};
 use phoenixmldb_raft::{Groups, StateFault};
-use phoenixmldb_shard::limits::HISTORY_MS;
-use phoenixmldb_store::{Cf, Kv};
 use phoenixmldb_types::clock::Clock;
 use phoenixmldb_types::{ClusterId, ClusterMap, NodeName, boxed};
 use std::path::PathBuf;
@@ -49,10 +45,8 @@ use tonic::service::RoutesBuilder;
 pub struct DataNodeConfig {
     pub name: NodeName,
     pub cluster_id: ClusterId,
-    /// Folder of the database.
+    /// The data directory.
     pub data: PathBuf,
-    /// Files of the database that may be open at the same time.
-    pub files_open_max: usize,
     /// Raft groups of this process; may hold the control group as well.
     pub groups: Arc<Groups>,
     /// Wall clock for timestamps.
@@ -63,8 +57,6 @@ pub struct DataNodeConfig {
     pub control: Arc<dyn ControlPlane>,
     /// Learns whether the replicas of a shard are equal.
     pub comparisons: Arc<dyn ComparisonLog>,
-    /// Whether an earlier process has found corrupt data in the data directory.
-    pub has_found_corruption: bool,
     /// Bytes that one transaction may change.
     pub transaction_bytes_max: u64,
     /// Time from which a query is logged as slow. `None`: none is.
@@ -73,14 +65,13 @@ pub struct DataNodeConfig {
     pub auto_index: bool,
     /// The query timeout and result limit of the configuration file.
     pub query_limits: crate::rpc::QueryLimits,
-    /// Makes the allocator return freed memory to the system.
-    pub release_freed_memory: fn(),
     /// Called once, when a replica has failed for good. The process has to end.
     pub on_fatal: Arc<dyn Fn(String) + Send + Sync>,
 }
 
 /// A running data role.
 pub struct DataNode {
+    groups: Arc<Groups>,
     restorer: Arc<ReplicaRestorer>,
     coordinator: Coordinator,
     replicas: Arc<Replicas>,
@@ -94,22 +85,18 @@ pub struct DataNode {
     background_tasks: Vec<tokio::task::JoinHandle<()>>,
 }
 
+/// The parts of a node beneath its services.
+pub struct Internals {
+    pub coordinator: Coordinator,
+    pub replicas: Arc<Replicas>,
+    pub timestamps: Timestamps,
+}
+
 impl DataNode {
-    /// Opens the database, and starts to open replicas as the map says. Error: the database cannot be opened; the error
-    /// names its path.
-    pub fn start(config: DataNodeConfig) -> Result<Self, StateFault> {
-        let path = config.data.join("datadb");
-        let limits = EngineLimits {
-            files_open_max: config.files_open_max,
-            block_cache_bytes: block_cache_bytes(),
-            write_buffer_bytes: write_buffer_bytes(DiskSpace::of(&path)),
-        };
-        // A compaction that reads a damaged file would stop the node again before the scrub can replace the file.
-        let suspended: &[Cf] = if config.has_found_corruption { &Cf::ALL } else { &[] };
-        let engine = RocksEngine::open_suspending(&path, limits, suspended)
-            .map_err(|error| StateFault::new(format!("opening the database {}", path.display()), error))?;
-        let engine = Arc::new(engine);
-        let kv: Arc<dyn Kv> = engine.clone();
+    /// Starts the background tasks, which open replicas as the map says. Must be called within the runtime.
+    #[must_use]
+    pub fn start(config: DataNodeConfig, environment: Environment) -> Self {
+        let engine = environment.engine;
         let spool = config.data.join("installing");
         let DataNodeConfig { name, cluster_id, groups, clock, map, control, transaction_bytes_max, on_fatal, .. } =
             config;
@@ -117,28 +104,29 @@ impl DataNode {
         let replicas = Replicas::new(ReplicasConfig {
             own: name.clone(),
             groups: groups.clone(),
-            kv,
+            kv: engine.clone(),
             clock: clock.clone(),
             map: map.clone(),
             counters: counters.clone(),
             spool,
-            history_ms: HISTORY_MS,
+            history_ms: environment.history_ms,
             auto_index: config.auto_index,
-            column_documents_min: scaled_column_documents().unwrap_or(crate::limits::COLUMN_DOCUMENTS_MIN),
-            recent_commits_bytes_max: RECENT_COMMITS_BYTES_MAX,
+            column_documents_min: environment.column_documents_min,
+            recent_commits_bytes_max: environment.recent_commits_bytes_max,
         });
         let document_counts = Arc::new(DocumentCounts::default());
         let count_task = tokio::spawn(document_counts.clone().run(replicas.clone()));
-        let reclaim_task = tokio::spawn(DiskReclaimer::new(replicas.clone(), engine.clone(), path).run());
+        let reclaimer = DiskReclaimer::new(replicas.clone(), engine.clone(), database_path(&config.data));
+        let reclaim_task = tokio::spawn(reclaimer.run());
         let sweep_task = tokio::spawn(sweep_caches(replicas.clone()));
-        let peers = Arc::new(Peers::default());
+        let peers = Arc::new(environment.peers);
         let comparer = || Comparer::new(ScrubPeers::new(replicas.clone(), peers.clone()), config.comparisons.clone());
         let restorer = Arc::new(ReplicaRestorer::new(replicas.clone(), comparer(), on_fatal.clone()));
         let scrubber = Scrubber::new(replicas.clone(), engine.clone(), comparer(), clock.clone(), &config.data);
         let scrub_task = tokio::spawn(scrubber.run(on_fatal.clone()));
         let members = ClockGroup::new(name.clone(), cluster_id.to_string(), replicas.clone(), peers.clone());
         let source = OracleSearch::new(name.clone(), replicas.clone(), Box::new(members));
-        let timestamps = Timestamps::start(source, &groups.config().runtime);
+        let timestamps = Timestamps::start((environment.wrap_oracle)(source), &groups.config().runtime);
         let transport = NodeTransport::new(
             name.clone(),
             cluster_id.to_string(),
@@ -155,9 +143,6 @@ impl DataNode {
             .with_kept_trees(replicas.kept_trees());
         replicas.set_coordinator(coordinator.clone());
         let admission = coordinator.admission().clone();
-        crate::governor::start(admission.clone(), groups.config().runtime.clone(), config.release_freed_memory)
-            .map_err(|error| StateFault::new("starting the memory governor", error))?;
-        start_validator_threads();
         let metrics =
             NodeMetrics::new(counters.clone(), document_counts, replicas.clone(), engine, clock.clone(), admission);
         let metrics = Arc::new(metrics);
@@ -180,7 +165,8 @@ impl DataNode {
             replicas.executor().set_observer(automatic.clone());
             background_tasks.push(tokio::spawn(automatic.run(replicas.clone(), control)));
         }
-        Ok(Self {
+        Self {
+            groups,
             restorer,
             coordinator,
             replicas,
@@ -192,7 +178,27 @@ impl DataNode {
             metrics,
             query_limits: config.query_limits,
             background_tasks,
-        })
+        }
+    }
+
+    /// Starts the threads of which a process has one set: the memory governor and the validators. `release_freed_memory`
+    /// makes the allocator return freed memory to the system.
+    pub fn start_process_threads(&self, release_freed_memory: fn()) -> Result<(), StateFault> {
+        let admission = self.coordinator.admission().clone();
+        crate::governor::start(admission, self.groups.config().runtime.clone(), release_freed_memory)
+            .map_err(|error| StateFault::new("starting the memory governor", error))?;
+        start_validator_threads();
+        Ok(())
+    }
+
+    /// For the simulation, whose scenarios script single steps of a protocol, and whose invariants read the replicas.
+    #[must_use]
+    pub fn internals(&self) -> Internals {
+        Internals {
+            coordinator: self.coordinator.clone(),
+            replicas: self.replicas.clone(),
+            timestamps: self.timestamps.clone(),
+        }
     }
 
     #[must_use]

@@ -10,6 +10,7 @@
 //! | file | what |
 //! |---|---|
 //! | [`data_node`] | wires everything together |
+//! | `environment` | the database and the network beneath it |
 //! | [`rpc`] | gRPC services of the client port and the peer port |
 //! | [`transport`] | calls a replica, on this node or another |
 //! | [`replicas`] | the shards and the clock group on this node: opened as the cluster map says, written, read |
@@ -38,6 +39,7 @@
 
 mod automatic_indexes;
 pub mod data_node;
+mod environment;
 mod error;
 mod governor;
 mod index_upgrade;
@@ -61,8 +63,9 @@ pub mod transport;
 pub mod verify;
 
 pub use data_node::{DataNode, DataNodeConfig};
+pub use environment::{Environment, WrapOracle};
 pub use memory::request_bodies_bytes_max;
 pub use phoenixmldb_coordinator::{ControlPlane, CoordinatorError, SpillFile, SpillSpace};
-pub use phoenixmldb_raft::raise_priority;
+pub use phoenixmldb_raft::{StateFault, raise_priority};
 pub use scrub::comparison::ComparisonLog;
 pub use scrub::state::ScrubReport;

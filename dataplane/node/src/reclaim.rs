@@ -4,12 +4,12 @@
 
 use crate::limits::{CACHE_SWEEP_MS, RECLAIM_INTERVAL_MS, RECLAIM_RETRY_MS, RECLAIMED_BYTES_MIN};
 use crate::replicas::Replicas;
-use phoenixmldb_engine::RocksEngine;
+use phoenixmldb_engine::Engine;
 use phoenixmldb_raft::blocking;
 use phoenixmldb_raft::host::DiskSpace;
 use phoenixmldb_shard::containers;
 use phoenixmldb_store::keyspace::{self, MetaTag};
-use phoenixmldb_store::{Cf, Kv, KvError};
+use phoenixmldb_store::{Cf, KvError};
 use phoenixmldb_types::{ClusterMap, ContainerId, ShardId};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
@@ -26,7 +26,7 @@ struct Garbage {
 }
 
 /// The runs of deleted containers in a shard.
-fn deleted_containers(engine: &RocksEngine, shard: ShardId) -> Result<Vec<Range<ContainerId>>, KvError> {
+fn deleted_containers(engine: &dyn Engine, shard: ShardId) -> Result<Vec<Range<ContainerId>>, KvError> {
     let (below, live) = containers::served(&*engine.snapshot(), shard)?;
     let starts = std::iter::once(ContainerId(0)).chain(live.iter().map(|id| ContainerId(id.0 + 1)));
     let ends = live.iter().copied().chain([below]);
@@ -39,7 +39,7 @@ fn key_ranges(shard: ShardId, runs: &[Range<ContainerId>]) -> Vec<Range<Vec<u8>>
     runs.iter().flat_map(|run| [keys(run.start, run.end), keys(run.start.directory(), run.end.directory())]).collect()
 }
 
-fn garbage_in(engine: &RocksEngine, ranges: &[Range<Vec<u8>>]) -> Vec<Garbage> {
+fn garbage_in(engine: &dyn Engine, ranges: &[Range<Vec<u8>>]) -> Vec<Garbage> {
     let mut found = Vec::new();
     for keys in ranges {
         for cf in keyspace::BY_CONTAINER {
@@ -55,7 +55,7 @@ fn garbage_in(engine: &RocksEngine, ranges: &[Range<Vec<u8>>]) -> Vec<Garbage> {
 /// Frees disk space in the background.
 pub(crate) struct DiskReclaimer {
     replicas: Arc<Replicas>,
-    engine: Arc<RocksEngine>,
+    engine: Arc<dyn Engine>,
     /// A directory on the disk of the database.
     folder: PathBuf,
     /// The deleted containers of each shard at the last search.
@@ -63,7 +63,7 @@ pub(crate) struct DiskReclaimer {
 }
 
 impl DiskReclaimer {
-    pub(crate) fn new(replicas: Arc<Replicas>, engine: Arc<RocksEngine>, folder: PathBuf) -> Self {
+    pub(crate) fn new(replicas: Arc<Replicas>, engine: Arc<dyn Engine>, folder: PathBuf) -> Self {
         Self { replicas, engine, folder, deleted: BTreeMap::new() }
     }
 
@@ -121,8 +121,8 @@ impl DiskReclaimer {
         let mut all = Vec::new();
         let is_first_search = self.deleted.is_empty();
         for shard in (0..map.shards.numbers_used()).map(ShardId) {
-            let runs = deleted_containers(&self.engine, shard)?;
-            let mut garbage = garbage_in(&self.engine, &key_ranges(shard, &runs));
+            let runs = deleted_containers(&*self.engine, shard)?;
+            let mut garbage = garbage_in(&*self.engine, &key_ranges(shard, &runs));
             let has_new_deletion = !is_first_search && self.deleted.get(&shard) != Some(&runs);
             self.deleted.insert(shard, runs);
             if let Ok(group) = self.replicas.group(shard) {
@@ -130,7 +130,7 @@ impl DiskReclaimer {
                     group.release_log();
                 }
             } else if self.engine.snapshot().get(Cf::Meta, &keyspace::meta(shard, MetaTag::Position))?.is_none() {
-                garbage = garbage_in(&self.engine, &[keyspace::shard_range(shard)]);
+                garbage = garbage_in(&*self.engine, &[keyspace::shard_range(shard)]);
             }
             all.extend(garbage);
         }
@@ -163,8 +163,10 @@ pub(crate) async fn sweep_caches(replicas: Arc<Replicas>) {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use phoenixmldb_engine::{Reclaim, RocksEngine};
     use phoenixmldb_shard::{ShardCommand, apply};
     use phoenixmldb_store::Batch;
+    use phoenixmldb_store::Kv;
     use phoenixmldb_store::kv::Overlay;
     use phoenixmldb_types::{DocumentName, Timestamp};
     use xxhash_rust::xxh3::xxh3_64;

@@ -8,6 +8,7 @@ use std::any::Any;
 use std::future::Future;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use tokio::runtime::{Handle, RuntimeFlavor};
+use tokio::task::JoinHandle;
 
 /// Runs CPU work that may take long at the priority of the process. Threads that answer requests may have a higher one,
 /// and many queries at once must not take the time of writes and elections.
@@ -70,6 +71,14 @@ pub fn run_blocking<T>(bytes: usize, work: impl FnOnce() -> T) -> T {
         return tokio::task::block_in_place(|| run_at_process_priority(work));
     }
     work()
+}
+
+/// Runs a scan that belongs to no request on a blocking thread of the runtime, at the priority of the process.
+pub fn spawn_scan<T: Send + 'static>(scan: impl FnOnce() -> T + Send + 'static) -> JoinHandle<T> {
+    if is_multi_threaded() {
+        return tokio::task::spawn_blocking(|| run_at_process_priority(scan));
+    }
+    tokio::spawn(async { scan() })
 }
 
 /// Runs work on data from outside. A panic becomes an error of this request, is logged with its place, and the node

@@ -165,7 +165,7 @@ fn an_explosive_schema_ends_at_a_limit() {
     rejected(&rng("<start><externalRef href='0'/></start>"), &files, "*expands to more than*[schema-limit]");
     let ambiguous = compile_compact(&chain(100, "N?, N?"), &[]).unwrap();
     // Without a budget it ends at the limit on states, which takes an unoptimized build much longer.
-    let budget = std::env::var_os("PHOENIXMLDB_LONG").is_none().then(|| QueryBudget::new(500_000, None).into());
+    let budget = (!phoenixmldb_scale::is_long_run()).then(|| QueryBudget::new(500_000, None).into());
     let document = format!("<r>{}</r>", "<a/>".repeat(5_000));
     let found =
         ambiguous.validate_text(document.as_bytes(), &ParseOptions::default(), &Context { budget, ..context() });

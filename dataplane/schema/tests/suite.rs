@@ -6,6 +6,7 @@
 //! ```
 
 use crate::support::{compile_file, loud, report, xsd};
+use phoenixmldb_scale::{left_to_ci, skipped};
 use phoenixmldb_schema::{SchemaError, Validator};
 use roxmltree::{Document, Node};
 use std::path::{Path, PathBuf};
@@ -13,12 +14,15 @@ use std::process::Command;
 
 /// The folder of the suite. Without one, says so loudly.
 pub(crate) fn locate() -> Option<PathBuf> {
+    if left_to_ci("the W3C XML Schema suite") {
+        return None;
+    }
     if let Some(folder) = std::env::var_os("PHOENIXMLDB_XSD_SUITE") {
         return Some(Path::new(&folder).canonicalize().unwrap());
     }
     let archive = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../../shared/suites/xsd.tar.xz");
     let Ok(about) = archive.metadata() else {
-        loud("SKIPPED the W3C XML Schema suite: set PHOENIXMLDB_XSD_SUITE to the folder of its suite.xml.");
+        skipped("needs the W3C XML Schema suite; set PHOENIXMLDB_XSD_SUITE to the folder of its suite.xml");
         return None;
     };
     let home = Path::new(env!("CARGO_TARGET_TMPDIR"));

@@ -1,6 +1,7 @@
 //! Compares verdicts with those of `xmllint` and `jing`, on documents and on broken variants of them.
 
-use crate::support::{compile_file, loud, report};
+use crate::support::{compile_file, report};
+use phoenixmldb_scale::skipped;
 use std::path::Path;
 use std::process::Command;
 
@@ -35,7 +36,7 @@ fn compare(schema: &Path, document: &Path) {
         std::fs::write(folder.path().join(format!("v{number}")), text).unwrap();
         xmllint.arg(format!("v{number}"));
     }
-    let Ok(output) = xmllint.output() else { return loud("SKIPPED: xmllint is not installed.") };
+    let Ok(output) = xmllint.output() else { return skipped("xmllint is not installed") };
     let (theirs, validator) = (String::from_utf8_lossy(&output.stderr), compile_file(schema).unwrap());
     assert!(theirs.contains("v0 validates") && theirs.contains("fails to validate"), "{theirs}");
     for (number, text) in variants.iter().enumerate() {
@@ -66,7 +67,7 @@ fn jing_gives_the_same_verdicts() {
         std::fs::write(folder.path().join(format!("v{number}")), text).unwrap();
         jing.arg(format!("v{number}"));
     }
-    let Ok(output) = jing.output() else { return loud("SKIPPED: jing is not installed.") };
+    let Ok(output) = jing.output() else { return skipped("jing is not installed") };
     let theirs = String::from_utf8_lossy(&output.stdout);
     let validator = compile_file(&schema).unwrap();
     for (number, text) in variants.iter().enumerate() {

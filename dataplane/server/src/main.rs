@@ -9,7 +9,7 @@ mod http_api;
 use args::{Configured, Program, Verb};
 use clap::{CommandFactory, FromArgMatches};
 use phoenixmldb_allocator::{TrackingAllocator, release_freed_memory};
-use phoenixmldb_node::{DataNode, DataNodeConfig, ScrubReport, raise_priority};
+use phoenixmldb_node::{DataNode, DataNodeConfig, Environment, ScrubReport, raise_priority};
 use phoenixmldb_process::process::DataRole;
 use phoenixmldb_process::program::{check_processor, end_on_fatal, finish, parse_args, print_error, start_log};
 use phoenixmldb_process::reporter::{DataReport, RepairReport};
@@ -107,25 +107,28 @@ async fn run(config: Configured, mut signals: Signals) -> Result<(), StartError>
     let groups = process.open_groups(&membership, on_fatal.clone())?;
     let controller = process.start_controller(&groups, &membership).await?;
     let link = process.link(&membership, controller.get().is_some());
-    let node = DataNode::start(DataNodeConfig {
+    let storage_error = |fault: phoenixmldb_node::StateFault| StartError::Storage(fault.to_string());
+    let has_found_corruption = process.corruption().reason().is_some();
+    let environment =
+        Environment::open(&process.config().data, process.descriptors().for_documents(), has_found_corruption)
+            .map_err(storage_error)?;
+    let node_config = DataNodeConfig {
         name: process.own().name.clone(),
         cluster_id: membership.cluster_id.clone(),
         data: process.config().data.clone(),
-        files_open_max: process.descriptors().for_documents(),
         groups: groups.clone(),
         clock: process.config().clock.clone(),
         map: link.map(),
         control: Arc::new(control_plane::Control(link.clone())),
         comparisons: Arc::new(control_plane::Control(link.clone())),
-        has_found_corruption: process.corruption().reason().is_some(),
         transaction_bytes_max: config.txn_max_bytes,
         slow_query: config.slow_query,
         auto_index: config.auto_index,
         query_limits: config.query_limits,
-        release_freed_memory,
         on_fatal,
-    })
-    .map_err(|fault| StartError::Storage(fault.to_string()))?;
+    };
+    let node = DataNode::start(node_config, environment);
+    node.start_process_threads(release_freed_memory).map_err(storage_error)?;
     let (metrics, load) = (node.metrics().clone(), node.metrics().clone());
     let probe = Arc::new(move || {
         // Read first, so that a finding from before a replacement is never reported after it.

@@ -199,6 +199,14 @@ bugs! {
     LossWithoutOracle = "loss-without-oracle",
     /// Name directories are not repaired after a loss of data.
     LossWithoutRepair = "loss-without-repair",
+    /// A forwarded commit whose response is lost is reported as aborted, without asking the shards.
+    ForwardedCommitUnsettled = "forwarded-commit-unsettled",
+    /// A forwarded update that may have run is reported as safe to repeat.
+    ForwardedUpdateIsRepeatable = "forwarded-update-is-repeatable",
+    /// A scrub pass does not compare the replicas of a shard.
+    ScrubWithoutComparison = "scrub-without-comparison",
+    /// The scrub discards damaged replicas although no majority is known to be intact.
+    RepairWithoutPeers = "repair-without-peers",
 }
 
 impl Bug {

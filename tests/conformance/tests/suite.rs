@@ -8,6 +8,7 @@
 use phoenixmldb_conformance::locate::{suite, unpacked, xslt_suite};
 use phoenixmldb_conformance::workers::{Plan, Settings, Suite, Totals, Verdict, run_all};
 use phoenixmldb_conformance::{catalog, lists, xslt};
+use phoenixmldb_scale::{left_to_ci, skipped};
 use std::io::Write;
 use std::path::{Path, PathBuf};
 
@@ -23,12 +24,18 @@ fn loud(text: &str) {
 
 #[test]
 fn cases_pass_unless_they_are_known_to_fail() {
+    if left_to_ci("the W3C QT3 suite") {
+        return;
+    }
     let suite = suite(Path::new(env!("CARGO_TARGET_TMPDIR")));
     check::<catalog::Catalog>(suite, env!("CARGO_BIN_EXE_qt3"), include_str!("../known-failures.txt"));
 }
 
 #[test]
 fn xslt_cases_pass_unless_they_are_known_to_fail() {
+    if left_to_ci("the W3C XSLT suite") {
+        return;
+    }
     let suite = xslt_suite(Path::new(env!("CARGO_TARGET_TMPDIR")));
     check::<xslt::catalog::Catalog>(suite, env!("CARGO_BIN_EXE_xslt3"), include_str!("../known-failures-xslt.txt"));
 }
@@ -38,10 +45,8 @@ fn check<S: Suite>(suite: Result<PathBuf, String>, program: &str, known: &str) {
     let suite = match suite {
         Ok(suite) => suite,
         Err(reason) => {
-            loud(&format!(
-                "SKIPPED the W3C {title} suite: {reason}; set PHOENIXMLDB_{title} to the folder of its catalog.xml\n"
-            ));
-            return;
+            let advice = format!("set PHOENIXMLDB_{title} to the folder of its catalog.xml");
+            return skipped(&format!("needs the W3C {title} suite: {reason}; {advice}"));
         }
     };
     let known = lists::read_known(known);

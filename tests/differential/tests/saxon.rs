@@ -2,6 +2,7 @@
 
 use crate::generated_queries::setting;
 use phoenixmldb_differential::{Answer, Grammar, Model, Tally};
+use phoenixmldb_scale::{is_long_run, left_to_ci, skipped};
 use std::io::{BufRead, BufReader, Write};
 use std::path::Path;
 use std::process::{Child, ChildStdout, Command, Stdio};
@@ -58,12 +59,13 @@ impl Drop for Saxon {
 
 #[test]
 fn nested_expressions_give_the_same_result_as_in_saxon() {
-    let Some(mut saxon) = Saxon::start() else {
-        eprintln!("SKIPPED: the comparison with Saxon needs the packages libsaxonhe-java and default-jdk-headless");
+    if left_to_ci("Saxon") {
         return;
+    }
+    let Some(mut saxon) = Saxon::start() else {
+        return skipped("needs the packages libsaxonhe-java and default-jdk-headless");
     };
-    let is_long = std::env::var_os("PHOENIXMLDB_LONG").is_some_and(|value| value == "1");
-    let queries: usize = setting("PHOENIXMLDB_QUERIES", if is_long { 50_000 } else { 2_000 }).try_into().unwrap();
+    let queries: usize = setting("PHOENIXMLDB_QUERIES", if is_long_run() { 50_000 } else { 2_000 }).try_into().unwrap();
     let mut grammar = Grammar::new(setting("PHOENIXMLDB_SEED", 1));
     let mut model = Model::default();
     let mut plain = Tally::default();

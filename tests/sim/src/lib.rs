@@ -13,6 +13,8 @@
 //! | [`scenarios`] | scripted histories that expose planted bugs |
 //! | [`world`] | the simulated cluster |
 //! | [`clients`] | what clients do, and how their answers are checked |
+//! | [`api`] | their calls to the public services |
+//! | `lockstep` | runs the threads of queries in a reproducible order |
 //! | [`nemesis`] | the faults |
 //! | `members` | moves replicas at random, in runs without a control plane |
 //! | `indexes` | rebuilds an index while clients write and use it |
@@ -28,11 +30,13 @@
 
 #![allow(missing_docs)] // only our own tests and programs import this crate
 
+pub mod api;
 pub mod clients;
 pub mod disasters;
 pub mod history;
 mod indexes;
 pub mod invariants;
+mod lockstep;
 mod members;
 pub mod monitor;
 pub mod nemesis;

@@ -9,6 +9,7 @@ use crate::invariants::Broken;
 use crate::invariants::counter::Counters;
 use crate::invariants::register::Registers;
 use crate::invariants::{collected, copies};
+use crate::lockstep::Lockstep;
 use crate::members::{self, Members};
 use crate::monitor::monitor;
 use crate::nemesis;
@@ -17,7 +18,6 @@ use crate::panics;
 use crate::splitter;
 use crate::world::{CONTAINER, ClusterConfig, World};
 use phoenixmldb_checker::Recorder;
-use phoenixmldb_coordinator::ReadConsistency;
 use phoenixmldb_types::GENERATION;
 use serde::Serialize;
 use std::future::Future;
@@ -72,6 +72,8 @@ pub struct Report {
     pub splits: usize,
     /// Events of change feeds that were checked.
     pub feed_events: u64,
+    /// Updating queries that have committed.
+    pub updates: u64,
     /// Updates of columns on the shards that exist at the end.
     pub column_updates: u64,
     /// The cluster generation at the end.
@@ -110,17 +112,17 @@ pub fn in_simulated_time<T>(seed: u64, work: impl Future<Output = T>) -> T {
     phoenixmldb_raft::testing::seed_elections(seed);
     let collect_panics = panics::collect();
     let inherit_bug = phoenixmldb_types::planted::inherit();
+    let on_thread_start = move || {
+        collect_panics();
+        inherit_bug();
+    };
     let runtime = tokio::runtime::Builder::new_current_thread()
-        .enable_all()
+        .enable_time()
         .start_paused(true)
         .rng_seed(tokio::runtime::RngSeed::from_bytes(&seed.to_be_bytes()))
-        // Queries run on their own threads.
-        .on_thread_start(move || {
-            collect_panics();
-            inherit_bug();
-        })
         .build()
         .expect("a runtime of one thread can be made");
+    let _executor = Lockstep::install(runtime.handle().clone(), Arc::new(on_thread_start));
     runtime.block_on(work)
 }
 
@@ -144,6 +146,7 @@ async fn history_of(seed: u64, config: RunConfig) -> Report {
         transactions: Transactions::new(seed),
         answered: AtomicU64::new(0),
         feed_events: AtomicU64::new(0),
+        updates: AtomicU64::new(0),
         pause_ms_max,
         stop: AtomicBool::new(false),
     });
@@ -197,6 +200,7 @@ async fn history_of(seed: u64, config: RunConfig) -> Report {
         lost_logs: world.lost_logs.load(Ordering::Relaxed),
         splits: world.map().shards.retired.len(),
         feed_events: clients.feed_events.load(Ordering::Relaxed),
+        updates: clients.updates.load(Ordering::Relaxed),
         column_updates,
         generation,
         violations,
@@ -245,6 +249,7 @@ async fn run_under_faults(clients: &Arc<Clients>, faults: u64) -> u64 {
     running.push(tokio::spawn(clients.clone().consumer()));
     running.push(tokio::spawn(clients.clone().expirer()));
     running.push(tokio::spawn(clients.clone().contenders()));
+    running.push(tokio::spawn(clients.clone().updaters()));
     let faults = nemesis::disturb(&clients.world, &clients.history, faults).await;
     let calm = tokio::spawn(clients.clone().record_calm());
     stop_changing.store(true, Ordering::Relaxed);
@@ -284,15 +289,11 @@ async fn check_final_state(clients: &Clients) -> Result<(), Broken> {
     clients.check_locks(tokio::time::Instant::now() + limit).await?;
     clients.check_unfinished(tokio::time::Instant::now() + limit).await?;
     let read = |name: String| async move {
-        let running = clients.world.first_running().ok_or("every node is down")?;
+        let api = clients.first_node().ok_or("every node is down")?.within(limit);
         let deadline = tokio::time::Instant::now() + limit;
         loop {
-            let strong = ReadConsistency::Strong;
-            match running.coordinator.get_document(CONTAINER, &name, strong, None, true, limit).await {
-                Ok(answer) => {
-                    let content = answer.document.and_then(|(_, content)| content);
-                    return Ok::<_, String>(value_of(content.as_ref()).unwrap_or(0));
-                }
+            match api.get(CONTAINER, &name, None).await {
+                Ok(found) => return Ok::<_, String>(found.and_then(|found| value_of(&found.text)).unwrap_or(0)),
                 Err(error) if tokio::time::Instant::now() > deadline => {
                     return Err(format!("{name} is not served {RECOVERY_MS_MAX} ms after the last fault: {error}"));
                 }

@@ -13,8 +13,9 @@ const PAUSE_MS_MAX: u64 = 500;
 
 /// The number of seeds of each kind, if this is a long run.
 fn long_run_seeds() -> Option<u64> {
-    std::env::var_os("PHOENIXMLDB_LONG")?;
-    Some(std::env::var("PHOENIXMLDB_LONG_SEEDS").map_or(1_000, |count| count.parse().expect("a number of seeds")))
+    let count =
+        std::env::var("PHOENIXMLDB_LONG_SEEDS").map_or(1_000, |count| count.parse().expect("a number of seeds"));
+    phoenixmldb_scale::is_long_run().then_some(count)
 }
 
 /// Runs the first seeds on all cores: `seeds`, or a thousand in a long run. Every seed has to keep every rule, and
@@ -22,7 +23,7 @@ fn long_run_seeds() -> Option<u64> {
 #[track_caller]
 fn check_every_rule(seeds: u64, faults: u64, cluster: ClusterConfig, again: &str) {
     let seeds = long_run_seeds().unwrap_or(seeds);
-    let (mut broken, mut total, mut lost_disks, mut moved_votes) = (Vec::new(), [0_u64; 8], 0, 0);
+    let (mut broken, mut total, mut lost_disks, mut moved_votes) = (Vec::new(), [0_u64; 9], 0, 0);
     let mut splits = 0;
     let work = |seed| run(seed, RunConfig { faults, cluster, pause_ms_max: PAUSE_MS_MAX, ..RunConfig::default() });
     run_in_order((1..=seeds).collect(), cores(), work, |report| {
@@ -34,6 +35,7 @@ fn check_every_rule(seeds: u64, faults: u64, cluster: ClusterConfig, again: &str
             report.snapshots,
             report.lost_logs,
             report.feed_events,
+            report.updates,
             report.column_updates,
         ];
         total.iter_mut().zip(figures).for_each(|(total, figure)| *total += figure);
@@ -46,11 +48,11 @@ fn check_every_rule(seeds: u64, faults: u64, cluster: ClusterConfig, again: &str
             ));
         }
     });
-    let [faults, answers, transactions, changes, snapshots, lost_logs, feed_events, column_updates] = total;
+    let [faults, answers, transactions, changes, snapshots, lost_logs, feed_events, updates, column_updates] = total;
     println!(
         "{seeds} seeds, {faults} faults, {answers} answers, {transactions} transactions, {changes} changes of members, \
          {snapshots} snapshots installed, {lost_logs} lost logs, {lost_disks} lost disks, {moved_votes} moved votes, \
-         {splits} splits, {feed_events} feed events, {column_updates} updates of columns"
+         {splits} splits, {feed_events} feed events, {updates} updating queries, {column_updates} updates of columns"
     );
     assert_eq!(broken, Vec::<String>::new());
     let has_happened =

@@ -205,7 +205,7 @@ impl QueryRun<'_> {
         resolver: &Arc<ClusterResolver>,
         output: &mut ResultSender,
     ) -> Result<Evaluation, CoordinatorError> {
-        let Self { coordinator, request, compiled, deadline, .. } = *self;
+        let Self { request, compiled, deadline, .. } = *self;
         let budget = yielding_budget(u64::MAX, move || Instant::now() >= deadline);
         let mut context = dynamic_context(request, resolver.clone());
         context.budget = budget.clone();
@@ -249,12 +249,6 @@ impl QueryRun<'_> {
             }
             EngineResult::Ok(Evaluation { batches: vec![writer.batch], is_too_long, changes, parameters, head })
         });
-        let evaluation = async {
-            if coordinator.pauses_for_engine() {
-                return futures::executor::block_on(tokio::task::coop::unconstrained(evaluation));
-            }
-            evaluation.await
-        };
         // A transaction has to note what was read before its client learns of it.
         // The form of a result is not known until its parameter document has been read.
         let must_wait = self.transaction.is_some() || has_parameter_document(compiled.planned.query().static_context());

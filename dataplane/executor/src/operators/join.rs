@@ -14,12 +14,13 @@ use phoenixmldb_types::DocumentName;
 use phoenixmldb_xdm::json_values::JsonValue;
 use phoenixmldb_xdm::{Item, Node, NodeKind, Sequence, Tree};
 use std::collections::HashMap;
-use std::sync::{Arc, OnceLock, Weak};
+use std::sync::{Arc, Weak};
 
 struct Fetch {
     container: String,
     read: Read,
-    documents: OnceLock<std::result::Result<Sequence, CoordinatorError>>,
+    /// Locked during the fetch, which waits for other nodes.
+    documents: tokio::sync::Mutex<Option<std::result::Result<Sequence, CoordinatorError>>>,
 }
 
 /// The containers that running requests have fetched. An earlier release sends one request per shard, and they all
@@ -38,7 +39,7 @@ impl Fetches {
             let known =
                 all.iter().filter_map(Weak::upgrade).find(|known| known.container == *container && known.read == read);
             known.unwrap_or_else(|| {
-                let new = Arc::new(Fetch { container: container.clone(), read, documents: OnceLock::new() });
+                let new = Arc::new(Fetch { container: container.clone(), read, documents: None.into() });
                 all.push(Arc::downgrade(&new));
                 new
             })
@@ -116,7 +117,8 @@ fn fetched(run: &ShardRun<'_>, Fetch { container, read, documents }: &Fetch) -> 
         run.reader.replica.coordinator.as_ref().filter(|_| matches!(read, Read::At(_) | Read::StaleAt(_)));
     let coordinator = coordinator.ok_or_else(|| not_joined(format!("{container} cannot be fetched on this node")))?;
     let fetch = || coordinator.joined_documents(container, *read, run.invocation.deadline);
-    threads::waiting(|| documents.get_or_init(fetch)).clone().map_err(|error| not_joined(error.to_string()))
+    let fetched = threads::waiting(|| threads::block_on(documents.lock()).get_or_insert_with(fetch).clone());
+    fetched.map_err(|error| not_joined(error.to_string()))
 }
 
 fn read_own(run: &ShardRun<'_>, trees: &mut HashMap<DocumentName, Arc<Tree>>) -> Result<Sequence> {

@@ -467,7 +467,7 @@ impl Document<'_> {
                 info: self.info,
             };
             // This thread belongs to the runtime, whose workers carry out the calls.
-            futures::executor::block_on(version.repair_and_read(damaged, |view| read(view, &document)))
+            phoenixmldb_protocol::threads::block_on(version.repair_and_read(damaged, |view| read(view, &document)))
         })
     }
 

@@ -4,6 +4,7 @@
 //! would fill it.
 
 use futures::Stream;
+use phoenixmldb_protocol::threads;
 use std::sync::Arc;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
 use tokio_stream::StreamExt;
@@ -62,7 +63,7 @@ impl<T> Sender<T> {
     /// Blocks this thread until there is room for the message. Returns false if the reader is gone.
     pub(crate) fn send(&self, message: T, bytes: usize) -> bool {
         let permits = self.free_units.clone().acquire_many_owned(u32::try_from(self.units(bytes)).unwrap_or(u32::MAX));
-        futures::executor::block_on(permits).is_ok_and(|permits| self.messages.send((message, Some(permits))).is_ok())
+        threads::block_on(permits).is_ok_and(|permits| self.messages.send((message, Some(permits))).is_ok())
     }
 
     /// Sends one of the last messages without waiting, so that the thread can go on to other work.

@@ -17,7 +17,7 @@ use advisor::{Advisor, Candidate, definition_for, is_worthwhile};
 use parking_lot::Mutex;
 use phoenixmldb_coordinator::ControlPlane;
 use phoenixmldb_executor::{Access, AccessObserver};
-use phoenixmldb_protocol::blocking::run_at_process_priority;
+use phoenixmldb_protocol::blocking::spawn_scan;
 use phoenixmldb_protocol::indexing::values::indexed_conditions;
 use phoenixmldb_store::{KvError, Snapshot};
 use phoenixmldb_types::{
@@ -167,7 +167,7 @@ impl AutomaticIndexes {
         let shards =
             range.map_or(1, |range| u64::try_from(((1 << 64) + range.width() / 2) / range.width()).unwrap_or(1));
         let work = move || worthwhile(&*kv.snapshot(), &sampled, &proposals, shards).map_err(|error| error.to_string());
-        let found = tokio::task::spawn_blocking(|| run_at_process_priority(work)).await;
+        let found = spawn_scan(work).await;
         let wanted = found.unwrap_or_else(|panic| Err(panic.to_string())).unwrap_or_else(|error| {
             tracing::debug!(container = %container.name, %error, "sampling for automatic indexes failed");
             Vec::new()

@@ -8,7 +8,7 @@ use crate::limits::{COUNT_INTERVAL_MS_MIN, COUNT_PAUSE_MAX, SIZE_IDLE_INTERVAL_M
 use crate::replicas::Replicas;
 use parking_lot::Mutex;
 use phoenixmldb_executor::{Caches, InstallGuard};
-use phoenixmldb_protocol::blocking::run_at_process_priority;
+use phoenixmldb_protocol::blocking::spawn_scan;
 use phoenixmldb_shard::meta;
 use phoenixmldb_store::keyspace::MetaTag;
 use phoenixmldb_store::statistics::RetainedSize;
@@ -88,7 +88,7 @@ impl DocumentCounts {
             let size = RetainedSize::scan(&*kv.snapshot(), shard)?;
             Ok::<_, KvError>(MeasuredSize { size, last_commit, ended: Instant::now(), took: begun.elapsed() })
         };
-        if is_due && let Ok(Ok(measured)) = tokio::task::spawn_blocking(|| run_at_process_priority(scan)).await {
+        if is_due && let Ok(Ok(measured)) = spawn_scan(scan).await {
             self.sizes.lock().insert(shard, measured);
         }
     }
@@ -138,7 +138,7 @@ impl DocumentCounts {
                     this.shards.lock().insert(shard, count);
                     Ok::<(), KvError>(())
                 };
-                match tokio::task::spawn_blocking(|| run_at_process_priority(work)).await {
+                match spawn_scan(work).await {
                     Ok(Ok(())) => {}
                     Ok(Err(error)) => tracing::warn!(%shard, %error, "failed to count the documents of a shard"),
                     Err(error) => tracing::warn!(%shard, %error, "document counting panicked"),

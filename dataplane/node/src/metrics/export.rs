@@ -9,7 +9,7 @@ use crate::replicas::Replicas;
 use crate::scrub::state::ScrubReport;
 use parking_lot::Mutex;
 use phoenixmldb_coordinator::{AdmissionStatus, QueryAdmission};
-use phoenixmldb_engine::RocksEngine;
+use phoenixmldb_engine::Engine;
 use phoenixmldb_executor::Executor;
 use phoenixmldb_proto::admin::NodeLoad;
 use phoenixmldb_proto::internal::{ContainerCount, GroupReport};
@@ -28,7 +28,7 @@ pub struct NodeMetrics {
     counters: Arc<NodeCounters>,
     document_counts: Arc<DocumentCounts>,
     replicas: Arc<Replicas>,
-    engine: Arc<RocksEngine>,
+    engine: Arc<dyn Engine>,
     clock: Arc<dyn Clock>,
     admission: QueryAdmission,
     samples: Mutex<SlidingWindow<Sample>>,
@@ -74,7 +74,7 @@ impl NodeMetrics {
         counters: Arc<NodeCounters>,
         document_counts: Arc<DocumentCounts>,
         replicas: Arc<Replicas>,
-        engine: Arc<RocksEngine>,
+        engine: Arc<dyn Engine>,
         clock: Arc<dyn Clock>,
         admission: QueryAdmission,
     ) -> Self {

@@ -13,7 +13,7 @@ use super::local_reads::position_of;
 use crate::error::failed;
 use crate::limits::BLOCKS_ANSWER_BYTES;
 use crate::transactions::locks::LockScope;
-use futures::{FutureExt, StreamExt};
+use futures::FutureExt;
 use phoenixmldb_executor::{InstallGuard, Invocation, ReadyReplica, StoredVersion, check_view, stored};
 use phoenixmldb_protocol::blocking::run_blocking;
 use phoenixmldb_protocol::threads::run_in_background;
@@ -303,30 +303,6 @@ impl Replicas {
     /// the others.
     #[must_use]
     pub fn fragments(
-        self: &Arc<Self>,
-        shards: &[ShardId],
-        request: Arc<FragmentRequest>,
-        limit: Duration,
-        reader: Reader,
-    ) -> Vec<FragmentStart> {
-        if !self.coordinator().is_ok_and(|coordinator| coordinator.pauses_for_engine()) {
-            return self.start_fragments(shards, request, limit, reader);
-        }
-        // The order of a simulation's tasks must not depend on the speed of the engine's threads.
-        let run = |&shard: &ShardId| {
-            let replicas = self.clone();
-            let request = request.clone();
-            async move {
-                let parts = replicas.start_fragments(&[shard], request, limit, reader).remove(0).await?;
-                let parts = futures::executor::block_on(tokio::task::coop::unconstrained(parts.collect::<Vec<_>>()));
-                Ok(futures::stream::iter(parts).boxed())
-            }
-            .boxed()
-        };
-        shards.iter().map(run).collect()
-    }
-
-    fn start_fragments(
         self: &Arc<Self>,
         shards: &[ShardId],
         request: Arc<FragmentRequest>,

@@ -29,6 +29,7 @@ use phoenixmldb_proto::v1::{
     TransactionPutResponse, TransactionSetMetadataRequest, TransactionSetMetadataResponse,
 };
 use phoenixmldb_types::idempotency::{CommitResult, LastStatement};
+use phoenixmldb_types::planted::{self, Bug};
 use phoenixmldb_types::{Code, Feature, MapNode, TxnHandle};
 use prost::Message;
 use tonic::{Request, Response, Status};
@@ -70,6 +71,11 @@ fn unpack<T: Message + Default>(response: ForwardedResponse, call: &Call) -> Res
     T::decode(response.response).map_err(|error| {
         status(CoordinatorError::Internal { what: "decoding a forwarded response", reason: error.to_string() })
     })
+}
+
+fn aborted(remote: &Remote) -> Status {
+    let reason = format!("its coordinator {} is unreachable", remote.node.name);
+    status(CoordinatorError::TransactionAborted { txn: remote.handle, reason })
 }
 
 impl ForwardingRpc {
@@ -164,7 +170,7 @@ impl ForwardingRpc {
         };
         let call = self.call_of(&request)?;
         let redirect = self.redirect(&remote);
-        let is_repeatable = request.get_ref().write_id.is_some();
+        let is_repeatable = request.get_ref().write_id.is_some() || planted::on(Bug::ForwardedUpdateIsRepeatable);
         let name = remote.node.name.clone();
         let failed = move |failure: ForwardFailure| match failure {
             ForwardFailure::Lost(reason) if !is_repeatable => {
@@ -187,6 +193,7 @@ impl ForwardingRpc {
         };
         let unsettled = match self.forward(&remote, "CommitTransaction", &request).await {
             Ok(answer) => return answer,
+            Err(_) if planted::on(Bug::ForwardedCommitUnsettled) => return Err(aborted(&remote)),
             Err(ForwardFailure::Unreachable) => self.redirect(&remote),
             Err(ForwardFailure::Lost(reason)) => {
                 let reason = format!("its coordinator {} did not respond: {reason}", remote.node.name);
@@ -201,10 +208,7 @@ impl ForwardingRpc {
                 shards: info.shards.len() as u32,
                 ..CommitTransactionResponse::default()
             })),
-            Some(info) if info.state == "aborted" => {
-                let reason = format!("its coordinator {} is unreachable", remote.node.name);
-                Err(status(CoordinatorError::TransactionAborted { txn: remote.handle, reason }))
-            }
+            Some(info) if info.state == "aborted" => Err(aborted(&remote)),
             Some(_) | None => Err(unsettled),
         }
     }

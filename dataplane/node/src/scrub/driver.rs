@@ -7,11 +7,12 @@ use super::verdict::{check_size, is_in_majority, sources};
 use crate::limits::{SCRUB_POLL_MS, SCRUB_RETRY_MS_MAX, SCRUB_RETRY_MS_MIN};
 use crate::metrics::counters::increment;
 use crate::replicas::Replicas;
-use phoenixmldb_engine::{RocksEngine, TableError};
+use phoenixmldb_engine::{Engine, TableError};
 use phoenixmldb_raft::durable_file::write_durably;
 use phoenixmldb_raft::{StateFault, blocking};
 use phoenixmldb_store::Cf;
 use phoenixmldb_types::clock::Clock;
+use phoenixmldb_types::planted::{self, Bug};
 use phoenixmldb_types::{ClusterMap, Feature, GroupId, NodeName, ShardId};
 use std::fs;
 use std::io;
@@ -57,7 +58,7 @@ impl Backoff {
 
 pub(crate) struct Scrubber {
     replicas: Arc<Replicas>,
-    engine: Arc<RocksEngine>,
+    engine: Arc<dyn Engine>,
     comparer: Comparer,
     clock: Arc<dyn Clock>,
     file: PathBuf,
@@ -83,7 +84,7 @@ fn is_on(map: &ClusterMap) -> bool {
 impl Scrubber {
     pub(crate) fn new(
         replicas: Arc<Replicas>,
-        engine: Arc<RocksEngine>,
+        engine: Arc<dyn Engine>,
         comparer: Comparer,
         clock: Arc<dyn Clock>,
         directory: &Path,
@@ -199,7 +200,7 @@ impl Scrubber {
 
     fn find_unreadable(&self) {
         let groups = self.replicas.map().map(|map| self.replicas.placed_groups(&map)).unwrap_or_default();
-        let found = unreadable(&self.engine, &self.damaged, groups);
+        let found = unreadable(&*self.engine, &self.damaged, groups);
         *self.replicas.scrub().unreadable.lock() = found;
     }
 
@@ -295,6 +296,7 @@ impl Scrubber {
                     tracing::info!(%shard, "the scrub skips the columns of this shard until its next pass: {error}");
                 }
                 if map.shards.copies(GroupId::shard(shard)).len() > 1
+                    && !planted::on(Bug::ScrubWithoutComparison)
                     && let Err(reason) = self.comparer.compare(map, shard).await
                 {
                     increment(&self.replicas.counters().scrub_skipped_shards);
@@ -352,6 +354,9 @@ impl Scrubber {
         let unreadable = self.replicas.scrub().unreadable.lock().clone();
         let mut damaged = self.replicas.placed_groups(map);
         damaged.retain(|group| is_whole || self.replicas.scrub().may_be_damaged(*group));
+        if planted::on(Bug::RepairWithoutPeers) {
+            return Ok(damaged);
+        }
         let own = self.replicas.own();
         let others = |group: GroupId| -> Vec<NodeName> {
             map.shards.copies(group).iter().map(|replica| replica.node.clone()).filter(|node| node != own).collect()

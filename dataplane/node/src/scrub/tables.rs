@@ -3,8 +3,8 @@
 use super::pace::{Pace, Throttle};
 use crate::limits::SCRUB_STEP_MS_MAX;
 use crate::machine::CLOCK_PARTITION;
-use phoenixmldb_engine::{RocksEngine, TableError};
-use phoenixmldb_protocol::threads::{as_background, run_in_background};
+use phoenixmldb_engine::{Engine, TableError};
+use phoenixmldb_protocol::threads::{as_background, run_in_background, spawn_dedicated};
 use phoenixmldb_raft::blocking;
 use phoenixmldb_store::{Cf, keyspace};
 use phoenixmldb_types::GroupId;
@@ -17,7 +17,7 @@ use tokio::time::Instant;
 /// Verifies a family from a key on, for a limited time. Returns the key to continue at, or `None` at the end of the
 /// family. Dropping the future ends the work.
 pub(super) async fn verify_step(
-    engine: &Arc<RocksEngine>,
+    engine: &Arc<dyn Engine>,
     family: Cf,
     from: Vec<u8>,
     mut pace: Pace,
@@ -30,14 +30,14 @@ pub(super) async fn verify_step(
         let next = as_background(|| engine.verify_tables(family, &from, &mut proceeds));
         drop(reply.send(next));
     };
-    let started = std::thread::Builder::new().name("scrub".to_owned()).spawn(verify);
+    let started = spawn_dedicated("scrub".to_owned(), verify);
     started.map_err(|error| TableError::Failed(format!("cannot start a thread: {error}")))?;
     verified.await.map_err(|_| TableError::Failed("the verification has panicked".to_owned()))?
 }
 
 /// Verifies all files as fast as possible, because something points to damage, and returns the damaged families.
 /// Families are not compacted until they are found intact. `None`: no damage was found, but not every file could be read.
-pub(super) async fn confirm_damage(engine: &Arc<RocksEngine>, throttle: &Throttle) -> Option<Vec<Cf>> {
+pub(super) async fn confirm_damage(engine: &Arc<dyn Engine>, throttle: &Throttle) -> Option<Vec<Cf>> {
     let suspend = |family: Cf, is_suspended| {
         if let Err(error) = blocking(|| engine.suspend_compactions(family, is_suspended)) {
             tracing::warn!(%error, family = family.name(), "failed to suspend or resume compactions");
@@ -65,7 +65,7 @@ pub(super) async fn confirm_damage(engine: &Arc<RocksEngine>, throttle: &Throttl
 }
 
 /// Those of the groups that cannot read their keys in these families.
-pub(super) fn unreadable(engine: &RocksEngine, families: &[Cf], groups: Vec<GroupId>) -> BTreeSet<GroupId> {
+pub(super) fn unreadable(engine: &dyn Engine, families: &[Cf], groups: Vec<GroupId>) -> BTreeSet<GroupId> {
     let is_unreadable = |group: &GroupId| {
         let keys = keyspace::shard_range(group.as_shard().unwrap_or(CLOCK_PARTITION));
         families.iter().any(|family| !engine.is_readable(*family, keys.clone()))
@@ -73,7 +73,7 @@ pub(super) fn unreadable(engine: &RocksEngine, families: &[Cf], groups: Vec<Grou
     run_in_background(|| groups.into_iter().filter(is_unreadable).collect())
 }
 
-async fn verify_family(engine: &Arc<RocksEngine>, family: Cf, throttle: &Throttle) -> Result<(), TableError> {
+async fn verify_family(engine: &Arc<dyn Engine>, family: Cf, throttle: &Throttle) -> Result<(), TableError> {
     let mut next = Some(Vec::new());
     while let Some(from) = next {
         next = verify_step(engine, family, from, throttle.pace(0)).await?;

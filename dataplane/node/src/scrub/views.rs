@@ -6,15 +6,16 @@
 use super::pace::Pace;
 use super::verdict::Digest;
 use crate::limits::{SCRUB_VIEW_HELD_MS, SCRUB_VIEWS_MAX};
+use futures::future::{Either, select};
 use parking_lot::Mutex;
-use phoenixmldb_protocol::threads::as_background;
+use phoenixmldb_protocol::threads::{as_background, block_on, spawn_dedicated};
 use phoenixmldb_store::keyspace::{self, MetaTag};
 use phoenixmldb_store::kv::Caching;
 use phoenixmldb_store::{Cf, Kv, KvError, Snapshot};
 use phoenixmldb_types::ShardId;
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
-use std::sync::mpsc::{SyncSender, sync_channel};
+use std::sync::mpsc::sync_channel;
 use std::time::Duration;
 use tokio::sync::oneshot;
 use xxhash_rust::xxh3::Xxh3;
@@ -26,22 +27,21 @@ struct Request {
 
 /// The views that wait for their request, by shard and log index.
 #[derive(Default)]
-pub(crate) struct HeldViews(Mutex<HashMap<ShardId, BTreeMap<u64, SyncSender<Request>>>>);
+pub(crate) struct HeldViews(Mutex<HashMap<ShardId, BTreeMap<u64, oneshot::Sender<Request>>>>);
 
 impl HeldViews {
     /// Takes a view of the database, which has applied the shard's log up to `index`. Blocks until that is done.
     pub(crate) fn hold(&self, kv: Arc<dyn Kv>, shard: ShardId, index: u64) {
-        let (sender, requests) = sync_channel::<Request>(1);
+        let (sender, request) = oneshot::channel();
         let (taken, is_taken) = sync_channel(1);
+        // A task also ends with its runtime, where a timer that the thread polls itself would panic.
+        let expiry = tokio::spawn(tokio::time::sleep(Duration::from_millis(SCRUB_VIEW_HELD_MS)));
         let serve = move || {
             let view = kv.snapshot();
             if taken.send(()).is_err() {
                 return;
             }
-            let Ok(Request { mut pace, reply }) = requests.recv_timeout(Duration::from_millis(SCRUB_VIEW_HELD_MS))
-            else {
-                return;
-            };
+            let Either::Left((Ok(Request { mut pace, reply }), _)) = block_on(select(request, expiry)) else { return };
             // Only now, because the log is not applied any further until the view exists.
             let found =
                 as_background(|| digest(&*view, shard, &mut |bytes| !pace.after_entry(bytes) || !reply.is_closed()));
@@ -50,7 +50,7 @@ impl HeldViews {
             }
         };
         // Without a thread this comparison fails, which must not stop the replica.
-        if std::thread::Builder::new().name(format!("scrub-{shard}")).spawn(serve).is_ok() && is_taken.recv().is_ok() {
+        if spawn_dedicated(format!("scrub-{shard}"), serve).is_ok() && is_taken.recv().is_ok() {
             let mut views = self.0.lock();
             let held = views.entry(shard).or_default();
             held.insert(index, sender);
@@ -63,10 +63,9 @@ impl HeldViews {
     /// Hashes and releases a view. Dropping the future ends the work.
     pub(crate) async fn digest(&self, shard: ShardId, index: u64, pace: Pace) -> Result<Digest, String> {
         let gone = || format!("the replica does not hold its state at entry {index}");
-        let requests = self.0.lock().get_mut(&shard).and_then(|held| held.remove(&index)).ok_or_else(gone)?;
+        let request = self.0.lock().get_mut(&shard).and_then(|held| held.remove(&index)).ok_or_else(gone)?;
         let (reply, found) = oneshot::channel();
-        requests.try_send(Request { pace, reply }).map_err(|_| gone())?;
-        drop(requests);
+        request.send(Request { pace, reply }).map_err(|_| gone())?;
         found.await.map_err(|_| gone())?.map_err(|error| error.to_string())
     }
 }

@@ -13,11 +13,13 @@
 //!
 //! | file | what |
 //! |---|---|
+//! | [`executor`] | lets the simulation run all of this work in a reproducible order |
 //! | `handle` | wakes a thread, and tells whether it is blocked |
 //! | `lanes` | who may run next |
 //! | `pool` | the threads, and their leases |
 //! | `turn` | what one thread does at a checkpoint and around a wait |
 
+pub mod executor;
 mod handle;
 mod lanes;
 mod pool;
@@ -38,7 +40,10 @@ pub use turn::{checkpoint, waiting};
 /// Runs work for the current request, or for an account of its own. Must be called within the runtime.
 pub fn spawn(work: impl FnOnce() + Send + 'static) {
     let account = phoenixmldb_memory::current().unwrap_or_default();
-    // The clock of the simulation stands still only for the runtime's own threads.
+    if let Some(executor) = executor::installed() {
+        return executor.spawn(Box::new(move || account.enter(work)));
+    }
+    // The paused clock of a test stands still only for the runtime's own threads.
     if !is_multi_threaded() {
         return drop(tokio::task::spawn_blocking(move || account.enter(work)));
     }
@@ -55,6 +60,23 @@ pub fn run<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> ones
     let (done, result) = oneshot::channel();
     spawn(move || drop(done.send(work())));
     result
+}
+
+/// Starts a thread outside the pool, for work that waits for a long time or lowers its priority for good.
+pub fn spawn_dedicated(name: String, work: impl FnOnce() + Send + 'static) -> std::io::Result<()> {
+    match executor::installed() {
+        Some(executor) => executor.start(Box::new(work)),
+        None => drop(std::thread::Builder::new().name(name).spawn(work)?),
+    }
+    Ok(())
+}
+
+/// Blocks this thread on a future that other threads complete. Unlike [`Runtime::block_on`], it needs no runtime.
+pub fn block_on<F: Future>(future: F) -> F::Output {
+    match executor::installed() {
+        Some(executor) => executor::block_on(&*executor, future),
+        None => futures::executor::block_on(future),
+    }
 }
 
 /// Does one step of work that no client waits for, or that is known to be long, in the long lane.
@@ -97,7 +119,7 @@ impl Urgency {
 
 /// Moves a thread that was started for this work into the long lane. Its priority stays low afterwards.
 pub fn as_background<T>(work: impl FnOnce() -> T) -> T {
-    let _turn = Turn::begin(POOL.new_lease(), true);
+    let _turn = executor::installed().is_none().then(|| Turn::begin(POOL.new_lease(), true));
     work()
 }
 
@@ -144,6 +166,9 @@ impl Runtime {
     }
 
     pub fn block_on<F: Future>(&self, future: F) -> F::Output {
+        if let Some(executor) = executor::installed() {
+            return executor::block_on(&*executor, future);
+        }
         let mut future = pin!(future);
         self.0.block_on(std::future::poll_fn(|context| {
             turn::resume();

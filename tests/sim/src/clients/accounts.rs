@@ -7,9 +7,9 @@
 
 use super::Clients;
 use super::transactions::ClientTransaction;
+use crate::api::Api;
 use crate::world::CONTAINER;
 use phoenixmldb_checker::bank;
-use phoenixmldb_coordinator::Coordinator;
 use phoenixmldb_raft::testing::Dice;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -29,8 +29,8 @@ impl Clients {
         let mut dice = Dice::new(self.world.seed() ^ (client << 36));
         while !self.stopped() {
             self.pause(&mut dice).await;
-            let Some(coordinator) = self.random_coordinator(&mut dice) else { continue };
-            let Some(txn) = self.begin(&coordinator, false).await else { continue };
+            let Some(api) = self.random_node(&mut dice) else { continue };
+            let Some(txn) = self.begin(&mut dice, &api, false).await else { continue };
             match self.transfer(&mut dice, &txn).await {
                 Some(()) => drop(self.commit(&mut dice, &txn).await),
                 None => txn.give_up().await,
@@ -38,7 +38,7 @@ impl Clients {
         }
     }
 
-    async fn transfer(&self, dice: &mut Dice, txn: &ClientTransaction<'_>) -> Option<()> {
+    async fn transfer(&self, dice: &mut Dice, txn: &ClientTransaction) -> Option<()> {
         let from = dice.between(0, ACCOUNTS - 1);
         let to = (from + dice.between(1, ACCOUNTS - 1)) % ACCOUNTS;
         let held = |numbers: Vec<i64>| numbers.first().copied().unwrap_or(OPENING);
@@ -54,14 +54,14 @@ impl Clients {
         let mut dice = Dice::new(self.world.seed() ^ (client << 40));
         while !self.stopped() {
             self.pause(&mut dice).await;
-            let Some(coordinator) = self.random_coordinator(&mut dice) else { continue };
-            self.audit(&coordinator, &mut dice).await;
+            let Some(api) = self.random_node(&mut dice) else { continue };
+            self.audit(&api, &mut dice).await;
         }
     }
 
     /// Reads all accounts in one transaction and checks the total. `None`: the reads failed.
-    pub(super) async fn audit(&self, coordinator: &Coordinator, dice: &mut Dice) -> Option<()> {
-        let txn = self.begin(coordinator, true).await?;
+    pub(super) async fn audit(&self, api: &Api, dice: &mut Dice) -> Option<()> {
+        let txn = self.begin(dice, api, true).await?;
         let mut balances = Vec::new();
         for account in 0..ACCOUNTS {
             balances.push(txn.get(CONTAINER, &account_name(account)).await?.first().copied().unwrap_or(OPENING));
@@ -69,11 +69,11 @@ impl Clients {
                 self.pause(dice).await;
             }
         }
-        self.history.note(&format!("balances at {}: {balances:?}", txn.handle));
+        self.history.note(&format!("balances at {}: {balances:?}", txn.id));
         self.answered.fetch_add(1, Ordering::Relaxed);
         let total = OPENING * i64::try_from(ACCOUNTS).ok()?;
         if let Some(rule) = bank::check(&balances, total) {
-            self.history.violation("bank", format!("at {}: {rule}", txn.handle));
+            self.history.violation("bank", format!("at {}: {rule}", txn.id));
         }
         Some(())
     }

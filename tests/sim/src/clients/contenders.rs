@@ -3,13 +3,13 @@
 //! Each increment must count exactly once. When the faults have ended, none may lose more than a few times.
 
 use super::Clients;
-use super::transactions::{ClientTransaction, STEP_MS};
+use super::transactions::ClientTransaction;
+use crate::api::{Api, write_id};
 use crate::world::CONTAINER;
 use futures::future::join_all;
-use phoenixmldb_coordinator::{BeginRequest, Begun, Coordinator, CoordinatorError, Retry};
+use phoenixmldb_proto::v1::BeginTransactionRequest;
 use phoenixmldb_raft::testing::Dice;
-use phoenixmldb_shard::SessionStamp;
-use phoenixmldb_types::SessionId;
+use phoenixmldb_types::Code;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -22,7 +22,8 @@ const MANY: u64 = 8;
 /// The third attempt reserves everything. A change of leaders may cost further ones.
 const CONFLICTS_MAX: u64 = 4;
 
-const LIMIT: Duration = Duration::from_millis(10 * STEP_MS);
+/// Long enough to wait for the reservations of all other clients.
+const LIMIT_MS: u64 = 20_000;
 
 impl Clients {
     pub async fn contenders(self: Arc<Self>) {
@@ -43,8 +44,8 @@ impl Clients {
     }
 
     async fn contended_total(&self, dice: &mut Dice) -> Option<i64> {
-        let coordinator = self.random_coordinator(dice)?;
-        let txn = self.begin(&coordinator, true).await?;
+        let api = self.random_node(dice)?;
+        let txn = self.begin(dice, &api, true).await?;
         Some(
             [txn.get(CONTAINER, DOCUMENTS[0]).await?, txn.get(CONTAINER, DOCUMENTS[1]).await?]
                 .concat()
@@ -59,25 +60,33 @@ impl Clients {
         let is_calm = client >= FEW;
         let mut increments = 0;
         for sequence in (1..).take_while(|sequence| if is_calm { *sequence <= 2 } else { !self.stopped() }) {
-            let stamp = SessionStamp::new(SessionId(0xC0_0000_0000 + u128::from(client)), sequence, sequence);
+            let mut begin = BeginTransactionRequest {
+                isolation: self.transactions.isolation.into(),
+                timeout_ms: Some(LIMIT_MS),
+                write_id: Some(write_id(0xC0_0000_0000 + u128::from(client), sequence)),
+                will_retry: true,
+                ..BeginTransactionRequest::default()
+            };
             let names = &DOCUMENTS[..dice.between(1, 2) as usize];
             let mut conflicts = 0;
-            let mut retry = Retry::Announced;
-            let mut coordinator = None;
+            let mut api = None;
             loop {
-                if retry == Retry::Announced {
-                    coordinator = self.random_coordinator(&mut dice);
+                if begin.retry_of.is_empty() {
+                    api = self.random_node(&mut dice);
                 }
-                let next = match &coordinator {
-                    Some(coordinator) => self.increment_once(coordinator, names, stamp, retry).await,
-                    None => Err(Retry::Announced),
+                let attempt = match &api {
+                    Some(api) => increment_once(api, names, begin.clone()).await,
+                    None => None,
                 };
-                if !is_calm || next == Err(Retry::Announced) {
+                if !is_calm || attempt.is_none() {
                     self.pause(&mut dice).await;
                 }
-                let Err(next) = next else { break };
-                conflicts += u64::from(next != Retry::Announced);
-                retry = next;
+                begin.retry_of = match attempt {
+                    Some(Attempt::Committed) => break,
+                    Some(Attempt::Conflict { transaction_id }) => transaction_id,
+                    None => String::new(),
+                };
+                conflicts += u64::from(!begin.retry_of.is_empty());
             }
             if is_calm && conflicts > CONFLICTS_MAX {
                 self.history
@@ -87,31 +96,25 @@ impl Clients {
         }
         increments
     }
+}
 
-    /// Error: how the next attempt begins.
-    async fn increment_once(
-        &self,
-        coordinator: &Coordinator,
-        names: &[&str],
-        stamp: SessionStamp,
-        retry: Retry,
-    ) -> Result<(), Retry> {
-        let request = BeginRequest { isolation: self.transactions.isolation, timeout: LIMIT, read_only: false };
-        let attempt = async {
-            let Begun::Open(open) = coordinator.begin_once(request, retry, stamp, &[], LIMIT).await.ok()? else {
-                return Some(Ok(()));
-            };
-            let txn = ClientTransaction { coordinator, handle: open.handle };
-            for name in names {
-                let value: i64 = txn.get(CONTAINER, name).await?.into_iter().sum();
-                txn.put(CONTAINER, name, &[value + 1]).await?;
-            }
-            match coordinator.commit_or_replay(open.handle, LIMIT).await {
-                Ok(_) => Some(Ok(())),
-                Err(CoordinatorError::TransactionConflict { .. }) => Some(Err(Retry::Of(open.handle))),
-                Err(_) => None,
-            }
-        };
-        tokio::time::timeout(LIMIT, attempt).await.ok().flatten().unwrap_or(Err(Retry::Announced))
+enum Attempt {
+    Committed,
+    Conflict { transaction_id: String },
+}
+
+/// `None`: a call has failed.
+async fn increment_once(api: &Api, names: &[&str], begin: BeginTransactionRequest) -> Option<Attempt> {
+    let patient = api.within(Duration::from_millis(LIMIT_MS));
+    // Without a transaction, the response has the commit of an earlier attempt.
+    let Some(info) = patient.begin(begin).await.ok()?.transaction else { return Some(Attempt::Committed) };
+    let txn = ClientTransaction::new(api.clone(), info);
+    for name in names {
+        let value: i64 = txn.get(CONTAINER, name).await?.into_iter().sum();
+        txn.put(CONTAINER, name, &[value + 1]).await?;
+    }
+    match patient.commit(&txn.id).await {
+        Ok(_) => Some(Attempt::Committed),
+        Err(error) => (error.code == Code::TxnConflict).then_some(Attempt::Conflict { transaction_id: txn.id }),
     }
 }

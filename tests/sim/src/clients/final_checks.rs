@@ -2,7 +2,7 @@
 //! none, and no lock is left.
 
 use super::Clients;
-use super::transactions::STEP_MS;
+use crate::api::CALL_LIMIT;
 use crate::invariants::{Broken, atomic, locks};
 use phoenixmldb_raft::testing::Dice;
 use phoenixmldb_shard::txn::{TxnStatus, unfinished};
@@ -22,25 +22,23 @@ impl Clients {
     /// is atomic. Error: a broken rule, or something has no answer within `limit`.
     pub async fn check_transactions(&self, limit: Duration) -> Result<(), Broken> {
         let unsettled = |how: String| ("recovery", how);
-        let running = self.world.first_running().ok_or_else(|| unsettled("every node is down".to_owned()))?;
-        let coordinator = running.coordinator.clone();
-        drop(running);
+        let api = self.first_node().ok_or_else(|| unsettled("every node is down".to_owned()))?;
         let deadline = Instant::now() + limit;
         let mut dice = Dice::new(self.world.seed());
-        while self.audit(&coordinator, &mut dice).await.is_none() {
+        while self.audit(&api, &mut dice).await.is_none() {
             if Instant::now() > deadline {
                 return Err(unsettled("the accounts cannot be read after the last fault".to_owned()));
             }
             self.pause(&mut dice).await;
         }
-        self.check_lists(&coordinator, limit).await?;
+        self.check_lists(&api, limit).await?;
         self.check_atomicity()
     }
 
     /// Remembers when the last delayed request arrived. From then on, locks have to end in time.
     pub async fn record_calm(self: Arc<Self>) {
         self.world.late_requests_arrived().await;
-        if let Ok(now) = self.now(Instant::now() + Duration::from_millis(STEP_MS)).await {
+        if let Ok(now) = self.now(Instant::now() + CALL_LIMIT).await {
             self.calm_since.get_or_init(|| now);
         }
     }

@@ -9,25 +9,21 @@
 //!
 //! In the end, the directories of all shards list exactly the documents of all shards, each with its own shard.
 
-use super::{Clients, check_metadata, metadata_for};
+use super::{Clients, check_metadata, is_forgotten, metadata_for};
+use crate::api::{put_request, write_id};
 use crate::invariants::register::Registers;
 use crate::world::{KEYED_CONTAINER, World};
-use phoenixmldb_coordinator::{CoordinatorError, GetRequest, ListRequest, PutRequest, ReadConsistency};
+use phoenixmldb_proto::PublicError;
+use phoenixmldb_proto::v1::PutDocumentRequest;
 use phoenixmldb_raft::testing::Dice;
-use phoenixmldb_shard::SessionStamp;
 use phoenixmldb_store::mvcc;
-use phoenixmldb_types::{ContainerId, SessionId, ShardId, Timestamp};
+use phoenixmldb_types::{Code, ContainerId, ShardId, Timestamp};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use std::time::Duration;
-use tokio::time::timeout;
 
 /// The number of the container, by its place in the first cluster map.
 const ID: ContainerId = ContainerId(2);
-
-/// Longest attempt, in milliseconds, as for other clients.
-const ATTEMPT_MS: u64 = 2_000;
 
 /// Documents of each mover.
 const OWN: u64 = 2;
@@ -53,7 +49,7 @@ fn shared_name(number: u64) -> String {
 /// The outcome of a write.
 enum WriteOutcome {
     Done(u64),
-    Refused(CoordinatorError),
+    Refused(PublicError),
     /// The run ended first.
     Unknown,
 }
@@ -66,55 +62,43 @@ impl Clients {
         dice: &mut Dice,
         name: &str,
         content: Option<(u64, u64)>,
-        session: SessionId,
+        session: u128,
         sequence: &mut u64,
     ) -> WriteOutcome {
         *sequence += 1;
         let xml = content.map(|(key, value)| format!("<d key='k{key}'>{value}</d>"));
-        let limit = Duration::from_millis(ATTEMPT_MS);
         for attempt in 1.. {
             if self.stopped() {
                 return WriteOutcome::Unknown;
             }
-            let Some(coordinator) = self.random_coordinator(dice) else {
+            let Some(api) = self.random_node(dice) else {
                 self.pause(dice).await;
                 continue;
             };
-            let stamp = SessionStamp::new(session, *sequence, *sequence);
-            let write = async {
-                let Some(xml) = &xml else {
-                    let (_, version) =
-                        coordinator.delete_document(KEYED_CONTAINER, name, None, true, Some(stamp), limit).await?;
-                    return Ok(version.0);
-                };
-                let put = PutRequest {
-                    container: KEYED_CONTAINER,
-                    name,
-                    content: xml.as_bytes(),
-                    media_type: None,
-                    content_type: None,
-                    overwrite: true,
-                    if_version: None,
-                    metadata: content.and_then(|(_, value)| metadata_for(value)),
-                    stamp: Some(stamp),
-                };
-                Ok::<_, CoordinatorError>(coordinator.put_document(put, limit).await?.stored.version.0)
+            let write_id = Some(write_id(session, *sequence));
+            let written = match &xml {
+                Some(xml) => {
+                    let metadata = content.and_then(|(_, value)| metadata_for(value));
+                    let put = PutDocumentRequest { metadata, write_id, ..put_request(KEYED_CONTAINER, name, xml) };
+                    api.put(put).await.map(|info| info.version)
+                }
+                None => api.delete(KEYED_CONTAINER, name, write_id).await,
             };
             let what = xml.as_deref().unwrap_or("nothing");
-            match timeout(limit, write).await {
-                Ok(Ok(version)) => {
+            match written {
+                Ok(version) => {
                     self.answered.fetch_add(1, Ordering::Relaxed);
                     self.history.note(&format!("{name} is {what} since {version}, attempt {attempt}"));
                     return WriteOutcome::Done(version);
                 }
-                Ok(Err(error @ CoordinatorError::OutcomeForgotten)) => return WriteOutcome::Refused(error),
-                Ok(Err(error @ CoordinatorError::VersionConflict { .. })) => return WriteOutcome::Refused(error),
-                Ok(Err(error @ CoordinatorError::WriteConflict { .. })) => {
+                Err(error) if is_forgotten(&error) || error.code == Code::VersionConflict => {
+                    return WriteOutcome::Refused(error);
+                }
+                Err(error) if error.code == Code::TxnConflict => {
                     self.history.note(&format!("{name} = {what} is given up: {error}"));
                     *sequence += 1;
                 }
-                Ok(Err(error)) => self.history.note(&format!("{name} = {what} unknown: {error}")),
-                Err(_) => self.history.note(&format!("{name} = {what} unknown: no answer")),
+                Err(error) => self.history.note(&format!("{name} = {what} unknown: {error}")),
             }
             self.pause(dice).await;
         }
@@ -124,7 +108,7 @@ impl Clients {
     /// Counts its documents up, each time under another key, until the run ends.
     pub async fn mover(self: Arc<Self>, mover: u64) {
         let mut dice = Dice::new(self.world.seed() ^ (mover << 44));
-        let session = SessionId(u128::from(self.world.seed()) << 64 | u128::from(mover) << 16);
+        let session = u128::from(self.world.seed()) << 64 | u128::from(mover) << 16;
         let mut sequence = 0;
         for value in 1.. {
             for number in 0..OWN {
@@ -162,25 +146,20 @@ impl Clients {
 
     /// The number and version of a document. `None`: the read failed.
     async fn get_keyed(&self, dice: &mut Dice, name: &str, at: Option<u64>) -> Option<Option<(u64, u64)>> {
-        let coordinator = self.random_coordinator(dice)?;
-        let (container, shard_key, consistency) = (KEYED_CONTAINER, None, ReadConsistency::Strong);
-        let asked = GetRequest { container, name, shard_key, consistency, at, with_content: true };
-        let limit = Duration::from_millis(ATTEMPT_MS);
-        match timeout(limit, coordinator.get_document_with(asked, limit)).await.ok()? {
-            Ok(answer) => {
+        let api = self.random_node(dice)?;
+        match api.get(KEYED_CONTAINER, name, at).await {
+            Ok(found) => {
                 self.answered.fetch_add(1, Ordering::Relaxed);
-                let Some((info, content)) = answer.document else { return Some(None) };
-                let content = content?;
-                let xml = content.to_xml().ok()?;
-                let value = xml.split_once('>')?.1.strip_suffix("</d>")?.parse().ok()?;
+                let Some(found) = found else { return Some(None) };
+                let value = found.text.split_once('>')?.1.strip_suffix("</d>")?.parse().ok()?;
                 if name.starts_with("own/")
-                    && let Err(rule) = check_metadata(name, value, &content)
+                    && let Err(rule) = check_metadata(name, value, &found)
                 {
                     self.history.violation("metadata", rule);
                 }
-                Some(Some((value, info.stored.version.0)))
+                Some(Some((value, found.version)))
             }
-            Err(error @ CoordinatorError::Internal { .. }) => {
+            Err(error) if error.code == Code::Internal => {
                 self.history.violation("keyed", format!("{name}: {error}"));
                 None
             }
@@ -194,7 +173,7 @@ impl Clients {
     /// Puts and deletes shared documents until the run ends.
     pub async fn rival(self: Arc<Self>, rival: u64) {
         let mut dice = Dice::new(self.world.seed() ^ (rival << 48));
-        let session = SessionId(u128::from(self.world.seed()) << 64 | u128::from(rival) << 24);
+        let session = u128::from(self.world.seed()) << 64 | u128::from(rival) << 24;
         let mut sequence = 0;
         for value in 1.. {
             if self.stopped() {
@@ -216,19 +195,12 @@ impl Clients {
         let mut dice = Dice::new(self.world.seed() ^ (watcher << 52));
         while !self.stopped() {
             self.pause(&mut dice).await;
-            let Some(coordinator) = self.random_coordinator(&mut dice) else { continue };
-            let limit = Duration::from_millis(ATTEMPT_MS);
-            let request = ListRequest {
-                container: KEYED_CONTAINER,
-                consistency: ReadConsistency::Strong,
-                ..ListRequest::default()
-            };
-            let listing = coordinator.list_documents(request, limit);
-            let Ok(Ok(listed)) = timeout(limit, listing).await else { continue };
-            let at = listed.served.read_ts.0;
+            let Some(api) = self.random_node(&mut dice) else { continue };
+            let Ok(listed) = api.list(KEYED_CONTAINER, None).await else { continue };
+            let at = listed.read.unwrap_or_default().read_timestamp;
             let mut versions: BTreeMap<String, u64> = BTreeMap::new();
             for info in &listed.documents {
-                let (name, version) = (info.stored.name.to_string(), info.stored.version.0);
+                let (name, version) = (&info.name, info.version);
                 if let Some(other) = versions.insert(name.clone(), version) {
                     self.history
                         .violation("keyed", format!("at {at} {name} is two documents, of {other} and {version}"));

@@ -9,20 +9,20 @@
 //! ```
 
 use super::Clients;
-use super::transactions::{ClientTransaction, STEP_MS};
+use super::transactions::{ClientTransaction, settle};
+use crate::api::Api;
 use crate::invariants::Broken;
-use crate::world::{LISTS_CONTAINER, run_to_end};
+use crate::world::LISTS_CONTAINER;
 use parking_lot::Mutex;
 use phoenixmldb_checker::append::{self, Isolation as Promised};
 use phoenixmldb_checker::history::{Op, Outcome, Txn};
-use phoenixmldb_coordinator::{Coordinator, Isolation, QueryRequest, ReadConsistency, ResultPart, TransactionOutcome};
+use phoenixmldb_proto::v1::Isolation;
 use phoenixmldb_raft::testing::Dice;
-use phoenixmldb_types::TxnHandle;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
-use tokio::time::{Instant, timeout};
+use tokio::time::Instant;
 
 /// Lists in use at the same time.
 const IN_USE: u64 = 5;
@@ -34,7 +34,7 @@ const APPENDS_PER_LIST: u64 = 25;
 #[derive(Default)]
 pub(crate) struct Lists {
     /// Each transaction with its id, in case the outcome has to be asked for.
-    seen: Mutex<Vec<(TxnHandle, Txn)>>,
+    seen: Mutex<Vec<(String, Txn)>>,
     /// The gets and the reads at a timestamp, which have no id.
     reads: Mutex<Vec<Txn>>,
     /// The number of values so far. Each value is appended once.
@@ -67,14 +67,9 @@ fn reads_of_all(mut found: BTreeMap<u64, Vec<i64>>, lists: u64) -> impl Iterator
 }
 
 /// Reads a list outside a transaction. Also returns its version, if it exists. `None`: there was no answer.
-async fn get_list(coordinator: &Coordinator, key: u64, at: Option<u64>) -> Option<(Op, Option<u64>)> {
-    let limit = Duration::from_millis(STEP_MS);
-    let name = name(key);
-    let get = coordinator.get_document(LISTS_CONTAINER, &name, ReadConsistency::Strong, at, true, limit);
-    let Some((info, content)) = timeout(limit, get).await.ok()?.ok()?.document else {
-        return Some((read(key, &[]), None));
-    };
-    Some((read(key, &ClientTransaction::numbers(&content?.to_xml().ok()?)?), Some(info.stored.version.0)))
+async fn get_list(api: &Api, key: u64, at: Option<u64>) -> Option<(Op, Option<u64>)> {
+    let Some(found) = api.get(LISTS_CONTAINER, &name(key), at).await.ok()? else { return Some((read(key, &[]), None)) };
+    Some((read(key, &ClientTransaction::numbers(&found.text)?), Some(found.version)))
 }
 
 impl Clients {
@@ -84,9 +79,9 @@ impl Clients {
         let lists = &self.lists;
         while !self.stopped() {
             self.pause(&mut dice).await;
-            let Some(coordinator) = self.random_coordinator(&mut dice) else { continue };
+            let Some(api) = self.random_node(&mut dice) else { continue };
             let invoked = lists.tick();
-            let Some(txn) = self.begin(&coordinator, false).await else { continue };
+            let Some(txn) = self.begin(&mut dice, &api, false).await else { continue };
             let mut ops = Vec::new();
             let whole = self.append(&mut dice, &txn, &mut ops).await.is_some();
             let outcome = if whole && !dice.chance(50) {
@@ -96,7 +91,7 @@ impl Clients {
                 Outcome::Aborted
             };
             let completed = (outcome != Outcome::Unknown).then(|| lists.tick());
-            lists.seen.lock().push((txn.handle, Txn { invoked, completed, outcome, ops }));
+            lists.seen.lock().push((txn.id, Txn { invoked, completed, outcome, ops }));
         }
     }
 
@@ -107,30 +102,26 @@ impl Clients {
         let lists = &self.lists;
         while !self.stopped() {
             self.pause(&mut dice).await;
-            let Some(coordinator) = self.random_coordinator(&mut dice) else { continue };
+            let Some(api) = self.random_node(&mut dice) else { continue };
             let oldest = lists.oldest_in_use();
             let invoked = lists.tick();
-            let Some((op, version)) = get_list(&coordinator, oldest + dice.between(0, IN_USE - 1), None).await else {
+            let Some((op, version)) = get_list(&api, oldest + dice.between(0, IN_USE - 1), None).await else {
                 continue;
             };
             let completed = Some(lists.tick());
             lists.reads.lock().push(Txn { invoked, completed, outcome: Outcome::Committed, ops: vec![op] });
             let Some(at) = version.filter(|_| dice.chance(300)) else { continue };
-            let reads = (oldest..oldest + IN_USE).map(|key| get_list(&coordinator, key, Some(at)));
+            let reads = (oldest..oldest + IN_USE).map(|key| get_list(&api, key, Some(at)));
             let ops = futures::future::join_all(reads).await.into_iter().flatten().map(|(op, _)| op).collect();
             // A read of the past has no place in real time.
             lists.reads.lock().push(Txn { invoked: 0, completed: None, outcome: Outcome::Committed, ops });
         }
     }
 
-    async fn append(&self, dice: &mut Dice, txn: &ClientTransaction<'_>, ops: &mut Vec<Op>) -> Option<()> {
+    async fn append(&self, dice: &mut Dice, txn: &ClientTransaction, ops: &mut Vec<Op>) -> Option<()> {
         let lists = &self.lists;
-        // Only before the first write: a query over a transaction's own writes runs on several threads, whose order is
-        // random.
         if dice.chance(150) {
-            // Half of these queries use the index, and half read all documents.
-            let which = if dice.chance(500) { "[. >= '']" } else { "" };
-            self.read_all_lists(txn, which, ops).await?;
+            self.read_all_lists(dice, txn, ops).await?;
         }
         for _ in 0..dice.between(1, 4) {
             let key = lists.oldest_in_use() + dice.between(0, IN_USE - 1);
@@ -146,24 +137,23 @@ impl Clients {
                 self.pause(dice).await;
             }
         }
+        // This query also has to see the transaction's own writes.
+        if dice.chance(50) {
+            self.read_all_lists(dice, txn, ops).await?;
+        }
         Some(())
     }
 
     /// Reads all lists with one query.
-    async fn read_all_lists(&self, txn: &ClientTransaction<'_>, which: &str, ops: &mut Vec<Op>) -> Option<()> {
-        let limit = Duration::from_millis(STEP_MS);
-        let request =
-            QueryRequest { text: format!("collection('{LISTS_CONTAINER}')/v{which}"), ..QueryRequest::default() };
-        let mut parts = run_to_end(txn.coordinator.query_in(txn.handle, request, None, limit)).ok()?;
+    async fn read_all_lists(&self, dice: &mut Dice, txn: &ClientTransaction, ops: &mut Vec<Op>) -> Option<()> {
+        // Half of these queries use the index, and half read all documents.
+        let which = if dice.chance(500) { "[. >= '']" } else { "" };
         let mut found = BTreeMap::new();
-        // The answer is complete only with its last part.
-        while let ResultPart::Items(items) = timeout(limit, parts.recv()).await.ok()??.ok()? {
-            for (text, run) in items.items() {
-                let key = run.document.strip_prefix(LISTS_CONTAINER)?.strip_prefix('/')?.strip_suffix(".xml")?;
-                found.insert(key.parse().ok()?, ClientTransaction::numbers(text)?);
-            }
+        for item in txn.query(&format!("collection('{LISTS_CONTAINER}')/v{which}")).await? {
+            let key = item.document.strip_prefix(LISTS_CONTAINER)?.strip_prefix('/')?.strip_suffix(".xml")?;
+            found.insert(key.parse().ok()?, ClientTransaction::numbers(&item.text)?);
         }
-        self.history.note(&format!("{} lists at {}", found.len(), txn.handle));
+        self.history.note(&format!("{} lists at {}", found.len(), txn.id));
         // Includes lists that other transactions may create before this one ends.
         ops.extend(reads_of_all(found, self.lists.oldest_in_use() + 2 * IN_USE));
         Some(())
@@ -171,28 +161,27 @@ impl Clients {
 
     /// In a cluster without faults: asks for unknown outcomes, reads all lists, and checks the history. Error:
     /// something has no answer within `limit`.
-    pub(crate) async fn check_lists(&self, coordinator: &Coordinator, limit: Duration) -> Result<(), Broken> {
+    pub(crate) async fn check_lists(&self, api: &Api, limit: Duration) -> Result<(), Broken> {
         let deadline = Instant::now() + limit;
         let unsettled = |how: String| ("recovery", how);
         let lists = &self.lists;
         let mut dice = Dice::new(self.world.seed());
         let mut seen = std::mem::take(&mut *lists.seen.lock());
-        for (handle, txn) in seen.iter_mut().filter(|(_, txn)| txn.outcome == Outcome::Unknown) {
+        for (id, txn) in seen.iter_mut().filter(|(_, txn)| txn.outcome == Outcome::Unknown) {
             txn.outcome = loop {
-                match coordinator.outcome(*handle, true, limit).await {
-                    Ok(TransactionOutcome::Committed { .. }) => break Outcome::Committed,
-                    Ok(TransactionOutcome::Aborted { .. }) => break Outcome::Aborted,
-                    other if Instant::now() > deadline => {
-                        return Err(unsettled(format!("transaction {handle} ends as {other:?}")));
+                match settle(api, id).await {
+                    Outcome::Unknown if Instant::now() > deadline => {
+                        return Err(unsettled(format!("transaction {id} has no outcome")));
                     }
-                    _ => self.pause(&mut dice).await,
+                    Outcome::Unknown => self.pause(&mut dice).await,
+                    known => break known,
                 }
             };
-            self.history.note(&format!("in the end {handle} is {:?}", txn.outcome));
+            self.history.note(&format!("in the end {id} is {:?}", txn.outcome));
         }
         let last = loop {
             let invoked = lists.tick();
-            if let Some(ops) = self.read_lists(coordinator).await {
+            if let Some(ops) = self.read_lists(&mut dice, api).await {
                 break Txn { invoked, completed: Some(lists.tick()), outcome: Outcome::Committed, ops };
             }
             if Instant::now() > deadline {
@@ -203,7 +192,7 @@ impl Clients {
         let reads = std::mem::take(&mut *lists.reads.lock());
         let history: Vec<Txn> = seen.into_iter().map(|(_, txn)| txn).chain(reads).chain([last]).collect();
         let promised = match self.transactions.isolation {
-            Isolation::Snapshot => Promised::Snapshot,
+            Isolation::Snapshot | Isolation::Unspecified => Promised::Snapshot,
             Isolation::Serializable => Promised::Serializable,
         };
         for anomaly in append::check(&history, promised) {
@@ -212,8 +201,8 @@ impl Clients {
         Ok(())
     }
 
-    async fn read_lists(&self, coordinator: &Coordinator) -> Option<Vec<Op>> {
-        let txn = self.begin(coordinator, true).await?;
+    async fn read_lists(&self, dice: &mut Dice, api: &Api) -> Option<Vec<Op>> {
+        let txn = self.begin(dice, api, true).await?;
         let mut ops = Vec::new();
         for key in 0..self.lists.oldest_in_use() + IN_USE {
             ops.push(read(key, &txn.get(LISTS_CONTAINER, &name(key)).await?));

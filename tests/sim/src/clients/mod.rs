@@ -5,6 +5,7 @@
 //! | [`documents`] | write and read single documents |
 //! | [`accounts`] | transfer money in transactions, and check the total |
 //! | `contenders` | increment the same documents with write ids, and must not starve |
+//! | `updaters` | increment documents with updating queries over HTTP |
 //! | [`lists`] | append to lists and read them in transactions |
 //! | [`keyed`] | move documents between shard keys |
 //! | [`renewed`] | deletes a container and creates it again |
@@ -14,7 +15,7 @@
 //! | [`transactions`] | the steps of a transaction, for all of them |
 //! | `final_checks` | the checks of transactions and locks when no faults are left |
 //!
-//! Each operation goes to a random node that is up. An operation without an answer has an unknown outcome.
+//! Each operation goes to the public services of a random node that is up. An operation without an answer has an unknown outcome.
 
 pub mod accounts;
 mod contenders;
@@ -27,7 +28,9 @@ pub mod lists;
 pub mod renewed;
 pub mod totals;
 pub mod transactions;
+mod updaters;
 
+use crate::api::{Api, Found};
 use crate::history::History;
 use crate::invariants::counter::Counters;
 use crate::invariants::register::Registers;
@@ -35,10 +38,11 @@ use crate::world::World;
 use keyed::Keyed;
 use lists::Lists;
 use phoenixmldb_checker::Recorder;
-use phoenixmldb_coordinator::Coordinator;
+use phoenixmldb_coordinator::CoordinatorError;
+use phoenixmldb_proto::PublicError;
+use phoenixmldb_proto::v1::Metadata;
 use phoenixmldb_raft::testing::Dice;
-use phoenixmldb_store::EncodedDocument;
-use phoenixmldb_types::{Metadata, Timestamp};
+use phoenixmldb_types::Timestamp;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
@@ -65,6 +69,7 @@ pub struct Clients {
     /// Operations with a definite answer.
     pub answered: AtomicU64,
     pub feed_events: AtomicU64,
+    pub updates: AtomicU64,
     /// Longest pause between two operations of a client, in milliseconds.
     pub pause_ms_max: u64,
     /// Tells all clients to stop.
@@ -82,22 +87,26 @@ pub(crate) fn counter_name(counter: u64) -> String {
 
 /// The number in a document.
 #[must_use]
-pub fn value_of(content: Option<&EncodedDocument>) -> Option<u64> {
-    let xml = content?.to_xml().ok()?;
+pub fn value_of(xml: &str) -> Option<u64> {
     xml.strip_prefix("<v>")?.strip_suffix("</v>")?.parse().ok()
 }
 
 /// The metadata to put with a number: some with an odd one, and `None` with an even one, which keeps the metadata of
 /// the version before.
 pub(crate) fn metadata_for(value: u64) -> Option<Metadata> {
-    let kept = || Metadata::new([("odd".to_owned(), value.to_string())]).expect("a word is a key");
+    let kept = || Metadata { values: [("odd".to_owned(), value.to_string())].into() };
     (value % 2 == 1).then(kept)
 }
 
 /// Checks that a document which only counts up has the metadata that was put last.
-pub(crate) fn check_metadata(name: &str, value: u64, content: &EncodedDocument) -> Result<(), String> {
-    let expected = metadata_for(value.saturating_sub(1) | 1);
-    if content.metadata == expected { Ok(()) } else { Err(format!("{name} = {value} has {:?}", content.metadata)) }
+pub(crate) fn check_metadata(name: &str, value: u64, found: &Found) -> Result<(), String> {
+    let expected = metadata_for(value.saturating_sub(1) | 1).unwrap_or_default().values;
+    if found.metadata == expected { Ok(()) } else { Err(format!("{name} = {value} has {:?}", found.metadata)) }
+}
+
+/// Whether the session of a write no longer stores its outcome. The public error has no code of its own.
+pub(crate) fn is_forgotten(error: &PublicError) -> bool {
+    error.message == CoordinatorError::OutcomeForgotten.to_string()
 }
 
 impl Clients {
@@ -105,10 +114,15 @@ impl Clients {
         self.stop.load(Ordering::Relaxed)
     }
 
-    /// The coordinator of a random node. `None`: the node is down.
-    pub(crate) fn random_coordinator(&self, dice: &mut Dice) -> Option<Coordinator> {
+    /// `None`: the chosen node is down.
+    pub(crate) fn random_node(&self, dice: &mut Dice) -> Option<Api> {
         let at = self.world.any_place(dice);
-        self.world.running(at).map(|running| running.coordinator.clone())
+        self.world.is_up(at).then(|| Api::new(&self.world, at))
+    }
+
+    /// `None`: every node is down.
+    pub(crate) fn first_node(&self) -> Option<Api> {
+        (0..self.world.nodes.len()).find(|at| self.world.is_up(*at)).map(|at| Api::new(&self.world, at))
     }
 
     pub(crate) async fn pause(&self, dice: &mut Dice) {

@@ -7,24 +7,18 @@
 //! | deletion | nothing |
 
 use super::{Clients, value_of};
-use phoenixmldb_coordinator::documents::PutRequest;
-use phoenixmldb_coordinator::{Coordinator, CoordinatorError, ReadConsistency};
+use crate::api::{self, Api, put_request, write_id};
+use phoenixmldb_proto::v1::PutDocumentRequest;
 use phoenixmldb_raft::testing::Dice;
-use phoenixmldb_shard::SessionStamp;
-use phoenixmldb_types::{CallId, Code, ContainerOptions, SessionId};
+use phoenixmldb_types::Code;
 use std::future::Future;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use std::time::Duration;
-use tokio::time::timeout;
 
 const CONTAINER: &str = "renewed";
 
 /// Documents in each life of the container. They lie on several shards.
 const DOCUMENTS: u64 = 3;
-
-/// Longest attempt, as for other clients.
-const LIMIT: Duration = Duration::from_millis(2_000);
 
 fn name(number: u64) -> String {
     format!("{number}.xml")
@@ -32,32 +26,26 @@ fn name(number: u64) -> String {
 
 impl Clients {
     /// Repeats a step on random nodes until it is acknowledged. Returns false if the run ends before.
-    async fn repeat_until_acknowledged<Fut>(
-        &self,
-        dice: &mut Dice,
-        what: &str,
-        step: impl Fn(Coordinator) -> Fut,
-    ) -> bool
+    async fn repeat_until_acknowledged<Fut>(&self, dice: &mut Dice, what: &str, step: impl Fn(Api) -> Fut) -> bool
     where
-        Fut: Future<Output = Result<(), CoordinatorError>>,
+        Fut: Future<Output = api::Result<()>>,
     {
         while !self.stopped() {
-            let Some(coordinator) = self.random_coordinator(dice) else {
+            let Some(api) = self.random_node(dice) else {
                 self.pause(dice).await;
                 continue;
             };
-            match timeout(LIMIT, step(coordinator)).await {
-                Ok(Ok(())) => {
+            match step(api).await {
+                Ok(()) => {
                     self.answered.fetch_add(1, Ordering::Relaxed);
                     self.history.note(&format!("{CONTAINER}: {what}"));
                     return true;
                 }
-                Ok(Err(error)) if error.code() == Code::ContainerNotFound => {
+                Err(error) if error.code == Code::ContainerNotFound => {
                     self.history.violation("renewed", format!("{what}: {error}, and it is there"));
                     return false;
                 }
-                Ok(Err(error)) => self.history.note(&format!("{CONTAINER}: {what} unknown: {error}")),
-                Err(_) => self.history.note(&format!("{CONTAINER}: {what} unknown: no answer")),
+                Err(error) => self.history.note(&format!("{CONTAINER}: {what} unknown: {error}")),
             }
             self.pause(dice).await;
         }
@@ -67,35 +55,21 @@ impl Clients {
     /// Deletes and creates the container until the run ends.
     pub async fn renewer(self: Arc<Self>, client: u64) {
         let mut dice = Dice::new(self.world.seed() ^ (client << 56));
-        let session = SessionId(u128::from(self.world.seed()) << 64 | u128::from(client) << 32);
+        let session = u128::from(self.world.seed()) << 64 | u128::from(client) << 32;
         let mut sequence = 0;
         for life in 1_u64.. {
-            let call = |number: u64| Some(CallId(session.0 | u128::from(number)));
-            let (creation, deletion) = (call(2 * life), call(2 * life + 1));
-            let create = |coordinator: Coordinator| async move {
-                let options = ContainerOptions::default();
-                coordinator.create_container(CONTAINER, &options, true, creation, LIMIT).await.map(drop)
-            };
+            let creation = session | u128::from(2 * life);
+            let create = |api: Api| async move { api.create_container(CONTAINER, Some(creation)).await };
             if !self.repeat_until_acknowledged(&mut dice, &format!("created for life {life}"), create).await {
                 return;
             }
             for number in 0..DOCUMENTS {
                 sequence += 1;
-                let stamp = SessionStamp::new(session, sequence, sequence);
-                let put = |coordinator: Coordinator| async move {
-                    let (name, content) = (name(number), format!("<v>{life}</v>"));
-                    let request = PutRequest {
-                        container: CONTAINER,
-                        name: &name,
-                        content: content.as_bytes(),
-                        media_type: None,
-                        content_type: None,
-                        overwrite: true,
-                        if_version: None,
-                        metadata: None,
-                        stamp: Some(stamp),
-                    };
-                    coordinator.put_document(request, LIMIT).await.map(drop)
+                let put = |api: Api| async move {
+                    let request = put_request(CONTAINER, &name(number), &format!("<v>{life}</v>"));
+                    api.put(PutDocumentRequest { write_id: Some(write_id(session, sequence)), ..request })
+                        .await
+                        .map(drop)
                 };
                 if !self.repeat_until_acknowledged(&mut dice, &format!("put {number} of life {life}"), put).await {
                     return;
@@ -103,9 +77,7 @@ impl Clients {
             }
             self.check_documents(&mut dice, Some(life)).await;
             self.pause(&mut dice).await;
-            let delete = |coordinator: Coordinator| async move {
-                coordinator.delete_container(CONTAINER, true, deletion, LIMIT).await.map(drop)
-            };
+            let delete = |api: Api| async move { api.delete_container(CONTAINER, creation + 1).await };
             if !self.repeat_until_acknowledged(&mut dice, &format!("deleted after life {life}"), delete).await {
                 return;
             }
@@ -117,13 +89,12 @@ impl Clients {
     /// is none.
     async fn check_documents(&self, dice: &mut Dice, life: Option<u64>) {
         for number in 0..DOCUMENTS {
-            let Some(coordinator) = self.random_coordinator(dice) else { continue };
+            let Some(api) = self.random_node(dice) else { continue };
             let name = name(number);
-            let read = coordinator.get_document(CONTAINER, &name, ReadConsistency::Strong, None, true, LIMIT);
-            let found = match timeout(LIMIT, read).await {
-                Ok(Ok(answer)) => answer.document.and_then(|(_, content)| value_of(content.as_ref())),
-                Ok(Err(error)) if error.code() == Code::ContainerNotFound => None,
-                Ok(Err(_)) | Err(_) => continue,
+            let found = match api.get(CONTAINER, &name, None).await {
+                Ok(found) => found.and_then(|found| value_of(&found.text)),
+                Err(error) if error.code == Code::ContainerNotFound => None,
+                Err(_) => continue,
             };
             self.history.note(&format!("{CONTAINER}: {name} is {found:?}"));
             if found != life {

@@ -3,23 +3,21 @@
 //! All transactions of a run have the same isolation, which the seed decides.
 
 use super::{Clients, counter_name};
+use crate::api::{Api, CALL_LIMIT};
 use crate::world::CONTAINER;
 use parking_lot::Mutex;
 use phoenixmldb_checker::history::Outcome;
 use phoenixmldb_checker::register::Op;
-use phoenixmldb_coordinator::{
-    BeginRequest, Coordinator, CoordinatorError, Isolation, PutRequest, Retry, TransactionOutcome,
-};
+use phoenixmldb_proto::v1::{BeginTransactionRequest, Isolation, ResultItem, TransactionInfo};
 use phoenixmldb_raft::testing::Dice;
-use phoenixmldb_types::{NodeName, TxnHandle};
+use phoenixmldb_types::{Code, NodeName};
 use std::collections::BTreeMap;
-use std::future::Future;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 use tokio::time::timeout;
 
-/// Longest step of a transaction, in milliseconds, as for attempts of other clients.
-pub(crate) const STEP_MS: u64 = 2_000;
+/// Transactions in a thousand whose steps go to another node than the one that began them, as behind a load balancer.
+const FORWARDED_PERMILLE: u64 = 300;
 
 /// Longest wait of a client that gives up early during its commit, in milliseconds.
 const BROKEN_MS_MAX: u64 = 400;
@@ -33,18 +31,17 @@ const OPEN_MS: u64 = 10_000;
 pub struct Transactions {
     pub(crate) isolation: Isolation,
     committed: AtomicU64,
-    /// How a transaction begins that follows no conflict.
-    first_attempt: Retry,
+    /// Whether transactions announce that they will be retried after a conflict.
+    will_retry: bool,
     /// The last conflict on each node. Its next transaction inherits the reservations, whichever documents it goes on to use.
-    lost: Mutex<BTreeMap<NodeName, TxnHandle>>,
+    lost: Mutex<BTreeMap<NodeName, String>>,
 }
 
 impl Transactions {
     #[must_use]
     pub fn new(seed: u64) -> Self {
         let isolation = if seed.is_multiple_of(2) { Isolation::Serializable } else { Isolation::Snapshot };
-        let first_attempt = if seed.is_multiple_of(3) { Retry::Unannounced } else { Retry::Announced };
-        Self { isolation, committed: AtomicU64::new(0), first_attempt, lost: Mutex::default() }
+        Self { isolation, committed: AtomicU64::new(0), will_retry: !seed.is_multiple_of(3), lost: Mutex::default() }
     }
 
     /// The number of commits.
@@ -55,27 +52,35 @@ impl Transactions {
 }
 
 /// What a client knows after its commit failed.
-fn outcome_of(error: &CoordinatorError) -> Outcome {
-    match error {
-        CoordinatorError::TransactionConflict { .. }
-        | CoordinatorError::TransactionAborted { .. }
-        | CoordinatorError::TransactionTimeout { .. } => Outcome::Aborted,
+fn outcome_of(code: Code) -> Outcome {
+    match code {
+        Code::TxnConflict | Code::TxnAborted | Code::TxnTimeout => Outcome::Aborted,
         _ => Outcome::Unknown,
     }
 }
 
-/// Awaits one step of a transaction. `None`: it failed or took too long.
-async fn step<T>(call: impl Future<Output = Result<T, CoordinatorError>>) -> Option<T> {
-    timeout(Duration::from_millis(STEP_MS), call).await.ok()?.ok()
+/// Settles a transaction through a node.
+pub(super) async fn settle(api: &Api, transaction_id: &str) -> Outcome {
+    match api.settle(transaction_id).await.as_deref() {
+        Ok("committed") => Outcome::Committed,
+        Ok("aborted") => Outcome::Aborted,
+        Ok(_) | Err(_) => Outcome::Unknown,
+    }
 }
 
-/// An open transaction, on the node that coordinates it.
-pub(crate) struct ClientTransaction<'a> {
-    pub(crate) coordinator: &'a Coordinator,
-    pub(crate) handle: TxnHandle,
+/// An open transaction. Its steps return `None` if they fail or take too long.
+pub(crate) struct ClientTransaction {
+    /// The node to which the steps go.
+    pub(crate) api: Api,
+    pub(crate) id: String,
+    pub(crate) start_timestamp: u64,
 }
 
-impl ClientTransaction<'_> {
+impl ClientTransaction {
+    pub(crate) fn new(api: Api, info: TransactionInfo) -> Self {
+        Self { api, id: info.transaction_id, start_timestamp: info.start_timestamp }
+    }
+
     /// Parses the numbers in a document's text.
     pub(crate) fn numbers(xml: &str) -> Option<Vec<i64>> {
         let text = xml.strip_prefix("<v>")?.strip_suffix("</v>")?;
@@ -84,72 +89,60 @@ impl ClientTransaction<'_> {
 
     /// The numbers in a document. Empty if there is no document.
     pub(crate) async fn get(&self, container: &str, name: &str) -> Option<Vec<i64>> {
-        let limit = Duration::from_millis(STEP_MS);
-        let answer = step(self.coordinator.get_in(self.handle, container, name, limit)).await?;
-        let Some((_, content)) = answer.document else { return Some(Vec::new()) };
-        Self::numbers(&content?.to_xml().ok()?)
+        let found = self.api.get_in(&self.id, container, name).await.ok()?;
+        found.map_or(Some(Vec::new()), |found| Self::numbers(&found.text))
+    }
+
+    pub(crate) async fn query(&self, query: &str) -> Option<Vec<ResultItem>> {
+        self.api.query_in(&self.id, query).await.ok()
     }
 
     /// Rolls back. A failure does not matter, because the reservations of an open transaction expire.
     pub(crate) async fn give_up(&self) {
-        drop(timeout(Duration::from_millis(STEP_MS), self.coordinator.rollback(self.handle)).await);
+        drop(self.api.rollback(&self.id).await);
     }
 
     pub(crate) async fn put(&self, container: &str, name: &str, numbers: &[i64]) -> Option<()> {
         let text: Vec<String> = numbers.iter().map(i64::to_string).collect();
-        let content = format!("<v>{}</v>", text.join(" "));
-        let (content, overwrite) = (content.as_bytes(), true);
-        let request = PutRequest {
-            container,
-            name,
-            content,
-            media_type: None,
-            content_type: None,
-            overwrite,
-            if_version: None,
-            metadata: None,
-            stamp: None,
-        };
-        step(self.coordinator.put_in(self.handle, request, Duration::from_millis(STEP_MS))).await.map(drop)
+        self.api.put_in(&self.id, container, name, &format!("<v>{}</v>", text.join(" "))).await.ok()
     }
 }
 
 impl Clients {
-    pub(crate) async fn begin<'a>(
-        &self,
-        coordinator: &'a Coordinator,
-        read_only: bool,
-    ) -> Option<ClientTransaction<'a>> {
-        let isolation = self.transactions.isolation;
-        let request = BeginRequest { isolation, timeout: Duration::from_millis(OPEN_MS), read_only };
-        let lost = self.transactions.lost.lock().remove(coordinator.router().own());
-        let retry = lost.map_or(self.transactions.first_attempt, Retry::Of);
-        let open = step(coordinator.begin_attempt(request, retry, Duration::from_millis(STEP_MS))).await?;
-        Some(ClientTransaction { coordinator, handle: open.handle })
+    pub(crate) async fn begin(&self, dice: &mut Dice, api: &Api, read_only: bool) -> Option<ClientTransaction> {
+        let request = BeginTransactionRequest {
+            isolation: self.transactions.isolation.into(),
+            timeout_ms: Some(OPEN_MS),
+            read_only,
+            will_retry: self.transactions.will_retry,
+            retry_of: self.transactions.lost.lock().remove(api.node()).unwrap_or_default(),
+            ..BeginTransactionRequest::default()
+        };
+        let info = api.begin(request).await.ok()?.transaction?;
+        let other = if dice.chance(FORWARDED_PERMILLE) { self.random_node(dice) } else { None };
+        Some(ClientTransaction::new(other.unwrap_or_else(|| api.clone()), info))
     }
 
     /// Commits, and returns the outcome as far as the client knows it. A client that has lost the answer usually asks
     /// another node at once, while the commit may still be in progress.
-    pub(crate) async fn commit(&self, dice: &mut Dice, txn: &ClientTransaction<'_>) -> Outcome {
-        let patience_ms = match dice.between(0, 9) {
-            0 | 1 => dice.between(0, BROKEN_MS_MAX),
-            2 | 3 => PATIENT_MS,
-            _ => STEP_MS,
+    pub(crate) async fn commit(&self, dice: &mut Dice, txn: &ClientTransaction) -> Outcome {
+        let patience = match dice.between(0, 9) {
+            0 | 1 => Duration::from_millis(dice.between(0, BROKEN_MS_MAX)),
+            2 | 3 => Duration::from_millis(PATIENT_MS),
+            _ => CALL_LIMIT,
         };
-        let limit = Duration::from_millis(patience_ms.max(STEP_MS));
-        let commit = txn.coordinator.commit(txn.handle, limit);
-        let answer = timeout(Duration::from_millis(patience_ms), commit).await;
-        if matches!(answer, Ok(Err(CoordinatorError::TransactionConflict { .. }))) {
-            self.transactions.lost.lock().insert(txn.coordinator.router().own().clone(), txn.handle);
+        let answer = timeout(patience, txn.api.within(patience.max(CALL_LIMIT)).commit(&txn.id)).await;
+        if matches!(&answer, Ok(Err(error)) if error.code == Code::TxnConflict) {
+            self.transactions.lost.lock().insert(txn.api.node().clone(), txn.id.clone());
         }
         let (outcome, told) = match answer {
-            Ok(Ok(done)) => (Outcome::Committed, format!("at {} on {} shards", done.commit_ts, done.shards.len())),
-            Ok(Err(error)) => (outcome_of(&error), error.to_string()),
+            Ok(Ok(done)) => (Outcome::Committed, format!("at {} on {} shards", done.commit_timestamp, done.shards)),
+            Ok(Err(error)) => (outcome_of(error.code), error.message),
             Err(_) => (Outcome::Unknown, "no answer".to_owned()),
         };
-        self.history.note(&format!("transaction {} is {outcome:?}: {told}", txn.handle));
+        self.history.note(&format!("transaction {} is {outcome:?}: {told}", txn.id));
         let outcome = match outcome {
-            Outcome::Unknown if dice.chance(700) => self.ask_outcome(dice, txn.handle).await,
+            Outcome::Unknown if dice.chance(700) => self.ask_outcome(dice, &txn.id).await,
             known => known,
         };
         if outcome == Outcome::Committed {
@@ -162,21 +155,17 @@ impl Clients {
     }
 
     /// Asks a random node for the outcome of a transaction.
-    async fn ask_outcome(&self, dice: &mut Dice, handle: TxnHandle) -> Outcome {
-        let Some(coordinator) = self.random_coordinator(dice) else { return Outcome::Unknown };
-        let outcome = match step(coordinator.outcome(handle, true, Duration::from_millis(STEP_MS))).await {
-            Some(TransactionOutcome::Committed { .. }) => Outcome::Committed,
-            Some(TransactionOutcome::Aborted { .. }) => Outcome::Aborted,
-            Some(TransactionOutcome::Open(_) | TransactionOutcome::Pending { .. }) | None => Outcome::Unknown,
-        };
-        self.history.note(&format!("transaction {handle} is {outcome:?}, says {}", coordinator.router().own()));
+    async fn ask_outcome(&self, dice: &mut Dice, id: &str) -> Outcome {
+        let Some(api) = self.random_node(dice) else { return Outcome::Unknown };
+        let outcome = settle(&api, id).await;
+        self.history.note(&format!("transaction {id} is {outcome:?}, says {}", api.node()));
         outcome
     }
 
     /// Increments each of these shared counters.
     pub(crate) async fn add_in_transaction(&self, dice: &mut Dice, numbers: &[u64]) {
-        let Some(coordinator) = self.random_coordinator(dice) else { return };
-        let Some(txn) = self.begin(&coordinator, false).await else { return };
+        let Some(api) = self.random_node(dice) else { return };
+        let Some(txn) = self.begin(dice, &api, false).await else { return };
         let mut held = Vec::new();
         for number in numbers {
             let name = counter_name(*number);

@@ -1,14 +1,14 @@
 //! Clients that write through a disaster, and the check that every write which is gone lies in a reported loss.
 
+use crate::api::{self, Api, CALL_LIMIT, put_request};
 use crate::invariants::Broken;
-use crate::scenarios::steps::{put, text};
 use crate::world::KEYED_CONTAINER;
 use crate::world::{CONTAINER, World};
 use parking_lot::Mutex;
-use phoenixmldb_coordinator::{Coordinator, CoordinatorError, ListRequest, ReadConsistency};
+use phoenixmldb_proto::PublicError;
 use phoenixmldb_raft::testing::Dice;
-use phoenixmldb_types::Timestamp;
 use phoenixmldb_types::shard_map::document_hash;
+use phoenixmldb_types::{Code, ContainerName, DocumentName, Timestamp};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -18,8 +18,6 @@ use tokio::time::{Instant, sleep};
 
 /// Documents in each container: enough for every shard to hold some.
 const DOCUMENTS: u64 = 24;
-
-const LIMIT: Duration = Duration::from_secs(2);
 
 /// Longest time until a healthy cluster serves a request.
 const PATIENCE: Duration = Duration::from_secs(40);
@@ -53,29 +51,35 @@ impl Ledger {
     }
 
     /// The data nodes take turns.
-    fn coordinator(&self) -> Result<Coordinator, CoordinatorError> {
+    fn place(&self) -> api::Result<usize> {
         let world = &self.world;
         let serves = |at: &usize| world.config.has_data(world.nodes[*at].id) && world.is_member(&world.nodes[*at]);
-        let running: Vec<_> = world.places().into_iter().filter(serves).filter_map(|at| world.running(at)).collect();
+        let running: Vec<_> = world.places().into_iter().filter(serves).filter(|at| world.is_up(*at)).collect();
         let turn = self.writes.load(Ordering::Relaxed) as usize % running.len().max(1);
-        running.get(turn).map(|running| running.coordinator.clone()).ok_or(CoordinatorError::ShuttingDown)
+        running.get(turn).copied().ok_or_else(|| PublicError::new(Code::ShuttingDown, "every data node is down"))
+    }
+
+    fn api(&self) -> api::Result<Api> {
+        Ok(Api::new(&self.world, self.place()?))
     }
 
     /// Every put changes the shard key.
-    async fn write(&self, container: &'static str, name: &str) -> Result<(), CoordinatorError> {
+    async fn write(&self, container: &'static str, name: &str) -> api::Result<()> {
         let number = self.writes.fetch_add(1, Ordering::Relaxed);
         let content = format!("<d key=\"{number}\"><v>{number}</v></d>");
-        let stored = self.coordinator()?.put_document(put(container, name, &content, true), LIMIT).await;
+        let stored = self.api()?.put(put_request(container, name, &content)).await;
         self.world.history.note(&format!(
             "put {container}/{name} {number}: {:?}",
-            stored.as_ref().map(|info| info.stored.version).map_err(CoordinatorError::code)
+            stored.as_ref().map(|info| info.version).map_err(|error| error.code)
         ));
         let mut entries = self.entries.lock();
         let entry = entries.entry((container, name.to_owned())).or_default();
         let info = stored.inspect_err(|_| entry.doubtful.push(content.clone()))?;
         entry.content = content;
-        entry.version = info.stored.version;
-        entry.hash = info.stored.placed_by.is_none().then(|| document_hash(&info.container, &info.stored.name));
+        entry.version = Timestamp(info.version);
+        let container = ContainerName::parse(container).expect("a checked name");
+        let name = DocumentName::parse(name).expect("a checked name");
+        entry.hash = info.placed_by.is_none().then(|| document_hash(&container, &name));
         Ok(())
     }
 
@@ -119,9 +123,10 @@ impl Ledger {
         for container in [CONTAINER, KEYED_CONTAINER] {
             let mut readable = Vec::new();
             for name in (0..DOCUMENTS).map(name) {
-                let found = patiently(async || text(&self.coordinator()?, container, &name).await)
-                    .await
-                    .map_err(|how| ("recovery", how))?;
+                let found =
+                    patiently(async || Ok(self.api()?.get(container, &name, None).await?.map(|found| found.text)))
+                        .await
+                        .map_err(|how| ("recovery", how))?;
                 let entry = self.entries.lock()[&(container, name.clone())].clone();
                 if !found.as_ref().is_some_and(|found| *found == entry.content || entry.doubtful.contains(found)) {
                     // Half of a later move may have survived.
@@ -147,18 +152,14 @@ impl Ledger {
     }
 
     async fn check_names(&self, container: &str, readable: &[String]) -> Result<(), String> {
-        let request = ListRequest {
-            container,
-            prefix: "",
-            delimiter: "",
-            count: 0,
-            token: "",
-            consistency: ReadConsistency::Strong,
-            at: None,
+        let listed = patiently(async || self.api()?.list(container, None).await).await?.documents;
+        let listed: Vec<&str> = listed.iter().map(|info| info.name.as_str()).collect();
+        let check_directory = async || {
+            let running = self.world.running(self.place()?).expect("the node is up");
+            let checked = running.coordinator.check_directory(container, "", CALL_LIMIT).await;
+            checked.map_err(|error| PublicError::new(error.code(), error.to_string()))
         };
-        let listed = patiently(async || self.coordinator()?.list_documents(request, LIMIT).await).await?.documents;
-        let listed: Vec<&str> = listed.iter().map(|info| info.stored.name.as_str()).collect();
-        let faulty = patiently(async || self.coordinator()?.check_directory(container, "", LIMIT).await).await?.names;
+        let faulty = patiently(check_directory).await?.names;
         if listed == readable && faulty.is_empty() {
             return Ok(());
         }
@@ -166,7 +167,7 @@ impl Ledger {
     }
 }
 
-async fn patiently<T>(attempt: impl AsyncFn() -> Result<T, CoordinatorError>) -> Result<T, String> {
+async fn patiently<T>(attempt: impl AsyncFn() -> api::Result<T>) -> Result<T, String> {
     let deadline = Instant::now() + PATIENCE;
     loop {
         match attempt().await {

@@ -9,11 +9,13 @@ mod catch_up;
 mod changes;
 mod cluster_map;
 mod durability;
+mod forwarding;
 mod leases;
 mod local_reads;
 mod losses;
 mod membership;
 mod postings;
+mod scrub;
 mod selections;
 mod splits;
 pub mod steps;
@@ -141,6 +143,14 @@ pub fn run(bug: Bug) -> Vec<String> {
         Bug::LostIsUnreachable => play(PLAIN_SEED, losses::a_write_whose_connection_breaks_is_not_sent_again),
         Bug::LossWithoutOracle | Bug::LossWithoutRepair => losses::two_of_three_data_nodes_are_lost(),
         Bug::BlindRetry => play(PLAIN_SEED, losses::a_commit_whose_answer_is_lost_is_not_repeated),
+        Bug::ForwardedCommitUnsettled => play(PLAIN_SEED, forwarding::a_commit_is_settled_on_the_shards),
+        Bug::ForwardedUpdateIsRepeatable => play(PLAIN_SEED, forwarding::an_update_that_may_have_run_is_not_redirected),
+        Bug::ScrubWithoutComparison => {
+            play_unmonitored(scrub::cluster(), PLAIN_SEED, scrub::a_replica_that_differs_is_rebuilt)
+        }
+        Bug::RepairWithoutPeers => {
+            play_on(scrub::cluster(), PLAIN_SEED, scrub::a_damaged_database_is_kept_until_a_majority_is_intact)
+        }
         Bug::ChangeByCaller => play(PLAIN_SEED, membership::a_change_of_voters_outlasts_its_caller),
         Bug::EndMoveUnconfirmed | Bug::VoteGoesFirst => {
             let cluster = ClusterConfig { nodes: 5, controllers: true, ..ClusterConfig::default() };
@@ -158,8 +168,20 @@ fn play_with_controllers<Fut: Future<Output = ()>>(script: impl FnOnce(Arc<World
     play_on(ClusterConfig { nodes: 5, copies: 5, controllers: true, ..ClusterConfig::default() }, PLAIN_SEED, script)
 }
 
-/// Runs a script under the monitor. A failed assertion becomes a violation of the rule `scenario`.
+/// Runs a script under the monitor.
 fn play_on<Fut: Future<Output = ()>>(
+    cluster: ClusterConfig,
+    seed: u64,
+    script: impl FnOnce(Arc<World>) -> Fut,
+) -> Vec<String> {
+    play_unmonitored(cluster, seed, |world| {
+        tokio::spawn(monitor(world.clone(), Arc::default()));
+        script(world)
+    })
+}
+
+/// A failed assertion becomes a violation of the rule `scenario`.
+fn play_unmonitored<Fut: Future<Output = ()>>(
     cluster: ClusterConfig,
     seed: u64,
     script: impl FnOnce(Arc<World>) -> Fut,
@@ -168,7 +190,6 @@ fn play_on<Fut: Future<Output = ()>>(
     let work = async {
         let history = Arc::new(History::new(false));
         let world = World::start(seed, cluster, history.clone()).await;
-        tokio::spawn(monitor(world.clone(), Arc::default()));
         if cluster.controllers {
             steps::timestamp(&world).await;
         } else {

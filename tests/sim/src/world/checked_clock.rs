@@ -1,7 +1,6 @@
 //! Watches the timestamps that the production search for the oracle returns.
 
 use super::World;
-use phoenixmldb_node::oracle_search::OracleSearch;
 use phoenixmldb_node::timestamps::ClockSource;
 use phoenixmldb_types::Timestamp;
 use std::sync::{Arc, Weak};
@@ -10,7 +9,7 @@ use std::time::Duration;
 /// Checks every timestamp that a node receives against those of all nodes.
 pub(super) struct CheckedClock {
     pub(super) world: Weak<World>,
-    pub(super) search: Arc<OracleSearch>,
+    pub(super) search: Arc<dyn ClockSource>,
 }
 
 #[phoenixmldb_types::boxed]

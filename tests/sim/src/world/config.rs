@@ -77,6 +77,9 @@ const LOG_MARGIN_MIN: u64 = 5;
 /// Silence after which a node counts as lost in some seeds, in milliseconds: shorter than many faults last.
 const QUICK_REPAIR_MS: u64 = 5_000;
 
+/// Time between two scrub passes in some seeds, in milliseconds: several passes meet the faults of a run.
+const QUICK_SCRUB_MS: u64 = 5_000;
+
 impl ClusterConfig {
     /// Whether the node with this disk has the data role.
     pub(crate) const fn has_data(self, id: u64) -> bool {
@@ -108,6 +111,9 @@ impl ClusterConfig {
         };
         if seed % 5 >= 3 {
             settings.repair_after_ms = QUICK_REPAIR_MS;
+        }
+        if seed % 4 == 3 {
+            settings.scrub_interval_ms = QUICK_SCRUB_MS;
         }
         (self.settings)(&mut settings);
         settings

@@ -1,10 +1,12 @@
 //! Connects the coordinators with the control plane, or with the simulation's own map if there is none.
 
 use super::World;
+use crate::history::History;
 use phoenixmldb_controller::link::Link;
 use phoenixmldb_coordinator::{ControlPlane, CoordinatorError};
+use phoenixmldb_node::ComparisonLog;
 use phoenixmldb_proto::PublicError;
-use phoenixmldb_types::{ClusterMap, ContainerChange, ContainerRequest, ControlRequest, ControlResponse};
+use phoenixmldb_types::{ClusterMap, ContainerChange, ContainerRequest, ControlRequest, ControlResponse, ShardId};
 use std::sync::{Arc, Weak};
 
 pub(super) struct Linked(pub(super) Link);
@@ -21,6 +23,21 @@ impl ControlPlane for Linked {
 
     async fn refresh(&self) -> Result<(), CoordinatorError> {
         self.0.fetch_map().await.map_err(refused)
+    }
+}
+
+/// Takes the results of the scrub's comparisons.
+pub(super) struct ExpectsEqualReplicas(pub(super) Arc<History>);
+
+#[phoenixmldb_types::boxed]
+impl ComparisonLog for ExpectsEqualReplicas {
+    async fn record(&self, shard: ShardId, difference: String) -> Result<(), String> {
+        if difference.is_empty() {
+            self.0.note(&format!("the scrub finds the replicas of shard {shard} equal"));
+        } else {
+            self.0.violation("copies", format!("the scrub finds a difference in shard {shard}: {difference}"));
+        }
+        Ok(())
     }
 }
 

@@ -14,7 +14,7 @@ use phoenixmldb_controller::membership::{Member, Membership};
 use phoenixmldb_controller::service::{CertificateAuthority, ControlRpc, Identities};
 use phoenixmldb_controller::state_file::StateFile;
 use phoenixmldb_controller::{Controller, ControllerConfig};
-use phoenixmldb_node::replicas::Replicas;
+use phoenixmldb_node::metrics::export::NodeMetrics;
 use phoenixmldb_proto::PublicError;
 use phoenixmldb_proto::admin::NodeLoad;
 use phoenixmldb_proto::internal::{Greeting, HeartbeatRequest, NodeDescription, RecallRequest, RecallResponse};
@@ -129,25 +129,22 @@ impl Identities for SimIdentities {
 pub(super) struct SimReporter {
     pub(super) world: Weak<World>,
     pub(super) at: usize,
-    pub(super) replicas: Arc<Replicas>,
+    pub(super) metrics: Arc<NodeMetrics>,
     pub(super) started: Instant,
 }
 
 impl Reporter for SimReporter {
     fn report(&mut self, _: Option<&ClusterMap>) -> NodeReport {
         let Some(world) = self.world.upgrade() else { return NodeReport::default() };
-        let load = NodeLoad { wall_ms: world.nodes[self.at].clock.wall_ms(), ..NodeLoad::default() };
+        let (load, groups) = self.metrics.load();
+        let load = NodeLoad { wall_ms: world.nodes[self.at].clock.wall_ms(), ..load };
         let heartbeat = HeartbeatRequest {
             uptime_s: self.started.elapsed().as_secs(),
             command_generation: world.generation_of_nodes(),
             load: load.encode_to_vec().into(),
             ..HeartbeatRequest::default()
         };
-        let shards = self.replicas.hosted().into_iter();
-        NodeReport {
-            heartbeat,
-            groups: shards.map(|shard| (GroupId::shard(shard), self.replicas.report(shard))).collect(),
-        }
+        NodeReport { heartbeat, groups: groups.into_iter().collect() }
     }
 
     fn delivered(&mut self) {}

@@ -1,9 +1,8 @@
-//! A simulated cluster in one process: real replicas, clock group, coordinators and control plane, on simulated
-//! networks, disks and clocks.
+//! A simulated cluster in one process: the production data node and control plane, on simulated networks, disks and clocks.
 //!
 //! ```text
-//!  client ─► Coordinator ─► Peers ──── SimNetwork ────► Replicas ─► RaftGroup ─► SimLog (raftdb), MemoryKv (datadb)
-//!            (any node)     delays, losses          (leader)      └── SimNetwork ──► other replicas
+//!  client ─► client port ─► DataNode ── SimNetwork ──► DataNode ─► RaftGroup ─► SimLog (raftdb), SimEngine (datadb)
+//!                           (any node)  delays, losses  (leader)     └── SimNetwork ──► other replicas
 //! ```
 //!
 //! Only the disks and the interfaces to the network are simulated. A crash is a power cut: it loses
@@ -14,7 +13,9 @@
 //! | `config` | the configuration, and the map that a cluster begins with |
 //! | [`clock`] | clocks that can be wrong |
 //! | [`controllers`], `peer_port` | starts the control plane on a node; carries its calls |
-//! | `control_plane` | the coordinators' access to it |
+//! | `control_plane` | the data nodes' access to it |
+//! | `client_port` | the public services |
+//! | `engine` | the document database |
 //! | `disks` | checks of disks, and disks that go back in time |
 //! | `lost_disks` | disks that are lost for good |
 //! | `lost_logs` | write-ahead logs that are deleted or cut short |
@@ -23,11 +24,13 @@
 //! | `process` | starts and ends nodes |
 
 mod checked_clock;
+mod client_port;
 pub mod clock;
 mod config;
 mod control_plane;
 pub mod controllers;
 mod disks;
+mod engine;
 mod index_builds;
 mod lost_disks;
 mod lost_logs;
@@ -50,6 +53,8 @@ use peer_port::{Caller, SimDialer};
 use phoenixmldb_controller::Controller;
 use phoenixmldb_controller::link::ControlClient;
 use phoenixmldb_coordinator::Coordinator;
+use phoenixmldb_http::HttpApi;
+use phoenixmldb_node::DataNode;
 use phoenixmldb_node::replicas::Replicas;
 use phoenixmldb_node::timestamps::Timestamps;
 use phoenixmldb_proto::PublicError;
@@ -61,8 +66,8 @@ use phoenixmldb_types::shard_map::Replica;
 use phoenixmldb_types::{
     ClusterMap, ContainerChange, ContainerOptions, ControlRequest, GENERATION, GroupId, NodeName, RaftId, Settings,
 };
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
@@ -86,14 +91,17 @@ fn is_upgraded_midway(seed: u64) -> bool {
 /// The process of a node.
 pub struct Running {
     pub groups: Arc<Groups>,
+    pub node: DataNode,
+    /// This and the next two are parts of `node`, for scenarios and invariants. Clients use [`crate::api`].
     pub replicas: Arc<Replicas>,
     pub timestamps: Timestamps,
     pub coordinator: Coordinator,
     /// The map that the process uses.
     pub map: watch::Receiver<Option<Arc<ClusterMap>>>,
     control: Option<ControlRole>,
-    /// What the control plane can call on the peer port.
-    services: Routes,
+    peer_services: Routes,
+    client_services: Routes,
+    http: OnceLock<Arc<HttpApi>>,
     tasks: Vec<JoinHandle<()>>,
     link_task: Option<JoinHandle<()>>,
     dying: Arc<AtomicBool>,
@@ -125,6 +133,8 @@ pub struct Node {
     /// Why the control plane does not accept the node.
     pub refusal: Mutex<Option<PublicError>>,
     pub(crate) datadb: Mutex<Arc<MemoryKv>>,
+    /// A file of the database fails its checksum, until the scrub erases the database.
+    pub has_damaged_file: Arc<AtomicBool>,
     running: Mutex<Option<Arc<Running>>>,
     /// Held while the process is started or stopped.
     process_lock: tokio::sync::Mutex<()>,
@@ -167,7 +177,7 @@ pub struct World {
     generation: AtomicU32,
     /// The newest cluster map.
     agreed: Mutex<Option<Arc<ClusterMap>>>,
-    /// The folder for snapshots that are being received.
+    /// The data directories, with the few files that nodes keep outside their databases.
     folder: tempfile::TempDir,
     seed: u64,
 }
@@ -218,6 +228,7 @@ impl World {
                 refusal: Mutex::default(),
                 shard_call_delay_ms: AtomicU64::new(0),
                 datadb: Mutex::default(),
+                has_damaged_file: Arc::default(),
                 running: Mutex::default(),
                 process_lock: tokio::sync::Mutex::default(),
             }
@@ -379,10 +390,4 @@ impl World {
     pub fn leader_of(&self, group: GroupId) -> Option<RaftGroup> {
         self.leading(group)?.groups.get(group)
     }
-}
-
-/// Runs work on other threads to its end, while the simulation stands still. Otherwise the results of a run would
-/// depend on how fast the threads are.
-pub(crate) fn run_to_end<T>(work: impl Future<Output = T>) -> T {
-    futures::executor::block_on(tokio::task::coop::unconstrained(work))
 }

@@ -20,6 +20,7 @@ use tokio::time::{sleep, timeout};
 use tonic::Status;
 use tonic::body::Body;
 use tonic::codegen::http::{Request, Response};
+use tonic::service::Routes;
 use tower::ServiceExt;
 
 const KEEP_ALIVE: Duration = Duration::from_millis(CALL_TIMEOUT_MS);
@@ -50,21 +51,25 @@ impl Dialer for SimDialer {
     }
 }
 
-fn refused() -> Status {
+pub(super) fn refused() -> Status {
     Status::from_error(Box::new(tonic::ConnectError(Box::new(Error::from(ErrorKind::ConnectionRefused)))))
 }
 
-fn reset() -> Status {
+pub(super) fn reset() -> Status {
     Status::from_error(Box::new(Error::from(ErrorKind::ConnectionReset)))
 }
 
-async fn until_ended(mut has_ended: watch::Receiver<bool>) {
+pub(super) async fn until_ended(mut has_ended: watch::Receiver<bool>) {
     drop(has_ended.wait_for(|has_ended| *has_ended).await);
 }
 
 /// The handler stops when its process dies, or when its caller stops waiting.
-async fn serve(server: Arc<Running>, request: Request<Body>) -> Result<Response<Body>, Status> {
-    let served = server.services.clone().oneshot(request);
+pub(super) async fn serve(
+    server: &Running,
+    services: Routes,
+    request: Request<Body>,
+) -> Result<Response<Body>, Status> {
+    let served = services.oneshot(request);
     let has_ended = server.has_ended.subscribe();
     tokio::select! {
         biased;
@@ -75,7 +80,7 @@ async fn serve(server: Arc<Running>, request: Request<Body>) -> Result<Response<
 
 /// The way between two nodes. A call of a node to itself needs none.
 #[derive(Clone)]
-struct Route {
+pub(super) struct Route {
     network: Arc<SimNetwork>,
     client: u64,
     server: u64,
@@ -98,7 +103,7 @@ impl Route {
 }
 
 /// The frames that are ready travel with the head of the response, and later ones each on their own.
-fn deliver(body: Body, route: Option<Route>, server_ended: watch::Receiver<bool>) -> Body {
+pub(super) fn deliver(body: Body, route: Option<Route>, server_ended: watch::Receiver<bool>) -> Body {
     let mut frames = StreamExt::fuse(BodyStream::new(body));
     let ready: Vec<_> = std::iter::from_fn(|| frames.next().now_or_never().flatten()).collect();
     let later = stream::unfold(Some(frames), move |frames| {
@@ -148,6 +153,8 @@ impl SimDialer {
             Caller::Process { .. } | Caller::Operator => None,
         };
         let (head, body) = request.into_parts();
+        // A duplicate stands for a retry, and forwarded calls are sent only once.
+        let may_be_retried = !head.uri.path().contains("ForwardService");
         // This request stays open for as long as its response, so it cannot be recorded and repeated.
         let (request, recorded) = if head.uri.path().ends_with("/Fragments") {
             (Request::from_parts(head, body), None)
@@ -158,7 +165,8 @@ impl SimDialer {
         if let Some(Route { network, client, .. }) = &route {
             timeout(Duration::from_millis(connect_ms), network.connect(server)).await.map_err(|_| refused())?;
             let arrives = network.arrives(*client, server).await;
-            if let Some((recorded, delay)) = recorded.zip(if arrives { network.again() } else { network.late() }) {
+            let again = || network.again().filter(|_| may_be_retried);
+            if let Some((recorded, delay)) = recorded.zip(if arrives { again() } else { network.late() }) {
                 world.expect_late_request(delay);
                 tokio::spawn(send_later(self.world.clone(), *client, at, delay, recorded));
             }
@@ -172,7 +180,7 @@ impl SimDialer {
         }
         let running = world.running(at).ok_or_else(refused)?;
         let server_ended = running.has_ended.subscribe();
-        let response = serve(running, request).await;
+        let response = serve(&running, running.peer_services.clone(), request).await;
         let response = response.map(|response| response.map(|body| deliver(body, route.clone(), server_ended)));
         if let Some(Route { network, client, .. }) = &route {
             network.travel(server, *client).await;
@@ -192,6 +200,6 @@ async fn send_later(world: Weak<World>, client: u64, at: usize, delay: Duration,
     if world.network.arrives(client, world.nodes[at].id).await
         && let Some(running) = world.running(at)
     {
-        drop(serve(running, replay(request)).await);
+        drop(serve(&running, running.peer_services.clone(), replay(request)).await);
     }
 }

@@ -1,24 +1,23 @@
 //! Starts and ends the processes of nodes.
 
 use super::checked_clock::CheckedClock;
-use super::control_plane::{Linked, Scripted};
+use super::config::cluster_id;
+use super::control_plane::{ExpectsEqualReplicas, Linked, Scripted};
 use super::controllers::{ControlRole, SimReporter};
+use super::engine::SimEngine;
 use super::peer_port::{Caller, SimDialer};
-use super::{Running, World};
+use super::{Running, World, client_port};
 use phoenixmldb_controller::link::{follow_settings, tuning};
-use phoenixmldb_coordinator::{ControlPlane, Coordinator, Router};
+use phoenixmldb_node::data_node::Internals;
 use phoenixmldb_node::limits::CONNECT_TIMEOUT_MS;
-use phoenixmldb_node::oracle_search::OracleSearch;
-use phoenixmldb_node::replicas::{Replicas, ReplicasConfig};
-use phoenixmldb_node::rpc::ShardRpc;
-use phoenixmldb_node::timestamps::Timestamps;
-use phoenixmldb_node::transport::{ClockGroup, NodeTransport, Peers};
-use phoenixmldb_raft::testing::{Dice, SimLog};
+use phoenixmldb_node::transport::Peers;
+use phoenixmldb_node::{ControlPlane, DataNode, DataNodeConfig, Environment};
+use phoenixmldb_raft::testing::Dice;
 use phoenixmldb_raft::{ClusterClock, Groups, GroupsConfig};
-use phoenixmldb_store::{Batch, Kv, KvError, MemoryKv, Snapshot};
 use phoenixmldb_types::clock::Clock;
-use std::sync::Arc;
+use phoenixmldb_types::limits::TRANSACTION_BYTES_MAX;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::Instant;
@@ -33,28 +32,8 @@ const RESIGN_LIMIT: Duration = Duration::from_secs(3);
 /// How fast the clocks of nodes run, in percent of simulated time: as far apart as leases allow.
 const CLOCK_RATES_PERCENT: [u32; 3] = [90, 100, 110];
 
-/// A datadb on the same disk as the log. It can only flush if the disk has room and power.
-struct SimKv {
-    memory: Arc<MemoryKv>,
-    disk: SimLog,
-}
-
-impl Kv for SimKv {
-    fn snapshot(&self) -> Box<dyn Snapshot + '_> {
-        self.memory.snapshot()
-    }
-
-    fn write(&self, batch: Batch) -> Result<(), KvError> {
-        self.memory.write(batch)
-    }
-
-    fn flush(&self) -> Result<(), KvError> {
-        if !self.disk.is_writable() {
-            return Err(KvError::Database { what: "flushing", reason: "the disk has no room or no power".to_owned() });
-        }
-        self.memory.flush()
-    }
-}
+/// Small, so that caches often have to do without the list of recent commits.
+const RECENT_COMMITS_BYTES_MAX: usize = 2_048;
 
 fn installed(running: &Running) -> u64 {
     running.groups.all().iter().map(|group| group.metrics().snapshots_installed_total).sum()
@@ -126,60 +105,38 @@ impl World {
             tokio::spawn(groups.compare_clocks(cluster_clock.clone(), map.clone())),
         ];
         self.network.attach(&groups);
-        let kv: Arc<dyn Kv> = Arc::new(SimKv { memory: node.datadb.lock().clone(), disk: node.log.clone() });
-        let (counters, spool) = (Arc::default(), self.folder.path().join(node.name.as_str()));
-        let (clock, own) = (cluster_clock, node.name.clone());
-        let (groups_here, history_ms) = (groups.clone(), self.config.history_ms);
-        let config = ReplicasConfig {
-            own,
-            groups: groups_here,
-            kv,
-            clock,
-            map: map.clone(),
-            counters,
-            spool,
-            history_ms,
-            auto_index: true,
-            column_documents_min: self.config.column_documents_min,
-            // Small, so that caches often have to do without the list.
-            recent_commits_bytes_max: 2_048,
-        };
-        let replicas = Replicas::new(config);
-        let dialer = SimDialer {
-            world: Arc::downgrade(self),
-            caller: Caller::Process { id: node.id, has_ended: has_ended.subscribe() },
-        };
-        let peers = Arc::new(Peers::over(move |address| dialer.connect(address, CONNECT_TIMEOUT_MS)));
-        let members = ClockGroup::new(node.name.clone(), "sim".to_owned(), replicas.clone(), peers.clone());
-        let search = OracleSearch::new(node.name.clone(), replicas.clone(), Box::new(members));
-        let source = Arc::new(CheckedClock { world: Arc::downgrade(self), search });
-        let timestamps = Timestamps::start(source, &tokio::runtime::Handle::current());
-        let transport =
-            NodeTransport::new(node.name.clone(), "sim".to_owned(), replicas.clone(), timestamps.clone(), peers);
-        let router = Arc::new(Router::new(node.name.clone(), map.clone()));
         let control_plane: Arc<dyn ControlPlane> = match &control {
             Some(control) => Arc::new(Linked(control.link.clone())),
             None => Arc::new(Scripted { world: Arc::downgrade(self), at }),
         };
-        let coordinator = Coordinator::new(router, transport, control_plane).pausing_for_engine();
-        replicas.set_coordinator(coordinator.clone());
-        let (tended, asked) = (replicas.clone(), timestamps.clone());
-        tasks.push(tokio::spawn(async move {
-            if let Err(fault) = tended.run(asked).await {
-                on_fault(fault.to_string());
-            }
-        }));
-        let mut services = RoutesBuilder::default();
-        ShardRpc::new("sim".to_owned(), replicas.clone(), timestamps.clone(), Arc::default(), coordinator.clone())
-            .add_to(&mut services);
+        let data = self.folder.path().join(node.id.to_string());
+        std::fs::create_dir_all(&data).expect("the simulation may write to its temporary directory");
+        let config = DataNodeConfig {
+            name: node.name.clone(),
+            cluster_id: cluster_id(),
+            data,
+            groups: groups.clone(),
+            clock: cluster_clock,
+            map: map.clone(),
+            control: control_plane,
+            comparisons: Arc::new(ExpectsEqualReplicas(self.history.clone())),
+            transaction_bytes_max: TRANSACTION_BYTES_MAX,
+            slow_query: None,
+            auto_index: true,
+            query_limits: Default::default(),
+            on_fatal: Arc::new(on_fault),
+        };
+        let data_node = DataNode::start(config, self.environment(at, has_ended.subscribe()));
+        let mut peer_services = RoutesBuilder::default();
+        data_node.add_peer_services(&mut peer_services);
         let link_task = control.as_ref().map(|control| {
-            control.service(node.id).add_to(&mut services);
+            control.service(node.id).add_to(&mut peer_services);
             tasks.push(tokio::spawn(control.controller.clone().run(map.clone())));
-            let reporter =
-                SimReporter { world: Arc::downgrade(self), at, replicas: replicas.clone(), started: Instant::now() };
+            let metrics = data_node.metrics().clone();
+            let reporter = SimReporter { world: Arc::downgrade(self), at, metrics, started: Instant::now() };
             tokio::spawn(control.link.clone().run(groups.clone(), Box::new(reporter)))
         });
-        let services = services.routes().prepare();
+        let Internals { coordinator, replicas, timestamps } = data_node.internals();
         let running = Running {
             groups,
             replicas,
@@ -187,13 +144,37 @@ impl World {
             coordinator,
             map,
             control,
-            services,
+            peer_services: peer_services.routes().prepare(),
+            client_services: client_port::services(&data_node),
+            http: OnceLock::new(),
+            node: data_node,
             tasks,
             link_task,
             dying,
             has_ended,
         };
         *node.running.lock() = Some(Arc::new(running));
+    }
+
+    /// The disk and the network of a process.
+    fn environment(self: &Arc<Self>, at: usize, has_ended: watch::Receiver<bool>) -> Environment {
+        let node = &self.nodes[at];
+        let world = Arc::downgrade(self);
+        let dialer = SimDialer { world: world.clone(), caller: Caller::Process { id: node.id, has_ended } };
+        let engine = SimEngine {
+            memory: node.datadb.lock().clone(),
+            disk: node.log.clone(),
+            has_damaged_file: node.has_damaged_file.clone(),
+            corruption: Default::default(),
+        };
+        Environment {
+            engine: Arc::new(engine),
+            peers: Peers::over(move |address| dialer.connect(address, CONNECT_TIMEOUT_MS)),
+            wrap_oracle: Box::new(move |search| Arc::new(CheckedClock { world, search })),
+            history_ms: self.config.history_ms,
+            column_documents_min: self.config.column_documents_min,
+            recent_commits_bytes_max: RECENT_COMMITS_BYTES_MAX,
+        }
     }
 
     /// Stops a node as a signal does: it transfers its leaderships, and tells the control leader.
@@ -225,6 +206,7 @@ impl World {
         self.network.detach(node.id);
         node.log.crash();
         running.has_ended.send_replace(true);
+        running.node.stop_background_tasks();
         for task in running.tasks.iter().chain(&running.link_task) {
             task.abort();
         }

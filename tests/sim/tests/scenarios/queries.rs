@@ -1,7 +1,4 @@
 //! What queries return while shards are lost, idle or failing over.
-//!
-//! The simulation can only run queries that are evaluated on the shards. One that fetches documents, or that reads the
-//! writes of its own transaction, blocks forever: see `Coordinator::pausing_for_engine`.
 
 use crate::data_loss::two_of_a_shard;
 use crate::operated::{DOCUMENTS, nodes, operate};

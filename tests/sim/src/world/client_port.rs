@@ -1,0 +1,72 @@
+//! The client port of a simulated node: the production gRPC services and HTTP API, without logins.
+//!
+//! The network spares the calls of clients. They fail only if their node is down, or dies before it responds.
+
+use super::peer_port::{deliver, refused, reset, serve, until_ended};
+use super::{Running, World};
+use axum::routing::post;
+use axum::{Extension, Router};
+use futures::FutureExt;
+use phoenixmldb_access::Call;
+use phoenixmldb_http::{HttpApi, NodeResources};
+use phoenixmldb_node::DataNode;
+use phoenixmldb_raft::peer_channel::PeerChannel;
+use std::sync::Arc;
+use tonic::Status;
+use tonic::service::{Routes, RoutesBuilder};
+
+/// Far more than the bodies of all simulated clients.
+const BODIES_BYTES_MAX: usize = 64 << 20;
+
+/// The services behind a gate that admits everybody, as that of an open cluster does.
+pub(super) fn services(node: &DataNode) -> Routes {
+    let mut services = RoutesBuilder::default();
+    node.add_client_services(&mut services);
+    // The HTTP API asks who is calling before it reads a body. Five zeros are an empty gRPC message.
+    let anonymous = async || ([("content-type", "application/grpc"), ("grpc-status", "0")], [0_u8; 5]);
+    let router = services.routes().into_axum_router();
+    let router = router.route("/phoenixmldb.admin.v1.AccessService/WhoAmI", post(anonymous));
+    Routes::from(router.layer(Extension(Call::unrestricted()))).prepare()
+}
+
+impl Running {
+    /// Built on first use, because reading the routing table takes longer than the rest of a start.
+    fn http(&self) -> Arc<HttpApi> {
+        let build = || {
+            let router: Router = self.client_services.clone().into_axum_router();
+            let create_file = Arc::new(|| Err(std::io::Error::other("temporary files are not simulated")));
+            let resources = NodeResources { bodies_bytes_max: BODIES_BYTES_MAX, create_file };
+            Arc::new(HttpApi::new(router.clone(), router, self.map.clone(), resources))
+        };
+        self.http.get_or_init(build).clone()
+    }
+}
+
+impl World {
+    /// Carries gRPC calls to whichever process runs on a node at the time.
+    pub(crate) fn client_channel(self: &Arc<Self>, at: usize) -> PeerChannel {
+        let world = self.clone();
+        PeerChannel::new(move |request| {
+            let running = world.running(at);
+            let call = async move {
+                let running = running.ok_or_else(refused)?;
+                let response = serve(&running, running.client_services.clone(), request).await?;
+                Ok(response.map(|body| deliver(body, None, running.has_ended.subscribe())))
+            };
+            call.boxed()
+        })
+    }
+
+    pub(crate) async fn http(
+        &self,
+        at: usize,
+        request: axum::extract::Request,
+    ) -> Result<axum::response::Response, Status> {
+        let running = self.running(at).ok_or_else(refused)?;
+        tokio::select! {
+            biased;
+            () = until_ended(running.has_ended.subscribe()) => Err(reset()),
+            response = running.http().handle(request) => Ok(response),
+        }
+    }
+}
