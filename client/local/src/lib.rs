@@ -40,7 +40,7 @@ pub async fn wait_for(
             let next = "read the node logs (*.log) next to the data directories";
             return Err(LocalError { is_timeout: true, ..LocalError::new(why, next) });
         }
-        tokio::time::sleep(Duration::from_millis(50)).await;
+        tokio::time::sleep(Duration::from_millis(100)).await;
     }
 }
 

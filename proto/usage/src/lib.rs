@@ -136,6 +136,10 @@ fn without_empty_variables(grammar: Command) -> Command {
 /// Parses a command line. Its first word is the name of the program.
 pub fn parse_line(grammar: Command, line: &[OsString]) -> Result<ArgMatches, NothingToRun> {
     let mut grammar = without_empty_variables(grammar);
+    // Building every subcommand takes far longer than parsing, and only help and errors need it.
+    if let Ok(matches) = grammar.clone().try_get_matches_from(line) {
+        return Ok(matches);
+    }
     grammar.build();
     let error = match grammar.clone().try_get_matches_from(line) {
         Ok(matches) => return Ok(matches),
