@@ -16,6 +16,7 @@ mod discarded_replicas;
 mod failover;
 mod feed;
 mod first_leader;
+mod forwarded_calls;
 mod idempotent_commits;
 mod locks;
 mod log_bound;
@@ -28,6 +29,7 @@ mod quorum_loss;
 mod rebalance;
 mod replica_moves;
 mod splits;
+mod timeouts;
 mod transactions;
 mod voters;
 
