@@ -6,8 +6,8 @@
 //!   …              ─┘
 //! ```
 //!
-//! They need root and `ip`; faults also need `nft` and `/dev/net/tun`. Tests are skipped with a message where these are
-//! missing.
+//! They need root and `ip`; faults also need `nft` and `/dev/net/tun`. Their tests are left to CI, and are skipped with a
+//! message where these are missing.
 
 use crate::slow_link::SlowLink;
 use std::path::{Path, PathBuf};
@@ -24,9 +24,13 @@ const BRIDGE: &str = "10.0.0.254";
 
 /// The command that starts the server of a host, in a cluster of `nodes` servers with both roles.
 #[must_use]
-pub fn server_command(host: u32, nodes: u32) -> String {
+pub fn server_command(host: u32, nodes: u32, flags: &[&str]) -> String {
     let peers: Vec<String> = (1..=nodes).filter(|n| *n != host).map(|n| format!("node{n}:5433")).collect();
-    format!("phoenixmldb-server --cluster --node-id node{host} --peers {} --data /data/node{host}", peers.join(","))
+    let peers = peers.join(",");
+    format!(
+        "phoenixmldb-server --cluster --node-id node{host} --peers {peers} --data /data/node{host} {}",
+        flags.join(" ")
+    )
 }
 
 /// Hosts, and all that runs on them, are removed on drop.
@@ -192,13 +196,14 @@ impl Hosts {
             child.wait().unwrap();
         }
         // The kernel releases the disk a moment after the process has ended.
-        let deadline = Instant::now() + Duration::from_secs(10);
+        let deadline = Instant::now() + Duration::from_secs(60);
         let used = |disk: &Path| {
             let output = Command::new("losetup").arg("-j").arg(disk).output();
             output.is_ok_and(|output| !output.stdout.is_empty())
         };
         while self.disk_file(host).exists() && used(&self.disk_file(host)) {
             assert!(Instant::now() < deadline, "the disk of node{host} is still in use");
+            std::thread::sleep(crate::POLL_PAUSE_MIN);
         }
     }
 
@@ -275,7 +280,17 @@ impl Hosts {
                 return status;
             }
             assert!(Instant::now() < deadline, "not {state} within 60 s: {}", self.describe());
+            std::thread::sleep(crate::POLL_PAUSE_MAX);
         }
+    }
+
+    /// Waits until all shards have three equal copies.
+    pub async fn until_copies_are_equal(&self) {
+        crate::until("every shard has three equal copies", || async {
+            let (code, checked, _) = self.run(1, "phoenixmldb-cluster check --shards");
+            crate::shows_equal_copies(&checked) && code == 0
+        })
+        .await;
     }
 
     /// The status of the cluster, and the last lines of every server's log.

@@ -4,8 +4,10 @@
 //! |---|---|
 //! | this one | clusters and databases in a temporary folder, commands, waiting |
 //! | [`answers`] | results of queries, for comparisons |
+//! | [`drills`] | ends the servers that recovery drills have started |
 //! | [`hosts`] | several hosts on one machine, and faults of their networks and disks |
 //! | `slow_link` | a network link that delays packets |
+//! | [`load`] | a light load that checks its own writes |
 //! | [`http`] | pages over HTTP |
 //! | [`metrics`] | pages of metrics, checked against the rules of their format |
 //! | [`recorder`] | keeps what passes on the way to a port |
@@ -19,8 +21,10 @@
 #![allow(missing_docs)] // only our own tests import this crate
 
 pub mod answers;
+pub mod drills;
 pub mod hosts;
 pub mod http;
+pub mod load;
 pub mod metrics;
 pub mod random;
 pub mod recorder;
@@ -29,13 +33,12 @@ pub mod secrets;
 mod slow_link;
 pub mod wall_clock;
 
-pub use phoenixmldb_scale::{drill_size, is_long_run};
+pub use phoenixmldb_scale::{drill_size, is_ci_run, is_long_run, left_to_ci, left_to_long, skipped};
 
 use phoenixmldb_client::admin_v1::ClusterSnapshot;
 use phoenixmldb_client::v1::Consistency;
 use phoenixmldb_client::{Client, ClusterClientOptions, Code, RetryPolicy};
 use phoenixmldb_local::{LocalCluster, LocalNode, free_ports};
-use std::io::Write;
 use std::path::Path;
 use std::process::{Command, Output};
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -45,19 +48,38 @@ use tokio::sync::{Semaphore, SemaphorePermit};
 /// Longer timeouts, for machines that run many tests at once. The long drills use the default ones.
 pub const LONG_TIMEOUTS: &[&str] = &["--election-timeout", "400-800ms", "--heartbeat-interval", "100ms"];
 
+/// Election timeouts that a busy machine does not reach, so that only the faults of a test cause elections.
+pub const PATIENT_TIMEOUTS: &[&str] = &["--election-timeout", "1000-1500ms", "--heartbeat-interval", "100ms"];
+
+/// The shards of a [`SMALL_CLUSTER`]: one for each of three nodes to lead.
+pub const SHARDS: usize = 3;
+
+/// The flags of a cluster with [`PATIENT_TIMEOUTS`] and only [`SHARDS`] shards.
+pub const SMALL_CLUSTER: &[&str] =
+    &["--election-timeout", "1000-1500ms", "--heartbeat-interval", "100ms", "--shards", "3"];
+
 /// Under `cargo test`, one permit for each cluster test that may run concurrently. More would starve elections of CPU
 /// time on a small machine. nextest runs each test in its own process, and `.config/nextest.toml` does the same there.
 const CONCURRENT_TESTS: u32 = 2;
 static TURNS: Semaphore = Semaphore::const_new(CONCURRENT_TESTS as usize);
+
+/// The pauses between two checks of a condition grow, because a check often starts a process, and competes with what it waits for.
+const POLL_PAUSE_MIN: Duration = Duration::from_millis(20);
+const POLL_PAUSE_MAX: Duration = Duration::from_millis(250);
 
 /// Waits until the test may start its processes, next to those of another test.
 pub async fn turn() -> SemaphorePermit<'static> {
     TURNS.acquire().await.unwrap()
 }
 
-/// Waits until no other cluster test runs. For tests that assert on latency, rates or the default election timeouts.
+/// Waits until no other cluster test runs. Only for long runs, which may assert on latency, rates or elections.
 pub async fn alone() -> SemaphorePermit<'static> {
     TURNS.acquire_many(CONCURRENT_TESTS).await.unwrap()
+}
+
+/// [`alone`] in a long run, and otherwise [`turn`].
+pub async fn turn_or_alone_if_long() -> SemaphorePermit<'static> {
+    if is_long_run() { alone().await } else { turn().await }
 }
 
 /// A client with the default retry policy.
@@ -102,6 +124,11 @@ pub fn documented_status(cluster: &str, status: &str) -> String {
 /// Starts a single database in `folder`. Returns it with a client.
 pub async fn single(folder: &Path) -> (LocalNode, Client) {
     single_with(folder, &[]).await
+}
+
+/// As [`single`], with only two shards.
+pub async fn small_single(folder: &Path) -> (LocalNode, Client) {
+    single_with(folder, &["--shards", "2"]).await
 }
 
 /// As [`single`], with more flags.
@@ -190,13 +217,23 @@ pub async fn until<F: Future<Output = bool>>(what: &str, condition: impl FnMut()
     within(Duration::from_secs(60), what, condition).await;
 }
 
-/// Waits until all 16 shards have three equal copies. The check fails while a copy is being created or is starting.
+/// Whether the output of `check --shards` shows three equal copies of every shard.
+///
+/// # Panics
+///
+/// If it shows copies that differ.
+#[must_use]
+pub fn shows_equal_copies(checked: &str) -> bool {
+    assert!(!checked.contains("DIFFERENT"), "{checked}");
+    let shards = Vec::from_iter(checked.lines().filter(|line| line.starts_with(|c: char| c.is_ascii_digit())));
+    !shards.is_empty() && shards.iter().all(|shard| shard.contains("3 equal"))
+}
+
+/// Waits until all shards have three equal copies. The check fails while a copy is being created or is starting.
 pub async fn until_copies_are_equal(at: &[String]) {
     until("every shard has three equal copies", || async {
         let output = cli(at, &["check", "--shards"]);
-        let checked = String::from_utf8_lossy(&output.stdout);
-        assert!(!checked.contains("DIFFERENT"), "{checked}");
-        output.status.success() && checked.matches("3 equal").count() == 16
+        shows_equal_copies(&String::from_utf8_lossy(&output.stdout)) && output.status.success()
     })
     .await;
 }
@@ -204,23 +241,12 @@ pub async fn until_copies_are_equal(at: &[String]) {
 /// Like [`until`], with another time limit.
 pub async fn within<F: Future<Output = bool>>(limit: Duration, what: &str, mut condition: impl FnMut() -> F) {
     let deadline = tokio::time::Instant::now() + limit;
+    let mut pause = POLL_PAUSE_MIN;
     while !condition().await {
         assert!(tokio::time::Instant::now() < deadline, "{what} did not happen within {limit:?}");
-        tokio::time::sleep(Duration::from_millis(20)).await;
+        tokio::time::sleep(pause).await;
+        pause = POLL_PAUSE_MAX.min(2 * pause);
     }
-}
-
-/// The rate of heartbeats that a group's leader (the node at `leader`) sends to a follower, measured for three seconds.
-pub async fn heartbeats_per_second(leader: &str, group: &str, follower: &str) -> f64 {
-    let sent = || async {
-        let scraped = metrics::scrape(leader, "/metrics").await;
-        let labels = [("group", group), ("follower", follower)];
-        (tokio::time::Instant::now(), scraped.value("phoenixmldb_raft_heartbeats_sent_total", &labels).unwrap())
-    };
-    let (begun, before) = sent().await;
-    tokio::time::sleep(Duration::from_secs(3)).await;
-    let (ended, after) = sent().await;
-    (after - before) / (ended - begun).as_secs_f64()
 }
 
 /// Sends a signal to processes. `STOP` and `CONT` simulate a machine that hangs; `STOP` returns once no thread runs.
@@ -240,14 +266,6 @@ fn has_running_thread(pid: u32) -> bool {
         // A thread that waits for the disk (D) stops as soon as the disk answers.
         ["State:\tR", "State:\tS"].iter().any(|state| status.contains(state))
     })
-}
-
-/// Reports that a test cannot run on this machine. Writes to standard error directly, because the test runner hides the
-/// output of tests that pass. Fails in a long run, whose purpose are these tests.
-pub fn skipped(why: &str) {
-    let test = std::thread::current().name().unwrap_or_default().to_owned();
-    assert!(!is_long_run(), "{test} is skipped in a long run: {why}");
-    std::io::stderr().write_all(format!("SKIPPED {test}: {why}\n").as_bytes()).unwrap();
 }
 
 /// Runs a server that has to end by itself. Returns its exit code and its standard error.

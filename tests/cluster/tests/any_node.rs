@@ -1,5 +1,6 @@
 //! What a client behind a load balancer relies on: any node serves any call, write ids hold across nodes, and listings and
 //! results need no post-processing. The calls are raw gRPC, because the client library would follow redirects.
+//! The simulation tests what happens when a coordinator hangs or is killed.
 
 use phoenixmldb_client::v1::document_service_client::DocumentServiceClient;
 use phoenixmldb_client::v1::query_service_client::QueryServiceClient;
@@ -13,10 +14,9 @@ use phoenixmldb_client::v1::{
 };
 use phoenixmldb_client::{Client, Code};
 use phoenixmldb_cluster_tests::secrets::{PASSWORD, refusal, user};
-use phoenixmldb_cluster_tests::{formed, healthy, http, signal, stored, turn, until};
+use phoenixmldb_cluster_tests::{SMALL_CLUSTER, formed, stored, turn, until};
 use phoenixmldb_local::LocalCluster;
 use phoenixmldb_proto::PublicError;
-use std::cell::Cell;
 use tonic::Status;
 use tonic::transport::{Channel, Endpoint};
 
@@ -111,7 +111,7 @@ impl Node {
 }
 
 async fn start(folder: &std::path::Path) -> (LocalCluster, Client, [Node; 3]) {
-    let mut cluster = LocalCluster::combined(folder, 3, &[]).unwrap();
+    let mut cluster = LocalCluster::combined(folder, 3, SMALL_CLUSTER).unwrap();
     let client = formed(&mut cluster).await;
     client.create_container("c", ContainerOptions::default(), false).await.unwrap();
     client.put_document("c", "counter.xml", "<n>0</n>").await.unwrap();
@@ -371,81 +371,4 @@ async fn forwarded_calls_have_the_rights_of_their_user(open: &Client, cluster: &
         let foreign = at(node, "anna").resume(transaction.transaction_id());
         assert_eq!(refusal(foreign.get("c", "counter.xml").await).code, Code::TxnNotFound);
     }
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn commits_are_settled_when_their_coordinator_hangs() {
-    let _turn = turn().await;
-    let folder = tempfile::tempdir().unwrap();
-    let (mut cluster, client, [first, second, third]) = start(folder.path()).await;
-    let committed = first.attempt(1).await;
-    second.execute(&committed, INCREMENT).await.unwrap();
-    let commit = second.commit(&committed).await.unwrap();
-    let open = first.begin().await;
-    second.put(&open, "open.xml", "<o/>", None).await.unwrap();
-
-    let pid = cluster.nodes[0].pid().unwrap();
-    signal("STOP", &[pid]);
-    let (put, query, repeated, lost) = tokio::join!(
-        second.put(&open, "late.xml", "<l/>", None),
-        second.execute(&open, "1"),
-        third.commit(&committed),
-        third.commit(&open),
-    );
-    signal("CONT", &[pid]);
-    assert_eq!(error(put).get("leader_address"), Some(&*cluster.nodes[0].client));
-    assert_eq!(error(query).code, Code::OutcomeUnknown);
-    assert_eq!(repeated.unwrap().commit_timestamp, commit.commit_timestamp);
-    assert_eq!(error(lost).code, Code::TxnAborted);
-    assert_eq!(error(first.commit(&open).await).code, Code::TxnAborted, "the abort is final");
-
-    cluster.nodes[0].kill().unwrap();
-    assert_eq!(second.state(&committed).await, "committed");
-    let recorded = third.begin_once(1, "request").await.unwrap().earlier_commit.unwrap();
-    assert_eq!(recorded.commit_timestamp, commit.commit_timestamp);
-    assert_eq!(stored(&client, "c", "counter.xml").await.unwrap(), "<n>1</n>");
-    assert_eq!(stored(&client, "c", "open.xml").await, None);
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn contended_updates_apply_once_while_their_leader_is_killed() {
-    let _turn = turn().await;
-    let folder = tempfile::tempdir().unwrap();
-    let (mut cluster, client, _) = start(folder.path()).await;
-    let acknowledged = Cell::new(0_u64);
-    let unknown = Cell::new(0_u64);
-    for victim in 0..3 {
-        let survivors = [1, 2].map(|offset| cluster.nodes[(victim + offset) % 3].client.clone());
-        let is_done = Cell::new(false);
-        let write = async |address: &String| {
-            while !is_done.get() {
-                let request = http::request(address, "POST /v1/update").header("Accept", "application/json");
-                let page = request.body("application/xquery", INCREMENT).send().await;
-                if page.status == 200 {
-                    acknowledged.update(|count| count + 1);
-                } else if page.body.contains("OUTCOME_UNKNOWN") {
-                    unknown.update(|count| count + 1);
-                }
-                assert!(!page.body.contains("NOT_LEADER") && !page.body.contains("TXN_NOT_FOUND"), "{}", page.body);
-            }
-        };
-        let progress = async || {
-            let wanted = acknowledged.get() + 20;
-            until("updates commit", || async { acknowledged.get() >= wanted }).await;
-        };
-        let kill = async {
-            progress().await;
-            cluster.nodes[victim].kill().unwrap();
-            progress().await;
-            is_done.set(true);
-        };
-        tokio::join!(futures::future::join_all(survivors.iter().cycle().take(6).map(write)), kill);
-        cluster.nodes[victim].start().unwrap();
-        healthy(&client).await;
-    }
-    let total: u64 = client.query("string(doc('c/counter.xml'))").await.unwrap().items[0].text.parse().unwrap();
-    assert!(
-        (acknowledged.get()..=acknowledged.get() + unknown.get()).contains(&total),
-        "{total}, {acknowledged:?}, {unknown:?}"
-    );
 }

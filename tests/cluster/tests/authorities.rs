@@ -1,11 +1,13 @@
 //! The authority of a cluster: a company signs it, and it outlives the certificates of all nodes.
 
 use phoenixmldb_cluster_tests::secrets::write_private;
-use phoenixmldb_cluster_tests::{LONG_TIMEOUTS, cli, formed, ok, refused, single, skipped, turn, until};
+use phoenixmldb_cluster_tests::{
+    SMALL_CLUSTER, cli, formed, left_to_ci, ok, refused, skipped, small_single, turn, until,
+};
 use phoenixmldb_local::LocalCluster;
 use phoenixmldb_tls::{Authority, CERTIFICATE_MS, Certificate, new_key};
 use phoenixmldb_types::clock::{Clock, SystemClock};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
 
 /// The authority that signs nodes, from the folder of a controller.
@@ -17,19 +19,10 @@ fn authority(folder: &Path) -> Authority {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_cluster_comes_back_after_all_its_certificates_have_ended() {
-    restart_with_certificates_from(SystemClock.wall_ms() - 2 * CERTIFICATE_MS).await;
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_cluster_replaces_certificates_that_are_not_yet_valid() {
-    restart_with_certificates_from(SystemClock.wall_ms() + 2 * CERTIFICATE_MS).await;
-}
-
-async fn restart_with_certificates_from(issued_ms: u64) {
+async fn a_cluster_comes_back_when_none_of_its_certificates_is_valid() {
     let _turn = turn().await;
     let folder = tempfile::tempdir().unwrap();
-    let mut cluster = LocalCluster::combined(folder.path(), 3, LONG_TIMEOUTS).unwrap();
+    let mut cluster = LocalCluster::combined(folder.path(), 3, SMALL_CLUSTER).unwrap();
     drop(formed(&mut cluster).await);
     let at = cluster.endpoints();
     for level in ["tls", "peers"] {
@@ -40,15 +33,23 @@ async fn restart_with_certificates_from(issued_ms: u64) {
         folders.iter().all(|node| node.join("tls/authorities.json").exists())
     })
     .await;
-    cluster.stop().unwrap();
+    let now_ms = SystemClock.wall_ms();
+    let have_ended = now_ms - 2 * CERTIFICATE_MS;
+    let are_not_yet_valid = now_ms + 2 * CERTIFICATE_MS;
+    for issued_ms in [have_ended, are_not_yet_valid] {
+        restart_with_certificates_from(&mut cluster, &folders, issued_ms).await;
+    }
+}
 
-    for node in &folders {
+async fn restart_with_certificates_from(cluster: &mut LocalCluster, folders: &[PathBuf], issued_ms: u64) {
+    cluster.nodes.iter_mut().for_each(|node| node.kill().unwrap());
+    for node in folders {
         let own = node.join("tls/node.pem");
         let subject = Certificate::from_text(&std::fs::read_to_string(&own).unwrap()).unwrap().subject.unwrap();
         let (key, public) = new_key().unwrap();
         write_private(&own, &(authority(node).sign(&subject, &[], &public, issued_ms).unwrap() + &key));
     }
-    let client = formed(&mut cluster).await;
+    let client = formed(cluster).await;
     until("every node has a current certificate", || async {
         let now_ms = SystemClock.wall_ms();
         let is_current = |ends_ms| (now_ms..now_ms + 2 * CERTIFICATE_MS).contains(&ends_ms);
@@ -63,11 +64,14 @@ async fn restart_with_certificates_from(issued_ms: u64) {
 /// The commands of `docs/operate/tls.md`, with OpenSSL as the company and curl as a client that knows nothing of the cluster.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn clients_that_trust_a_company_accept_a_cluster_that_it_has_signed() {
+    if left_to_ci("OpenSSL 3 and curl") {
+        return;
+    }
     let _turn = turn().await;
     let folder = tempfile::tempdir().unwrap();
     let programs = phoenixmldb_local::sibling("phoenixmldb-cluster").unwrap();
     let path = format!("{}:{}", programs.parent().unwrap().display(), std::env::var("PATH").unwrap());
-    let (node, _) = single(folder.path()).await;
+    let (node, _) = small_single(folder.path()).await;
     let shell = |line: &str| -> Output {
         let mut command = Command::new("sh");
         command.args(["-ec", line]).current_dir(folder.path()).env("PATH", &path).env("HOME", folder.path());

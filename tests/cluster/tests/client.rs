@@ -9,10 +9,9 @@ use phoenixmldb_client::{
     Client, ClientError, ClusterClientOptions, Code, LoadBalancing, PublicError, RetryPolicy, TransactionOptions,
 };
 use phoenixmldb_cluster_tests::metrics::scrape;
-use phoenixmldb_cluster_tests::{LONG_TIMEOUTS, cli, formed, single, turn, until};
+use phoenixmldb_cluster_tests::{SMALL_CLUSTER, client_without_retries, formed, http, turn, until};
 use phoenixmldb_local::{LocalCluster, free_ports};
 use std::time::Duration;
-use tokio::time::Instant;
 
 fn client_of(nodes: Vec<String>) -> Client {
     let retry_policy = RetryPolicy { retry_delay: Duration::from_millis(10), ..RetryPolicy::default() };
@@ -23,9 +22,10 @@ fn client_of(nodes: Vec<String>) -> Client {
 async fn the_client_finds_all_nodes_through_one() {
     let _turn = turn().await;
     let folder = tempfile::tempdir().unwrap();
-    let mut cluster = LocalCluster::combined(folder.path(), 3, LONG_TIMEOUTS).unwrap();
+    let mut cluster = LocalCluster::combined(folder.path(), 3, SMALL_CLUSTER).unwrap();
     let all = formed(&mut cluster).await;
     all.create_container("c", ContainerOptions::default(), false).await.unwrap();
+    a_late_duplicate_call_undoes_nothing(&cluster.nodes[0].client).await;
     let nowhere: Vec<String> = free_ports(2).unwrap().iter().map(|port| format!("127.0.0.1:{port}")).collect();
 
     let mut listed = nowhere.clone();
@@ -56,30 +56,28 @@ async fn the_client_finds_all_nodes_through_one() {
     let ClientError::Unreachable { tried } = error else { panic!("{error}") };
     assert_eq!(tried.len(), 4, "{tried:?}");
 
-    // The client finds out by itself that a node is back, and asks it again within five seconds.
+    // The client finds out by itself that a node is back.
     cluster.start().unwrap();
     let address = cluster.nodes[2].client.clone();
-    let endpoint = [address.clone()];
-    until("it serves again", || async { cli(&endpoint, &["ready"]).status.success() }).await;
+    http::until_ok(&address, "/ready").await;
     let asked = || async {
         let page = scrape(&address, "/metrics").await;
         page.value("phoenixmldb_request_seconds_count", &[("method", "get")]).unwrap()
     };
-    let (before, begun) = (asked().await, Instant::now());
-    while asked().await == before {
-        client.get_document("c", "a.xml", Consistency::Strong).await.unwrap();
-        assert!(begun.elapsed() < Duration::from_secs(5), "{address} is not asked again");
-    }
+    let before = asked().await;
+    until("the node is asked again", || async {
+        for _ in &cluster.nodes {
+            client.get_document("c", "a.xml", Consistency::Strong).await.unwrap();
+        }
+        asked().await > before
+    })
+    .await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_late_duplicate_call_undoes_nothing() {
-    let _turn = turn().await;
-    let folder = tempfile::tempdir().unwrap();
-    let (node, client) = single(folder.path()).await;
-    client.create_container("c", ContainerOptions::default(), false).await.unwrap();
+async fn a_late_duplicate_call_undoes_nothing(address: &str) {
+    let client = client_without_retries(vec![address.to_owned()]);
     let txn = client.begin(TransactionOptions::default()).await.unwrap();
-    let channel = tonic::transport::Endpoint::from_shared(format!("http://{}", node.client)).unwrap().connect_lazy();
+    let channel = tonic::transport::Endpoint::from_shared(format!("http://{address}")).unwrap().connect_lazy();
     let mut calls = TransactionServiceClient::new(channel);
     // The numbers that a client gives to calls that follow one another.
     let number = |sequence: u64| {

@@ -1,12 +1,11 @@
 //! Clusters that are closed in every way: with certificates, encryption and logins. `docs/internals/security.md` describes the design.
 
-use phoenixmldb_access::{Need, calls::CALLS};
 use phoenixmldb_client::v1::ContainerOptions;
 use phoenixmldb_client::{Client, ClusterClientOptions, Code, Credentials, RetryPolicy, Tls};
+use phoenixmldb_cluster_tests::load::PacedLoad;
 use phoenixmldb_cluster_tests::recorder::Recorder;
 use phoenixmldb_cluster_tests::secrets::{PASSWORD, write_private};
-use phoenixmldb_cluster_tests::{LONG_TIMEOUTS, cli, client, formed, healthy, http, ok, single, turn, until};
-use phoenixmldb_drills::load::{Load, Shape, lost};
+use phoenixmldb_cluster_tests::{PATIENT_TIMEOUTS, SMALL_CLUSTER, cli, client, formed, healthy, http, ok, turn, until};
 use phoenixmldb_local::{LocalCluster, LocalNode, free_ports};
 use phoenixmldb_status::balanced;
 use std::path::{Path, PathBuf};
@@ -27,7 +26,7 @@ fn anna() -> Option<Credentials> {
 async fn the_last_steps_close_a_cluster_under_load_without_a_failed_call() {
     let _turn = turn().await;
     let folder = tempfile::tempdir().unwrap();
-    let mut cluster = LocalCluster::combined(folder.path(), 3, LONG_TIMEOUTS).unwrap();
+    let mut cluster = LocalCluster::combined(folder.path(), 3, SMALL_CLUSTER).unwrap();
     let open = formed(&mut cluster).await;
     open.create_container("drill", ContainerOptions::default(), false).await.unwrap();
     let at = cluster.endpoints();
@@ -40,15 +39,14 @@ async fn the_last_steps_close_a_cluster_under_load_without_a_failed_call() {
     let as_anna = ["--tls-ca", &ca_file, "--user", "anna", "--secret-file", &password];
     let changed = signed_in(at.clone(), &ca, anna());
     for (round, step) in [&["secure", "login"][..], &["secure", "clients", "--yes"]].into_iter().enumerate() {
-        let load = Load::start(&changed, "drill", Shape::full(16, round as u64 * 1_000_000));
+        let load = PacedLoad::start(&changed, "drill").await;
         run(&[step, &as_anna].concat());
         let killed = &mut cluster.nodes[round];
         killed.kill().unwrap();
         killed.start().unwrap();
+        http::until_ok(&at[round], "/ready?caught-up").await;
         healthy(&changed).await;
-        let seen = load.stop().await;
-        assert_eq!((seen.errors.first, seen.stale.first), (Vec::<String>::new(), Vec::<String>::new()), "{step:?}");
-        assert_eq!(lost(&changed, "drill", &seen.acknowledged).await, Ok(0));
+        load.finish().await;
     }
     let diagnosis = tokio::task::block_in_place(|| cli(&at[..1], &[&["doctor"][..], &as_anna].concat()));
     let diagnosis = String::from_utf8_lossy(&diagnosis.stdout);
@@ -70,49 +68,17 @@ async fn a_restarted_node_rejects_a_key_revoked_while_it_was_down(
     cluster.nodes[2].stop().unwrap();
     admin.remove_key(&key.id).await.unwrap();
     cluster.nodes[2].start().unwrap();
-    // The calls follow each other without a pause, because only the first moments after the start are of interest.
+    // The calls follow each other closely, because only the first moments after the start are of interest.
     let rejected = async {
         loop {
             let error = revoked.who_am_i().await.expect_err("the key was revoked");
             if error.code() == Some(Code::Unauthenticated) {
                 break;
             }
+            tokio::time::sleep(Duration::from_millis(2)).await;
         }
     };
     tokio::time::timeout(Duration::from_secs(120), Box::pin(rejected)).await.unwrap();
-}
-
-/// Only what programs ask that watch nodes is answered without a login.
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn no_call_is_answered_without_a_login() {
-    let _turn = turn().await;
-    let folder = tempfile::tempdir().unwrap();
-    let (node, open) = single(folder.path()).await;
-    open.add_user("anna", Some(PASSWORD), vec!["admin".into()]).await.unwrap();
-    let credentials = anna();
-    let nodes = vec![node.client.clone()];
-    let admin = Client::new(ClusterClientOptions { nodes, credentials, ..ClusterClientOptions::default() }).unwrap();
-    admin.require_login(true).await.unwrap();
-    let mut refused = 0;
-    for (service, methods) in CALLS {
-        for (method, need) in *methods {
-            if *need == Need::Nobody {
-                continue;
-            }
-            refused += 1;
-            match service.is_empty() {
-                true => assert_eq!(http::get(&node.client, &format!("/{method}")).await.status, 401, "{method}"),
-                false => {
-                    let answer = http::call(&node.client, &format!("/{service}/{method}")).await;
-                    let status = answer.headers.get("grpc-status").map(String::as_str);
-                    assert_eq!(status, Some("16"), "{service}/{method}: {answer:?}");
-                }
-            }
-        }
-    }
-    assert!(refused > 60, "{refused}");
-    let page = http::get(&node.client, "/metrics").await.body;
-    assert!(page.contains("Authorization: Bearer") && !page.contains("phoenixmldb-cluster login"), "{page}");
 }
 
 /// The files below a folder, but for those that are there to hold keys.
@@ -128,7 +94,8 @@ fn files(folder: &Path, found: &mut Vec<PathBuf>) {
 }
 
 fn contains(place: &[u8], secret: &str) -> bool {
-    place.windows(secret.len()).any(|part| part == secret.as_bytes())
+    // The search of `str` is optimized even in a development build.
+    String::from_utf8_lossy(place).contains(secret)
 }
 
 /// Two nodes, each behind recorders. All that they write, log, answer and send is searched for every secret of the run.
@@ -145,12 +112,12 @@ async fn no_secret_is_written_shown_or_sent() {
     }
     let node = |number: usize, more: &[&str]| {
         let [client, raft] = [&recorders[2 * number].address, &recorders[2 * number + 1].address];
-        let args = [&["--cluster", "--advertise", client, "--advertise-raft", raft], more, LONG_TIMEOUTS].concat();
+        let args = [&["--cluster", "--advertise", client, "--advertise-raft", raft], more, PATIENT_TIMEOUTS].concat();
         let own = (ports[2 * number], ports[2 * number + 1]);
         LocalNode::new("phoenixmldb-server", &format!("node{}", number + 1), &nodes, own, &args).unwrap()
     };
     let data = nodes.join("node1").display().to_string();
-    drop(ok(&cli(&[], &["init", "--node-id", "node1", "--cluster-id", "c", "--data", &data])));
+    drop(ok(&cli(&[], &["init", "--node-id", "node1", "--cluster-id", "c", "--shards", "2", "--data", &data])));
     let mut first = node(0, &[]);
     first.start().unwrap();
     let at = vec![recorders[0].address.clone()];

@@ -1,10 +1,11 @@
 //! The compose files, in containers. Their image is built without a registry.
 //!
-//! Needs a Docker engine and docker-compose. Where there is none, the test prints that it is skipped.
+//! Needs a Docker engine and docker-compose. Where there is none, the tests print that they are skipped.
 
 use phoenixmldb_cluster_tests::secrets::{PASSWORD, write_private};
-use phoenixmldb_cluster_tests::{alone, documented_status, is_long_run, skipped, until};
+use phoenixmldb_cluster_tests::{documented_status, left_to_ci, left_to_long, skipped, turn, until};
 use phoenixmldb_local::sibling;
+use std::fs::File;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
@@ -85,10 +86,20 @@ impl Drop for Compose {
     }
 }
 
-// One test for all files, because they publish the same ports and share the image.
+/// Makes the tests take turns, also across processes, because all files publish the same ports and share the image.
+fn lock_ports() -> File {
+    let file = File::open(root().join("deploy/compose/docker-compose.yml")).unwrap();
+    file.lock().unwrap();
+    file
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn compose_clusters_form_and_survive_a_killed_container() {
-    let _alone = alone().await;
+async fn a_compose_cluster_forms_and_survives_a_killed_container() {
+    if left_to_ci("Docker") {
+        return;
+    }
+    let _turn = turn().await;
+    let _ports = lock_ports();
     let Some(three) = Compose::up("docker-compose.yml") else { return };
     let status = three.healthy("node2").await;
     assert_eq!(status, documented_status("default", &status));
@@ -108,11 +119,15 @@ async fn compose_clusters_form_and_survive_a_killed_container() {
         assert!(closed && text.contains(&format!("Level: {level} ")), "{text}");
     }
     three.healthy("node1").await;
-    drop(three);
-    if !is_long_run() {
-        return skipped("split.yml and secure.yml are tested by ./check --long");
-    }
+}
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_split_and_the_secured_compose_clusters_form() {
+    if left_to_long("system") {
+        return;
+    }
+    let _turn = turn().await;
+    let _ports = lock_ports();
     let Some(split) = Compose::up("split.yml") else { return };
     let status = split.healthy("d1").await;
     assert!(status.starts_with("Cluster: split\n") && status.contains("  d3: healthy (data)\n"), "{status}");

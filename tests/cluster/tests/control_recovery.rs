@@ -5,7 +5,7 @@ use phoenixmldb_client::v1::ContainerOptions;
 use phoenixmldb_client::{Client, ClusterClientOptions, Credentials, Tls};
 use phoenixmldb_cluster_tests::rounds::{check_documents, write};
 use phoenixmldb_cluster_tests::secrets::{PASSWORD, write_private};
-use phoenixmldb_cluster_tests::{LONG_TIMEOUTS, cli, formed, ok, refused, turn, until};
+use phoenixmldb_cluster_tests::{SHARDS, SMALL_CLUSTER, cli, formed, ok, refused, turn, until, until_copies_are_equal};
 use phoenixmldb_local::LocalCluster;
 use std::cell::RefCell;
 
@@ -13,15 +13,12 @@ use std::cell::RefCell;
 async fn a_secured_cluster_recovers_in_place_from_one_of_three_nodes() {
     let _turn = turn().await;
     let folder = tempfile::tempdir().unwrap();
-    let mut cluster = LocalCluster::combined(folder.path(), 3, &[LONG_TIMEOUTS, &["--shards", "4"]].concat()).unwrap();
+    let mut cluster = LocalCluster::combined(folder.path(), 3, SMALL_CLUSTER).unwrap();
     let open = formed(&mut cluster).await;
     open.create_container("orders", ContainerOptions::default(), false).await.unwrap();
     write(&open, 1).await;
     let at = cluster.endpoints();
-    until("all replicas are equal", || async {
-        String::from_utf8_lossy(&cli(&at, &["check", "--shards"]).stdout).matches("3 equal").count() == 4
-    })
-    .await;
+    until_copies_are_equal(&at).await;
 
     let ca = folder.path().join("ca.crt");
     let ca_file = ca.display().to_string();
@@ -56,10 +53,7 @@ async fn a_secured_cluster_recovers_in_place_from_one_of_three_nodes() {
     }
 
     let steps: Vec<&str> = report.lines().filter_map(|line| line.strip_prefix("  phoenixmldb-cluster ")).collect();
-    assert_eq!(
-        steps,
-        ["rebuild-node node1 --no-wait --accept-data-loss shard=0,1,2,3", "rebuild-node node2 --no-wait"]
-    );
+    assert_eq!(steps, ["rebuild-node node1 --no-wait --accept-data-loss shard=0,1,2", "rebuild-node node2 --no-wait"]);
     for step in steps {
         drop(ok(&run(&Vec::from_iter(step.split(' ')))));
     }
@@ -96,7 +90,7 @@ async fn a_secured_cluster_recovers_in_place_from_one_of_three_nodes() {
         })
     })
     .await;
-    assert_eq!(ok(&run(&["check", "--shards"])).matches("3 equal").count(), 4);
+    assert_eq!(ok(&run(&["check", "--shards"])).matches("3 equal").count(), SHARDS);
 
     // The rebuilt nodes can do without the survivor.
     cluster.nodes[2].stop().unwrap();

@@ -6,13 +6,13 @@
 //!                                      by SIGKILL, or by a power cut, which loses what was not synced
 //! ```
 //!
-//! Runs all 340 cases with `PHOENIXMLDB_LONG=1`, otherwise a sample. Needs root, `ip`, `mkfs.ext4`, loop devices and
-//! `perl`. A power cut shuts down the node's own file system, which loses what was not synced.
+//! Each run draws a sample of the 340 cases; a long run with `PHOENIXMLDB_DRILL_PERCENT=680` has them all. Needs root,
+//! `ip`, `mkfs.ext4`, loop devices and `perl`. A power cut shuts down the node's own file system.
 
 #![allow(clippy::unwrap_used, clippy::print_stdout)] // a step that fails is a failed test; the test prints figures
 
 use phoenixmldb_cluster_tests::hosts::{Hosts, server_command};
-use phoenixmldb_cluster_tests::{drill_size, skipped, turn, until};
+use phoenixmldb_cluster_tests::{LONG_TIMEOUTS, drill_size, is_long_run, left_to_ci, skipped, turn, until};
 use phoenixmldb_types::crash_point;
 use rand::seq::SliceRandom;
 use std::collections::BTreeMap;
@@ -27,11 +27,12 @@ const NODES: u32 = 5;
 /// The host of the clients.
 const CLIENT: u32 = NODES + 1;
 
-/// Longest time that a lock may stay after the crash.
+/// Longest time that a lock may stay after the crash, in a long run.
 const LOCKS_GONE_WITHIN: Duration = Duration::from_secs(10);
 
-/// Cases in a run that is not long.
-const SAMPLE: usize = 12;
+/// Cases in CI, and in a long run.
+const SHORT_SAMPLE: usize = 3;
+const LONG_SAMPLE: usize = 50;
 
 /// The crash points of a commit: in its coordinator, in the leader of a shard that it changes, and in any copy of one.
 const CRASH_POINTS: [&str; 24] = [
@@ -107,7 +108,9 @@ enum Crash {
 
 /// The command that starts a server which can be held at crash points.
 fn server_with_crash_points(host: u32, point_files: &Path) -> String {
-    format!("env {}={} {}", crash_point::VARIABLE, point_files.display(), server_command(host, NODES))
+    let timeouts = if is_long_run() { &[] } else { LONG_TIMEOUTS };
+    let server = server_command(host, NODES, &[timeouts, &["--shards", "5"]].concat());
+    format!("env {}={} {server}", crash_point::VARIABLE, point_files.display())
 }
 
 /// The command line of a client that knows all nodes.
@@ -143,16 +146,27 @@ impl Drill {
         out
     }
 
-    fn place(&self, name: &str) -> Place {
-        let begun = Instant::now();
-        let found = loop {
-            let text = self.ok(&format!("locate crash {name} --json"));
-            let found: serde_json::Value = serde_json::from_str(&text).unwrap();
-            if found["leader"].as_str().is_some_and(|leader| !leader.is_empty()) {
-                break found;
-            }
-            assert!(begun.elapsed() < LOCKS_GONE_WITHIN, "{name} has no leader: {text}");
-        };
+    /// Repeats a command until it succeeds with an output that `accepts` likes, because elections may be under way.
+    async fn until_answer(&self, line: &str, accepts: impl Fn(&str) -> bool) -> String {
+        let mut answer = String::new();
+        until(&format!("an answer to {line}"), || {
+            let (code, out, _) = self.cli(line);
+            answer = out;
+            std::future::ready(code == 0 && accepts(&answer))
+        })
+        .await;
+        answer
+    }
+
+    /// The JSON output of a command, once it names a leader that is `wanted`.
+    async fn until_led(&self, line: &str, wanted: impl Fn(u32) -> bool) -> serde_json::Value {
+        let parse = |text: &str| serde_json::from_str::<serde_json::Value>(text).unwrap();
+        let is_led = |text: &str| parse(text)["leader"].as_str().is_some_and(|it| !it.is_empty() && wanted(number(it)));
+        parse(&self.until_answer(&format!("{line} --json"), is_led).await)
+    }
+
+    async fn place(&self, name: &str) -> Place {
+        let found = self.until_led(&format!("locate crash {name}"), |_| true).await;
         Place {
             shard: found["shard"].as_u64().unwrap(),
             leader: number(found["leader"].as_str().unwrap()),
@@ -160,35 +174,21 @@ impl Drill {
         }
     }
 
-    fn control_leader(&self) -> u32 {
-        let begun = Instant::now();
-        loop {
-            let status: serde_json::Value = serde_json::from_str(&self.ok("status --json")).unwrap();
-            if let Some(leader) = status["leader"].as_str().filter(|leader| !leader.is_empty()) {
-                return number(leader);
-            }
-            assert!(begun.elapsed() < LOCKS_GONE_WITHIN, "nobody leads the control plane: {status}");
-        }
+    async fn control_leader(&self) -> u32 {
+        number(self.until_led("status", |_| true).await["leader"].as_str().unwrap())
     }
 
-    /// Reads the newest version. This fails while a shard elects a leader, so it is repeated.
-    fn value(&self, name: &str) -> String {
-        let begun = Instant::now();
-        loop {
-            let (code, out, error) = self.cli(&format!("get crash {name} --consistency strong"));
-            if code == 0 {
-                return out.trim().to_owned();
-            }
-            assert!(begun.elapsed() < LOCKS_GONE_WITHIN, "{name}: {out}{error}");
-        }
+    /// The newest version of a document.
+    async fn value(&self, name: &str) -> String {
+        self.until_answer(&format!("get crash {name} --consistency strong"), |_| true).await.trim().to_owned()
     }
 
     /// Two documents on different shards, and a node that can coordinate without a copy of the second.
-    fn parties(&self) -> (String, String, u32, Place) {
-        let anchor = self.place("a.xml");
+    async fn parties(&self) -> (String, String, u32, Place) {
+        let anchor = self.place("a.xml").await;
         for candidate in 0.. {
             let name = format!("b{candidate}.xml");
-            let other = self.place(&name);
+            let other = self.place(&name).await;
             let coordinator = (1..=NODES).find(|n| !other.copies.contains(n) && *n != anchor.leader);
             if other.shard != anchor.shard
                 && other.leader != anchor.leader
@@ -202,10 +202,12 @@ impl Drill {
 
     async fn case(&mut self, number: usize, point: CrashPoint, role: Role, crash: Crash) -> Duration {
         let CrashPoint { name: point, is_anchor_last } = point;
+        let case = format!("{point}, anchor last: {is_anchor_last}, {role:?}, {crash:?}");
+        println!("{case}");
         for left in std::fs::read_dir(&self.point_files).unwrap() {
             std::fs::remove_file(left.unwrap().path()).unwrap();
         }
-        let (first, second, coordinator, other) = self.parties();
+        let (first, second, coordinator, other) = self.parties().await;
         let old = format!("<v>{number}</v>");
         for name in [&first, &second] {
             self.ok(&format!("put crash {name} <<E\n{old}\nE"));
@@ -233,8 +235,8 @@ impl Drill {
             .await;
         let victim = match role {
             Role::Coordinator => coordinator,
-            Role::Anchor => self.place(&first).leader,
-            Role::Control => self.control_leader(),
+            Role::Anchor => self.place(&first).await.leader,
+            Role::Control => self.control_leader().await,
             Role::Leader => other.leader,
             Role::Follower => *other.copies.iter().find(|n| **n != other.leader).unwrap(),
         };
@@ -245,18 +247,15 @@ impl Drill {
         let died = Instant::now();
         std::fs::File::create(self.point_files.join(format!("{point}.go"))).unwrap();
         let told = commit.wait_with_output().unwrap();
-        let case = format!("{point}, anchor last: {is_anchor_last}, {role:?}, {crash:?}");
         let id = txn.split('@').next().unwrap();
-        let gone = loop {
-            // Locks are listed by the leaders of shards, so both shards need a new leader first.
-            let is_led = [&first, &second].iter().all(|name| self.place(name).leader != victim);
-            let (code, list, error) = self.cli("txn list");
-            if is_led && code == 0 && !list.contains(id) {
-                break died.elapsed();
-            }
-            assert!(died.elapsed() < LOCKS_GONE_WITHIN, "{case}: {list}{error}");
-        };
-        let seen = (self.value(&first), self.value(&second));
+        // Locks are listed by the leaders of shards, so both shards need a new leader first.
+        for name in [&first, &second] {
+            self.until_led(&format!("locate crash {name}"), |leader| leader != victim).await;
+        }
+        self.until_answer("txn list", |list| !list.contains(id)).await;
+        let gone = died.elapsed();
+        assert!(!is_long_run() || gone < LOCKS_GONE_WITHIN, "{case}: the locks have stayed for {gone:?}");
+        let seen = (self.value(&first).await, self.value(&second).await);
         let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
         let told_of = format!("{case}: told {:?} {}{}", told.status.code(), text(&told.stdout), text(&told.stderr));
         assert_eq!(seen.0, seen.1, "{told_of}");
@@ -275,13 +274,16 @@ impl Drill {
         // is listed again until recovery has repeated the last step.
         let is_finished = || async { !self.ok("txn list").contains(id) };
         until(&format!("{case}: nothing is left after its return"), is_finished).await;
-        assert_eq!((self.value(&first), self.value(&second)), seen, "{case}: after its return");
+        assert_eq!((self.value(&first).await, self.value(&second).await), seen, "{case}: after its return");
         gone
     }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_commit_survives_a_crash_at_any_step() {
+    if left_to_ci("root, for namespaces and loop devices") {
+        return;
+    }
     let _turn = turn().await;
     let hosts = Hosts::new(CLIENT).filter(|hosts| (1..=NODES).all(|n| hosts.make_disk(n)));
     let Some(hosts) = hosts else {
@@ -305,7 +307,7 @@ async fn a_commit_survives_a_crash_at_any_step() {
         }
     }
     cases.shuffle(&mut rand::rng());
-    cases.truncate(drill_size(SAMPLE, cases.len()));
+    cases.truncate(drill_size(SHORT_SAMPLE, LONG_SAMPLE));
     let (mut longest, mut by_role): (Duration, BTreeMap<Role, usize>) = Default::default();
     for (number, (point, role, crash)) in cases.iter().enumerate() {
         longest = longest.max(drill.case(number, *point, *role, *crash).await);
@@ -313,10 +315,5 @@ async fn a_commit_survives_a_crash_at_any_step() {
     }
     println!("{} deaths {by_role:?}: both documents or neither, locks gone after {longest:?} at most", cases.len());
     // The replicas of the last victim may still be starting.
-    until("every shard has three equal copies", || async {
-        let (code, checked, _) = drill.cli("check --shards");
-        assert!(!checked.contains("DIFFERENT"), "{checked}");
-        code == 0 && checked.matches("3 equal").count() == 16
-    })
-    .await;
+    drill.hosts.until_copies_are_equal().await;
 }

@@ -1,7 +1,7 @@
 //! The dashboard on a terminal, while its cluster loses a node.
 
 use crate::pty::{Pty, and_then_modes};
-use phoenixmldb_cluster_tests::{LONG_TIMEOUTS, cli, formed, healthy, ok, turn};
+use phoenixmldb_cluster_tests::{SHARDS, SMALL_CLUSTER, cli, formed, healthy, ok, turn};
 use phoenixmldb_local::{LocalCluster, sibling};
 
 /// The row of a node in the table or on the map: the name, followed by a gap.
@@ -14,14 +14,14 @@ fn row(screen: &str, node: &str) -> String {
 async fn the_dashboard_shows_a_lost_node_and_the_new_leaders() {
     let _turn = turn().await;
     let folder = tempfile::tempdir().unwrap();
-    let mut cluster = LocalCluster::combined(folder.path(), 3, LONG_TIMEOUTS).unwrap();
+    let mut cluster = LocalCluster::combined(folder.path(), 3, SMALL_CLUSTER).unwrap();
     let client = formed(&mut cluster).await;
     let program = sibling("phoenixmldb-cluster").unwrap();
     let line = format!("{} --endpoint {} dashboard", program.display(), cluster.endpoints().join(","));
     let mut pty = Pty::start(&and_then_modes(&line), (140, 40), &[]);
     let names: Vec<String> = cluster.nodes.iter().map(|node| node.name.clone()).collect();
     pty.until("all nodes healthy", |screen| {
-        screen.contains("All good. 16 shards x3, 3 nodes.")
+        screen.contains("All good. 3 shards x3, 3 nodes.")
             && names.iter().all(|name| row(screen, name).contains("healthy"))
     });
 
@@ -36,7 +36,10 @@ async fn the_dashboard_shows_a_lost_node_and_the_new_leaders() {
     pty.until("other leaders", |screen| {
         let cells = row(screen, &victim);
         let leaders: usize = names[1..].iter().map(|name| row(screen, name).matches('L').count()).sum();
-        screen.contains("Shard map") && cells.matches("fx").count() == 16 && !cells.contains('L') && leaders == 16
+        screen.contains("Shard map")
+            && cells.matches("fx").count() == SHARDS
+            && !cells.contains('L')
+            && leaders == SHARDS
     });
 
     cluster.nodes[0].start().unwrap();

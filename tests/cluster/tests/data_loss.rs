@@ -1,30 +1,85 @@
 //! The commands that accept the loss of data. The simulation tests how shards go on without their majority.
 
+use phoenixmldb_client::Client;
 use phoenixmldb_client::v1::{Consistency, ContainerOptions, QueryOptions};
 use phoenixmldb_cluster_tests::rounds::{check_documents, write};
-use phoenixmldb_cluster_tests::{LONG_TIMEOUTS, cli, formed, ok, refused, stored, turn, until};
+use phoenixmldb_cluster_tests::{PATIENT_TIMEOUTS, cli, formed, healthy, ok, refused, stored, turn, until};
 use phoenixmldb_local::LocalCluster;
+use std::path::Path;
 
 #[tokio::test]
-async fn a_shard_without_any_copy_begins_again_without_documents() {
+async fn shards_without_any_replica_are_refilled_or_begin_again() {
     let _turn = turn().await;
     let folder = tempfile::tempdir().unwrap();
-    let args = [LONG_TIMEOUTS, &["--replicas", "1"]].concat();
-    let mut cluster = LocalCluster::split(folder.path(), 1, 4, &args).unwrap();
+    let args = [PATIENT_TIMEOUTS, &["--shards", "4", "--replicas", "1"]].concat();
+    let mut cluster = LocalCluster::split(folder.path(), 1, 2, &args).unwrap();
     let client = formed(&mut cluster).await;
     client.create_container("orders", ContainerOptions::default(), false).await.unwrap();
-    write(&client, 1).await;
+    lost_shards_are_refilled_from_a_backup(folder.path(), &mut cluster, &client).await;
+    healthy(&client).await;
+    lost_shards_begin_again_without_documents(&mut cluster, &client).await;
+}
+
+/// The data node that gives out no timestamps, and the shards whose only replica it has.
+async fn victim(client: &Client) -> (String, Vec<u32>) {
     let seen = client.get_cluster().await.unwrap();
-    let dead = (1..=4).map(|number| format!("node{number}")).find(|name| !seen.clock_nodes.contains(name)).unwrap();
-    let missing: Vec<u32> =
-        seen.shards.iter().filter(|shard| shard.replicas[0].node == dead).map(|shard| shard.id).collect();
+    let name = ["node1", "node2"].map(str::to_owned).into_iter().find(|name| !seen.clock_nodes.contains(name)).unwrap();
+    let shards = seen.shards.iter().filter(|shard| shard.replicas[0].node == name).map(|shard| shard.id).collect();
+    (name, shards)
+}
+
+async fn lost_shards_are_refilled_from_a_backup(folder: &Path, cluster: &mut LocalCluster, client: &Client) {
+    let keyed = ContainerOptions { shard_key_path: "/k/@key".to_owned(), ..ContainerOptions::default() };
+    client.create_container("keyed", keyed, false).await.unwrap();
+    let put_keyed = async |round: u32| {
+        for number in 0..20 {
+            let text = format!("<k key=\"{number}\">{round}</k>");
+            client.put_document("keyed", &format!("{number}.xml"), text).await.unwrap();
+        }
+    };
+    write(client, 1).await;
+    put_keyed(1).await;
+    let at = cluster.endpoints();
+    let file = folder.join("backup.tar").display().to_string();
+    drop(ok(&cli(&at, &["backup", "--to", &file])));
+    write(client, 2).await;
+    put_keyed(2).await;
+
+    let (dead, lost) = victim(client).await;
+    cluster.node(&dead).unwrap().kill().unwrap();
+    std::fs::remove_dir_all(folder.join(&dead)).unwrap();
+    until("the node is down", || async { ok(&cli(&at, &["status"])).contains(&format!("{dead}: down")) }).await;
+    cluster.node(&dead).unwrap().start().unwrap();
+    let typed = lost.iter().map(ToString::to_string).collect::<Vec<_>>().join(",");
+    let said = ok(&cli(&at, &["restore-node", &dead, "--from", &file, "--accept-data-loss", &typed]));
+    assert!(said.starts_with(&format!("shards {typed} reflect the backup of 20")), "{said}");
+
+    // Documents of the lost shards are those of the backup, and all others are current.
+    let round_on = |shard: u32| if lost.contains(&shard) { 1 } else { 2 };
+    for number in 0..20 {
+        let name = format!("{number}.xml");
+        let round = round_on(client.locate("orders", &name).await.unwrap().shard);
+        assert_eq!(stored(client, "orders", &name).await, Some(format!("<o>{round}</o>")));
+        let round = round_on(client.locate_key("keyed", &number.to_string()).await.unwrap().shard);
+        assert_eq!(stored(client, "keyed", &name).await, Some(format!("<k key=\"{number}\">{round}</k>")));
+    }
+    assert_eq!(ok(&cli(&at, &["query", "count(collection('keyed'))"])), "20\n");
+
+    // A repeated refill respects what clients have deleted since.
+    ok(&cli(&at, &["rm", "keyed", "--prefix", "", "--purge", "--yes"])).clear();
+    let said = ok(&cli(&at, &["restore-node", &dead, "--from", &file, "--refill", &typed]));
+    assert!(said.contains(": 0 documents restored"), "{said}");
+}
+
+async fn lost_shards_begin_again_without_documents(cluster: &mut LocalCluster, client: &Client) {
+    let (dead, missing) = victim(client).await;
     let lost = missing.iter().map(ToString::to_string).collect::<Vec<_>>().join(",");
     let accept =
         |shards: &str| refused(&cli(&cluster.endpoints(), &["remove-node", &dead, "--accept-data-loss", shards]));
     let (code, error) = accept("shard=0");
     assert!(code == 8 && error.contains("shard 0 still has a quorum"), "{code} {error}");
     let (code, error) = accept("shard=99");
-    assert!(code == 2 && error.contains("shard 99 does not exist; the shard count is 16"), "{code} {error}");
+    assert!(code == 2 && error.contains("shard 99 does not exist; the shard count is 4"), "{code} {error}");
     cluster.node(&dead).unwrap().kill().unwrap();
     let at: Vec<String> =
         cluster.nodes.iter().filter(|node| node.name != dead).map(|node| node.client.clone()).collect();
@@ -47,59 +102,6 @@ async fn a_shard_without_any_copy_begins_again_without_documents() {
         count.is_ok_and(|found| found.items[0].text.parse::<u64>().is_ok_and(|left| left < 60))
     })
     .await;
-    write(&client, 2).await;
-    check_documents(&client, 2).await;
-}
-
-#[tokio::test]
-async fn shards_without_any_replica_are_refilled_from_a_backup() {
-    let _turn = turn().await;
-    let folder = tempfile::tempdir().unwrap();
-    let args = [LONG_TIMEOUTS, &["--replicas", "1"]].concat();
-    let mut cluster = LocalCluster::split(folder.path(), 1, 4, &args).unwrap();
-    let client = formed(&mut cluster).await;
-    client.create_container("orders", ContainerOptions::default(), false).await.unwrap();
-    let keyed = ContainerOptions { shard_key_path: "/k/@key".to_owned(), ..ContainerOptions::default() };
-    client.create_container("keyed", keyed, false).await.unwrap();
-    let put_keyed = async |round: u32| {
-        for number in 0..40 {
-            let text = format!("<k key=\"{number}\">{round}</k>");
-            client.put_document("keyed", &format!("{number}.xml"), text).await.unwrap();
-        }
-    };
-    write(&client, 1).await;
-    put_keyed(1).await;
-    let at = cluster.endpoints();
-    let file = folder.path().join("backup.tar").display().to_string();
-    drop(ok(&cli(&at, &["backup", "--to", &file])));
-    write(&client, 2).await;
-    put_keyed(2).await;
-
-    let seen = client.get_cluster().await.unwrap();
-    let dead = (1..=4).map(|number| format!("node{number}")).find(|name| !seen.clock_nodes.contains(name)).unwrap();
-    let lost: Vec<u32> =
-        seen.shards.iter().filter(|shard| shard.replicas[0].node == dead).map(|shard| shard.id).collect();
-    cluster.node(&dead).unwrap().kill().unwrap();
-    std::fs::remove_dir_all(folder.path().join(&dead)).unwrap();
-    until("the node is down", || async { ok(&cli(&at, &["status"])).contains(&format!("{dead}: down")) }).await;
-    cluster.node(&dead).unwrap().start().unwrap();
-    let typed = lost.iter().map(ToString::to_string).collect::<Vec<_>>().join(",");
-    let said = ok(&cli(&at, &["restore-node", &dead, "--from", &file, "--accept-data-loss", &typed]));
-    assert!(said.starts_with(&format!("shards {typed} reflect the backup of 20")), "{said}");
-
-    // Documents of the lost shards are those of the backup, and all others are current.
-    let round_on = |shard: u32| if lost.contains(&shard) { 1 } else { 2 };
-    for number in 0..40 {
-        let name = format!("{number}.xml");
-        let round = round_on(client.locate("orders", &name).await.unwrap().shard);
-        assert_eq!(stored(&client, "orders", &name).await, Some(format!("<o>{round}</o>")));
-        let round = round_on(client.locate_key("keyed", &number.to_string()).await.unwrap().shard);
-        assert_eq!(stored(&client, "keyed", &name).await, Some(format!("<k key=\"{number}\">{round}</k>")));
-    }
-    assert_eq!(ok(&cli(&at, &["query", "count(collection('keyed'))"])), "40\n");
-
-    // A repeated refill respects what clients have deleted since.
-    ok(&cli(&at, &["rm", "keyed", "--prefix", "", "--purge", "--yes"])).clear();
-    let said = ok(&cli(&at, &["restore-node", &dead, "--from", &file, "--refill", &typed]));
-    assert!(said.contains(": 0 documents restored"), "{said}");
+    write(client, 2).await;
+    check_documents(client, 2).await;
 }

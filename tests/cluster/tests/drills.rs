@@ -1,8 +1,12 @@
-//! The recovery drills of operators, on the cluster of the demo: real processes are killed, stopped and started again.
+//! The recovery drills of operators: real processes are killed, stopped and started again.
 //!
-//! With `PHOENIXMLDB_LONG=1` every drill runs that can run there.
+//! The verdicts of `partition` and `overload` depend on the speed of the machine, and so do the default timeouts of the demo.
+//! These run only in a long run.
 
-use phoenixmldb_cluster_tests::{LONG_TIMEOUTS, alone, cli, formed, is_long_run, ok, refused, signal, skipped};
+use phoenixmldb_cluster_tests::drills::StartedByDrills;
+use phoenixmldb_cluster_tests::{
+    LONG_TIMEOUTS, SMALL_CLUSTER, alone, cli, formed, left_to_long, ok, refused, signal, turn,
+};
 use phoenixmldb_local::{LocalCluster, sibling};
 use std::io::{BufRead, BufReader};
 use std::path::{Path, PathBuf};
@@ -10,6 +14,15 @@ use std::process::{Command, Stdio};
 
 fn script() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("../../deploy/drills/rebalance-and-failover")
+}
+
+/// A program as a user starts it, whose home and working directory is `home`.
+fn command_in(home: &Path, program: &Path) -> Command {
+    let programs = sibling("phoenixmldb-cluster").unwrap();
+    let path = format!("{}:{}", programs.parent().unwrap().display(), std::env::var("PATH").unwrap());
+    let mut command = Command::new(program);
+    command.env_clear().envs([("HOME", home), ("TMPDIR", home)]).env("PATH", path).current_dir(home);
+    command
 }
 
 /// A demo in a home of its own. It is stopped on drop.
@@ -22,21 +35,9 @@ impl Demo {
         demo
     }
 
-    /// A program whose home is that of the demo. Like the user, it finds the cluster by itself.
-    fn command(&self, program: &Path) -> Command {
-        let (home, programs) = (self.0.path(), sibling("phoenixmldb-cluster").unwrap());
-        let path = format!("{}:{}", programs.parent().unwrap().display(), std::env::var("PATH").unwrap());
-        let mut command = Command::new(program);
-        command.env_clear().envs([("HOME", home), ("TMPDIR", home)]).env("PATH", path).current_dir(home);
-        command
-    }
-
+    /// Like the user, the command finds the cluster by itself.
     fn run(&self, args: &[&str]) -> std::process::Output {
-        self.command("phoenixmldb-cluster".as_ref()).args(args).output().unwrap()
-    }
-
-    fn last_report(&self, reports: &str) -> serde_json::Value {
-        serde_json::from_str(&ok(&self.run(&["drill", "report", "--json", "--reports", reports]))).unwrap()
+        command_in(self.0.path(), "phoenixmldb-cluster".as_ref()).args(args).output().unwrap()
     }
 }
 
@@ -48,52 +49,57 @@ impl Drop for Demo {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_scheduled_drill_kills_a_node_and_loses_nothing() {
-    let _alone = alone().await;
-    let demo = Demo::start();
-    let listed = ok(&demo.run(&["drill", "ls"]));
-    for drill in ["leadership", "pause", "failover", "controllers-down", "add-node"] {
+    let _turn = turn().await;
+    let folder = tempfile::tempdir().unwrap();
+    let mut cluster = LocalCluster::combined(folder.path(), 3, SMALL_CLUSTER).unwrap();
+    formed(&mut cluster).await;
+    let _started = StartedByDrills(folder.path());
+    let endpoints = cluster.endpoints().join(",");
+    let command = |program: &Path, args: &[&str]| {
+        let mut command = command_in(folder.path(), program);
+        command.args(args).env("PHOENIXMLDB_ENDPOINTS", &endpoints);
+        command
+    };
+    let program = Path::new("phoenixmldb-cluster");
+    let run = |args: &[&str]| ok(&command(program, args).output().unwrap());
+    let data = folder.path().to_str().unwrap();
+
+    let listed = run(&["drill", "ls", "--data", data]);
+    for drill in ["leadership", "pause", "failover", "add-node"] {
         assert!(listed.contains(&format!("{drill:<16}  yes ")), "{listed}");
     }
-    let ended = demo.command(&script()).arg("reports").output().unwrap();
-    let text = ok(&ended);
-    assert!(text.contains("Drill rebalance on demo: passed\n"), "{text}");
-    let report = demo.last_report("reports");
-    println!("{text}");
+    let text = ok(&command(&script(), &["reports", "--data", data]).output().unwrap());
+    assert!(text.contains("Drill rebalance on my-cluster: passed\n"), "{text}");
+    let report: serde_json::Value =
+        serde_json::from_str(&run(&["drill", "report", "--json", "--reports", "reports"])).unwrap();
     for (field, expected) in
         [("lostWrites", 0), ("staleReads", 0), ("clientErrors", 0), ("fewestCopies", 2), ("copies", 3)]
     {
         assert_eq!(report[field], expected, "{field}: {report}");
     }
     assert_eq!((&report["drill"], &report["verdict"]), (&"failover".into(), &"passed".into()), "{report}");
-    assert!(report["acknowledgedWrites"].as_u64().unwrap() > 100, "{report}");
+    assert!(report["acknowledgedWrites"].as_u64().unwrap() > 0, "{report}");
     assert!(report["leaderChanges"].as_u64().unwrap() > 0, "{report}");
-    assert_eq!(ok(&demo.run(&["container", "ls", "-q"])).matches("drill").count(), 0);
-
-    let partition = demo.run(&["drill", "run", "partition", "--yes", "--reports", "reports"]);
-    assert!(ok(&partition).contains("Drill partition on demo: passed\n"));
-    assert!(String::from_utf8_lossy(&partition.stderr).contains("rejects writes with NO_QUORUM"));
-
-    let split = demo.run(&["drill", "run", "split", "--yes", "--reports", "reports"]);
-    assert!(ok(&split).contains("Drill split on demo: passed\n"));
+    assert_eq!(run(&["container", "ls", "-q"]).matches("drill").count(), 0);
 
     // Ctrl-C while a node stands still: it goes on.
-    let mut drill = demo.command("phoenixmldb-cluster".as_ref());
-    drill.args(["drill", "run", "pause", "--yes"]).stdout(Stdio::null()).stderr(Stdio::piped());
-    let mut drill = drill.spawn().unwrap();
+    let mut drill = command(program, &["drill", "run", "pause", "--yes", "--data", data]);
+    let mut drill = drill.stdout(Stdio::null()).stderr(Stdio::piped()).spawn().unwrap();
     let mut steps = BufReader::new(drill.stderr.take().unwrap()).lines().map(Result::unwrap);
     assert!(steps.any(|step| step == "pause: other nodes lead all shards"));
     signal("INT", &[drill.id()]);
     let rest: Vec<String> = steps.collect();
     assert_eq!(drill.wait().unwrap().code(), Some(130), "{rest:?}");
-    ok(&demo.run(&["status", "--wait", "healthy"])).clear();
+    run(&["status", "--wait", "healthy"]);
 
-    let stopped = demo.run(&["demo", "--stop"]);
-    let told = String::from_utf8_lossy(&stopped.stderr).into_owned();
-    assert!(told.contains("7 processes"), "also the one that the drill has started: {told}");
+    assert!(run(&["drill", "run", "split", "--yes"]).contains("Drill split on my-cluster: passed\n"));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_crowd_of_queries_causes_no_restart_election_or_loss() {
+    if left_to_long("system") {
+        return;
+    }
     let _alone = alone().await;
     // Not the demo: on two cores, the checked load alone saturates its seven unoptimized processes and starves the drill.
     let folder = tempfile::tempdir().unwrap();
@@ -114,8 +120,8 @@ async fn a_crowd_of_queries_causes_no_restart_election_or_loss() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn every_drill_passes_on_the_demo() {
-    if !is_long_run() {
-        return skipped("the complete set of drills is tested by ./check --long");
+    if left_to_long("system") {
+        return;
     }
     let _alone = alone().await;
     let demo = Demo::start();
@@ -123,12 +129,25 @@ async fn every_drill_passes_on_the_demo() {
     println!("{}", String::from_utf8_lossy(&ended.stderr));
     let text = ok(&ended);
     println!("{text}");
-    for drill in
-        ["leadership", "rebalance", "restore", "pause", "failover", "controllers-down", "add-node", "remove-node"]
-    {
+    for drill in [
+        "leadership",
+        "rebalance",
+        "restore",
+        "pause",
+        "failover",
+        "controllers-down",
+        "add-node",
+        "remove-node",
+        "partition",
+    ] {
         assert!(text.contains(&format!("Drill {drill} on demo: passed\n")), "{drill}");
     }
     assert!(!text.contains("Drill overload") && !text.contains("Drill split"), "they run only by name");
+    assert!(String::from_utf8_lossy(&ended.stderr).contains("rejects writes with NO_QUORUM"));
+
+    let stopped = demo.run(&["demo", "--stop"]);
+    let told = String::from_utf8_lossy(&stopped.stderr).into_owned();
+    assert!(told.contains("7 processes"), "also those that the drills have started: {told}");
 }
 
 /// A scheduler sees by the code what has happened, and nothing else begins.

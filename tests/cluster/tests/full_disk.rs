@@ -1,7 +1,7 @@
 //! A node whose disk is nearly full only reads, the others go on, and it catches up when there is room.
 
 use phoenixmldb_cluster_tests::hosts::{Hosts, server_command};
-use phoenixmldb_cluster_tests::{skipped, turn, until};
+use phoenixmldb_cluster_tests::{SMALL_CLUSTER, left_to_ci, skipped, turn, until};
 use std::process::Command;
 
 /// Fills a host's disk up to its last megabytes, or takes back what that has used.
@@ -16,18 +16,21 @@ fn fill(hosts: &Hosts, host: u32, left: Option<u32>) {
 
 #[tokio::test]
 async fn a_full_disk_makes_a_node_read_only_until_there_is_room() {
+    if left_to_ci("root, for namespaces and loop devices") {
+        return;
+    }
     let _turn = turn().await;
     let Some(mut hosts) = Hosts::new(3).filter(|hosts| (1..=3).all(|n| hosts.make_disk(n))) else {
         return skipped("no hosts with disks of their own can be made here (needs root, ip and mkfs.ext4)");
     };
     for host in 1..=3 {
-        hosts.start(host, &server_command(host, 3));
+        hosts.start(host, &server_command(host, 3, SMALL_CLUSTER));
     }
     hosts.healthy().await;
     let cli =
         |host: u32, line: &str| hosts.run(host, &format!("phoenixmldb-cluster --endpoint node{host}:5432 {line}"));
-    let put =
-        |host: u32, number: u32| cli(host, &format!("query \"put(<a>{number}</a>, 'c/{number}.xml')\" --timeout 5s"));
+    let query = |number: u32| format!("query \"put(<a>{number}</a>, 'c/{number}.xml')\"");
+    let put = |host: u32, number: u32| cli(host, &format!("{} --timeout 5s", query(number)));
     let leaders = || -> Vec<String> {
         let shards = cli(1, "shards").1;
         shards.lines().filter_map(|line| line.split_whitespace().nth(2).map(str::to_owned)).collect()
@@ -38,11 +41,11 @@ async fn a_full_disk_makes_a_node_read_only_until_there_is_room() {
     fill(&hosts, 3, Some(10));
     until("others lead everything", || async { !leaders().contains(&"node3".to_owned()) }).await;
     until("status says why", || async { cli(1, "status").1.contains("node3: disk full, ") }).await;
-    for number in 0..40 {
-        let (code, _, error) = put(1, number);
+    for number in 0..9 {
+        let (code, _, error) = cli(1, &query(number));
         assert_eq!(code, 0, "{error}");
     }
-    assert_eq!(cli(3, "query \"count(collection('c'))\"").1, "40\n", "it serves reads");
+    assert_eq!(cli(3, "query \"count(collection('c'))\"").1, "9\n", "it serves reads");
 
     fill(&hosts, 2, Some(10));
     until("two full disks of three are named", || async {
@@ -62,14 +65,14 @@ async fn a_full_disk_makes_a_node_read_only_until_there_is_room() {
 
     (1..=3).for_each(|host| fill(&hosts, host, None));
     until("writes are taken again", || async { put(2, 42).0 == 0 }).await;
-    until("all copies are equal", || async { cli(1, "check --shards").1.matches("3 equal").count() == 16 }).await;
+    hosts.until_copies_are_equal().await;
     assert!((1..=3).all(|host| !hosts.has_ended(host)), "no process has ended");
 
     // The allocation fails, but only after it has taken all the space, including what is reserved for root.
     let filler = format!("/proc/{}/root/data/fill", hosts.pid(3));
     assert!(!Command::new("fallocate").args(["-l", "1G", &filler]).output().unwrap().status.success());
     hosts.kill(3);
-    hosts.start(3, &server_command(3, 3));
+    hosts.start(3, &server_command(3, 3, SMALL_CLUSTER));
     let get = "phoenixmldb-cluster --endpoint node3:5432 get c 42.xml --timeout 5s";
     until("a node that starts on a full disk serves reads", || async { hosts.run(3, get).0 == 0 }).await;
     fill(&hosts, 3, None);

@@ -1,4 +1,4 @@
-//! The install script and the tarball deliver every shipped binary.
+//! The install script delivers every shipped binary. `tests/packages` tests the tarball.
 //!
 //! The test installs the programs that it was built with, so nothing is compiled.
 
@@ -57,31 +57,15 @@ fn the_install_command_installs_every_program() {
     assert!(!other.status.success() && text.contains("cannot install on Plan9 Plan9"), "{text}");
     let wrong = Command::new(root().join("deploy/build/install.sh")).arg("--wrong").output().unwrap();
     assert_eq!(wrong.status.code(), Some(2));
+    a_package_needs_the_programs();
 }
 
-#[test]
-fn the_tarball_is_relocatable_and_has_a_checksum() {
-    let dist = tempfile::tempdir().unwrap();
-    let server = phoenixmldb_local::sibling("phoenixmldb-server").unwrap();
-    let package = |binaries: &Path, artifact: &str| {
-        let mut command = Command::new(root().join("deploy/package/build.sh"));
-        command.arg(artifact).env("PHOENIXMLDB_PROGRAMS", binaries).env("PHOENIXMLDB_DIST", dist.path());
-        command.env("PHOENIXMLDB_COMPRESSION", "fast").output().unwrap()
-    };
-    assert_eq!(package(server.parent().unwrap(), "floppy").status.code(), Some(2));
-    let without_binaries = package(dist.path(), "tarball");
-    assert!(String::from_utf8_lossy(&without_binaries.stderr).contains("has no phoenixmldb-server"));
-
-    let built = package(server.parent().unwrap(), "tarball");
-    assert!(built.status.success(), "{}", String::from_utf8_lossy(&built.stderr));
-    let unpack_and_run = "sha256sum --check --quiet *.sha256 && mkdir 'a b' && cd 'a b' && \
-        tar --extract --strip-components=1 --file ../*.tar.gz && \
-        env -i bin/phoenixmldb-cluster query --input docs/samples/orders/o1.xml 'string(/order/@id)' && \
-        env -i bin/phoenixmldb-server --version && env -i bin/phoenixmldb-controller --version && \
-        env -i bin/phoenixmldb-admin --version";
-    let output = Command::new("sh").args(["-c", unpack_and_run]).current_dir(dist.path()).output().unwrap();
-    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
-    assert!(String::from_utf8_lossy(&output.stdout).starts_with("o1\nphoenixmldb-server 0."));
+fn a_package_needs_the_programs() {
+    let empty = tempfile::tempdir().unwrap();
+    let mut package = Command::new(root().join("deploy/package/build.sh"));
+    package.arg("tarball").env("PHOENIXMLDB_PROGRAMS", empty.path()).env("PHOENIXMLDB_DIST", empty.path());
+    let error = package.output().unwrap().stderr;
+    assert!(String::from_utf8_lossy(&error).contains("has no phoenixmldb-server"));
 }
 
 #[test]

@@ -18,7 +18,7 @@ async fn a_server_logs_only_json_from_its_start_to_its_end() {
     let folder = tempfile::tempdir().unwrap();
     let config = folder.path().join("config.json");
     std::fs::write(&config, r#"{"logging": {"format": "json", "level": "info,a[=debug", "two\nlines": 1}}"#).unwrap();
-    let (mut node, _) = single_with(folder.path(), &["--config", config.to_str().unwrap()]).await;
+    let (mut node, _) = single_with(folder.path(), &["--shards", "1", "--config", config.to_str().unwrap()]).await;
     node.stop().unwrap();
     let entries = entries(&std::fs::read_to_string(folder.path().join("local.log")).unwrap());
     for expected in ["ignoring \"a[=debug\"", "logging.two\nlines has no effect", "listening on", "shutting down"] {

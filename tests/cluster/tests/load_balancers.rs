@@ -1,11 +1,13 @@
 //! Runs nginx and HAProxy with the configurations of `docs/operate/load-balancers.md`. Only addresses and paths are
-//! replaced.
+//! replaced, and outside a long run the interval of the health checks.
 
 use phoenixmldb_client::v1::ContainerOptions;
 use phoenixmldb_client::{Client, ClusterClientOptions, Credentials, Tls};
 use phoenixmldb_cluster_tests::http::until_ok;
 use phoenixmldb_cluster_tests::secrets::{PASSWORD, write_private};
-use phoenixmldb_cluster_tests::{single_with, skipped, stored, turn, until};
+use phoenixmldb_cluster_tests::{
+    is_long_run, left_to_ci, single_with, skipped, stored, turn, turn_or_alone_if_long, until,
+};
 use phoenixmldb_local::{LocalCluster, LocalNode, free_ports};
 use phoenixmldb_tls::Certificate;
 use std::io::{BufRead, BufReader};
@@ -26,6 +28,13 @@ const DRAIN_DELAY: Duration = Duration::from_secs(3);
 /// While one node is stopped, a pause of another for an election timeout rightly fails a write. Nodes that stop hand over
 /// their leadership, so nothing here waits for this timeout.
 const PATIENT_ELECTIONS: [&str; 4] = ["--election-timeout", "2000-4000ms", "--heartbeat-interval", "100ms"];
+
+/// HAProxy fails a health check whose TLS handshake outlasts the interval, which a development build on a busy machine can do.
+const DOCUMENTED_CHECKS: &str = "inter 500ms fall 2 rise 2";
+const PATIENT_CHECKS: &str = "inter 2s fall 1 rise 1";
+
+/// Pause between two rounds of requests: short against the drain delay and a restart.
+const ROUND_PAUSE: Duration = Duration::from_millis(200);
 
 /// The address from which curl connects, so that it differs from the proxy's.
 const CLIENT: &str = "127.0.0.7";
@@ -55,7 +64,11 @@ fn find_program(name: &str) -> Option<PathBuf> {
     directories.map(|directory| directory.join(name)).find(|program| program.is_file())
 }
 
+/// Reports the current test as skipped if it cannot run here.
 fn has_programs() -> bool {
+    if left_to_ci("nginx, haproxy and curl") {
+        return false;
+    }
     let missing: Vec<&str> =
         ["nginx", "haproxy", "curl"].into_iter().filter(|name| find_program(name).is_none()).collect();
     if !missing.is_empty() {
@@ -139,6 +152,7 @@ struct Proxy {
     kind: Kind,
     front: Front,
     grpc_port: u16,
+    log: PathBuf,
     _process: Running,
 }
 
@@ -155,6 +169,9 @@ impl Proxy {
                 let local = format!("{}127.0.0.1:{port} ", keyword.trim_end_matches(':'));
                 config = config.replace(&format!("{keyword}{documented} "), &local);
             }
+        }
+        if !is_long_run() {
+            config = config.replace(DOCUMENTED_CHECKS, PATIENT_CHECKS);
         }
         assert!(!config.contains("10.0.0.") && config.matches("127.0.0.1:").count() == 8, "{config}");
         let file = folder.join(format!("{}.conf", ports[0]));
@@ -174,7 +191,7 @@ impl Proxy {
         let log = file.with_extension("log");
         let mut process = Running(command.arg(&file).stderr(std::fs::File::create(&log).unwrap()).spawn().unwrap());
         let front = Front { port: ports[0], ca: folder.join("ca.crt"), is_secured };
-        let deadline = Instant::now() + Duration::from_secs(30);
+        let deadline = Instant::now() + Duration::from_secs(60);
         until("the proxy serves", || {
             let answer = front.send("/v1/containers", &[]);
             let may_wait = process.0.try_wait().unwrap().is_none() && Instant::now() < deadline;
@@ -182,7 +199,7 @@ impl Proxy {
             std::future::ready(answer.is_ok())
         })
         .await;
-        Self { kind, front, grpc_port: ports[1], _process: process }
+        Self { kind, front, grpc_port: ports[1], log, _process: process }
     }
 
     fn grpc_client(&self) -> Client {
@@ -231,6 +248,7 @@ impl Load {
                 ];
                 failures.extend(answers.into_iter().filter_map(Result::err));
                 counter.fetch_add(1, Ordering::Relaxed);
+                std::thread::sleep(ROUND_PAUSE);
             }
             failures
         });
@@ -253,12 +271,12 @@ async fn a_rolling_restart_behind_each_proxy_fails_no_request() {
     if !has_programs() {
         return;
     }
-    let _turn = turn().await;
+    let _turn = turn_or_alone_if_long().await;
     let temporary = tempfile::tempdir().unwrap();
     let folder = temporary.path();
     let password = write_private(&folder.join("password"), PASSWORD);
     let delay = format!("{}s", DRAIN_DELAY.as_secs());
-    assert!(MANUAL.contains(&format!("--drain-delay {delay} ")));
+    assert!(MANUAL.contains(&format!("--drain-delay {delay} ")) && MANUAL.contains(DOCUMENTED_CHECKS));
     let flags = [&NODE_FLAGS[..], &["--secure-with", &password, "--drain-delay", &delay], &PATIENT_ELECTIONS].concat();
     let mut cluster = LocalCluster::combined(folder, 3, &flags).unwrap();
     cluster.start().unwrap();
@@ -284,6 +302,9 @@ async fn a_rolling_restart_behind_each_proxy_fails_no_request() {
         }
     }
     let failures: Vec<String> = loads.into_iter().flat_map(Load::failures).collect();
+    for proxy in &proxies {
+        println!("{}:\n{}", proxy.kind.name(), std::fs::read_to_string(&proxy.log).unwrap());
+    }
     assert!(failures.is_empty(), "{}", failures.join("\n\n"));
 }
 

@@ -3,7 +3,7 @@
 #![allow(clippy::unwrap_used)] // a step that fails is a failed test
 
 use phoenixmldb_cluster_tests::{
-    cli, formed, healthy, ok, refused, single_with, stored, turn, until, until_copies_are_equal,
+    SMALL_CLUSTER, cli, formed, healthy, http, ok, refused, small_single, stored, turn, until, until_copies_are_equal,
 };
 use phoenixmldb_local::LocalCluster;
 use std::path::Path;
@@ -25,7 +25,7 @@ async fn a_standalone_server_needs_its_log_until_the_loss_is_accepted() {
     let _turn = turn().await;
     let folder = tempfile::tempdir().unwrap();
     let data = folder.path().join("local");
-    let (mut node, client) = single_with(folder.path(), &["--shards", "2"]).await;
+    let (mut node, client) = small_single(folder.path()).await;
     ok(&cli(std::slice::from_ref(&node.client), &["container", "create", "c"])).clear();
     client.put_document("c", "flushed.xml", "<a/>").await.unwrap();
     node.stop().unwrap();
@@ -84,7 +84,7 @@ async fn an_only_replica_keeps_what_was_moved_to_it_when_its_log_is_lost() {
 async fn a_node_without_its_log_catches_up_from_the_others() {
     let _turn = turn().await;
     let folder = tempfile::tempdir().unwrap();
-    let mut cluster = LocalCluster::combined(folder.path(), 3, &[]).unwrap();
+    let mut cluster = LocalCluster::combined(folder.path(), 3, SMALL_CLUSTER).unwrap();
     let client = formed(&mut cluster).await;
     ok(&cli(&cluster.endpoints(), &["container", "create", "c"])).clear();
     client.put_document("c", "a.xml", "<a/>").await.unwrap();
@@ -93,8 +93,7 @@ async fn a_node_without_its_log_catches_up_from_the_others() {
     node.kill().unwrap();
     delete_logs(&folder.path().join("node1"));
     node.start().unwrap();
-    let at = [node.client.clone()];
-    until("node1 is ready", || std::future::ready(cli(&at, &["ready"]).status.success())).await;
+    http::until_ok(&node.client, "/ready?caught-up").await;
     until_copies_are_equal(&cluster.endpoints()).await;
     cluster.node("node2").unwrap().kill().unwrap();
     client.put_document("c", "b.xml", "<b/>").await.unwrap();

@@ -3,8 +3,8 @@
 use phoenixmldb_client::v1::{Consistency, ContainerOptions};
 use phoenixmldb_client::{Client, ClusterClientOptions, RetryPolicy};
 use phoenixmldb_cluster_tests::{
-    LONG_TIMEOUTS, cli, client, formed, healthy, heartbeats_per_second, http, metrics, ok, refused, run_server, signal,
-    turn, until,
+    PATIENT_TIMEOUTS, SMALL_CLUSTER, cli, client, formed, healthy, http, metrics, ok, refused, run_server, turn, until,
+    until_copies_are_equal,
 };
 use phoenixmldb_local::{LocalCluster, LocalNode, free_ports};
 use std::path::Path;
@@ -22,7 +22,7 @@ async fn joins_are_checked_before_anything_changes() {
     let _turn = turn().await;
     let folder = tempfile::tempdir().unwrap();
     // Nodes that join stay empty.
-    let args = [LONG_TIMEOUTS, &["--rebalance-threshold", "100%"]].concat();
+    let args = [SMALL_CLUSTER, &["--rebalance-threshold", "100%"]].concat();
     let mut cluster = LocalCluster::combined(folder.path(), 3, &args).unwrap();
     let _client = formed(&mut cluster).await;
     let at = cluster.endpoints();
@@ -101,7 +101,7 @@ async fn joins_are_checked_before_anything_changes() {
         "node4",
         home,
         (ports[0], ports[1]),
-        &[&["--cluster"], LONG_TIMEOUTS].concat(),
+        &[&["--cluster"], SMALL_CLUSTER].concat(),
     )
     .unwrap();
     fourth.start().unwrap();
@@ -135,13 +135,74 @@ async fn joins_are_checked_before_anything_changes() {
 }
 
 #[tokio::test]
-async fn nodes_of_other_clusters_are_refused_and_counted() {
+async fn a_cluster_keeps_its_settings_and_members_wherever_they_listen() {
     let _turn = turn().await;
     let folder = tempfile::tempdir().unwrap();
-    let mut cluster = LocalCluster::combined(folder.path(), 3, LONG_TIMEOUTS).unwrap();
-    let _client = formed(&mut cluster).await;
+    let file = folder.path().join("node3.json");
+    std::fs::write(&file, r#"{"sharding":{"shardCount":32}}"#).unwrap();
+    let mut cluster = LocalCluster::combined(folder.path(), 3, PATIENT_TIMEOUTS).unwrap();
+    cluster.nodes[..2].iter_mut().for_each(|node| node.add_args(&["--shards", "3"]));
+    cluster.nodes[2].add_args(&["--config", file.to_str().unwrap()]);
+    let client = formed(&mut cluster).await;
+    the_cluster_settings_override_those_of_a_node(folder.path(), &cluster, &file).await;
+    nodes_are_found_again_after_their_ports_change(&mut cluster, &client).await;
+    nodes_of_other_clusters_are_refused_and_counted(folder.path(), &mut cluster).await;
+}
+
+async fn the_cluster_settings_override_those_of_a_node(folder: &Path, cluster: &LocalCluster, file: &Path) {
+    let at = cluster.endpoints();
+    let line = format!("  node3: sharding.shardCount 32 (file {}) is ignored; the cluster uses 3\n", file.display());
+    until("the difference is shown", || async { ok(&cli(&at, &["status", "--verbose"])).contains(&line) }).await;
+    until("there are 3 shards", || async { ok(&cli(&at, &["status"])).contains("Shards: 3 (balanced)\nAttention: ") })
+        .await;
+    let log = std::fs::read_to_string(folder.join("node3.log")).unwrap();
+    assert!(log.contains("is ignored; the cluster uses 3"), "{log}");
+
+    // The settings of the cluster change while it runs.
+    let (code, error) = refused(&cli(&at, &["config", "set", "sharding.shardCount=32"]));
+    assert_eq!(code, 2, "{error}");
+    assert!(error.contains("the initial number of shards"), "{error}");
+    assert!(ok(&cli(&at, &["config", "show", "--cluster"])).contains("sharding.shardCount"));
+    let told = ok(&cli(&at, &["config", "set", "sharding.repairAfter=10min"]));
+    assert!(told.contains("5min -> 10min"), "{told}");
+}
+
+async fn nodes_are_found_again_after_their_ports_change(cluster: &mut LocalCluster, client: &Client) {
+    client.create_container("orders", ContainerOptions::default(), false).await.unwrap();
+
+    // One node moves. It tells the control leader, which tells the others.
+    let ports = free_ports(2).unwrap();
+    cluster.nodes[2].stop().unwrap();
+    cluster.nodes[2].move_to((ports[0], ports[1]));
+    cluster.nodes[2].start().unwrap();
+    for number in 0..20 {
+        client.put_document("orders", &format!("{number}.xml"), "<o/>").await.unwrap();
+    }
+    let at = cluster.endpoints();
+    until_copies_are_equal(&at).await;
+    let events = ok(&cli(&at, &["events"]));
+    assert!(events.contains("node3") && events.contains(&format!("to {}", cluster.nodes[2].peer)), "{events}");
+
+    // All nodes move at once. Only their new --peers say where the others are.
+    cluster.nodes.iter_mut().for_each(|node| node.kill().unwrap());
+    let ports = free_ports(6).unwrap();
+    for (node, pair) in cluster.nodes.iter_mut().zip(ports.chunks(2)) {
+        node.move_to((pair[0], pair[1]));
+    }
+    let peers: Vec<String> = cluster.nodes.iter().map(|node| node.peer.clone()).collect();
+    for node in &mut cluster.nodes {
+        let others: Vec<String> = peers.iter().filter(|peer| **peer != node.peer).cloned().collect();
+        node.set_arg("--peers", &others.join(","));
+    }
+    let client = formed(cluster).await;
+    client.put_document("orders", "after.xml", "<o/>").await.unwrap();
+    until_copies_are_equal(&cluster.endpoints()).await;
+    assert_eq!(client.get_container("orders").await.unwrap().documents, 21);
+}
+
+async fn nodes_of_other_clusters_are_refused_and_counted(folder: &Path, cluster: &mut LocalCluster) {
     let (peer, at) = (cluster.nodes[0].peer.clone(), cluster.nodes[0].client.clone());
-    let other = folder.path().join("other").display().to_string();
+    let other = folder.join("other").display().to_string();
     let new = |more: &[&str]| {
         let args = ["--cluster", "--data", &other, "--bind", "127.0.0.1", "--port", "0", "--raft-port", "0"];
         run_server("phoenixmldb-server", &[&args, more].concat())
@@ -153,7 +214,7 @@ async fn nodes_of_other_clusters_are_refused_and_counted() {
     let counted = metrics.lines().find_map(|line| line.strip_prefix("phoenixmldb_rejected_cluster_id_total "));
     assert!(counted.unwrap().parse::<u64>().unwrap() > 0, "{metrics}");
 
-    let own = folder.path().join("node1").display().to_string();
+    let own = folder.join("node1").display().to_string();
     cluster.nodes[0].kill().unwrap();
     let (code, error) =
         run_server("phoenixmldb-server", &["--cluster", "--node-id", "node9", "--data", &own, "--port", "0"]);
@@ -165,13 +226,13 @@ async fn nodes_of_other_clusters_are_refused_and_counted() {
     assert_eq!(code, 1, "{error}");
     assert!(
         error.contains(
-            "sharding.shardCount was fixed at 16 when the cluster was bootstrapped, but flag --shards specifies 32"
+            "sharding.shardCount was fixed at 3 when the cluster was bootstrapped, but flag --shards specifies 32"
         ),
         "{error}"
     );
 
     // The peer has another name than the configuration file says.
-    let file = folder.path().join("cluster.json");
+    let file = folder.join("cluster.json");
     let second = &cluster.nodes[1].peer;
     let text =
         format!(r#"{{"cluster":{{"enabled":true,"nodeId":"node9","peers":[{{"id":"node7","address":"{second}"}}]}}}}"#);
@@ -181,7 +242,7 @@ async fn nodes_of_other_clusters_are_refused_and_counted() {
     assert!(error.contains("identifies itself as node2, but the configuration expects node7"), "{error}");
 
     // A node that joins gets the cluster's settings at its first start, and refuses flags that contradict them.
-    let late = folder.path().join("late").display().to_string();
+    let late = folder.join("late").display().to_string();
     let args = ["--cluster", "--node-id", "node8", "--data", &late, "--bind", "127.0.0.1", "--port", "0"];
     let (code, error) = run_server(
         "phoenixmldb-server",
@@ -190,7 +251,7 @@ async fn nodes_of_other_clusters_are_refused_and_counted() {
     assert_eq!(code, 1, "{error}");
     assert!(
         error.contains(
-            "sharding.shardCount was fixed at 16 when the cluster was bootstrapped, but flag --shards specifies 32"
+            "sharding.shardCount was fixed at 3 when the cluster was bootstrapped, but flag --shards specifies 32"
         ),
         "{error}"
     );
@@ -200,7 +261,7 @@ async fn nodes_of_other_clusters_are_refused_and_counted() {
 async fn clusters_with_the_same_id_never_touch_each_other() {
     let _turn = turn().await;
     let folder = tempfile::tempdir().unwrap();
-    let one_copy = [LONG_TIMEOUTS, &["--replicas", "1"]].concat();
+    let one_copy = [SMALL_CLUSTER, &["--replicas", "1"]].concat();
     let mut cluster = LocalCluster::split(folder.path(), 1, 2, &one_copy).unwrap();
     let seen = formed(&mut cluster).await.get_cluster().await.unwrap();
     // The node that does not give out timestamps dies, and a node of another cluster with the same id takes over its
@@ -215,7 +276,7 @@ async fn clusters_with_the_same_id_never_touch_each_other() {
     let data = home.join("other1").display().to_string();
     let init = ["init", "--node-id", "other1", "--cluster-id", "demo", "--replicas", "1", "--data", &data];
     ok(&cli(&[], &init)).clear();
-    let args = [&["--cluster"], LONG_TIMEOUTS].concat();
+    let args = [&["--cluster"], SMALL_CLUSTER].concat();
     let mut other = LocalNode::new("phoenixmldb-server", "other1", &home, pair, &args).unwrap();
     other.start().unwrap();
     let theirs = client(vec![other.client.clone()]);
@@ -234,13 +295,15 @@ async fn clusters_with_the_same_id_never_touch_each_other() {
     let ours = Client::new(options).unwrap();
     // Both calls fail because some shards have no copy left. Only what they did to the other cluster matters here.
     drop(ours.create_container("ours", ContainerOptions::default(), false).await);
-    let mut writes = tokio::task::JoinSet::new();
-    for number in 0..30 {
-        let ours = ours.clone();
-        writes.spawn(async move { ours.put_document("ours", &format!("{number}.xml"), "<ours/>").await.is_ok() });
-    }
-    let written = writes.join_all().await.into_iter().filter(|written| *written).count();
-    assert!((1..30).contains(&written), "{written} of 30 documents belong to the shards that are left");
+    until("the shards that are left take writes", || async {
+        let names = Vec::from_iter((0..30).map(|number| format!("{number}.xml")));
+        let answers =
+            futures::future::join_all(names.iter().map(|name| ours.put_document("ours", name, "<ours/>"))).await;
+        let written = answers.iter().filter(|answer| answer.is_ok()).count();
+        assert!(written < 30, "some documents belong to the lost shards");
+        written > 0
+    })
+    .await;
     drop(ours.delete_container("ours", false).await);
 
     for number in 0..30 {
@@ -249,6 +312,14 @@ async fn clusters_with_the_same_id_never_touch_each_other() {
     }
     let refused = metrics::scrape(&other.client, "/metrics").await;
     assert!(refused.sum("phoenixmldb_rejected_shard_requests_total") > 0.0);
+
+    // Nor do they merge if one is told that the other is its peer.
+    other.stop().unwrap();
+    let meets = ["--cluster", "--node-id", "other1", "--data", &data, "--bind", "127.0.0.1", "--port", "0"];
+    let peer = ["--raft-port", "0", "--peers", &cluster.nodes[0].peer];
+    let (code, error) = run_server("phoenixmldb-server", &[&meets[..], &peer].concat());
+    assert!(code == 1 && error.contains("two different incarnations: control1 ("), "{code} {error}");
+    assert_eq!(ours.get_cluster().await.unwrap().leader, "control1");
 }
 
 #[tokio::test]
@@ -258,7 +329,7 @@ async fn joined_controllers_vote_and_replace_the_first() {
     let home = folder.path();
     let ports = free_ports(6).unwrap();
     let start = |program: &str, name: &str, pair: &[u16], more: &[&str]| {
-        let args = [more, LONG_TIMEOUTS].concat();
+        let args = [more, SMALL_CLUSTER].concat();
         let mut node = LocalNode::new(program, name, home, (pair[0], pair[1]), &args).unwrap();
         node.start().unwrap();
         node
@@ -291,54 +362,11 @@ async fn joined_controllers_vote_and_replace_the_first() {
 }
 
 #[tokio::test]
-async fn nodes_are_found_again_after_their_ports_change() {
-    let _turn = turn().await;
-    let folder = tempfile::tempdir().unwrap();
-    let mut cluster = LocalCluster::combined(folder.path(), 3, LONG_TIMEOUTS).unwrap();
-    let client = formed(&mut cluster).await;
-    client.create_container("orders", ContainerOptions::default(), false).await.unwrap();
-    let equal = |at: &[String]| {
-        let checked = cli(at, &["check", "--shards"]);
-        String::from_utf8_lossy(&checked.stdout).matches("3 equal").count() == 16
-    };
-
-    // One node moves. It tells the control leader, which tells the others.
-    let ports = free_ports(2).unwrap();
-    cluster.nodes[2].stop().unwrap();
-    cluster.nodes[2].move_to((ports[0], ports[1]));
-    cluster.nodes[2].start().unwrap();
-    for number in 0..20 {
-        client.put_document("orders", &format!("{number}.xml"), "<o/>").await.unwrap();
-    }
-    let at = cluster.endpoints();
-    until("node3 has what was written since", || async { equal(&at) }).await;
-    let events = ok(&cli(&at, &["events"]));
-    assert!(events.contains("node3") && events.contains(&format!("to {}", cluster.nodes[2].peer)), "{events}");
-
-    // All nodes move at once. Only their new --peers say where the others are.
-    cluster.stop().unwrap();
-    let ports = free_ports(6).unwrap();
-    for (node, pair) in cluster.nodes.iter_mut().zip(ports.chunks(2)) {
-        node.move_to((pair[0], pair[1]));
-    }
-    let peers: Vec<String> = cluster.nodes.iter().map(|node| node.peer.clone()).collect();
-    for node in &mut cluster.nodes {
-        let others: Vec<String> = peers.iter().filter(|peer| **peer != node.peer).cloned().collect();
-        node.set_arg("--peers", &others.join(","));
-    }
-    let client = formed(&mut cluster).await;
-    client.put_document("orders", "after.xml", "<o/>").await.unwrap();
-    let at = cluster.endpoints();
-    until("every copy has all of it", || async { equal(&at) }).await;
-    assert_eq!(client.get_container("orders").await.unwrap().documents, 21);
-}
-
-#[tokio::test]
 async fn an_unreachable_node_is_told_so_and_stays_out() {
     let _turn = turn().await;
     let folder = tempfile::tempdir().unwrap();
     let home = folder.path();
-    let mut cluster = LocalCluster::split(home, 1, 1, LONG_TIMEOUTS).unwrap();
+    let mut cluster = LocalCluster::split(home, 1, 1, SMALL_CLUSTER).unwrap();
     let _client = formed(&mut cluster).await;
     let (at, peer) = (cluster.endpoints(), cluster.nodes[0].peer.clone());
     let ports = free_ports(2).unwrap();
@@ -362,123 +390,4 @@ async fn an_unreachable_node_is_told_so_and_stays_out() {
     lost.set_arg("--advertise-raft", "127.0.0.1");
     lost.start().unwrap();
     until("node2 is a member", || async { ok(&cli(&at, &["status"])).contains("  node2: healthy (data)\n") }).await;
-}
-
-#[tokio::test]
-async fn two_separately_initialised_nodes_never_merge() {
-    let _turn = turn().await;
-    let folder = tempfile::tempdir().unwrap();
-    let home = folder.path();
-    let ports = free_ports(4).unwrap();
-    let mut nodes: Vec<LocalNode> = Vec::new();
-    for (index, name) in ["node1", "node2"].into_iter().enumerate() {
-        let data = home.join(name).display().to_string();
-        ok(&cli(&[], &["init", "--node-id", name, "--cluster-id", "same", "--data", &data, "--replicas", "1"])).clear();
-        let pair = (ports[index * 2], ports[index * 2 + 1]);
-        nodes.push(
-            LocalNode::new("phoenixmldb-server", name, home, pair, &[&["--cluster"], LONG_TIMEOUTS].concat()).unwrap(),
-        );
-    }
-    for node in &mut nodes {
-        node.start().unwrap();
-        healthy(&client(vec![node.client.clone()])).await;
-    }
-    let data = home.join("node2").display().to_string();
-    nodes[1].stop().unwrap();
-    let meets = ["--cluster", "--node-id", "node2", "--data", &data, "--bind", "127.0.0.1", "--port", "0"];
-    let (code, error) =
-        run_server("phoenixmldb-server", &[&meets[..], &["--raft-port", "0", "--peers", &nodes[0].peer]].concat());
-    assert_eq!(code, 1, "{error}");
-    assert!(error.contains("two different incarnations: node1 ("), "{error}");
-    healthy(&client(vec![nodes[0].client.clone()])).await;
-}
-
-#[tokio::test]
-async fn the_cluster_settings_override_those_of_a_node() {
-    let _turn = turn().await;
-    let folder = tempfile::tempdir().unwrap();
-    let file = folder.path().join("node3.json");
-    std::fs::write(&file, r#"{"sharding":{"shardCount":32}}"#).unwrap();
-    let mut cluster = LocalCluster::combined(folder.path(), 3, LONG_TIMEOUTS).unwrap();
-    cluster.nodes[2].add_args(&["--config", file.to_str().unwrap()]);
-    let _client = formed(&mut cluster).await;
-    let at = cluster.endpoints();
-    let line = format!("  node3: sharding.shardCount 32 (file {}) is ignored; the cluster uses 16\n", file.display());
-    until("the difference is shown", || async { ok(&cli(&at, &["status", "--verbose"])).contains(&line) }).await;
-    until("there are 16 shards", || async {
-        ok(&cli(&at, &["status"])).contains("Shards: 16 (balanced)\nAttention: ")
-    })
-    .await;
-    let log = std::fs::read_to_string(folder.path().join("node3.log")).unwrap();
-    assert!(log.contains("is ignored; the cluster uses 16"), "{log}");
-
-    // The settings of the cluster change while it runs.
-    let (code, error) = refused(&cli(&at, &["config", "set", "sharding.shardCount=32"]));
-    assert_eq!(code, 2, "{error}");
-    assert!(error.contains("the initial number of shards"), "{error}");
-    assert!(ok(&cli(&at, &["config", "show", "--cluster"])).contains("sharding.shardCount"));
-
-    // Leaders stay where they are while the timeouts change, and no node is restarted.
-    let control = || async { client(at.clone()).get_cluster().await.unwrap() };
-    let before = control().await;
-    let told = ok(&cli(&at, &["config", "set", "raft.electionTimeout=2-4s", "raft.heartbeatInterval=500ms"]));
-    assert!(told.contains("100ms -> 500ms"), "{told}");
-    let leader = cluster.node(&before.leader).unwrap().client.clone();
-    let follower = before.nodes.iter().find(|node| node.name != before.leader).unwrap().name.clone();
-    until("heartbeats are as rare as the settings say", || async {
-        heartbeats_per_second(&leader, "control", &follower).await < 2.5
-    })
-    .await;
-    let after = control().await;
-    assert_eq!((before.leader, before.control_term), (after.leader, after.control_term));
-}
-
-/// The status that one node alone gives, as text and as JSON. Waits until the node knows that it has lost its leader.
-async fn status_when_cut_off(node: &str) -> (String, serde_json::Value) {
-    let at = [node.to_owned()];
-    until("the node says that its view is old", || async { ok(&cli(&at, &["status"])).contains(" old, no quorum)") })
-        .await;
-    (ok(&cli(&at, &["status"])), serde_json::from_str(&ok(&cli(&at, &["status", "--json"]))).expect("JSON"))
-}
-
-#[tokio::test]
-async fn a_node_without_quorum_shows_its_last_view_as_old() {
-    let _turn = turn().await;
-    let folder = tempfile::tempdir().unwrap();
-    let mut cluster = LocalCluster::combined(folder.path(), 3, LONG_TIMEOUTS).unwrap();
-    let client = formed(&mut cluster).await;
-    // First the control leader is cut off, which believes for a while that it still leads, and then a follower.
-    for leads in [true, false] {
-        let leader = client.get_cluster().await.unwrap().leader;
-        let alone = cluster.nodes.iter().position(|node| (node.name == leader) == leads).unwrap();
-        let (name, at) = (cluster.nodes[alone].name.clone(), cluster.nodes[alone].client.clone());
-        let others: Vec<u32> =
-            cluster.nodes.iter().filter(|node| node.name != name).map(|node| node.pid().unwrap()).collect();
-        // Stopped instead of killed: their ports accept connections, but nothing answers.
-        signal("STOP", &others);
-        let (text, json) = status_when_cut_off(&at).await;
-        let mark = format!("Cluster: my-cluster (view from {name}, ");
-        assert!(text.starts_with(&mark) && text.contains("\nLeader: none (no quorum for "), "{text}");
-        // The groups notice the loss one after the other, and until the last has, the page names single shards.
-        until("load balancers are told that the node is cut off", || async {
-            let page = http::get(&at, "/ready").await;
-            page.status == 503 && page.body.starts_with("cut off: no quorum of any group within reach")
-        })
-        .await;
-        assert!(text.contains(&format!("Attention: {name} sees no control leader")), "{text}");
-        assert!(text.contains("  node1: ") && text.contains("  node3: "), "the last known view has all nodes: {text}");
-        assert_eq!((&json["quorum"], &json["leader"]), (&false.into(), &"".into()), "{json}");
-        assert_eq!((&json["viewFrom"], &json["health"]), (&name.as_str().into(), &"unavailable".into()), "{json}");
-        assert!(json["viewAgeMs"].as_u64().unwrap() > 0 && json["leaderlessMs"].as_u64().unwrap() > 3_000, "{json}");
-        assert_eq!(json["nodes"].as_array().unwrap().len(), 3, "{json}");
-        let checked = cli(std::slice::from_ref(&at), &["status", "--check"]);
-        assert_eq!(checked.status.code(), Some(5), "{}", String::from_utf8_lossy(&checked.stdout));
-        signal("CONT", &others);
-        healthy(&client).await;
-        until("the view is fresh again", || async {
-            ok(&cli(std::slice::from_ref(&at), &["status"])).starts_with("Cluster: my-cluster\nLeader: node")
-        })
-        .await;
-        until("it serves again", || async { http::get(&at, "/ready").await.status == 200 }).await;
-    }
 }

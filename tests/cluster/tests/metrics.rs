@@ -1,12 +1,13 @@
 //! A running cluster exports exactly the metrics that the documentation lists, in a valid format and with true values.
 
-#![allow(clippy::unwrap_used, clippy::print_stdout)] // a step that fails is a failed test; the test prints times
+#![allow(clippy::unwrap_used)] // a step that fails is a failed test
 
+use phoenixmldb_client::Client;
 use phoenixmldb_client::admin_v1::LastBackup;
 use phoenixmldb_client::v1::{Consistency, ContainerOptions};
 use phoenixmldb_cluster_tests::http::get;
 use phoenixmldb_cluster_tests::metrics::{MetricsPage, scrape};
-use phoenixmldb_cluster_tests::{LONG_TIMEOUTS, alone, formed, until};
+use phoenixmldb_cluster_tests::{SMALL_CLUSTER, client_without_retries, formed, turn, until};
 use phoenixmldb_local::LocalCluster;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -54,34 +55,38 @@ async fn requests_since(nodes: &[String], method: &str, before: Vec<(f64, f64)>)
     now.into_iter().zip(before).map(|(now, before)| (now.0 - before.0, now.1 - before.1)).collect()
 }
 
+async fn every_request_is_counted_once_on_the_node_that_was_asked(client: &Client, nodes: &[String]) {
+    let seen = client.get_cluster().await.unwrap();
+    let puts = requests(nodes, "put").await;
+    let gets = requests(nodes, "get").await;
+    let mut expected = vec![(0.0, 0.0); nodes.len()];
+    for number in 0..30 {
+        let name = format!("{number}.xml");
+        let leader = client.locate("orders", &name).await.unwrap().leader;
+        let at = seen.nodes.iter().position(|node| node.name == leader).unwrap();
+        // A client of several nodes would send its request to a second one while the first is slow.
+        let only = client_without_retries(vec![nodes[at].clone()]);
+        only.put_document("orders", &name, format!("<o n='{number}'/>")).await.unwrap();
+        only.get_document("orders", &name, Consistency::Strong).await.unwrap();
+        expected[at].0 += 1.0;
+        expected[at].1 += 1.0;
+    }
+    assert_eq!(requests_since(nodes, "put", puts).await, expected);
+    assert_eq!(requests_since(nodes, "get", gets).await, expected);
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn exported_metrics_match_the_documentation() {
-    let _alone = alone().await;
+    let _turn = turn().await;
     let folder = tempfile::tempdir().unwrap();
-    let mut cluster = LocalCluster::combined(folder.path(), 3, LONG_TIMEOUTS).unwrap();
+    let mut cluster = LocalCluster::combined(folder.path(), 3, SMALL_CLUSTER).unwrap();
     let client = formed(&mut cluster).await;
     let nodes = cluster.endpoints();
     client.create_container("orders", ContainerOptions::default(), false).await.unwrap();
-    // While a node pauses, the client sends its request to a second node too. So only an undisturbed series counts.
-    until("every request is counted once, on the node that was asked", || async {
-        let (puts, gets) = (requests(&nodes, "put").await, requests(&nodes, "get").await);
-        for number in 0..60 {
-            client.put_document("orders", &format!("{number}.xml"), format!("<o n='{number}'/>")).await.unwrap();
-            client.get_document("orders", &format!("{number}.xml"), Consistency::Strong).await.unwrap();
-        }
-        let (puts, gets) = (requests_since(&nodes, "put", puts).await, requests_since(&nodes, "get", gets).await);
-        println!("answered and timed by each node: puts {puts:?}, gets {gets:?}");
-        let is_exact = |counts: &[(f64, f64)]| {
-            counts.iter().all(|(answered, timed)| answered == timed)
-                && counts.iter().map(|(answered, _)| answered).sum::<f64>() == 60.0
-        };
-        // Strong reads and writes go to the leaders, except for the first, which are sent before the client knows them.
-        is_exact(&puts) && is_exact(&gets) && gets.iter().zip(&puts).all(|(gets, puts)| (gets.0 - puts.0).abs() <= 3.0)
-    })
-    .await;
+    every_request_is_counted_once_on_the_node_that_was_asked(&client, &nodes).await;
     client.query("collection('orders')//o/@n/string()").await.unwrap();
     let at_ms = client.get_cluster().await.unwrap().taken_ms;
-    client.record_backup(LastBackup { at_ms, documents: 60, bytes: 600 }).await.unwrap();
+    client.record_backup(LastBackup { at_ms, documents: 30, bytes: 300 }).await.unwrap();
 
     // Checks both pages of every node.
     for node in &nodes {
@@ -92,8 +97,8 @@ async fn exported_metrics_match_the_documentation() {
             let whole = scrape(node, "/cluster/metrics").await;
             whole.sum("phoenixmldb_node_up") == 3.0
                 && whole.value("phoenixmldb_cluster_view_age_seconds", &[]) == Some(0.0)
-                && whole.sum("phoenixmldb_shard_leader") == 16.0
-                && whole.value("phoenixmldb_shards", &[("state", "ok")]) == Some(16.0)
+                && whole.sum("phoenixmldb_shard_leader") == 3.0
+                && whole.value("phoenixmldb_shards", &[("state", "ok")]) == Some(3.0)
         })
         .await;
         let whole = scrape(node, "/cluster/metrics").await;
@@ -103,14 +108,14 @@ async fn exported_metrics_match_the_documentation() {
     // Load and document counts arrive with the heartbeats.
     until("the documents are counted", || async {
         let whole = scrape(&nodes[0], "/cluster/metrics").await;
-        whole.sum("phoenixmldb_shard_documents") == 60.0 && whole.sum("phoenixmldb_node_memory_bytes") > 0.0
+        whole.sum("phoenixmldb_shard_documents") == 30.0 && whole.sum("phoenixmldb_node_memory_bytes") > 0.0
     })
     .await;
     let seen = client.get_cluster().await.unwrap();
-    assert_eq!(seen.containers[0].documents, 60);
+    assert_eq!(seen.containers[0].documents, 30);
     let loads: Vec<_> = seen.nodes.iter().map(|node| node.load.unwrap()).collect();
     assert!(loads.iter().all(|load| load.disk_total_bytes > load.disk_used_bytes), "{loads:?}");
-    assert_eq!(loads.iter().map(|load| load.documents).sum::<u64>(), 60);
+    assert_eq!(loads.iter().map(|load| load.documents).sum::<u64>(), 30);
 
     until("every node reports the round-trip time to both of its peers", || async {
         let seen = client.get_cluster().await.unwrap();

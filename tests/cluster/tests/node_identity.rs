@@ -3,19 +3,20 @@
 //! Needs network namespaces.
 
 use phoenixmldb_cluster_tests::hosts::{Hosts, server_command};
-use phoenixmldb_cluster_tests::{skipped, turn, until, within};
+use phoenixmldb_cluster_tests::{SMALL_CLUSTER, left_to_ci, skipped, turn, until, within};
 use std::collections::BTreeSet;
 use std::path::Path;
 use std::process::Command;
 use std::time::Duration;
 
-/// Longer timeouts, for machines that run many tests at once.
-const LONG_TIMEOUTS: &str = "--raft-profile wan";
-
 /// Longest wait for steps that start processes or copy shards.
 const LONG: Duration = Duration::from_secs(180);
 
+/// `None`: the current test is skipped.
 fn hosts(count: u32) -> Option<Hosts> {
+    if left_to_ci("root, for network namespaces") {
+        return None;
+    }
     let hosts = Hosts::new(count);
     if hosts.is_none() {
         skipped("this machine has no network namespaces");
@@ -46,9 +47,10 @@ fn status(hosts: &Hosts) -> String {
 async fn a_copied_data_folder_is_refused_before_it_votes() {
     let _turn = turn().await;
     let Some(mut hosts) = hosts(4) else { return };
-    let line = |host: u32| format!("{} {LONG_TIMEOUTS}", server_command(host, 3));
+    let line = |host: u32| server_command(host, 3, SMALL_CLUSTER);
     (1..=3).for_each(|host| hosts.start(host, &line(host)));
-    hosts.healthy().await;
+    let status = hosts.healthy().await;
+    assert!(status.starts_with("Cluster: default\n"), "a list of peers is enough to form a cluster: {status}");
     hosts.kill(3);
     let folder = hosts.folder().to_owned();
     let data = |host: u32| folder.join(format!("data{host}/node3"));
@@ -106,7 +108,8 @@ async fn a_node_never_advertises_a_loopback_address() {
         let peers: Vec<String> = (1..=3).filter(|n| *n != host).map(|n| format!("10.0.0.{n}:5433")).collect();
         let peers = peers.join(",");
         let server = format!(
-            "phoenixmldb-server --cluster --node-id node{host} --peers {peers} --data /data/node{host} {LONG_TIMEOUTS}"
+            "phoenixmldb-server --cluster --node-id node{host} --peers {peers} --data /data/node{host} {}",
+            SMALL_CLUSTER.join(" ")
         );
         hosts.start(host, &with_host_names(&format!("127.0.1.1 node{host}\\n"), &server));
     }
@@ -122,7 +125,8 @@ async fn one_host_name_for_all_peers_forms_one_cluster() {
     let start = |hosts: &mut Hosts, host: u32, names: &[u32]| {
         let names: String = names.iter().map(|n| format!("10.0.0.{n} all.test\\n")).collect();
         let server = format!(
-            "phoenixmldb-server --cluster --node-id node{host} --peers all.test:5433 --data /data/node{host} {LONG_TIMEOUTS}"
+            "phoenixmldb-server --cluster --node-id node{host} --peers all.test:5433 --data /data/node{host} {}",
+            SMALL_CLUSTER.join(" ")
         );
         hosts.start(host, &with_host_names(&names, &server));
     };

@@ -1,51 +1,18 @@
 //! A node with an empty data directory says what to do, and `rebuild-node` brings it back. The simulation tests the rebuild.
 
+use phoenixmldb_client::Client;
 use phoenixmldb_client::v1::ContainerOptions;
 use phoenixmldb_cluster_tests::rounds::{check_documents, write};
-use phoenixmldb_cluster_tests::{LONG_TIMEOUTS, cli, client, formed, healthy, http, ok, refused, turn, until};
+use phoenixmldb_cluster_tests::{SMALL_CLUSTER, cli, client, formed, healthy, http, ok, refused, turn, until};
 use phoenixmldb_local::{LocalCluster, LocalNode, free_ports};
+use std::path::Path;
 
 #[tokio::test]
-async fn rebuild_node_brings_back_a_first_node_that_has_lost_its_disk() {
-    let _turn = turn().await;
-    let folder = tempfile::tempdir().unwrap();
-    let mut cluster = LocalCluster::combined(folder.path(), 3, &[LONG_TIMEOUTS, &["--shards", "4"]].concat()).unwrap();
-    let client = formed(&mut cluster).await;
-    let at = cluster.endpoints();
-    let (code, error) = refused(&cli(&at, &["rebuild-node", "node2"]));
-    assert_eq!(code, 8, "{error}");
-    assert!(
-        error.contains("node2 is still running with its disk")
-            && error.contains("next: stop node2, empty its data directory"),
-        "{error}"
-    );
-    let (code, error) = refused(&cli(&at, &["rebuild-node", "node9"]));
-    assert_eq!(code, 1, "{error}");
-
-    let node = cluster.node("node1").unwrap();
-    node.kill().unwrap();
-    std::fs::remove_dir_all(folder.path().join("node1")).unwrap();
-    node.start().unwrap();
-    let page = node.client.clone();
-    until("the node says what to do", || async {
-        let up = std::net::TcpStream::connect(&page).is_ok();
-        up && http::get(&page, "/ready").await.body.contains("phoenixmldb-cluster rebuild-node node1")
-    })
-    .await;
-    let begun = ok(&cli(&at, &["rebuild-node", "node1", "--no-wait"]));
-    assert!(begun.ends_with(" replicas of node1\n"), "it is running already: {begun}");
-    until("it has caught up", || async { http::get(&page, "/ready?caught-up").await.status == 200 }).await;
-    let running = ok(&cli(&at, &["ops", "ls"]));
-    assert!(!running.contains("rebuild-"), "it is caught up only after the rebuild: {running}");
-    healthy(&client).await;
-}
-
-#[tokio::test]
-async fn an_emptied_node_without_peers_needs_only_rebuild_node() {
+async fn an_emptied_node_needs_only_rebuild_node_with_or_without_peers() {
     let _turn = turn().await;
     let folder = tempfile::tempdir().unwrap();
     let ports = free_ports(6).unwrap();
-    let flags = [&["--cluster", "--shards", "4"], LONG_TIMEOUTS].concat();
+    let flags = [&["--cluster"], SMALL_CLUSTER].concat();
     let node = |n: usize| {
         let pair = (ports[n * 2 - 2], ports[n * 2 - 1]);
         LocalNode::new("phoenixmldb-server", &format!("node{n}"), folder.path(), pair, &flags).unwrap()
@@ -96,4 +63,38 @@ async fn an_emptied_node_without_peers_needs_only_rebuild_node() {
     })
     .await;
     check_documents(&reader, 1).await;
+    rebuild_node_brings_back_the_first_node(folder.path(), &mut cluster, &reader).await;
+}
+
+async fn rebuild_node_brings_back_the_first_node(folder: &Path, cluster: &mut LocalCluster, client: &Client) {
+    let at = cluster.endpoints();
+    let (code, error) = refused(&cli(&at, &["rebuild-node", "node2"]));
+    assert_eq!(code, 8, "{error}");
+    assert!(
+        error.contains("node2 is still running with its disk")
+            && error.contains("next: stop node2, empty its data directory"),
+        "{error}"
+    );
+    let (code, error) = refused(&cli(&at, &["rebuild-node", "node9"]));
+    assert_eq!(code, 1, "{error}");
+
+    let others = format!("{},{}", cluster.nodes[1].peer, cluster.nodes[2].peer);
+    let node = cluster.node("node1").unwrap();
+    node.kill().unwrap();
+    std::fs::remove_dir_all(folder.join("node1")).unwrap();
+    // With these flags and no disk, it could take itself for the founder of a new cluster.
+    node.add_args(&["--cluster-id", "c", "--peers", &others]);
+    node.start().unwrap();
+    let page = node.client.clone();
+    until("the node says what to do", || async {
+        let up = std::net::TcpStream::connect(&page).is_ok();
+        up && http::get(&page, "/ready").await.body.contains("phoenixmldb-cluster rebuild-node node1")
+    })
+    .await;
+    let begun = ok(&cli(&at, &["rebuild-node", "node1", "--no-wait"]));
+    assert!(begun.ends_with(" replicas of node1\n"), "it is running already: {begun}");
+    until("it has caught up", || async { http::get(&page, "/ready?caught-up").await.status == 200 }).await;
+    let running = ok(&cli(&at, &["ops", "ls"]));
+    assert!(!running.contains("rebuild-"), "it is caught up only after the rebuild: {running}");
+    healthy(client).await;
 }

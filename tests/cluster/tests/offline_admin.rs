@@ -1,6 +1,6 @@
 //! `phoenixmldb-admin` restores and checks the data directory of a server that is not running.
 
-use phoenixmldb_cluster_tests::{cli, ok, refused, single, single_with, turn};
+use phoenixmldb_cluster_tests::{cli, ok, refused, single, small_single, turn};
 use phoenixmldb_engine::RocksEngine;
 use phoenixmldb_store::{Batch, Cf, Kv};
 use serde_json::Value;
@@ -70,7 +70,7 @@ fn damage_is_reported(data: &Path) {
 async fn a_backup_is_restored_and_checked_without_a_server() {
     let _turn = turn().await;
     let folder = tempfile::tempdir().unwrap();
-    let (mut source, _) = single_with(folder.path(), &["--shards", "2"]).await;
+    let (mut source, _) = small_single(folder.path()).await;
     let at = [source.client.clone()];
     let path = |name: &str| folder.path().join(name).display().to_string();
     ok(&cli(&at, &["container", "create", "orders", "--index", "total"])).clear();

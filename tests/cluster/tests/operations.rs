@@ -1,13 +1,14 @@
 //! The output and exit status of `node drain` and `ops`. The simulation tests maintenance and removals under faults.
 
-use phoenixmldb_cluster_tests::{LONG_TIMEOUTS, cli, formed, ok, refused, turn, until};
+use phoenixmldb_cluster_tests::{PATIENT_TIMEOUTS, cli, formed, ok, refused, turn, until};
 use phoenixmldb_local::LocalCluster;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn operations_are_listed_awaited_and_canceled() {
     let _turn = turn().await;
     let folder = tempfile::tempdir().unwrap();
-    let mut cluster = LocalCluster::split(folder.path(), 1, 4, &[LONG_TIMEOUTS, &["--shards", "4"]].concat()).unwrap();
+    let mut cluster =
+        LocalCluster::split(folder.path(), 1, 4, &[PATIENT_TIMEOUTS, &["--shards", "4"]].concat()).unwrap();
     formed(&mut cluster).await;
     let at = cluster.endpoints();
     let run = |args: &[&str]| tokio::task::block_in_place(|| cli(&at, args));

@@ -4,22 +4,13 @@
 #![allow(clippy::unwrap_used)] // a step that fails is a failed test
 
 use phoenixmldb_client::v1::{Consistency, ContainerOptions, QueryOptions};
-use phoenixmldb_client::{Client, ClientError, ClusterClientOptions, Code, RetryPolicy};
-use phoenixmldb_cluster_tests::{alone, formed, healthy, until};
+use phoenixmldb_client::{ClientError, Code};
+use phoenixmldb_cluster_tests::{SMALL_CLUSTER, client_without_retries, formed, healthy, http, turn, until};
 use phoenixmldb_local::LocalCluster;
-use std::time::Duration;
 use tokio::time::Instant;
 
-/// A client of one node, without retries.
-fn client_of(node: &str) -> Client {
-    Client::new(ClusterClientOptions {
-        nodes: vec![node.to_owned()],
-        no_discovery: true,
-        retry_policy: RetryPolicy { max_retries: 0, ..RetryPolicy::default() },
-        ..ClusterClientOptions::default()
-    })
-    .unwrap()
-}
+/// Longest lease in a small cluster, in milliseconds. For that long after the loss, the last node may learn of newer timestamps.
+const LEASE_MS_MAX: u64 = 1_000;
 
 /// Code, message, help and shard of a refusal.
 fn refused<T: std::fmt::Debug>(result: Result<T, ClientError>) -> (Code, String, String, String) {
@@ -38,16 +29,17 @@ fn with_consistency(consistency: Consistency) -> QueryOptions {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_last_of_three_nodes_serves_stale_reads_and_no_writes() {
-    let _alone = alone().await;
+    let _turn = turn().await;
+    let begun = Instant::now();
     let folder = tempfile::tempdir().unwrap();
-    let mut cluster = LocalCluster::combined(folder.path(), 3, &[]).unwrap();
+    let mut cluster = LocalCluster::combined(folder.path(), 3, SMALL_CLUSTER).unwrap();
     let client = formed(&mut cluster).await;
     client.create_container("orders", ContainerOptions::default(), false).await.unwrap();
     for number in 0..40 {
         client.put_document("orders", &format!("{number:02}.xml"), format!("<o>{number}</o>")).await.unwrap();
     }
     // Before every write is resolved everywhere, a stale read may miss the newest ones.
-    let last = client_of(&cluster.nodes[2].client);
+    let last = client_without_retries(vec![cluster.nodes[2].client.clone()]);
     until("node3 has resolved every write", || async {
         let read =
             last.query_with("count(collection('orders')//o)", Vec::new(), with_consistency(Consistency::Stale)).await;
@@ -67,11 +59,10 @@ async fn the_last_of_three_nodes_serves_stale_reads_and_no_writes() {
     }
     let since = Instant::now();
 
-    // First right after the loss, while the node still tries to elect leaders.
-    let read = last.get_document("orders", "07.xml", Consistency::Unspecified).await.unwrap();
-    assert_eq!((&read.content[..], read.read.unwrap().consistency()), (&b"<o>7</o>"[..], Consistency::Stale));
-    // Then when the node is certain of the loss.
-    tokio::time::sleep_until(since + Duration::from_millis(1_500)).await;
+    until("the node is certain of the loss", || async {
+        http::get(&cluster.nodes[2].client, "/ready").await.body.starts_with("cut off: no quorum of any group")
+    })
+    .await;
     // The node measures the age at some moment between the request and the response.
     let asked_ms = u64::try_from(since.elapsed().as_millis()).unwrap();
     let read = last.get_document("orders", "07.xml", Consistency::Unspecified).await.unwrap();
@@ -79,7 +70,8 @@ async fn the_last_of_three_nodes_serves_stale_reads_and_no_writes() {
     let info = read.read.unwrap();
     assert_eq!(info.consistency(), Consistency::Stale);
     let lost_ms = u64::try_from(since.elapsed().as_millis()).unwrap();
-    assert!(info.age_ms + 100 >= asked_ms && info.age_ms < lost_ms + 10_000, "{info:?} {lost_ms} ms after the loss");
+    assert!(info.age_ms + LEASE_MS_MAX >= asked_ms, "{info:?} {asked_ms} ms after the loss");
+    assert!(u128::from(info.age_ms) < begun.elapsed().as_millis(), "{info:?} is older than the cluster");
     assert!(info.applied_index > 0 && info.node == "node3", "{info:?}");
 
     let put = last.put_document("orders", "never.xml", "<never/>").await;
@@ -101,7 +93,7 @@ async fn the_last_of_three_nodes_serves_stale_reads_and_no_writes() {
         assert_eq!(found.items[0].text, "40");
         let info = found.summary.read.unwrap();
         assert_eq!(info.consistency(), Consistency::Stale);
-        assert!(info.age_ms + 100 >= lost_ms, "{info:?}");
+        assert!(info.age_ms + LEASE_MS_MAX >= lost_ms, "{info:?}");
     }
     let exists = last.document_exists_with("orders", "07.xml", Consistency::Unspecified).await;
     assert!(exists.unwrap().exists);

@@ -4,7 +4,7 @@ use hyper_util::rt::TokioIo;
 use phoenixmldb_client::v1::ContainerOptions;
 use phoenixmldb_client::{Client, ClusterClientOptions, Code, Credentials, PublicError};
 use phoenixmldb_cluster_tests::secrets::{PASSWORD, refusal, user, write_private};
-use phoenixmldb_cluster_tests::{LONG_TIMEOUTS, cli, formed, ok, refused, turn, until};
+use phoenixmldb_cluster_tests::{SMALL_CLUSTER, cli, formed, ok, refused, turn, until};
 use phoenixmldb_local::LocalCluster;
 use phoenixmldb_proto::internal::control_service_client::ControlServiceClient;
 use phoenixmldb_proto::internal::raft_service_client::RaftServiceClient;
@@ -43,7 +43,8 @@ fn told<T: std::fmt::Debug>(answer: Result<T, tonic::Status>) -> (Code, String) 
 async fn the_raft_port_answers_members_and_each_only_for_itself() {
     let _turn = turn().await;
     let folder = tempfile::tempdir().unwrap();
-    let mut cluster = LocalCluster::split(folder.path(), 1, 4, &[LONG_TIMEOUTS, &["--shards", "4"]].concat()).unwrap();
+    let mut cluster =
+        LocalCluster::split(folder.path(), 1, 4, &[SMALL_CLUSTER, &["--replicas", "1"]].concat()).unwrap();
     let open = formed(&mut cluster).await;
     let (at, cluster_id) = (cluster.endpoints(), open.get_cluster().await.unwrap().cluster_id);
     let password = write_private(&folder.path().join("password"), PASSWORD);

@@ -1,7 +1,7 @@
 //! The output and exit status of `rebalance`. The simulation tests how a cluster evens itself out.
 
 use phoenixmldb_client::admin_v1::ClusterSnapshot;
-use phoenixmldb_cluster_tests::{LONG_TIMEOUTS, cli, formed, ok, refused, turn, until};
+use phoenixmldb_cluster_tests::{PATIENT_TIMEOUTS, cli, formed, ok, refused, turn, until};
 use phoenixmldb_local::{LocalCluster, LocalNode, free_ports};
 use std::path::Path;
 
@@ -10,7 +10,7 @@ fn join(folder: &Path, cluster: &mut LocalCluster, name: &str) {
     let (ports, peer) = (free_ports(2).unwrap(), cluster.nodes[0].peer.clone());
     let data = folder.join(name).display().to_string();
     drop(ok(&cli(&[], &["join", "--node-id", name, "--bootstrap-peer", &peer, "--data", &data])));
-    let args = [&["--cluster"], LONG_TIMEOUTS].concat();
+    let args = [&["--cluster"], PATIENT_TIMEOUTS].concat();
     let mut node = LocalNode::new("phoenixmldb-server", name, folder, (ports[0], ports[1]), &args).unwrap();
     node.start().unwrap();
     cluster.nodes.push(node);
@@ -25,18 +25,18 @@ fn load(cluster: &ClusterSnapshot) -> Vec<(u32, u32)> {
 async fn operators_plan_pause_and_begin_the_rebalancing() {
     let _turn = turn().await;
     let folder = tempfile::tempdir().unwrap();
-    let args = [LONG_TIMEOUTS, &["--rebalance-threshold", "50%"]].concat();
+    let args = [PATIENT_TIMEOUTS, &["--shards", "4", "--rebalance-threshold", "50%"]].concat();
     let mut cluster = LocalCluster::combined(folder.path(), 3, &args).unwrap();
     let client = formed(&mut cluster).await;
     assert_eq!(ok(&cli(&cluster.endpoints(), &["rebalance"])), "already balanced\n");
     join(folder.path(), &mut cluster, "node4");
     let at = cluster.endpoints();
-    let waits = "Shards: 16 (unbalanced 33%: the imbalance of 33.3% does not exceed the threshold of 50%)\n";
+    let waits = "Shards: 4 (unbalanced 33%: the imbalance of 33.3% does not exceed the threshold of 50%)\n";
     until("node4 stays empty", || async { ok(&cli(&at, &["status"])).ends_with(waits) }).await;
 
     let epoch = client.get_cluster().await.unwrap().epoch;
     let plan = ok(&cli(&at, &["rebalance", "--dry-run"]));
-    assert_eq!((plan.matches("  copy  ").count(), plan.lines().count()), (12, 18), "{plan}");
+    assert_eq!((plan.matches("  copy  ").count(), plan.lines().count()), (3, 6), "{plan}");
     assert!(plan.lines().last().unwrap().starts_with("Estimated time: about "), "{plan}");
     let why = ok(&cli(&at, &["rebalance", "--explain"]));
     assert!(
@@ -48,7 +48,7 @@ async fn operators_plan_pause_and_begin_the_rebalancing() {
     assert!(why.contains("Blocked: the imbalance of 33.3% does not exceed the threshold of 50%\n"), "{why}");
     assert_eq!(ok(&cli(&at, &["rebalance", "--pause"])), "rebalancing is paused\n");
     assert!(
-        ok(&cli(&at, &["status"])).ends_with("Shards: 16 (unbalanced 33%: rebalancing was paused by an operator)\n")
+        ok(&cli(&at, &["status"])).ends_with("Shards: 4 (unbalanced 33%: rebalancing was paused by an operator)\n")
     );
     let (code, error) = refused(&cli(&at, &["rebalance"]));
     assert_eq!(code, 1, "{error}");
@@ -57,10 +57,10 @@ async fn operators_plan_pause_and_begin_the_rebalancing() {
     assert_eq!(client.get_cluster().await.unwrap().epoch, epoch, "nothing has moved");
 
     let done = ok(&cli(&at, &["rebalance", "--max-concurrent", "8", "--timeout", "60s"]));
-    assert_eq!(done, "balanced after 16 steps\n");
-    assert_eq!(load(&client.get_cluster().await.unwrap()), [(12, 4); 4]);
+    assert_eq!(done, "balanced after 4 steps\n");
+    assert_eq!(load(&client.get_cluster().await.unwrap()), [(3, 1); 4]);
 
-    assert!(ok(&cli(&at, &["status", "--wait", "balanced"])).ends_with("Shards: 16 (balanced)\n"));
+    assert!(ok(&cli(&at, &["status", "--wait", "balanced"])).ends_with("Shards: 4 (balanced)\n"));
 
     // Leaders stay where an operator has put them, until an operator asks for a rebalance.
     let led = ok(&cli(&at, &["transfer-leadership", "--to", "node2", "--shards"]));
@@ -71,5 +71,5 @@ async fn operators_plan_pause_and_begin_the_rebalancing() {
     assert!(plan.contains("  leader  "), "{plan}");
     let done = ok(&cli(&at, &["rebalance", "--timeout", "60s"]));
     assert!(done.starts_with("balanced"), "{done}");
-    assert_eq!(load(&client.get_cluster().await.unwrap()), [(12, 4); 4]);
+    assert_eq!(load(&client.get_cluster().await.unwrap()), [(3, 1); 4]);
 }

@@ -2,36 +2,38 @@
 
 use phoenixmldb_client::admin_v1::cluster_service_client::ClusterServiceClient;
 use phoenixmldb_client::admin_v1::{GetTopologyRequest, Topology, WatchTopologyRequest};
-use phoenixmldb_client::v1::ContainerOptions;
+use phoenixmldb_client::v1::{Consistency, ContainerOptions};
 use phoenixmldb_cluster_tests::rounds::{check_documents, write};
-use phoenixmldb_cluster_tests::{LONG_TIMEOUTS, cli, formed, http, ok, refused, turn, until, until_copies_are_equal};
+use phoenixmldb_cluster_tests::{
+    SMALL_CLUSTER, cli, client_without_retries, formed, http, ok, refused, turn, until, until_copies_are_equal,
+};
 use phoenixmldb_local::LocalCluster;
 use phoenixmldb_types::Timestamp;
 use std::time::Duration;
+use tokio::time::timeout;
 
-/// The first map that a node sends to a client that has one of this epoch already. `None`: it waits for a newer one.
-async fn first_map(node: &str, after_epoch: u64, incarnation: &str) -> Option<Topology> {
+/// The first map that a node sends to a client that has one of this epoch already.
+async fn first_map(node: &str, after_epoch: u64, incarnation: &str) -> Topology {
     let mut client = ClusterServiceClient::connect(format!("http://{node}")).await.unwrap();
     let request = WatchTopologyRequest { after_epoch, incarnation: incarnation.to_owned() };
     let mut maps = client.watch_topology(request).await.unwrap().into_inner();
-    let next = tokio::time::timeout(Duration::from_secs(2), maps.message()).await.ok()?;
-    next.unwrap().unwrap().topology
+    maps.message().await.unwrap().unwrap().topology.unwrap()
 }
 
 #[tokio::test]
 async fn a_restored_node_gets_only_the_changes_from_its_peers() {
     let _turn = turn().await;
     let folder = tempfile::tempdir().unwrap();
-    let mut cluster = LocalCluster::combined(folder.path(), 3, LONG_TIMEOUTS).unwrap();
+    let mut cluster = LocalCluster::combined(folder.path(), 3, SMALL_CLUSTER).unwrap();
     let client = formed(&mut cluster).await;
     client.create_container("orders", ContainerOptions::default(), false).await.unwrap();
     write(&client, 1).await;
     client.create_container("texts", ContainerOptions::default(), false).await.unwrap();
     let mut noise = 1_u64;
-    for number in 0..80 {
-        let values = (0..2_500).map(|_| {
+    for number in 0..20 {
+        let values = (0..3_300).map(|_| {
             noise = noise.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1);
-            format!("<v>{noise:x}</v>")
+            format!("{noise:x}")
         });
         let text = format!("<t>{}</t>", values.collect::<String>());
         client.put_document("texts", &format!("{number}.xml"), text).await.unwrap();
@@ -39,7 +41,7 @@ async fn a_restored_node_gets_only_the_changes_from_its_peers() {
     let at = cluster.endpoints();
     let file = folder.path().join("backup.tar").display().to_string();
     let said = ok(&cli(&at, &["backup", "--to", &file]));
-    assert!(said.starts_with("140 documents"), "{said}");
+    assert!(said.starts_with("80 documents"), "{said}");
     write(&client, 2).await;
     drop(ok(&cli(&at, &["rm", "texts", "7.xml"])));
     cluster.node("node3").unwrap().kill().unwrap();
@@ -60,7 +62,7 @@ async fn a_restored_node_gets_only_the_changes_from_its_peers() {
     let report: serde_json::Value = serde_json::from_str(&said).unwrap();
     let report = report.get("data").unwrap_or(&report);
     let from_backup = report["bytesFromBackup"].as_u64().unwrap();
-    assert!(from_backup > 4_000_000, "{said} {}", String::from_utf8_lossy(&restored.stderr));
+    assert!(from_backup > 1_000_000, "{said} {}", String::from_utf8_lossy(&restored.stderr));
     assert!(report["bytesFromNodes"].as_u64().unwrap() < from_backup / 10, "{said}");
     until_copies_are_equal(&at).await;
     // The leaders still have their whole logs, and must not have sent them after all.
@@ -69,11 +71,7 @@ async fn a_restored_node_gets_only_the_changes_from_its_peers() {
     let logged: f64 = logged.rsplit(' ').next().unwrap().parse().unwrap();
     assert!(logged < from_backup as f64 / 10.0, "{logged}");
     check_documents(&client, 2).await;
-    assert_eq!(
-        ok(&cli(&at, &["query", "count(collection('texts'))"])),
-        "79
-"
-    );
+    assert_eq!(ok(&cli(&at, &["query", "count(collection('texts'))"])), "19\n");
 
     // A node that is running with its disk is restored too, after a confirmation.
     let again = ["restore-node", "node3", "--from", &file, "--timeout", "60s", "--json"];
@@ -82,7 +80,7 @@ async fn a_restored_node_gets_only_the_changes_from_its_peers() {
     write(&client, 3).await;
     let said = ok(&cli(&at, &[&again[..], &["--yes"]].concat()));
     let report: serde_json::Value = serde_json::from_str(&said).unwrap();
-    assert!(report["bytesFromBackup"].as_u64().unwrap() > 4_000_000, "{said}");
+    assert!(report["bytesFromBackup"].as_u64().unwrap() > 1_000_000, "{said}");
     until_copies_are_equal(&at).await;
     check_documents(&client, 3).await;
 }
@@ -93,7 +91,7 @@ async fn what_is_left_of_a_lost_majority_goes_into_a_new_cluster() {
     let folder = tempfile::tempdir().unwrap();
     let [old, new] = ["old", "new"].map(|name| folder.path().join(name));
     [&old, &new].into_iter().for_each(|folder| std::fs::create_dir(folder).unwrap());
-    let mut old = LocalCluster::combined(&old, 3, LONG_TIMEOUTS).unwrap();
+    let mut old = LocalCluster::combined(&old, 3, SMALL_CLUSTER).unwrap();
     let client = formed(&mut old).await;
     client.create_container("orders", ContainerOptions::default(), false).await.unwrap();
     write(&client, 1).await;
@@ -103,11 +101,15 @@ async fn what_is_left_of_a_lost_majority_goes_into_a_new_cluster() {
     // The copies on the survivor resolve a timestamp a moment later than those that lead.
     let at = [survivor.clone()];
     let written_ms = client.get_cluster().await.unwrap().taken_ms;
-    until("all documents are resolved everywhere", || async {
-        let shards = client.get_cluster().await.unwrap().shards;
-        shards.iter().all(|shard| Timestamp(shard.resolved_timestamp).ms() > written_ms + 3_000)
-    })
-    .await;
+    let only_survivor = client_without_retries(at.to_vec());
+    for number in 0..60 {
+        until("the survivor has resolved the writes", || async {
+            let found = only_survivor.get_document("orders", &format!("{number}.xml"), Consistency::Stale).await;
+            let read = found.ok().and_then(|found| found.read);
+            read.is_some_and(|read| read.node == "node2" && Timestamp(read.read_timestamp).ms() > written_ms)
+        })
+        .await;
+    }
     for lost in ["node1", "node3"] {
         old.node(lost).unwrap().kill().unwrap();
     }
@@ -127,7 +129,7 @@ async fn what_is_left_of_a_lost_majority_goes_into_a_new_cluster() {
     })
     .await;
 
-    let mut new = LocalCluster::split(&new, 1, 1, LONG_TIMEOUTS).unwrap();
+    let mut new = LocalCluster::split(&new, 1, 1, SMALL_CLUSTER).unwrap();
     let client = formed(&mut new).await;
     let said = ok(&cli(&new.endpoints(), &["restore", "--from", &file]));
     assert!(said.contains("60"), "{said}");
@@ -136,7 +138,8 @@ async fn what_is_left_of_a_lost_majority_goes_into_a_new_cluster() {
     // A program that has a map of the old cluster does not wait until the new one has changed as often.
     let node = &new.endpoints()[0];
     let later = known.epoch + 100;
-    let found = first_map(node, later, &known.incarnation).await.unwrap();
+    let found = timeout(Duration::from_secs(60), first_map(node, later, &known.incarnation)).await.unwrap();
     assert!(found.incarnation != known.incarnation && found.epoch < later, "{found:?}");
-    assert!(first_map(node, later, &found.incarnation).await.is_none());
+    let newer = timeout(Duration::from_millis(500), first_map(node, later, &found.incarnation)).await;
+    assert!(newer.is_err(), "a program that has a map of this cluster waits for a newer one");
 }

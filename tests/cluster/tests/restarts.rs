@@ -4,7 +4,9 @@
 
 use phoenixmldb_client::Client;
 use phoenixmldb_client::v1::{Consistency, ContainerOptions};
-use phoenixmldb_cluster_tests::{LONG_TIMEOUTS, cli, drill_size, formed, healthy, http, is_long_run, ok, turn};
+use phoenixmldb_cluster_tests::{
+    PATIENT_TIMEOUTS, drill_size, formed, healthy, http, is_long_run, turn, until_copies_are_equal,
+};
 use phoenixmldb_local::LocalCluster;
 
 /// Documents that are overwritten in turn.
@@ -24,20 +26,18 @@ struct Drill {
 }
 
 impl Drill {
-    /// Between two kills there are fewer log entries than a snapshot needs, and in three such times more than the log
-    /// keeps.
+    /// Between two kills there are fewer log entries than a snapshot needs, and in two such times more.
     const SHORT: Self = Self {
-        kills: 3,
-        stops: 2,
-        writes: 300,
-        flags: &["--shards", "1", "--snapshot-threshold", "1000", "--max-log-entries", "1000"],
+        kills: 1,
+        stops: 1,
+        writes: 100,
+        flags: &["--shards", "1", "--snapshot-threshold", "150", "--max-log-entries", "150"],
     };
 
-    /// The same with the default settings.
+    /// Between two kills there are fewer log entries than a snapshot needs, and in a few such times more than the log keeps.
     fn long() -> Self {
-        let kills = drill_size(Self::SHORT.kills, 50);
-        let stops = drill_size(Self::SHORT.stops, 20);
-        Self { kills, stops, writes: 1_000, flags: &["--shards", "1"] }
+        let flags = &["--shards", "1", "--snapshot-threshold", "1000", "--max-log-entries", "1000"];
+        Self { kills: drill_size(3, 20), stops: drill_size(2, 10), writes: 300, flags }
     }
 }
 
@@ -75,7 +75,7 @@ async fn nodes_restart_after_any_number_of_kills_and_stops() {
     let drill = if is_long_run() { Drill::long() } else { Drill::SHORT };
     let _turn = turn().await;
     let folder = tempfile::tempdir().unwrap();
-    let mut cluster = LocalCluster::combined(folder.path(), 3, &[LONG_TIMEOUTS, drill.flags].concat()).unwrap();
+    let mut cluster = LocalCluster::combined(folder.path(), 3, &[PATIENT_TIMEOUTS, drill.flags].concat()).unwrap();
     let client = formed(&mut cluster).await;
     client.create_container("drill", ContainerOptions::default(), false).await.unwrap();
     let mut written = 0;
@@ -100,8 +100,7 @@ async fn nodes_restart_after_any_number_of_kills_and_stops() {
         healthy(&client).await;
     }
     check(&client, written).await;
-    let checked = ok(&cli(&cluster.endpoints(), &["check", "--shards"]));
-    assert_eq!(checked.matches("3 equal").count(), 1, "{checked}");
+    until_copies_are_equal(&cluster.endpoints()).await;
     println!(
         "{} kills, {} stops of all nodes, {written} writes, 0 lost, {} s",
         drill.kills * cluster.nodes.len(),

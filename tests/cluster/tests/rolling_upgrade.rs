@@ -4,7 +4,7 @@ use phoenixmldb_client::admin_v1::UpgradeView;
 use phoenixmldb_client::v1::{Consistency, ContainerOptions};
 use phoenixmldb_client::{Client, ClientError};
 use phoenixmldb_cluster_tests::{
-    LONG_TIMEOUTS, alone, cli, formed, healthy, ok, on_two_shards, skipped, stored, until,
+    LONG_TIMEOUTS, alone, cli, formed, healthy, left_to_long, ok, on_two_shards, stored, until,
 };
 use phoenixmldb_drills::load::{Load, Shape, lost};
 use phoenixmldb_local::{LocalCluster, LocalNode, sibling};
@@ -72,12 +72,13 @@ fn check_container_changes(endpoints: &[String]) {
     }
 }
 
-/// The server of an earlier release, which `tests/cluster/released-servers` builds.
+/// The server of an earlier release, which `tests/cluster/released-servers` builds. `None`: the test is skipped.
 fn released_server(version: &str) -> Option<PathBuf> {
-    let Some(directory) = std::env::var_os("PHOENIXMLDB_RELEASED_SERVERS") else {
-        skipped("it needs earlier releases, which ./check --long builds");
+    if left_to_long("upgrades") {
         return None;
-    };
+    }
+    let directory =
+        std::env::var_os("PHOENIXMLDB_RELEASED_SERVERS").expect("./check --long builds the earlier releases");
     Some(PathBuf::from(directory).join(version).join("phoenixmldb-server"))
 }
 

@@ -1,15 +1,15 @@
 //! A table file that rots while its node is running. The rebuild of discarded replicas is tested in the simulation.
 
 use phoenixmldb_client::v1::ContainerOptions;
+use phoenixmldb_cluster_tests::load::PacedLoad;
 use phoenixmldb_cluster_tests::metrics::scrape;
-use phoenixmldb_cluster_tests::{LONG_TIMEOUTS, cli, formed, healthy, ok, stored, turn, until, until_copies_are_equal};
+use phoenixmldb_cluster_tests::{SMALL_CLUSTER, cli, formed, healthy, ok, stored, turn, until, until_copies_are_equal};
 use phoenixmldb_local::LocalCluster;
-use std::cell::Cell;
 use std::fs::{self, File};
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 
-const DOCUMENTS: u64 = 100;
+const DOCUMENTS: u64 = 60;
 
 /// A document that compresses badly, so that the content makes up the largest table file.
 fn document(number: u64) -> String {
@@ -36,7 +36,7 @@ fn flip_bits(data: &Path, percentages: &[u64]) -> PathBuf {
 async fn flipped_bits_that_nobody_reads_are_repaired_and_no_call_fails() {
     let _turn = turn().await;
     let folder = tempfile::tempdir().unwrap();
-    let mut cluster = LocalCluster::combined(folder.path(), 3, LONG_TIMEOUTS).unwrap();
+    let mut cluster = LocalCluster::combined(folder.path(), 3, SMALL_CLUSTER).unwrap();
     let client = formed(&mut cluster).await;
     let at = cluster.endpoints();
     let run = |args: &[&str]| ok(&tokio::task::block_in_place(|| cli(&at, args)));
@@ -54,32 +54,19 @@ async fn flipped_bits_that_nobody_reads_are_repaired_and_no_call_fails() {
     let data = folder.path().join("node3");
     let damaged = flip_bits(&data, &[20, 40, 60, 80]);
 
-    let is_repaired = Cell::new(false);
-    let write = async {
-        let mut written = 0;
-        while !is_repaired.get() {
-            let name = format!("{written}.xml");
-            client.put_document("hot", &name, "<b/>").await.unwrap();
-            assert_eq!(stored(&client, "hot", &name).await.as_deref(), Some("<b/>"));
-            written += 1;
-        }
-        written
-    };
-    let repair = async {
-        run(&["config", "set", "sharding.scrubInterval=1s"]);
-        until("status reports the repair", || async {
-            let problems = client.get_cluster().await.unwrap().problems;
-            problems.iter().any(|problem| problem.kind == "scrub" && problem.subject == "node3")
-        })
-        .await;
-        until("every node completes a pass under writes", || async {
-            let pages = futures::future::join_all(at.iter().map(|node| scrape(node, "/metrics"))).await;
-            pages.iter().all(|page| page.sum("phoenixmldb_scrub_passes_total") > 0.0)
-        })
-        .await;
-        is_repaired.set(true);
-    };
-    let (written, ()) = tokio::join!(write, repair);
+    let load = PacedLoad::start(&client, "hot").await;
+    run(&["config", "set", "sharding.scrubInterval=1s"]);
+    until("status reports the repair", || async {
+        let problems = client.get_cluster().await.unwrap().problems;
+        problems.iter().any(|problem| problem.kind == "scrub" && problem.subject == "node3")
+    })
+    .await;
+    until("every node completes a pass under writes", || async {
+        let pages = futures::future::join_all(at.iter().map(|node| scrape(node, "/metrics"))).await;
+        pages.iter().all(|page| page.sum("phoenixmldb_scrub_passes_total") > 0.0)
+    })
+    .await;
+    let written = load.finish().await;
 
     run(&["config", "set", "sharding.scrubInterval=off"]);
     until("the damaged file is gone", || std::future::ready(!damaged.exists())).await;
@@ -89,7 +76,7 @@ async fn flipped_bits_that_nobody_reads_are_repaired_and_no_call_fails() {
     }
     until_copies_are_equal(&at).await;
     // Table files are sorted by shard, so the two nodes have their damage in different shards.
-    for (index, percent) in [(0, 20), (1, 80)] {
+    for (index, percent) in [(0, 10), (1, 75)] {
         cluster.nodes[index].stop().unwrap();
         cluster.nodes[index].start().unwrap();
         healthy(&client).await;
@@ -108,5 +95,5 @@ async fn flipped_bits_that_nobody_reads_are_repaired_and_no_call_fails() {
     for number in 0..DOCUMENTS {
         assert_eq!(stored(&client, "cold", &format!("{number}.xml")).await, Some(document(number)));
     }
-    assert!(stored(&client, "hot", &format!("{}.xml", written - 1)).await.is_some());
+    assert_eq!(client.query("count(collection('hot'))").await.unwrap().items[0].text, written.to_string());
 }

@@ -1,9 +1,12 @@
 //! Who may do what: users, roles and keys on real nodes. `docs/internals/security.md` describes the design.
 
+use phoenixmldb_access::{Need, calls::CALLS};
 use phoenixmldb_client::v1::{Consistency, ContainerOptions, QueryOptions};
 use phoenixmldb_client::{Client, ClusterClientOptions, Code, Credentials, PublicError};
 use phoenixmldb_cluster_tests::secrets::{PASSWORD, refusal, signed_in, user};
-use phoenixmldb_cluster_tests::{LONG_TIMEOUTS, cli, client, formed, healthy, http, ok, refused, single, turn, until};
+use phoenixmldb_cluster_tests::{
+    SMALL_CLUSTER, cli, client, formed, healthy, http, ok, refused, small_single, turn, until,
+};
 use phoenixmldb_local::{LocalCluster, LocalNode, free_ports};
 use std::path::Path;
 
@@ -58,10 +61,10 @@ async fn answers(client: &Client, container: &str) -> Vec<String> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_hidden_container_answers_like_one_that_does_not_exist() {
+async fn users_see_and_change_only_what_their_roles_allow() {
     let _turn = turn().await;
     let folder = tempfile::tempdir().unwrap();
-    let (node, open) = single(folder.path()).await;
+    let (node, open) = small_single(folder.path()).await;
     let at = vec![node.client.clone()];
     let keyed = ContainerOptions { shard_key_path: "/s/@id".into(), ..ContainerOptions::default() };
     for (container, options) in
@@ -74,6 +77,7 @@ async fn a_hidden_container_answers_like_one_that_does_not_exist() {
     open.put_document("prices", "a.xml", "<p/>").await.unwrap();
     let (anna, bob) = with_users(folder.path(), &at).await;
 
+    // A hidden container answers like one that does not exist.
     let (hidden, missing) = (answers(&bob, "salaries").await, answers(&bob, "nonsense").await);
     for (hidden, missing) in hidden.iter().zip(&missing) {
         assert_eq!(hidden, missing);
@@ -110,6 +114,7 @@ async fn a_hidden_container_answers_like_one_that_does_not_exist() {
     }
     assert_eq!(bob.query("count(collection('orders')/o)").await.unwrap().items[0].text, "1");
     Box::pin(a_rename_needs_every_permission_on_both_names(&anna, &bob)).await;
+    Box::pin(a_transaction_belongs_to_who_began_it(&at, &anna, &bob)).await;
 }
 
 async fn a_rename_needs_every_permission_on_both_names(anna: &Client, bob: &Client) {
@@ -134,22 +139,17 @@ async fn a_rename_needs_every_permission_on_both_names(anna: &Client, bob: &Clie
     assert_eq!(bob.rename_container("orders", "sold").await.unwrap().name, "sold");
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_transaction_belongs_to_who_began_it() {
-    let _turn = turn().await;
-    let folder = tempfile::tempdir().unwrap();
-    let (node, open) = single(folder.path()).await;
-    let at = vec![node.client.clone()];
+async fn a_transaction_belongs_to_who_began_it(at: &[String], anna: &Client, bob: &Client) {
     for container in ["orders", "archive"] {
-        open.create_container(container, ContainerOptions::default(), false).await.unwrap();
-        open.put_document(container, "a.xml", "<o/>").await.unwrap();
+        anna.create_container(container, ContainerOptions::default(), false).await.unwrap();
+        anna.put_document(container, "a.xml", "<o/>").await.unwrap();
     }
-    let (anna, bob) = with_users(folder.path(), &at).await;
+    anna.set_role("clerk", vec!["query,put:orders".into()]).await.unwrap();
 
     let txn = bob.begin(Default::default()).await.unwrap();
     txn.put("orders", "b.xml", "<o/>").await.unwrap();
     // What others hear of it is what they hear of a transaction that never was.
-    let eve = user(&at, "eve");
+    let eve = user(at, "eve");
     anna.add_user("eve", Some(PASSWORD), vec!["writer".into()]).await.unwrap();
     let id = txn.transaction_id().to_owned();
     let told = |error: PublicError, id: &str| format!("{error:?}").replace(id, "[ID]");
@@ -169,7 +169,7 @@ async fn a_transaction_belongs_to_who_began_it() {
     assert_eq!(refusal(txn.execute(update).await).message, "permission denied: bob needs delete:orders");
     anna.set_role("reviewer", vec!["query".into()]).await.unwrap();
     anna.add_user("ray", Some(PASSWORD), vec!["reviewer".into()]).await.unwrap();
-    let reviewing = user(&at, "ray").begin(Default::default()).await.unwrap();
+    let reviewing = user(at, "ray").begin(Default::default()).await.unwrap();
     let denied = refusal(reviewing.execute("insert node <x/> into doc('archive/a.xml')/o").await);
     assert_eq!(denied.message, "permission denied: ray needs put:archive");
     drop(reviewing.commit().await);
@@ -189,7 +189,8 @@ async fn a_transaction_belongs_to_who_began_it() {
 async fn a_closed_cluster_asks_everybody_and_needs_no_controller() {
     let _turn = turn().await;
     let folder = tempfile::tempdir().unwrap();
-    let mut cluster = LocalCluster::split(folder.path(), 1, 3, LONG_TIMEOUTS).unwrap();
+    let mut cluster =
+        LocalCluster::split(folder.path(), 1, 2, &[SMALL_CLUSTER, &["--replicas", "1"]].concat()).unwrap();
     let open = formed(&mut cluster).await;
     open.create_container("orders", ContainerOptions::default(), false).await.unwrap();
     let at = cluster.endpoints();
@@ -268,6 +269,30 @@ async fn a_closed_cluster_asks_everybody_and_needs_no_controller() {
     open.put_document("orders", "d.xml", "<o/>").await.unwrap();
 }
 
+/// Only the calls of programs that watch nodes are answered without a login.
+async fn no_call_is_answered_without_a_login(address: &str) {
+    let mut refused = 0;
+    for (service, methods) in CALLS {
+        for (method, need) in *methods {
+            if *need == Need::Nobody {
+                continue;
+            }
+            refused += 1;
+            match service.is_empty() {
+                true => assert_eq!(http::get(address, &format!("/{method}")).await.status, 401, "{method}"),
+                false => {
+                    let answer = http::call(address, &format!("/{service}/{method}")).await;
+                    let status = answer.headers.get("grpc-status").map(String::as_str);
+                    assert_eq!(status, Some("16"), "{service}/{method}: {answer:?}");
+                }
+            }
+        }
+    }
+    assert!(refused > 60, "{refused}");
+    let page = http::get(address, "/metrics").await.body;
+    assert!(page.contains("Authorization: Bearer") && !page.contains("phoenixmldb-cluster login"), "{page}");
+}
+
 /// A file of the original product, whose users can sign in from the first moment on.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn users_of_a_file_of_the_original_product_sign_in() {
@@ -281,7 +306,7 @@ async fn users_of_a_file_of_the_original_product_sign_in() {
                           "userRoles": {"admin": "admin", "app1": "writer"}}}"#;
     std::fs::write(&file, text.replace("HASH", hash)).unwrap();
     let mut node = LocalNode::single(folder.path(), free_ports(1).unwrap()[0]).unwrap();
-    node.add_args(&["--config", &file.display().to_string()]);
+    node.add_args(&["--shards", "1", "--config", &file.display().to_string()]);
     node.start().unwrap();
     let at = vec![node.client.clone()];
     let with = |user: &str, password: &str| {
@@ -293,6 +318,7 @@ async fn users_of_a_file_of_the_original_product_sign_in() {
     until("the program can sign in", || async { app.put_document("orders", "a.xml", "<o/>").await.is_ok() }).await;
     assert_eq!(refusal(app.add_user("eve", Some(PASSWORD), Vec::new()).await).code, Code::PermissionDenied);
     assert_eq!(refusal(client(at.clone()).query("1").await).message, "this cluster requires authentication");
+    no_call_is_answered_without_a_login(&node.client).await;
 
     // The admin forgets the password: the owner of the folder gives a new one, and nobody else can.
     let (password, data) = (password_file(folder.path()), folder.path().join("local").display().to_string());

@@ -1,8 +1,8 @@
 //! How a server process handles signals, file descriptors and the permissions of its folder.
 
-use phoenixmldb_client::TransactionOptions;
 use phoenixmldb_client::v1::ContainerOptions;
-use phoenixmldb_cluster_tests::{client, client_without_retries, healthy, signal, stored, turn, until, within};
+use phoenixmldb_client::{Client, TransactionOptions};
+use phoenixmldb_cluster_tests::{client, client_without_retries, drill_size, healthy, signal, stored, turn, until};
 use phoenixmldb_local::{free_ports, sibling};
 use phoenixmldb_types::Code;
 use std::os::unix::fs::PermissionsExt;
@@ -14,15 +14,16 @@ use std::time::Duration;
 fn start(folder: &Path, port: u16, before: &str) -> Child {
     let program = sibling("phoenixmldb-server").unwrap();
     let (program, folder) = (program.display(), folder.display());
-    let line = format!("{before} exec {program} --data {folder}/data --bind 127.0.0.1 --port {port} 2>>{folder}/log");
+    let line = format!(
+        "{before} exec {program} --data {folder}/data --shards 2 --bind 127.0.0.1 --port {port} 2>>{folder}/log"
+    );
     Command::new("sh").args(["-c", &line]).stdout(Stdio::null()).spawn().unwrap()
 }
 
-/// Waits until the server has ended. Fails after a minute, which is enough for every machine.
+/// Waits until the server has ended.
 async fn wait_for_end(server: &mut Child, what: &str) -> ExitStatus {
     let mut ended = None;
-    let limit = Duration::from_secs(60);
-    within(limit, what, || {
+    until(what, || {
         ended = server.try_wait().unwrap();
         std::future::ready(ended.is_some())
     })
@@ -35,33 +36,14 @@ async fn a_signal_ends_a_server_at_any_step_of_its_start() {
     let _turn = turn().await;
     let folder = tempfile::tempdir().unwrap();
     let port = free_ports(1).unwrap()[0];
-    for tenths in 0..12 {
+    let signals = drill_size(6, 24) as u64;
+    for delay_ms in (0..signals).map(|number| number * 480 / signals) {
         let mut server = start(folder.path(), port, "");
         // Hits another step of the start each time.
-        tokio::time::sleep(Duration::from_millis(tenths * 40)).await;
+        tokio::time::sleep(Duration::from_millis(delay_ms)).await;
         signal("TERM", &[server.id()]);
-        wait_for_end(&mut server, &format!("the end of a server that got a signal after {} ms", tenths * 40)).await;
+        wait_for_end(&mut server, &format!("the end of a server that got a signal after {delay_ms} ms")).await;
     }
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_second_signal_ends_a_busy_server_at_once() {
-    let _turn = turn().await;
-    let folder = tempfile::tempdir().unwrap();
-    let port = free_ports(1).unwrap()[0];
-    let mut server = start(folder.path(), port, "");
-    let client = client(vec![format!("127.0.0.1:{port}")]);
-    healthy(&client).await;
-    let querying = client.clone();
-    let busy = tokio::spawn(async move { querying.query("sum(for $i in 1 to 100000000000 return $i mod 7)").await });
-    let log = || std::fs::read_to_string(folder.path().join("log")).unwrap();
-    // A stopping server waits only for a query that has arrived.
-    until("the query runs", || async { !client.list_queries().await.unwrap().queries.is_empty() }).await;
-    signal("TERM", &[server.id()]);
-    until("it shuts down", || std::future::ready(log().contains("shutting down: "))).await;
-    signal("TERM", &[server.id()]);
-    assert_eq!(wait_for_end(&mut server, "the end after a second signal").await.code(), Some(130), "{}", log());
-    assert!(busy.await.unwrap().is_err());
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -104,7 +86,7 @@ async fn the_logging_and_query_sections_of_the_file_take_effect() {
     let sections = serde_json::json!({
         "storage": {"mapSize": "1GB"},
         "logging": {"level": "Warning", "file": log_file},
-        "query": {"defaultTimeout": "3s", "maxResults": 10},
+        "query": {"defaultTimeout": "2s", "maxResults": 10},
     });
     std::fs::write(&config, sections.to_string()).unwrap();
     let mut server = start(folder.path(), port, &format!("export PHOENIXMLDB_CONFIG={};", config.display()));
@@ -113,7 +95,7 @@ async fn the_logging_and_query_sections_of_the_file_take_effect() {
     let too_many = client.query("1 to 20").await.err().and_then(|error| error.code());
     let too_slow = client.query("sum(for $i in 1 to 100000000000 return $i mod 7)").await.err();
     signal("TERM", &[server.id()]);
-    wait_for_end(&mut server, "its end").await;
+    assert_eq!(wait_for_end(&mut server, "its end").await.code(), Some(0));
     assert_eq!(too_many, Some(Code::TooManyResults));
     assert_eq!(too_slow.and_then(|error| error.code()), Some(Code::DeadlineExceeded));
     let log = std::fs::read_to_string(log_file).unwrap();
@@ -129,7 +111,7 @@ async fn a_server_raises_its_file_limit_and_protects_its_files() {
     let data = folder.path().join("data");
     std::fs::create_dir(&data).unwrap();
     std::fs::set_permissions(&data, std::fs::Permissions::from_mode(0o755)).unwrap();
-    let mut server = start(folder.path(), port, "umask 022; ulimit -Sn 64;");
+    let server = start(folder.path(), port, "umask 022; ulimit -Sn 64;");
     let client = client(vec![format!("127.0.0.1:{port}")]);
     healthy(&client).await;
     // A node can report healthy shards shortly before it declares itself ready.
@@ -147,6 +129,18 @@ async fn a_server_raises_its_file_limit_and_protects_its_files() {
     let mut ready = Command::new(command);
     ready.args(["--endpoint", "127.0.0.1", "ready"]).env("PHOENIXMLDB_PORT", port.to_string());
     assert_eq!(ready.output().unwrap().stdout, b"ready\n");
+    a_second_signal_ends_a_busy_server_at_once(folder.path(), server, client).await;
+}
+
+async fn a_second_signal_ends_a_busy_server_at_once(folder: &Path, mut server: Child, client: Client) {
+    let querying = client.clone();
+    let busy = tokio::spawn(async move { querying.query("sum(for $i in 1 to 100000000000 return $i mod 7)").await });
+    let log = || std::fs::read_to_string(folder.join("log")).unwrap();
+    // A stopping server waits only for a query that has arrived.
+    until("the query runs", || async { !client.list_queries().await.unwrap().queries.is_empty() }).await;
     signal("TERM", &[server.id()]);
-    assert_eq!(wait_for_end(&mut server, "its end").await.code(), Some(0));
+    until("it shuts down", || std::future::ready(log().contains("shutting down: "))).await;
+    signal("TERM", &[server.id()]);
+    assert_eq!(wait_for_end(&mut server, "the end after a second signal").await.code(), Some(130), "{}", log());
+    assert!(busy.await.unwrap().is_err());
 }

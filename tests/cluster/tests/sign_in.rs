@@ -3,8 +3,9 @@
 use phoenixmldb_client::v1::ContainerOptions;
 use phoenixmldb_client::{Code, Credentials};
 use phoenixmldb_cluster_tests::hosts::Hosts;
+use phoenixmldb_cluster_tests::load::PacedLoad;
 use phoenixmldb_cluster_tests::secrets::{PASSWORD, refusal, signed_in, user, write_private};
-use phoenixmldb_cluster_tests::{single, skipped, turn, until};
+use phoenixmldb_cluster_tests::{drill_size, left_to_ci, skipped, small_single, turn, until};
 
 /// A test vector of crypt_blowfish, for the password U*U.
 const HASH: &str = "$2a$05$CCCCCCCCCCCCCCCCCCCCC.E5YPO9kmyuRGyh0XouQYb4YMJKvyOeW";
@@ -22,10 +23,13 @@ fn assert_ends((code, text): (i32, String), exit: i32, says: &str) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_node_that_wants_logins_is_closed_from_its_own_machine() {
+    if left_to_ci("root, for network namespaces") {
+        return;
+    }
     let _turn = turn().await;
     let Some(mut hosts) = Hosts::new(2) else { return skipped("network namespaces need root and `ip`") };
     let password = write_private(&hosts.folder().join("password"), PASSWORD);
-    hosts.start(1, "phoenixmldb-server --data /data/d --require-auth");
+    hosts.start(1, "phoenixmldb-server --data /data/d --shards 1 --require-auth");
     until("the node is ready", || async { run(&hosts, 1, "ready").0 == 0 }).await;
     assert_ends(
         run(&hosts, 2, "-e node1 status"),
@@ -52,21 +56,22 @@ async fn a_node_that_wants_logins_is_closed_from_its_own_machine() {
     assert_ends(run(&hosts, 2, &format!("{login} --trust 00")), 4, "which has not been confirmed");
     assert_ends(run(&hosts, 2, &format!("{login} --trust {}", fingerprint.to_uppercase())), 0, "logged in as anna");
     assert_ends(run(&hosts, 2, "whoami"), 0, "anna");
+    hosts.kill(1);
+    clients_of_a_file_without_tls_go_on_with_plain_passwords(&mut hosts).await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn clients_of_a_file_without_tls_go_on_with_plain_passwords() {
-    let _turn = turn().await;
-    let Some(mut hosts) = Hosts::new(2) else { return skipped("network namespaces need root and `ip`") };
+async fn clients_of_a_file_without_tls_go_on_with_plain_passwords(hosts: &mut Hosts) {
+    // The client must not remember the earlier server at this address.
+    assert_eq!(hosts.run(2, "rm -r /data/.config").0, 0);
     let users = format!(r#"{{"authentication": {{"enabled": true, "users": {{"anna": "{HASH}"}}}}}}"#);
     let (config, password) = (
         write_private(&hosts.folder().join("server.json"), &users),
         write_private(&hosts.folder().join("password"), "U*U"),
     );
-    hosts.start(1, &format!("phoenixmldb-server --data /data/d --config {config}"));
+    hosts.start(1, &format!("phoenixmldb-server --data /data/plain --shards 1 --config {config}"));
     let whoami = format!("-e node1 whoami --user anna --secret-file {password}");
-    until("anna can sign in", || async { run(&hosts, 2, &format!("{whoami} --allow-plain-passwords")).0 == 0 }).await;
-    assert_ends(run(&hosts, 2, &whoami), 4, "not encrypted, so no password or API key was sent");
+    until("anna can sign in", || async { run(hosts, 2, &format!("{whoami} --allow-plain-passwords")).0 == 0 }).await;
+    assert_ends(run(hosts, 2, &whoami), 4, "not encrypted, so no password or API key was sent");
     assert!(std::fs::read_to_string(hosts.log(1)).unwrap().contains("passwords are accepted without TLS"));
 }
 
@@ -74,7 +79,7 @@ async fn clients_of_a_file_without_tls_go_on_with_plain_passwords() {
 async fn wrong_passwords_of_others_hold_up_no_user_and_no_heartbeat() {
     let _turn = turn().await;
     let folder = tempfile::tempdir().unwrap();
-    let (node, open) = single(folder.path()).await;
+    let (node, open) = small_single(folder.path()).await;
     let at = vec![node.client.clone()];
     open.add_user("anna", Some(PASSWORD), vec!["admin".into()]).await.unwrap();
     let too_early = refusal(open.require_login(true).await);
@@ -83,8 +88,9 @@ async fn wrong_passwords_of_others_hold_up_no_user_and_no_heartbeat() {
     anna.create_container("orders", ContainerOptions::default(), false).await.unwrap();
     let term = anna.get_cluster().await.unwrap().control_term;
 
+    let load = PacedLoad::start(&anna, "orders").await;
     let mut mistyping = tokio::task::JoinSet::new();
-    for number in 0..24 {
+    for number in 0..drill_size(8, 24) {
         // Half of them have anna's name, and come from her address.
         let user = if number % 2 == 0 { "anna".to_owned() } else { format!("user{number}") };
         let client =
@@ -97,11 +103,8 @@ async fn wrong_passwords_of_others_hold_up_no_user_and_no_heartbeat() {
             refusals
         });
     }
-    let mut refusals = Vec::new();
-    while !mistyping.is_empty() {
-        anna.put_document("orders", "a.xml", "<o/>").await.unwrap();
-        refusals.extend(mistyping.try_join_next().into_iter().flat_map(Result::unwrap));
-    }
+    let refusals = mistyping.join_all().await.concat();
+    load.finish().await;
     assert!(refusals.iter().all(|refused| matches!(refused.code, Code::Unauthenticated | Code::Overloaded)));
     assert!(refusals.iter().any(|refused| refused.message == "too many failed login attempts from this address"));
     let after = anna.get_cluster().await.unwrap();

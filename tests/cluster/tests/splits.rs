@@ -3,7 +3,9 @@
 use phoenixmldb_client::documents::ListOptions;
 use phoenixmldb_client::v1::{Consistency, ContainerOptions};
 use phoenixmldb_client::{Client, TransactionOptions};
-use phoenixmldb_cluster_tests::{LONG_TIMEOUTS, cli, formed, healthy, ok, refused, single_with, stored, turn, until};
+use phoenixmldb_cluster_tests::{
+    PATIENT_TIMEOUTS, cli, formed, healthy, ok, refused, single_with, stored, turn, until,
+};
 use phoenixmldb_local::LocalCluster;
 use std::collections::BTreeSet;
 
@@ -29,7 +31,8 @@ async fn shard_count(client: &Client) -> usize {
 async fn clients_carry_on_across_splits_and_a_restart() {
     let _turn = turn().await;
     let folder = tempfile::tempdir().unwrap();
-    let mut cluster = LocalCluster::combined(folder.path(), 3, &[LONG_TIMEOUTS, &["--shards", "2"]].concat()).unwrap();
+    let mut cluster =
+        LocalCluster::combined(folder.path(), 3, &[PATIENT_TIMEOUTS, &["--shards", "2"]].concat()).unwrap();
     let client = formed(&mut cluster).await;
     let at = cluster.endpoints();
     let indexes = vec!["customer".to_owned(), "note as text".to_owned()];

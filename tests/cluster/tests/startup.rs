@@ -1,6 +1,6 @@
 //! How nodes start and what they answer before they serve.
 
-use phoenixmldb_cluster_tests::{LONG_TIMEOUTS, cli, client, formed, healthy, http, ok, refused, skipped, turn, until};
+use phoenixmldb_cluster_tests::{SMALL_CLUSTER, cli, client, formed, healthy, http, ok, refused, skipped, turn, until};
 use phoenixmldb_local::{LocalCluster, LocalNode, free_ports};
 
 #[tokio::test]
@@ -38,13 +38,15 @@ async fn an_uninitialised_node_waits_and_says_so() {
     until("it serves", || async { http::get(&at[0], "/ready").await.status == 200 }).await;
     assert!(cli(&at, &["ready"]).status.success());
     // Flags override what `init` recorded, at the first start and at later ones.
-    for _ in 0..2 {
+    let check_status = || {
         let status = ok(&cli(&at, &["status"]));
         assert!(status.starts_with("Cluster: c\n") && status.ends_with("Shards: 4 (balanced)\n"), "{status}");
-        node.stop().unwrap();
-        node.start().unwrap();
-        healthy(&client(at.to_vec())).await;
-    }
+    };
+    check_status();
+    node.stop().unwrap();
+    node.start().unwrap();
+    healthy(&client(at.to_vec())).await;
+    check_status();
 }
 
 #[tokio::test]
@@ -53,7 +55,7 @@ async fn shards_are_placed_once_fewer_data_nodes_are_expected() {
     let folder = tempfile::tempdir().unwrap();
     let ports = free_ports(4).unwrap();
     let start = |program: &str, name: &str, pair: &[u16], more: &[&str]| {
-        let args = [more, LONG_TIMEOUTS].concat();
+        let args = [more, SMALL_CLUSTER].concat();
         let mut node = LocalNode::new(program, name, folder.path(), (pair[0], pair[1]), &args).unwrap();
         node.start().unwrap();
         node
@@ -111,7 +113,7 @@ async fn a_cluster_works_on_ipv6_only() {
         return;
     }
     let folder = tempfile::tempdir().unwrap();
-    let mut cluster = LocalCluster::combined(folder.path(), 3, LONG_TIMEOUTS).unwrap();
+    let mut cluster = LocalCluster::combined(folder.path(), 3, SMALL_CLUSTER).unwrap();
     let on_ipv6 = |address: &str| address.replace("127.0.0.1", "[::1]");
     let peers: Vec<String> = cluster.nodes.iter().map(|node| on_ipv6(&node.peer)).collect();
     for node in &mut cluster.nodes {

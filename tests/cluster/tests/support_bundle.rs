@@ -4,7 +4,7 @@ use phoenixmldb_client::v1::ContainerOptions;
 use phoenixmldb_client::{Client, ClusterClientOptions, Credentials, Tls};
 use phoenixmldb_cluster_tests::http::until_ok;
 use phoenixmldb_cluster_tests::secrets::{PASSWORD, write_private};
-use phoenixmldb_cluster_tests::{LONG_TIMEOUTS, cli, ok, refused, turn, until};
+use phoenixmldb_cluster_tests::{PATIENT_TIMEOUTS, cli, ok, refused, turn, until};
 use phoenixmldb_local::LocalCluster;
 use serde_json::Value;
 use std::path::Path;
@@ -28,7 +28,7 @@ async fn a_bundle_has_no_secrets_and_survives_the_loss_of_the_quorum() {
     let temporary = tempfile::tempdir().unwrap();
     let folder = temporary.path();
     let password = write_private(&folder.join("password"), PASSWORD);
-    let flags = [&["--secure-with", &password, "--shards", "2", "--slow-query", "1ms"], LONG_TIMEOUTS].concat();
+    let flags = [&["--secure-with", &password, "--shards", "2", "--slow-query", "1ms"], PATIENT_TIMEOUTS].concat();
     let mut cluster = LocalCluster::combined(folder, 3, &flags).unwrap();
     cluster.start().unwrap();
     for node in &cluster.nodes {

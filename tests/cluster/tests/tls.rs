@@ -3,12 +3,12 @@
 use phoenixmldb_client::v1::ContainerOptions;
 use phoenixmldb_client::{Client, ClientError, ClusterClientOptions, Code, Tls};
 use phoenixmldb_cluster_tests::http::{get, until_ok};
+use phoenixmldb_cluster_tests::load::PacedLoad;
 use phoenixmldb_cluster_tests::secrets::write_private;
 use phoenixmldb_cluster_tests::{
-    LONG_TIMEOUTS, cli, client, client_without_retries, formed, healthy, ok, refused, run_server, turn, until,
-    without_retries,
+    SMALL_CLUSTER, cli, client, client_without_retries, formed, healthy, ok, refused, run_server, small_single, turn,
+    until, without_retries,
 };
-use phoenixmldb_drills::load::{Load, Shape, lost};
 use phoenixmldb_local::{LocalCluster, LocalNode, free_ports};
 use phoenixmldb_status::balanced;
 use phoenixmldb_tls::{Authority, JoinToken, Signs, Subject, new_key};
@@ -41,11 +41,14 @@ async fn one_port_serves_plain_and_encrypted_clients() {
     let _turn = turn().await;
     let folder = tempfile::tempdir().unwrap();
     let [ca, certificate, key] = write_pair(folder.path());
-    let mut node = LocalNode::single(folder.path(), free_ports(1).unwrap()[0]).unwrap();
-    let (certificate, key) = (certificate.display().to_string(), key.display().to_string());
-    node.add_args(&["--tls-cert", &certificate, "--tls-key", &key]);
-    node.start().unwrap();
+    let (mut node, _) = small_single(folder.path()).await;
     let at = vec![node.client.clone()];
+    let error = encrypted(at.clone(), &ca).is_ready().await.unwrap_err().to_string();
+    assert!(error.contains("this port does not use TLS"), "{error}");
+
+    node.stop().unwrap();
+    node.add_args(&["--tls-cert", certificate.to_str().unwrap(), "--tls-key", key.to_str().unwrap()]);
+    node.start().unwrap();
     let (plain, tls) = (client_without_retries(at.clone()), encrypted(at.clone(), &ca));
     healthy(&plain).await;
     plain.create_container("orders", ContainerOptions::default(), false).await.unwrap();
@@ -73,29 +76,18 @@ async fn one_port_serves_plain_and_encrypted_clients() {
     }
     assert!(plain.is_ready().await.unwrap(), "health checks come without encryption");
     tls.put_document("orders", "o3.xml", "<o/>").await.unwrap();
+    a_server_does_not_start_with_a_key_that_others_can_read();
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_server_does_not_start_with_a_key_that_others_can_read() {
+fn a_server_does_not_start_with_a_key_that_others_can_read() {
     let folder = tempfile::tempdir().unwrap();
     let [_, certificate, key] = write_pair(folder.path());
     std::fs::set_permissions(&key, std::fs::Permissions::from_mode(0o644)).unwrap();
     let (data, port) = (folder.path().join("d").display().to_string(), free_ports(1).unwrap()[0].to_string());
     let (certificate, key) = (certificate.display().to_string(), key.display().to_string());
-    let args = ["--data", &data, "--port", &port, "--tls-cert", &certificate, "--tls-key", &key];
+    let args = ["--data", &data, "--bind", "127.0.0.1", "--port", &port, "--tls-cert", &certificate, "--tls-key", &key];
     let (code, error) = run_server("phoenixmldb-server", &args);
     assert!(code == 1 && error.contains(&format!("next: chmod 600 {key}")), "{code} {error}");
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_client_with_tls_is_told_when_a_port_has_none() {
-    let _turn = turn().await;
-    let folder = tempfile::tempdir().unwrap();
-    let [ca, ..] = write_pair(folder.path());
-    let (node, client) = phoenixmldb_cluster_tests::single(folder.path()).await;
-    until("the node is ready", || async { client.is_ready().await.unwrap() }).await;
-    let refused = encrypted(vec![node.client.clone()], &ca).is_ready().await.unwrap_err().to_string();
-    assert!(refused.contains("this port does not use TLS"), "{refused}");
 }
 
 /// Enables a level, and returns the output. Waits while it is refused because of a node: after a restart, a heartbeat can
@@ -117,7 +109,7 @@ async fn enable_level(at: &[String], level: &str) -> String {
 async fn a_cluster_is_closed_under_load_without_a_failed_call() {
     let _turn = turn().await;
     let folder = tempfile::tempdir().unwrap();
-    let mut cluster = LocalCluster::combined(folder.path(), 3, LONG_TIMEOUTS).unwrap();
+    let mut cluster = LocalCluster::combined(folder.path(), 3, SMALL_CLUSTER).unwrap();
     let client = formed(&mut cluster).await;
     client.create_container("drill", ContainerOptions::default(), false).await.unwrap();
     let at = cluster.endpoints();
@@ -126,7 +118,7 @@ async fn a_cluster_is_closed_under_load_without_a_failed_call() {
     assert!(code == 8 && error.contains("it has no certificate yet"), "{code} {error}");
 
     for (round, level) in ["tls", "peers"].into_iter().enumerate() {
-        let load = Load::start(&client, "drill", Shape::full(16, round as u64 * 1_000_000));
+        let load = PacedLoad::start(&client, "drill").await;
         let shown = enable_level(&at, level).await;
         assert!(shown.starts_with(&format!("Level: {level} ")), "{shown}");
         let killed = &mut cluster.nodes[round];
@@ -134,12 +126,10 @@ async fn a_cluster_is_closed_under_load_without_a_failed_call() {
         killed.start().unwrap();
         until_ok(&at[round], "/ready?caught-up").await;
         healthy(&client).await;
-        let seen = load.stop().await;
-        assert_eq!((seen.errors.first, seen.stale.first), (Vec::<String>::new(), Vec::<String>::new()), "{level}");
-        assert_eq!(lost(&client, "drill", &seen.acknowledged).await, Ok(0));
+        load.finish().await;
     }
 
-    // The raft port takes requires nodes to present a certificate.
+    // The raft port requires nodes to present a certificate.
     let (code, error) = refused(&run(&["join", "--node-id", "node4", "--bootstrap-peer", &cluster.nodes[0].peer]));
     assert!(code != 0 && error.contains("requires nodes to present a certificate"), "{code} {error}");
     let ca = folder.path().join("ca.crt");
@@ -174,7 +164,7 @@ async fn a_cluster_is_closed_under_load_without_a_failed_call() {
 
 /// A cluster of one node, closed to nodes without a certificate. Returns it with the file that clients verify it by.
 async fn closed_to_strangers(folder: &Path) -> (LocalCluster, Client, PathBuf) {
-    let mut cluster = LocalCluster::combined(folder, 1, LONG_TIMEOUTS).unwrap();
+    let mut cluster = LocalCluster::combined(folder, 1, SMALL_CLUSTER).unwrap();
     let data = folder.join("node1").display().to_string();
     drop(ok(&cli(&[], &["init", "--node-id", "node1", "--cluster-id", "my-cluster", "--data", &data])));
     cluster.start().unwrap();
@@ -194,7 +184,7 @@ async fn closed_to_strangers(folder: &Path) -> (LocalCluster, Client, PathBuf) {
     (cluster, client, ca)
 }
 
-/// Nodes join a cluster that takes requires nodes to present a certificate, each with a token of its own.
+/// Nodes join a cluster that requires nodes to present a certificate, each with a token of its own.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_node_joins_a_closed_cluster_with_a_token() {
     let _turn = turn().await;
@@ -206,7 +196,7 @@ async fn a_node_joins_a_closed_cluster_with_a_token() {
         |node: &str| write_private(&folder.path().join(format!("{node}.token")), &ok(&run(&["token", "--for", node])));
     let ports = free_ports(4).unwrap();
     let start = |name: &str, ports: &[u16], args: &[&str]| {
-        let args = [&["--cluster"], args, LONG_TIMEOUTS].concat();
+        let args = [&["--cluster"], args, SMALL_CLUSTER].concat();
         LocalNode::new("phoenixmldb-server", name, folder.path(), (ports[0], ports[1]), &args).unwrap()
     };
 

@@ -5,7 +5,7 @@ use phoenixmldb_client::{Client, ClusterClientOptions, Code, Credentials, Tls};
 use phoenixmldb_cluster_tests::http::until_ok;
 use phoenixmldb_cluster_tests::metrics::scrape;
 use phoenixmldb_cluster_tests::secrets::{PASSWORD, refusal, write_private};
-use phoenixmldb_cluster_tests::{LONG_TIMEOUTS, client_without_retries, formed, signal, turn, until};
+use phoenixmldb_cluster_tests::{PATIENT_TIMEOUTS, client_without_retries, drill_size, formed, signal, turn, until};
 use phoenixmldb_drills::load::{Load, Shape};
 use phoenixmldb_local::{LocalCluster, LocalNode, free_ports, sibling};
 use phoenixmldb_tls::Certificate;
@@ -48,7 +48,7 @@ async fn a_cluster_secures_itself_and_admits_a_node_once_it_has_a_token() {
     let tokens = folder.join("tokens");
     std::fs::create_dir(&tokens).unwrap();
     let own = ["--secure-with", &password, "--join-token-file", tokens.to_str().unwrap(), "--shards", "2"];
-    let flags = [&own[..], &["--tls-name", "DB.example.com", "--tls-name", "192.0.2.1"], LONG_TIMEOUTS].concat();
+    let flags = [&own[..], &["--tls-name", "DB.example.com", "--tls-name", "192.0.2.1"], PATIENT_TIMEOUTS].concat();
     let mut cluster = LocalCluster::combined(folder, 3, &flags).unwrap();
     cluster.start().unwrap();
     for node in &cluster.nodes {
@@ -90,7 +90,7 @@ async fn a_restart_restricts_keys_and_does_not_secure_the_cluster_again() {
     let password = write_private(&folder.join("password"), PASSWORD);
     let mut node = LocalNode::single(folder, free_ports(1).unwrap()[0]).unwrap();
     node.set_arg("--data", folder.join("node1").to_str().unwrap());
-    node.add_args(&["--secure-with", &password]);
+    node.add_args(&["--secure-with", &password, "--shards", "1"]);
     node.start().unwrap();
     until_caught_up(&node).await;
     let admin = admin(&node, folder);
@@ -126,12 +126,13 @@ async fn applied(node: &LocalNode) -> f64 {
 async fn a_restarted_node_has_caught_up_only_with_the_writes_it_missed() {
     let _turn = turn().await;
     let folder = tempfile::tempdir().unwrap();
-    let mut cluster = LocalCluster::combined(folder.path(), 3, &[&["--shards", "1"], LONG_TIMEOUTS].concat()).unwrap();
+    let mut cluster =
+        LocalCluster::combined(folder.path(), 3, &[&["--shards", "1"], PATIENT_TIMEOUTS].concat()).unwrap();
     let client = formed(&mut cluster).await;
     client.create_container("drill", ContainerOptions::default(), false).await.unwrap();
     cluster.nodes[2].stop().unwrap();
     let padding = "<line>padding</line>".repeat(5_000);
-    for number in 0..100 {
+    for number in 0..drill_size(20, 100) {
         client
             .put_document("drill", &format!("missed{number}.xml"), format!("<o n='{number}'>{padding}</o>"))
             .await
@@ -140,7 +141,7 @@ async fn a_restarted_node_has_caught_up_only_with_the_writes_it_missed() {
     let missed = applied(&cluster.nodes[0]).await;
 
     // The node has to catch up although its leader's commit index never stands still.
-    let load = Load::start(&client, "drill", Shape::full(1, 0));
+    let load = Load::start(&client, "drill", Shape::gentle(1));
     cluster.nodes[2].start().unwrap();
     until_caught_up(&cluster.nodes[2]).await;
     let reached = applied(&cluster.nodes[2]).await;

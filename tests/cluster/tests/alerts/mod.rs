@@ -17,7 +17,7 @@ mod promtool;
 use phoenixmldb_client::admin_v1::LastBackup;
 use phoenixmldb_client::v1::ContainerOptions;
 use phoenixmldb_cluster_tests::metrics::scrape;
-use phoenixmldb_cluster_tests::{LONG_TIMEOUTS, cli, formed, healthy, ok, single, skipped, turn, until};
+use phoenixmldb_cluster_tests::{SMALL_CLUSTER, cli, formed, healthy, ok, skipped, small_single, turn, until};
 use phoenixmldb_local::LocalCluster;
 use promtool::{Labels, Sample};
 use std::collections::{BTreeMap, BTreeSet};
@@ -129,10 +129,16 @@ fn every_alert_gives_a_reason_and_a_command_that_exists() {
 }
 
 #[test]
-fn promtool_accepts_the_files_where_it_is_installed() {
-    if promtool::is_missing() {
+fn promtool_accepts_the_files_and_fires_alerts_on_given_samples() {
+    if promtool::is_skipped() {
         return;
     }
+    promtool_accepts_the_files();
+    one_of_several_clusters_that_is_down_is_one_alert();
+    a_certificate_that_expires_soon_is_an_alert();
+}
+
+fn promtool_accepts_the_files() {
     let folder = files::path("deploy/observability");
     for (kind, file) in [("rules", "alerts.yml"), ("config", "prometheus.yml")] {
         drop(ok(&Command::new("promtool").args(["check", kind, file]).current_dir(&folder).output().unwrap()));
@@ -173,11 +179,7 @@ fn sample(metric: &str, labels: &[(&str, &str)], value: f64) -> Sample {
     (metric.to_owned(), labels.collect(), value)
 }
 
-#[test]
 fn one_of_several_clusters_that_is_down_is_one_alert() {
-    if promtool::is_missing() {
-        return;
-    }
     let up =
         |cluster, node, value| sample("up", &[("job", "phoenixmldb"), ("cluster", cluster), ("instance", node)], value);
     let info = sample("phoenixmldb_build_info", &[("cluster", "a")], 1.0);
@@ -187,11 +189,7 @@ fn one_of_several_clusters_that_is_down_is_one_alert() {
     assert_eq!(holding(&[up("b", "b1", 0.0)])["PhoenixmlDbNoAnswer"], down);
 }
 
-#[test]
 fn a_certificate_that_expires_soon_is_an_alert() {
-    if promtool::is_missing() {
-        return;
-    }
     let (now, day) = (f64::from(promtool::NOW_SECONDS), 86_400.0);
     for (end, fires) in [(0.0, false), (now + 21.0 * day, false), (now + 19.0 * day, true), (now - day, true)] {
         let page = [sample("phoenixmldb_certificate_end_timestamp_seconds", &[], end)];
@@ -217,12 +215,12 @@ async fn until_holding(nodes: &[String], expected: &[&str]) -> BTreeMap<String, 
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn alerts_hold_in_their_state_and_never_in_a_healthy_cluster() {
-    if promtool::is_missing() {
+    if promtool::is_skipped() {
         return;
     }
     let _turn = turn().await;
     let folder = tempfile::tempdir().unwrap();
-    let mut cluster = LocalCluster::combined(folder.path(), 3, LONG_TIMEOUTS).unwrap();
+    let mut cluster = LocalCluster::combined(folder.path(), 3, SMALL_CLUSTER).unwrap();
     let client = formed(&mut cluster).await;
     let nodes = cluster.endpoints();
     until_holding(&nodes, &[]).await;
@@ -304,13 +302,13 @@ impl Drop for SmallDisk<'_> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_disk_that_fills_up_is_an_alert() {
-    if promtool::is_missing() {
+    if promtool::is_skipped() {
         return;
     }
     let _turn = turn().await;
     let folder = tempfile::tempdir().unwrap();
     let Some(disk) = SmallDisk::mount(folder.path()) else { return skipped("mounting a small disk needs root") };
-    let (mut node, _client) = single(disk.0).await;
+    let (mut node, _client) = small_single(disk.0).await;
     let nodes = [node.client.clone()];
     until_holding(&nodes, &[]).await;
     let free = || async { scrape(&nodes[0], "/cluster/metrics").await.sum("phoenixmldb_node_disk_free_bytes") as u64 };

@@ -1,6 +1,6 @@
 //! Evaluates PromQL with `promtool`.
 
-use phoenixmldb_cluster_tests::skipped;
+use phoenixmldb_cluster_tests::{left_to_ci, skipped};
 use serde_json::json;
 use std::collections::BTreeMap;
 use std::process::Command;
@@ -11,8 +11,11 @@ pub type Sample = (String, Labels, f64);
 /// The value of `time()` during an evaluation.
 pub const NOW_SECONDS: u32 = 10 * 86_400;
 
-/// Reports the current test as skipped if `promtool` does not run.
-pub fn is_missing() -> bool {
+/// Reports the current test as skipped outside CI, or if `promtool` does not run.
+pub fn is_skipped() -> bool {
+    if left_to_ci("promtool") {
+        return true;
+    }
     let version = Command::new("promtool").arg("--version").output();
     version.inspect_err(|error| skipped(&format!("promtool does not run here: {error}"))).is_err()
 }
