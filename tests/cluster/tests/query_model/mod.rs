@@ -1,154 +1,32 @@
-//! Whatever has happened to a container, and whichever access path serves a query, the answer is that of a plain model.
+//! However a query runs, it gives the answer of a model, or that of the plainest way to run it.
 //!
-//! | to add | edit |
-//! |---|---|
-//! | a shape of document, index or query | `grammar.txt` |
-//! | a kind of write | `container.rs` |
-//! | a kind of container or step | this file |
-//! | an access path | `access_paths.rs`, and pass its thresholds through the executor's `scaled` |
+//! Every source of queries starts and loads servers through [`crate::shared`], runs a query through
+//! [`phoenixmldb_cluster_tests::answers`], and compares the reply in [`comparisons`].
+//!
+//! | source | queries | reference |
+//! |---|---|---|
+//! | [`histories`] | from a grammar, between writes, index changes, splits and restarts | the engine alone |
+//! | [`applications`] | joins, modules, variables and updates, from `tests/differential` | the engine alone |
+//! | [`trees`] | over documents of many blocks, between updates, kills and snapshots | plain structs |
+//! | [`listed`] | one of each form that the planner knows | fetched documents on one shard |
+//! | [`conformance`] | those of the W3C suite | fetched documents |
+//! | [`indexes`] | comparisons of every type, with values of every type | a scan |
+//!
+//! `PHOENIXMLDB_SEED` repeats a run.
 
 #![allow(clippy::print_stdout)] // the steps and differences explain a failure
 
-mod access_paths;
+mod applications;
 mod comparisons;
-mod container;
-mod grammar;
-mod model;
-mod servers;
+mod conformance;
+mod histories;
+mod indexes;
+mod listed;
+mod trees;
 
-use comparisons::Comparisons;
-use container::{Container, Definition};
-use model::Format;
-use phoenixmldb_client::{Client, TransactionOptions};
-use phoenixmldb_cluster_tests::{drill_size, is_long_run, random, turn};
-use rand::rngs::SmallRng;
-use rand::seq::SliceRandom;
-use rand::{RngExt, SeedableRng};
-use servers::Servers;
+use phoenixmldb_cluster_tests::drill_size;
 
-const XML: Format = Format::Xml { namespace: "" };
-const NAMESPACED: Format = Format::Xml { namespace: "urn:d" };
-
-const CONTAINERS: &[Definition] = &[
-    Definition { name: "plain", format: XML, shard_key_path: "", starts_indexed: false },
-    Definition { name: "keyed", format: XML, shard_key_path: "/o/@g", starts_indexed: true },
-    Definition { name: "namespaced", format: NAMESPACED, shard_key_path: "", starts_indexed: true },
-    Definition { name: "json", format: Format::Json, shard_key_path: "", starts_indexed: true },
-];
-
-/// Sizes of the document cache, in bytes. With the first, the containers are large and only partly cached. With the
-/// second, they are still large, but their values fit. With the third, they are small.
-const CACHE_BYTES: [u64; 3] = [48 << 10, 256 << 10, 8 << 20];
-
-/// Names repeat, so these leave about 110 documents in a container.
-const INITIAL_PUTS: usize = 200;
-
-const LONG_RUN_COMPARISONS: usize = 50_000;
-
-/// Which paths a seed takes depends on the progress of index builds. While one is missing, further seeds run, up to this
-/// many comparisons.
-const COVERAGE_COMPARISONS_MAX: u64 = 12_000;
-
-#[derive(Clone, Copy, Debug)]
-enum Step {
-    Batch,
-    Writes,
-    Update,
-    BulkUpdate,
-    Commit,
-    Rollback,
-    IndexChange,
-}
-
-/// What each container goes through in a round, in random order.
-const STEPS: [Step; 8] = {
-    use Step::*;
-    [Batch, Writes, Update, BulkUpdate, Commit, Commit, Rollback, IndexChange]
-};
-
-async fn take(step: Step, client: &Client, container: &mut Container, comparisons: &mut Comparisons) {
-    println!("{}: {step:?}", container.definition.name);
-    match step {
-        Step::Batch => container.put_batch(30).await,
-        Step::Writes => container.write_some(None).await,
-        Step::Update => container.update(None).await,
-        Step::BulkUpdate => container.bulk_update().await,
-        Step::IndexChange => container.change_index().await,
-        Step::Commit | Step::Rollback => {
-            let before = container.documents.clone();
-            let transaction = client.begin(TransactionOptions::default()).await.unwrap();
-            container.write_some(Some(&transaction)).await;
-            container.update(Some(&transaction)).await;
-            comparisons.of_uncommitted(&transaction, container).await;
-            if matches!(step, Step::Commit) {
-                transaction.commit().await.unwrap();
-            } else {
-                transaction.rollback().await.unwrap();
-                container.documents = before;
-            }
-        }
-    }
-    comparisons.of_committed(client, container).await;
-}
-
-/// Takes a new cluster through one round for each cache size, and one with columns. Each round begins with a restart, and
-/// includes a split.
-async fn run(seed: u64, comparisons: &mut Comparisons) {
-    let nodes = if seed.is_multiple_of(4) { 3 } else { 1 };
-    println!("seed {seed}, nodes: {nodes}");
-    let mut random = SmallRng::seed_from_u64(seed);
-    let folder = tempfile::tempdir().unwrap();
-    let mut servers = Servers::new(folder.path(), nodes);
-    let mut containers = Vec::new();
-    let mut cache_sizes = CACHE_BYTES;
-    cache_sizes.shuffle(&mut random);
-    let first_with_columns = if is_long_run() && seed.is_multiple_of(2) { 0 } else { cache_sizes.len() };
-    for (round, cache_bytes) in cache_sizes.into_iter().chain([cache_sizes[0]]).enumerate() {
-        if round == first_with_columns {
-            servers.enable_columns();
-        }
-
-        println!("restart with a cache of {cache_bytes} bytes");
-        servers.restart(cache_bytes).await;
-        if containers.is_empty() {
-            for definition in CONTAINERS {
-                let mut container = Container::create(&servers.client, definition, random.random()).await;
-                container.put_batch(INITIAL_PUTS).await;
-                containers.push(container);
-            }
-        }
-        let mut steps: Vec<_> = (0..containers.len()).flat_map(|target| STEPS.map(|step| (target, step))).collect();
-        steps.shuffle(&mut random);
-        let split_position = random.random_range(0..steps.len());
-        for (position, (target, step)) in steps.into_iter().enumerate() {
-            if position == split_position {
-                println!("split");
-                servers.split().await;
-            }
-            take(step, &servers.client, &mut containers[target], comparisons).await;
-        }
-    }
-    servers.finish_split().await;
-    for container in &mut containers {
-        comparisons.of_committed(&servers.client, container).await;
-    }
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn every_access_path_gives_the_answers_of_a_plain_model() {
-    let _turn = turn().await;
-    let mut seed = random::seed();
-    let mut comparisons = Comparisons::default();
-    let wanted = drill_size(1, LONG_RUN_COMPARISONS) as u64;
-    while comparisons.total < wanted
-        || (comparisons.total < COVERAGE_COMPARISONS_MAX && !comparisons.paths.never_taken().is_empty())
-    {
-        Box::pin(run(seed, &mut comparisons)).await;
-        println!("{comparisons:?}");
-        assert_eq!(comparisons.differences, 0, "see DIFFERENT in the output, and repeat with PHOENIXMLDB_SEED={seed}");
-        seed = seed.wrapping_add(1);
-    }
-    let missed = comparisons.paths.never_taken();
-    assert!(missed.is_empty(), "no query took these access paths: {missed:?}");
-    assert!(comparisons.without_items < comparisons.total / 3, "too many queries fail or return nothing");
+/// The number of queries to take from a source that has more than any run can compare. `PHOENIXMLDB_QUERIES` overrides it.
+fn queries_wanted(short: usize, long: usize) -> usize {
+    std::env::var("PHOENIXMLDB_QUERIES").map_or_else(|_| drill_size(short, long), |count| count.parse().unwrap())
 }

@@ -1,11 +1,10 @@
 //! A query that runs on the node that was asked fetches only the documents that it needs, also when it updates, and in a transaction.
 
-use phoenixmldb_client::documents::PutOptions;
+use crate::shared::{Servers, create, document, load};
+use phoenixmldb_client::documents::NewDocument;
 use phoenixmldb_client::query::QueryResult;
-use phoenixmldb_client::v1::{ContainerOptions, Isolation, QueryOptions, TypedValue, Variable};
+use phoenixmldb_client::v1::{Isolation, QueryOptions, TypedValue, Variable};
 use phoenixmldb_client::{Code, TransactionOptions};
-use phoenixmldb_cluster_tests::{LONG_TIMEOUTS, formed, turn};
-use phoenixmldb_local::LocalCluster;
 
 /// The items in one text, and the number of documents that the shards have looked at.
 fn told(result: QueryResult) -> (String, u64) {
@@ -17,24 +16,15 @@ fn order(number: u32, customer: u32) -> String {
     format!("<o n='{number}'><customer>C{customer}</customer></o>")
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_shards_send_only_the_documents_that_a_query_needs() {
-    let _turn = turn().await;
-    let folder = tempfile::tempdir().unwrap();
-    let mut cluster = LocalCluster::combined(folder.path(), 3, LONG_TIMEOUTS).unwrap();
-    let client = formed(&mut cluster).await;
+pub(super) async fn the_shards_send_only_the_documents_that_a_query_needs(servers: &Servers) {
+    let client = &servers.client;
     for (container, shard_key_path) in [("plain", ""), ("keyed", "/o/@n")] {
-        let (indexes, shard_key_path) = (vec!["customer".to_owned()], shard_key_path.to_owned());
-        let options = ContainerOptions { indexes, shard_key_path, ..ContainerOptions::default() };
-        client.create_container(container, options, false).await.unwrap();
-        for number in 10..50 {
-            let metadata = Some([("by".to_owned(), "anna".to_owned())].into());
-            let options = PutOptions { metadata, ..PutOptions::default() };
-            client
-                .put_document_with(container, &format!("{number}.xml"), order(number, number % 20), options)
-                .await
-                .unwrap();
-        }
+        create(client, container, shard_key_path, &["customer"]).await;
+        let by_anna = |number: u32| NewDocument {
+            metadata: Some([("by".to_owned(), "anna".to_owned())].into()),
+            ..document(format!("{number}.xml"), order(number, number % 20))
+        };
+        load(client, container, (10..50).map(by_anna)).await;
         let query = |text: &str| text.replace("ALL", &format!("collection('{container}')"));
 
         let changed =

@@ -1,17 +1,12 @@
 //! Many documents in one call. Each is stored or refused by itself, and a repeated call changes nothing. A read returns
 //! what single reads would, as far as it fits.
 
+use crate::shared::{Servers, document};
 use phoenixmldb_client::documents::NewDocument;
 use phoenixmldb_client::v1::document_service_client::DocumentServiceClient;
 use phoenixmldb_client::v1::{self, Consistency, ContainerOptions, PutDocumentsRequest, WriteId};
 use phoenixmldb_client::{Client, Code};
 use phoenixmldb_cluster_tests::secrets::refusal;
-use phoenixmldb_cluster_tests::{LONG_TIMEOUTS, formed, turn};
-use phoenixmldb_local::LocalCluster;
-
-fn new(name: &str, content: &str) -> NewDocument {
-    NewDocument { name: name.to_owned(), content: content.to_owned().into(), metadata: None }
-}
 
 async fn count(client: &Client, container: &str) -> String {
     client.query(&format!("count(collection('{container}'))")).await.unwrap().items[0].text.clone()
@@ -22,9 +17,9 @@ async fn check_keyed_batches(client: &Client, address: &str) {
     let keyed = ContainerOptions { shard_key_path: "/a/@k".into(), ..ContainerOptions::default() };
     client.create_container("keyed", keyed, false).await.unwrap();
     let mut all: Vec<NewDocument> =
-        (0..40).map(|number| new(&number.to_string(), &format!("<a k='{number}'/>"))).collect();
+        (0..40).map(|number| document(number.to_string(), format!("<a k='{number}'/>"))).collect();
     all[7].metadata = Some([("status".to_owned(), "new".to_owned())].into());
-    all.insert(0, new("no-key", "<a/>"));
+    all.insert(0, document("no-key", "<a/>"));
     let results = client.put_documents("keyed", all).await.unwrap();
     assert!(results[0].as_ref().is_err_and(|error| error.code.concerns_one_document()), "{:?}", results[0]);
     let created: Vec<_> = results[1..].iter().map(|result| result.as_ref().unwrap()).collect();
@@ -98,29 +93,30 @@ async fn check_batch_reads(client: &Client) {
     }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn many_documents_are_put_and_read_in_one_call() {
-    let _turn = turn().await;
-    let folder = tempfile::tempdir().unwrap();
-    let mut cluster = LocalCluster::combined(folder.path(), 3, LONG_TIMEOUTS).unwrap();
-    let client = formed(&mut cluster).await;
+pub(super) async fn many_documents_are_put_and_read_in_one_call(servers: &Servers) {
+    let client = &servers.client;
     client.create_container("c", ContainerOptions::default(), false).await.unwrap();
-    let mut all: Vec<NewDocument> = (0..500).map(|number| new(&format!("{number}.xml"), "<a/>")).collect();
+    let mut all: Vec<NewDocument> = (0..500).map(|number| document(format!("{number}.xml"), "<a/>")).collect();
     all[7].metadata = Some([("status".to_owned(), "new".to_owned())].into());
-    all.extend([new("bad.xml", "<a>"), new("a?b", "<a/>"), new("7.xml", "<b/>"), new("j.json", "{\"a\":1}")]);
+    all.extend([
+        document("bad.xml", "<a>"),
+        document("a?b", "<a/>"),
+        document("7.xml", "<b/>"),
+        document("j.json", "{\"a\":1}"),
+    ]);
     let results = client.put_documents("c", all).await.unwrap();
     assert_eq!(results.len(), 504);
     let code = |at: usize| results[at].as_ref().map(|_| ()).map_err(|error| error.code);
     assert_eq!([code(0), code(499), code(503)], [Ok(()); 3]);
     let invalid = Err(Code::InvalidArgument);
     assert_eq!([code(500), code(501), code(502)], [Err(Code::MalformedDocument), invalid, invalid]);
-    assert_eq!(count(&client, "c").await, "501");
+    assert_eq!(count(client, "c").await, "501");
     let read = client.get_document("c", "7.xml", Consistency::Strong).await.unwrap();
     assert_eq!((&read.content[..], read.metadata.unwrap().values["status"].as_str()), (&b"<a/>"[..], "new"));
     assert_eq!(read.document.unwrap().version, results[7].as_ref().unwrap().version);
 
     // The answer to a call was lost, and it comes again after a later write.
-    let mut node = DocumentServiceClient::connect(format!("http://{}", cluster.nodes[1].client)).await.unwrap();
+    let mut node = DocumentServiceClient::connect(format!("http://{}", servers.cluster.nodes[1].client)).await.unwrap();
     let documents = (0..40).map(|number| v1::NewDocument {
         name: format!("{number}.xml"),
         content: "<first/>".into(),
@@ -134,20 +130,20 @@ async fn many_documents_are_put_and_read_in_one_call() {
     let read = client.get_document("c", "3.xml", Consistency::Strong).await.unwrap();
     assert_eq!(&read.content[..], b"<later/>");
 
-    Box::pin(check_keyed_batches(&client, &cluster.nodes[1].client)).await;
+    Box::pin(check_keyed_batches(client, &servers.cluster.nodes[1].client)).await;
 
     assert_eq!(
-        client.put_documents("none", vec![new("a", "<a/>")]).await.unwrap_err().code(),
+        client.put_documents("none", vec![document("a", "<a/>")]).await.unwrap_err().code(),
         Some(Code::ContainerNotFound)
     );
-    let many = (0..1_001).map(|number| new(&number.to_string(), "<a/>")).collect();
+    let many = (0..1_001).map(|number| document(number.to_string(), "<a/>")).collect();
     let too_many = refusal(client.put_documents("c", many).await);
     assert!(too_many.code == Code::TooLarge && too_many.message.contains("1001 documents"), "{too_many:?}");
     // 12 KB of text that expand to 7 MB.
     let expanding = format!("<!DOCTYPE a [<!ENTITY e '{}'>]><a>{}</a>", "x".repeat(10_000), "&e;".repeat(700));
-    let expanding = (0..50).map(|number| new(&number.to_string(), &expanding)).collect();
+    let expanding = (0..50).map(|number| document(number.to_string(), expanding.as_str())).collect();
     let too_large = refusal(client.put_documents("c", expanding).await);
     assert!(too_large.code == Code::TooLarge && too_large.message.contains("the encoded batch"), "{too_large:?}");
-    assert_eq!(count(&client, "c").await, "501");
-    Box::pin(check_batch_reads(&client)).await;
+    assert_eq!(count(client, "c").await, "501");
+    Box::pin(check_batch_reads(client)).await;
 }

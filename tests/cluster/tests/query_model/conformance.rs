@@ -6,24 +6,22 @@
 //! - Every one is put into the [`SHAPES`] that the planner splits. So values of all types, and all errors, cross the network as items,
 //!   sort keys, groups and partial results.
 //!
-//! The results that the suite expects do not matter here. `PHOENIXMLDB_LONG=1` runs all cases instead of a sample.
+//! The results that the suite expects do not matter here. The seed selects a sample of about 250,000 queries.
 
+use super::comparisons::Comparisons;
+use super::queries_wanted;
+use crate::shared::{Servers, create, document};
 use futures::StreamExt;
-use phoenixmldb_client::v1::{ContainerOptions, QueryOptions};
-use phoenixmldb_client::{Client, Code};
-use phoenixmldb_cluster_tests::answers::{self, Answer, fetched};
-use phoenixmldb_cluster_tests::{LONG_TIMEOUTS, drill_size, formed, skipped, turn};
+use phoenixmldb_client::Code;
+use phoenixmldb_cluster_tests::answers::Query;
+use phoenixmldb_cluster_tests::{left_to_ci, random, skipped, turn};
 use phoenixmldb_conformance::catalog::{Catalog, EnvironmentRef, Source, TestSet};
 use phoenixmldb_conformance::{lists, locate};
-use phoenixmldb_local::LocalCluster;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 /// Documents in each container. They fall on several shards. Each item names its document, so a wrong order of nodes shows.
 const COPIES: u32 = 3;
-
-/// Of so many queries one runs, unless the run is a long one. It shares no factor with the number of shapes.
-const SAMPLE: usize = 61;
 
 /// `DOCUMENTS` is the collection, and `QUERY` the body of a query of the suite.
 const SHAPES: [&str; 8] = [
@@ -74,7 +72,7 @@ fn over(documents: &str, source: &Source, body: &str) -> String {
 /// The queries with the names of their cases, and the container of each file that they read.
 fn queries(suite: &Path) -> (Vec<(String, String)>, BTreeMap<PathBuf, String>) {
     // Some of these take minutes.
-    let known_failures = lists::read_known(include_str!("../../conformance/known-failures.txt"));
+    let known_failures = lists::read_known(include_str!("../../../conformance/known-failures.txt"));
     let (catalog, mut queries, mut containers) = (Catalog::read(suite).unwrap(), Vec::new(), BTreeMap::new());
     for (name, file) in &catalog.sets {
         let Ok(set) = TestSet::read(file) else { continue };
@@ -103,52 +101,52 @@ fn queries(suite: &Path) -> (Vec<(String, String)>, BTreeMap<PathBuf, String>) {
     (queries, containers)
 }
 
-/// The answer, and whether the shards have computed it.
-async fn answer(client: &Client, query: &str) -> (Answer, bool) {
-    answers::answer(client, query, QueryOptions::default()).await
-}
-
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn queries_of_the_conformance_suite_give_the_same_result_on_the_shards() {
+    if left_to_ci("the W3C suite QT3") {
+        return;
+    }
     let suite = match locate::suite(Path::new(env!("CARGO_TARGET_TMPDIR"))) {
         Ok(suite) => suite,
         Err(reason) => return skipped(&format!("there is no QT3 suite: {reason}")),
     };
     let _turn = turn().await;
     let (queries, containers) = queries(&suite);
-    let folder = tempfile::tempdir().unwrap();
+    // An even step would skip some of the shapes.
+    let step = (queries.len() / queries_wanted(400, 10_000)) | 1;
+    let sample = queries.iter().skip(random::seed() as usize % step).step_by(step);
+    let sample: Vec<_> =
+        sample.filter(|(case, query)| case != OPTIONAL_ERROR && !hides_builtin_functions(query)).collect();
+
     // More shards would only be empty, and each of them compiles every query.
-    let mut cluster = LocalCluster::combined(folder.path(), 3, &[LONG_TIMEOUTS, &["--shards", "4"]].concat()).unwrap();
-    let client = &formed(&mut cluster).await;
-    let texts = containers.iter().map(|(file, container)| (container.as_str(), std::fs::read(file).unwrap()));
+    let servers = Servers::steady(4, &[]).await;
+    let client = &servers.client;
+    let is_read =
+        |container: &str| sample.iter().any(|(_, query)| query.contains(&format!("collection('{container}')")));
+    let files = containers.iter().filter(|(_, container)| is_read(container));
+    let texts = files.map(|(file, container)| (container.as_str(), std::fs::read(file).unwrap()));
     for (container, text) in texts.chain([("plain", b"<a>1</a>".to_vec())]) {
-        client.create_container(container, ContainerOptions::default(), false).await.unwrap();
-        for copy in 0..COPIES {
+        create(client, container, "", &[]).await;
+        let copies = (0..COPIES).map(|copy| document(format!("{copy}.xml"), text.clone())).collect();
+        for put in client.put_documents(container, copies).await.unwrap() {
             // A few files of the suite need other files, and leave their container empty.
-            let put = client.put_document(container, &format!("{copy}.xml"), text.clone()).await;
-            assert!(put.as_ref().err().is_none_or(|error| error.code() == Some(Code::MalformedDocument)), "{put:?}");
+            assert!(put.as_ref().err().is_none_or(|error| error.code == Code::MalformedDocument), "{put:?}");
         }
     }
 
-    // An even step would skip some of the shapes.
-    let step = SAMPLE.div_ceil(drill_size(1, SAMPLE)) | 1;
-    let sample =
-        queries.iter().step_by(step).filter(|(case, query)| case != OPTIONAL_ERROR && !hides_builtin_functions(query));
-    let compared = futures::stream::iter(sample).map(|(case, query)| async move {
-        let (expected, _) = answer(client, &fetched(query)).await;
-        let (found, is_split) = answer(client, query).await;
-        let difference = (found != expected).then(|| {
-            let (found, expected) = (format!("{found:?}"), format!("{expected:?}"));
-            format!("{case}: {query:.400}\n  on the shards: {found:.300}\n  in one place:  {expected:.300}")
-        });
-        // The long run has hundreds of thousands of queries. With `--nocapture`, one that is stopped early has shown what it found.
-        difference.iter().for_each(|difference| println!("{difference}"));
-        (difference, is_split)
+    let asked = futures::stream::iter(&sample).map(async |(case, text)| {
+        let query = Query::new(text);
+        let expected = query.fetched().ask(client).await;
+        let reply = query.ask(client).await;
+        (case, query, expected, reply)
     });
-    let compared: Vec<_> = compared.buffered(4).collect().await;
-    let differences: Vec<_> = compared.iter().filter_map(|(difference, _)| difference.as_deref()).collect();
-    let split = compared.iter().filter(|(_, is_split)| *is_split).count();
-    println!("{} queries, {split} of them answered by the shards", compared.len());
-    assert!(differences.is_empty(), "{} differ:\n{}", differences.len(), differences.join("\n"));
-    assert!(split * 4 > compared.len(), "only {split} of {} were answered by the shards", compared.len());
+    let mut replies = asked.buffered(4);
+    let mut comparisons = Comparisons::default();
+    let mut split = 0;
+    while let Some((case, query, expected, reply)) = replies.next().await {
+        comparisons.with_reply(&format!("in {case}"), &query, &expected, &reply);
+        split += usize::from(reply.shards().iter().any(|shard| !shard.found_by.contains("sent to the coordinator")));
+    }
+    comparisons.assert_agreement();
+    assert!(split * 4 > sample.len(), "only {split} of {} were answered by the shards", sample.len());
 }

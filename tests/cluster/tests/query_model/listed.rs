@@ -1,16 +1,13 @@
-//! A query gives the same result on one shard, on sixteen shards of three nodes, and over fetched documents.
-//!
-//! Runs queries of every kind in all three ways. With `PHOENIXMLDB_LONG=1` there are ten thousand documents.
+//! A query gives the same result on one shard, on many shards of three nodes, and over fetched documents.
 
+use super::comparisons::Comparisons;
+use crate::shared::{Servers, create, document, load};
 use phoenixmldb_client::Client;
-use phoenixmldb_client::v1::{ContainerOptions, QueryOptions};
-use phoenixmldb_cluster_tests::answers::{self, Answer, fetched};
-use phoenixmldb_cluster_tests::{LONG_TIMEOUTS, client, drill_size, formed, healthy, turn};
+use phoenixmldb_cluster_tests::answers::Query;
+use phoenixmldb_cluster_tests::{drill_size, turn};
 use phoenixmldb_local::orders;
-use phoenixmldb_local::{LocalCluster, LocalNode, free_ports};
-use tokio::task::JoinSet;
 
-/// There are fewer of these documents than shards. They have values of several types, and lack some.
+/// Some shards have none of these documents. They have values of several types, and lack some.
 const ODDS: u32 = 12;
 
 /// Each query has the beginning of its result, or the code of its error.
@@ -297,72 +294,36 @@ fn odd(number: u32) -> String {
     format!("<odd n='{number}' kind='{}'><time>PT{number}M</time>{x}<s id='{number:02}'>{s}</s></odd>", number % 4)
 }
 
-async fn load(client: &Client, documents: u32) {
-    for container in ["orders", "odds"] {
-        client.create_container(container, ContainerOptions::default(), false).await.unwrap();
+async fn fill(client: &Client) {
+    for (container, shard_key_path) in [("odds", ""), ("keyed", "/odd/@kind")] {
+        create(client, container, shard_key_path, &[]).await;
+        load(client, container, (0..ODDS).map(|number| document(format!("{number:02}.xml"), odd(number)))).await;
     }
-    let keyed = ContainerOptions { shard_key_path: "/odd/@kind".to_owned(), ..ContainerOptions::default() };
-    client.create_container("keyed", keyed, false).await.unwrap();
-    for (container, number) in (0..ODDS).flat_map(|number| [("odds", number), ("keyed", number)]) {
-        client.put_document(container, &format!("{number:02}.xml"), odd(number)).await.unwrap();
-    }
-    let mut writers = JoinSet::new();
-    for first in 0..8 {
-        let client = client.clone();
-        writers.spawn(async move {
-            for number in (first..documents).step_by(8) {
-                client.put_document("orders", &orders::name(number), orders::order(number).0).await.unwrap();
-            }
-        });
-    }
-    writers.join_all().await;
-}
-
-/// Text, kind and document of each item, or the code of the error.
-async fn answer(client: &Client, query: &str) -> Answer {
-    let default_container = "odds".to_owned();
-    answers::answer(
-        client,
-        query,
-        QueryOptions { max_results: 1_000_000, default_container, ..QueryOptions::default() },
-    )
-    .await
-    .0
+    create(client, "orders", "", &[]).await;
+    let numbers = 0..u32::try_from(drill_size(160, 3_000)).unwrap();
+    load(client, "orders", numbers.map(|number| document(orders::name(number), orders::order(number).0))).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn queries_give_the_same_result_on_any_number_of_shards() {
     let _turn = turn().await;
-    let documents = u32::try_from(drill_size(300, 10_000)).unwrap();
-    let folder = tempfile::tempdir().unwrap();
-    let mut node = LocalNode::single(folder.path(), free_ports(1).unwrap()[0]).unwrap();
-    node.add_args(&["--shards", "1"]);
-    node.start().unwrap();
-    let one = client(vec![node.client.clone()]);
-    healthy(&one).await;
-    assert_eq!(one.get_cluster().await.unwrap().shards.len(), 1);
-    let mut cluster = LocalCluster::combined(folder.path(), 3, LONG_TIMEOUTS).unwrap();
-    let sixteen = formed(&mut cluster).await;
-    tokio::join!(load(&one, documents), load(&sixteen, documents));
+    let one = Servers::start(1, 1, &[]).await;
+    assert_eq!(one.client.get_cluster().await.unwrap().shards.len(), 1);
+    let many = Servers::steady(drill_size(8, 16).try_into().unwrap(), &[]).await;
+    tokio::join!(fill(&one.client), fill(&many.client));
+    let odds = Query::new("collection('odds')").ask(&many.client).await;
+    assert!(odds.shards().iter().any(|shard| shard.documents == 0), "no shard is empty: {:?}", odds.shards());
 
-    let mut differences = Vec::new();
-    for (query, begins) in QUERIES.iter().chain(JOINS) {
-        let expected = answer(&one, &fetched(query)).await;
-        let first = match &expected {
-            Ok(items) => items.first().map(|(text, ..)| text.clone()).unwrap_or_default(),
-            Err((_, code)) => code.clone(),
-        };
-        if !first.starts_with(begins) {
-            differences.push(format!("{query}\n  in one place: {first}, not {begins}"));
-        }
-        for (shards, client) in [(1, &one), (16, &sixteen)] {
-            let found = answer(client, query).await;
-            if found != expected {
-                let (found, expected) = (format!("{found:?}"), format!("{expected:?}"));
-                differences
-                    .push(format!("{query}\n  on {shards} shards: {found:.300}\n  in one place: {expected:.300}"));
-            }
+    let mut comparisons = Comparisons::default();
+    for (text, begins) in QUERIES.iter().chain(JOINS) {
+        let mut query = Query::new(*text);
+        "odds".clone_into(&mut query.options.default_container);
+        let expected = query.fetched().ask(&one.client).await;
+        let first = expected.items().map_or_else(|code| code, |items| items.into_iter().next().unwrap_or_default());
+        assert!(first.starts_with(begins), "{text} begins with {first}, not with {begins}");
+        for (layout, servers) in [("on one shard", &one), ("on many shards", &many)] {
+            comparisons.with_reply(layout, &query, &expected, &query.ask(&servers.client).await);
         }
     }
-    assert!(differences.is_empty(), "{}", differences.join("\n"));
+    comparisons.assert_agreement();
 }

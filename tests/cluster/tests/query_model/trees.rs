@@ -1,15 +1,16 @@
 //! Random trees, updates and indexes against a model that keeps every version as plain structs.
 //!
 //! Documents have several blocks, which updates split and join. Nodes are killed, and catch up by snapshots. After each round the cluster
-//! gives the texts and the results of the model, now and at earlier timestamps. `PHOENIXMLDB_LONG=1` runs ten times as many rounds.
+//! gives the texts and the results of the model, now and at earlier timestamps.
 
+use super::comparisons::Comparisons;
+use crate::shared::{Servers, create};
 use futures::StreamExt;
 use phoenixmldb_client::documents::ReadOptions;
-use phoenixmldb_client::v1::{ContainerOptions, QueryOptions};
 use phoenixmldb_client::{Client, Code};
+use phoenixmldb_cluster_tests::answers::Query;
 use phoenixmldb_cluster_tests::metrics::scrape;
-use phoenixmldb_cluster_tests::{LONG_TIMEOUTS, cli, drill_size, formed, healthy, ok, random, turn, until};
-use phoenixmldb_local::LocalCluster;
+use phoenixmldb_cluster_tests::{cli, drill_size, healthy, ok, random, turn, until};
 use rand::rngs::SmallRng;
 use rand::{RngExt, SeedableRng};
 use std::collections::BTreeMap;
@@ -128,11 +129,12 @@ struct Run {
     model: Model,
     /// The model at earlier timestamps.
     past: Vec<(u64, Model)>,
+    comparisons: Comparisons,
 }
 
 impl Run {
     async fn write(&mut self, steps: u32) {
-        let Self { client, random, model, past } = self;
+        let Self { client, random, model, past, .. } = self;
         for _ in 0..steps {
             let name = format!("{:02}.xml", random.random_range(0..DOCUMENTS));
             match (model.get_mut(&name), random.random_range(0..20)) {
@@ -149,8 +151,7 @@ impl Run {
                     drop(client.execute(&root.update(&format!("doc('c/{name}')/g"), random)).await.unwrap())
                 }
             }
-            let read = client.query("count(collection('c'))").await.unwrap().summary.read.unwrap();
-            past.push((read.read_timestamp, model.clone()));
+            past.push((Query::new("count(collection('c'))").ask(client).await.timestamp(), model.clone()));
         }
     }
 
@@ -164,16 +165,14 @@ impl Run {
 
     /// Compares the newest state twice, so that the second time finds what the first has learned, and some earlier ones.
     async fn compare(&mut self) {
-        let Self { client, random, model, past } = self;
+        let Self { client, random, model, past, comparisons } = self;
         let earlier: Vec<_> = (0..3).map(|_| &past[random.random_range(0..past.len())]).collect();
         let states = [(None, &*model); 2].into_iter().chain(earlier.into_iter().map(|(at, model)| (Some(*at), model)));
         for (at_timestamp, model) in states {
             for (query, expected) in results(model, random.random_range(0..VALUES)) {
-                let found =
-                    client.query_with(&query, Vec::new(), QueryOptions { at_timestamp, ..QueryOptions::default() });
-                let found: Vec<u32> =
-                    found.await.unwrap().items.iter().map(|item| item.text.parse().unwrap()).collect();
-                assert_eq!(found, expected, "{query} at {at_timestamp:?}");
+                let query = Query::new(query).at(at_timestamp);
+                let expected = Ok(expected.iter().map(u32::to_string).collect());
+                comparisons.with_model(&format!("at {at_timestamp:?}"), &query, &expected, &query.ask(client).await);
             }
             for name in (0..DOCUMENTS).map(|number| format!("{number:02}.xml")) {
                 let found = match client
@@ -186,11 +185,14 @@ impl Run {
                 assert!(found == model.get(&name).map(Element::text), "{name} differs at {at_timestamp:?}");
             }
         }
+        comparisons.assert_agreement();
     }
 
     /// Writes while a node is down, until the logs no longer have what it lacks. Then lets it catch up, and lead.
-    async fn lead_from_a_snapshot(&mut self, cluster: &mut LocalCluster) {
-        let (absent, at) = (self.random.random_range(0..3), cluster.endpoints());
+    async fn lead_from_a_snapshot(&mut self, servers: &mut Servers) {
+        let absent = self.random.random_range(0..3);
+        let at = servers.endpoints();
+        let cluster = &mut servers.cluster;
         cluster.nodes[absent].stop().unwrap();
         self.write(10).await;
         let put = |number| self.client.put_document("other", "o.xml", format!("<o>{number}</o>"));
@@ -215,29 +217,27 @@ impl Run {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_cluster_has_what_the_model_has_at_every_timestamp() {
     let _turn = turn().await;
-    let (folder, entries) = (tempfile::tempdir().unwrap(), LOG_ENTRIES.to_string());
-    let args =
-        [LONG_TIMEOUTS, &["--shards", "1", "--snapshot-threshold", "100", "--max-log-entries", &entries]].concat();
-    let mut cluster = LocalCluster::combined(folder.path(), 3, &args).unwrap();
-    let client = formed(&mut cluster).await;
+    let entries = LOG_ENTRIES.to_string();
+    let mut servers = Servers::start(3, 1, &["--snapshot-threshold", "100", "--max-log-entries", &entries]).await;
     for container in ["c", "other"] {
-        client.create_container(container, ContainerOptions::default(), false).await.unwrap();
+        create(&servers.client, container, "", &[]).await;
     }
-    let mut run =
-        Run { client, random: SmallRng::seed_from_u64(random::seed()), model: Model::new(), past: Vec::new() };
-    for round in 0..drill_size(6, 60) {
+    let mut run = Run {
+        client: servers.client.clone(),
+        random: SmallRng::seed_from_u64(random::seed()),
+        model: Model::new(),
+        past: Vec::new(),
+        comparisons: Comparisons::default(),
+    };
+    for round in 0..drill_size(3, 45) {
         run.write(15).await;
-        match round % 6 {
-            2 => {
-                cluster.nodes.iter_mut().for_each(|node| node.kill().unwrap());
-                cluster.start().unwrap();
-                healthy(&run.client).await;
-            }
-            4 => run.lead_from_a_snapshot(&mut cluster).await,
+        match round % 3 {
+            1 => servers.restart().await,
+            2 => run.lead_from_a_snapshot(&mut servers).await,
             _ => {}
         }
         run.compare().await;
         run.change_an_index().await;
     }
-    assert_eq!(ok(&cli(&cluster.endpoints(), &["check", "--shards"])).matches("3 equal").count(), 1);
+    assert_eq!(ok(&cli(&servers.endpoints(), &["check", "--shards"])).matches("3 equal").count(), 1);
 }

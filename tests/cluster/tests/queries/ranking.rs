@@ -1,9 +1,8 @@
 //! A ranking over the shards equals one over the same documents in one place, with and without an index.
 
+use crate::shared::{Servers, create, document, load};
 use phoenixmldb_client::TransactionOptions;
 use phoenixmldb_client::query::QueryResult;
-use phoenixmldb_client::v1::ContainerOptions;
-use phoenixmldb_cluster_tests::{single, turn};
 
 fn texts(result: QueryResult) -> Vec<String> {
     result.items.into_iter().map(|item| item.text).collect()
@@ -20,11 +19,8 @@ fn top_five(articles: &str) -> String {
     )
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn scores_depend_only_on_the_documents_that_a_query_sees() {
-    let _turn = turn().await;
-    let folder = tempfile::tempdir().unwrap();
-    let (_node, client) = single(folder.path()).await;
+pub(super) async fn scores_depend_only_on_the_documents_that_a_query_sees(servers: &Servers) {
+    let client = &servers.client;
     let mut articles: Vec<String> = (10..50).map(|number| article(number, number % 4)).collect();
     let before = texts(client.query(&top_five(&format!("<r>{}</r>/a", articles.concat()))).await.unwrap());
     let stored = articles.clone();
@@ -34,12 +30,14 @@ async fn scores_depend_only_on_the_documents_that_a_query_sees() {
     assert_eq!(before.len(), 5);
     assert_ne!(before, after);
 
-    for (container, indexes) in [("plain", Vec::new()), ("indexed", vec!["b as text".to_owned()])] {
-        let options = ContainerOptions { indexes, ..ContainerOptions::default() };
-        client.create_container(container, options, false).await.unwrap();
-        for (number, text) in (10..).zip(&stored) {
-            client.put_document(container, &format!("{number}.xml"), text.clone()).await.unwrap();
-        }
+    for (container, indexes) in [("plain", &[][..]), ("indexed", &["b as text"])] {
+        create(client, container, "", indexes).await;
+        load(
+            client,
+            container,
+            (10..).zip(&stored).map(|(number, text)| document(format!("{number}.xml"), text.as_str())),
+        )
+        .await;
         let query = top_five(&format!("collection('{container}')/a"));
         assert_eq!(texts(client.query(&query).await.unwrap()), before, "{container}");
 

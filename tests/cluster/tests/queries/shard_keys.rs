@@ -1,25 +1,19 @@
 //! Containers with a shard key: documents with the same key share a shard, and a query for one key asks only that shard.
 //! The simulation tests how documents move when their key changes.
 
-#![allow(clippy::unwrap_used)] // a step that fails is a failed test
-
+use super::SHARDS;
+use crate::shared::{Servers, create};
 use phoenixmldb_client::documents::ReadOptions;
 use phoenixmldb_client::v1::{Consistency, ContainerOptions, QueryOptions, TypedValue, Variable};
-use phoenixmldb_client::{Client, ClientError, Code, TransactionOptions};
+use phoenixmldb_client::{ClientError, Code, TransactionOptions};
 use phoenixmldb_cluster_tests::metrics::scrape;
-use phoenixmldb_cluster_tests::{LONG_TIMEOUTS, cli, formed, ok, refused, turn, until};
-use phoenixmldb_local::LocalCluster;
+use phoenixmldb_cluster_tests::{cli, ok, refused, until};
 use std::collections::{BTreeMap, BTreeSet};
 
 const PATH: &str = "/order/customerId";
 
 fn order(customer: &str, total: u64) -> String {
     format!("<order><customerId>{customer}</customerId><total>{total}</total></order>")
-}
-
-async fn create_keyed_container(client: &Client, container: &str) {
-    let options = ContainerOptions { shard_key_path: PATH.to_owned(), ..ContainerOptions::default() };
-    client.create_container(container, options, false).await.unwrap();
 }
 
 fn code_and_message(error: &ClientError) -> (Code, String) {
@@ -42,13 +36,9 @@ async fn requests_by_shard(nodes: &[String]) -> BTreeMap<u32, u64> {
     requests
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn documents_with_the_same_shard_key_share_a_shard() {
-    let _turn = turn().await;
-    let folder = tempfile::tempdir().unwrap();
-    let mut cluster = LocalCluster::combined(folder.path(), 3, LONG_TIMEOUTS).unwrap();
-    let client = formed(&mut cluster).await;
-    let at = cluster.endpoints();
+pub(super) async fn documents_with_the_same_shard_key_share_a_shard(servers: &Servers) {
+    let client = &servers.client;
+    let at = servers.endpoints();
 
     for (path, words) in [
         ("order/customerId", "character 1: the path is relative"),
@@ -85,7 +75,7 @@ async fn documents_with_the_same_shard_key_share_a_shard() {
         let put = client.put_document("orders", &name, order(&format!("D{number}"), 1)).await.unwrap();
         shards.insert(put.document.unwrap().shard);
     }
-    assert!(shards.len() > 5, "{shards:?}");
+    assert_eq!(shards.len(), SHARDS as usize, "{shards:?}");
     assert_eq!(client.get_container("orders").await.unwrap().documents, 140, "entries of the directory are none");
 
     // Documents are found by name alone, and by name and key. With a wrong key they are not found.
@@ -133,13 +123,16 @@ async fn documents_with_the_same_shard_key_share_a_shard() {
     let d7 = client.locate_key("orders", "D7").await.unwrap().shard;
     assert_eq!(asked, BTreeSet::from([shard, d7]), "{before:?} {after:?}");
     let all = client.query("count(collection('orders')//order[customerId = 'C123'])").await.unwrap();
-    assert_eq!((all.items[0].text.as_str(), all.summary.shards_queried), ("100", 16), "orders could be nested");
+    assert_eq!((all.items[0].text.as_str(), all.summary.shards_queried), ("100", SHARDS), "orders could be nested");
     let error = by_key("C123", "collection('nowhere')//order").await.unwrap_err();
     assert_eq!(code_and_message(&error).0, Code::ContainerNotFound, "{error}");
     let error = by_key("", "collection('orders')//order").await.unwrap_err();
     assert_eq!(code_and_message(&error).0, Code::InvalidArgument, "{error}");
     let plan = ok(&cli(&at, &["query", "--explain", "collection('orders')/order[customerId = 'C123']"]));
-    assert!(plan.contains("key C123") && plan.contains("shards_queried=1 of 16, restricted_by=shard_key"), "{plan}");
+    assert!(
+        plan.contains("key C123") && plan.contains(&format!("shards_queried=1 of {SHARDS}, restricted_by=shard_key")),
+        "{plan}"
+    );
 
     // The node keeps the compiled query. Its shard still follows the variable, and the container that has the name now.
     let of_customer = async |container: &str, customer: &str| {
@@ -149,14 +142,14 @@ async fn documents_with_the_same_shard_key_share_a_shard() {
         let result = client.query_with(query, vec![Variable { name: "c".to_owned(), values }], options).await.unwrap();
         (result.items[0].text.parse::<u32>().unwrap(), result.summary.shards_queried)
     };
-    create_keyed_container(&client, "again").await;
+    create(client, "again", PATH, &[]).await;
     for (container, customer, orders) in [("orders", "C123", 100), ("orders", "D7", 1), ("again", "D7", 0)].repeat(4) {
         assert_eq!(of_customer(container, customer).await, (orders, 1), "{customer} in {container}");
     }
     client.delete_container("again", false).await.unwrap();
     client.create_container("again", ContainerOptions::default(), false).await.unwrap();
     client.put_document("again", "o.xml", order("D7", 1)).await.unwrap();
-    assert_eq!(of_customer("again", "D7").await, (1, 16));
+    assert_eq!(of_customer("again", "D7").await, (1, SHARDS));
 
     // A document without a key or with two keys is refused. The error names document and path.
     for (xml, refusal) in [

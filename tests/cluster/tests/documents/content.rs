@@ -1,19 +1,13 @@
 //! What people bring keeps its meaning in a cluster: names, IDs of a document type, links between documents, and what a
 //! query declares about its output.
 
+use crate::shared::{Servers, texts};
+use phoenixmldb_client::Code;
 use phoenixmldb_client::v1::{Consistency, ContainerOptions};
-use phoenixmldb_client::{Client, Code};
-use phoenixmldb_cluster_tests::{cli, ok, refused, single, stored, turn};
+use phoenixmldb_cluster_tests::{cli, ok, refused, stored};
 
-async fn texts(client: &Client, query: &str) -> Vec<String> {
-    client.query(query).await.unwrap().items.into_iter().map(|item| item.text).collect()
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn documents_have_the_names_that_people_give_to_files() {
-    let _turn = turn().await;
-    let folder = tempfile::tempdir().unwrap();
-    let (node, client) = single(folder.path()).await;
+pub(super) async fn documents_have_the_names_that_people_give_to_files(servers: &Servers) {
+    let client = &servers.client;
     client.create_container("c", ContainerOptions::default(), false).await.unwrap();
     let names = [
         "Don't stop.xml",
@@ -25,21 +19,21 @@ async fn documents_have_the_names_that_people_give_to_files() {
     ];
     for name in names {
         client.put_document("c", name, format!("<a n='{}'/>", name.len())).await.unwrap();
-        assert!(stored(&client, "c", name).await.is_some(), "{name}");
+        assert!(stored(client, "c", name).await.is_some(), "{name}");
         let query = format!("doc(\"c/{}\")/a/@n/string()", name.replace('&', "&amp;").replace('"', "&quot;"));
-        assert_eq!(texts(&client, &query).await, [name.len().to_string()], "{query}");
+        assert_eq!(texts(client, &query).await, [name.len().to_string()], "{query}");
     }
     // Every URI leads back to its document, and documents are in the order of their names.
     let query = "declare option output:method 'text'; \
                  for $d in collection('c') return concat(dbxml:metadata($d, 'dbxml:name'), ' ', $d/a/@n)";
-    assert_eq!(texts(&client, query).await, names.map(|name| format!("{name} {}", name.len())));
-    assert_eq!(texts(&client, "count(uri-collection('c') ! doc(.))").await, ["6"]);
+    assert_eq!(texts(client, query).await, names.map(|name| format!("{name} {}", name.len())));
+    assert_eq!(texts(client, "count(uri-collection('c') ! doc(.))").await, ["6"]);
     let query = "uri-collection('c')[contains(., 'Kant')]";
-    assert_eq!(texts(&client, query).await, ["phoenixmldb:///c/Kant%20Briefe%20(draft).xml"]);
+    assert_eq!(texts(client, query).await, ["phoenixmldb:///c/Kant%20Briefe%20(draft).xml"]);
 
     // Composed and decomposed letters are one name, and whoever typed the other one is told.
-    let at = [node.client.clone()];
-    let file = folder.path().join("a.xml");
+    let at = servers.endpoints();
+    let file = servers.folder().join("a.xml");
     std::fs::write(&file, "<a/>").unwrap();
     let put = cli(&at, &["put", "c", "re\u{301}sume\u{301} 1.xml", file.to_str().unwrap()]);
     let told = String::from_utf8_lossy(&put.stderr).into_owned();
@@ -59,26 +53,23 @@ async fn documents_have_the_names_that_people_give_to_files() {
     assert!(why.contains("\"what_.xml\" would be valid"), "{why}");
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn ids_and_links_lead_to_stored_documents() {
-    let _turn = turn().await;
-    let folder = tempfile::tempdir().unwrap();
-    let (node, client) = single(folder.path()).await;
+pub(super) async fn ids_and_links_lead_to_stored_documents(servers: &Servers) {
+    let client = &servers.client;
     client.create_container("c", ContainerOptions::default(), false).await.unwrap();
     let fleet = "<!DOCTYPE fleet [<!ATTLIST boat hull ID #REQUIRED mate IDREF #IMPLIED>]>\
                  <fleet><boat hull='h1'/><boat hull='h2' mate='h1'/></fleet>";
     client.put_document("c", "fleet.xml", fleet).await.unwrap();
     let found = "doc('c/fleet.xml')/(id('h1')/@hull, id('h2')/@hull, id('h3')/@hull, idref('h1')/../@hull)/string()";
-    assert_eq!(texts(&client, found).await, ["h1", "h2"], "nodes are in document order, and h2 refers to h1");
+    assert_eq!(texts(client, found).await, ["h1", "h2"], "nodes are in document order, and h2 refers to h1");
     for (update, ids) in [
         ("insert node <note/> into doc('c/fleet.xml')/fleet", vec!["h1", "h2"]),
         ("insert node <boat hull='h3'/> into doc('c/fleet.xml')/fleet", vec!["h1", "h2", "h3"]),
         ("replace value of node doc('c/fleet.xml')//boat[1]/@hull with 'h9'", vec!["h2", "h3"]),
     ] {
         client.execute(update).await.unwrap();
-        assert_eq!(texts(&client, found).await, ids, "{update}");
+        assert_eq!(texts(client, found).await, ids, "{update}");
     }
-    assert_eq!(texts(&client, "doc('c/fleet.xml')/id('h9')/name()").await, ["boat"]);
+    assert_eq!(texts(client, "doc('c/fleet.xml')/id('h9')/name()").await, ["boat"]);
 
     // Links between documents are followed as links between files are.
     for (name, text) in [
@@ -91,7 +82,7 @@ async fn ids_and_links_lead_to_stored_documents() {
     }
     for (name, titles) in [("docs/a.xml", vec!["B", "C"]), ("docs/b.xml", vec!["D"])] {
         let followed = "doc(resolve-uri($l/@href, base-uri($l)))/doc/t/string()";
-        assert_eq!(texts(&client, &format!("for $l in doc('c/{name}')//link return {followed}")).await, titles);
+        assert_eq!(texts(client, &format!("for $l in doc('c/{name}')//link return {followed}")).await, titles);
     }
     for (query, expected) in [
         ("document-uri(doc('c/docs/a.xml'))", "phoenixmldb:///c/docs/a.xml"),
@@ -99,7 +90,7 @@ async fn ids_and_links_lead_to_stored_documents() {
         ("doc('phoenixmldb:///c/docs/my%20c.xml')/doc/t/string()", "C"),
         ("count(collection('phoenixmldb:///c')/doc)", "4"),
     ] {
-        assert_eq!(texts(&client, query).await, [expected], "{query}");
+        assert_eq!(texts(client, query).await, [expected], "{query}");
     }
     // As on the web: from the root, from the folder above, and with signs that a URI has to escape.
     client.put_document("c", "größe [2].xml", "<doc><t>G</t></doc>").await.unwrap();
@@ -108,21 +99,21 @@ async fn ids_and_links_lead_to_stored_documents() {
     client.put_document("c", "docs/links.xml", links).await.unwrap();
     let followed = "for $l in doc('c/docs/links.xml')//link \
                     return doc(resolve-uri($l/@href, base-uri($l)))/doc/t/string()";
-    assert_eq!(texts(&client, followed).await, ["B", "G", "G", "G", "C"]);
+    assert_eq!(texts(client, followed).await, ["B", "G", "G", "G", "C"]);
 
     // Names mean the same in a stored module, whose own URI is in another container.
     let module = "module namespace m = 'urn:m'; declare variable $m:titles := collection('c')//t/string(); \
                   declare function m:title($name) { doc($name)/doc/t/string() }; \
                   declare updating function m:add($name) { put(<doc><t>N</t></doc>, $name) };";
-    let file = folder.path().join("m.xqm");
+    let file = servers.folder().join("m.xqm");
     std::fs::write(&file, module).unwrap();
-    ok(&cli(std::slice::from_ref(&node.client), &["module", "put", file.to_str().unwrap()])).clear();
+    ok(&cli(&servers.endpoints(), &["module", "put", file.to_str().unwrap()])).clear();
     let import = |call: &str| format!("import module namespace m = 'urn:m'; {call}");
     client.execute(&import("m:add('c/docs/new.xml')")).await.unwrap();
     for name in ["c/docs/new.xml", "/c/docs/new.xml", "phoenixmldb:///c/docs/new.xml"] {
-        assert_eq!(texts(&client, &import(&format!("m:title('{name}')"))).await, ["N"], "{name}");
+        assert_eq!(texts(client, &import(&format!("m:title('{name}')"))).await, ["N"], "{name}");
     }
-    assert_eq!(texts(&client, &import("count($m:titles)")).await, ["5"]);
+    assert_eq!(texts(client, &import("count($m:titles)")).await, ["5"]);
     client.delete_document("c", "docs/new.xml", false).await.unwrap();
 
     let error = client.query("doc('urn:isbn:0451450523')").await.unwrap_err().to_string();
@@ -135,8 +126,8 @@ async fn ids_and_links_lead_to_stored_documents() {
     client.put_document("c", "one.xml", "<one/>").await.unwrap();
     let error = client.query("collection('c/one.xml')").await.unwrap_err().to_string();
     assert!(error.contains("is a document, not a folder"), "{error}");
-    assert_eq!(texts(&client, "count(collection('c/one.xml/'))").await, ["0"]);
-    assert_eq!(texts(&client, "count(distinct-values((1 to 3) ! collection('c')[1] ! dbxml:uuid()))").await, ["3"]);
+    assert_eq!(texts(client, "count(collection('c/one.xml/'))").await, ["0"]);
+    assert_eq!(texts(client, "count(distinct-values((1 to 3) ! collection('c')[1] ! dbxml:uuid()))").await, ["3"]);
     let error = client.query("collection('c')/one[ft:contains(., 'a AND')]").await.unwrap_err().to_string();
     assert!(error.contains("a word is missing") && !error.contains("one.xml"), "{error}");
     client.delete_document("c", "one.xml", false).await.unwrap();
@@ -163,21 +154,18 @@ async fn ids_and_links_lead_to_stored_documents() {
     }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_doctype_goes_out_with_its_document() {
-    let _turn = turn().await;
-    let folder = tempfile::tempdir().unwrap();
-    let (node, client) = single(folder.path()).await;
+pub(super) async fn a_doctype_goes_out_with_its_document(servers: &Servers) {
+    let client = &servers.client;
     client.create_container("c", ContainerOptions::default(), false).await.unwrap();
-    let at = [node.client.clone()];
-    let text = async |name: &str| stored(&client, "c", name).await.unwrap();
+    let at = servers.endpoints();
+    let text = async |name: &str| stored(client, "c", name).await.unwrap();
     for (name, text) in [
         ("page.html", "<!DOCTYPE html><html><p id=\"a\"/></html>"),
         ("topic.dita", "<!--l--><!DOCTYPE topic PUBLIC \"-//OASIS//DTD DITA Topic//EN\" \"topic.dtd\"><?s?><topic/>"),
         ("alone.xml", "<?xml version=\"1.0\" standalone=\"yes\"?><!DOCTYPE a SYSTEM 'a.dtd'><a/>"),
     ] {
         client.put_document("c", name, text).await.unwrap();
-        assert_eq!(stored(&client, "c", name).await.as_deref(), Some(text));
+        assert_eq!(stored(client, "c", name).await.as_deref(), Some(text));
         assert_eq!(ok(&cli(&at, &["get", "c", name, "--format", "xml"])), format!("{text}\n"));
     }
     let latin = b"<?xml version='1.0' encoding='ISO-8859-1'?><!DOCTYPE a [<!ENTITY e '\xE9'>]><a>&e;</a>";
@@ -206,9 +194,9 @@ async fn a_doctype_goes_out_with_its_document() {
     assert_eq!(&written.await.unwrap()[..], text("txn.xml").await.as_bytes());
 
     // Results of queries have one only if their parameters ask for it. The text of a document has it.
-    assert_eq!(texts(&client, "doc('c/txn.xml')").await, ["<a/>"]);
-    assert_eq!(texts(&client, "collection('c')[topic]").await, ["<!--l--><?s?><topic/>"]);
-    assert_eq!(texts(&client, "parse-xml(unparsed-text('c/fleet.xml'))/id('h2')/name()").await, ["boat"]);
+    assert_eq!(texts(client, "doc('c/txn.xml')").await, ["<a/>"]);
+    assert_eq!(texts(client, "collection('c')[topic]").await, ["<!--l--><?s?><topic/>"]);
+    assert_eq!(texts(client, "parse-xml(unparsed-text('c/fleet.xml'))/id('h2')/name()").await, ["boat"]);
 
     // A document that goes to the shard of another key takes it along.
     let keyed = ContainerOptions { shard_key_path: "/a/@k".into(), ..ContainerOptions::default() };
@@ -217,23 +205,23 @@ async fn a_doctype_goes_out_with_its_document() {
     client.put_document("keyed", "a.xml", "<!DOCTYPE a><a k=\"0\"/>").await.unwrap();
     for key in 1..10 {
         client.execute(&format!("replace value of node doc('keyed/a.xml')/a/@k with {key}")).await.unwrap();
-        assert_eq!(stored(&client, "keyed", "a.xml").await.unwrap(), format!("<!DOCTYPE a><a k=\"{key}\"/>"));
+        assert_eq!(stored(client, "keyed", "a.xml").await.unwrap(), format!("<!DOCTYPE a><a k=\"{key}\"/>"));
         shards.insert(client.locate("keyed", "a.xml").await.unwrap().shard);
     }
     assert!(shards.len() > 1, "{shards:?}");
 
     // An imported container equals the exported one, and IDs are found in it.
-    let out = folder.path().join("out").display().to_string();
+    let out = servers.folder().join("out").display().to_string();
     ok(&cli(&at, &["export", "c", &out])).clear();
     client.create_container("d", ContainerOptions::default(), false).await.unwrap();
     ok(&cli(&at, &["import", "d", &out])).clear();
     for info in client.list_documents("c", "", 100, "").await.unwrap().documents {
-        assert_eq!(stored(&client, "d", &info.name).await, Some(text(&info.name).await));
+        assert_eq!(stored(client, "d", &info.name).await, Some(text(&info.name).await));
         let copy = client.get_document("d", &info.name, Consistency::Strong).await.unwrap().document.unwrap();
         assert_eq!((copy.content_hash, copy.nodes), (info.content_hash, info.nodes), "{}", info.name);
     }
     for (document, id) in [("fleet.xml", "h2"), ("page.html", "a")] {
-        assert_eq!(texts(&client, &format!("count(doc('d/{document}')/id('{id}'))")).await, ["1"], "{document}");
+        assert_eq!(texts(client, &format!("count(doc('d/{document}')/id('{id}'))")).await, ["1"], "{document}");
     }
 }
 
@@ -258,20 +246,17 @@ const PARAMETERS: &str = "<output:serialization-parameters \
                           xmlns:output='http://www.w3.org/2010/xslt-xquery-serialization'><output:method \
                           value='text'/><output:item-separator value='; '/></output:serialization-parameters>";
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_output_that_a_query_declares_holds_in_a_cluster() {
-    let _turn = turn().await;
-    let folder = tempfile::tempdir().unwrap();
-    let (node, client) = single(folder.path()).await;
+pub(super) async fn the_output_that_a_query_declares_holds_in_a_cluster(servers: &Servers) {
+    let client = &servers.client;
     client.create_container("c", ContainerOptions::default(), false).await.unwrap();
     client.create_container("p", ContainerOptions::default(), false).await.unwrap();
     let document = "<a><n>é &lt; 1</n><n>2</n></a>";
     client.put_document("c", "a.xml", document).await.unwrap();
     client.put_document("p", "p.xml", PARAMETERS).await.unwrap();
-    std::fs::write(folder.path().join("a.xml"), document).unwrap();
-    std::fs::write(folder.path().join("p.xml"), PARAMETERS).unwrap();
-    let (input, allowed) = (folder.path().join("a.xml"), folder.path().to_str().unwrap());
-    let at = [node.client.clone()];
+    std::fs::write(servers.folder().join("a.xml"), document).unwrap();
+    std::fs::write(servers.folder().join("p.xml"), PARAMETERS).unwrap();
+    let (input, allowed) = (servers.folder().join("a.xml"), servers.folder().to_str().unwrap());
+    let at = servers.endpoints();
     for (declared, result) in DECLARED {
         let query = |documents: &str, parameters: &str| {
             let result = result.replace("DOCS", documents);
@@ -285,7 +270,7 @@ async fn the_output_that_a_query_declares_holds_in_a_cluster() {
     }
 
     // A stored module is imported by its namespace, and its errors have their place in it.
-    let module = folder.path().join("shop.xqm");
+    let module = servers.folder().join("shop.xqm");
     let text = "module namespace shop = 'urn:shop';\ndeclare function shop:half($n) {\n  $n div 2\n};\n";
     std::fs::write(&module, text).unwrap();
     let import = |call: &str| format!("import module namespace shop = 'urn:shop'; {call}");

@@ -1,14 +1,14 @@
 //! Folders as collections, and queries and commands that store, copy, move and delete documents.
 
+use crate::shared::{Servers, step};
 use phoenixmldb_client::transfer::{Transfer, TransferOptions};
 use phoenixmldb_client::v1::{ContainerOptions, Isolation};
 use phoenixmldb_client::{Client, ClusterClientOptions, Code, Credentials, TransactionOptions};
 use phoenixmldb_cluster_tests::secrets::PASSWORD;
-use phoenixmldb_cluster_tests::{cli, ok, refused, single, stored, turn};
+use phoenixmldb_cluster_tests::{cli, ok, refused, stored};
 
 async fn texts(client: &Client, query: &str) -> String {
-    let items = client.query(query).await.unwrap_or_else(|error| panic!("{query}: {error}")).items;
-    items.into_iter().map(|item| item.text).collect::<Vec<_>>().join(" ")
+    crate::shared::texts(client, query).await.join(" ")
 }
 
 async fn names(client: &Client, collection: &str) -> String {
@@ -154,20 +154,18 @@ async fn each_update_needs_its_permissions(open: &Client, at: &[String]) {
     assert_eq!(error.code(), Some(Code::PermissionDenied));
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn queries_and_commands_manage_documents() {
-    let _turn = turn().await;
-    let folder = tempfile::tempdir().unwrap();
-    let (node, client) = single(folder.path()).await;
-    let at = std::slice::from_ref(&node.client);
+/// Leaves the server secured.
+pub(super) async fn queries_and_commands_manage_documents(servers: &Servers) {
+    let client = &servers.client;
+    let at = &servers.endpoints();
     for name in ["c", "f", "m"] {
         client.create_container(name, ContainerOptions::default(), false).await.unwrap();
     }
     let keyed = ContainerOptions { shard_key_path: "/o/@k".into(), ..ContainerOptions::default() };
     client.create_container("keyed", keyed, false).await.unwrap();
-    Box::pin(a_folder_is_a_collection(&client)).await;
-    Box::pin(documents_take_their_metadata_and_format_along(&client)).await;
-    Box::pin(a_refused_update_changes_nothing(&client)).await;
-    Box::pin(commands_never_overwrite_silently(&client, at)).await;
-    Box::pin(each_update_needs_its_permissions(&client, at)).await;
+    step(a_folder_is_a_collection(client)).await;
+    step(documents_take_their_metadata_and_format_along(client)).await;
+    step(a_refused_update_changes_nothing(client)).await;
+    step(commands_never_overwrite_silently(client, at)).await;
+    step(each_update_needs_its_permissions(client, at)).await;
 }

@@ -2,8 +2,9 @@
 
 use super::grammar::Grammar;
 use super::model::{Document, Format, Metadata, Snapshot};
+use crate::shared::{create, load};
 use phoenixmldb_client::documents::{MetadataChange, NewDocument, PutOptions};
-use phoenixmldb_client::v1::{BulkUpdate, ContainerOptions};
+use phoenixmldb_client::v1::BulkUpdate;
 use phoenixmldb_client::{Client, Transaction};
 use rand::RngExt;
 use std::collections::{BTreeMap, BTreeSet};
@@ -32,9 +33,8 @@ impl Container {
         let mut grammar = Grammar::new(seed, definition.format == Format::Json);
         let indexes = if definition.starts_indexed { grammar.each("index") } else { Vec::new() };
         println!("{}: {indexes:?}", definition.name);
-        let shard_key_path = definition.shard_key_path.to_owned();
-        let options = ContainerOptions { shard_key_path, indexes, ..ContainerOptions::default() };
-        client.create_container(definition.name, options, false).await.unwrap();
+        create(client, definition.name, definition.shard_key_path, &Vec::from_iter(indexes.iter().map(String::as_str)))
+            .await;
         let client = client.clone();
         Self { definition, grammar, documents: BTreeMap::new(), history: Vec::new(), queries: Vec::new(), client }
     }
@@ -55,10 +55,8 @@ impl Container {
 
     pub(super) async fn put_batch(&mut self, count: usize) {
         let names: BTreeSet<String> = (0..count).map(|_| self.grammar.one("name")).collect();
-        let documents = names.iter().map(|name| self.put_in_model(name)).collect();
-        for result in self.client.put_documents(self.definition.name, documents).await.unwrap() {
-            result.unwrap();
-        }
+        let documents: Vec<_> = names.iter().map(|name| self.put_in_model(name)).collect();
+        load(&self.client, self.definition.name, documents).await;
     }
 
     /// Writes each of a few documents several times, so that every kind of write builds on every other.

@@ -1,14 +1,12 @@
 //! The reference: a container as a map in memory, queried by the engine without planner, optimizer or storage.
 
+use phoenixmldb_cluster_tests::answers::Answer;
 use phoenixmldb_xdm::atomic::Moment;
 use phoenixmldb_xdm::json::parse_json_into;
 use phoenixmldb_xdm::{Facts, Item, Node, ParseOptions, Sequence, TreeBuilder, error, parse_into};
 use phoenixmldb_xquery::{DynamicContext, Options, Query, Resolver};
 use std::collections::BTreeMap;
 use std::sync::Arc;
-
-/// The string values of a query's items, or the code of its error.
-pub(super) type Answer = Result<Vec<String>, String>;
 
 pub(super) type Metadata = BTreeMap<String, String>;
 
@@ -61,6 +59,7 @@ impl Snapshot {
         Arc::new(Self(documents.iter().map(|(name, document)| (name.clone(), document.parse(name, format))).collect()))
     }
 
+    /// The string values of a query's items, or the code of its error.
     pub(super) fn answer(self: &Arc<Self>, text: &str) -> Answer {
         let options = Options { optimize: false, ..Options::default() };
         let query = Query::compile(text, &options, &**self).unwrap_or_else(|error| panic!("{text}: {error}"));

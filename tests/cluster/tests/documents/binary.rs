@@ -1,12 +1,13 @@
 //! Binary documents beside XML and JSON: in queries, transactions, exports and backups.
 
+use crate::shared::Servers;
 use phoenixmldb_client::documents::{ListOptions, PutOptions, ReadOptions};
 use phoenixmldb_client::v1::{ByteRange, Consistency, ContainerOptions};
 use phoenixmldb_client::{Client, Code, TransactionOptions};
 use phoenixmldb_cluster_tests::random::{self, Draw};
-use phoenixmldb_cluster_tests::{cli, ok, refused, single, turn};
+use phoenixmldb_cluster_tests::{cli, ok, refused};
 use rand::rngs::SmallRng;
-use rand::{RngExt, SeedableRng};
+use rand::{Rng, RngExt, SeedableRng};
 use std::collections::BTreeMap;
 
 /// The size of a stored block, around which lengths are drawn.
@@ -44,7 +45,11 @@ async fn fill(client: &Client, container: &str, seed: u64) -> BTreeMap<String, S
         let content: Vec<u8> = match number % 7 {
             2 => document.text.into_bytes(),
             3 => b"PK\x03\x04 is no archive".to_vec(),
-            _ => (0..length).map(|_| rng.random::<u8>()).collect(),
+            _ => {
+                let mut noise = vec![0; length];
+                rng.fill_bytes(&mut noise);
+                noise
+            }
         };
         let media_type = ["image/png", "application/json", "text/css; charset=latin1"][rng.random_range(0..3_usize)];
         let metadata = options.metadata.clone().unwrap();
@@ -90,20 +95,17 @@ async fn check_queries(client: &Client) {
     assert_eq!(unnamed.unwrap_err().code(), Some(Code::InvalidArgument));
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn json_and_binary_documents_survive_export_and_backup() {
-    let _turn = turn().await;
+pub(super) async fn json_and_binary_documents_survive_export_and_backup(servers: &Servers) {
+    let client = &servers.client;
     let seed = random::seed();
-    let folder = tempfile::tempdir().unwrap();
-    let file = |name: &str| folder.path().join(name).display().to_string();
-    let (_node, client) = single(folder.path()).await;
+    let file = |name: &str| servers.folder().join(name).display().to_string();
     let at = &client.nodes();
     let mut expected = BTreeMap::new();
     for (container, shard_key_path) in [("plain", ""), ("keyed", "/map/k")] {
         let options = ContainerOptions { shard_key_path: shard_key_path.into(), ..ContainerOptions::default() };
         client.create_container(container, options, false).await.unwrap();
-        let binary = Box::pin(fill(&client, container, seed)).await;
-        let stored = contents(&client, container).await;
+        let binary = Box::pin(fill(client, container, seed)).await;
+        let stored = contents(client, container).await;
         assert_eq!(stored.len(), 48);
         for (name, document) in &binary {
             assert!(stored.get(name) == Some(document), "{name} in {:?}", stored.keys());
@@ -113,7 +115,7 @@ async fn json_and_binary_documents_survive_export_and_backup() {
         client.create_container(&copy, ContainerOptions::default(), false).await.unwrap();
         drop(ok(&cli(at, &["export", container, &file(&copy)])));
         drop(ok(&cli(at, &["import", &copy, &file(&copy)])));
-        assert!(contents(&client, &copy).await == stored, "{copy}");
+        assert!(contents(client, &copy).await == stored, "{copy}");
         client.delete_container(&copy, false).await.unwrap();
         expected.insert(container, stored);
     }
@@ -124,7 +126,7 @@ async fn json_and_binary_documents_survive_export_and_backup() {
     }
     drop(ok(&cli(at, &["restore", "--from", &file("all.tar")])));
     for (container, stored) in &expected {
-        assert!(contents(&client, container).await == *stored, "{container}");
+        assert!(contents(client, container).await == *stored, "{container}");
     }
-    Box::pin(check_queries(&client)).await;
+    Box::pin(check_queries(client)).await;
 }
