@@ -1,9 +1,12 @@
 //! What a node writes down about its callers, and what operators see of them.
 
+use crate::shared::step;
+use phoenixmldb_client::Client;
 use phoenixmldb_client::v1::{Consistency, ContainerOptions};
 use phoenixmldb_cluster_tests::secrets::{PASSWORD, refusal, user};
 use phoenixmldb_cluster_tests::{cli, http, ok, refused, single_with, turn, until};
 use serde_json::Value;
+use std::path::Path;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_audit_log_has_reads_and_writes_where_they_are_wanted() {
@@ -11,7 +14,9 @@ async fn the_audit_log_has_reads_and_writes_where_they_are_wanted() {
     let folder = tempfile::tempdir().unwrap();
     let config = folder.path().join("server.json");
     std::fs::write(&config, r#"{"audit": {"reads": true}, "server": {"openMetrics": true}}"#).unwrap();
-    let (node, open) = single_with(folder.path(), &["--audit-writes", "--config", &config.display().to_string()]).await;
+    let (node, open) =
+        single_with(folder.path(), &["--shards", "1", "--audit-writes", "--config", &config.display().to_string()])
+            .await;
     let at = vec![node.client.clone()];
     open.create_container("orders", ContainerOptions::default(), false).await.unwrap();
     open.add_user("anna", Some(PASSWORD), vec!["admin".into()]).await.unwrap();
@@ -65,27 +70,18 @@ async fn the_audit_log_has_reads_and_writes_where_they_are_wanted() {
     .await;
     let metrics = http::get(&node.client, "/metrics").await;
     assert!(metrics.status == 200 && metrics.body.contains("phoenixmldb_callers{way=\"anonymous\"} 1"), "{metrics:?}");
+
+    step(the_audit_log_names_only_the_containers_that_a_query_reads(&anna, &file)).await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_audit_log_names_only_the_containers_that_a_query_reads() {
-    let _turn = turn().await;
-    let folder = tempfile::tempdir().unwrap();
-    let config = folder.path().join("server.json");
-    std::fs::write(&config, r#"{"audit": {"reads": true}}"#).unwrap();
-    let (node, open) = single_with(folder.path(), &["--config", &config.display().to_string()]).await;
-    for container in ["archive", "orders"] {
-        open.create_container(container, ContainerOptions::default(), false).await.unwrap();
-    }
-    open.add_user("anna", Some(PASSWORD), vec!["admin".into()]).await.unwrap();
-    let at = [node.client.clone()];
-    let anna = user(&at, "anna");
+async fn the_audit_log_names_only_the_containers_that_a_query_reads(anna: &Client, file: &Path) {
+    anna.create_container("archive", ContainerOptions::default(), false).await.unwrap();
     anna.set_role("clerk", vec!["query:orders".into()]).await.unwrap();
     anna.add_user("bob", Some(PASSWORD), vec!["clerk".into()]).await.unwrap();
-    user(&at, "bob").query("count(collection('orders'))").await.unwrap();
+    user(&anna.nodes(), "bob").query("count(collection('orders'))").await.unwrap();
 
     let entry = || {
-        let log = std::fs::read_to_string(folder.path().join("local/audit.log")).unwrap();
+        let log = std::fs::read_to_string(file).unwrap();
         let mut entries = log.lines().filter_map(|line| serde_json::from_str::<Value>(line).ok());
         entries.find(|entry| entry["user"] == "bob" && entry["call"].as_str().unwrap().ends_with("/Execute"))
     };

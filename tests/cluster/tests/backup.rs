@@ -1,14 +1,14 @@
 //! Backups of clusters that serve: consistent, whole or not there, and restored into clusters of any size.
 
+use crate::shared::{Servers, document, load};
 use phoenixmldb_client::admin_v1::MarkRestoreRequest;
-use phoenixmldb_client::documents::{ListOptions, PutOptions, ReadOptions};
-use phoenixmldb_client::v1::ContainerOptions;
+use phoenixmldb_client::documents::{ListOptions, NewDocument, PutOptions, ReadOptions};
+use phoenixmldb_client::v1::{Consistency, ContainerOptions, GetDocumentResponse};
 use phoenixmldb_client::{Client, ClientError, Code};
 use phoenixmldb_cluster_tests::random::{self, Draw};
 use phoenixmldb_cluster_tests::{
-    LONG_TIMEOUTS, cli, cli_command, formed, is_long_run, ok, refused, signal, single, skipped, stored, turn, until,
+    cli, cli_command, left_to_long, ok, refused, signal, single, single_with, stored, turn, until,
 };
-use phoenixmldb_local::LocalCluster;
 use std::collections::BTreeMap;
 use std::path::Path;
 use std::process::{Command, Stdio};
@@ -18,7 +18,26 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 const ACCOUNTS: u64 = 40;
 const BALANCE: u64 = 100;
 
-type Documents = BTreeMap<String, (String, BTreeMap<String, String>)>;
+/// The text and the metadata of each document.
+pub(crate) type Documents = BTreeMap<String, (String, BTreeMap<String, String>)>;
+
+/// The documents of a container that has no more than one call can read.
+pub(crate) async fn documents(client: &Client, container: &str, at_timestamp: Option<u64>) -> Documents {
+    let options = ListOptions { page_size: 10_000, at_timestamp, ..ListOptions::default() };
+    let listed = client.list_documents_with(container, options).await.unwrap().documents;
+    let names = listed.iter().map(|info| info.name.clone()).collect();
+    let mut batch = client.get_documents(container, names, Consistency::Strong, at_timestamp).await.unwrap();
+    for name in &batch.omitted {
+        let options = ReadOptions { at_timestamp, ..ReadOptions::default() };
+        batch.documents.push(client.get_document_with(container, name, options).await.unwrap());
+    }
+    assert_eq!(batch.documents.len(), listed.len(), "{container}");
+    let entry = |got: GetDocumentResponse| {
+        let text = String::from_utf8(got.content.to_vec()).unwrap();
+        (got.document.unwrap().name, (text, got.metadata.unwrap_or_default().values))
+    };
+    batch.documents.into_iter().map(entry).collect()
+}
 
 /// Everything that a user can store in the containers: settings, and text and metadata of each document; now, or as it
 /// was at a timestamp.
@@ -28,15 +47,7 @@ pub(crate) async fn contents(
 ) -> BTreeMap<String, (ContainerOptions, Documents)> {
     let mut all = BTreeMap::new();
     for container in client.list_containers(false).await.unwrap() {
-        let options = ListOptions { page_size: 10_000, at_timestamp, ..ListOptions::default() };
-        let listed = client.list_documents_with(&container.name, options).await.unwrap();
-        let mut documents = Documents::new();
-        for info in listed.documents {
-            let options = ReadOptions { at_timestamp, ..ReadOptions::default() };
-            let got = client.get_document_with(&container.name, &info.name, options).await.unwrap();
-            let text = String::from_utf8(got.content.to_vec()).unwrap();
-            documents.insert(info.name, (text, got.metadata.unwrap_or_default().values));
-        }
+        let documents = documents(client, &container.name, at_timestamp).await;
         all.insert(container.name, (container.options.unwrap(), documents));
     }
     all
@@ -56,11 +67,12 @@ pub(crate) async fn fill(client: &Client) {
         preserve_whitespace: Some(false),
     };
     client.create_container("orders", keyed, false).await.unwrap();
-    for number in 0..30 {
+    let order = |number: u32| {
         let text = format!("<order customer='C{}'> <total>{number}</total> </order>", number % 7);
-        put(client, "orders", &format!("2026/{number}.xml"), &text, &[("status", "paid"), ("billing:note", "é\n\"")])
-            .await;
-    }
+        let metadata = [("status", "paid"), ("billing:note", "é\n\"")].map(|(key, value)| (key.into(), value.into()));
+        NewDocument { metadata: Some(metadata.into()), ..document(format!("2026/{number}.xml"), text) }
+    };
+    load(client, "orders", (0..30).map(order)).await;
     for name in ["accounts", "empty", "notes"] {
         client.create_container(name, ContainerOptions::default(), false).await.unwrap();
     }
@@ -69,9 +81,8 @@ pub(crate) async fn fill(client: &Client) {
     let odd = format!("{doctype}<a b='&#10;&quot;' c='x'>{}&#13;&amp;&e;<!--c--></a>", '\u{85}');
     put(client, "notes", "odd.xml", &odd, &[("empty", "")]).await;
     assert!(stored(client, "notes", "odd.xml").await.unwrap().starts_with(doctype));
-    for number in 0..ACCOUNTS {
-        put(client, "accounts", &format!("a{number}"), &format!("<account>{BALANCE}</account>"), &[]).await;
-    }
+    let account = |number| document(format!("a{number}"), format!("<account>{BALANCE}</account>"));
+    load(client, "accounts", (0..ACCOUNTS).map(account)).await;
 }
 
 /// Moves 1 from one account to another.
@@ -99,8 +110,8 @@ async fn a_backup_under_load_is_restored_into_clusters_of_any_size() {
     let _turn = turn().await;
     let folder = tempfile::tempdir().unwrap();
     let file = folder.path().join("backup.tar").display().to_string();
-    let mut cluster = LocalCluster::combined(folder.path(), 3, LONG_TIMEOUTS).unwrap();
-    let client = formed(&mut cluster).await;
+    let servers = Servers::steady(4, &[]).await;
+    let client = servers.client.clone();
     fill(&client).await;
 
     let (ends, committed) = (Arc::new(AtomicBool::new(false)), Arc::new(AtomicU64::new(0)));
@@ -132,7 +143,7 @@ async fn a_backup_under_load_is_restored_into_clusters_of_any_size() {
         assert_eq!(client.query(fetched).await.unwrap().items[0].text, (ACCOUNTS * BALANCE).to_string());
     }
     let taken = tokio::task::spawn_blocking({
-        let (at, file) = (cluster.endpoints(), file.clone());
+        let (at, file) = (servers.endpoints(), file.clone());
         move || ok(&cli(&at, &["backup", "--to", &file, "--json"]))
     });
     let taken: serde_json::Value = serde_json::from_str(&taken.await.unwrap()).unwrap();
@@ -145,20 +156,12 @@ async fn a_backup_under_load_is_restored_into_clusters_of_any_size() {
     let timestamp = taken["timestamp"].as_str().unwrap().parse().unwrap();
     let expected = contents(&client, Some(timestamp)).await;
     assert_ne!(contents(&client, None).await, expected, "transfers went on after the backup");
-    cluster.stop().unwrap();
+    drop(servers);
     drop(ok(&cli(&[], &["backup", "verify", &file])));
 
-    for nodes in [1, 3] {
-        let folder = tempfile::tempdir().unwrap();
-        let mut cluster = LocalCluster { nodes: Vec::new() };
-        let client = if nodes == 1 {
-            let (node, client) = single(folder.path()).await;
-            cluster.nodes.push(node);
-            client
-        } else {
-            cluster = LocalCluster::combined(folder.path(), nodes, LONG_TIMEOUTS).unwrap();
-            formed(&mut cluster).await
-        };
+    for (nodes, shards) in [(1, 5), (3, 2)] {
+        let servers = Servers::start(nodes, shards, &[]).await;
+        let client = servers.client.clone();
         let said = ok(&cli(&client.nodes(), &["restore", "--from", &file]));
         assert!(said.starts_with("72 documents in 4 containers restored"), "{said}");
         assert_eq!(contents(&client, None).await, expected, "{nodes} nodes");
@@ -209,11 +212,7 @@ const UPDATES: [&str; 5] = [
     "for $m in D/map[not(@xml)] return insert node <added>{' '}</added> into $m",
 ];
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn whatever_was_put_or_updated_survives_backup_and_restore() {
-    let _turn = turn().await;
-    let folder = tempfile::tempdir().unwrap();
-    let (_node, client) = single(folder.path()).await;
+async fn whatever_was_put_or_updated_survives_backup_and_restore(client: &Client) {
     let mut draw = Draw::new(random::seed());
     for (container, preserves, key) in [("plain", true, ""), ("stripped", false, ""), ("keyed", false, "/map/k")] {
         let options = ContainerOptions {
@@ -222,14 +221,17 @@ async fn whatever_was_put_or_updated_survives_backup_and_restore() {
             indexes: vec!["total".into()],
         };
         client.create_container(container, options, false).await.unwrap();
-        for document in draw.documents(30) {
-            let options = PutOptions { metadata: Some(document.metadata), ..PutOptions::default() };
-            client.put_document_with(container, &document.name, document.text, options).await.unwrap();
-        }
+        let drawn = draw.documents(30).into_iter();
+        load(
+            client,
+            container,
+            drawn.map(|it| NewDocument { metadata: Some(it.metadata), ..document(it.name, it.text) }),
+        )
+        .await;
         for update in UPDATES {
             client.execute(&update.replace('D', &format!("collection('{container}')"))).await.unwrap();
         }
-        assert_survives(&client, container).await;
+        assert_survives(client, container).await;
     }
 
     // Only a restore may store what an earlier release accepted, although no query can read it.
@@ -245,13 +247,13 @@ async fn whatever_was_put_or_updated_survives_backup_and_restore() {
     let verified = pipe_backup(&at, &[], &["backup", "verify", "-"]);
     assert!(verified.contains("is intact: 2 documents"), "{verified}");
     pipe_backup(&at, &[], &["restore", "--from", "-", "--container", "deep", "--as", "again"]);
-    assert!(stored(&client, "again", "beyond").await == Some(nested(10_001)));
+    assert!(stored(client, "again", "beyond").await == Some(nested(10_001)));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn documents_that_outgrow_a_message_survive_backup_and_restore() {
-    if !is_long_run() {
-        return skipped("backups of documents above 64 MiB are tested by ./check --long");
+    if left_to_long("storage") {
+        return;
     }
     let _turn = turn().await;
     let folder = tempfile::tempdir().unwrap();
@@ -276,13 +278,13 @@ async fn a_restore_goes_on_and_replaces_nothing() {
     for folder in [&here, &there] {
         std::fs::create_dir(folder).unwrap();
     }
-    let (first, client) = single(&here).await;
+    let (first, client) = single_with(&here, &["--shards", "3"]).await;
     fill(&client).await;
     drop(ok(&cli(std::slice::from_ref(&first.client), &["backup", "--to", &file])));
     let expected = contents(&client, None).await;
     let page = client.list_documents("orders", "", 5, "").await.unwrap();
 
-    let (second, client) = single(&there).await;
+    let (second, client) = single_with(&there, &["--shards", "3"]).await;
     let at = std::slice::from_ref(&second.client);
     let restore = |more: &[&str]| cli(at, &[&["restore", "--from", &file], more].concat());
     // What an interrupted restore leaves: marks, some containers, and some of their documents.
@@ -356,9 +358,7 @@ async fn a_backup_of_many_moments_shows_the_last_one() {
     let path = |name: &str| folder.path().join(name).display().to_string();
     for name in ["a", "b"] {
         client.create_container(name, ContainerOptions::default(), false).await.unwrap();
-        for number in 0..200 {
-            put(&client, name, &format!("d{number}"), &format!("<a>{number}</a>"), &[]).await;
-        }
+        load(&client, name, (0..200).map(|number| document(format!("d{number}"), format!("<a>{number}</a>")))).await;
     }
     // The timestamp is replaced far more often than an archive may have layers.
     let (full, changes) = (path("full.tar"), path("changes.tar"));
@@ -395,15 +395,14 @@ async fn a_backup_of_many_moments_shows_the_last_one() {
 fn files(folder: &Path) -> Vec<String> {
     let entries = std::fs::read_dir(folder).unwrap().map(|entry| entry.unwrap());
     let names = entries.filter(|entry| entry.file_type().unwrap().is_file()).map(|entry| entry.file_name());
-    names.map(|name| name.into_string().unwrap()).filter(|name| !name.ends_with(".log")).collect()
+    names.map(|name| name.into_string().unwrap()).collect()
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_backup_that_fails_leaves_no_file() {
-    let _turn = turn().await;
+async fn a_backup_that_fails_leaves_no_file(servers: &Servers) {
+    let client = &servers.client;
     let folder = tempfile::tempdir().unwrap();
-    let (node, client) = single(folder.path()).await;
-    fill(&client).await;
+    let node = &servers.cluster.nodes[0];
+    fill(client).await;
     let (at, file) = ([node.client.clone()], folder.path().join("backup.tar"));
     let path = file.display().to_string();
     let program = phoenixmldb_local::sibling("phoenixmldb-cluster").unwrap();
@@ -458,8 +457,8 @@ async fn a_backup_that_fails_leaves_no_file() {
 async fn a_schedule_never_replaces_the_only_good_backup() {
     let _turn = turn().await;
     let folders = [(); 2].map(|()| tempfile::tempdir().unwrap());
-    let (node, client) = single(folders[0].path()).await;
-    let (reinstalled, _) = single(folders[1].path()).await;
+    let (node, client) = single_with(folders[0].path(), &["--shards", "3"]).await;
+    let (reinstalled, _) = single_with(folders[1].path(), &["--shards", "3"]).await;
     client.create_container("orders", ContainerOptions::default(), false).await.unwrap();
     client.put_document("orders", "a.xml", "<a/>").await.unwrap();
     let path = |name: &str| folders[0].path().join(name).display().to_string();
@@ -494,11 +493,9 @@ async fn a_schedule_never_replaces_the_only_good_backup() {
     ok(&nightly(&node.client, "daily.tar")).clear();
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_backup_under_nohup_outlives_its_terminal() {
-    let _turn = turn().await;
+async fn a_backup_under_nohup_outlives_its_terminal(servers: &Servers) {
     let folder = tempfile::tempdir().unwrap();
-    let (node, _client) = single(folder.path()).await;
+    let node = &servers.cluster.nodes[0];
     let path = folder.path().join("backup.tar").display().to_string();
     // The backup cannot finish before the signal arrives.
     signal("STOP", &[node.pid().unwrap()]);
@@ -511,6 +508,15 @@ async fn a_backup_under_nohup_outlives_its_terminal() {
     signal("CONT", &[node.pid().unwrap()]);
     drop(ok(&backup.wait_with_output().unwrap()));
     assert_eq!(files(folder.path()), ["backup.tar"]);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_backup_is_whole_or_leaves_no_file() {
+    let _turn = turn().await;
+    let servers = &Servers::start(1, 3, &[]).await;
+    servers.step(a_backup_under_nohup_outlives_its_terminal(servers)).await;
+    servers.step(a_backup_that_fails_leaves_no_file(servers)).await;
+    servers.step(whatever_was_put_or_updated_survives_backup_and_restore(&servers.client)).await;
 }
 
 /// Whether a process has a handler for SIGINT, number 2.

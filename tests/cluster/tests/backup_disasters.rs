@@ -7,7 +7,7 @@ use phoenixmldb_client::Client;
 use phoenixmldb_client::v1::ContainerOptions;
 use phoenixmldb_cluster_tests::random::seed;
 use phoenixmldb_cluster_tests::wall_clock::WallClock;
-use phoenixmldb_cluster_tests::{cli, cli_command, formed, is_long_run, ok, single, turn, until};
+use phoenixmldb_cluster_tests::{cli, cli_command, drill_size, formed, ok, single_with, turn, until};
 use phoenixmldb_local::{LocalCluster, sibling};
 use rand::prelude::*;
 use serde_json::Value;
@@ -32,11 +32,11 @@ enum Disaster {
 /// The exported files, by container and name.
 type Export = BTreeMap<String, String>;
 
-fn export(client: &Client, flags: &[&str]) -> Export {
+fn export(client: &Client, timestamp: &str) -> Export {
     let mut all = Export::new();
     for (container, _) in CONTAINERS {
         let folder = tempfile::tempdir().unwrap();
-        ok(&cli(&client.nodes(), &[&["export", container, folder.path().to_str().unwrap()], flags].concat())).clear();
+        ok(&cli(&client.nodes(), &["export", container, folder.path().to_str().unwrap(), "--at", timestamp])).clear();
         for file in fs::read_dir(folder.path()).unwrap().map(Result::unwrap) {
             if file.path().extension().is_some_and(|extension| extension == "xml") {
                 all.insert(
@@ -91,7 +91,7 @@ impl Drill {
         assert_eq!(report["expired"], 0, "{report}");
         self.incrementals += usize::from(report["incremental"] == true);
         let timestamp = report["timestamp"].as_str().unwrap();
-        let exported = export(&self.client, &["--at", timestamp]);
+        let exported = export(&self.client, timestamp);
         assert!(!exported.is_empty());
         assert_eq!(self.restored(&[]).await, exported, "{report}");
         // A rollback can take timestamps back.
@@ -105,7 +105,12 @@ impl Drill {
             self.spare.delete_container(container, true).await.unwrap();
         }
         ok(&cli(&self.spare.nodes(), &[&["restore", "--from", &self.repository()], flags].concat())).clear();
-        export(&self.spare, &[])
+        let mut all = Export::new();
+        for (container, _) in CONTAINERS {
+            let documents = crate::backup::documents(&self.spare, container, None).await;
+            all.extend(documents.into_iter().map(|(name, (text, _))| (format!("{container}/{name}"), text)));
+        }
+        all
     }
 
     async fn until_serving(&self) {
@@ -215,11 +220,11 @@ async fn every_backup_restores_to_the_export_at_its_timestamp() {
         let options = ContainerOptions { shard_key_path: path.to_owned(), ..ContainerOptions::default() };
         client.create_container(container, options, false).await.unwrap();
     }
-    let (_spare, spare) = single(folder.path()).await;
+    let (_spare, spare) = single_with(folder.path(), &["--shards", "1"]).await;
     let mut random = StdRng::seed_from_u64(seed());
     let kinds =
         [Disaster::LostDisk, Disaster::LostLog, Disaster::Rollback, Disaster::ClockJump, Disaster::DeletedContainer];
-    let mut disasters = kinds.repeat(if is_long_run() { 3 } else { 1 });
+    let mut disasters = kinds.repeat(drill_size(1, 3));
     disasters.shuffle(&mut random);
     let mut drill = Drill {
         random,

@@ -1,10 +1,11 @@
 //! Repositories of backups in a directory and in a bucket of a real S3 server, and restores that appear at once.
 
 use crate::backup::{contents, fill, mark_of, put};
+use crate::shared::delete_containers;
 use phoenixmldb_client::documents::{PutOptions, ReadOptions};
 use phoenixmldb_client::v1::{Consistency, ContainerOptions};
 use phoenixmldb_client::{Client, Code, TransactionOptions};
-use phoenixmldb_cluster_tests::{cli, cli_command, ok, refused, single, skipped, stored, turn, until};
+use phoenixmldb_cluster_tests::{cli, cli_command, left_to_ci, ok, refused, single_with, skipped, stored, turn, until};
 use phoenixmldb_local::free_ports;
 use serde_json::Value;
 use std::io::{Read, Write};
@@ -18,18 +19,12 @@ fn json(output: &Output) -> Value {
     serde_json::from_str(&ok(output)).unwrap()
 }
 
-async fn delete_all(client: &Client) {
-    for container in client.list_containers(false).await.unwrap() {
-        client.delete_container(&container.name, false).await.unwrap();
-    }
-}
-
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_repository_restores_any_of_its_times_and_expires_old_chains() {
     let _turn = turn().await;
     let folders = [(); 2].map(|()| tempfile::tempdir().unwrap());
-    let (_lost, client) = single(folders[0].path()).await;
-    let (_new, new_client) = single(folders[1].path()).await;
+    let (_lost, client) = single_with(folders[0].path(), &["--shards", "3"]).await;
+    let (_new, new_client) = single_with(folders[1].path(), &["--shards", "3"]).await;
     let path = |name: &str| folders[0].path().join(name).display().to_string();
     let repository = path("repository");
     let key = path("backup.key");
@@ -69,7 +64,7 @@ async fn a_repository_restores_any_of_its_times_and_expires_old_chains() {
     for (backup, expected) in &taken {
         ok(&restore(&["--identity", &key, "--at", backup["time"].as_str().unwrap()])).clear();
         assert!(contents(&new_client, None).await == *expected, "{backup}");
-        delete_all(&new_client).await;
+        delete_containers(&new_client).await;
     }
     ok(&cli(&[], &["backup", "keygen", &path("other.key")])).clear();
     for (output, status, reason) in [
@@ -118,14 +113,14 @@ async fn a_repository_restores_any_of_its_times_and_expires_old_chains() {
 async fn a_restored_container_appears_whole_or_not_at_all() {
     let _turn = turn().await;
     let folder = tempfile::tempdir().unwrap();
-    let (_node, client) = single(folder.path()).await;
+    let (_node, client) = single_with(folder.path(), &["--shards", "2"]).await;
     let file = folder.path().join("backup.tar").display().to_string();
     client.create_container("c", ContainerOptions::default(), false).await.unwrap();
     put(&client, "c", "a", "<a/>", &[]).await;
     put(&client, "c", "b", "<b/>", &[]).await;
     client.put_binary("c", "logo", "image/png", vec![0xff; 9], PutOptions::default()).await.unwrap();
     ok(&cli(&client.nodes(), &["backup", "--to", &file])).clear();
-    delete_all(&client).await;
+    delete_containers(&client).await;
 
     // What an interrupted restore leaves.
     client.mark_atomic_restore(mark_of(&file, vec!["c".into()]), 0).await.unwrap();
@@ -254,12 +249,15 @@ fn metadata_service(requests: Arc<AtomicU64>) -> String {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_bucket_has_whole_backups_or_none() {
+    if left_to_ci("minio") {
+        return;
+    }
     let _turn = turn().await;
     let folder = tempfile::tempdir().unwrap();
     let Some(minio) = Minio::start(&folder.path().join("s3")).await else {
         return skipped("backups to S3 need minio, from the conda-forge package minio-server");
     };
-    let (_node, client) = single(folder.path()).await;
+    let (_node, client) = single_with(folder.path(), &["--shards", "2"]).await;
     let via = |server: &str, args: &[&str]| with_s3(&client.nodes(), server, args);
     let run = |args: &[&str]| via(&minio.address, args).output().unwrap();
     client.create_container("c", ContainerOptions::default(), false).await.unwrap();

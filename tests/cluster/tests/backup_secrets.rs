@@ -3,13 +3,13 @@
 use phoenixmldb_client::v1::ContainerOptions;
 use phoenixmldb_client::{Code, Credentials};
 use phoenixmldb_cluster_tests::secrets::{PASSWORD, refusal, signed_in, user, write_private};
-use phoenixmldb_cluster_tests::{cli, ok, refused, single, turn};
+use phoenixmldb_cluster_tests::{cli, ok, refused, single_with, turn};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn users_and_keys_come_back_with_the_passphrase_of_a_backup() {
     let _turn = turn().await;
     let (old, new) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
-    let (node, open) = single(old.path()).await;
+    let (node, open) = single_with(old.path(), &["--shards", "1"]).await;
     let at = vec![node.client.clone()];
     open.create_container("orders", ContainerOptions::default(), false).await.unwrap();
     open.put_document("orders", "a.xml", "<o/>").await.unwrap();
@@ -41,9 +41,16 @@ async fn users_and_keys_come_back_with_the_passphrase_of_a_backup() {
         assert!(code == exit && error.contains(why) && !std::path::Path::new(&whole).exists(), "{code} {error}");
     }
     drop(ok(&backup("anna", &["--to", &whole, "--with-secrets", "--passphrase-file", &passphrase])));
+
+    // A backup names the grant that a hidden container needs.
+    anna.create_container("salaries", ContainerOptions::default(), false).await.unwrap();
+    anna.set_role("auditor", vec!["monitor".into(), "get:orders".into()]).await.unwrap();
+    anna.add_user("ida", Some(PASSWORD), vec!["auditor".into()]).await.unwrap();
+    let (code, why) = refused(&backup("ida", &["--to", &format!("{plain}2")]));
+    assert!(code == 4 && why.contains("ida needs get:salaries"), "{code} {why}");
     drop(node);
 
-    let (node, open) = single(new.path()).await;
+    let (node, open) = single_with(new.path(), &["--shards", "1"]).await;
     let at = vec![node.client.clone()];
     let restore = |from: &str, phrase: &str, more: &[&str]| {
         let args = [&["restore", "--from", from, "--with-secrets", "--passphrase-file", phrase], more].concat();
@@ -68,26 +75,4 @@ async fn users_and_keys_come_back_with_the_passphrase_of_a_backup() {
     assert_eq!(signed_in(at.clone(), Credentials::Key(key)).who_am_i().await.unwrap().grants, ["put:orders"]);
     // Once more, as after an interruption.
     drop(ok(&restore(&whole, &passphrase, &["--user", "anna", "--secret-file", &password])));
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_backup_names_the_grant_that_a_hidden_container_needs() {
-    let _turn = turn().await;
-    let folder = tempfile::tempdir().unwrap();
-    let (node, open) = single(folder.path()).await;
-    let at = vec![node.client.clone()];
-    for name in ["orders", "salaries"] {
-        open.create_container(name, ContainerOptions::default(), false).await.unwrap();
-    }
-    open.add_user("anna", Some(PASSWORD), vec!["admin".into()]).await.unwrap();
-    let anna = user(&at, "anna");
-    anna.set_role("clerk", vec!["monitor".into(), "get:orders".into()]).await.unwrap();
-    anna.add_user("otto", Some(PASSWORD), vec!["clerk".into()]).await.unwrap();
-    anna.require_login(true).await.unwrap();
-
-    let password = write_private(&folder.path().join("password"), PASSWORD);
-    let file = folder.path().join("backup.tar").display().to_string();
-    let args = ["backup", "--user", "otto", "--secret-file", &password, "--to", &file];
-    let (code, why) = refused(&tokio::task::block_in_place(|| cli(&at, &args)));
-    assert!(code == 4 && why.contains("otto needs get:salaries"), "{code} {why}");
 }

@@ -1,5 +1,6 @@
 //! A bulk update changes each selected document exactly once, whatever interrupts it.
 
+use crate::shared::{document, load, step};
 use phoenixmldb_client::v1::{BulkUpdate, ContainerOptions};
 use phoenixmldb_client::{Client, Code};
 use phoenixmldb_cluster_tests::{LONG_TIMEOUTS, cli, cli_command, formed, http, ok, refused, signal, turn};
@@ -101,7 +102,7 @@ async fn an_update_outlives_its_coordinator(client: &Client, cluster: &mut Local
     let token = client.prepare_bulk_update(&increment).await.unwrap().token;
     let (sender, mut batches) = tokio::sync::watch::channel(0);
     let run =
-        client.run_bulk_update(&increment, &token, Some(1), |progress| sender.send_modify(|n| *n = progress.batches));
+        client.run_bulk_update(&increment, &token, Some(3), |progress| sender.send_modify(|n| *n = progress.batches));
     let crash = async {
         batches.wait_for(|batches| *batches >= 3).await.unwrap();
         let running = client.list_queries().await.unwrap().queries.remove(0);
@@ -116,25 +117,21 @@ async fn an_update_outlives_its_coordinator(client: &Client, cluster: &mut Local
 async fn a_bulk_update_changes_each_document_exactly_once() {
     let _turn = turn().await;
     let folder = tempfile::tempdir().unwrap();
-    let flags = [LONG_TIMEOUTS, &["--shards", "4", "--txn-max-bytes", "64KiB"]].concat();
+    let flags = [LONG_TIMEOUTS, &["--shards", "3", "--txn-max-bytes", "64KiB"]].concat();
     let mut cluster = LocalCluster::combined(folder.path(), 3, &flags).unwrap();
     let client = formed(&mut cluster).await;
     let at = cluster.endpoints();
     client.create_container("c", ContainerOptions::default(), false).await.unwrap();
-    let puts = (0..DOCUMENTS).map(|number| {
-        let client = &client;
-        let text = format!("<o even='{}' n='0'>{}</o>", number % 2 == 0, "text ".repeat(100));
-        async move { client.put_document("c", &(1_000 + number).to_string(), text).await }
-    });
-    futures::future::try_join_all(puts).await.unwrap();
+    let text = |number: u64| format!("<o even='{}' n='0'>{}</o>", number.is_multiple_of(2), "text ".repeat(100));
+    load(&client, "c", (0..DOCUMENTS).map(|number| document((1_000 + number).to_string(), text(number)))).await;
 
     let error = Box::pin(client.execute(INCREMENT)).await.unwrap_err();
     assert!(error.code() == Some(Code::TooLarge) && format!("{error:?}").contains("query --bulk"), "{error:?}");
-    Box::pin(an_interrupted_command_is_resumed_on_another_node(&client, &at)).await;
-    Box::pin(concurrent_runs_and_writers_lose_nothing(&client)).await;
-    Box::pin(queries_that_depend_on_the_batches_change_nothing(&at[0])).await;
-    Box::pin(a_failed_response_ends_with_its_token(&client, &at[1])).await;
-    Box::pin(an_update_outlives_its_coordinator(&client, &mut cluster)).await;
+    step(an_interrupted_command_is_resumed_on_another_node(&client, &at)).await;
+    step(concurrent_runs_and_writers_lose_nothing(&client)).await;
+    step(queries_that_depend_on_the_batches_change_nothing(&at[0])).await;
+    step(a_failed_response_ends_with_its_token(&client, &at[1])).await;
+    step(an_update_outlives_its_coordinator(&client, &mut cluster)).await;
 
     let deleted = ok(&cli(&at, &["query", "--bulk", "delete nodes collection('c')/o[@even = 'false']/root()"]));
     assert_eq!(deleted, "300 documents changed\n");

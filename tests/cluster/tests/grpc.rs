@@ -6,7 +6,7 @@ use phoenixmldb_client::v1::query_service_client::QueryServiceClient;
 use phoenixmldb_client::v1::{
     ContainerOptions, DeleteDocumentRequest, ExecuteRequest, GetDocumentRequest, PutDocumentRequest, WriteId,
 };
-use phoenixmldb_cluster_tests::{LONG_TIMEOUTS, cli, client, formed, http, ok, refused, single, turn};
+use phoenixmldb_cluster_tests::{LONG_TIMEOUTS, cli, client, formed, http, ok, refused, single_with, turn};
 use phoenixmldb_local::LocalCluster;
 use tokio_stream::StreamExt;
 use tonic::{Code, Request, Status};
@@ -46,7 +46,7 @@ fn info(status: &Status, field: &str) -> (String, String) {
 async fn one_port_serves_grpc_reflection_health_and_http() {
     let _turn = turn().await;
     let folder = tempfile::tempdir().unwrap();
-    let (mut node, ours) = single(folder.path()).await;
+    let (mut node, ours) = single_with(folder.path(), &["--shards", "2"]).await;
     let at = node.client.clone();
     ours.create_container("c", ContainerOptions::default(), false).await.unwrap();
     let channel = tonic::transport::Endpoint::from_shared(format!("http://{at}")).unwrap().connect().await.unwrap();
@@ -183,7 +183,7 @@ async fn one_port_serves_grpc_reflection_health_and_http() {
 async fn a_controller_redirects_document_calls_to_a_data_node() {
     let _turn = turn().await;
     let folder = tempfile::tempdir().unwrap();
-    let mut cluster = LocalCluster::split(folder.path(), 1, 1, LONG_TIMEOUTS).unwrap();
+    let mut cluster = LocalCluster::split(folder.path(), 1, 1, &[LONG_TIMEOUTS, &["--shards", "1"]].concat()).unwrap();
     formed(&mut cluster).await;
     let (controller, data) = (cluster.nodes[0].client.clone(), cluster.nodes[1].client.clone());
     let channel = tonic::transport::Endpoint::from_shared(format!("http://{controller}")).unwrap().connect_lazy();

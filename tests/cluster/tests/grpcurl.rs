@@ -1,6 +1,6 @@
 //! Runs the `grpcurl` examples of `docs/develop/grpc.md` against a single node, and compares their output with the page.
 
-use phoenixmldb_cluster_tests::{ok, single, skipped, turn};
+use phoenixmldb_cluster_tests::{left_to_ci, ok, single, skipped, turn};
 use std::path::Path;
 use std::process::{Command, Output};
 
@@ -21,6 +21,9 @@ fn bash(directory: &Path, script: &str) -> Output {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_grpcurl_examples_print_the_documented_output() {
+    if left_to_ci("grpcurl and jq") {
+        return;
+    }
     let _turn = turn().await;
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
     if !bash(&root, "command -v grpcurl && command -v jq").status.success() {

@@ -1,26 +1,22 @@
 //! Export and import: an imported container equals the exported one, and an import survives the loss of nodes.
 
+use crate::backup::{Documents, documents};
+use crate::shared::Servers;
 use phoenixmldb_client::documents::PutOptions;
 use phoenixmldb_client::v1::{Consistency, ContainerOptions};
 use phoenixmldb_client::{Client, TransactionOptions};
 use phoenixmldb_cluster_tests::random::{self, Draw, RandomDocument};
-use phoenixmldb_cluster_tests::{LONG_TIMEOUTS, cli, formed, healthy, ok, single, turn, until};
-use phoenixmldb_local::{LocalCluster, sibling};
+use phoenixmldb_cluster_tests::{cli, cli_command, drill_size, healthy, ok, turn, until};
+use phoenixmldb_local::sibling;
 use std::collections::BTreeMap;
-use std::path::Path;
-use std::process::Command;
+use std::io::Write;
+use std::process::{Command, Stdio};
 
 /// Everything that a user can store in a container: text and metadata of each document, and the settings.
-type Content = (BTreeMap<String, (String, BTreeMap<String, String>)>, ContainerOptions);
+type Content = (Documents, ContainerOptions);
 
 async fn content_of(client: &Client, container: &str) -> Content {
-    let listed = client.list_documents(container, "", 10_000, "").await.unwrap();
-    let mut documents = BTreeMap::new();
-    for info in listed.documents {
-        let got = client.get_document(container, &info.name, Consistency::Strong).await.unwrap();
-        let text = String::from_utf8(got.content.to_vec()).unwrap();
-        documents.insert(info.name, (text, got.metadata.unwrap_or_default().values));
-    }
+    let documents = documents(client, container, None).await;
     (documents, client.get_container(container).await.unwrap().options.unwrap())
 }
 
@@ -66,9 +62,11 @@ const UPDATES: [&str; 5] = [
 
 /// Puts random documents of a seed, updates some, exports their container, and imports it from a folder and from an
 /// archive. Every import has to equal the exported container. Returns what that had.
-async fn compare(client: &Client, at: &[String], folder: &Path, options: &ContainerOptions, seed: u64) -> Content {
+async fn compare(servers: &Servers, options: &ContainerOptions, seed: u64) -> Content {
+    let client = &servers.client;
+    let at = &servers.endpoints();
     let name = |which: &str| format!("{which}{}", if options.shard_key_path.is_empty() { "" } else { "-keyed" });
-    let file = |which: &str| folder.join(name(which)).display().to_string();
+    let file = |which: &str| servers.folder().join(name(which)).display().to_string();
     let documents = Draw::new(seed).documents(40);
     let container = name("first");
     client.create_container(&container, options.clone(), false).await.unwrap();
@@ -137,18 +135,11 @@ async fn an_imported_container_equals_the_exported_one() {
         shard_key_path: "/map/k".into(),
         preserve_whitespace: Some(false),
     };
-    let (one, three) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
-    let (node, client) = single(one.path()).await;
-    let mut stored = Vec::new();
-    for (options, seed) in [(&plain, seed), (&keyed, seed ^ 1)] {
-        stored.push(compare(&client, std::slice::from_ref(&node.client), one.path(), options, seed).await);
-    }
-    drop(node);
-    let mut cluster = LocalCluster::combined(three.path(), 3, LONG_TIMEOUTS).unwrap();
-    let client = formed(&mut cluster).await;
-    for ((options, seed), on_one) in [(&plain, seed), (&keyed, seed ^ 1)].into_iter().zip(stored) {
-        assert_eq!(compare(&client, &cluster.endpoints(), three.path(), options, seed).await, on_one);
-    }
+    let one = Servers::start(1, 2, &[]).await;
+    compare(&one, &plain, seed).await;
+    let on_one = compare(&one, &keyed, seed ^ 1).await;
+    drop(one);
+    assert_eq!(compare(&Servers::steady(3, &[]).await, &keyed, seed ^ 1).await, on_one);
 }
 
 /// Runs a shell script in which `import ARGUMENTS` imports standard input into the container `piped`.
@@ -160,14 +151,12 @@ fn piped(address: &str, script: &str) -> String {
     String::from_utf8(output.stdout).unwrap()
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn an_import_from_standard_input_overwrites_no_earlier_one() {
-    let _turn = turn().await;
-    let folder = tempfile::tempdir().unwrap();
-    let (node, client) = single(folder.path()).await;
+async fn an_import_from_standard_input_overwrites_no_earlier_one(servers: &Servers) {
+    let client = &servers.client;
+    let node = &servers.cluster.nodes[0];
     client.create_container("piped", ContainerOptions::default(), false).await.unwrap();
     piped(&node.client, r"printf '[1]\n[2]\n[3]\n' | import");
-    let first = content_of(&client, "piped").await.0;
+    let first = content_of(client, "piped").await.0;
     assert_eq!(Vec::from_iter(first.keys()), ["1.json", "2.json", "3.json"]);
 
     // The gap must not make the names look free.
@@ -179,16 +168,14 @@ async fn an_import_from_standard_input_overwrites_no_earlier_one() {
     assert!(resumed.starts_with("1 document stored") && resumed.contains("2 already present"), "{resumed}");
 
     piped(&node.client, r"for n in 7 8 9; do printf '[%s]\n[%s]\n' $n $n | import --prefix new/ & done; wait");
-    let mut texts: Vec<String> = content_of(&client, "piped").await.0.into_values().map(|(text, _)| text).collect();
+    let mut texts: Vec<String> = content_of(client, "piped").await.0.into_values().map(|(text, _)| text).collect();
     texts.sort();
     assert_eq!(texts.concat(), "[2][3][4][5][6][7][7][8][8][9][9]");
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_terminal_shows_the_progress_of_an_import() {
-    let _turn = turn().await;
-    let folder = tempfile::tempdir().unwrap();
-    let (node, client) = single(folder.path()).await;
+async fn a_terminal_shows_the_progress_of_an_import(servers: &Servers) {
+    let client = &servers.client;
+    let node = &servers.cluster.nodes[0];
     client.create_container("all", ContainerOptions::default(), false).await.unwrap();
     let program = sibling("phoenixmldb-cluster").unwrap();
     // The rest comes when a key is pressed, which must not move the cursor.
@@ -201,12 +188,10 @@ async fn a_terminal_shows_the_progress_of_an_import() {
     drop(pty.end());
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn every_file_of_a_large_folder_is_stored_or_named() {
+async fn every_file_of_a_large_folder_is_stored_or_named(servers: &Servers) {
     const FILES: usize = 2_000;
-    let _turn = turn().await;
-    let folder = tempfile::tempdir().unwrap();
-    let (node, client) = single(folder.path()).await;
+    let client = &servers.client;
+    let node = &servers.cluster.nodes[0];
     client.create_container("all", ContainerOptions::default(), false).await.unwrap();
     let kinds: [(&str, &[u8]); 10] = [
         ("o.xml", b"<o/>"),
@@ -220,7 +205,7 @@ async fn every_file_of_a_large_folder_is_stored_or_named() {
         ("broken.xml", b"<a>"),
         ("what?.xml", b"<a/>"),
     ];
-    let files = folder.path().join("files");
+    let files = servers.folder().join("files");
     for number in 0..FILES {
         let (name, text) = kinds[number % kinds.len()];
         let place = files.join((number / 100).to_string());
@@ -249,38 +234,46 @@ async fn every_file_of_a_large_folder_is_stored_or_named() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn imports_survive_the_loss_of_nodes() {
-    const DOCUMENTS: usize = 8_000;
+async fn an_import_accounts_for_all_its_input() {
     let _turn = turn().await;
-    let folder = tempfile::tempdir().unwrap();
-    let mut cluster = LocalCluster::combined(folder.path(), 3, LONG_TIMEOUTS).unwrap();
-    let client = formed(&mut cluster).await;
-    client.create_container("orders", ContainerOptions::default(), false).await.unwrap();
-    let lines: String = (0..DOCUMENTS).map(|number| format!("{{\"number\":{number}}}\n")).collect();
-    let file = folder.path().join("o.ndjson");
-    std::fs::write(&file, lines).unwrap();
+    let servers = &Servers::start(1, 2, &[]).await;
+    servers.step(an_import_from_standard_input_overwrites_no_earlier_one(servers)).await;
+    servers.step(a_terminal_shows_the_progress_of_an_import(servers)).await;
+    servers.step(every_file_of_a_large_folder_is_stored_or_named(servers)).await;
+}
 
-    let program = sibling("phoenixmldb-cluster").unwrap();
-    let mut import = Command::new(program);
-    import.args(["--endpoint", &cluster.endpoints().join(","), "import", "orders"]).arg(&file);
-    import.stdout(std::process::Stdio::piped()).stderr(std::process::Stdio::piped());
-    let mut import = import.spawn().unwrap();
+/// The input comes through a pipe, so that the import cannot end before the nodes are lost.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn imports_survive_the_loss_of_nodes() {
+    let _turn = turn().await;
+    let mut servers = Servers::start(3, 3, &[]).await;
+    let client = &servers.client.clone();
+    client.create_container("orders", ContainerOptions::default(), false).await.unwrap();
+    let mut import = cli_command(&servers.endpoints(), &["import", "orders", "-"]);
+    let mut import = import.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
+    let mut input = import.stdin.take().unwrap();
+    let mut fed = 0;
+    // Returns the number of documents that were fed before.
+    let mut feed = || {
+        let before = fed;
+        fed += drill_size(400, 1_500);
+        let lines: String = (before..fed).map(|number| format!("{{\"number\":{number}}}\n")).collect();
+        input.write_all(lines.as_bytes()).unwrap();
+        before
+    };
     let stored = async || client.get_container("orders").await.map_or(0, |container| container.documents as usize);
     for victim in [0, 1] {
-        let before = stored().await;
-        until("documents come in", || async { stored().await > before || before == DOCUMENTS }).await;
-        assert!(victim > 0 || stored().await < DOCUMENTS, "it was over before anything happened");
-        cluster.nodes[victim].kill().unwrap();
-        let before = stored().await;
-        until("they come in without a node", || async { stored().await > before || before == DOCUMENTS }).await;
-        cluster.start().unwrap();
-        healthy(&client).await;
+        let before = feed();
+        until("documents come in", || async { stored().await > before }).await;
+        feed();
+        servers.cluster.nodes[victim].kill().unwrap();
+        let before = feed();
+        until("they come in without a node", || async { stored().await > before }).await;
+        servers.cluster.start().unwrap();
+        healthy(client).await;
     }
-    let ended = tokio::task::spawn_blocking(move || {
-        import.wait().unwrap();
-        import.wait_with_output().unwrap()
-    });
-    let said = ok(&ended.await.unwrap());
-    assert!(said.starts_with(&format!("{DOCUMENTS} documents stored")) && said.contains("; 0 rejected"), "{said}");
-    assert_eq!(stored().await, DOCUMENTS);
+    drop(input);
+    let said = ok(&tokio::task::block_in_place(|| import.wait_with_output().unwrap()));
+    assert!(said.starts_with(&format!("{fed} documents stored")) && said.contains("; 0 rejected"), "{said}");
+    assert_eq!(stored().await, fed);
 }

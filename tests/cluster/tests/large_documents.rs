@@ -1,5 +1,6 @@
 //! Documents that no single message holds, and blocks that a disk has damaged.
 
+use crate::shared::{Servers, create};
 use phoenixmldb_client::documents::{MetadataChange, PutOptions};
 use phoenixmldb_client::v1::document_service_client::DocumentServiceClient;
 use phoenixmldb_client::v1::{Consistency, ContainerOptions, PutDocumentPiece, PutDocumentRequest};
@@ -7,11 +8,12 @@ use phoenixmldb_client::{Client, Code};
 use phoenixmldb_cluster_tests::metrics::scrape;
 use phoenixmldb_cluster_tests::secrets::refusal;
 use phoenixmldb_cluster_tests::{
-    LONG_TIMEOUTS, cli, cli_command, client, formed, healthy, ok, single, stored, turn, until,
+    LONG_TIMEOUTS, cli, cli_command, client, drill_size, formed, healthy, ok, single_with, stored, turn, until,
 };
 use phoenixmldb_engine::RocksEngine;
 use phoenixmldb_local::LocalCluster;
 use phoenixmldb_store::{Batch, Cf, Kv, keyspace};
+use phoenixmldb_types::limits::DOCUMENT_BYTES_MAX;
 use phoenixmldb_types::{GroupId, ShardId};
 use std::fmt::Write;
 use std::path::Path;
@@ -31,68 +33,81 @@ async fn answer(client: &Client, query: &str) -> String {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_document_beyond_one_message_goes_in_and_out_whole() {
     let _turn = turn().await;
-    let folder = tempfile::tempdir().unwrap();
-    let mut cluster = LocalCluster::combined(folder.path(), 3, LONG_TIMEOUTS).unwrap();
-    let client = formed(&mut cluster).await;
-    client.create_container("shop", ContainerOptions::default(), false).await.unwrap();
-    let (text, at) = (catalog(72_000), cluster.endpoints());
-    assert!(text.len() > 70 << 20);
-    let file = |name: &str| folder.path().join(name).to_str().unwrap().to_owned();
-    let run = |args: &[&str]| ok(&tokio::task::block_in_place(|| cli(&at, args)));
+    let servers = Servers::start(1, 1, &[]).await;
+    let client = &servers.client;
+    let text = catalog(65_000);
+    assert!(text.len() > DOCUMENT_BYTES_MAX);
+    let file = |name: &str| servers.folder().join(name).to_str().unwrap().to_owned();
+    let command = |args: &[&str]| cli_command(&client.nodes(), &[args, &["--timeout", "5m"]].concat());
+    let run = |args: &[&str]| ok(&tokio::task::block_in_place(|| command(args).output().unwrap()));
+    for container in ["shop", "copies"] {
+        create(client, container, "", &[]).await;
+    }
     std::fs::write(file("big.xml"), &text).unwrap();
     run(&["put", "shop", "big.xml", &file("big.xml")]);
+    set_author(client).await;
+    run(&["query", "replace value of node doc('shop/big.xml')/catalog/item[@id = '40000']/v with 'new'"]);
+    let changed = text.replace("<v>40000</v>", "<v>new</v>");
+    run(&["export", "shop", &file("out")]);
+    assert!(std::fs::read_to_string(file("out/big.xml")).unwrap().trim_end() == changed, "the export differs");
+
+    run(&["backup", "--to", &file("backup")]);
+    run(&["restore", "--from", &file("backup"), "--container", "shop", "--as", "restored"]);
+    assert!(run(&["get", "restored", "big.xml"]).trim_end() == changed, "the restored document differs");
+    assert_eq!(run(&["metadata", "get", "restored", "big.xml", "by"]), "ann\n");
+
+    // These differ from the first put only in how the command reads its input. Spaces in tags cost little, and are not stored.
+    let text = catalog(1_000);
+    let padded = text.replace("<item ", &format!("<item {}", " ".repeat(DOCUMENT_BYTES_MAX / 1_000)));
+    std::fs::write(file("imported.xml"), &padded).unwrap();
+    run(&["import", "copies", &file("imported.xml")]);
+    tokio::task::block_in_place(|| {
+        let mut put = command(&["put", "copies", "piped.xml"]).stdin(Stdio::piped()).spawn().unwrap();
+        std::io::copy(&mut padded.as_bytes(), &mut put.stdin.take().unwrap()).unwrap();
+        assert!(put.wait().unwrap().success());
+    });
+    for name in ["imported.xml", "piped.xml"] {
+        assert!(stored(client, "copies", name).await.as_ref() == Some(&text), "{name} differs");
+    }
+}
+
+async fn set_author(client: &Client) {
+    let set = [("by".to_owned(), "ann".to_owned())].into();
+    client.set_metadata("shop", "big.xml", MetadataChange { set, ..MetadataChange::default() }).await.unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_streamed_document_and_its_versions_outlive_their_leader() {
+    let _turn = turn().await;
+    let mut servers = Servers::start(3, 1, &[]).await;
+    let client = &servers.client.clone();
+    create(client, "shop", "", &[]).await;
+    // Even the short one takes several log entries.
+    let text = catalog(drill_size(7_000, 72_000).try_into().unwrap());
+    client.put_document_from("shop", "big.xml", || Ok(text.as_bytes()), PutOptions::default()).await.unwrap();
     let first = client.get_document("shop", "big.xml", Consistency::Strong).await.unwrap();
     assert!(first.content == text, "the text differs");
 
     // Neither change writes the document again, and the version before stays readable.
-    let set = [("by".to_owned(), "ann".to_owned())].into();
-    client.set_metadata("shop", "big.xml", MetadataChange { set, ..MetadataChange::default() }).await.unwrap();
-    run(&["query", "replace value of node doc('shop/big.xml')/catalog/item[@id = '40000']/v with 'new'"]);
-    let changed = text.replace("<v>40000</v>", "<v>new</v>");
-    let old =
-        client.get_document_at("shop", "big.xml", first.document.unwrap().version, Consistency::Strong).await.unwrap();
+    set_author(client).await;
+    client.execute("replace value of node doc('shop/big.xml')/catalog/item[@id = '4000']/v with 'new'").await.unwrap();
+    assert_eq!(answer(client, "count(collection('shop')//item[v = 'new'])").await, "1");
+    let leader = client.locate("shop", "big.xml").await.unwrap().leader;
+    servers.cluster.node(&leader).unwrap().kill().unwrap();
+    let version = first.document.unwrap().version;
+    let old = client.get_document_at("shop", "big.xml", version, Consistency::Strong).await.unwrap();
     assert!(old.content == text, "the old version differs");
-    assert_eq!(answer(&client, "count(collection('shop')//item[v = 'new'])").await, "1");
-
-    cluster.nodes[0].kill().unwrap();
-    assert!(run(&["get", "shop", "big.xml"]).trim_end() == changed, "the text differs");
-    cluster.nodes[0].start().unwrap();
-    healthy(&client).await;
-    run(&["export", "shop", &file("out")]);
-    assert!(std::fs::read_to_string(file("out/big.xml")).unwrap().trim_end() == changed, "the export differs");
-    run(&["backup", "--to", &file("backup")]);
-    drop(cluster);
-    let (_node, restored) = single(folder.path()).await;
-    ok(&tokio::task::block_in_place(|| cli(&restored.nodes(), &["restore", "--from", &file("backup")]))).clear();
-    let back = restored.get_document("shop", "big.xml", Consistency::Strong).await.unwrap();
-    assert!(back.content == changed && back.metadata.unwrap().values["by"] == "ann", "the restored document differs");
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_document_beyond_one_message_comes_from_a_pipe_or_an_import() {
-    let _turn = turn().await;
-    let folder = tempfile::tempdir().unwrap();
-    let (_node, client) = single(folder.path()).await;
-    client.create_container("shop", ContainerOptions::default(), false).await.unwrap();
-    let (text, file) = (catalog(72_000), folder.path().join("imported.xml"));
-    std::fs::write(&file, &text).unwrap();
-    tokio::task::block_in_place(|| {
-        ok(&cli(&client.nodes(), &["import", "shop", file.to_str().unwrap()])).clear();
-        let mut put =
-            cli_command(&client.nodes(), &["put", "shop", "piped.xml"]).stdin(Stdio::piped()).spawn().unwrap();
-        std::io::copy(&mut text.as_bytes(), &mut put.stdin.take().unwrap()).unwrap();
-        assert!(put.wait().unwrap().success());
-    });
-    for name in ["imported.xml", "piped.xml"] {
-        assert!(stored(&client, "shop", name).await.as_ref() == Some(&text), "{name} differs");
-    }
+    assert!(
+        stored(client, "shop", "big.xml").await == Some(text.replace("<v>4000</v>", "<v>new</v>")),
+        "the text differs"
+    );
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_stream_that_is_cut_off_or_malformed_stores_nothing() {
     let _turn = turn().await;
     let folder = tempfile::tempdir().unwrap();
-    let (node, client) = single(folder.path()).await;
+    let (node, client) = single_with(folder.path(), &["--shards", "1"]).await;
     client.create_container("shop", ContainerOptions::default(), false).await.unwrap();
     let (before, text) = (catalog(200), catalog(20_000));
     client.put_document("shop", "a.xml", before.clone()).await.unwrap();
@@ -130,7 +145,7 @@ async fn a_stream_that_is_cut_off_or_malformed_stores_nothing() {
 async fn a_query_reads_the_blocks_that_it_needs_of_a_document() {
     let _turn = turn().await;
     let folder = tempfile::tempdir().unwrap();
-    let args = [LONG_TIMEOUTS, &["--replicas", "1"]].concat();
+    let args = [LONG_TIMEOUTS, &["--replicas", "1", "--shards", "3"]].concat();
     let mut cluster = LocalCluster::combined(folder.path(), 3, &args).unwrap();
     let shop = formed(&mut cluster).await;
     shop.create_container("shop", ContainerOptions::default(), false).await.unwrap();
@@ -201,14 +216,14 @@ fn damage(data: &Path, shard: u32) {
 async fn a_damaged_block_is_repaired_from_another_copy_or_named() {
     let _turn = turn().await;
     let folder = tempfile::tempdir().unwrap();
-    let mut cluster = LocalCluster::combined(folder.path(), 3, LONG_TIMEOUTS).unwrap();
+    let mut cluster = LocalCluster::combined(folder.path(), 3, &[LONG_TIMEOUTS, &["--shards", "1"]].concat()).unwrap();
     let client = formed(&mut cluster).await;
     client.create_container("shop", ContainerOptions::default(), false).await.unwrap();
     let (text, at) = (catalog(200), cluster.endpoints());
     let shard = client.put_document("shop", "a.xml", text.clone()).await.unwrap().document.unwrap().shard;
     let run = |args: &[&str]| ok(&tokio::task::block_in_place(|| cli(&at, args)));
     // The comparison also waits until every copy has the document.
-    assert_eq!(run(&["check", "--shards"]).matches("3 equal").count(), 16);
+    assert_eq!(run(&["check", "--shards"]).matches("3 equal").count(), 1);
 
     let group = GroupId::shard(ShardId(shard)).to_string();
     for reader in ["get", "query", "index"] {
@@ -230,7 +245,7 @@ async fn a_damaged_block_is_repaired_from_another_copy_or_named() {
         let counts =
             ["phoenixmldb_damaged_blocks_total", "phoenixmldb_repaired_blocks_total"].map(|name| counted.sum(name));
         assert_eq!(counts.map(|count| count as u64), [1, 1], "{reader}");
-        assert_eq!(run(&["check", "--shards"]).matches("3 equal").count(), 16);
+        assert_eq!(run(&["check", "--shards"]).matches("3 equal").count(), 1);
     }
 
     // The finding outlasts the repair, and a restart.

@@ -2,13 +2,13 @@
 
 use crate::pty::Pty;
 use phoenixmldb_client::v1::Consistency;
-use phoenixmldb_cluster_tests::{cli, ok, refused, single, stored, turn, until};
+use phoenixmldb_cluster_tests::{cli, ok, refused, single_with, stored, turn, until};
 
 #[tokio::test]
 async fn deletions_are_undone_confirmed_or_made_final() {
     let _turn = turn().await;
     let folder = tempfile::tempdir().unwrap();
-    let (node, client) = single(folder.path()).await;
+    let (node, client) = single_with(folder.path(), &["--shards", "2"]).await;
     let run = |line: &str| cli(&client.nodes(), &line.split(' ').collect::<Vec<_>>());
     ok(&run("container create c")).clear();
     for name in ["kept.xml", "secret.xml"] {

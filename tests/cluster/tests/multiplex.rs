@@ -10,7 +10,7 @@ use phoenixmldb_client::v1::{
 };
 use phoenixmldb_client::{Code, PublicError};
 use phoenixmldb_cluster_tests::secrets::{PASSWORD, user};
-use phoenixmldb_cluster_tests::{single, single_with, turn, until};
+use phoenixmldb_cluster_tests::{drill_size, single_with, turn, until};
 use prost::Message;
 use tonic::{Status, Streaming};
 
@@ -53,7 +53,7 @@ fn large() -> String {
 async fn a_bad_call_fails_alone_and_a_stopping_node_closes_the_stream() {
     let _turn = turn().await;
     let folder = tempfile::tempdir().unwrap();
-    let (mut node, client) = single(folder.path()).await;
+    let (mut node, client) = single_with(folder.path(), &["--shards", "2"]).await;
     client.create_container("orders", ContainerOptions::default(), false).await.unwrap();
     client.put_document("orders", "a.xml", "<a/>").await.unwrap();
     client.put_document("orders", "large.xml", large()).await.unwrap();
@@ -83,7 +83,7 @@ async fn a_bad_call_fails_alone_and_a_stopping_node_closes_the_stream() {
 async fn every_call_on_a_stream_is_authorized_and_audited() {
     let _turn = turn().await;
     let folder = tempfile::tempdir().unwrap();
-    let (node, open) = single_with(folder.path(), &["--audit-reads"]).await;
+    let (node, open) = single_with(folder.path(), &["--shards", "1", "--audit-reads"]).await;
     open.create_container("orders", ContainerOptions::default(), false).await.unwrap();
     open.put_document("orders", "a.xml", "<a/>").await.unwrap();
     open.add_user("anna", Some(PASSWORD), vec!["admin".into()]).await.unwrap();
@@ -107,10 +107,10 @@ async fn every_call_on_a_stream_is_authorized_and_audited() {
 async fn a_busy_client_mixes_sizes_and_errors_across_a_restart() {
     let _turn = turn().await;
     let folder = tempfile::tempdir().unwrap();
-    let (mut node, client) = single(folder.path()).await;
+    let (mut node, client) = single_with(folder.path(), &["--shards", "2"]).await;
     client.create_container("orders", ContainerOptions::default(), false).await.unwrap();
     for _ in 0..2 {
-        let calls = futures::stream::iter(0..300).map(async |number| {
+        let calls = futures::stream::iter(0..drill_size(100, 300)).map(async |number| {
             let name = format!("{number}.xml");
             let text = if number % 50 == 49 { large() } else { format!("<n>{number}</n>") };
             client.put_document("orders", &name, text.clone()).await.unwrap();

@@ -25,7 +25,7 @@ async fn first_by(client: &Client, order: QueryOrder) -> ShapeStatistics {
 async fn shapes_are_summed_over_all_nodes_without_their_values() {
     let _turn = turn().await;
     let folder = tempfile::tempdir().unwrap();
-    let mut cluster = LocalCluster::combined(folder.path(), 3, LONG_TIMEOUTS).unwrap();
+    let mut cluster = LocalCluster::combined(folder.path(), 3, &[LONG_TIMEOUTS, &["--shards", "3"]].concat()).unwrap();
     let client = formed(&mut cluster).await;
     let nodes = cluster.endpoints();
     client.create_container("c", ContainerOptions::default(), false).await.unwrap();

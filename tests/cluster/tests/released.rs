@@ -7,50 +7,66 @@
 //! document, imported CSV rows, a renamed container and a stored endpoint. That of ea7ccefd is a separate, smaller set with
 //! a split shard, history, expiry, a schema, and the incomplete indexes that [`REPAIRED`] describes.
 
+use crate::shared::{Servers, step, texts};
 use phoenixmldb_client::Client;
 use phoenixmldb_client::v1::Consistency;
-use phoenixmldb_cluster_tests::{LONG_TIMEOUTS, cli, client, formed, ok, single, turn, until, until_copies_are_equal};
+use phoenixmldb_cluster_tests::{LONG_TIMEOUTS, cli, client, formed, ok, turn, until, until_copies_are_equal};
 use phoenixmldb_local::LocalCluster;
 use phoenixmldb_types::GENERATION;
 use std::collections::BTreeSet;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::Command;
+use tempfile::TempDir;
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn data_of_the_first_release_opens_whole() {
-    let _turn = turn().await;
-    let released = Path::new(env!("CARGO_MANIFEST_DIR")).join("released/9d9188e");
-    let folder = tempfile::tempdir().unwrap();
-    let archive = released.join("data.tar.gz");
-    drop(ok(&Command::new("tar").arg("-xzf").arg(archive).arg("-C").arg(folder.path()).output().unwrap()));
-    let mut cluster = LocalCluster::combined(folder.path(), 3, LONG_TIMEOUTS).unwrap();
-    cluster.nodes.iter_mut().for_each(|node| node.set_arg("--cluster-id", "compat"));
-    let client = formed(&mut cluster).await;
+/// What a release has left, and the nodes that open it.
+struct Release {
+    files: PathBuf,
+    cluster: LocalCluster,
+    folder: TempDir,
+}
 
-    let at = cluster.endpoints();
-    let exported = folder.path().join("exported");
-    for container in ["orders", "customers", "products"] {
-        drop(ok(&cli(&at, &["export", container, exported.join(container).to_str().unwrap()])));
+impl Release {
+    /// The nodes do not run yet.
+    fn unpack(commit: &str) -> Self {
+        let files = Path::new(env!("CARGO_MANIFEST_DIR")).join("released").join(commit);
+        let folder = tempfile::tempdir().unwrap();
+        let archive = files.join("data.tar.gz");
+        drop(ok(&Command::new("tar").arg("-xzf").arg(archive).arg("-C").arg(folder.path()).output().unwrap()));
+        let mut cluster = LocalCluster::combined(folder.path(), 3, LONG_TIMEOUTS).unwrap();
+        cluster.nodes.iter_mut().for_each(|node| node.set_arg("--cluster-id", "compat"));
+        Self { files, cluster, folder }
     }
-    let sums = released.join("exported.sha256");
-    let compare = ["--check", "--strict", "--quiet"];
-    drop(ok(&Command::new("sha256sum").args(compare).arg(&sums).current_dir(&exported).output().unwrap()));
-    let expected = std::fs::read_to_string(&sums).unwrap();
-    for container in ["orders", "customers", "products"] {
-        let files = expected.lines().filter(|line| line.contains(&format!("./{container}/"))).count();
-        let counted = ok(&cli(&at, &["query", &format!("count(collection('{container}'))")]));
-        assert_eq!(counted.trim(), files.to_string(), "documents of {container}");
-    }
-    let metadata = ok(&cli(&at, &["metadata", "get", "orders", "o0001.xml"]));
-    assert!(metadata.contains("billing:who") && metadata.contains("anna"), "{metadata}");
-    assert!(metadata.contains("status") && metadata.contains("paid"), "{metadata}");
 
-    // The data can be changed too, and all copies stay equal.
-    client.put_document("orders", "o0001.xml", "<order><total>1</total></order>").await.unwrap();
-    let changed = client.get_document("orders", "o0001.xml", Consistency::Strong).await.unwrap();
-    assert_eq!(&changed.content[..], b"<order><total>1</total></order>");
-    let checked = ok(&cli(&at, &["check", "--shards"]));
-    assert_eq!(checked.matches("3 equal").count(), 16, "{checked}");
+    fn identity(&self, node: &str) -> String {
+        std::fs::read_to_string(self.folder.path().join(node).join("node.json")).unwrap()
+    }
+
+    /// Compares the documents and the results of queries with those of the release, and changes a document.
+    async fn check_data(&self, client: &Client) {
+        let at = self.cluster.endpoints();
+        check_export(&at, &self.files, &self.folder.path().join("exported"));
+        for line in std::fs::read_to_string(self.files.join("queries.tsv")).unwrap().lines() {
+            let (expected, query) = line.split_once('\t').unwrap();
+            assert_eq!(ok(&cli(&at, &["query", query])).trim(), expected, "{query}");
+        }
+        until("every data directory is marked as upgraded", || async {
+            let marks = [r#""format": 2"#.to_owned(), format!(r#""generation": {GENERATION}"#)];
+            self.cluster.nodes.iter().all(|node| marks.iter().all(|mark| self.identity(&node.name).contains(mark)))
+        })
+        .await;
+        client.put_document("orders", "o0001.xml", "<order><total>1</total></order>").await.unwrap();
+        until_copies_are_equal(&at).await;
+    }
+
+    /// Restores the backups of the release into a new node, and compares the documents.
+    async fn check_backups(self) -> Servers {
+        drop(self.cluster);
+        let fresh = Servers::start(1, 2, &[]).await;
+        let [since, full] = ["since.tar", "full.tar"].map(|file| self.files.join(file).display().to_string());
+        drop(ok(&cli(&fresh.endpoints(), &["restore", "--from", &since, "--base", &full])));
+        check_export(&fresh.endpoints(), &self.files, &fresh.folder().join("exported"));
+        fresh
+    }
 }
 
 /// Exports the containers that a release has exported, and compares the files.
@@ -64,70 +80,69 @@ fn check_export(at: &[String], released: &Path, into: &Path) {
     drop(ok(&Command::new("sha256sum").args(compare).arg(sums).current_dir(into).output().unwrap()));
 }
 
-/// Opens the data directories of a release, and then restores its backups into a new node.
-async fn check_data_and_backups(commit: &str) {
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn data_of_the_first_release_opens_whole() {
     let _turn = turn().await;
-    let released = Path::new(env!("CARGO_MANIFEST_DIR")).join("released").join(commit);
-    let folder = tempfile::tempdir().unwrap();
-    let archive = released.join("data.tar.gz");
-    drop(ok(&Command::new("tar").arg("-xzf").arg(archive).arg("-C").arg(folder.path()).output().unwrap()));
-    let mut cluster = LocalCluster::combined(folder.path(), 3, LONG_TIMEOUTS).unwrap();
-    cluster.nodes.iter_mut().for_each(|node| node.set_arg("--cluster-id", "compat"));
-    let client = formed(&mut cluster).await;
-    let at = cluster.endpoints();
-    check_export(&at, &released, &folder.path().join("exported"));
-    for line in std::fs::read_to_string(released.join("queries.tsv")).unwrap().lines() {
-        let (expected, query) = line.split_once('\t').unwrap();
-        assert_eq!(ok(&cli(&at, &["query", query])).trim(), expected, "{query}");
+    let mut release = Release::unpack("9d9188e");
+    let client = formed(&mut release.cluster).await;
+    let at = release.cluster.endpoints();
+    check_export(&at, &release.files, &release.folder.path().join("exported"));
+    let expected = std::fs::read_to_string(release.files.join("exported.sha256")).unwrap();
+    for container in ["orders", "customers", "products"] {
+        let files = expected.lines().filter(|line| line.contains(&format!("./{container}/"))).count();
+        let counted = texts(&client, &format!("count(collection('{container}'))")).await;
+        assert_eq!(counted, [files.to_string()], "documents of {container}");
     }
-    until("every data directory is marked as upgraded", || async {
-        let identity = |node| std::fs::read_to_string(folder.path().join(node).join("node.json")).unwrap();
-        let marks = [r#""format": 2"#.to_owned(), format!(r#""generation": {GENERATION}"#)];
-        ["node1", "node2", "node3"].into_iter().all(|node| marks.iter().all(|mark| identity(node).contains(mark)))
-    })
-    .await;
-    client.put_document("orders", "o0001.xml", "<order><total>1</total></order>").await.unwrap();
-    until_copies_are_equal(&at).await;
-    drop(cluster);
+    let metadata = ok(&cli(&at, &["metadata", "get", "orders", "o0001.xml"]));
+    assert!(metadata.contains("billing:who") && metadata.contains("anna"), "{metadata}");
+    assert!(metadata.contains("status") && metadata.contains("paid"), "{metadata}");
 
-    let fresh = tempfile::tempdir().unwrap();
-    let (node, _) = single(fresh.path()).await;
-    let at = [node.client.clone()];
-    let [since, full] = ["since.tar", "full.tar"].map(|file| released.join(file).display().to_string());
-    drop(ok(&cli(&at, &["restore", "--from", &since, "--base", &full])));
-    check_export(&at, &released, &fresh.path().join("exported"));
+    // The data can be changed too, and all copies stay equal.
+    client.put_document("orders", "o0001.xml", "<order><total>1</total></order>").await.unwrap();
+    let changed = client.get_document("orders", "o0001.xml", Consistency::Strong).await.unwrap();
+    assert_eq!(&changed.content[..], b"<order><total>1</total></order>");
+    let checked = ok(&cli(&at, &["check", "--shards"]));
+    assert_eq!(checked.matches("3 equal").count(), 16, "{checked}");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn data_and_backups_of_the_second_release_open_whole() {
-    check_data_and_backups("dd45701").await;
+    let _turn = turn().await;
+    let mut release = Release::unpack("dd45701");
+    release.cluster.nodes[..2].iter_mut().for_each(|node| node.start().unwrap());
+    step(old_data_is_served_by_a_majority_and_closed_to_its_release(&release)).await;
+    step(an_old_text_index_is_rebuilt_once_all_nodes_are_upgraded(&mut release.cluster)).await;
+    release.check_data(&client(release.cluster.endpoints())).await;
+    release.check_backups().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn data_and_backups_of_the_third_release_open_whole() {
-    check_data_and_backups("bd79c76").await;
+    let _turn = turn().await;
+    let mut release = Release::unpack("bd79c76");
+    let client = formed(&mut release.cluster).await;
+    release.check_data(&client).await;
+    release.check_backups().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn data_and_backups_of_the_fourth_release_open_whole() {
-    check_data_and_backups("ea7ccefd").await;
+    let _turn = turn().await;
+    let mut release = Release::unpack("ea7ccefd");
+    release.cluster.nodes.iter_mut().for_each(|node| node.set_variable("PHOENIXMLDB_HOLD_GENERATION", "true"));
+    let client = formed(&mut release.cluster).await;
+    step(incomplete_indexes_are_unused_until_the_upgrade_has_rebuilt_them(&client)).await;
+    release.check_data(&client).await;
+    let restored = release.check_backups().await;
+    until("the restored indexes are used", || is_repaired(&restored.client)).await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn old_data_is_served_by_a_majority_and_closed_to_its_release() {
-    let _turn = turn().await;
-    let archive = Path::new(env!("CARGO_MANIFEST_DIR")).join("released/dd45701/data.tar.gz");
-    let folder = tempfile::tempdir().unwrap();
-    drop(ok(&Command::new("tar").arg("-xzf").arg(archive).arg("-C").arg(folder.path()).output().unwrap()));
-    let mut cluster = LocalCluster::combined(folder.path(), 3, LONG_TIMEOUTS).unwrap();
-    for node in &mut cluster.nodes[..2] {
-        node.set_arg("--cluster-id", "compat");
-        node.start().unwrap();
-    }
-    let client = client(cluster.endpoints());
+async fn old_data_is_served_by_a_majority_and_closed_to_its_release(release: &Release) {
+    let client = client(release.cluster.endpoints());
     until("a write succeeds", || async { client.put_document("orders", "new order.xml", "<order/>").await.is_ok() })
         .await;
-    let identity = std::fs::read_to_string(folder.path().join("node1/node.json")).unwrap();
+    client.delete_document("orders", "new order.xml", false).await.unwrap();
+    let identity = release.identity("node1");
     assert!(identity.contains(r#""generation": 11"#), "{identity}");
     until("the cluster reaches the baseline", || async {
         client.get_cluster().await.is_ok_and(|seen| seen.upgrade.is_some_and(|upgrade| upgrade.generation == 11))
@@ -165,34 +180,14 @@ async fn is_repaired(client: &Client) -> bool {
     check_repaired(client).await >= REPAIRED.len() - 1 && totals.state == "complete" && totals.unfit == Some(1)
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn incomplete_indexes_are_unused_until_the_upgrade_has_rebuilt_them() {
-    let _turn = turn().await;
-    let released = Path::new(env!("CARGO_MANIFEST_DIR")).join("released/ea7ccefd");
-    let folder = tempfile::tempdir().unwrap();
-    let archive = released.join("data.tar.gz");
-    drop(ok(&Command::new("tar").arg("-xzf").arg(archive).arg("-C").arg(folder.path()).output().unwrap()));
-    let mut cluster = LocalCluster::combined(folder.path(), 3, LONG_TIMEOUTS).unwrap();
-    for node in &mut cluster.nodes {
-        node.set_arg("--cluster-id", "compat");
-        node.set_variable("PHOENIXMLDB_HOLD_GENERATION", "true");
-    }
-    let client = formed(&mut cluster).await;
-    let at = cluster.endpoints();
-    assert_eq!(check_repaired(&client).await, 0);
+async fn incomplete_indexes_are_unused_until_the_upgrade_has_rebuilt_them(client: &Client) {
+    let at = client.nodes();
+    assert_eq!(check_repaired(client).await, 0);
     let plan = ok(&cli(&at, &["query", "--explain", REPAIRED[0].0]));
     assert!(plan.contains("will be rebuilt once the upgrade is finalized"), "{plan}");
 
     drop(ok(&cli(&at, &["finalize", "--yes"])));
-    until("the rebuilt indexes are used", || is_repaired(&client)).await;
-    until_copies_are_equal(&at).await;
-    drop(cluster);
-
-    let fresh = tempfile::tempdir().unwrap();
-    let (node, client) = single(fresh.path()).await;
-    let at = [node.client.clone()];
-    drop(ok(&cli(&at, &["restore", "--from", released.join("full.tar").to_str().unwrap()])));
-    until("the restored indexes are used", || is_repaired(&client)).await;
+    until("the rebuilt indexes are used", || is_repaired(client)).await;
 }
 
 /// Searches `books/large.xml`, which takes dozens of blocks. Its 12,000 paragraphs read "The runner number N was running
@@ -220,25 +215,17 @@ async fn check_searches(client: &Client, when: &str) {
     }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn an_old_text_index_is_rebuilt_once_all_nodes_are_upgraded() {
-    let _turn = turn().await;
-    let archive = Path::new(env!("CARGO_MANIFEST_DIR")).join("released/dd45701/data.tar.gz");
-    let folder = tempfile::tempdir().unwrap();
-    drop(ok(&Command::new("tar").arg("-xzf").arg(archive).arg("-C").arg(folder.path()).output().unwrap()));
-    let mut cluster = LocalCluster::combined(folder.path(), 3, LONG_TIMEOUTS).unwrap();
-    cluster.nodes.iter_mut().for_each(|node| node.set_arg("--cluster-id", "compat"));
+async fn an_old_text_index_is_rebuilt_once_all_nodes_are_upgraded(cluster: &mut LocalCluster) {
     let index = async |client: &Client| client.list_indexes("books").await.unwrap().remove(0);
 
     // While the third node is down, the cluster cannot know that it has been upgraded, and leaves the index alone.
-    cluster.nodes[..2].iter_mut().for_each(|node| node.start().unwrap());
     let majority = client(cluster.endpoints()[..2].to_vec());
     until("two nodes answer queries", || async { majority.query("count(collection('books'))").await.is_ok() }).await;
     check_searches(&majority, "before the rebuild").await;
     let released = index(&majority).await;
     assert_eq!((released.definition.as_str(), released.version), ("p as text in en", 1));
 
-    let all = formed(&mut cluster).await;
+    let all = formed(cluster).await;
     until("searches use the index", || async {
         let result = all.query("collection('books')//p[. contains text 'changed']/string(@n)").await.unwrap();
         assert_eq!(Vec::from_iter(result.items.iter().map(|item| item.text.as_str())), ["7000"]);

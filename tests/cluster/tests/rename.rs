@@ -3,7 +3,7 @@
 use phoenixmldb_client::documents::{PutOptions, ReadOptions};
 use phoenixmldb_client::v1::ContainerOptions;
 use phoenixmldb_client::{Client, Code, TransactionOptions};
-use phoenixmldb_cluster_tests::{cli, ok, single, stored};
+use phoenixmldb_cluster_tests::{cli, ok, single_with, stored, turn};
 use rand::rngs::SmallRng;
 use rand::{Rng, SeedableRng};
 
@@ -36,9 +36,10 @@ async fn a_download_outlasts_a_rename(client: &Client) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn containers_swap_their_names_between_a_full_and_an_incremental_backup() {
+async fn containers_swap_names_between_a_full_and_an_incremental_backup() {
+    let _turn = turn().await;
     let folder = tempfile::tempdir().unwrap();
-    let (node, client) = single(folder.path()).await;
+    let (node, client) = single_with(folder.path(), &["--shards", "3"]).await;
     let at = [node.client.clone()];
     let [full, changes] = ["full.tar", "changes.tar"].map(|name| folder.path().join(name).display().to_string());
     for (name, path) in [("plain", ""), ("keyed", "/order/customer")] {
@@ -71,7 +72,7 @@ async fn containers_swap_their_names_between_a_full_and_an_incremental_backup() 
     drop(ok(&cli(&at, &["backup", "--to", &changes, "--since", &full])));
 
     let other_folder = tempfile::tempdir().unwrap();
-    let (empty, restored) = single(other_folder.path()).await;
+    let (empty, restored) = single_with(other_folder.path(), &["--shards", "2"]).await;
     drop(ok(&cli(std::slice::from_ref(&empty.client), &["restore", "--from", &changes, "--base", &full])));
     for client in [&client, &restored] {
         assert_orders(client, "plain").await;

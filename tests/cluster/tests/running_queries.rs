@@ -1,14 +1,11 @@
 //! Operators see the running queries of all nodes, and end them on all shards.
 
-#![allow(clippy::unwrap_used, clippy::print_stdout)] // a step that fails is a failed test; the test prints figures
-
 use phoenixmldb_client::v1::{ContainerOptions, RunningQuery};
 use phoenixmldb_client::{Client, ClientError, ClusterClientOptions, Code, PublicError, TransactionOptions};
 use phoenixmldb_cluster_tests::metrics::scrape;
 use phoenixmldb_cluster_tests::{LONG_TIMEOUTS, cli, formed, ok, on_two_shards, refused, stored, turn, until};
 use phoenixmldb_local::LocalCluster;
 use std::time::Duration;
-use tokio::time::Instant;
 
 /// Work for minutes, on the shards of the two documents.
 const ON_SHARDS: &str = "for $d in collection('c')\nreturn sum(for $i in 1 to 1000000000 return $i mod 7)";
@@ -42,7 +39,7 @@ fn refusal(error: ClientError) -> PublicError {
 async fn a_running_query_is_seen_from_every_node_and_ended_on_all_shards() {
     let _turn = turn().await;
     let folder = tempfile::tempdir().unwrap();
-    let mut cluster = LocalCluster::combined(folder.path(), 3, LONG_TIMEOUTS).unwrap();
+    let mut cluster = LocalCluster::combined(folder.path(), 3, &[LONG_TIMEOUTS, &["--shards", "3"]].concat()).unwrap();
     let client = formed(&mut cluster).await;
     client.create_container("c", ContainerOptions::default(), false).await.unwrap();
     let names = on_two_shards(&client, "c").await;
@@ -73,14 +70,11 @@ async fn a_running_query_is_seen_from_every_node_and_ended_on_all_shards() {
         assert!(row.starts_with(&seen.id) && row.contains(&query[..20]), "{table}");
         assert_eq!(table.lines().count(), 2, "a query takes one line: {table}");
 
-        let begun = Instant::now();
         assert_eq!(ok(&cli(&at[2..], &["kill", &seen.id])), format!("{} canceled\n", seen.id));
         let told = refusal(asks.await.unwrap().unwrap_err());
-        println!("{query:?}: its caller was told after {:?}", begun.elapsed());
         assert_eq!((told.code, told.message.as_str()), (Code::QueryKilled, "the query was killed by an operator"));
         assert!(told.help.contains("contact the cluster operator"), "{}", told.help);
         until("the shards have stopped", idle).await;
-        println!("{query:?}: all work had ended after {:?}", begun.elapsed());
         // Repeating it is no error.
         ok(&cli(&at[2..], &["kill", &seen.id])).clear();
     }

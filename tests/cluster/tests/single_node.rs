@@ -3,7 +3,9 @@
 use phoenixmldb_client::documents::{ListOptions, PutOptions};
 use phoenixmldb_client::v1::{Consistency, ContainerOptions, ListDocumentsResponse};
 use phoenixmldb_client::{Client, Code};
-use phoenixmldb_cluster_tests::{cli, healthy, ok, refused, single, skipped, turn};
+use phoenixmldb_cluster_tests::{cli, healthy, left_to_ci, ok, refused, single, skipped, turn};
+use phoenixmldb_local::LocalNode;
+use std::path::Path;
 use std::process::Command;
 
 /// Later pages of a list show the moment of the first page, and so does a list at its timestamp.
@@ -106,7 +108,7 @@ async fn documents_survive_a_restart_unchanged() {
 async fn the_command_line_handles_documents_and_errors() {
     let _turn = turn().await;
     let folder = tempfile::tempdir().unwrap();
-    let (node, _) = single(folder.path()).await;
+    let (mut node, _) = single(folder.path()).await;
     let at = [node.client.clone()];
     let file = folder.path().join("a.xml");
     std::fs::write(&file, "<a>1</a>").unwrap();
@@ -128,13 +130,19 @@ async fn the_command_line_handles_documents_and_errors() {
     assert_eq!(refused(&cli(&at, &["get", "orders", "a.xml"])).0, 1);
     let (code, error) = refused(&cli(&at, &["container", "create", "bad name"]));
     assert_eq!(code, 2, "{error}");
-    let (code, error) = refused(&cli(&["127.0.0.1:1".to_owned()], &["status"]));
+
+    a_folder_or_port_in_use_is_refused(&node, folder.path());
+    node.stop().unwrap();
+    let (code, error) = refused(&cli(&at, &["status"]));
     assert_eq!(code, 6);
-    assert!(error.contains("127.0.0.1:1") && error.contains("--endpoint"), "{error}");
+    assert!(error.contains(&node.client) && error.contains("--endpoint"), "{error}");
 }
 
 #[test]
 fn a_full_disk_is_named_with_the_system_error() {
+    if left_to_ci("root") {
+        return;
+    }
     let folder = tempfile::tempdir().unwrap();
     let data = folder.path().join("data");
     std::fs::create_dir(&data).unwrap();
@@ -156,20 +164,16 @@ fn a_full_disk_is_named_with_the_system_error() {
     assert!(text.contains(&why), "{text}");
 }
 
-#[tokio::test]
-async fn a_folder_or_port_in_use_is_refused() {
-    let _turn = turn().await;
-    let folder = tempfile::tempdir().unwrap();
-    let (node, _) = single(folder.path()).await;
+fn a_folder_or_port_in_use_is_refused(node: &LocalNode, folder: &Path) {
     let server = phoenixmldb_local::sibling("phoenixmldb-server").unwrap();
-    let data = folder.path().join("local");
+    let data = folder.join("local");
     let run = |data: &str, port: &str| Command::new(&server).args(["--data", data, "--port", port]).output().unwrap();
     let output = run(data.to_str().unwrap(), "0");
     let text = String::from_utf8_lossy(&output.stderr).into_owned();
     assert_eq!(output.status.code(), Some(1));
     assert!(text.contains(&format!("in use by pid {}", node.pid().unwrap())), "{text}");
     let port = node.client.rsplit_once(':').unwrap().1.to_owned();
-    let output = run(folder.path().join("other").to_str().unwrap(), &port);
+    let output = run(folder.join("other").to_str().unwrap(), &port);
     let text = String::from_utf8_lossy(&output.stderr).into_owned();
     assert_eq!(output.status.code(), Some(1));
     assert!(text.contains(&format!("port {port} is already in use")), "{text}");

@@ -5,7 +5,7 @@
 use phoenixmldb_client::Client;
 use phoenixmldb_client::v1::ContainerOptions;
 use phoenixmldb_cluster_tests::metrics::scrape;
-use phoenixmldb_cluster_tests::{client_without_retries, healthy, skipped, turn, until};
+use phoenixmldb_cluster_tests::{client_without_retries, healthy, left_to_ci, skipped, turn, until};
 use phoenixmldb_local::{LocalNode, free_ports, sibling};
 use phoenixmldb_types::Code;
 use std::os::unix::fs::PermissionsExt;
@@ -18,6 +18,9 @@ const MEMORY_MIB: u64 = 384;
 
 /// A node that reads [`MEMORY_MIB`] as the memory of its machine. Nothing but the node itself enforces it.
 async fn small_node(folder: &Path) -> Option<(LocalNode, Client)> {
+    if left_to_ci("root") {
+        return None;
+    }
     if !Command::new("unshare").args(["-m", "true"]).output().is_ok_and(|output| output.status.success()) {
         skipped("a mount namespace needs root");
         return None;

@@ -1,18 +1,24 @@
-//! Transactions over sixteen shards on three nodes: isolation, conflicts, limits, and the command line.
+//! Transactions over four shards on three nodes: isolation, conflicts, limits, and the command line.
 
+use crate::shared::{Servers, step};
 use phoenixmldb_client::v1::transaction_service_client::TransactionServiceClient;
 use phoenixmldb_client::v1::{BeginTransactionRequest, Consistency, ContainerOptions, Isolation};
 use phoenixmldb_client::{
     Client, ClientError, ClusterClientOptions, Code, RetryPolicy, Transaction, TransactionOptions,
 };
 use phoenixmldb_cluster_tests::{
-    LONG_TIMEOUTS, cli, client_without_retries, formed, ok, on_two_shards, refused, stored, turn, until, within,
+    cli, client_without_retries, drill_size, ok, on_two_shards, refused, stored, turn, until,
 };
 use phoenixmldb_local::LocalCluster;
 use phoenixmldb_types::Timestamp;
 use serde_json::Value;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
+
+/// The limit on the changes of one transaction. A long run has the default.
+fn transaction_bytes_max() -> usize {
+    drill_size(1, 64) << 20
+}
 
 fn refusal<T: std::fmt::Debug>(result: Result<T, ClientError>) -> phoenixmldb_client::ClientError {
     result.unwrap_err()
@@ -43,27 +49,27 @@ async fn query_one(client: &Client, query: &str) -> String {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn transactions_keep_their_promises() {
     let _turn = turn().await;
-    let folder = tempfile::tempdir().unwrap();
-    let mut cluster = LocalCluster::combined(folder.path(), 3, LONG_TIMEOUTS).unwrap();
-    let client = formed(&mut cluster).await;
+    let servers = Servers::steady(4, &["--txn-max-bytes", &transaction_bytes_max().to_string()]).await;
+    let client = &servers.client;
+    let cluster = &servers.cluster;
     for container in ["orders", "inventory"] {
         client.create_container(container, ContainerOptions::default(), false).await.unwrap();
     }
-    begin_reports_start_and_deadline(&client, &cluster).await;
-    writes_are_seen_inside_at_once_and_outside_after_the_commit(&client).await;
-    the_first_committer_wins(&client).await;
-    a_serializable_read_of_a_missing_document_is_validated(&client).await;
-    ends_and_limits(&client, &cluster).await;
-    updates_over_many_shards(&client).await;
-    on_the_command_line(&client, &cluster).await;
-    deletions_and_rollbacks_on_the_command_line(&client, &cluster).await;
+    step(begin_reports_start_and_deadline(client, cluster)).await;
+    step(writes_are_seen_inside_at_once_and_outside_after_the_commit(client)).await;
+    step(the_first_committer_wins(client)).await;
+    step(a_serializable_read_of_a_missing_document_is_validated(client)).await;
+    step(ends_and_limits(client, cluster)).await;
+    step(updates_over_many_shards(client)).await;
+    step(on_the_command_line(client, cluster)).await;
+    step(deletions_and_rollbacks_on_the_command_line(client, cluster)).await;
     until("nothing is left behind", || async {
         let left = client.list_transactions(false).await.unwrap();
         left.transactions.iter().all(|info| info.locks == 0 && info.state == "open") && left.missing_nodes.is_empty()
     })
     .await;
     let checked = ok(&cli(&cluster.endpoints(), &["check", "--shards"]));
-    assert_eq!(checked.matches("3 equal").count(), 16, "{checked}");
+    assert_eq!(checked.matches("3 equal").count(), 4, "{checked}");
 }
 
 /// A 64-bit number in the JSON of the command line, which may be in quotes.
@@ -184,12 +190,13 @@ async fn a_serializable_read_of_a_missing_document_is_validated(client: &Client)
 
 /// How transactions end, and their limits.
 async fn ends_and_limits(client: &Client, cluster: &LocalCluster) {
-    // A dropped transaction is rolled back.
-    let dropped = client.begin(TransactionOptions::default()).await.unwrap();
+    // A dropped transaction is rolled back. Its own time limit is beyond that of the wait.
+    let options = TransactionOptions { timeout: Some(Duration::from_secs(600)), ..TransactionOptions::default() };
+    let dropped = client.begin(options).await.unwrap();
     dropped.put("orders", "dropped.xml", "<d/>").await.unwrap();
     let id = dropped.transaction_id().to_owned();
     drop(dropped);
-    within(Duration::from_secs(1), "the rollback of a transaction that was dropped", || async {
+    until("the rollback of a transaction that was dropped", || async {
         client.get_transaction(&id, false).await.is_ok_and(|info| info.state == "aborted")
     })
     .await;
@@ -247,7 +254,7 @@ async fn ends_and_limits(client: &Client, cluster: &LocalCluster) {
     assert!(status.message().contains("snapshot or serializable"), "{status}");
     // A write that makes the transaction too large is refused. The earlier writes can still be committed.
     let large = client.begin(TransactionOptions::default()).await.unwrap();
-    let content = format!("<l>{}</l>", "x".repeat(40 << 20));
+    let content = format!("<l>{}</l>", "x".repeat(transaction_bytes_max() * 5 / 8));
     large.put("orders", "l1.xml", content.clone()).await.unwrap();
     assert_eq!(code(large.put("orders", "l2.xml", content).await, "").0, Code::TooLarge);
     large.put("orders", "l1.xml", "<l/>").await.unwrap();

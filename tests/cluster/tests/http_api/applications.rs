@@ -2,6 +2,7 @@
 
 use super::{Api, JSON, expect, json, problem};
 use phoenixmldb_client::{Client, ClusterClientOptions, Credentials};
+use phoenixmldb_cluster_tests::drill_size;
 use phoenixmldb_cluster_tests::http::{Page, Request};
 use phoenixmldb_cluster_tests::secrets::PASSWORD;
 use serde_json::{Value, json};
@@ -140,6 +141,11 @@ async fn resource_functions_control_their_responses(api: &Api) {
     problem(500, "must be a single item", api.send("GET /app/pair/f").await);
 }
 
+/// After the first version, each node deploys at least one.
+fn last_version() -> u32 {
+    1 + u32::try_from(drill_size(3, 6)).unwrap()
+}
+
 async fn redeploying_fails_no_request_and_mixes_no_versions(nodes: &[Api]) {
     let is_done = AtomicBool::new(false);
     let visit = async |api: &Api| {
@@ -150,7 +156,7 @@ async fn redeploying_fails_no_request_and_mixes_no_versions(nodes: &[Api]) {
         }
     };
     let redeploy = async {
-        for version in 2..8 {
+        for version in 2..=last_version() {
             expect(200, deployment(&nodes[version as usize % nodes.len()], "", &files(version)).send().await);
             for api in nodes {
                 assert_eq!(api.send("GET /app/site/").await.body, format!("{version}\n{version}"));
@@ -186,10 +192,10 @@ async fn a_visitor_reaches_the_public_site_and_nothing_else(api: &Api) {
     // Whoever deployed it on the open cluster has not shown that they hold the role.
     problem(500, "could not answer", api.send("GET /app/site/").await);
     problem(500, "has not been approved", send(&member, api.request("GET /app/site/")).await);
-    problem(403, "needs the role site", send(&coder, deployment(api, "", &files(7))).await);
-    assert_eq!(changes(send(&deployer, deployment(api, "", &files(7))).await), ["change settings site"]);
+    problem(403, "needs the role site", send(&coder, deployment(api, "", &files(last_version()))).await);
+    assert_eq!(changes(send(&deployer, deployment(api, "", &files(last_version()))).await), ["change settings site"]);
 
-    assert_eq!(expect(200, api.send("GET /app/site/").await).body, "7\n7");
+    assert_eq!(expect(200, api.send("GET /app/site/").await).body, format!("{0}\n{0}", last_version()));
     expect(200, api.send("GET /app/site/static/site.css").await);
     expect(404, api.send("GET /app/site/missing").await);
     assert_eq!(api.send("GET /app/site/files/img/dot.gif").await.body, "GIF89a");

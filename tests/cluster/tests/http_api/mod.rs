@@ -21,13 +21,16 @@ mod validation;
 mod visitors;
 
 use phoenixmldb_cluster_tests::http::{self, Page, Request};
-use phoenixmldb_cluster_tests::{LONG_TIMEOUTS, formed, single, single_with, turn};
+use phoenixmldb_cluster_tests::{LONG_TIMEOUTS, formed, single_with, turn};
 use phoenixmldb_local::LocalCluster;
 use serde_json::Value;
 
 const JSON: &str = "application/json";
 const NDJSON: &str = "application/x-ndjson";
 const XQUERY: &str = "application/xquery";
+
+/// Every shard costs CPU time, even when idle.
+const FEW_SHARDS: &[&str] = &["--shards", "3"];
 
 /// The client port of one node.
 struct Api(String);
@@ -92,7 +95,7 @@ fn gzip(bytes: &[u8]) -> Vec<u8> {
 async fn documents_queries_and_endpoints_work_over_http() {
     let _turn = turn().await;
     let folder = tempfile::tempdir().unwrap();
-    let (node, _) = single(folder.path()).await;
+    let (node, client) = single_with(folder.path(), FEW_SHARDS).await;
     let api = Api(node.client.clone());
     every_documented_operation_is_routed(&api).await;
     documents::check(&api).await;
@@ -101,13 +104,14 @@ async fn documents_queries_and_endpoints_work_over_http() {
     Box::pin(numbers::check(&api)).await;
     Box::pin(completeness::check(&api)).await;
     Box::pin(changes::check(&api)).await;
+    Box::pin(namespaces::check(&api, &client)).await;
 }
 
 #[tokio::test]
 async fn bad_and_cross_site_requests_are_rejected_and_store_nothing() {
     let _turn = turn().await;
     let folder = tempfile::tempdir().unwrap();
-    let (node, _) = single_with(folder.path(), browsers::FLAGS).await;
+    let (node, _) = single_with(folder.path(), &[FEW_SHARDS, browsers::FLAGS].concat()).await;
     let api = Api(node.client.clone());
     bad_input::check(&api).await;
     browsers::check(&api).await;
@@ -119,7 +123,7 @@ async fn bad_and_cross_site_requests_are_rejected_and_store_nothing() {
 async fn every_role_gets_the_same_verdict_over_http_as_over_grpc() {
     let _turn = turn().await;
     let folder = tempfile::tempdir().unwrap();
-    let (node, open) = single(folder.path()).await;
+    let (node, open) = single_with(folder.path(), FEW_SHARDS).await;
     Box::pin(roles::check(&Api(node.client.clone()), &open)).await;
 }
 
@@ -127,7 +131,7 @@ async fn every_role_gets_the_same_verdict_over_http_as_over_grpc() {
 async fn each_visitor_gets_an_intact_response_of_their_own() {
     let _turn = turn().await;
     let folder = tempfile::tempdir().unwrap();
-    let (node, open) = single(folder.path()).await;
+    let (node, open) = single_with(folder.path(), FEW_SHARDS).await;
     Box::pin(visitors::check(&Api(node.client.clone()), &open)).await;
 }
 
@@ -135,7 +139,7 @@ async fn each_visitor_gets_an_intact_response_of_their_own() {
 async fn transactions_retries_and_applications_work_through_any_node() {
     let _turn = turn().await;
     let folder = tempfile::tempdir().unwrap();
-    let mut cluster = LocalCluster::combined(folder.path(), 3, &[LONG_TIMEOUTS, &["--shards", "4"]].concat()).unwrap();
+    let mut cluster = LocalCluster::combined(folder.path(), 3, &[LONG_TIMEOUTS, FEW_SHARDS].concat()).unwrap();
     formed(&mut cluster).await;
     let nodes: Vec<Api> = cluster.endpoints().into_iter().map(Api).collect();
     transactions::check(&nodes).await;
@@ -148,7 +152,7 @@ async fn transactions_retries_and_applications_work_through_any_node() {
 async fn stylesheets_run_with_the_snapshot_and_the_permissions_of_their_caller() {
     let _turn = turn().await;
     let folder = tempfile::tempdir().unwrap();
-    let mut cluster = LocalCluster::combined(folder.path(), 3, &[LONG_TIMEOUTS, &["--shards", "4"]].concat()).unwrap();
+    let mut cluster = LocalCluster::combined(folder.path(), 3, &[LONG_TIMEOUTS, FEW_SHARDS].concat()).unwrap();
     let client = formed(&mut cluster).await;
     let nodes: Vec<Api> = cluster.endpoints().into_iter().map(Api).collect();
     transform::check(&nodes, &client).await;

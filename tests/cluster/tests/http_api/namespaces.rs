@@ -1,20 +1,16 @@
 //! The default namespaces of containers, in queries and index definitions.
 
 use super::{Api, JSON, expect, json, problem};
+use phoenixmldb_client::Client;
 use phoenixmldb_client::v1::QueryOptions;
 use phoenixmldb_cluster_tests::secrets::refusal;
-use phoenixmldb_cluster_tests::{cli, ok, single, turn};
+use phoenixmldb_cluster_tests::{cli, ok};
 
 const STYLESHEET: &str = "<r xsl:version='3.0' xmlns:xsl='http://www.w3.org/1999/XSL/Transform'>\
                           <xsl:value-of select=\".[collection('b')]\"/></r>";
 
-#[tokio::test(flavor = "multi_thread")]
-async fn queries_and_indexes_use_the_namespaces_of_their_containers() {
-    let _turn = turn().await;
-    let folder = tempfile::tempdir().unwrap();
-    let (node, client) = single(folder.path()).await;
-    let api = Api(node.client.clone());
-    let run = |line: &str| ok(&cli(std::slice::from_ref(&node.client), &Vec::from_iter(line.split(' '))));
+pub(super) async fn check(api: &Api, client: &Client) {
+    let run = |line: &str| ok(&cli(std::slice::from_ref(&api.0), &Vec::from_iter(line.split(' '))));
     let ask = async |container: &str, query: &str| {
         let options = QueryOptions { default_container: container.into(), ..QueryOptions::default() };
         let result = Box::pin(client.query_with(query, Vec::new(), options)).await;

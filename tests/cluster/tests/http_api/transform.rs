@@ -3,7 +3,7 @@
 use super::{Api, JSON, expect, json, problem};
 use phoenixmldb_client::{Client, ClusterClientOptions, Credentials};
 use phoenixmldb_cluster_tests::secrets::PASSWORD;
-use phoenixmldb_cluster_tests::{cli, ok, refused, single, turn};
+use phoenixmldb_cluster_tests::{cli, ok, refused};
 use serde_json::json;
 
 const SOURCE: &str = "GET /v1/containers/texts/documents/b.xml";
@@ -43,6 +43,7 @@ pub(super) async fn check(nodes: &[Api], open: &Client) {
     expect(201, api.put(&format!("{texts}/more/logo?binary=true"), "GIF89a").await);
     Box::pin(a_response_follows_the_output_declaration(api)).await;
     Box::pin(messages_and_dead_links_are_reported(api)).await;
+    Box::pin(a_stylesheet_sees_a_collection_in_name_order(api)).await;
     Box::pin(errors_name_their_cause(api)).await;
     Box::pin(the_nearest_catalog_maps_an_import(api)).await;
     Box::pin(each_caller_runs_the_modules_of_its_snapshot(api, &nodes[1])).await;
@@ -228,17 +229,12 @@ async fn a_cached_stylesheet_needs_permission_for_every_module(api: &Api, open: 
     }
 }
 
-#[tokio::test]
-async fn a_stylesheet_sees_a_collection_in_name_order() {
-    let _turn = turn().await;
-    let folder = tempfile::tempdir().unwrap();
-    let (node, _) = single(folder.path()).await;
-    let api = &Api(node.client.clone());
-    let texts = api.container("texts").await;
+async fn a_stylesheet_sees_a_collection_in_name_order(api: &Api) {
+    let chapters = api.container("chapters").await;
     for name in ["a", "b", "c"] {
-        expect(201, api.put(&format!("{texts}/{name}.xml"), format!("<t>{name}</t>")).await);
+        expect(201, api.put(&format!("{chapters}/{name}.xml"), format!("<t>{name}</t>")).await);
     }
-    store(api, "texts", "contents.xsl", &writing("{collection('texts')/t}")).await;
+    store(api, "chapters", "contents.xsl", &writing("{collection('chapters')/t}")).await;
     // The source is read first, and the planner does not see the collection.
-    assert_eq!(body(api, &format!("{SOURCE}?transform=texts/contents.xsl")).await, "a b c");
+    assert_eq!(body(api, &format!("GET {chapters}/b.xml?transform=chapters/contents.xsl")).await, "a b c");
 }

@@ -1,11 +1,11 @@
 //! The schemas of a container hold on every write path and every node, and travel with its documents.
 
-use super::{Api, JSON, NDJSON, XQUERY, expect, json, problem};
+use super::{Api, FEW_SHARDS, JSON, NDJSON, XQUERY, expect, json, problem};
 use phoenixmldb_client::v1::RulesChange;
 use phoenixmldb_client::{Client, Code, TransactionOptions};
 use phoenixmldb_cluster_tests::http::Page;
 use phoenixmldb_cluster_tests::secrets::{PASSWORD, refusal, user};
-use phoenixmldb_cluster_tests::{LONG_TIMEOUTS, cli, formed, healthy, ok, refused, single, stored, turn};
+use phoenixmldb_cluster_tests::{LONG_TIMEOUTS, cli, formed, healthy, ok, refused, single_with, stored, turn};
 use phoenixmldb_local::LocalCluster;
 use serde_json::json;
 use std::process::Output;
@@ -136,7 +136,7 @@ async fn no_write_path_stores_an_invalid_document_even_after_a_restart() {
 async fn frozen_schemas_travel_with_backups_and_exports() {
     let _turn = turn().await;
     let folder = tempfile::tempdir().unwrap();
-    let (node, client) = single(folder.path()).await;
+    let (node, client) = single_with(folder.path(), FEW_SHARDS).await;
     let (at, api) = (std::slice::from_ref(&node.client), Api(node.client.clone()));
     store_schemas(&client).await;
     for schema in ["s/none.xsd", "s/invalid.xml", "order.xsd"] {
