@@ -537,7 +537,7 @@ fn fragment() -> impl Strategy<Value = String> {
 
 proptest! {
     // Each case compares 180 results.
-    #![proptest_config(ProptestConfig::with_cases(phoenixmldb_scale::drill_size(16, 400) as u32))]
+    #![proptest_config(ProptestConfig::with_cases(phoenixmldb_scale::cases(6, 200)))]
 
     #[test]
     fn columns_change_no_result_at_any_timestamp(

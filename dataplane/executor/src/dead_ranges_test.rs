@@ -56,7 +56,7 @@ fn a_later_reader_knows_the_finished_jobs_as_one_range() {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig::with_cases(16))]
+    #![proptest_config(ProptestConfig::with_cases(phoenixmldb_scale::cases(6, 64)))]
     #[test]
     fn readers_at_any_timestamp_see_the_jobs_that_return(steps in prop::collection::vec((0..20_usize, 0..4_usize), 40)) {
         let mut replica = drained_queue();

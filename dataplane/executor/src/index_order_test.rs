@@ -156,7 +156,7 @@ pub(crate) fn document() -> impl Strategy<Value = String> {
 
 proptest! {
     // Each case asks hundreds of queries.
-    #![proptest_config(ProptestConfig::with_cases(16))]
+    #![proptest_config(ProptestConfig::with_cases(phoenixmldb_scale::cases(4, 64)))]
 
     /// Documents are replaced and deleted, so that indexes have values which the reader does not see.
     #[test]

@@ -119,7 +119,7 @@ fn searches() -> Vec<String> {
 
 proptest! {
     // Each case runs hundreds of fragments over more documents than are looked up one by one.
-    #![proptest_config(ProptestConfig::with_cases(3))]
+    #![proptest_config(ProptestConfig::with_cases(phoenixmldb_scale::cases(1, 12)))]
 
     #[test]
     fn no_access_path_of_a_large_container_changes_a_result_at_any_timestamp(

@@ -165,7 +165,7 @@ fn a_short_deadline_neither_builds_a_projection_nor_keeps_others_from_it() {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig::with_cases(16))]
+    #![proptest_config(ProptestConfig::with_cases(phoenixmldb_scale::cases(4, 64)))]
 
     /// The first run builds the projection, later ones correct it by what has changed, and old timestamps see what was there.
     #[test]

@@ -111,7 +111,7 @@ fn writes() -> impl Strategy<Value = Vec<(usize, Option<String>)>> {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig::with_cases(24))]
+    #![proptest_config(ProptestConfig::with_cases(phoenixmldb_scale::cases(6, 96)))]
 
     #[test]
     fn positions_change_no_result_at_any_timestamp(

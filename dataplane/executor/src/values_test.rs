@@ -121,7 +121,7 @@ fn document() -> impl Strategy<Value = String> {
 
 proptest! {
     // Each case runs hundreds of fragments.
-    #![proptest_config(ProptestConfig::with_cases(16))]
+    #![proptest_config(ProptestConfig::with_cases(phoenixmldb_scale::cases(4, 64)))]
 
     #[test]
     fn indexes_and_cached_values_change_no_result_and_no_error(

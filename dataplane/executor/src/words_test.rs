@@ -79,7 +79,7 @@ fn document() -> impl Strategy<Value = String> {
 
 proptest! {
     // Each case runs more than a hundred fragments.
-    #![proptest_config(ProptestConfig { cases: 24, rng_seed: RngSeed::Fixed(34), ..ProptestConfig::default() })]
+    #![proptest_config(ProptestConfig { cases: phoenixmldb_scale::cases(8, 96), rng_seed: RngSeed::Fixed(34), ..ProptestConfig::default() })]
 
     #[test]
     fn searches_find_the_same_documents_with_and_without_an_index(
@@ -107,7 +107,7 @@ proptest! {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: 8, rng_seed: RngSeed::Fixed(71), ..ProptestConfig::default() })]
+    #![proptest_config(ProptestConfig { cases: phoenixmldb_scale::cases(4, 32), rng_seed: RngSeed::Fixed(71), ..ProptestConfig::default() })]
 
     #[test]
     fn columns_find_the_same_nodes_whichever_segments_lag_behind(

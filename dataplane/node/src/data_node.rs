@@ -45,7 +45,7 @@ use tonic::service::RoutesBuilder;
 pub struct DataNodeConfig {
     pub name: NodeName,
     pub cluster_id: ClusterId,
-    /// The data directory.
+    /// The data directory, for the scrub's record and for temporary files.
     pub data: PathBuf,
     /// Raft groups of this process; may hold the control group as well.
     pub groups: Arc<Groups>,

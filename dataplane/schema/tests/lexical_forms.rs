@@ -56,13 +56,15 @@ fn a_value_is_valid_exactly_if_it_can_be_cast() {
             ));
             let validator = compile(&schema, &[]).unwrap();
             let target = AtomicType::from_local_name(name).unwrap();
-            for value in variations(samples) {
+            for (number, value) in variations(samples).into_iter().enumerate() {
                 // Casts follow XML Schema 1.1, which has added this form.
                 let expected = value != "+INF"
                     && Atomic::string(value.as_str())
                         .castable_as(target, &|prefix| prefix.is_empty().then(|| "".into()));
                 let elements = ["plain", "union", "content"].map(|tag| format!("<{tag}>{value}</{tag}>"));
-                for document in elements.into_iter().chain([format!("<e a='{value}'/>")]) {
+                let documents = elements.into_iter().chain([format!("<e a='{value}'/>")]);
+                // An ordinary run tries each value in one of the four places, in turn.
+                for document in documents.cycle().skip(number % 4).take(phoenixmldb_scale::drill_size(1, 4)) {
                     if report(&validator, &document).unwrap().is_valid() != expected {
                         differences.push(format!("{name}: {document:?}, castable: {expected}"));
                     }

@@ -2,6 +2,7 @@
 
 use crate::schematron::asserting;
 use crate::support::{assert_like, compile, finds, rejected, report, sch, xsd};
+use phoenixmldb_scale::is_long_run;
 use phoenixmldb_schema::limits::{REASON_BYTES_MAX, VIOLATIONS_MAX};
 use phoenixmldb_schema::{Bundle, Language, Roots};
 
@@ -166,9 +167,12 @@ fn endless_schematron_rules_end() {
 
 #[test]
 fn an_endless_series_of_documents_is_rejected() {
+    // JSON Schemas are gathered level by level, so a tree reaches the limit much sooner than a chain.
+    let json =
+        if is_long_run() { r#"{"$ref": "NEXT"}"# } else { r#"{"allOf": [{"$ref": "NEXTa"}, {"$ref": "NEXTb"}]}"# };
     for (language, text) in [
         (Language::XmlSchema, xsd("<xs:include schemaLocation='NEXT'/>")),
-        (Language::JsonSchema, r#"{"$ref": "NEXT"}"#.to_owned()),
+        (Language::JsonSchema, json.to_owned()),
         (Language::Schematron, sch("xslt", "<include href='NEXT'/>")),
     ] {
         let mut names = 1_u32..;

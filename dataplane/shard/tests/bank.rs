@@ -148,7 +148,7 @@ fn run(steps: &[Step]) -> Result<(), TestCaseError> {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: 1_500, ..ProptestConfig::default() })]
+    #![proptest_config(ProptestConfig { cases: phoenixmldb_scale::cases(400, 6_000), ..ProptestConfig::default() })]
 
     #[test]
     fn the_total_is_the_same_at_every_timestamp(steps in prop::collection::vec(step(), 1..160)) {

@@ -209,7 +209,7 @@ fn check_transactions(world: &World) -> Result<(), TestCaseError> {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: 1_000, ..ProptestConfig::default() })]
+    #![proptest_config(ProptestConfig { cases: phoenixmldb_scale::cases(300, 4_000), ..ProptestConfig::default() })]
 
     #[test]
     fn snapshot_transactions_are_atomic_and_lose_no_update(steps in prop::collection::vec(step(), 1..120)) {

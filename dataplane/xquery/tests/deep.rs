@@ -153,7 +153,9 @@ const NESTED: [&str; 4] = [
 
 #[test]
 fn deeply_nested_values_are_usable() {
-    for nested in NESTED {
+    // At either depth, a recursion over the value overflows a thread's stack.
+    let depth = phoenixmldb_scale::drill_size(DEEP * 2 / 5, DEEP).to_string();
+    for nested in NESTED.map(|nested| nested.replace("100000", &depth)) {
         for use_of in [
             "count($v)",
             "data($v)",
@@ -190,6 +192,8 @@ fn deeply_nested_values_are_usable() {
 /// Nested calls whose innermost one fails. The error has to pass through all of them.
 #[test]
 fn errors_pass_through_calls_that_nest() {
+    // A call takes several frames, so even the smaller depth needs many times a thread's stack.
+    let deep_calls = phoenixmldb_scale::drill_size(DEEP / 8, DEEP);
     let codes = |query: &str, codes: &[&str]| match run(query) {
         Err(error) => assert!(codes.contains(&error.code.local.as_str()), "{query}: {error}"),
         Ok(result) => panic!("{query}: {}", &result[..result.len().min(60)]),
@@ -231,11 +235,11 @@ fn errors_pass_through_calls_that_nest() {
             codes(&calls(fails, 500), &[code]);
         }
         // The error itself, or that of the bound for stack or memory, if the calls exceed it first.
-        codes(&calls("error(xs:QName('my'), 'x', 1 to 3)", DEEP), &["my", "PXLM0005", "PXLM0004"]);
+        codes(&calls("error(xs:QName('my'), 'x', 1 to 3)", deep_calls), &["my", "PXLM0005", "PXLM0004"]);
         // Every level catches the error and raises it again.
         let again =
             step.replace("local:f($n - 1)", "(try { local:f($n - 1) } catch * { error($err:code, $err:description) })");
-        let query = calls("1 div 0", DEEP).replace(step, &again);
+        let query = calls("1 div 0", deep_calls).replace(step, &again);
         codes(&query, &["FOAR0001", "PXLM0005", "PXLM0004", "XPTY0004"]);
     }
     let calls = "declare function local:f($n) { if ($n <= 0) then 1 div 0 else 1 + local:f($n - 1) };";

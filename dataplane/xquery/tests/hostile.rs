@@ -12,7 +12,9 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 
 /// Number of calls of each function, and of pairs for each operator.
-const DRAWS: usize = 20;
+fn draws() -> usize {
+    phoenixmldb_scale::drill_size(6, 100)
+}
 
 const NUMBERS: &[&str] = &[
     "0",
@@ -219,7 +221,7 @@ fn functions_survive_every_argument() {
     let mut failed = Vec::new();
     for entry in FUNCTIONS.iter().flat_map(|file| file.iter()) {
         for arity in (0..=entry.params.len()).filter(|arity| entry.accepts(*arity)) {
-            let draws = if arity == 0 { 1 } else { DRAWS };
+            let draws = if arity == 0 { 1 } else { draws() };
             failed.extend((0..draws).filter_map(|_| survives(&call(&mut random, entry, arity))));
         }
     }
@@ -231,7 +233,7 @@ fn operators_survive_every_operand() {
     let mut random = Random(0xD1B5_4A32_D192_ED03);
     let mut failed = Vec::new();
     for operator in OPERATORS {
-        for _ in 0..DRAWS * 10 {
+        for _ in 0..draws() * 10 {
             let (a, b) = (random.any(), random.any());
             failed.extend(survives(&format!("({a}) {operator} ({b})")));
         }

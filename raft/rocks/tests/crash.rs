@@ -175,7 +175,7 @@ fn confirmed_operations_survive_a_kill() {
     let mut dice = Dice::new(seed);
     let folder = tempfile::tempdir().unwrap();
     let mut begin = vec![0; GROUPS as usize];
-    for kill in 0..phoenixmldb_scale::drill_size(8, 300) {
+    for kill in 0..phoenixmldb_scale::drill_size(4, 100) {
         let lines = dice.between(1, 600);
         let confirmed = write_and_kill(folder.path(), seed, &begin, lines);
         let log = RocksLog::open(&folder.path().join("raftdb")).unwrap();

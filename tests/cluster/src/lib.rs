@@ -33,7 +33,9 @@ pub mod secrets;
 mod slow_link;
 pub mod wall_clock;
 
-pub use phoenixmldb_scale::{drill_size, is_ci_run, is_long_run, left_to_ci, left_to_long, skipped};
+pub use phoenixmldb_scale::{
+    drill_size, is_ci_run, is_long_run, left_to_ci, left_to_long, skipped, too_slow_for_check,
+};
 
 use phoenixmldb_client::admin_v1::ClusterSnapshot;
 use phoenixmldb_client::v1::Consistency;
@@ -60,14 +62,14 @@ pub const SMALL_CLUSTER: &[&str] =
 
 /// Under `cargo test`, one permit for each cluster test that may run concurrently. More would starve elections of CPU
 /// time on a small machine. nextest runs each test in its own process, and `.config/nextest.toml` does the same there.
-const CONCURRENT_TESTS: u32 = 2;
+const CONCURRENT_TESTS: u32 = 3;
 static TURNS: Semaphore = Semaphore::const_new(CONCURRENT_TESTS as usize);
 
 /// The pauses between two checks of a condition grow, because a check often starts a process, and competes with what it waits for.
 const POLL_PAUSE_MIN: Duration = Duration::from_millis(20);
 const POLL_PAUSE_MAX: Duration = Duration::from_millis(250);
 
-/// Waits until the test may start its processes, next to those of another test.
+/// Waits until the test may start its processes, next to those of other tests.
 pub async fn turn() -> SemaphorePermit<'static> {
     TURNS.acquire().await.unwrap()
 }

@@ -78,7 +78,7 @@ fn released_server(version: &str) -> Option<PathBuf> {
         return None;
     }
     let directory =
-        std::env::var_os("PHOENIXMLDB_RELEASED_SERVERS").expect("./check --long builds the earlier releases");
+        std::env::var_os("PHOENIXMLDB_RELEASED_SERVERS").expect("./check --long upgrades provides the earlier releases");
     Some(PathBuf::from(directory).join(version).join("phoenixmldb-server"))
 }
 

@@ -1,6 +1,6 @@
 //! The differential test of the query planner: a generator of writes and queries, and a model that answers the queries
-//! with the engine alone. Neither does I/O. The drivers are the cluster test `generated_queries`, and this crate's
-//! test of the same name, whose shards are in memory. The test `saxon` checks the engine itself against Saxon-HE.
+//! with the engine alone. Neither does I/O. The drivers are the cluster test `query_model::applications`, and this crate's
+//! test `generated_queries`, whose shards are in memory. The test `saxon` checks the engine itself against Saxon-HE.
 
 #![allow(missing_docs)] // only our own tests import this crate
 

@@ -1,6 +1,7 @@
 //! Generated queries give the same result with and without the planner.
 
 use phoenixmldb_differential::{Generator, Model, Tally};
+use phoenixmldb_scale::drill_size;
 
 pub(crate) fn setting(name: &str, default: u64) -> u64 {
     std::env::var(name).map_or(default, |value| value.parse().unwrap())
@@ -8,13 +9,13 @@ pub(crate) fn setting(name: &str, default: u64) -> u64 {
 
 #[test]
 fn planned_queries_give_the_same_result_as_plain_evaluation() {
-    compare(setting("PHOENIXMLDB_QUERIES", 2_000), u64::MAX);
+    compare(setting("PHOENIXMLDB_QUERIES", drill_size(700, 20_000) as u64), u64::MAX);
 }
 
 #[test]
 fn results_do_not_depend_on_how_many_documents_fit_into_memory() {
     // About ten documents.
-    compare(setting("PHOENIXMLDB_QUERIES", 1_000), 8_000);
+    compare(setting("PHOENIXMLDB_QUERIES", drill_size(300, 10_000) as u64), 8_000);
 }
 
 fn compare(queries: u64, held_bytes_max: u64) {

@@ -38,6 +38,10 @@ def files(directory):
     return {str(path.relative_to(directory)) for path in directory.rglob("*") if path.is_file()}
 
 
+def test_the_checksum_file_matches(tarball):
+    run("sha256sum", "--check", f"{tarball.name}.sha256", cwd=tarball.parent)
+
+
 def test_the_manual_leads_to_a_first_result(tarball, tmp_path, capsys):
     (tmp_path / tarball.name).symlink_to(tarball)
     started = time.monotonic()

@@ -14,7 +14,8 @@ pub fn is_long_run() -> bool {
     is_set("PHOENIXMLDB_LONG")
 }
 
-/// Whether `PHOENIXMLDB_CI=1`, or a long run, asks for the tests that need root, Docker or the programs of other projects.
+/// Whether `PHOENIXMLDB_CI=1`, or a long run, asks for the tests that need root, Docker or the programs of other projects, and
+/// for the costliest others.
 #[must_use]
 pub fn is_ci_run() -> bool {
     is_set("PHOENIXMLDB_CI") || is_long_run()
@@ -29,6 +30,12 @@ pub fn drill_size(short: usize, long: usize) -> usize {
     let percent: usize = std::env::var("PHOENIXMLDB_DRILL_PERCENT")
         .map_or(100, |given| given.parse().expect("PHOENIXMLDB_DRILL_PERCENT is a whole number"));
     short.max(long * percent / 100)
+}
+
+/// [`drill_size`] for the cases of a property test.
+#[must_use]
+pub fn cases(short: u32, long: u32) -> u32 {
+    u32::try_from(drill_size(short as usize, long as usize)).unwrap_or(u32::MAX)
 }
 
 /// Reports that the current test does not run, so that `./check` counts it as skipped.
@@ -51,6 +58,12 @@ pub fn left_to_ci(needs: &str) -> bool {
         skipped(&format!("needs {needs}; run ./check --ci"));
     }
     is_left
+}
+
+/// The same for a costly test whose guarantee a cheaper one also covers in `./check`.
+#[must_use]
+pub fn too_slow_for_check() -> bool {
+    left_to_ci("more time")
 }
 
 /// Skips a test that belongs to a part of the long check, unless this is a long run. Returns whether it did.

@@ -111,7 +111,7 @@ impl Model {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: 400, ..ProptestConfig::default() })]
+    #![proptest_config(ProptestConfig { cases: phoenixmldb_scale::cases(100, 2_000), ..ProptestConfig::default() })]
 
     #[test]
     fn any_commands_keep_the_rules_of_the_state(commands in prop::collection::vec(any_command(), 0..80), restart in 0_usize..80) {

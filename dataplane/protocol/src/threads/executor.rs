@@ -8,7 +8,7 @@ pub type Work = Box<dyn FnOnce() + Send>;
 
 /// Runs the blocking work of a runtime instead of the process's threads.
 pub trait Executor: Send + Sync {
-    /// Queues the work.
+    /// Runs the work later, because the caller may hold a lock that it needs.
     fn spawn(&self, work: Work);
 
     /// Starts the work at once, because the caller may block until it has begun.

@@ -1,4 +1,4 @@
-//! Scenarios of protocols and their time limits: real nodes on simulated time, without random faults.
+//! Real nodes on simulated time: scripted scenarios of protocols and their time limits, and in `seeds` random faults.
 
 #![allow(clippy::unwrap_used)] // a step that fails is a failed test
 
@@ -28,6 +28,7 @@ mod queries;
 mod quorum_loss;
 mod rebalance;
 mod replica_moves;
+mod seeds;
 mod splits;
 mod timeouts;
 mod transactions;
