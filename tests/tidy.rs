@@ -285,7 +285,10 @@ fn every_integration_test_file_is_part_of_its_binary() {
 /// `alone()` cannot exclude tests in other processes, so nextest has to be told.
 #[test]
 fn nextest_isolates_the_cluster_tests_that_must_run_alone() {
-    let calls_alone = |path: &&PathBuf| fs::read_to_string(path).unwrap().contains("alone().await");
+    let calls_alone = |path: &&PathBuf| {
+        let text = fs::read_to_string(path).unwrap();
+        text.contains("alone().await") || text.contains("alone_if_long().await")
+    };
     let sources = files(".rs");
     let modules: BTreeSet<String> = sources
         .iter()

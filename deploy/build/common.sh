@@ -7,7 +7,7 @@
 export PHOENIXMLDB_CACHE="${PHOENIXMLDB_CACHE:-$HOME/.cache/phoenixmldb}"
 export CARGO_TARGET_DIR="${CARGO_TARGET_DIR:-$PHOENIXMLDB_CACHE/target}"
 export PATH="$PATH:$PHOENIXMLDB_CACHE/tools/bin:$PHOENIXMLDB_CACHE/promtool/usr/bin"
-# The packages that tests are built from. Only ./check --long compiles the benchmarks.
+# The packages that tests are built from. Only ./check --long builds compiles the benchmarks.
 TESTED_PACKAGES=(--workspace --exclude phoenixmldb-bench --exclude phoenixmldb-bench-xquery)
 . deploy/build/shipped.sh
 
@@ -61,7 +61,11 @@ need_rocksdb() {
     export ROCKSDB_LIB_DIR="$lib" ROCKSDB_STATIC=1
 }
 
-prepare_build() { [ "${prepared_profile:-}" = "$1" ] || { need_tools && need_rocksdb "$1" && prepared_profile=$1; }; }
+prepare_build() {
+    # Cargo does not rebuild anything when the wrapper changes.
+    [ "$1" != dev ] || export RUSTC_WRAPPER=${RUSTC_WRAPPER:-$PWD/deploy/build/rustc-wrapper.sh}
+    [ "${prepared_profile:-}" = "$1" ] || { need_tools && need_rocksdb "$1" && prepared_profile=$1; }
+}
 
 has_nextest() { command -v cargo-nextest >/dev/null; }
 
@@ -117,6 +121,9 @@ need_test_tools() {
 # Builds targets in the dev profile. Selecting a test makes cargo enable the features of development dependencies, so
 # that binaries and tests share one build of every dependency. Needs `prepare_build dev`.
 build_dev() { cargo build "${TESTED_PACKAGES[@]}" --test tidy "$@" >&2; }
+
+# Unlike --all-targets, this does not compile a second copy of each library and binary as a benchmark.
+build_tests() { build_dev --bins --tests --examples "$@"; }
 
 # Builds the shipped binaries, and nothing else, in this profile.
 build_binaries() {
