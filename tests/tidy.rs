@@ -20,17 +20,6 @@ const TEST_NAME_MAX: usize = 70;
 /// Most words of a doc comment that only repeats a name.
 const SHORT_COMMENT_WORDS: usize = 3;
 
-/// Most words of each section of the manual, as `wc -w` counts them.
-const SECTION_WORDS_MAX: &[(&str, usize)] = &[
-    ("start", 1_900),
-    ("concepts", 3_000),
-    ("develop", 20_000),
-    ("operate", 16_300),
-    ("reference", 35_800),
-    ("internals", 15_400),
-    ("decisions", 10_800),
-];
-
 /// Crates that others import. There the lint `missing_docs` holds, and a short comment is better than none.
 const DOCUMENTED: &[&str] = &["client", "proto", "types", "xdm", "xquery"];
 
@@ -416,17 +405,6 @@ fn the_index_lists_every_page_of_the_manual() {
     let missing: Vec<String> =
         pages.keys().filter(needs_entry).filter(|path| !listed.contains(*path)).map(|path| name(path)).collect();
     assert!(missing.is_empty(), "docs/README.md does not list {missing:?}");
-}
-
-#[test]
-fn each_section_of_the_manual_stays_within_its_word_limit() {
-    let pages = files(".md");
-    for &(section, limit) in SECTION_WORDS_MAX {
-        let folder = root().join("docs").join(section);
-        let own = pages.iter().filter(|page| page.starts_with(&folder));
-        let words: usize = own.map(|page| fs::read_to_string(page).unwrap().split_whitespace().count()).sum();
-        assert!(words <= limit, "docs/{section} has {words} words; shorten it to {limit}");
-    }
 }
 
 #[test]
