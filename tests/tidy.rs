@@ -273,6 +273,16 @@ fn every_integration_test_file_is_part_of_its_binary() {
 
 /// `alone()` cannot exclude tests in other processes, so nextest has to be told.
 #[test]
+fn every_test_that_is_left_to_ci_exists() {
+    let sources: Vec<String> = files(".rs").iter().map(|path| fs::read_to_string(path).unwrap()).collect();
+    let list = fs::read_to_string(root().join("tests/scale/ci-only.txt")).unwrap();
+    for test in list.lines().filter(|line| !line.is_empty() && !line.starts_with('#')) {
+        let declaration = format!("fn {}(", test.rsplit("::").next().unwrap());
+        assert!(sources.iter().any(|source| source.contains(&declaration)), "tests/scale/ci-only.txt names {test}");
+    }
+}
+
+#[test]
 fn nextest_isolates_the_cluster_tests_that_must_run_alone() {
     let calls_alone = |path: &&PathBuf| {
         let text = fs::read_to_string(path).unwrap();

@@ -9,12 +9,12 @@ export PHOENIXMLDB_TEST_TIMES
 times_report=target/test-times.txt
 
 # Name, budget in CPU seconds on a 2.0 GHz Xeon, and the packages of each group. A test counts for the first group that matches.
-# Together, the budgets fill two cores for 15 minutes.
-groups='compiling 560 ^build$
-cluster 600 ^phoenixmldb-cluster-tests
-simulation 300 ^phoenixmldb-(sim|raft)
+# Together, the budgets are what two cores manage in 15 minutes.
+groups='compiling 600 ^build$
+cluster 470 ^phoenixmldb-cluster-tests
+simulation 250 ^phoenixmldb-(sim|raft)
 query-engine 200 ^phoenixmldb-(columns|conformance|differential|executor|schema|xdm|xquery)
-other 140 .'
+other 180 .'
 
 # Runs a command, and copies both of its output streams to the log without merging them. Needs `pipefail`.
 record() { { "$@" 2>&1 >&3 3>&- | tee -a "$test_log" >&2 3>&-; } 3>&1 | tee -a "$test_log"; }
@@ -71,7 +71,7 @@ summarize() {
     local verdict=PASSED
     [ "$1" = 0 ] || verdict=FAILED
     echo
-    sed -nE 's/.*SKIPPED /  skipped    /p
+    sed -nE 's/.*SKIPPED |^FILTERED /  skipped    /p
         s/^OMITTED /  omitted    /p' "$test_log" | sort -u
     [ -z "${reports_times:-}" ] || report_times
     printf '\n%s in %d min %d s: ' $verdict $((SECONDS / 60)) $((SECONDS % 60))
@@ -83,7 +83,8 @@ summarize() {
             }
         }
         sub(/.*SKIPPED /, "") && !seen[$1]++ { skipped++ }
-        END { printf "%d tests passed, %d failed, %d skipped\n", passed - skipped, failed, skipped }' "$test_log"
+        /^FILTERED / { filtered++ }
+        END { printf "%d tests passed, %d failed, %d skipped\n", passed - skipped, failed, skipped + filtered }' "$test_log"
     sed -nE 's/^ +(FAIL|TIMEOUT|SIG[A-Z]+) \[[^]]*\] (\([^)]*\) )?/  failed     /p
         s/^test (.*) \.\.\. FAILED$/  failed     \1/p' "$test_log" | sort -u
     rm -r "$test_log" "$PHOENIXMLDB_TEST_TIMES"

@@ -189,6 +189,12 @@ fn deeply_nested_values_are_usable() {
     }
 }
 
+#[test]
+fn ten_thousand_calls_can_nest() {
+    let query = "declare function local:deep($n) { if ($n = 0) then 0 else 1 + local:deep($n - 1) }; local:deep(10000)";
+    assert_eq!(run(query).unwrap(), "10000");
+}
+
 /// Nested calls whose innermost one fails. The error has to pass through all of them.
 #[test]
 fn errors_pass_through_calls_that_nest() {

@@ -33,9 +33,7 @@ pub mod secrets;
 mod slow_link;
 pub mod wall_clock;
 
-pub use phoenixmldb_scale::{
-    drill_size, is_ci_run, is_long_run, left_to_ci, left_to_long, skipped, too_slow_for_check,
-};
+pub use phoenixmldb_scale::{drill_size, is_ci_run, is_long_run, left_to_ci, left_to_long, skipped};
 
 use phoenixmldb_client::admin_v1::ClusterSnapshot;
 use phoenixmldb_client::v1::Consistency;

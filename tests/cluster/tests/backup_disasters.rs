@@ -7,9 +7,7 @@ use phoenixmldb_client::Client;
 use phoenixmldb_client::v1::ContainerOptions;
 use phoenixmldb_cluster_tests::random::seed;
 use phoenixmldb_cluster_tests::wall_clock::WallClock;
-use phoenixmldb_cluster_tests::{
-    cli, cli_command, drill_size, formed, ok, single_with, too_slow_for_check, turn, until,
-};
+use phoenixmldb_cluster_tests::{cli, cli_command, drill_size, formed, ok, single_with, turn, until};
 use phoenixmldb_local::{LocalCluster, sibling};
 use rand::prelude::*;
 use serde_json::Value;
@@ -208,9 +206,6 @@ impl Drill {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn every_backup_restores_to_the_export_at_its_timestamp() {
-    if too_slow_for_check() {
-        return;
-    }
     let _turn = turn().await;
     let folder = tempfile::tempdir().unwrap();
     let clock = WallClock::new(folder.path());

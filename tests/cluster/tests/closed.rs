@@ -5,9 +5,7 @@ use phoenixmldb_client::{Client, ClusterClientOptions, Code, Credentials, RetryP
 use phoenixmldb_cluster_tests::load::PacedLoad;
 use phoenixmldb_cluster_tests::recorder::Recorder;
 use phoenixmldb_cluster_tests::secrets::{PASSWORD, write_private};
-use phoenixmldb_cluster_tests::{
-    PATIENT_TIMEOUTS, SMALL_CLUSTER, cli, client, formed, healthy, http, ok, too_slow_for_check, turn, until,
-};
+use phoenixmldb_cluster_tests::{PATIENT_TIMEOUTS, SMALL_CLUSTER, cli, client, formed, healthy, http, ok, turn, until};
 use phoenixmldb_local::{LocalCluster, LocalNode, free_ports};
 use phoenixmldb_status::balanced;
 use std::path::{Path, PathBuf};
@@ -26,9 +24,6 @@ fn anna() -> Option<Credentials> {
 /// each step.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_last_steps_close_a_cluster_under_load_without_a_failed_call() {
-    if too_slow_for_check() {
-        return;
-    }
     let _turn = turn().await;
     let folder = tempfile::tempdir().unwrap();
     let mut cluster = LocalCluster::combined(folder.path(), 3, SMALL_CLUSTER).unwrap();

@@ -3,7 +3,7 @@
 use phoenixmldb_client::Client;
 use phoenixmldb_client::v1::ContainerOptions;
 use phoenixmldb_cluster_tests::drills::StartedByDrills;
-use phoenixmldb_cluster_tests::{PATIENT_TIMEOUTS, cli, formed, ok, refused, too_slow_for_check, turn, until, within};
+use phoenixmldb_cluster_tests::{PATIENT_TIMEOUTS, cli, formed, ok, refused, turn, until, within};
 use phoenixmldb_local::{LocalCluster, LocalNode, free_ports};
 use serde_json::Value;
 use std::path::Path;
@@ -57,9 +57,6 @@ fn found(diagnosis: &Value) -> Vec<&str> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_cluster_in_three_zones_survives_the_loss_of_one() {
-    if too_slow_for_check() {
-        return;
-    }
     let _turn = turn().await;
     let folder = tempfile::tempdir().unwrap();
     let (mut cluster, client) = in_zones(folder.path()).await;

@@ -5,7 +5,7 @@
 
 use phoenixmldb_cluster_tests::drills::StartedByDrills;
 use phoenixmldb_cluster_tests::{
-    LONG_TIMEOUTS, SMALL_CLUSTER, alone, cli, formed, left_to_long, ok, refused, signal, too_slow_for_check, turn,
+    LONG_TIMEOUTS, SMALL_CLUSTER, alone, cli, formed, left_to_long, ok, refused, signal, turn,
 };
 use phoenixmldb_local::{LocalCluster, sibling};
 use std::io::{BufRead, BufReader};
@@ -49,9 +49,6 @@ impl Drop for Demo {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_scheduled_drill_kills_a_node_and_loses_nothing() {
-    if too_slow_for_check() {
-        return;
-    }
     let _turn = turn().await;
     let folder = tempfile::tempdir().unwrap();
     let mut cluster = LocalCluster::combined(folder.path(), 3, SMALL_CLUSTER).unwrap();

@@ -8,8 +8,7 @@ use phoenixmldb_client::{Client, Code};
 use phoenixmldb_cluster_tests::metrics::scrape;
 use phoenixmldb_cluster_tests::secrets::refusal;
 use phoenixmldb_cluster_tests::{
-    LONG_TIMEOUTS, cli, cli_command, client, drill_size, formed, healthy, ok, single_with, stored, too_slow_for_check,
-    turn, until,
+    LONG_TIMEOUTS, cli, cli_command, client, drill_size, formed, healthy, ok, single_with, stored, turn, until,
 };
 use phoenixmldb_engine::RocksEngine;
 use phoenixmldb_local::LocalCluster;
@@ -33,9 +32,6 @@ async fn answer(client: &Client, query: &str) -> String {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_document_beyond_one_message_goes_in_and_out_whole() {
-    if too_slow_for_check() {
-        return;
-    }
     let _turn = turn().await;
     let servers = Servers::start(1, 1, &[]).await;
     let client = &servers.client;

@@ -5,7 +5,7 @@ use phoenixmldb_client::query::QueryStream;
 use phoenixmldb_client::v1::QueryOptions;
 use phoenixmldb_client::{Client, ClusterClientOptions};
 use phoenixmldb_cluster_tests::metrics::scrape;
-use phoenixmldb_cluster_tests::{drill_size, too_slow_for_check, turn, until};
+use phoenixmldb_cluster_tests::{drill_size, turn, until};
 use std::time::Duration;
 
 /// Elements in a document, each of about 1,000 bytes.
@@ -103,9 +103,6 @@ async fn the_shards_wait_for_a_paused_reader_and_serve_others(servers: &Servers)
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_query_stops_at_its_deadline_and_waits_for_its_reader() {
-    if too_slow_for_check() {
-        return;
-    }
     let _turn = turn().await;
     // With one replica, results cross the network although each document is stored only once.
     let servers = &Servers::steady(3, &["--replicas", "1"]).await;

@@ -77,8 +77,8 @@ fn released_server(version: &str) -> Option<PathBuf> {
     if left_to_long("upgrades") {
         return None;
     }
-    let directory =
-        std::env::var_os("PHOENIXMLDB_RELEASED_SERVERS").expect("./check --long upgrades provides the earlier releases");
+    let directory = std::env::var_os("PHOENIXMLDB_RELEASED_SERVERS")
+        .expect("./check --long upgrades provides the earlier releases");
     Some(PathBuf::from(directory).join(version).join("phoenixmldb-server"))
 }
 

@@ -1,6 +1,7 @@
 //! The three tiers of tests: `./check`, `./check --ci` and `./check --long PART`. Each includes the tests of the one before.
 //!
-//! A test asks here whether it runs in this tier, and at which size.
+//! A test asks here whether it runs in this tier, and at which size. Tests that are left to CI only because of their cost are
+//! listed in `ci-only.txt`.
 
 use std::io::Write;
 
@@ -14,8 +15,7 @@ pub fn is_long_run() -> bool {
     is_set("PHOENIXMLDB_LONG")
 }
 
-/// Whether `PHOENIXMLDB_CI=1`, or a long run, asks for the tests that need root, Docker or the programs of other projects, and
-/// for the costliest others.
+/// Whether `PHOENIXMLDB_CI=1`, or a long run, asks for the tests that need root, Docker or the programs of other projects.
 #[must_use]
 pub fn is_ci_run() -> bool {
     is_set("PHOENIXMLDB_CI") || is_long_run()
@@ -58,12 +58,6 @@ pub fn left_to_ci(needs: &str) -> bool {
         skipped(&format!("needs {needs}; run ./check --ci"));
     }
     is_left
-}
-
-/// The same for a costly test whose guarantee a cheaper one also covers in `./check`.
-#[must_use]
-pub fn too_slow_for_check() -> bool {
-    left_to_ci("more time")
 }
 
 /// Skips a test that belongs to a part of the long check, unless this is a long run. Returns whether it did.

@@ -191,8 +191,8 @@ fn functions_are_values_that_capture_and_convert() {
         "200000",
     );
     check(
-        "declare function local:deep($n) { if ($n = 0) then 0 else 1 + local:deep($n - 1) }; local:deep(10000)",
-        "10000",
+        "declare function local:deep($n) { if ($n = 0) then 0 else 1 + local:deep($n - 1) }; local:deep(1000)",
+        "1000",
     );
     check("function-lookup(xs:QName('fn:concat'), 3)('a', 'b', 'c'), function-lookup(xs:QName('xs:none'), 1)", "abc");
     fails("declare function local:f() { 1 + local:f() }; local:f()", "PXLM0005");

@@ -7,7 +7,7 @@ use futures::StreamExt;
 use phoenixmldb_client::v1::{TypedValue, Variable};
 use phoenixmldb_client::{Client, TransactionOptions};
 use phoenixmldb_cluster_tests::answers::{Query, Reply};
-use phoenixmldb_cluster_tests::{cli, ok, random, too_slow_for_check, turn};
+use phoenixmldb_cluster_tests::{cli, ok, random, turn};
 use phoenixmldb_differential::{CONTAINERS, Case, Generator, MODULE, Model, Write};
 
 /// Queries between two rounds of writes.
@@ -107,9 +107,6 @@ impl Run {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn generated_queries_give_the_same_result_as_plain_evaluation() {
-    if too_slow_for_check() {
-        return;
-    }
     let _turn = turn().await;
     // With few shards, each has enough documents for indexes and caches to be worthwhile.
     let servers = Servers::steady(3, &[]).await;

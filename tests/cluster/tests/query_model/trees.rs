@@ -10,7 +10,7 @@ use phoenixmldb_client::documents::ReadOptions;
 use phoenixmldb_client::{Client, Code};
 use phoenixmldb_cluster_tests::answers::Query;
 use phoenixmldb_cluster_tests::metrics::scrape;
-use phoenixmldb_cluster_tests::{cli, drill_size, healthy, ok, random, too_slow_for_check, turn, until};
+use phoenixmldb_cluster_tests::{cli, drill_size, healthy, ok, random, turn, until};
 use rand::rngs::SmallRng;
 use rand::{RngExt, SeedableRng};
 use std::collections::BTreeMap;
@@ -216,9 +216,6 @@ impl Run {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_cluster_has_what_the_model_has_at_every_timestamp() {
-    if too_slow_for_check() {
-        return;
-    }
     let _turn = turn().await;
     let entries = LOG_ENTRIES.to_string();
     let mut servers = Servers::start(3, 1, &["--snapshot-threshold", "100", "--max-log-entries", &entries]).await;

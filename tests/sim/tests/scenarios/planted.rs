@@ -1,7 +1,6 @@
 //! The scenarios of the planted bugs. CI runs `./check --mutations`, because a change to the product can leave a scenario
 //! passing with its bug.
 
-use phoenixmldb_scale::too_slow_for_check;
 use phoenixmldb_sim::{cores, run_in_order, scenarios};
 use phoenixmldb_types::planted::Bug;
 use std::process::Command;
@@ -15,9 +14,6 @@ fn the_scenario_of_every_planted_bug_passes_without_it() {
 #[test]
 #[cfg_attr(not(debug_assertions), ignore = "only builds with debug assertions contain the planted bugs")]
 fn the_scenario_of_every_planted_bug_fails_with_it() {
-    if too_slow_for_check() {
-        return;
-    }
     let output = Command::new(env!("CARGO_BIN_EXE_phoenixmldb-mutations")).env("RUST_BACKTRACE", "0").output().unwrap();
     let results = String::from_utf8(output.stdout).unwrap();
     let missed: Vec<_> = results.lines().filter(|result| result.contains(r#""caught_by":null"#)).collect();

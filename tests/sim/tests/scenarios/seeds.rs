@@ -100,16 +100,12 @@ fn three_nodes_keep_every_rule_and_a_seed_replays_identically() {
 fn the_advice_leads_out_of_every_disaster() {
     // The later ones lose disks at the end of a split, and while votes or replicas leave a node.
     let sample = [1, 3, 30, 145, 178, 179, 183, 192];
-    let sample = sample.into_iter().take(if is_ci_run() { sample.len() } else { 2 });
     let seeds = BTreeSet::from_iter(long_run_seeds().into_iter().flatten().chain(sample));
     let mut reports = Vec::new();
     run_in_order(Vec::from_iter(seeds), cores(), |seed| disasters::run(seed, false), |report| reports.push(report));
     let broken: Vec<_> = reports.iter().filter(|report| !report.violations.is_empty()).collect();
     assert!(broken.is_empty(), "./check --sim SEED --disasters: {broken:#?}");
-    assert!(reports.iter().any(|report| report.lost_writes > 0));
-    if is_ci_run() {
-        assert!(reports.iter().any(|report| report.control_recoveries > 0 && report.lost_writes > 0));
-        assert!(reports.iter().any(|report| report.oracle_restarts > report.control_recoveries));
-        assert_eq!(disasters::run(1, false), reports[0], "a seed replays identically");
-    }
+    assert!(reports.iter().any(|report| report.control_recoveries > 0 && report.lost_writes > 0));
+    assert!(reports.iter().any(|report| report.oracle_restarts > report.control_recoveries));
+    assert_eq!(disasters::run(1, false), reports[0], "a seed replays identically");
 }
