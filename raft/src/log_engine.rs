@@ -92,6 +92,8 @@ pub struct LogMetrics {
     /// Bytes written, without the overhead of the engine.
     pub bytes_total: u64,
     pub queued: u64,
+    /// How often the write-ahead log was written again, because another program had deleted or emptied it.
+    pub rewrites_total: u64,
 }
 
 /// Stores the logs of all groups of a process.

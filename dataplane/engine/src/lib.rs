@@ -253,12 +253,14 @@ pub struct ReadOnlyDb {
 }
 
 impl ReadOnlyDb {
-    /// Error: the database does not exist, or its manifest or write-ahead log is damaged.
+    /// Error: the database does not exist, or its manifest is damaged.
     pub fn open(path: &Path) -> Result<Self, KvError> {
         let mut options = Options::default();
         options.set_max_open_files(i32::try_from(EngineLimits::default().files_open_max).unwrap_or(i32::MAX));
-        // A crash may cut off the last record, which was never acknowledged. Damage anywhere else is an error.
-        options.set_wal_recovery_mode(rocksdb::DBRecoveryMode::TolerateCorruptedTailRecords);
+        // A power failure may tear the last write. Only the owner of the log can tell whether that was acknowledged.
+        options.set_wal_recovery_mode(rocksdb::DBRecoveryMode::PointInTime);
+        // Otherwise RocksDB tries to forget the logs that it tracks, which crashes if it is read-only.
+        options.set_track_and_verify_wals_in_manifest(true);
         let families = Db::list_cf(&options, path).map_err(database("opening"))?;
         let db = Db::open_cf_for_read_only(&options, path, &families, false).map_err(database("opening"))?;
         Ok(Self { db, families })

@@ -15,7 +15,8 @@
 //! | `meta` | group, tag (1 byte) | see `Tag` |
 //!
 //! A failed write is final: every later operation fails too, because after a failed fsync nobody knows what is on the
-//! disk. `loss.rs` detects writes that were synced and have disappeared since.
+//! disk. `loss.rs` detects writes that were synced and have disappeared since, and `wal_damage.rs` tells them from an
+//! interrupted write. `wal_watch.rs` repairs a write-ahead log that is deleted while it is open.
 //!
 //! Documents are in a database of their own, datadb. If both shared one, RocksDB would keep old log files until the
 //! documents are flushed.
@@ -24,6 +25,8 @@
 mod loss;
 mod reclaim;
 mod sync_mark;
+mod wal_damage;
+mod wal_watch;
 
 pub use loss::{is_lost, report_lost};
 
@@ -48,6 +51,8 @@ use std::sync::{Arc, Mutex};
 use std::thread::JoinHandle;
 use std::time::Duration;
 use sync_mark::SyncMark;
+use wal_damage::WalDamage;
+use wal_watch::WalWatch;
 
 type Db = DBWithThreadMode<MultiThreaded>;
 
@@ -134,6 +139,8 @@ pub struct RocksLog {
     queue: Mutex<Sender<Message>>,
     writer: Option<JoinHandle<()>>,
     reclaimer: Reclaimer,
+    #[cfg_attr(not(test), expect(dead_code, reason = "dropping it ends its thread"))]
+    watch: WalWatch,
 }
 
 #[derive(Default)]
@@ -143,6 +150,7 @@ struct Counters {
     ops: AtomicU64,
     bytes: AtomicU64,
     queued: AtomicU64,
+    rewrites: AtomicU64,
     /// When the synced write under way began, in milliseconds of the monotonic clock; 0 if there is none.
     writing_since_ms: AtomicU64,
 }
@@ -171,6 +179,21 @@ fn io_error(error: rocksdb::Error) -> io::Error {
 
 fn family<'a>(db: &'a Db, name: &str) -> Arc<BoundColumnFamily<'a>> {
     db.cf_handle(name).expect("column families are opened with the database")
+}
+
+/// A number in the column family `meta`; 0 if it is not there.
+fn number(db: &Db, group: GroupId, tag: Tag) -> io::Result<u64> {
+    let Some(bytes) = db.get_cf(&family(db, META), meta_key(group, tag)).map_err(io_error)? else { return Ok(0) };
+    bytes.try_into().map(u64::from_be_bytes).map_err(|_| io::Error::other("a counter of raftdb must be 8 bytes long"))
+}
+
+fn open_read_only(path: &Path, mode: rocksdb::DBRecoveryMode) -> Result<Db, rocksdb::Error> {
+    let mut options = Options::default();
+    options.set_wal_recovery_mode(mode);
+    options.set_max_open_files(FILES_OPEN_DEFAULT as i32);
+    // Otherwise RocksDB tries to forget the logs that it tracks, which crashes if it is read-only.
+    options.set_track_and_verify_wals_in_manifest(true);
+    Db::open_cf_for_read_only(&options, path, [LOG, META], false)
 }
 
 impl RocksLog {
@@ -214,16 +237,28 @@ impl RocksLog {
         let open = |options: &Options| {
             let descriptors = [LOG, META].map(|name| ColumnFamilyDescriptor::new(name, family_options.clone()));
             DB::open_cf_descriptors(options, path, descriptors)
-                .map_err(|error| io::Error::other(format!("{}: {error}", path.display())))
         };
+        let named = |error: rocksdb::Error| io::Error::other(format!("{}: {error}", path.display()));
         if loss::has_no_wal(path) {
             // Opening creates a new write-ahead log, so the evidence has to be durable before.
             report_lost(path)?;
             // Without tracking, RocksDB forgets which logs it expects.
-            drop(open(&options)?);
+            drop(open(&options).map_err(named)?);
         }
         options.set_track_and_verify_wals_in_manifest(true);
-        let db = Arc::new(open(&options)?);
+        let mut opened = open(&options);
+        if opened.as_ref().is_err_and(|error| error.kind() == rocksdb::ErrorKind::Corruption)
+            && let Some(damage) = wal_damage::assess(path)?
+        {
+            if damage == WalDamage::Acknowledged {
+                // Opening discards the evidence.
+                report_lost(path)?;
+            }
+            tracing::warn!("{}: discarding the unreadable end of the write-ahead log", path.display());
+            options.set_wal_recovery_mode(rocksdb::DBRecoveryMode::PointInTime);
+            opened = open(&options);
+        }
+        let db = Arc::new(opened.map_err(named)?);
         let format_key = meta_key(DATABASE, Tag::Format);
         match db.get_cf(&family(&db, META), format_key).map_err(io_error)? {
             None => {
@@ -250,17 +285,26 @@ impl RocksLog {
             }
             Err(error) => return Err(error),
         };
-        let lost = loss::number(&db, DATABASE, Tag::Lost)?;
+        let lost = number(&db, DATABASE, Tag::Lost)?;
         let (sender, receiver) = channel();
         let counters = Arc::new(Counters::default());
         let purged = Arc::new(PurgedRanges::default());
         let reclaimer = Reclaimer::start(db.clone(), purged.clone(), buffer_bytes)?;
+        let watch = WalWatch::start(db.clone(), counters.clone())?;
         let writer = Writer { db: db.clone(), counters: counters.clone(), purged, mark, synced, lost, failed: None };
         let writer = std::thread::Builder::new().name("raft-wal".to_owned()).spawn(move || {
             raise_priority();
             writer.run(&receiver);
         })?;
-        Ok(Self { db, path: path.to_owned(), counters, queue: Mutex::new(sender), writer: Some(writer), reclaimer })
+        Ok(Self {
+            db,
+            path: path.to_owned(),
+            counters,
+            queue: Mutex::new(sender),
+            writer: Some(writer),
+            reclaimer,
+            watch,
+        })
     }
 
     /// Lets the replicas that have not recovered from a lost write-ahead log continue with what is left, from their next
@@ -500,6 +544,7 @@ impl LogEngine for RocksLog {
             ops_total: self.counters.ops.load(Ordering::Relaxed),
             bytes_total: self.counters.bytes.load(Ordering::Relaxed),
             queued: self.counters.queued.load(Ordering::Relaxed),
+            rewrites_total: self.counters.rewrites.load(Ordering::Relaxed),
         }
     }
 }
@@ -514,13 +559,13 @@ mod tests {
     use super::*;
     use phoenixmldb_raft::log_engine::LogLoss;
 
-    fn submit(log: &RocksLog, group: u32, op: LogOp) -> io::Result<()> {
+    pub(crate) fn submit(log: &RocksLog, group: u32, op: LogOp) -> io::Result<()> {
         let (sender, receiver) = channel();
         log.submit(GroupId(group), op, Box::new(move |result| drop(sender.send(result))));
         receiver.recv().unwrap()
     }
 
-    fn entries(from: u64, to: u64) -> LogOp {
+    pub(crate) fn entries(from: u64, to: u64) -> LogOp {
         LogOp::Append((from..to).map(|index| (index, Bytes::from(index.to_string()))).collect())
     }
 
@@ -553,11 +598,21 @@ mod tests {
         assert_eq!((kept.last, kept.catch_up_to), (Some((3, "3".into())), Some("nine".into())));
     }
 
-    fn wals(path: &Path) -> Vec<PathBuf> {
+    pub(crate) fn wals(path: &Path) -> Vec<PathBuf> {
         let files = std::fs::read_dir(path).unwrap().map(|file| file.unwrap().path());
         let mut wals: Vec<PathBuf> = files.filter(|file| file.extension().is_some_and(|end| end == "log")).collect();
         wals.sort();
         wals
+    }
+
+    /// Copies a closed database, without its mark, and returns the path of the copy.
+    pub(crate) fn copy(original: &Path, folder: &Path) -> PathBuf {
+        let path = folder.join("raftdb");
+        std::fs::create_dir(&path).unwrap();
+        for file in std::fs::read_dir(original).unwrap().map(Result::unwrap) {
+            std::fs::copy(file.path(), path.join(file.file_name())).unwrap();
+        }
+        path
     }
 
     fn resize(file: &Path, bytes: impl Fn(u64) -> u64) {
@@ -646,7 +701,9 @@ mod tests {
         submit(&log, 16, entries(10, 20)).unwrap();
         drop(log);
         let [older, _] = &wals(&path)[..] else { panic!("the votes keep the older log alive") };
+        assert!(!is_lost(&path).unwrap());
         std::fs::remove_file(older).unwrap();
+        assert!(is_lost(&path).is_err());
         assert!(RocksLog::open(&path).is_err());
         wals(&path).iter().for_each(|wal| std::fs::remove_file(wal).unwrap());
         assert_eq!(RocksLog::open(&path).unwrap().head(GroupId(16)).unwrap().loss, Some(LogLoss::Unresolved));

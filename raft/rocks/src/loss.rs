@@ -3,26 +3,22 @@
 //! | damage | how it is found |
 //! |---|---|
 //! | the newest write-ahead log is shorter than it was | `sync_mark.rs` |
+//! | a part of one is unreadable | `sync_mark.rs`, or `wal_damage.rs` |
 //! | all write-ahead logs are gone | RocksDB always keeps one |
 //! | an older one is gone or shorter, and a newer one remains | RocksDB refuses to open, because the log would have a hole |
 //!
 //! Losses are numbered. A group has recovered if it has stored the number of the latest one.
 
-use crate::{DATABASE, Db, LOG, META, Tag, family, io_error, meta_key, sync_mark};
+use crate::wal_damage::{self, WalDamage};
+use crate::{DATABASE, Db, META, Tag, family, io_error, meta_key, number, open_read_only, sync_mark};
 use phoenixmldb_raft::log_engine::LogLoss;
 use phoenixmldb_types::GroupId;
-use rocksdb::{Options, WriteOptions};
+use rocksdb::{DBRecoveryMode, Options, WriteOptions};
 use std::io;
 use std::path::Path;
 
 /// A mark that no database reaches.
 const UNKNOWN_LENGTH: u64 = u64::MAX;
-
-/// A number in the column family `meta`; 0 if it is not there.
-pub(crate) fn number(db: &Db, group: GroupId, tag: Tag) -> io::Result<u64> {
-    let Some(bytes) = db.get_cf(&family(db, META), meta_key(group, tag)).map_err(io_error)? else { return Ok(0) };
-    bytes.try_into().map(u64::from_be_bytes).map_err(|_| io::Error::other("a counter of raftdb must be 8 bytes long"))
-}
 
 fn store_number(db: &Db, tag: Tag, number: u64) -> io::Result<()> {
     let mut synced = WriteOptions::default();
@@ -52,7 +48,7 @@ pub(crate) fn detect(db: &Db, path: &Path) -> io::Result<u64> {
     }
     if is_untouched(db)? {
         tracing::warn!(
-            "{}: the write-ahead log (*.log) was deleted or cut short, so this node has lost writes that it acknowledged; \
+            "{}: the write-ahead log (*.log) was deleted, cut short or damaged, so this node has lost writes that it acknowledged; \
              its replicas will not vote until they have caught up from other nodes. If most nodes have lost their logs, \
              see phoenixmldb-admin accept-log-loss --help",
             path.display()
@@ -91,9 +87,9 @@ pub(crate) fn accept(db: &Db) -> io::Result<bool> {
 
 /// Whether a database that is not open has lost writes, and nothing has been done about it. Changes nothing.
 pub fn is_lost(path: &Path) -> io::Result<bool> {
-    if has_no_wal(path) {
+    if has_no_wal(path) || wal_damage::assess(path)? == Some(WalDamage::Acknowledged) {
         return Ok(true);
     }
-    let db = Db::open_cf_for_read_only(&Options::default(), path, [LOG, META], false).map_err(io_error)?;
+    let db = open_read_only(path, DBRecoveryMode::PointInTime).map_err(io_error)?;
     Ok(number(&db, DATABASE, Tag::Synced)? < sync_mark::read(path)? || is_untouched(&db)?)
 }

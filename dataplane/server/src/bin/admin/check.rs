@@ -40,7 +40,7 @@ impl Check {
 
 fn lost_log(dir: &DataDir) -> Option<String> {
     match phoenixmldb_process::log_database::is_lost(dir) {
-        Ok(is_lost) => is_lost.then(|| "its write-ahead log (*.log) was deleted or cut short".to_owned()),
+        Ok(is_lost) => is_lost.then(|| "its write-ahead log (*.log) was deleted, cut short or damaged".to_owned()),
         Err(error) => Some(error.to_string()),
     }
 }
