@@ -139,7 +139,9 @@ pub(crate) fn write(path: &Path, text: &[u8]) -> std::io::Result<()> {
     match replace(&path, &extended(&path, &format!(".{}", std::process::id())), text, true) {
         // A single mounted file, or one in a folder of another user, cannot be replaced, but may be overwritten.
         Err(error) if matches!(error.kind(), ErrorKind::PermissionDenied | ErrorKind::ResourceBusy) => {
-            fs_err::write(&path, text)
+            let mut file = fs_err::File::create(&path)?;
+            std::io::Write::write_all(&mut file, text)?;
+            file.sync_all()
         }
         done => done,
     }

@@ -2,7 +2,7 @@
 
 use crate::error::CliError;
 use phoenixmldb_backup::job::extended;
-use phoenixmldb_import::replace;
+use phoenixmldb_import::{replace, sync_entry};
 use std::path::Path;
 
 /// Reads a file. `-` is standard input.
@@ -22,7 +22,7 @@ pub(crate) fn read_text(file: &Path, name: &str) -> Result<String, CliError> {
     text.map_err(|error| CliError::usage(format!("{name}: {}", error.message)).next("save the file as UTF-8"))
 }
 
-/// Replaces a file atomically. With `is_private`, only its owner can read it.
+/// Replaces a file atomically and durably. With `is_private`, only its owner can read it.
 pub(crate) fn save(file: &Path, bytes: &[u8], is_private: bool) -> Result<(), CliError> {
     replace(file, &extended(file, ".partial"), bytes, is_private).map_err(|error| CliError::io(&error))
 }
@@ -33,6 +33,8 @@ pub(crate) fn make_private(folder: &Path) -> std::io::Result<()> {
     if folder.is_dir() {
         return Ok(());
     }
+    let missing: Vec<&Path> =
+        folder.ancestors().take_while(|path| !path.as_os_str().is_empty() && !path.exists()).collect();
     if let Some(parent) = folder.parent().filter(|parent| !parent.as_os_str().is_empty() && !parent.exists()) {
         fs_err::create_dir_all(parent)?;
     }
@@ -42,5 +44,6 @@ pub(crate) fn make_private(folder: &Path) -> std::io::Result<()> {
     std::os::unix::fs::DirBuilderExt::mode(&mut builder, 0o700);
     builder.create(folder).map_err(|error| {
         std::io::Error::new(error.kind(), format!("failed to create directory `{}`: {error}", folder.display()))
-    })
+    })?;
+    missing.into_iter().try_for_each(sync_entry)
 }

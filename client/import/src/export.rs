@@ -74,6 +74,7 @@ impl Export {
             // Otherwise nobody could tell the folder from one that was never written.
             folder.write_settings(Some(&settings)).map_err(|error| JobError::io(&error))?;
         }
+        folder.sync().map_err(|error| JobError::io(&error))?;
         Ok(Exported { documents, bytes, refused, read })
     }
 }

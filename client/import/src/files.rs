@@ -1,5 +1,6 @@
 //! Reads and replaces single files.
 
+use std::io::{ErrorKind, Write};
 use std::path::Path;
 
 /// Reads JSON that people may have edited: editors on Windows begin it with a byte order mark. Error: says what is wrong.
@@ -11,10 +12,66 @@ pub fn from_json<T: serde::de::DeserializeOwned>(text: &[u8]) -> Result<T, Strin
     serde_json::from_slice(text).map_err(|error| error.to_string())
 }
 
-/// Replaces a file atomically. The new one is written to `partial`, which has to be on the same disk. A symbolic link
-/// is replaced, not followed. With `is_private` only the owner can read the file, from its first byte on.
+/// Replaces a file atomically and durably. The new one is written to `partial`, which has to be on the same disk. A symbolic
+/// link is replaced, not followed. With `is_private` only the owner can read the file, from its first byte on.
 pub fn replace(file: &Path, partial: &Path, bytes: &[u8], is_private: bool) -> std::io::Result<()> {
-    use std::io::Write;
+    write_and_rename(file, partial, is_private, |new| new.write_all(bytes).and_then(|()| new.sync_all()))?;
+    sync_entry(file)
+}
+
+/// As [`replace`], for one of many files. They are durable only after [`sync_tree`], which is much faster than a sync for each.
+pub fn replace_unsynced(file: &Path, partial: &Path, bytes: &[u8]) -> std::io::Result<()> {
+    write_and_rename(file, partial, false, |new| new.write_all(bytes))
+}
+
+/// Makes the name of a new file or directory durable.
+pub fn sync_entry(path: &Path) -> std::io::Result<()> {
+    let parent = path.parent().filter(|parent| !parent.as_os_str().is_empty()).unwrap_or(Path::new("."));
+    // Windows cannot open a directory, and neither can a user who may only write to it.
+    let Ok(directory) = fs_err::File::open(parent) else { return Ok(()) };
+    match directory.sync_all() {
+        // Some network file systems do not sync directories.
+        Err(error) if matches!(error.kind(), ErrorKind::InvalidInput | ErrorKind::Unsupported) => Ok(()),
+        synced => synced,
+    }
+}
+
+/// Makes a directory durable, with everything below it.
+#[cfg(target_os = "linux")]
+pub fn sync_tree(root: &Path) -> std::io::Result<()> {
+    let synced = rustix::fs::syncfs(fs_err::File::open(root)?.file()).map_err(std::io::Error::from);
+    synced.map_err(|error| std::io::Error::new(error.kind(), format!("failed to sync `{}`: {error}", root.display())))
+}
+
+/// Makes a directory durable, with everything below it.
+#[cfg(not(target_os = "linux"))]
+pub fn sync_tree(root: &Path) -> std::io::Result<()> {
+    let mut directories = vec![root.to_owned()];
+    while let Some(directory) = directories.pop() {
+        let mut last = None;
+        for entry in fs_err::read_dir(&directory)? {
+            let entry = entry?;
+            let kind = entry.file_type()?;
+            if kind.is_dir() {
+                directories.push(entry.path());
+            } else if let Some(Ok(file)) =
+                kind.is_file().then(|| fs_err::OpenOptions::new().write(true).open(entry.path()))
+            {
+                file.sync_all()?;
+            }
+            last = Some(entry.path());
+        }
+        last.map_or(Ok(()), |entry| sync_entry(&entry))?;
+    }
+    sync_entry(root)
+}
+
+fn write_and_rename(
+    file: &Path,
+    partial: &Path,
+    is_private: bool,
+    write: impl FnOnce(&mut fs_err::File) -> std::io::Result<()>,
+) -> std::io::Result<()> {
     let mut options = fs_err::OpenOptions::new();
     options.write(true).create_new(true);
     #[cfg(unix)]
@@ -24,10 +81,10 @@ pub fn replace(file: &Path, partial: &Path, bytes: &[u8], is_private: bool) -> s
     }
     let opened = options.open(partial).or_else(|error| match error.kind() {
         // A process that was killed may have left its partial file.
-        std::io::ErrorKind::AlreadyExists => fs_err::remove_file(partial).and_then(|()| options.open(partial)),
+        ErrorKind::AlreadyExists => fs_err::remove_file(partial).and_then(|()| options.open(partial)),
         _ => Err(error),
     });
-    let written = opened.and_then(|mut file| file.write_all(bytes));
+    let written = opened.and_then(|mut file| write(&mut file));
     let done = written.and_then(|()| fs_err::rename(partial, file));
     if done.is_err() {
         // The first error is returned, whether this works or not.

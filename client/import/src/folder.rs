@@ -3,7 +3,7 @@
 
 use crate::names::{self, CONTAINER, MARKED, MEDIA_TYPE, METADATA, PARTIAL, Spellings};
 use crate::settings::Settings;
-use crate::{listing, replace};
+use crate::{listing, replace_unsynced, sync_tree};
 use phoenixmldb_backup::job::extended;
 use phoenixmldb_types::DocumentName;
 use std::collections::{BTreeMap, HashSet};
@@ -51,9 +51,14 @@ impl Folder {
     pub(crate) fn write_settings(&self, settings: Option<&Settings>) -> Result<()> {
         let file = self.root.join(CONTAINER);
         match settings {
-            Some(settings) => replace(&file, &self.partial, settings.text().as_bytes(), false),
+            Some(settings) => replace_unsynced(&file, &self.partial, settings.text().as_bytes()),
             None => remove(&file),
         }
+    }
+
+    /// Makes everything durable that was written so far.
+    pub(crate) fn sync(&self) -> Result<()> {
+        sync_tree(&self.root)
     }
 
     /// Creates a folder below the root. If a document's file has that name, it is renamed.
@@ -102,16 +107,18 @@ impl Folder {
         let marked = extended(&plain, MARKED);
         let is_taken = fs_err::symlink_metadata(&plain).is_ok_and(|found| found.is_dir());
         let (file, other) = if is_taken || listing::has_lines(&plain) { (marked, plain) } else { (plain, marked) };
-        replace(&file, &self.partial, content, false)?;
+        replace_unsynced(&file, &self.partial, content)?;
         let beside = extended(&file, METADATA);
         if !metadata.is_empty() {
             let text = serde_json::to_vec_pretty(metadata).map_err(Error::other)?;
-            replace(&beside, &self.partial, &text, false)?;
+            replace_unsynced(&beside, &self.partial, &text)?;
         } else if !self.is_new {
             remove(&beside)?;
         }
         match media_type {
-            Some(text) => replace(&extended(&file, MEDIA_TYPE), &self.partial, format!("{text}\n").as_bytes(), false)?,
+            Some(text) => {
+                replace_unsynced(&extended(&file, MEDIA_TYPE), &self.partial, format!("{text}\n").as_bytes())?
+            }
             None if !self.is_new => remove(&extended(&file, MEDIA_TYPE))?,
             None => {}
         }

@@ -66,7 +66,7 @@ pub use csv::options::{CsvOptions, Quote};
 pub use documents::Source;
 pub use dtd_defaults::DtdDefaults;
 pub use export::{Export, Exported};
-pub use files::{from_json, replace};
+pub use files::{from_json, replace, replace_unsynced, sync_entry, sync_tree};
 pub use import::{Import, ImportOptions, ImportProgress, Imported, shortened};
 pub use listing::{Listing, Refusal};
 pub use names::PARTIAL;

@@ -67,7 +67,8 @@ impl NewArchive {
         } else {
             self.partial.persist_noclobber(&self.path)
         };
-        persisted.map(drop).map_err(|failed| failure(&self.path, &failed.error))
+        persisted.map_err(|failed| failure(&self.path, &failed.error))?;
+        phoenixmldb_import::sync_entry(&self.path).map_err(|error| failure(&self.path, &error))
     }
 }
 

@@ -6,7 +6,7 @@ use crate::error::CliError;
 use crate::exit::Exit;
 use crate::output::Out;
 use phoenixmldb_client::transform::{OUTPUT_ROOT, ResultDocument};
-use phoenixmldb_import::{PARTIAL, replace};
+use phoenixmldb_import::{PARTIAL, replace_unsynced, sync_tree};
 use phoenixmldb_status::format::plural;
 use phoenixmldb_types::escapes::unescaped;
 use serde_json::json;
@@ -72,7 +72,7 @@ impl<'a> OutputDirectory<'a> {
                 return Err(Error::new(ErrorKind::NotADirectory, why));
             }
         }
-        replace(&self.root.join(path), &parent.join(format!("{PARTIAL}-{}", std::process::id())), bytes, false)
+        replace_unsynced(&self.root.join(path), &parent.join(format!("{PARTIAL}-{}", std::process::id())), bytes)
     }
 
     /// Writes the results of the document whose relative name is `source`. An error with [`Exit::Refused`] concerns only
@@ -112,7 +112,11 @@ impl<'a> OutputDirectory<'a> {
         Ok(())
     }
 
-    pub(super) fn summarize(&self, out: &Out, failed: usize) -> Result<(), CliError> {
+    /// Makes the files durable, and reports them.
+    pub(super) fn finish(&self, out: &Out, failed: usize) -> Result<(), CliError> {
+        if !self.written.is_empty() {
+            sync_tree(self.root).map_err(|error| CliError::io(&error))?;
+        }
         let (documents, files) = (self.documents, self.written.len());
         if out.json() {
             let summary = json!({ "documents": documents, "failed": failed, "files": files, "bytes": self.bytes });

@@ -102,7 +102,7 @@ pub(super) async fn run(
         let error = CliError::new(Exit::Failed, "no XML or JSON documents were found");
         return Err(error.next(format!("phoenixmldb-cluster ls {}", quoted(runner.container))));
     }
-    directory.summarize(out, failed)?;
+    directory.finish(out, failed)?;
     // A stale snapshot may lack acknowledged documents, which only --consistency stale accepts.
     let may_lack_documents = read.consistency() == Consistency::Stale && consistency != Consistency::Stale;
     Ok(if failed > 0 || may_lack_documents { Exit::Partial } else { Exit::Ok })

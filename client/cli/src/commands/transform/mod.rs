@@ -104,7 +104,7 @@ impl Command for Transform {
         tell_age(&out, &read);
         let Some(mut directory) = directory else { return self.write_principal(&out, results) };
         directory.write(relative, results)?;
-        directory.summarize(&out, 0).map(|()| Exit::Ok)
+        directory.finish(&out, 0).map(|()| Exit::Ok)
     }
 }
 

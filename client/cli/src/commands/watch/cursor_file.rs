@@ -52,8 +52,7 @@ impl CursorFile {
         fs_err::rename(&self.partial, &self.path)?;
         // Losing a later rename only repeats events, but losing the first would restart the feed and skip some.
         if self.cursor.is_none() {
-            let folder = self.path.parent().filter(|folder| !folder.as_os_str().is_empty());
-            fs_err::File::open(folder.unwrap_or(Path::new(".")))?.sync_all()?;
+            phoenixmldb_import::sync_entry(&self.path)?;
         }
         Ok(())
     }
