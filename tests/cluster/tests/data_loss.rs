@@ -69,6 +69,13 @@ async fn lost_shards_are_refilled_from_a_backup(folder: &Path, cluster: &mut Loc
     ok(&cli(&at, &["rm", "keyed", "--prefix", "", "--purge", "--yes"])).clear();
     let said = ok(&cli(&at, &["restore-node", &dead, "--from", &file, "--refill", &typed]));
     assert!(said.contains(": 0 documents restored"), "{said}");
+
+    // A successor of a container is not refilled, and that does not go unnoticed.
+    ok(&cli(&at, &["container", "delete", "keyed", "--purge", "--yes"])).clear();
+    client.create_container("keyed", ContainerOptions::default(), false).await.unwrap();
+    let skipped = cli(&at, &["restore-node", &dead, "--from", &file, "--refill", &typed]);
+    let said = String::from_utf8_lossy(&skipped.stderr);
+    assert!(skipped.status.code() == Some(9) && said.contains("container keyed: it was restored"), "{said}");
 }
 
 async fn lost_shards_begin_again_without_documents(cluster: &mut LocalCluster, client: &Client) {

@@ -53,7 +53,7 @@ async fn deleted_since(client: &Client, container: &str, since: u64) -> Result<H
 
 impl Refill<'_> {
     /// Stores the missing documents. It replaces only versions that are older than those of the backup, and
-    /// skips containers that were deleted since the backup.
+    /// skips containers that were deleted since the backup. One that has been created again counts as rejected.
     #[phoenixmldb_types::boxed]
     pub async fn run(
         &self,
@@ -70,11 +70,17 @@ impl Refill<'_> {
         for live in client.list_containers(false).await? {
             let lost = if is_keyed(&live) { self.repair_directory(client, &live.name).await? } else { HashSet::new() };
             let may_be_outdated = self.is_repeated && live.unfinished_restore.is_none();
-            affected.extend(
-                Affected::of(client, &live, archive, &ranges)
-                    .await?
-                    .map(|container| (container, lost, may_be_outdated)),
-            );
+            match Affected::of(client, &live, archive, &ranges).await? {
+                Some(container) => affected.push((container, lost, may_be_outdated)),
+                // Only the operator knows whether it still holds what its predecessor did.
+                None if archive.manifest().containers.iter().any(|saved| saved.name.as_str() == live.name) => {
+                    let why = "it was restored or created again after the backup, so it is not refilled; restore it from \
+                         the backup under another name, and copy what is missing";
+                    done.refused += 1;
+                    done.named.push((format!("container {}", live.name), why.to_owned()));
+                }
+                None => observer.note(&format!("container {} is not in the backup, so it is not refilled", live.name)),
+            }
         }
         for (container, lost, may_be_outdated) in affected {
             let mut outdated = BTreeMap::new();

@@ -85,6 +85,10 @@ impl Sweep {
         let cutoff = ages.older_than(container.retention.expire_after_ms);
         if self.after.is_none() {
             self.begun = Some(begun);
+            // The period of restored documents begins when they become visible, however long the restore has taken.
+            if container.restored_at.is_some_and(|restored_at| cutoff < restored_at) {
+                return Ok(());
+            }
             if cutoff < self.oldest || planted::on(Bug::ExpireSkipsIdle) && self.oldest > Timestamp::ZERO {
                 return Ok(());
             }

@@ -2,8 +2,8 @@
 
 use super::{LIMIT, ask, coordinator, eventually, put, text, with_cluster};
 use phoenixmldb_coordinator::{BeginRequest, CoordinatorError, DeleteRequest, Isolation, ReadConsistency};
-use phoenixmldb_sim::world::MAP_DELAY_MS_MAX;
-use phoenixmldb_types::{Code, ContainerName, ContainerOptions, DocumentName, ShardId};
+use phoenixmldb_sim::world::{CONTAINER, MAP_DELAY_MS_MAX};
+use phoenixmldb_types::{Code, ContainerName, ContainerOptions, DocumentName, RetentionChange, ShardId};
 use std::time::Duration;
 
 #[track_caller]
@@ -106,5 +106,22 @@ fn a_transaction_never_mixes_containers_of_the_same_name() {
         assert_container_not_found(
             coordinator(&world, 2).get_document("c", "a.xml", then.0, then.1, true, LIMIT).await,
         );
+    });
+}
+
+#[test]
+fn restored_documents_expire_a_whole_period_after_the_restore() {
+    with_cluster(|world| async move {
+        let here = coordinator(&world, 1);
+        eventually(|| async { here.put_document(put(CONTAINER, "early.xml", "<a/>", true), LIMIT).await.ok() }).await;
+        tokio::time::sleep(Duration::from_secs(15)).await;
+        let restored_at = world.running(0).unwrap().timestamps.next().await.unwrap();
+        world.edit_map(|map| map.containers.iter_mut().for_each(|container| container.restored_at = Some(restored_at)));
+        let change = RetentionChange { history_ms: None, expire_after_ms: Some(10_000) };
+        here.update_container(CONTAINER, change, None, LIMIT).await.unwrap();
+
+        tokio::time::sleep(Duration::from_secs(6)).await;
+        assert!(text(&here, CONTAINER, "early.xml").await.unwrap().is_some());
+        eventually(|| async { text(&here, CONTAINER, "early.xml").await.ok().filter(Option::is_none) }).await;
     });
 }
