@@ -143,13 +143,13 @@ groups:
 
       # 5 minutes is ample: a membership change or a failover of the timestamp oracle takes seconds.
       - alert: PhoenixmlDbNeedsAttention
-        expr: max by (cluster, kind) (phoenixmldb_problems{kind=~"members|timestamps"}) > 0
+        expr: max by (cluster, kind) (phoenixmldb_problems{kind=~"members|timestamps|network|process"}) > 0
         for: 5m
         labels:
           severity: warning
         annotations:
           summary: 'the cluster reports a problem with {{ $labels.kind }}'
-          description: 'A node failure has blocked writes or would block them. Run `phoenixmldb-cluster status` for the affected nodes and the next step.'
+          description: 'A failure has blocked writes or could block them. Run `phoenixmldb-cluster status` for the affected nodes and the next step.'
 
       # Recovery resolves abandoned transactions within seconds. After 5 minutes it is blocked.
       - alert: PhoenixmlDbTransactionsInDoubt

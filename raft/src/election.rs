@@ -23,8 +23,8 @@ use std::collections::BTreeSet;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-/// How many election timeouts a node with a slow or full disk waits before it stands for election.
-const UNFIT_DISK_TURNS: u32 = 5;
+/// How many election timeouts a node with a bad disk or network waits before it stands for election.
+const UNFIT_TURNS: u32 = 5;
 
 /// How many of the shortest election timeouts a replica with a backlog of entries to apply waits.
 const BACKLOG_TURNS: u32 = 6;
@@ -119,8 +119,8 @@ impl Groups {
         if group.has_apply_backlog() && !voters.others.is_empty() && silent < timeout * BACKLOG_TURNS {
             return now;
         }
-        // Others go first while the disk here is slow or full. If all are, somebody has to lead.
-        let turns = if self.disk().is_unfit() { UNFIT_DISK_TURNS } else { 1 };
+        // Others go first while this node is unfit. If all are, somebody has to lead.
+        let turns = if self.is_unfit() { UNFIT_TURNS } else { 1 };
         let draw_timeout = || group.draw_election_timeout() * turns;
         match group.campaign().next_step(now, silent, &voters, timing, draw_timeout) {
             NextStep::Wait => {}

@@ -8,6 +8,7 @@ use crate::error::{OnFatal, StateFault};
 use crate::fence::Fence;
 use crate::group::RaftGroup;
 use crate::heartbeat;
+use crate::incidents::Incidents;
 use crate::last_contact::LastContact;
 use crate::lease::Promise;
 use crate::lease::{Lease, LeaseClock};
@@ -17,6 +18,7 @@ use crate::limits::{
     APPEND_ENTRIES_MAX, BUSY_LATENESS_MS, BUSY_MS, COMMIT_NOTICE_MS_MAX, EMPTY_APPEND_MS_MAX, QUIET_TICK_MS,
     SNAPSHOT_TRANSFER_MS_MAX, SNAPSHOTS_ARRIVING_MAX, TICK_MS, VOTE_MS_MAX,
 };
+use crate::link_health::LinkHealth;
 use crate::log_engine::{LogEngine, LogMetrics};
 use crate::log_queue::LogQueue;
 use crate::log_store::LogStore;
@@ -37,7 +39,7 @@ use bytes::Bytes;
 use futures::future::BoxFuture;
 use openraft::error::Fatal;
 use openraft::{Config, SnapshotPolicy};
-use parking_lot::RwLock;
+use parking_lot::{Mutex, MutexGuard, RwLock};
 use phoenixmldb_types::planted::{self, Bug};
 use phoenixmldb_types::{GroupId, RaftId, boxed};
 use std::collections::{BTreeMap, BTreeSet};
@@ -96,6 +98,8 @@ pub struct Groups {
     lateness: Histogram,
     disk: Arc<DiskHealth>,
     reachability: Reachability,
+    links: Mutex<LinkHealth>,
+    incidents: Incidents,
     fence: Arc<Fence>,
     leader_changes: Arc<LeaderChanges>,
     sent_heartbeats: SentHeartbeats,
@@ -118,6 +122,8 @@ impl Groups {
             pace: Arc::default(),
             fence: Arc::new(Fence::new(config.on_fatal.clone())),
             engine: Arc::new(LogQueue::new(engine, config.runtime.clone())),
+            links: Mutex::new(LinkHealth::new(config.own.raft_id)),
+            incidents: Incidents::default(),
             config,
             transport,
             open: RwLock::default(),
@@ -198,7 +204,7 @@ impl Groups {
         log.measure();
         log.share_tail_memory(self.open_count.clone());
         let config = Arc::new(self.raft_config().validate().map_err(|error| fault(&error))?);
-        let machine = Machine::open(state, meter.clone()).map_err(|error| fault(&error))?;
+        let machine = Machine::open(state, meter.clone(), self.disk.clone()).map_err(|error| fault(&error))?;
         let own_id = self.config.own.raft_id;
         let assumed_promise = if log.is_lost() {
             Some(Promise::LONGEST)
@@ -286,6 +292,15 @@ impl Groups {
 
     pub(crate) fn reachability(&self) -> &Reachability {
         &self.reachability
+    }
+
+    pub(crate) fn links(&self) -> MutexGuard<'_, LinkHealth> {
+        self.links.lock()
+    }
+
+    #[must_use]
+    pub fn incidents(&self) -> &Incidents {
+        &self.incidents
     }
 
     /// Rejects the requests of these disks from now on, because an operator has declared them lost.

@@ -47,6 +47,9 @@ impl Groups {
         if kind == Kind::RepeatedHeartbeat {
             return self.receive_repetition(body);
         }
+        if kind == Kind::Probe {
+            return self.receive_probe(body);
+        }
         if kind == Kind::Request && group == GroupId::CONTROL {
             return self.tell_time();
         }
@@ -57,8 +60,8 @@ impl Groups {
         if kind == Kind::Readmit {
             return self.receive_readmission(group, body).await;
         }
-        if kind == Kind::TransferLeader && self.disk().is_unfit() {
-            return Err("the node's disk is full or was recently slow".to_owned());
+        if kind == Kind::TransferLeader && self.is_unfit() {
+            return Err("the node's disk is full or was recently slow, or its network is faulty".to_owned());
         }
         if matches!(kind, Kind::Append | Kind::Vote | Kind::PreVote | Kind::TransferLeader) {
             self.admit_sender(body)?;
@@ -166,9 +169,12 @@ impl RaftGroup {
                 }
                 Ok(encode(&reply))
             }
-            Kind::Heartbeat | Kind::LeaseHeartbeat | Kind::RepeatedHeartbeat | Kind::Request | Kind::Readmit => {
-                Err("this frame must be addressed to a node, not to a group".to_owned())
-            }
+            Kind::Heartbeat
+            | Kind::LeaseHeartbeat
+            | Kind::RepeatedHeartbeat
+            | Kind::Request
+            | Kind::Readmit
+            | Kind::Probe => Err("this frame must be addressed to a node, not to a group".to_owned()),
             Kind::TransferLeader => {
                 let request: TransferLeaderRequest<C> =
                     decode("transfer request", body).map_err(|error| text(&error))?;

@@ -18,7 +18,7 @@ use crate::limits::{
 use crate::openraft_errors::stopped;
 use crate::status::{GroupStatus, Role};
 use crate::transport::{Kind, Lane};
-use crate::type_config::{C, Vote, encode};
+use crate::type_config::{C, LogId, Vote, encode};
 use openraft::raft::{TransferLeaderRequest, VoteRequest};
 use phoenixmldb_types::boxed;
 use phoenixmldb_types::planted::{self, Bug};
@@ -155,20 +155,33 @@ impl RaftGroup {
 }
 
 /// After a transfer openraft's leader serves nobody, also if nobody takes over. Then it may be the only one who can lead: others
-/// may lack a part of the log. So it notes a vote for another member in the next term, and tells nobody. Then it leads no more, and
-/// stands for election in the term after that.
+/// may lack a part of the log. So it ends its term, and stands for election again.
 pub(crate) async fn end_failed_transfer(group: RaftGroup) {
-    let (status, vote) = (group.status(), group.log().vote());
-    let other = status.voters.keys().find(|id| **id != group.own().raft_id);
-    let Some(other) = other.filter(|_| status.role == Role::Leader && group.is_transferring(status.term)) else {
-        return;
-    };
-    tracing::warn!(group = %group.id(), "no node took over leadership: the former leader is campaigning again");
-    let next = Vote::new(vote.leader_id.term + 1, *other);
-    let mut request = VoteRequest::<C>::new(next, group.log().last());
-    request.leadership_transfer = true;
-    // An error means that the group has ended, and `supervisor.rs` notices that.
-    drop(group.raft().vote(request).await);
+    let status = group.status();
+    if status.role == Role::Leader && status.voters.len() > 1 && group.is_transferring(status.term) {
+        tracing::warn!(group = %group.id(), "no node took over leadership: the former leader is campaigning again");
+        group.end_term(status.term).await;
+    }
+}
+
+impl RaftGroup {
+    /// Stops leading without a successor. A transfer would need one that has the whole log.
+    pub(crate) async fn abdicate(&self) {
+        let Some(token) = self.leadership() else { return };
+        self.begin_transfer(token.term);
+        self.end_term(token.term).await;
+    }
+
+    /// Notes a vote for another member in the next term, and tells nobody. The lease of `term` must have been surrendered.
+    async fn end_term(&self, term: u64) {
+        let Some(other) = self.status().voters.into_keys().find(|id| *id != self.own().raft_id) else { return };
+        // Entries may still be appended, and openraft votes only for a log that is as long as its own.
+        let mut request =
+            VoteRequest::<C>::new(Vote::new(term + 1, other), Some(LogId::new_term_index(term, u64::MAX / 2)));
+        request.leadership_transfer = true;
+        // An error means that the group has ended, and `supervisor.rs` notices that.
+        drop(self.raft().vote(request).await);
+    }
 }
 
 /// Attempts to find a voter that can take over, in attempts: it may just be connecting again. After that the group

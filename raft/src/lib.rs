@@ -33,6 +33,7 @@
 //! | `cluster_clock`, `clock_comparison` | the time of day that most nodes agree on; asks them for it |
 //! | [`limits`], [`error`] | bounds, errors |
 //! | `ticker` | the timer that periodic work shares |
+//! | `incidents` | restarts tasks that panic, and remembers what the process has survived |
 //! | [`durable_file`] | replaces a small file atomically |
 //! | [`host`] | the memory and disk space available to the process |
 //! | [`meter`], `round_trips` | counters and latencies; the round-trip time to each peer |
@@ -48,6 +49,7 @@
 //! | `campaign`, `election` | decides when to start an election; starts it |
 //! | `disk_health` | a node with a slow disk lets others lead |
 //! | `reachability` | so does a node that its followers cannot call |
+//! | `link_probes`, `link_health` | and a node whose links are worse than those of the others |
 //! | `apply_progress` | whether a member has applied enough of its log to vote or lead |
 //! | `quorum` | majorities, and how voters are asked |
 //! | `confirm_leadership`, `read_barrier` | proves leadership for strong reads; one proof for all that wait |
@@ -105,12 +107,15 @@ pub mod host;
 mod inbound;
 #[cfg(all(test, feature = "testing"))]
 mod inbound_test;
+mod incidents;
 mod last_contact;
 mod leader_commit;
 mod leadership_transfer;
 mod lease;
 mod lease_policy;
 pub mod limits;
+mod link_health;
+mod link_probes;
 mod log_budget;
 pub mod log_engine;
 mod log_loss;
@@ -161,7 +166,10 @@ pub use error::{GroupError, StateFault};
 pub use fence::ABANDONED;
 pub use group::{LeaderToken, RaftGroup};
 pub use groups::{Groups, GroupsConfig, RequestHandler};
+pub use incidents::{Incident, Incidents};
 pub use lease::LeaseClock;
+pub use link_health::LinkFault;
+pub use link_probes::{Progress, watch_links};
 pub use log_budget::LogBudget;
 pub use log_engine::{LogEngine, LogMetrics, LogOp};
 pub use machine::{CommittedEntry, ReplicatedState, blocking, position_index};

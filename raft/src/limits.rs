@@ -324,3 +324,58 @@ pub const PINGS_PER_SILENCE: u32 = 4;
 /// How far a group that restarts from a new state skips ahead, in terms and in log entries: further than any other replica
 /// can have come, so that each of them takes the new state for the newer one.
 pub const RESTART_LEAP_ENTRIES: u64 = 1_000_000;
+
+/// Padding of a link probe, in bytes: more than a jumbo frame, and less than TCP sends in its first round trip.
+pub const PROBE_BYTES: usize = 9_216;
+
+/// Shortest time between two probes of a link, in milliseconds: six rounds have to find a fault within ten seconds.
+pub const PROBE_INTERVAL_MS_MIN: u64 = 1_000;
+
+/// Time between two rounds of probes for each peer, in milliseconds: a node of a large cluster sends at most 16 a second.
+pub const PROBE_INTERVAL_PER_PEER_MS: u64 = 62;
+
+/// Most by which a round of probes is prolonged, in milliseconds: enough to sample every phase of a stall within a few rounds.
+pub const PROBE_SHIFT_MS_MAX: u64 = 250;
+
+/// Probes of a link that are remembered, in probes: enough to notice that a third of them is late.
+pub const PROBES_KEPT_MAX: usize = 12;
+
+/// Failed probes in a row after which a link is broken, in probes: a quick restart fails fewer.
+pub const BROKEN_PROBES_MIN: usize = 3;
+
+/// Remembered probes that outlast an election timeout on a slow link, in probes: one pause delays fewer.
+pub const SLOW_PROBES_MIN: usize = 4;
+
+/// The same for probes that are much slower than the fastest one, in probes: half, because this is less disruptive.
+pub const JITTERY_PROBES_MIN: usize = 6;
+
+/// Delay beyond twice the fastest round trip from which a probe is much slower, in milliseconds: more than a busy node adds.
+pub const PROBE_JITTER_MS_MAX: u64 = 250;
+
+/// Late probes from which a node no longer vouches for a peer, in probes: well below those of a slow link, so that no node is
+/// blamed while all links are about equally slow.
+pub const DOUBTFUL_PROBES_MIN: usize = 2;
+
+/// Rounds for which the view of a peer counts, in rounds: on a lossy link, some are missing.
+pub const VIEW_ROUNDS_MAX: u32 = 3;
+
+/// Rounds in a row that change the verdict on a node, in rounds: views are up to two rounds old.
+pub const VERDICT_ROUNDS_MIN: u32 = 3;
+
+/// Time for which a node declines leadership after its links have recovered, in milliseconds. It doubles with each relapse.
+pub const EXCLUSION_MS_MIN: u64 = 5_000;
+
+/// The longest such time, in milliseconds: leaders should be balanced again soon after a repair.
+pub const EXCLUSION_MS_MAX: u64 = 60_000;
+
+/// Time after an exclusion from which a fault is no relapse, in milliseconds: links that flap do so more often.
+pub const EXCLUSION_FORGOTTEN_MS: u64 = 600_000;
+
+/// Wait for one write of the log from which a node is not ready, in milliseconds: no working disk takes as long.
+pub const UNREADY_DISK_STALL_MS: u64 = 5_000;
+
+/// Pause before a task is restarted after a panic, in milliseconds: one that always fails must not fill the log.
+pub const TASK_RESTART_PAUSE_MS: u64 = 1_000;
+
+/// Time for which `status` shows an incident, in milliseconds: long enough for an alert to be answered.
+pub const INCIDENT_REPORTED_MS: u64 = 3_600_000;

@@ -10,7 +10,11 @@
 //!
 //! After a crash the log has to repeat what was applied in memory only. So a snapshot counts up to what is on the disk,
 //! and the log is purged no further.
+//!
+//! A state is also flushed when its voters change. A replica that loses its log would otherwise return to voters that have
+//! been replaced, and could lead without the others.
 
+use crate::disk_health::DiskHealth;
 use crate::error::StateFault;
 use crate::limits::{APPLY_BATCH_BYTES_MAX, APPLY_BATCH_ENTRIES_MAX, APPLY_IN_PLACE_BYTES_MAX};
 use crate::meter::{GroupMeter, count};
@@ -55,6 +59,11 @@ pub trait ReplicatedState: Send + 'static {
 
     /// Whether a command has to be the last of its batch, so that the state after it can be read.
     fn ends_batch(&self, _command: &[u8]) -> bool {
+        false
+    }
+
+    /// Whether the batches since the last call have to be flushed at once, because they must outlast a loss of the log.
+    fn take_flush_request(&mut self) -> bool {
         false
     }
 
@@ -104,6 +113,8 @@ struct Inner {
     position: Position,
     /// The position of the state on the disk.
     durable: Position,
+    disk: Arc<DiskHealth>,
+    is_flush_due: bool,
     closed: bool,
 }
 
@@ -122,14 +133,18 @@ pub fn blocking<R>(work: impl FnOnce() -> R) -> R {
 }
 
 impl Machine {
-    pub(crate) fn open(mut state: Box<dyn ReplicatedState>, meter: Arc<GroupMeter>) -> io::Result<Self> {
+    pub(crate) fn open(
+        mut state: Box<dyn ReplicatedState>,
+        meter: Arc<GroupMeter>,
+        disk: Arc<DiskHealth>,
+    ) -> io::Result<Self> {
         let position = match state.position().map_err(fault)? {
             Some(bytes) => decode("stored position", &bytes)?,
             None => Position::default(),
         };
         // All of the state that was just opened is on the disk.
         let durable = position.clone();
-        let inner = Arc::new(Mutex::new(Inner { state, position, durable, closed: false }));
+        let inner = Arc::new(Mutex::new(Inner { state, position, durable, disk, is_flush_due: false, closed: false }));
         Ok(Self {
             inner,
             meter,
@@ -202,6 +217,7 @@ impl Inner {
     fn flush(&mut self) -> io::Result<SnapshotMeta> {
         self.state.flush().map_err(fault)?;
         self.durable = self.position.clone();
+        self.is_flush_due = false;
         Ok(self.durable.meta())
     }
 
@@ -243,7 +259,15 @@ impl Inner {
         }
         let replies = self.state.apply(&entries, encode(&position)).map_err(fault)?;
         assert_eq!(replies.len(), entries.len(), "one reply per entry");
+        // The first voters need no flush: a group without a state begins with them again.
+        let has_new_voters = self.position.membership.voter_ids().next().is_some()
+            && self.position.membership.get_joint_config() != position.membership.get_joint_config();
         self.position = position;
+        self.is_flush_due |= self.state.take_flush_request() || has_new_voters && !planted::on(Bug::VotersOnlyInLog);
+        // A flush that runs out of space would stop the node, whose replicas may be moving away to free it.
+        if self.is_flush_due && !self.disk.takes_nothing() {
+            blocking(|| self.flush())?;
+        }
         for (slot, responder) in responders {
             if let Some(responder) = responder {
                 responder.send(slot.map_or_else(Bytes::new, |slot| replies[slot].clone()));

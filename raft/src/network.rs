@@ -150,7 +150,7 @@ impl RaftNetworkFactory<C> for Network {
     type Network = Link;
 
     async fn new_client(&mut self, target: u64, node: &Peer) -> Link {
-        self.link(target, node, Lane::Bulk)
+        self.link(target, node, if self.group.as_shard().is_some() { Lane::Bulk } else { Lane::System })
     }
 
     async fn new_heartbeat_client(&mut self, target: u64, node: &Peer) -> Link {

@@ -2,7 +2,7 @@
 //!
 //! While a drill cuts the network, bytes neither come nor go, and nothing says so: as on a real network whose cable is out.
 
-use crate::drill_faults::{Direction, is_cut};
+use crate::drill_faults::{Direction, is_cut, is_link_cut};
 use crate::encryption::{self, Attempt};
 use crate::limits::{CONNECT_TIMEOUT_MS, CUT_POLL_MS};
 use hyper_util::client::legacy::connect::HttpConnector;
@@ -33,14 +33,15 @@ pub fn connect_lazily(endpoint: &Endpoint) -> Channel {
 }
 
 async fn open_plain(uri: Uri) -> std::result::Result<PeerStream, tower::BoxError> {
-    while is_cut(Direction::Outgoing) {
+    let address = uri.authority().map(ToString::to_string).unwrap_or_default();
+    while is_cut(Direction::Outgoing) || is_link_cut(&address) {
         // Until the caller's time for a connection is up.
         sleep(Duration::from_millis(CUT_POLL_MS)).await;
     }
     let mut connector = HttpConnector::new();
     connector.set_nodelay(true);
     let stream = connector.ready().await?.call(uri).await?.into_inner();
-    Ok(PeerStream::new(stream, Some(Direction::Outgoing)))
+    Ok(PeerStream { address, ..PeerStream::new(stream, Some(Direction::Outgoing)) })
 }
 
 type Opened = TokioIo<Either<Box<ClientStream<PeerStream>>, PeerStream>>;
@@ -83,6 +84,8 @@ pub async fn encrypt_the_rest(members: &BTreeSet<String>) {
 pub struct PeerStream {
     stream: TcpStream,
     direction: Option<Direction>,
+    /// Empty unless this node has opened the connection.
+    address: String,
     /// Until it is looked again whether the network is still cut.
     pause: Option<Pin<Box<Sleep>>>,
 }
@@ -91,11 +94,11 @@ impl PeerStream {
     /// Without a direction it is never cut.
     #[must_use]
     pub fn new(stream: TcpStream, direction: Option<Direction>) -> Self {
-        Self { stream, direction, pause: None }
+        Self { stream, direction, address: String::new(), pause: None }
     }
 
     fn is_cut(&mut self, cx: &mut Context<'_>) -> bool {
-        while self.direction.is_some_and(is_cut) {
+        while self.direction.is_some_and(is_cut) || is_link_cut(&self.address) {
             let pause = self.pause.get_or_insert_with(|| Box::pin(sleep(Duration::from_millis(CUT_POLL_MS))));
             if pause.as_mut().poll(cx).is_pending() {
                 return true;

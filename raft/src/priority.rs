@@ -24,14 +24,16 @@ pub(crate) fn gently<R: Send>(work: impl FnOnce() -> R + Send) -> R {
     if !matches!(flavor, Ok(tokio::runtime::RuntimeFlavor::MultiThread)) {
         return work();
     }
-    let done = std::thread::scope(|scope| {
-        let lowered = || {
-            lower_priority();
-            work()
-        };
-        scope.spawn(lowered).join()
-    });
-    done.unwrap_or_else(|panic| std::panic::resume_unwind(panic))
+    let mut work = Some(work);
+    let mut run = || work.take().map(|work| work());
+    let lowered = || {
+        lower_priority();
+        run()
+    };
+    let done = std::thread::scope(|scope| Some(std::thread::Builder::new().spawn_scoped(scope, lowered).ok()?.join()));
+    // If no thread can be started, this one does the work at its own priority.
+    let done = done.map_or_else(run, |done| done.unwrap_or_else(|panic| std::panic::resume_unwind(panic)));
+    done.expect("the work runs on exactly one thread")
 }
 
 /// Gives the calling thread a higher priority than other threads of the machine.

@@ -106,7 +106,9 @@ impl GrpcTransport {
                 let pump = Pump { cluster_id, own_id: self.own_id, peer, addresses, sent };
                 match key.1 {
                     Lane::Heartbeat => drop(tokio::spawn(pump.run(receiver))),
-                    Lane::Urgent | Lane::Bulk => drop(self.runtime.spawn(pump.run(receiver))),
+                    Lane::Urgent | Lane::Bulk | Lane::System | Lane::Probe => {
+                        drop(self.runtime.spawn(pump.run(receiver)))
+                    }
                 }
                 lanes.insert(key, sender.clone());
                 sender
@@ -301,6 +303,8 @@ impl Transport for GrpcTransport {
                 Lane::Heartbeat => "pulse",
                 Lane::Urgent => "urgent",
                 Lane::Bulk => "bulk",
+                Lane::System => "system",
+                Lane::Probe => "probe",
             },
             messages_total: number(&sent.messages),
             frames_total: number(&sent.frames),

@@ -38,6 +38,8 @@ pub enum Kind {
     HasApplied = 9,
     /// Stands for the last [`Kind::LeaseHeartbeat`], without watermarks.
     RepeatedHeartbeat = 10,
+    /// Tests the link between two nodes.
+    Probe = 11,
 }
 
 impl Kind {
@@ -54,6 +56,7 @@ impl Kind {
             Self::Readmit,
             Self::HasApplied,
             Self::RepeatedHeartbeat,
+            Self::Probe,
         ];
         all.into_iter().find(|kind| *kind as u32 == number)
     }
@@ -65,7 +68,11 @@ pub enum Lane {
     /// For heartbeats and pre-votes, which are short and answered at once. Runs on the caller's runtime.
     Heartbeat,
     Urgent,
+    /// For the entries of shards.
     Bulk,
+    /// For the entries of the timestamp oracle and the control group, which documents must not hold up.
+    System,
+    Probe,
 }
 
 /// Why a request got no answer. Raft repeats it.

@@ -7,6 +7,7 @@ use crate::guest::Guest;
 use crate::limits::{HOLD_MS, SLOW_WRITE_MS, WITHOUT_CONTROLLERS_MS};
 use crate::minority;
 use crate::overload;
+use crate::plan::far_end;
 use crate::safety::trouble;
 use crate::stage::{Stage, Undo, ms};
 use phoenixmldb_client::admin_v1::{ClusterSnapshot, SplitShardRequest};
@@ -36,10 +37,11 @@ pub(crate) async fn act(stage: &Stage<'_>) -> Result<(), DrillError> {
         }
         Drill::Partition => {
             let one_way = Faults { cuts_outgoing: true, ..Faults::default() };
-            disturb(stage, one_way, "outgoing traffic to other nodes is blocked").await?;
+            disturb(stage, one_way.clone(), "outgoing traffic to other nodes is blocked").await?;
             disturb(stage, Faults { cuts_incoming: true, ..one_way }, "traffic is blocked in both directions").await?;
             Box::pin(minority::check(stage, &stage.plan.nodes[0])).await
         }
+        Drill::BrokenLink => break_link(stage).await,
         Drill::SlowDisk => {
             let slow = Faults { write_delay_ms: SLOW_WRITE_MS, ..Faults::default() };
             disturb(stage, slow, &format!("each write is delayed by {SLOW_WRITE_MS} ms")).await
@@ -60,6 +62,17 @@ pub(crate) async fn act(stage: &Stage<'_>) -> Result<(), DrillError> {
             stage.remove(&name).await
         }
     }
+}
+
+async fn break_link(stage: &Stage<'_>) -> Result<(), DrillError> {
+    let cluster = stage.watcher.cluster();
+    let victim = &stage.plan.nodes[0];
+    let peer = far_end(&cluster, victim).ok_or_else(|| DrillError::OutOfReach(victim.clone()))?;
+    let faults = Faults { cuts_link_to: Some(peer.peer_address.clone()), ..Faults::default() };
+    disturb(stage, faults, &format!("{victim} cannot connect to {}", peer.name)).await?;
+    stage.watcher.until(|cluster: &ClusterSnapshot| cluster.problems.iter().any(|one| one.kind == "network")).await;
+    (stage.tell)("status names the broken link");
+    Ok(())
 }
 
 async fn split(stage: &Stage<'_>) -> Result<(), DrillError> {
@@ -89,7 +102,7 @@ async fn others_lead(stage: &Stage<'_>) {
 async fn disturb(stage: &Stage<'_>, faults: Faults, what: &str) -> Result<(), DrillError> {
     stage.watcher.set_broken(true);
     for node in &stage.plan.nodes {
-        stage.undo_later(Undo::Server(stage.server(node)?.disturb(faults)?));
+        stage.undo_later(Undo::Server(stage.server(node)?.disturb(faults.clone())?));
     }
     (stage.tell)(what);
     others_lead(stage).await;

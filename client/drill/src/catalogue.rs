@@ -18,6 +18,7 @@ pub enum Drill {
     SlowDisk,
     Split,
     Overload,
+    BrokenLink,
 }
 
 /// A drill as `drill ls` lists it.
@@ -46,6 +47,11 @@ pub const DRILLS: &[Row] = &[
     row(Drill::SlowDisk, "slow-disk", "the node leading the most shards gets 2 s of extra disk latency"),
     row(Drill::Split, "split", "the smallest shard is split in two, permanently; not included in all"),
     row(Drill::Overload, "overload", "a crowd of queries saturates every node for 15 s; not included in all"),
+    row(
+        Drill::BrokenLink,
+        "broken-link",
+        "the node leading the most shards cannot reach one other; not included in all",
+    ),
 ];
 
 impl Drill {
@@ -65,11 +71,11 @@ impl Drill {
         self != Self::Split
     }
 
-    /// False for a drill that runs only when it is named: a split is permanent, and overload delays the cluster's own
-    /// clients, which a schedule of `drill run all` does not expect.
+    /// False for a drill that runs only when it is named: a split is permanent, and overload and a broken link delay the
+    /// cluster's own clients, which a schedule of `drill run all` does not expect.
     #[must_use]
     pub fn is_part_of_all(self) -> bool {
-        self.is_reversible() && self != Self::Overload
+        self.is_reversible() && !matches!(self, Self::Overload | Self::BrokenLink)
     }
 
     #[must_use]
@@ -84,7 +90,7 @@ mod tests {
 
     #[test]
     fn every_drill_has_a_row_with_the_name_that_reports_have() {
-        let last = Drill::Overload as usize;
+        let last = Drill::BrokenLink as usize;
         assert_eq!(DRILLS.iter().map(|row| row.drill as usize).collect::<Vec<_>>(), (0..=last).collect::<Vec<_>>());
         for row in DRILLS {
             assert_eq!(serde_json::to_value(row.drill).unwrap(), row.name);

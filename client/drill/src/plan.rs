@@ -31,6 +31,7 @@ impl Plan {
             | Drill::ControllersDown
             | Drill::ZoneLoss
             | Drill::Partition
+            | Drill::BrokenLink
             | Drill::SlowDisk => &self.nodes,
             Drill::Leadership
             | Drill::Rebalance
@@ -98,6 +99,13 @@ pub fn plan(drill: Drill, cluster: &ClusterSnapshot, reachable: &BTreeSet<String
             let does = format!("partitions {}, {}, from the other nodes", victim.name, leading(victim, cluster));
             (vec![victim.name.clone()], does)
         }
+        Drill::BrokenLink => {
+            let victim = busiest(cluster, reachable)?;
+            let peer = far_end(cluster, &victim.name).ok_or("the drill needs three data nodes")?;
+            let does =
+                format!("blocks the connections from {}, {}, to {}", victim.name, leading(victim, cluster), peer.name);
+            (vec![victim.name.clone()], does)
+        }
         Drill::Split => {
             let shard = shard_to_split(cluster).ok_or("the cluster has no shards yet")?;
             let does = format!("splits shard {shard} in two, which cannot be undone");
@@ -134,6 +142,12 @@ pub fn plan(drill: Drill, cluster: &ClusterSnapshot, reachable: &BTreeSet<String
 /// The number of clients with which the drill `overload` queries this cluster.
 pub(crate) fn crowd_size(cluster: &ClusterSnapshot) -> usize {
     (data_nodes(cluster).count().max(1) * CROWD_CLIENTS_PER_NODE_MAX).min(CROWD_CLIENTS_MAX)
+}
+
+/// The other end of the link that `broken-link` cuts. `None`: no third node could lead.
+pub(crate) fn far_end<'a>(cluster: &'a ClusterSnapshot, victim: &str) -> Option<&'a NodeView> {
+    let others: Vec<&NodeView> = data_nodes(cluster).filter(|node| node.name != victim).collect();
+    others.last().copied().filter(|_| others.len() >= 2)
 }
 
 /// The oldest of the smallest shards, because it is copied soonest.

@@ -331,7 +331,7 @@ fn draining_since_ms(state: &ClusterState, record: &NodeRecord) -> u64 {
 /// When a node that is suspect or down was last heard from, in milliseconds since 1970.
 fn silent_since_ms(heartbeats: &Heartbeats, record: &NodeRecord, viewpoint: &Viewpoint<'_>) -> u64 {
     let name = &record.node.name;
-    let observed_ms = viewpoint.wall_ms.saturating_sub(heartbeats.silent_ms(name, viewpoint.now));
+    let observed_ms = viewpoint.wall_ms.saturating_sub(heartbeats.stalled_ms(name, viewpoint.now));
     if heartbeats.get(name).is_none() && record.state == NodeState::Down {
         // An earlier control leader saw the failure, and recorded it after the usual delay.
         observed_ms.min(record.state_since_ms.saturating_sub(DOWN_AFTER_MS))

@@ -1,7 +1,6 @@
 //! Restarts the groups whose loss an operator has accepted, and begins a new timeline. `lost_groups.rs` decides.
 
 use crate::controller::Controller;
-use crate::heartbeats::Health;
 use crate::lost_groups::Acceptance;
 use crate::quorum_loss::Answer;
 use phoenixmldb_proto::PublicError;
@@ -62,7 +61,7 @@ impl Controller {
 
     /// A timestamp above all that an oracle without a leader can have issued.
     async fn timestamp_ceiling(&self, state: &ClusterState) -> Result<Timestamp, PublicError> {
-        let is_up = |node: &&MapNode| self.heartbeats.lock().health(&node.name, self.clock.monotonic()) != Health::Down;
+        let is_up = |node: &&MapNode| !self.heartbeats.lock().is_gone(&node.name, self.clock.monotonic());
         let nodes: Vec<&MapNode> = state.data_nodes().filter(is_up).collect();
         let surveys: Vec<_> = nodes.iter().map(|node| self.survey_member(node)).collect();
         let answers = futures::future::join_all(surveys).await;

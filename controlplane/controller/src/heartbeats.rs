@@ -5,7 +5,7 @@ use crate::backlogs::{Backlog, Sample, applied_position};
 use crate::limits::{DOWN_AFTER_MS, ESTABLISHED_AFTER_MS, NOTE_BYTES_MAX, NOTES_MAX, SUSPECT_AFTER_MS};
 use crate::request_rates::RequestRates;
 use phoenixmldb_proto::admin::{NodeLoad, RefusedCall};
-use phoenixmldb_proto::internal::{ElectionReport, GroupReport};
+use phoenixmldb_proto::internal::{ElectionReport, GroupReport, Incident, LinkFault};
 use phoenixmldb_proto::states::NodeStatus;
 use phoenixmldb_raft::Election;
 use phoenixmldb_state::ClusterState;
@@ -56,6 +56,12 @@ pub struct Heartbeat {
     pub repair_obstacle: String,
     /// The corruption that it has repaired within the last day. Empty: none.
     pub repaired: String,
+    /// For how long the running write of its Raft log has been waiting for the disk.
+    pub disk_stalled_ms: u64,
+    /// For how long all its links have been broken, while the other nodes reach each other.
+    pub isolated_ms: u64,
+    pub link_faults: BTreeMap<RaftId, LinkFault>,
+    pub incidents: Vec<Incident>,
     /// The node's copies, by group.
     pub groups: BTreeMap<u32, GroupReport>,
 }
@@ -65,6 +71,15 @@ fn shorten(text: &mut String, bytes_max: usize) {
 }
 
 impl Heartbeat {
+    pub(crate) fn has_hung_disk(&self) -> bool {
+        self.disk_stalled_ms >= DOWN_AFTER_MS
+    }
+
+    /// For how long the node's replicas have been unable to make progress; 0 unless that is long enough to count as down.
+    fn stalled_ms(&self) -> u64 {
+        Some(self.disk_stalled_ms.max(self.isolated_ms)).filter(|ms| *ms >= DOWN_AFTER_MS).unwrap_or(0)
+    }
+
     /// Cuts the heartbeat down to what a node of this cluster can have to say. All of it is kept as long as the node is
     /// a member, and sent to everybody who watches the cluster.
     #[must_use]
@@ -77,6 +92,11 @@ impl Heartbeat {
         for clients in [&mut self.plain_clients, &mut self.anonymous_clients] {
             clients.truncate(NOTES_MAX);
             clients.iter_mut().for_each(|client| shorten(client, NOTE_BYTES_MAX));
+        }
+        self.link_faults.retain(|peer, _| state.by_raft_id(*peer).is_some());
+        self.incidents.truncate(NOTES_MAX);
+        for Incident { what, next } in &mut self.incidents {
+            [what, next].into_iter().for_each(|text| shorten(text, NOTE_BYTES_MAX));
         }
         self.refusals.truncate(NOTES_MAX);
         for RefusedCall { node, user, address, call, code, .. } in &mut self.refusals {
@@ -122,7 +142,7 @@ pub fn election_report(election: &Election) -> ElectionReport {
     }
 }
 
-/// The state of a node by the age of its last heartbeat.
+/// The state of a node by its last heartbeat.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Health {
     /// This leader has no heartbeat of the node yet.
@@ -130,7 +150,7 @@ pub enum Health {
     Healthy,
     /// Several heartbeats are missing, or the node has said that it stops.
     Suspect,
-    /// Many heartbeats are missing.
+    /// Many heartbeats are missing, or its replicas have been unable to make progress for as long.
     Down,
 }
 
@@ -275,9 +295,24 @@ impl Heartbeats {
         u64::try_from(now.saturating_sub(last).as_millis()).unwrap_or(u64::MAX)
     }
 
+    /// Milliseconds since the node was last known to make progress. One that only sends heartbeats is of no use.
+    pub(crate) fn stalled_ms(&self, node: &NodeName, now: Duration) -> u64 {
+        self.silent_ms(node, now).saturating_add(self.get(node).map_or(0, Heartbeat::stalled_ms))
+    }
+
+    /// The last heartbeat of a node that still sends them, even if it counts as down.
+    pub(crate) fn current(&self, node: &NodeName, now: Duration) -> Option<&Heartbeat> {
+        self.get(node).filter(|last| !last.is_last && self.silent_ms(node, now) < DOWN_AFTER_MS)
+    }
+
+    /// Whether a node is down, and not merely stalled. Only then may its disk be given up, or its data count as lost.
+    pub(crate) fn is_gone(&self, node: &NodeName, now: Duration) -> bool {
+        self.silent_ms(node, now) >= DOWN_AFTER_MS
+    }
+
     #[must_use]
     pub fn health(&self, node: &NodeName, now: Duration) -> Health {
-        match self.silent_ms(node, now) {
+        match self.stalled_ms(node, now) {
             ms if ms >= DOWN_AFTER_MS => Health::Down,
             _ if !self.nodes.contains_key(node) => Health::Joining,
             ms if ms >= SUSPECT_AFTER_MS => Health::Suspect,
@@ -291,6 +326,9 @@ impl Heartbeats {
         if self.has_stopped(node) && self.health(node, now) == Health::Suspect {
             return "it was stopped".to_owned();
         }
+        if self.get(node).is_some_and(|last| last.stalled_ms() > 0) {
+            return format!("no progress for {} s", self.stalled_ms(node, now) / 1_000);
+        }
         format!("no heartbeat for {} s", self.silent_ms(node, now) / 1_000)
     }
 
@@ -302,10 +340,10 @@ impl Heartbeats {
     /// Whether the node is down for so long that others get its copies and its vote.
     #[must_use]
     pub fn is_lost(&self, node: &NodeName, settings: &Settings, now: Duration) -> bool {
-        self.health(node, now) == Health::Down && self.silent_ms(node, now) >= settings.repair_after_ms
+        self.health(node, now) == Health::Down && self.stalled_ms(node, now) >= settings.repair_after_ms
     }
 
-    /// The leader of a group, and its report. If several nodes that are not down claim to lead, the one with the
+    /// The leader of a group, and its report. If several nodes that are not gone claim to lead, the one with the
     /// highest term does. One that no majority follows any more does not lead.
     #[must_use]
     pub fn leader(&self, group: GroupId, now: Duration) -> Option<(&NodeName, &GroupReport)> {
@@ -314,7 +352,7 @@ impl Heartbeats {
         };
         let claims = self.nodes.iter().filter_map(|(name, heartbeat)| {
             let report = heartbeat.groups.get(&group.0).filter(leads)?;
-            (self.health(name, now) != Health::Down).then_some((name, report))
+            (!self.is_gone(name, now)).then_some((name, report))
         });
         claims.max_by_key(|(_, report)| report.term)
     }

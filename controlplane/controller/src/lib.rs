@@ -36,6 +36,7 @@
 //! | [`heartbeats`], [`trends`] | the last heartbeat of each node, and what only several of them show; pure |
 //! | `backlogs`, `incoming` | whether replicas keep up with applying their logs; whether a node has yet to receive replicas; pure |
 //! | [`cluster_view`], [`problems`] | what operators see, and what needs them; pure |
+//! | `link_faults` | which node or link explains the faults that nodes report; pure |
 //! | `log_ages`, `event_text`, `pins` | replication lag as a time; events as they are shown; pinned leaders; pure |
 //! | [`machine`], [`state_file`] | the replicated state behind Raft, and its file |
 //! | [`membership`] | the cluster that a disk belongs to |
@@ -72,6 +73,7 @@ mod leader_duties;
 mod leadership;
 pub mod limits;
 pub mod link;
+mod link_faults;
 mod log_ages;
 mod lost_groups;
 pub mod machine;

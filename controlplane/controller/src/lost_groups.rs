@@ -55,7 +55,7 @@ fn flag(groups: &[GroupId]) -> String {
 
 impl Observations<'_> {
     fn is_down(&self, node: &NodeName) -> bool {
-        self.heartbeats.health(node, self.now) == Health::Down
+        self.heartbeats.is_gone(node, self.now)
     }
 
     fn report(&self, group: GroupId, replica: &Replica) -> Option<&GroupReport> {

@@ -8,6 +8,7 @@ use crate::heartbeats::{Health, Heartbeat, Heartbeats, has_vote};
 use crate::limits::{
     BEHIND_AFTER_MS, CLOCK_OFF_MS, DISK_FILLING_BYTES, DISK_FILLING_PERCENT, PROBLEM_REPEATED_AFTER_MS,
 };
+use crate::link_faults::LinkFaults;
 use crate::time_span::span;
 use crate::trends::Trends;
 use phoenixmldb_proto::admin::{DataLossView, NodeLoad, Problem};
@@ -20,11 +21,26 @@ use std::time::Duration;
 const CAUSE: &str = "; ";
 
 /// All kinds of problems, for metrics.
-pub const KINDS: [&str; 10] =
-    ["copies", "members", "timestamps", "disk", "clock", "corruption", "scrub", "shard-size", "quorum", "data-loss"];
+pub const KINDS: [&str; 12] = [
+    "copies",
+    "members",
+    "timestamps",
+    "disk",
+    "clock",
+    "corruption",
+    "scrub",
+    "shard-size",
+    "quorum",
+    "data-loss",
+    "network",
+    "process",
+];
 
 /// The cause of a node that is down after it reported corruption.
 pub(crate) const CORRUPT_DATA: &str = "corrupt data";
+
+/// The cause of a node that is down because a write does not return.
+const HUNG_DISK: &str = "disk not responding";
 
 /// Most groups that one line names; `shards` lists all of them.
 const GROUPS_NAMED_MAX: usize = 8;
@@ -105,7 +121,10 @@ fn filling(load: &NodeLoad) -> Option<String> {
 
 /// What may have stopped a node, judging by its last heartbeat.
 fn reported_cause(last: &Heartbeat) -> Option<String> {
-    if last.corruption.is_empty() { full(&last.load) } else { Some(CORRUPT_DATA.to_owned()) }
+    if !last.corruption.is_empty() {
+        return Some(CORRUPT_DATA.to_owned());
+    }
+    last.has_hung_disk().then(|| HUNG_DISK.to_owned()).or_else(|| full(&last.load))
 }
 
 /// Why a node is down, as the replicated state keeps it: a later leader has no heartbeat that would tell the cause.
@@ -123,6 +142,8 @@ pub(crate) fn cause(record: &NodeRecord, last: Option<&Heartbeat>) -> String {
 /// All problems, the most urgent first.
 pub(crate) fn problems(known: &Observations<'_>) -> Vec<Problem> {
     let mut found: Vec<Problem> = known.timestamps().into_iter().collect();
+    found.extend(known.network());
+    found.extend(known.state.nodes.keys().filter_map(|name| known.hung_disk(name)));
     found.extend(known.half_changed());
     found.extend(known.state.nodes.values().filter_map(|record| known.corruption(record)));
     for name in known.state.nodes.keys().filter(|name| known.is_there(name)) {
@@ -131,6 +152,7 @@ pub(crate) fn problems(known: &Observations<'_>) -> Vec<Problem> {
         found.extend(known.copies(name));
         found.extend(known.clock(name));
         found.extend(known.repaired(name));
+        found.extend(known.incidents(name));
     }
     found.extend(known.database_time());
     found.extend(known.unrepaired_loss());
@@ -188,6 +210,30 @@ impl Observations<'_> {
         let last = self.heartbeats.get(name).filter(|last| !last.repaired.is_empty() && last.corruption.is_empty())?;
         let text = format!("{CORRUPT_DATA} was replaced from other replicas: {}", last.repaired);
         Some(problem("scrub", "notice", name, text, "check its disk and memory".to_owned()))
+    }
+
+    fn network(&self) -> Vec<Problem> {
+        let mut faults = LinkFaults::default();
+        for name in self.state.nodes.keys() {
+            for (peer, fault) in self.heartbeats.current(name, self.now).iter().flat_map(|last| &last.link_faults) {
+                if let Some(peer) = self.state.by_raft_id(*peer) {
+                    faults.add(name, &peer.name, *fault);
+                }
+            }
+        }
+        faults.findings().into_iter().map(|one| problem("network", "warn", one.subject, one.text, one.next)).collect()
+    }
+
+    fn hung_disk(&self, name: &NodeName) -> Option<Problem> {
+        let last = self.heartbeats.current(name, self.now).filter(|last| last.has_hung_disk())?;
+        let text = format!("{HUNG_DISK} for {}", span(last.disk_stalled_ms / 1_000));
+        let next = "check the device and the kernel log; the node catches up as soon as its disk responds";
+        Some(problem("disk", "warn", name, text, next.to_owned()))
+    }
+
+    fn incidents(&self, name: &NodeName) -> Vec<Problem> {
+        let incidents = self.heartbeats.get(name).into_iter().flat_map(|last| &last.incidents);
+        incidents.map(|one| problem("process", "notice", name, one.what.clone(), one.next.clone())).collect()
     }
 
     fn unrepaired_loss(&self) -> Option<Problem> {
@@ -277,6 +323,8 @@ impl Observations<'_> {
             |group: &GroupId| self.heartbeats.backlog(*group, name).is_some_and(|one| one.is_advancing(self.now));
         let next = if self.heartbeats.get(name).is_some_and(|heartbeat| is_read_only(&heartbeat.load)) {
             "free up disk space; the replicas then catch up without a restart"
+        } else if self.heartbeats.get(name).is_some_and(|heartbeat| !heartbeat.link_faults.is_empty()) {
+            "repair the network; the replicas then catch up without a restart"
         } else if groups.iter().all(is_advancing) {
             "wait while the node applies its logs; if the lag keeps growing, check its disk and load"
         } else {

@@ -1,7 +1,6 @@
 //! Operators remove nodes, and replace disks that are lost.
 
 use crate::controller::{Controller, refused};
-use crate::heartbeats::Health;
 use crate::lost_groups::Acceptance;
 use phoenixmldb_proto::PublicError;
 use phoenixmldb_state::{ClusterState, Command, Loss, Outcome, apply, node_of_lost_disk};
@@ -101,17 +100,17 @@ impl Controller {
         self.confirm_leader().await?;
         let (state, now_ms) = (self.state.borrow().clone(), self.clock.wall_ms());
         let copies = state.copies_on(&node);
-        let (health, silent_ms) = {
+        let (is_gone, silent_ms) = {
             let (heartbeats, now) = (self.heartbeats.lock(), self.clock.monotonic());
-            (heartbeats.health(&node, now), heartbeats.silent_ms(&node, now))
+            (heartbeats.is_gone(&node, now), heartbeats.silent_ms(&node, now))
         };
         let is_here = state.nodes.contains_key(&node);
-        if let Some(former) = already_former(&state, &node).filter(|_| !is_here || health != Health::Down) {
+        if let Some(former) = already_former(&state, &node).filter(|_| !is_here || !is_gone) {
             let copies = state.copies_on(&former);
             return Ok((former, copies));
         }
         if is_here {
-            if health != Health::Down {
+            if !is_gone {
                 return Err(still_running(&node, silent_ms));
             }
             self.observe(&state, |known| known.check_quorums_without(&node, &Loss::default()))?;
@@ -134,7 +133,7 @@ impl Controller {
         for node in accepted.nodes().filter(|node| !state.announced.contains_key(*node)) {
             self.observe(state, |known| known.check_quorums_without(node, loss))?;
             let now = self.clock.monotonic();
-            let is_down = self.heartbeats.lock().health(node, now) == Health::Down;
+            let is_down = self.heartbeats.lock().is_gone(node, now);
             let record = state.nodes.get(node);
             if accepted.removed.contains(node) {
                 commands.push(Command::Drain { node: node.clone(), now_ms });

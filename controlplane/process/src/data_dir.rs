@@ -19,6 +19,7 @@ use crate::predecessor::acquire_when_released;
 use fs_err as fs;
 use phoenixmldb_raft::durable_file::write_durably;
 use phoenixmldb_types::generation::BASELINE_GENERATION;
+use phoenixmldb_types::intent::{BootstrapIntent, INTENT_FILE};
 use phoenixmldb_types::{GENERATION, NodeName, RaftId};
 use serde::{Deserialize, Serialize};
 use std::io::{Read, Write};
@@ -70,6 +71,17 @@ pub struct DataDir {
 }
 
 impl DataDir {
+    /// What `init` or `join` has recorded. Earlier releases did not sync that file, so a power failure may have emptied it. A
+    /// member can do without it.
+    pub(crate) fn intent(&self) -> Result<Option<BootstrapIntent>, StartError> {
+        let is_blank =
+            std::fs::read(self.path().join(INTENT_FILE)).is_ok_and(|bytes| bytes.iter().all(|byte| *byte == 0));
+        if is_blank && self.path().join("membership.json").exists() {
+            return Ok(None);
+        }
+        self.read(INTENT_FILE)
+    }
+
     /// Locks the folder, and creates it if it is missing. Errors: it is in use, or cannot be written.
     pub fn open(path: &Path) -> Result<Self, StartError> {
         let io = |error: std::io::Error| StartError::DataDir { path: path.to_owned(), reason: error.to_string() };

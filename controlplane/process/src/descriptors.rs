@@ -3,7 +3,7 @@
 //! Documents, logs and connections each get a part. Without these parts one of them could use up all descriptors, and
 //! the others could no longer write.
 
-use crate::limits::DESCRIPTORS_MIN;
+use crate::limits::{CONNECTIONS_PER_PEER_MAX, DESCRIPTORS_MIN};
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
 /// The number of file descriptors that this process may open.
@@ -64,10 +64,17 @@ impl Descriptors {
         wanted.map_or(most, |wanted| wanted.min(most))
     }
 
-    /// Each other node opens a few connections.
+    /// Connections that `peers` other nodes may open. A cluster that is too large for its limit borrows from the other parts,
+    /// which are seldom all in use, because rejecting a node is a certain failure.
     #[must_use]
-    pub fn for_peers(self) -> usize {
-        self.part(12)
+    pub fn for_peers(self, peers: usize) -> usize {
+        peers.saturating_mul(CONNECTIONS_PER_PEER_MAX as usize).clamp(self.part(12), self.part(4))
+    }
+
+    /// The limit that a node with this many peers needs, if it has less. A quarter is left for connections in both directions.
+    #[must_use]
+    pub fn needed_for(self, peers: usize) -> Option<u64> {
+        Some(8 * CONNECTIONS_PER_PEER_MAX * peers as u64).filter(|needed| *needed > self.0)
     }
 }
 
@@ -79,9 +86,16 @@ mod tests {
     fn the_parts_leave_some_descriptors_free() {
         for all in [256, 1_024, 1 << 20] {
             let all = Descriptors(all);
-            let parts = all.for_documents() + all.for_logs() + all.for_clients() + all.for_peers();
+            let parts = all.for_documents() + all.for_logs() + all.for_clients() + all.for_peers(0);
             assert!(parts as u64 <= all.0 * 5 / 6, "{all:?}");
         }
+    }
+
+    #[test]
+    fn a_larger_cluster_gets_more_connections_and_then_a_warning() {
+        let all = Descriptors(1_024);
+        assert_eq!([2, 10, 17, 100].map(|peers| all.for_peers(peers)), [85, 120, 204, 256]);
+        assert_eq!([10, 17].map(|peers| all.needed_for(peers)), [None, Some(1_632)]);
     }
 
     #[test]

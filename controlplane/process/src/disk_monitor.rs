@@ -49,7 +49,10 @@ pub(crate) fn measure_disk(folder: &Path, load: &mut NodeLoad) {
 pub(crate) fn start(folder: &Path, groups: &Arc<Groups>) -> io::Result<()> {
     let mut monitor = Monitor { folder: folder.to_owned(), ballast: Some(Ballast::of(folder)) };
     let mut pause = monitor.check(groups);
-    groups.config().runtime.spawn(trim_logs(folder.to_owned(), Arc::downgrade(groups), groups.ticker()));
+    let ticker = groups.ticker();
+    let trimmed = folder.to_owned();
+    let trim = move |groups| trim_logs(trimmed.clone(), groups, ticker);
+    groups.config().runtime.spawn(groups.incidents().supervise("log trimming", Arc::downgrade(groups), trim));
     let groups = Arc::downgrade(groups);
     // Resizing the ballast blocks, and a busy runtime must not delay a measurement.
     std::thread::Builder::new().name("disk-monitor".to_owned()).spawn(move || {

@@ -28,7 +28,7 @@ pub(crate) async fn follow_drills(file: PathBuf, clock: Arc<dyn Clock>, ticker: 
             } else {
                 tracing::warn!(faults = ?wanted, "a drill is injecting a fault into this node");
             }
-            drill_faults::set(wanted);
+            drill_faults::set(wanted.clone());
             known = wanted;
         }
         ticker.tick(DRILL_POLL_MS).await;
@@ -43,7 +43,7 @@ mod tests {
     fn faults_end_by_themselves() {
         let text = br#"{"untilMs": 61000, "cutsOutgoing": true, "writeDelayMs": 7}"#;
         let wanted = Faults { cuts_outgoing: true, write_delay_ms: 7, ..Faults::default() };
-        assert_eq!([60_999, 1_000].map(|now_ms| asked(text, now_ms)), [wanted; 2]);
+        assert_eq!([60_999, 1_000].map(|now_ms| asked(text, now_ms)), [wanted.clone(), wanted]);
         for (text, now_ms) in [(&text[..], 61_000), (text, 999), (b"", 1), (b"{}", 1)] {
             assert_eq!(asked(text, now_ms), Faults::default(), "{now_ms}");
         }

@@ -15,7 +15,7 @@ use crate::readiness::NOT_INITIALISED;
 use phoenixmldb_controller::limits::CALL_TIMEOUT_MS;
 use phoenixmldb_controller::membership::Membership;
 use phoenixmldb_proto::internal::Greeting;
-use phoenixmldb_types::intent::{BootstrapIntent, INTENT_FILE};
+use phoenixmldb_types::intent::INTENT_FILE;
 use phoenixmldb_types::{ClusterId, Code, boxed};
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
@@ -173,7 +173,7 @@ impl Process {
     /// Whether a node that joins is to get a vote in the control group: it joined with `--as-controller`, or has no
     /// other role. Error: it joined with `--as-controller` and is started without the controller role.
     fn wants_vote(&self) -> Result<bool, StartError> {
-        let joined_as_one = self.dir.read::<BootstrapIntent>(INTENT_FILE)?.is_some_and(|intent| intent.as_controller);
+        let joined_as_one = self.dir.intent()?.is_some_and(|intent| intent.as_controller);
         if joined_as_one && !self.config.controller {
             return Err(StartError::NoController);
         }

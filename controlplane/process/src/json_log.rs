@@ -63,7 +63,7 @@ pub(crate) fn print_error(target: &str, fields: Value) {
     }
     entry["target"] = target.into();
     // If standard error cannot be written, there is nowhere to report that.
-    drop(std::io::stderr().lock().write_all(format!("{entry}\n").as_bytes()));
+    drop(crate::log_queue::standard_error().write_all(format!("{entry}\n").as_bytes()));
 }
 
 #[cfg(test)]

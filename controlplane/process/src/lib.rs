@@ -14,7 +14,7 @@
 //! | [`forming`] | greetings, and what is decided from them; pure |
 //! | [`config`] | flags, environment and file |
 //! | [`data_dir`], [`descriptors`], [`signals`], [`program`] | the folder; file descriptors; SIGTERM; log, errors and exit codes |
-//! | `json_log` | fatal errors and panics as JSON |
+//! | `json_log`, `log_queue` | fatal errors and panics as JSON; a log that cannot block the node |
 //! | `predecessor` | waits for the lock and the ports of a process that was just killed |
 //! | [`ports`] | both ports: connections, addresses, HTTP pages, health |
 //! | `audit` | the log of who has done what |
@@ -24,7 +24,7 @@
 //! | `disk_monitor`, `ballast` | watches the free disk space; sets space aside for a full disk |
 //! | `saved_files`, [`corruption`] | files that the data directory has lost; corrupt data that the node has found |
 //! | `drills` | recovery drills ask the process for faults |
-//! | [`reporter`], `resources` | what the process puts into its heartbeats; what it uses of its machine |
+//! | [`reporter`], `resources`, `shortages` | what the process puts into its heartbeats; what it uses of its machine, and lacks |
 //! | [`metrics`], [`readiness`] | metrics of the process and of the cluster; whether the node is ready, and why not |
 //! | `catch_up`, `service_manager` | whether the replicas have caught up; notifications for systemd |
 //! | [`verify`] | checks the files of a stopped node, for `phoenixmldb-admin` |
@@ -52,6 +52,7 @@ mod greet;
 mod json_log;
 pub mod limits;
 pub mod log_database;
+mod log_queue;
 pub mod metrics;
 pub mod ports;
 mod predecessor;
@@ -64,6 +65,7 @@ pub mod rpc;
 mod saved_files;
 pub mod security;
 mod service_manager;
+mod shortages;
 pub mod signals;
 pub mod standalone;
 mod upgrade_window;

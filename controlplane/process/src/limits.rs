@@ -283,3 +283,15 @@ pub const STALLED_WITH_TIMEOUT_MS_MAX: u64 = 600_000;
 
 /// The same while the node needs the memory or the threads, in milliseconds: less than a query waits for admission.
 pub const STALLED_CONGESTED_MS_MAX: u64 = 2_000;
+
+/// Log lines that may wait for their destination, in bytes: minutes of a busy log, and little memory.
+pub const LOG_QUEUE_BYTES_MAX: usize = 1 << 20;
+
+/// Longest wait of a caller for its log line, in milliseconds: less than a heartbeat may be late.
+pub const LOG_LINE_WAIT_MS_MAX: u64 = 20;
+
+/// Longest wait of an exiting process for its last log lines, in milliseconds: a stalled collector must not prevent a restart.
+pub const LOG_FLUSH_MS_MAX: u64 = 1_000;
+
+/// Connections that one node opens to another, in connections: five for Raft, six for requests and one for the control plane.
+pub const CONNECTIONS_PER_PEER_MAX: u64 = 12;

@@ -42,9 +42,11 @@ use crate::security::secure_with::SecureWith;
 use crate::security::signer::Signer;
 use crate::security::user_reset;
 use crate::service_manager::ServiceManager;
+use crate::shortages::Shortages;
 use crate::view::View;
 use axum::Router;
 use futures::FutureExt;
+use futures::future::OptionFuture;
 use phoenixmldb_access::Call;
 use phoenixmldb_controller::ControllerConfig;
 use phoenixmldb_controller::link::{
@@ -58,15 +60,14 @@ use phoenixmldb_proto::admin::access_service_server::AccessServiceServer;
 use phoenixmldb_proto::admin::cluster_service_server::ClusterServiceServer;
 use phoenixmldb_proto::internal::NodeDescription;
 use phoenixmldb_raft::limits::{LOG_BYTES_MAX, PURGE_MARGIN_ENTRIES};
-use phoenixmldb_raft::{Addresses, ClusterClock, Groups, GroupsConfig, LogEngine, Peer, Ticker, rpc};
+use phoenixmldb_raft::{Addresses, ClusterClock, Groups, GroupsConfig, LogEngine, Peer, Ticker, rpc, watch_links};
 use phoenixmldb_tls::TlsError;
 use phoenixmldb_types::clock::{Clock, SystemClock};
 use phoenixmldb_types::drill::DRILL_FILE;
-use phoenixmldb_types::intent::{BootstrapIntent, INTENT_FILE};
 use phoenixmldb_types::{CallId, ClusterMap, GroupId, Settings, boxed};
 use rustix::fs::Mode;
 use rustix::process::umask;
-use std::sync::{Arc, OnceLock};
+use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 use tokio::time::Instant;
 use tonic::service::RoutesBuilder;
@@ -167,7 +168,7 @@ impl Process {
             .add_to(&mut greetings);
         let greetings = greetings_only(greetings.routes().prepare().into_axum_router(), readiness.clone());
         let (at, raft) = ((config.raft_bind.as_str(), config.raft_port), &config.raft_runtime);
-        let peer_port = Port::open(Users::Nodes, at, greetings, descriptors.for_peers(), raft).await?;
+        let peer_port = Port::open(Users::Nodes, at, greetings, descriptors.for_peers(0), raft).await?;
         let ports = (client_port.encryption(), peer_port.encryption());
         let answers_near_only = match config.tls.open_to {
             Some(open_to) => open_to == OpenTo::Near,
@@ -409,6 +410,7 @@ impl Process {
             groups: groups.clone(),
             load,
             resources: ResourceProbe::new(self.dir.path()),
+            shortages: Shortages::new(self.descriptors, self.peer_port.connections_max()),
             readiness: self.readiness.clone(),
             security: self.security.clone(),
             corruption: self.corruption(),
@@ -430,17 +432,7 @@ impl Process {
     ) -> Result<View, StartError> {
         let mut peer = RoutesBuilder::default();
         peer.add_service(rpc::raft_service(groups.clone()));
-        tokio::spawn(controller.clone().run(link.map()));
-        self.config.raft_runtime.spawn(groups.compare_clocks(self.clock.clone(), link.map()));
-        tokio::spawn(follow_settings(Arc::downgrade(groups), link.map()));
-        tokio::spawn(follow_drills(self.dir.path().join(DRILL_FILE), self.config.clock.clone(), groups.ticker()));
-        tokio::spawn(catch_up::follow(
-            Arc::downgrade(groups),
-            self.own.raft_id,
-            link.map(),
-            link.incoming(),
-            self.readiness.clone(),
-        ));
+        self.start_tasks(groups, &controller, link);
         if let Some(secure_with) = self.secure_with.clone() {
             secure_with.start(membership, link.clone(), self.readiness.clone());
         }
@@ -454,7 +446,8 @@ impl Process {
             greeting: self.greeting_state.clone(),
             clock: self.clock.clone(),
         };
-        tokio::spawn(follower.run(link.map()));
+        let incidents = groups.incidents();
+        tokio::spawn(incidents.supervise("certificates", link.map(), move |map| follower.clone().run(map)));
         let identity = NodeIdentity::forming(self.greeting_state.clone(), self.rejections.clone());
         ControlRpc::new(Arc::new(identity.of_member(signer, link.map())), controller, link.clone()).add_to(&mut peer);
         let relayed_metrics = MetricsRpc::new(self.own.raft_id, &self.config.shown);
@@ -463,7 +456,8 @@ impl Process {
         self.peer_port.serve(peer.routes().prepare().into_axum_router().fallback(wrong_port));
 
         let view = View::new(self.own.name.clone(), link.client().clone(), link.map(), self.config.clock.clone());
-        tokio::spawn(view.clone().keep_fresh(groups.ticker()));
+        let ticker = groups.ticker();
+        tokio::spawn(incidents.supervise("cluster view", view.clone(), move |view| view.keep_fresh(ticker)));
         let mut client = RoutesBuilder::default();
         client.add_service(ClusterServiceServer::new(AdminRpc::new(view.clone())));
         client.add_service(AccessServiceServer::new(AccessRpc::new(view.clone(), self.config.clock.clone())));
@@ -472,9 +466,12 @@ impl Process {
         let (security, given) = (self.security.clone(), self.config.access.clone());
         let gate = Gate::new(&self.config, link.map(), self.dir.path(), security.clone());
         if let Some(given) = given {
-            tokio::spawn(given_users::follow(given, link.client().clone(), link.map()));
+            let follow = move |link: Link| given_users::follow(given.clone(), link.client().clone(), link.map());
+            tokio::spawn(incidents.supervise("configured users", link.clone(), follow));
         }
-        tokio::spawn(user_reset::follow(self.dir.path().to_owned(), link.client().clone(), groups.ticker()));
+        let folder = self.dir.path().to_owned();
+        let follow = move |client| user_reset::follow(folder.clone(), client, ticker);
+        tokio::spawn(incidents.supervise("user reset", link.client().clone(), follow));
         let (counted, control) = (gate.clone(), link.client().clone());
         let (own, readiness, scraped) = (self.own.name.clone(), self.readiness.clone(), groups.clone());
         let (rejections, descriptors) = (self.rejections.clone(), self.descriptors);
@@ -537,6 +534,42 @@ impl Process {
             Dispatcher { guard: self.browser_guard(), map: link.map(), api, data_nodes: DataNodes::new(link.map()) };
         self.client_port.serve(guarded.layer(axum::middleware::from_fn_with_state(Arc::new(dispatcher), dispatch)));
         Ok(view)
+    }
+
+    /// Starts the permanent tasks that need no service.
+    fn start_tasks(&self, groups: &Arc<Groups>, controller: &OwnController, link: &Link) {
+        let incidents = groups.incidents();
+        let weak = || Arc::downgrade(groups);
+        let controller = controller.clone();
+        tokio::spawn(incidents.supervise("controller", link.map(), move |map| controller.clone().run(map)));
+
+        // The first call makes the node answer its peers, which it must do before its port opens.
+        drop(groups.compare_clocks(self.clock.clone(), link.map()));
+        let clock = self.clock.clone();
+        let map = link.map();
+        let compare = move |groups: Weak<Groups>| {
+            OptionFuture::from(groups.upgrade().map(|groups| groups.compare_clocks(clock.clone(), map.clone())))
+                .map(drop)
+        };
+        self.config.raft_runtime.spawn(incidents.supervise("clock comparison", weak(), compare));
+
+        let map = link.map();
+        let probe = move |groups| watch_links(groups, map.clone());
+        self.config.raft_runtime.spawn(incidents.supervise("link probes", weak(), probe));
+
+        let map = link.map();
+        tokio::spawn(incidents.supervise("settings", weak(), move |groups| follow_settings(groups, map.clone())));
+
+        let file = self.dir.path().join(DRILL_FILE);
+        let ticker = groups.ticker();
+        let follow = move |clock| follow_drills(file.clone(), clock, ticker);
+        tokio::spawn(incidents.supervise("drills", self.config.clock.clone(), follow));
+
+        let own = self.own.raft_id;
+        let link = link.clone();
+        let readiness = self.readiness.clone();
+        let follow = move |groups| catch_up::follow(groups, own, link.map(), link.incoming(), readiness.clone());
+        tokio::spawn(incidents.supervise("catch-up", weak(), follow));
     }
 
     fn browser_guard(&self) -> BrowserGuard {
@@ -629,7 +662,7 @@ fn follow_credential_files(
 
 /// Adds the values that `init` or `join` recorded where nothing else was given. Returns whether there is such a record.
 pub(crate) fn apply_intent(config: &mut ProcessConfig, dir: &DataDir) -> Result<bool, StartError> {
-    let Some(intent) = dir.read::<BootstrapIntent>(INTENT_FILE)? else { return Ok(false) };
+    let Some(intent) = dir.intent()? else { return Ok(false) };
     if intent.node_id != config.node_id {
         let path = dir.path().to_owned();
         return Err(StartError::OtherNode { path, owner: intent.node_id, given: config.node_id.clone() });

@@ -4,12 +4,15 @@ use crate::config::{LogConfig, LogFormat};
 use crate::corruption::{Corruption, is_corruption};
 use crate::error::{StartError, storage_help};
 use crate::json_log;
+use crate::log_queue::{LogQueue, queue_standard_error, standard_error};
 use crate::signals::end;
 use clap::{ArgMatches, Command};
 use phoenixmldb_usage::NothingToRun;
+use std::backtrace::{Backtrace, BacktraceStatus};
 use std::fs::{File, OpenOptions};
 use std::io::{IsTerminal, Write};
 use std::os::unix::fs::OpenOptionsExt;
+use std::panic::PanicHookInfo;
 use std::path::Path;
 use std::sync::Arc;
 use tracing_subscriber::filter::Directive;
@@ -33,15 +36,17 @@ pub fn parse_args(grammar: Command) -> ArgMatches {
 /// Starts logging to standard error, and to the configured file. A file that cannot be opened does not keep the node
 /// from serving.
 pub fn start_log(config: &LogConfig) {
-    let (file, failure) = match config.file.as_deref().map(|path| (path, open_log_file(path))) {
+    let (file, failure) = match config.file.as_deref().map(|path| (path, open_log_file(path).and_then(LogQueue::start)))
+    {
         Some((_, Ok(file))) => (Some(file), None),
         Some((path, Err(error))) => (None, Some(format!("cannot open logging.file {}: {error}", path.display()))),
         None => (None, None),
     };
     let has_colors = file.is_none() && std::io::stderr().is_terminal();
+    queue_standard_error();
     let writer = match file {
-        Some(file) => BoxMakeWriter::new(std::io::stderr.and(file)),
-        None => BoxMakeWriter::new(std::io::stderr),
+        Some(file) => BoxMakeWriter::new(standard_error.and(move || file.clone())),
+        None => BoxMakeWriter::new(standard_error),
     };
     // The filter would report an invalid directive itself, as plain text.
     let (valid, invalid): (Vec<&str>, Vec<&str>) =
@@ -52,7 +57,11 @@ pub fn start_log(config: &LogConfig) {
     // Reporting a failed write would panic once the terminal is closed, which a server outlives.
     let log = log.log_internal_errors(false);
     match config.format {
-        LogFormat::Text => log.with_ansi(has_colors).init(),
+        LogFormat::Text => {
+            // The default hook would wait for a stalled collector.
+            std::panic::set_hook(Box::new(print_panic));
+            log.with_ansi(has_colors).init();
+        }
         LogFormat::Json => {
             json_log::enable();
             log.with_ansi(false).json().flatten_event(true).with_current_span(false).with_span_list(false).init();
@@ -64,6 +73,15 @@ pub fn start_log(config: &LogConfig) {
     if let Some(failure) = failure {
         tracing::error!("{failure}; logging to standard error only until the path is corrected");
     }
+}
+
+fn print_panic(panic: &PanicHookInfo<'_>) {
+    let mut text = format!("thread '{}' {panic}\n", std::thread::current().name().unwrap_or("<unnamed>"));
+    let backtrace = Backtrace::capture();
+    if backtrace.status() == BacktraceStatus::Captured {
+        text += &format!("stack backtrace:\n{backtrace}");
+    }
+    drop(standard_error().write_all(text.as_bytes()));
 }
 
 /// Opens the file for appending, so that it can be rotated by truncation. The log can contain query text, so a new file
@@ -86,7 +104,7 @@ fn print_error_text(text: &str) {
         return json_log::print_error(module_path!(), json_log::error_fields(text));
     }
     // There is no other place for this text if stderr fails.
-    drop(std::io::stderr().lock().write_all(text.as_bytes()));
+    drop(standard_error().write_all(text.as_bytes()));
 }
 
 /// Says which of these instruction sets the processor lacks. Each has its name and whether it is there.

@@ -3,8 +3,8 @@
 //! A reason is logged when it is new, and again while it lasts, so that the end of a log always says what the node
 //! waits for. A refusal by the control plane hides all other reasons, because waiting does not change it.
 //!
-//! A node that was ready stays so until it has lost the quorum of all its groups. It answers even then, with stale
-//! reads.
+//! A node that was ready stays so until it has lost the quorum of all its groups, its disk hangs, or a broken link
+//! separates it from a leader. It answers even then, with stale reads.
 //!
 //! `/ready?caught-up` also waits for each milestone, which a process passes only once.
 
@@ -169,20 +169,23 @@ impl Readiness {
         self.change(|state| state.waiting = None);
     }
 
-    /// The node is ready until it has lost the quorum of all its groups. Returns once one of them has a quorum again.
-    /// Cancel safe.
+    /// The node is ready until it can no longer serve. Returns once it can again. Cancel safe.
     #[boxed]
     pub async fn ready_until_cut_off(&self, groups: &Groups) {
         let cut_off = || {
-            let groups = groups.all();
-            !groups.is_empty() && groups.iter().all(phoenixmldb_raft::RaftGroup::is_cut_off)
+            let all = groups.all();
+            let has_no_quorum = !all.is_empty() && all.iter().all(phoenixmldb_raft::RaftGroup::is_cut_off);
+            groups.reason_not_to_serve().or(has_no_quorum.then_some(CUT_OFF))
         };
         self.become_ready().await;
         tracing::info!("ready");
-        steadily(groups.ticker(), cut_off).await;
+        let mut reason = CUT_OFF;
+        steadily(groups.ticker(), || cut_off().inspect(|current| reason = *current).is_some()).await;
         steadily(groups.ticker(), || {
-            self.set_waiting(CUT_OFF);
-            !cut_off()
+            let current = cut_off();
+            reason = current.unwrap_or(reason);
+            self.set_waiting(reason);
+            current.is_none()
         })
         .await;
     }

@@ -5,6 +5,7 @@ use crate::corruption::Corruption;
 use crate::readiness::{Milestone, Readiness};
 use crate::resources::ResourceProbe;
 use crate::security::node_security::NodeSecurity;
+use crate::shortages::Shortages;
 use phoenixmldb_controller::link::{NodeReport, Registration, Reporter};
 use phoenixmldb_proto::admin::NodeLoad;
 use phoenixmldb_proto::internal::{GroupReport, HeartbeatRequest};
@@ -23,6 +24,8 @@ pub struct DataReport {
     /// Corrupt data that a read has found since the start.
     pub corruption: Option<String>,
     pub repair: RepairReport,
+    /// How often the system has refused to start a thread.
+    pub failed_thread_starts: u64,
 }
 
 /// What the scrub has found, and what it does about corruption.
@@ -53,6 +56,7 @@ pub(crate) struct ProcessReporter {
     pub(crate) groups: Arc<Groups>,
     pub(crate) load: LoadProbe,
     pub(crate) resources: ResourceProbe,
+    pub(crate) shortages: Shortages,
     pub(crate) readiness: Readiness,
     pub(crate) security: Arc<NodeSecurity>,
     pub(crate) corruption: Arc<Corruption>,
@@ -89,7 +93,8 @@ impl ProcessReporter {
 
 impl Reporter for ProcessReporter {
     fn report(&mut self, map: Option<&ClusterMap>) -> NodeReport {
-        let DataReport { mut load, groups, corruption: found, repair } = (self.load)();
+        let DataReport { mut load, groups, corruption: found, repair, failed_thread_starts } = (self.load)();
+        self.shortages.check(&self.groups, map, failed_thread_starts);
         if repair.replacements != self.last.replacements {
             self.corruption.forget_replaced();
         }

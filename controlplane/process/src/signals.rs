@@ -18,6 +18,7 @@ const SECOND: i32 = 130;
 /// Ends the process at once, without destructors of static values: they would wait for a compaction of RocksDB, while
 /// everything else goes on serving. For the disk this is the same as a crash, which it bears.
 pub fn end(code: i32) -> ! {
+    crate::log_queue::flush_all();
     signal_hook::low_level::exit(code)
 }
 

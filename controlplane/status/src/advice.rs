@@ -68,6 +68,15 @@ pub(crate) fn is_corrupt(cluster: &ClusterSnapshot, node: &NodeView) -> bool {
     cluster.problems.iter().any(|problem| problem.kind == CORRUPTION && problem.subject == node.name)
 }
 
+/// The kind of problem of a node with faulty links.
+pub(crate) const NETWORK: &str = "network";
+
+/// Whether a node that counts as down is known to be running, behind a faulty network or on a disk that hangs.
+pub(crate) fn is_stalled(cluster: &ClusterSnapshot, node: &NodeView) -> bool {
+    let mut own = cluster.problems.iter().filter(|problem| problem.subject == node.name);
+    own.any(|problem| [NETWORK, "disk"].contains(&problem.kind.as_str()))
+}
+
 /// Why an even number of voters is a poor choice. `None`: the number is odd, or unknown.
 pub(crate) fn even_voters(voters: usize) -> Option<String> {
     match voters {

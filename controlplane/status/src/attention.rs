@@ -1,6 +1,6 @@
 //! The one assessment of what needs an operator. `status`, `doctor`, the dashboard, `/v1/cluster` and the console all show it.
 
-use crate::advice::{Advice, after_identity_loss, even_control_group, is_corrupt, out_of_service};
+use crate::advice::{Advice, after_identity_loss, even_control_group, is_corrupt, is_stalled, out_of_service};
 use crate::facts::{announced, ignored_settings, is_single, missing_data_nodes};
 use crate::format::{plural, span};
 use crate::health::{is_cut_off, shards_state};
@@ -145,7 +145,8 @@ fn control_group(cluster: &ClusterSnapshot) -> Option<Attention<'static>> {
 
 fn down_nodes(cluster: &ClusterSnapshot) -> Vec<Attention<'static>> {
     let mut found = Vec::new();
-    let down = || cluster.nodes.iter().filter(|node| node.state() == NodeStatus::Down);
+    // A stalled node has a problem of its own, and restarting it does not help.
+    let down = || cluster.nodes.iter().filter(|node| node.state() == NodeStatus::Down && !is_stalled(cluster, node));
     let (unexplained, explained): (Vec<&NodeView>, Vec<&NodeView>) =
         down().filter(|node| out_of_service(cluster, node).is_none()).partition(|node| node.cause.is_empty());
     if !unexplained.is_empty() {

@@ -2,7 +2,7 @@
 //!
 //! It takes everything from [`crate::attention`], and adds risks and what only the metrics of each node show.
 
-use super::advice::{CORRUPTION, even_voters, odd_voters_advice};
+use super::advice::{CORRUPTION, NETWORK, even_voters, is_stalled, odd_voters_advice};
 use super::attention::{CONTENT, CONTROL, COPIES, FORMING, JOIN, NODES, SETTINGS, SHARDS, VOTES, attention};
 use super::node_page::NodePage;
 use super::survival::Survival;
@@ -71,6 +71,7 @@ const CHECKS: &[Check] = &[
         "the node can stop at any time, and its replicas may be unreadable when they are needed",
         |known| reported(known, CORRUPTION),
     ),
+    check(NETWORK, "fewer nodes can lead, and the shards tolerate fewer failures", |known| reported(known, NETWORK)),
     check(NODES, "its shards tolerate fewer failures until it recovers", |known| reported(known, NODES)),
     check(COPIES, "a missing or lagging replica does not count towards a quorum", |known| reported(known, COPIES)),
     check("members", "the shard cannot accept writes without a quorum of both its old and its new replicas", |known| {
@@ -95,6 +96,7 @@ const CHECKS: &[Check] = &[
     check("round-trip", "unnecessary leader elections delay writes", round_trips),
     check("sync", "slow syncs add to the latency of every write", slow_disks),
     check("descriptors", "opening connections and files fails under load", descriptors),
+    check("process", "the node has recovered, but may not the next time", |known| reported(known, "process")),
     check("versions", "new features are unavailable until all nodes are upgraded", versions),
     check(SETTINGS, "the requested configuration is not in effect", |known| reported(known, SETTINGS)),
     check("scrub", "hardware that has corrupted data once is likely to do so again", |known| reported(known, "scrub")),
@@ -115,6 +117,8 @@ const KINDS: &[&str] = &[
     "clock",
     "shard-size",
     "scrub",
+    "process",
+    NETWORK,
     COPIES,
     CORRUPTION,
     FORMING,
@@ -151,7 +155,10 @@ fn survival(known: &Known<'_>) -> Vec<Found> {
         return Vec::new();
     }
     let copies = cluster.settings.as_ref().map_or(0, |settings| settings.replication_factor as usize);
-    let next = if cluster.nodes.iter().any(|node| node.state() == NodeStatus::Down) {
+    let down = || cluster.nodes.iter().filter(|node| node.state() == NodeStatus::Down);
+    let next = if down().any(|node| is_stalled(cluster, node)) {
+        "repair the disk or the network that is named above".to_owned()
+    } else if down().next().is_some() {
         "start the nodes that are down".to_owned()
     } else if running_data_nodes(cluster) < VOTES_MIN {
         format!("run at least {VOTES_MIN} data nodes: {JOIN}")
@@ -219,7 +226,10 @@ fn round_trips(known: &Known<'_>) -> Vec<Found> {
         return Vec::new();
     }
     let heartbeat_ms = known.cluster.settings.as_ref().map_or(0, |settings| settings.heartbeat_ms);
-    let slow = pages(known).filter_map(|(name, page)| {
+    // The same holds for a node whose disk or network has a finding of its own.
+    let is_explained =
+        |name: &str| known.cluster.nodes.iter().any(|node| node.name == name && is_stalled(known.cluster, node));
+    let slow = pages(known).filter(|(name, _)| !is_explained(name)).filter_map(|(name, page)| {
         let ms = page.answered_ms.values().copied().fold(0.0, f64::max);
         let what =
             format!("{name} waits {ms:.0} ms for a quorum to respond, but sends heartbeats every {heartbeat_ms} ms");

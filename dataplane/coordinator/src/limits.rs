@@ -524,3 +524,7 @@ pub const MODULE_LOOKUPS_MAX: u64 = 3;
 
 /// Longest wait for that listing, in milliseconds: two round trips between continents.
 pub const MODULE_FOLDER_LISTING_MS_MAX: u64 = 500;
+
+/// Time for which a node that has kept a request waiting is asked last, in milliseconds: asking it last costs little, and
+/// asking it first costs a hedge. A replica that names it as the leader overrides this.
+pub const SILENCE_REMEMBERED_MS: u64 = 60_000;

@@ -21,6 +21,8 @@ use crate::scrub::driver::Scrubber;
 use crate::scrub::restore::ReplicaRestorer;
 use crate::timestamps::Timestamps;
 use crate::transport::{ClockGroup, Forwarder, NodeTransport, Peers, ScrubPeers};
+use futures::future::BoxFuture;
+use futures::{FutureExt, TryFutureExt};
 use phoenixmldb_coordinator::{ControlPlane, Coordinator, Router, SpillSpace, start_validator_threads};
 use phoenixmldb_proto::internal::forward_service_server::ForwardServiceServer;
 use phoenixmldb_proto::internal::seed_service_server::SeedServiceServer;
@@ -69,6 +71,9 @@ pub struct DataNodeConfig {
     pub on_fatal: Arc<dyn Fn(String) + Send + Sync>,
 }
 
+/// Starts a permanent task, and starts it again after a panic.
+type TaskStart = Box<dyn Fn(Arc<Replicas>) -> BoxFuture<'static, ()> + Send>;
+
 /// A running data role.
 pub struct DataNode {
     groups: Arc<Groups>,
@@ -115,15 +120,37 @@ impl DataNode {
             recent_commits_bytes_max: environment.recent_commits_bytes_max,
         });
         let document_counts = Arc::new(DocumentCounts::default());
-        let count_task = tokio::spawn(document_counts.clone().run(replicas.clone()));
-        let reclaimer = DiskReclaimer::new(replicas.clone(), engine.clone(), database_path(&config.data));
-        let reclaim_task = tokio::spawn(reclaimer.run());
-        let sweep_task = tokio::spawn(sweep_caches(replicas.clone()));
+        let mut background_tasks = Vec::new();
+        let mut supervise = |task: &'static str, start: TaskStart| {
+            background_tasks.push(tokio::spawn(groups.incidents().supervise(task, replicas.clone(), start)));
+        };
+        supervise("document counts", {
+            let counts = document_counts.clone();
+            Box::new(move |replicas| counts.clone().run(replicas).boxed())
+        });
+        supervise("disk reclamation", {
+            let engine = engine.clone();
+            let path = database_path(&config.data);
+            Box::new(move |replicas| DiskReclaimer::new(replicas, engine.clone(), path.clone()).run().boxed())
+        });
+        supervise("cache sweep", Box::new(|replicas| sweep_caches(replicas).boxed()));
         let peers = Arc::new(environment.peers);
-        let comparer = || Comparer::new(ScrubPeers::new(replicas.clone(), peers.clone()), config.comparisons.clone());
-        let restorer = Arc::new(ReplicaRestorer::new(replicas.clone(), comparer(), on_fatal.clone()));
-        let scrubber = Scrubber::new(replicas.clone(), engine.clone(), comparer(), clock.clone(), &config.data);
-        let scrub_task = tokio::spawn(scrubber.run(on_fatal.clone()));
+        let comparer = {
+            let peers = peers.clone();
+            let log = config.comparisons.clone();
+            move |replicas: &Arc<Replicas>| Comparer::new(ScrubPeers::new(replicas.clone(), peers.clone()), log.clone())
+        };
+        let restorer = Arc::new(ReplicaRestorer::new(replicas.clone(), comparer(&replicas), on_fatal.clone()));
+        supervise("scrub", {
+            let engine = engine.clone();
+            let clock = clock.clone();
+            let data = config.data.clone();
+            let on_fatal = on_fatal.clone();
+            Box::new(move |replicas| {
+                let comparer = comparer(&replicas);
+                Scrubber::new(replicas, engine.clone(), comparer, clock.clone(), &data).run(on_fatal.clone()).boxed()
+            })
+        });
         let members = ClockGroup::new(name.clone(), cluster_id.to_string(), replicas.clone(), peers.clone());
         let source = OracleSearch::new(name.clone(), replicas.clone(), Box::new(members));
         let timestamps = Timestamps::start((environment.wrap_oracle)(source), &groups.config().runtime);
@@ -146,24 +173,31 @@ impl DataNode {
         let metrics =
             NodeMetrics::new(counters.clone(), document_counts, replicas.clone(), engine, clock.clone(), admission);
         let metrics = Arc::new(metrics);
-        let replicas_task = tokio::spawn({
-            let (replicas, timestamps) = (replicas.clone(), timestamps.clone());
-            async move {
-                if let Err(fault) = replicas.run(timestamps).await {
-                    on_fatal(fault.to_string());
-                }
-            }
+        supervise("replica placement", {
+            let timestamps = timestamps.clone();
+            Box::new(move |replicas| {
+                let on_fatal = on_fatal.clone();
+                replicas.run(timestamps.clone()).unwrap_or_else(move |fault| on_fatal(fault.to_string())).boxed()
+            })
         });
-        let mut background_tasks = vec![replicas_task, count_task, reclaim_task, sweep_task, scrub_task];
-        background_tasks.push(tokio::spawn(crate::index_upgrade::run(replicas.clone(), control.clone())));
-        background_tasks.push(tokio::spawn({
+        supervise("index upgrade", {
+            let control = control.clone();
+            Box::new(move |replicas| crate::index_upgrade::run(replicas, control.clone()).boxed())
+        });
+        supervise("schema preloading", {
             let coordinator = coordinator.clone();
-            async move { coordinator.preload_schemas().await }
-        }));
+            Box::new(move |_| {
+                let coordinator = coordinator.clone();
+                async move { coordinator.preload_schemas().await }.boxed()
+            })
+        });
         if config.auto_index {
             let automatic = AutomaticIndexes::new();
             replicas.executor().set_observer(automatic.clone());
-            background_tasks.push(tokio::spawn(automatic.run(replicas.clone(), control)));
+            supervise(
+                "automatic indexes",
+                Box::new(move |replicas| automatic.clone().run(replicas, control.clone()).boxed()),
+            );
         }
         Self {
             groups,

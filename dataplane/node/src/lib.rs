@@ -66,6 +66,7 @@ pub use data_node::{DataNode, DataNodeConfig};
 pub use environment::{Environment, WrapOracle};
 pub use memory::request_bodies_bytes_max;
 pub use phoenixmldb_coordinator::{ControlPlane, CoordinatorError, SpillFile, SpillSpace};
+pub use phoenixmldb_protocol::threads::failed_starts_total as failed_thread_starts;
 pub use phoenixmldb_raft::{StateFault, raise_priority};
 pub use scrub::comparison::ComparisonLog;
 pub use scrub::state::ScrubReport;

@@ -12,7 +12,7 @@ use phoenixmldb_protocol::blocking::run_at_process_priority;
 use phoenixmldb_raft::{CommittedEntry, ReplicatedState, SnapshotReader, StateFault, blocking};
 use phoenixmldb_shard::age::Gaps;
 use phoenixmldb_shard::clock::ClockState;
-use phoenixmldb_shard::split::SplitCommand;
+use phoenixmldb_shard::split::{Item, SplitCommand};
 use phoenixmldb_shard::txn::{TxnCommand, participant};
 use phoenixmldb_shard::{ShardCommand, apply, meta};
 use phoenixmldb_store::apply_cache::ApplyCache;
@@ -34,6 +34,8 @@ pub(crate) struct ShardMachine {
     installer: SnapshotInstaller,
     cache: ApplyCache,
     views: Arc<HeldViews>,
+    /// It has opened as the child of a split, and has not asked for a flush yet.
+    has_opened: bool,
 }
 
 impl ShardMachine {
@@ -47,7 +49,8 @@ impl ShardMachine {
     ) -> Result<Self, StateFault> {
         let installer = SnapshotInstaller::new(shard, kv.clone(), changes, folder);
         installer.resume()?;
-        let machine = Self { shard, kv, installer, cache: ApplyCache::default(), views: Arc::default() };
+        let machine =
+            Self { shard, kv, installer, cache: ApplyCache::default(), views: Arc::default(), has_opened: false };
         machine.start_recording()?;
         Ok(machine)
     }
@@ -171,6 +174,9 @@ impl ReplicatedState for ShardMachine {
             if let ShardCommand::Purge(purge) = &command {
                 purged.push(purge.container);
             }
+            if let ShardCommand::Split(SplitCommand::Import(import)) = &command {
+                self.has_opened |= matches!(import.items.last(), Some(Item::Open { .. }));
+            }
             let cost = cost(&overlay, self.shard, &command).map_err(&broken)?;
             has_large_step |= cost == Cost::Large;
             let outcome = match cost {
@@ -198,6 +204,11 @@ impl ReplicatedState for ShardMachine {
             blocking(|| self.views.hold(self.kv.clone(), self.shard, last.index));
         }
         Ok(replies)
+    }
+
+    /// The parent is deleted next. Documents that have long been safe in its files must not depend on the log again.
+    fn take_flush_request(&mut self) -> bool {
+        std::mem::take(&mut self.has_opened) && !planted::on(Bug::ChildOnlyInLog)
     }
 
     fn ends_batch(&self, command: &[u8]) -> bool {

@@ -136,7 +136,7 @@ async fn run(config: Configured, mut signals: Signals) -> Result<(), StartError>
         let repair = RepairReport { finding, is_repairing, obstacle, repaired, replacements, acquittals };
         let corruption = load.corruption();
         let (load, groups) = load.load();
-        DataReport { load, groups, corruption, repair }
+        DataReport { load, groups, corruption, repair, failed_thread_starts: phoenixmldb_node::failed_thread_starts() }
     });
     let data_role = DataRole {
         metrics: Arc::new(move || metrics.families()),

@@ -207,6 +207,14 @@ bugs! {
     ScrubWithoutComparison = "scrub-without-comparison",
     /// The scrub discards damaged replicas although no majority is known to be intact.
     RepairWithoutPeers = "repair-without-peers",
+    /// A change of voters is not flushed, so a replica that loses its log returns to the earlier ones.
+    VotersOnlyInLog = "voters-only-in-log",
+    /// The child of a split is not flushed when it opens, although its parent is deleted next.
+    ChildOnlyInLog = "child-only-in-log",
+    /// A leader keeps its groups for as long as its heartbeats are answered.
+    LeadByHeartbeats = "lead-by-heartbeats",
+    /// A node behind a broken link takes its groups back.
+    FailBackBehindBrokenLink = "fail-back-behind-broken-link",
 }
 
 impl Bug {

@@ -39,6 +39,8 @@ struct Disk {
     /// When a write failed for the first time that had to be durable.
     broke_at: Option<Instant>,
     sync_ms: (u64, u64),
+    /// While this is set, no sync ends.
+    hangs_since: Option<Instant>,
     dice: Dice,
     /// What was written since the last call of [`SimLog::journal`]. `None` before the first call.
     journal: Option<Vec<SimWrite>>,
@@ -50,7 +52,19 @@ impl SimLog {
     pub fn new(seed: u64, sync_ms: (u64, u64)) -> Self {
         let (volatile, durable, unsynced, full, failed, broke_at) = Default::default();
         let (powered, dice, journal) = (true, Dice::new(seed), None);
-        let disk = Disk { volatile, durable, unsynced, powered, full, failed, broke_at, sync_ms, dice, journal };
+        let disk = Disk {
+            volatile,
+            durable,
+            unsynced,
+            powered,
+            full,
+            failed,
+            broke_at,
+            sync_ms,
+            hangs_since: None,
+            dice,
+            journal,
+        };
         let log = Self { disk: Arc::new(Mutex::new(disk)), work: Arc::default() };
         tokio::spawn(sync_for_ever(Arc::downgrade(&log.disk), log.work.clone()));
         log
@@ -75,6 +89,12 @@ impl SimLog {
         drop(disk);
         // Dropping a callback may wake a task that needs the lock.
         drop(forgotten);
+    }
+
+    /// Stops or resumes all syncs, as with a network volume that has lost its server.
+    pub fn set_hanging(&self, hangs: bool) {
+        self.disk.lock().hangs_since = hangs.then(Instant::now);
+        self.work.notify_one();
     }
 
     /// The index up to which each log is purged on the disk. Logs that are not purged are left out.
@@ -238,6 +258,9 @@ async fn sync_for_ever(disk: Weak<Mutex<Disk>>, work: Arc<Notify>) {
         };
         tokio::time::sleep(Duration::from_millis(delay)).await;
         let Some(disk) = disk.upgrade() else { return };
+        if disk.lock().hangs_since.is_some() {
+            continue;
+        }
         let mut synced = Vec::new();
         {
             let mut disk = disk.lock();
@@ -261,6 +284,11 @@ impl LogEngine for SimLog {
 
     fn read(&self, group: GroupId, from: u64, to: u64) -> io::Result<Vec<(u64, Bytes)>> {
         self.disk.lock().volatile.read(group, from, to)
+    }
+
+    fn writing_for(&self) -> Duration {
+        let disk = self.disk.lock();
+        disk.hangs_since.filter(|_| !disk.unsynced.is_empty()).map_or(Duration::ZERO, |since| since.elapsed())
     }
 
     fn submit(&self, group: GroupId, op: LogOp, done: Done) {

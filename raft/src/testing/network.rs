@@ -23,6 +23,9 @@ const LATE_MS: (u64, u64) = (1_000, 10_000);
 /// How soon a held message arrives after its node has resumed, in milliseconds.
 const RESUMED_POLL_MS: u64 = 20;
 
+/// Largest message that still passes a node with a wrong MTU, in bytes.
+const SMALL_PACKET_BYTES_MAX: usize = 1_450;
+
 /// How the network treats messages on connections that are not cut.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Weather {
@@ -45,6 +48,10 @@ struct NetworkState {
     paused: BTreeSet<u64>,
     /// Nodes that accept no connections.
     firewalled: BTreeSet<u64>,
+    /// Nodes that lose large messages in both directions.
+    wrong_mtus: BTreeSet<u64>,
+    /// For each slow node, the longest delay that it adds to a message, in milliseconds.
+    delays_ms: BTreeMap<u64, u64>,
     weather: Weather,
     dice: Dice,
     /// The requests that were sent, by the number of their kind.
@@ -62,6 +69,8 @@ impl SimNetwork {
                 cuts,
                 paused: BTreeSet::new(),
                 firewalled,
+                wrong_mtus: BTreeSet::new(),
+                delays_ms: BTreeMap::new(),
                 weather,
                 dice: Dice::new(seed),
                 requests: BTreeMap::new(),
@@ -92,6 +101,23 @@ impl SimNetwork {
     /// Drops the requests to a node until [`SimNetwork::heal`]. Its own requests are still answered.
     pub fn firewall(&self, node: u64) {
         self.state.lock().firewalled.insert(node);
+    }
+
+    /// Loses the large messages to and from a node until [`SimNetwork::heal`].
+    pub fn lose_large_packets(&self, node: u64) {
+        self.state.lock().wrong_mtus.insert(node);
+    }
+
+    /// Delays each message to and from a node by up to `delay_ms`, until [`SimNetwork::heal`].
+    pub fn slow_down(&self, node: u64, delay_ms: u64) {
+        self.state.lock().delays_ms.insert(node, delay_ms);
+    }
+
+    /// Returns if a message of this size can pass between two nodes, and never if it cannot.
+    pub async fn fit(&self, nodes: [u64; 2], bytes: usize) {
+        if bytes > SMALL_PACKET_BYTES_MAX && nodes.iter().any(|node| self.state.lock().wrong_mtus.contains(node)) {
+            std::future::pending().await
+        }
     }
 
     /// Returns if a node accepts requests, and never if it does not.
@@ -133,6 +159,8 @@ impl SimNetwork {
         let mut state = self.state.lock();
         state.cuts.clear();
         state.firewalled.clear();
+        state.wrong_mtus.clear();
+        state.delays_ms.clear();
     }
 
     /// How many requests of a kind all nodes have sent.
@@ -158,7 +186,8 @@ impl SimNetwork {
             let mut state = self.state.lock();
             let weather = state.weather;
             let lost = state.dice.chance(weather.loss_per_mille);
-            let delay = state.dice.between(weather.delay_ms.0, weather.delay_ms.1);
+            let added_ms: u64 = [from, to].iter().filter_map(|node| state.delays_ms.get(node)).sum();
+            let delay = state.dice.between(weather.delay_ms.0, weather.delay_ms.1 + added_ms);
             (!lost && !state.cuts.contains(&(from, to))).then_some(delay)
         };
         match delay {
@@ -226,6 +255,7 @@ impl Transport for SimTransport {
     ) -> Result<Bytes, TransportError> {
         *self.network.state.lock().requests.entry(kind as u32).or_default() += 1;
         self.network.connect(peer.raft_id).await;
+        self.network.fit([self.own, peer.raft_id], body.len()).await;
         self.network.travel(self.own, peer.raft_id).await;
         let node = self.network.node(peer)?;
         let (runtime, to, cluster_id) = (node.config().runtime.clone(), peer.raft_id, self.cluster_id.clone());
@@ -256,7 +286,11 @@ impl Transport for SimTransport {
         let mut spool = node.spool().map_err(|error| Self::refused(peer, error))?;
         let (mut total, mut count) = (Xxh3::new(), 0);
         while let Some(chunk) = chunks.next_chunk().map_err(|fault| Self::refused(peer, fault))? {
-            let arrival = tokio::time::timeout(idle, self.network.travel(self.own, peer.raft_id)).await;
+            let travel = async {
+                self.network.fit([self.own, peer.raft_id], chunk.len()).await;
+                self.network.travel(self.own, peer.raft_id).await;
+            };
+            let arrival = tokio::time::timeout(idle, travel).await;
             arrival.map_err(|_| Self::refused(peer, "it takes no more chunks"))?;
             self.network.node(peer)?;
             spool.push(&chunk, xxh3_64(&chunk)).map_err(|error| Self::refused(peer, error))?;

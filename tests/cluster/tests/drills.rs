@@ -92,6 +92,8 @@ async fn a_scheduled_drill_kills_a_node_and_loses_nothing() {
     assert_eq!(drill.wait().unwrap().code(), Some(130), "{rest:?}");
     run(&["status", "--wait", "healthy"]);
 
+    let broken_link = run(&["drill", "run", "broken-link", "--yes", "--data", data]);
+    assert!(broken_link.contains("Drill broken-link on my-cluster: passed\n"), "{broken_link}");
     assert!(run(&["drill", "run", "split", "--yes"]).contains("Drill split on my-cluster: passed\n"));
 }
 

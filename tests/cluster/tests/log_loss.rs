@@ -50,6 +50,17 @@ async fn a_standalone_server_needs_its_log_until_the_loss_is_accepted() {
     healthy(&client).await;
     assert_eq!(stored(&client, "c", "flushed.xml").await.as_deref(), Some("<a/>"));
     client.put_document("later", "new.xml", "<b/>").await.unwrap();
+
+    // A running server repairs its log. It also survives a record of `init` that a power failure has emptied.
+    delete_logs(&data);
+    let is_reported =
+        || ok(&cli(std::slice::from_ref(&node.client), &["status"])).contains("write-ahead log was deleted");
+    until("the loss is reported", || std::future::ready(is_reported())).await;
+    node.kill().unwrap();
+    std::fs::write(data.join("bootstrap.json"), "").unwrap();
+    node.start().unwrap();
+    healthy(&client).await;
+    assert_eq!(stored(&client, "later", "new.xml").await.as_deref(), Some("<b/>"));
 }
 
 #[tokio::test]
@@ -99,5 +110,5 @@ async fn a_node_without_its_log_catches_up_from_the_others() {
     client.put_document("c", "b.xml", "<b/>").await.unwrap();
     assert_eq!(stored(&client, "c", "a.xml").await.as_deref(), Some("<a/>"));
     let log = std::fs::read_to_string(folder.path().join("node1.log")).unwrap();
-    assert!(log.contains("was deleted or cut short"), "{log}");
+    assert!(log.contains("was deleted, cut short or damaged"), "{log}");
 }

@@ -8,7 +8,7 @@ use crate::heartbeats::election_report;
 use crate::limits::{CALL_TIMEOUT_MS, HEARTBEAT_INTERVAL_MS, LAST_HEARTBEAT_MS_MAX};
 use parking_lot::Mutex;
 use phoenixmldb_proto::PublicError;
-use phoenixmldb_proto::internal::{GroupReport, HeartbeatRequest, NodeDescription};
+use phoenixmldb_proto::internal::{GroupReport, HeartbeatRequest, Incident, LinkFault, NodeDescription};
 use phoenixmldb_raft::{ABANDONED, Addresses, Groups, Role};
 use phoenixmldb_types::planted::{self, Bug};
 use phoenixmldb_types::{ClusterMap, Code, ControlRequest, ControlResponse, MapNode, RaftId, boxed};
@@ -266,6 +266,9 @@ impl Link {
     fn heartbeat(&self, groups: &Groups, map: Option<&ClusterMap>, reporter: &mut dyn Reporter) -> HeartbeatRequest {
         let NodeReport { heartbeat, groups: mut reports } = reporter.report(map);
         let round_trips = groups.round_trips().into_iter();
+        let progress = groups.progress();
+        let ms = |time: Duration| u64::try_from(time.as_millis()).unwrap_or(u64::MAX);
+        let incidents = groups.incidents().recent().into_iter();
         HeartbeatRequest {
             node: self.node.name.clone(),
             raft_id: self.node.raft_id,
@@ -274,6 +277,10 @@ impl Link {
             boot_id: self.node.boot_id,
             can_vote: self.can_vote,
             round_trips_ms: round_trips.map(|(peer, time)| (peer, time.as_secs_f64() * 1e3)).collect(),
+            disk_stalled_ms: ms(progress.disk_stalled_for),
+            isolated_ms: ms(progress.isolated_for),
+            link_faults: progress.link_faults.into_iter().map(|(peer, fault)| (peer, to_wire(fault).into())).collect(),
+            incidents: incidents.map(|one| Incident { what: one.what, next: one.next }).collect(),
             groups: groups.all().iter().map(|group| report(group, reports.remove(&group.id()))).collect(),
             ..heartbeat
         }
@@ -316,6 +323,14 @@ impl Link {
                 }
             }
         }
+    }
+}
+
+fn to_wire(fault: phoenixmldb_raft::LinkFault) -> LinkFault {
+    match fault {
+        phoenixmldb_raft::LinkFault::Slow => LinkFault::Slow,
+        phoenixmldb_raft::LinkFault::LosesLargePackets => LinkFault::LosesLargePackets,
+        phoenixmldb_raft::LinkFault::Unreachable => LinkFault::Unreachable,
     }
 }
 

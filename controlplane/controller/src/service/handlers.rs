@@ -143,6 +143,12 @@ impl ControlService for ControlRpc {
             load: NodeLoad::decode(request.load).map_err(invalid)?,
             groups: request.groups.into_iter().map(|group| (group.group, group)).collect(),
             notes: request.notes,
+            disk_stalled_ms: request.disk_stalled_ms,
+            isolated_ms: request.isolated_ms,
+            link_faults: (request.link_faults.into_iter())
+                .filter_map(|(peer, fault)| Some((RaftId(peer), fault.try_into().ok()?)))
+                .collect(),
+            incidents: request.incidents,
             corruption: request.corruption,
             is_repairing: request.is_repairing,
             repair_obstacle: request.repair_obstacle,

@@ -339,9 +339,9 @@ impl Server {
     }
 }
 
-/// Serves up to `connections_max` connections at a time, until `stopping` is true and all calls have ended. Dropping the
+/// Serves up to `limit` connections at a time, until `stopping` is true and all calls have ended. Dropping the
 /// future closes all connections.
-pub(crate) async fn serve(listener: TcpListener, users: Users, connections_max: usize, follows: Follows) {
+pub(crate) async fn serve(listener: TcpListener, users: Users, limit: Arc<AtomicUsize>, follows: Follows) {
     let stopping = follows.stopping.clone();
     let server = Arc::new(Server::new(users, follows));
     let mut open = JoinSet::new();
@@ -352,6 +352,7 @@ pub(crate) async fn serve(listener: TcpListener, users: Users, connections_max: 
             accepted = listener.accept() => accepted,
             Some(_) = open.join_next() => continue,
         };
+        let connections_max = limit.load(Ordering::Relaxed);
         let problem = match accepted {
             Ok((stream, peer)) if open.len() < connections_max => {
                 open.spawn(server.clone().connection(stream, peer));

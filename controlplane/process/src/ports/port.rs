@@ -15,6 +15,7 @@ use socket2::{Domain, Socket, Type};
 use std::io::{Error, ErrorKind};
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::sync::Arc;
+use std::sync::atomic::AtomicUsize;
 use tokio::net::TcpListener;
 use tokio::sync::watch;
 
@@ -26,6 +27,7 @@ pub struct Port {
     proxies: watch::Sender<TrustedProxies>,
     drain: watch::Sender<bool>,
     stop: watch::Sender<bool>,
+    connections_max: Arc<AtomicUsize>,
     task: tokio::task::JoinHandle<()>,
 }
 
@@ -97,18 +99,25 @@ impl Port {
             draining: drain.subscribe(),
             stopping: stop.subscribe(),
         };
+        let connections_max = Arc::new(AtomicUsize::new(connections_max));
+        let limit = connections_max.clone();
         let task = runtime.spawn(async move {
             match TcpListener::from_std(listener) {
-                Ok(listener) => connections::serve(listener, users, connections_max, follows).await,
+                Ok(listener) => connections::serve(listener, users, limit, follows).await,
                 Err(error) => tracing::error!(%error, "cannot serve a port"),
             }
         });
-        Ok(Self { address, router, encryption, incarnation, proxies, drain, stop, task })
+        Ok(Self { address, router, encryption, incarnation, proxies, drain, stop, connections_max, task })
     }
 
     #[must_use]
     pub fn address(&self) -> SocketAddr {
         self.address
+    }
+
+    /// The limit on connections, which may be changed while the port is open.
+    pub(crate) fn connections_max(&self) -> Arc<AtomicUsize> {
+        self.connections_max.clone()
     }
 
     pub fn serve(&self, router: Router) {

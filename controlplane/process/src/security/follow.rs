@@ -17,6 +17,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;
 
+#[derive(Clone)]
 pub(crate) struct Follower {
     pub(crate) own: (NodeName, RaftId),
     /// The additional names for the node's certificate.

@@ -211,7 +211,10 @@ where
                 biased;
                 answer = ask(node, left) => answer,
                 reason = reason_to_leave(router, shard, &name, kind, prober) => Err(TransportError::Lost(match reason {
-                    Departure::OtherLeader(leader) => format!("no response, and {leader} is now the leader"),
+                    Departure::OtherLeader(leader) => {
+                        router.record_silence(&name);
+                        format!("no response, and {leader} is now the leader")
+                    }
                     Departure::SilentMajority(silent) => {
                         candidates.retain(|node| !silent.contains(&node.name));
                         round.silent.extend(silent.iter().map(ToString::to_string));
@@ -385,6 +388,7 @@ where
         let mut is_opening = false;
         let mut untried = nodes.into_iter();
         let mut asked = FuturesUnordered::new();
+        let mut pending = Vec::new();
         while untried.len() > 0 || !asked.is_empty() {
             let left = deadline.saturating_duration_since(Instant::now());
             if left.is_zero() {
@@ -392,10 +396,17 @@ where
             }
             if let Some(node) = untried.next() {
                 let name = node.name.clone();
+                pending.push(name.clone());
                 asked.push(ask(node, left).map(move |answer| (name, answer)));
             }
             let hedge = Duration::from_millis(STALE_HEDGE_MS);
             let Ok(Some((name, answer))) = tokio::time::timeout(hedge, asked.next()).await else { continue };
+            if answer.is_ok() {
+                pending.iter().take_while(|earlier| **earlier != name).for_each(|slow| router.record_silence(slow));
+            } else if matches!(answer, Err(TransportError::Lost(_))) {
+                router.record_silence(&name);
+            }
+            pending.retain(|other| *other != name);
             match answer {
                 Ok(answer) => return Ok(answer),
                 Err(TransportError::Sealed { epoch }) if learn_children(router, shard, epoch, deadline).await => break,
@@ -520,6 +531,24 @@ mod tests {
         let ask = |node: MapNode, _| answer(node.name.to_string(), started.elapsed());
         let answer = ask_leader(router, ShardId(0), started + MINUTE, kind, WRITE, &nodes, ask).await;
         (answer, started.elapsed())
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn only_the_first_stale_read_waits_for_a_silent_node() {
+        let router = router(3);
+        router.set_leader(ShardId(0), Some(NodeName::parse("node2").unwrap()));
+        let ask = |node: MapNode, _| async move {
+            match node.name.as_str() {
+                "node1" => Err(TransportError::NoReplica),
+                "node2" => std::future::pending().await,
+                _ => Ok(()),
+            }
+        };
+        for expected_ms in [STALE_HEDGE_MS, 0] {
+            let started = Instant::now();
+            ask_any(&router, ShardId(0), started + MINUTE, ask).await.unwrap();
+            assert_eq!(started.elapsed(), Duration::from_millis(expected_ms));
+        }
     }
 
     #[tokio::test(start_paused = true)]

@@ -3,7 +3,7 @@
 //! The shard map comes from the control plane. The leaders come from the answers of the replicas, which know an
 //! election's result before the control plane does, and still know it while the control plane is down.
 
-use crate::limits::{PROBE_REUSE_MS, QUORUM_LOSS_REMEMBERED_MS};
+use crate::limits::{PROBE_REUSE_MS, QUORUM_LOSS_REMEMBERED_MS, SILENCE_REMEMBERED_MS};
 use crate::shards::shared_probe::SharedProbe;
 use parking_lot::Mutex;
 use phoenixmldb_protocol::error::CoordinatorError;
@@ -24,6 +24,8 @@ pub struct Router {
     leaders: Mutex<HashMap<ShardId, Leader>>,
     sealed: Mutex<Option<SealedSplit>>,
     quorum_losses: Mutex<HashMap<ShardId, QuorumLoss>>,
+    /// When each node was last overtaken by another replica that was asked later.
+    silences: Mutex<HashMap<NodeName, Instant>>,
     leader_probe: SharedProbe<Option<NodeName>>,
     majority_probe: SharedProbe<Option<BTreeSet<NodeName>>>,
     /// The state of [`Router::jitter`].
@@ -61,6 +63,7 @@ impl Router {
             leaders: Mutex::default(),
             sealed: Mutex::default(),
             quorum_losses: Mutex::default(),
+            silences: Mutex::default(),
             leader_probe: SharedProbe::default(),
             majority_probe: SharedProbe::default(),
             jitter: AtomicU64::new(seed),
@@ -211,7 +214,7 @@ impl Router {
     }
 
     /// The nodes with a replica of the shard, in the order in which to ask them: the leader if it is known, then this
-    /// node, then the others in the map's order of preference.
+    /// node, then the others in the map's order of preference, with those that were recently silent last.
     #[must_use]
     pub fn candidates(&self, shard: ShardId) -> Vec<MapNode> {
         let Ok(map) = self.published_map() else { return Vec::new() };
@@ -219,8 +222,20 @@ impl Router {
         let leader = self.leader(shard);
         let mut nodes: Vec<MapNode> =
             placed.replicas.iter().filter_map(|replica| map.node(&replica.node).cloned()).collect();
-        nodes.sort_by_key(|node| (Some(&node.name) != leader.as_ref(), node.name != self.own));
+        let mut silences = self.silences.lock();
+        silences.retain(|_, at| at.elapsed() < Duration::from_millis(SILENCE_REMEMBERED_MS));
+        nodes.sort_by_key(|node| {
+            (Some(&node.name) != leader.as_ref(), node.name != self.own, silences.contains_key(&node.name))
+        });
         nodes
+    }
+
+    /// Remembers that a node has kept a request waiting, so that no shard is first looked for there.
+    pub(crate) fn record_silence(&self, node: &NodeName) {
+        if *node != self.own {
+            self.leaders.lock().retain(|_, leader| leader.name != *node);
+            self.silences.lock().insert(node.clone(), Instant::now());
+        }
     }
 
     /// Remembers what a replica said about the shard's leader; `None`: nobody is known to lead.

@@ -52,6 +52,10 @@ impl Replicas {
         self.groups.all().iter().any(|group| is_led_there(group) && !group.misses_heartbeats())
     }
 
+    pub(crate) fn is_link_broken(&self, node: &MapNode) -> bool {
+        self.groups.is_link_broken(node.raft_id.0)
+    }
+
     /// Returns when another node shows no sign of life. It never does while the node is only busy.
     pub(crate) async fn wait_silent(&self, node: &MapNode) {
         let interval = Duration::from_millis(STALE_WAIT_MS / 2);

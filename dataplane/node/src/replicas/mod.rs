@@ -154,6 +154,8 @@ pub struct Replicas {
     removed_epoch: Mutex<Option<Epoch>>,
     /// Since when this node has known that the shards of these open replicas are retired.
     retired_at: Mutex<HashMap<ShardId, tokio::time::Instant>>,
+    /// Split shards that wait for the local replicas of their children.
+    kept_parents: Mutex<std::collections::BTreeSet<ShardId>>,
 }
 
 fn transport_error(error: &GroupError, since_ms: u64) -> TransportError {
@@ -222,6 +224,7 @@ impl Replicas {
             unreported_losses: Mutex::default(),
             removed_epoch: Mutex::default(),
             retired_at: Mutex::default(),
+            kept_parents: Mutex::default(),
         })
     }
 

@@ -81,11 +81,12 @@ impl Replicas {
         self.groups.declare_unused_from(GroupId::shard(ShardId(first_map.shards.numbers_used()))).await?;
         // Dropping the set ends the task.
         let mut background = JoinSet::new();
-        background.spawn(expiry::run(self.clone()));
-        background.spawn(cluster::run(self.clone()));
-        background.spawn(self.clone().keep_oracle_in_zone());
+        let incidents = self.groups.incidents();
+        background.spawn(incidents.supervise("expiry", self.clone(), expiry::run));
+        background.spawn(incidents.supervise("cluster maintenance", self.clone(), cluster::run));
+        background.spawn(incidents.supervise("oracle placement", self.clone(), Self::keep_oracle_in_zone));
         self.hold_lost_logs(&first_map);
-        background.spawn(self.clone().report_lost_logs());
+        background.spawn(incidents.supervise("log loss report", self.clone(), Self::report_lost_logs));
         loop {
             let known = map.borrow_and_update().clone();
             if let Some(known) = known {

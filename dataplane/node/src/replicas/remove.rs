@@ -13,6 +13,7 @@ use crate::limits::{RETIRED_KEPT_MS_MAX, RETIRED_KEPT_MS_MIN};
 use crate::machine::CLOCK_PARTITION;
 use crate::snapshot;
 use phoenixmldb_raft::{StateFault, blocking};
+use phoenixmldb_shard::meta;
 use phoenixmldb_store::Cf;
 use phoenixmldb_store::keyspace::{self, MetaTag};
 use phoenixmldb_types::{ClusterMap, GroupId, ShardId};
@@ -22,6 +23,10 @@ use tokio::time::Instant;
 impl Replicas {
     /// Removes the copies that `map` has on other nodes. Does the work once for each epoch of the shard map.
     pub(super) async fn remove_moved_copies(&self, map: &ClusterMap) -> Result<(), StateFault> {
+        let kept_parents = self.kept_parents.lock().clone();
+        for parent in kept_parents {
+            self.remove_parent(map, parent).await?;
+        }
         let (epoch, done) = (Some(map.shards.epoch), *self.removed_epoch.lock());
         if done == epoch {
             return Ok(());
@@ -36,7 +41,8 @@ impl Replicas {
             if may_be_here && !self.is_placed(group) {
                 match group.as_shard().filter(|shard| map.shards.retired.contains_key(shard)) {
                     Some(retired) if self.is_still_needed(retired) => is_complete = false,
-                    Some(_) | None => self.remove_copy(group, "the shard map no longer places it here").await?,
+                    Some(retired) => self.remove_parent(map, retired).await?,
+                    None => self.remove_copy(group, "the shard map no longer places it here").await?,
                 }
             }
         }
@@ -44,6 +50,20 @@ impl Replicas {
             *self.removed_epoch.lock() = epoch;
         }
         Ok(())
+    }
+
+    /// Removes the replica of a shard that was split, or keeps it until the replicas of its children on this node are open.
+    async fn remove_parent(&self, map: &ClusterMap, parent: ShardId) -> Result<(), StateFault> {
+        let is_closed = |child: &ShardId| {
+            self.is_placed(GroupId::shard(*child))
+                && !matches!(meta::configuration(&*self.kv.snapshot(), *child), Ok(Some(_)))
+        };
+        if map.shards.successors(parent).iter().any(is_closed) {
+            self.kept_parents.lock().insert(parent);
+            return Ok(());
+        }
+        self.kept_parents.lock().remove(&parent);
+        self.remove_copy(GroupId::shard(parent), "it has been split").await
     }
 
     /// Whether the replica of a retired shard should stay for a while, because requests that chose it are still running.

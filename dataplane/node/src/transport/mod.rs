@@ -84,6 +84,18 @@ impl NodeTransport {
         Arc::new(Self { own, cluster_id, replicas, timestamps, peers })
     }
 
+    /// Fails at once behind a link that is known to be broken, so that the client can turn to another node with a definite
+    /// outcome.
+    fn peers_for(&self, node: &MapNode) -> Result<&Peers, TransportError> {
+        if self.replicas.is_link_broken(node) {
+            return Err(TransportError::Unreachable(format!(
+                "the network between {} and {} is broken",
+                self.own, node.name
+            )));
+        }
+        Ok(&self.peers)
+    }
+
     fn context(&self, limit: Duration) -> Option<RequestContext> {
         let remaining_ms = u64::try_from(limit.as_millis()).unwrap_or(u64::MAX);
         let (cluster_id, incarnation) = (self.cluster_id.clone(), self.replicas.incarnation());
@@ -144,7 +156,7 @@ impl ShardTransport for NodeTransport {
         }
         let request =
             ShardWriteRequest { context: self.context(limit), shard: shard.0, command: command.to_bytes().into() };
-        let mut client = self.peers.client(&node.peer_address)?;
+        let mut client = self.peers_for(node)?.client(&node.peer_address)?;
         // The coordinator decides when to abandon a write. It first checks that the node is unreachable and not just slow.
         with_limit(limit, async move {
             let answer = client.write(request).await.map_err(|status| error_from_wire(&status))?.into_inner();
@@ -176,7 +188,7 @@ impl ShardTransport for NodeTransport {
             with_content,
             beginning_is_enough: content == ContentWanted::Beginning,
         };
-        let mut client = self.peers.client(&node.peer_address)?;
+        let mut client = self.peers_for(node)?.client(&node.peer_address)?;
         self.read_remote(node, shard, read, limit, async move {
             let answer = client.get(request).await.map_err(|status| error_from_wire(&status))?.into_inner();
             let served = served_from_wire(answer.read);
@@ -219,7 +231,7 @@ impl ShardTransport for NodeTransport {
             Ok((stored_from_wire(found.info.unwrap_or_default())?, content))
         };
         // On the connections of queries, so that no write waits behind megabytes of documents.
-        let mut client = self.peers.query_client(&node.peer_address)?;
+        let mut client = self.peers_for(node)?.query_client(&node.peer_address)?;
         self.read_remote(node, shard, read, limit, async move {
             match client.get_many(request).await {
                 Ok(answer) => answer.into_inner().documents.into_iter().map(document).collect(),
@@ -248,7 +260,7 @@ impl ShardTransport for NodeTransport {
             until: request.until.0,
             limit: request.count,
         };
-        let mut client = self.peers.query_client(&node.peer_address)?;
+        let mut client = self.peers_for(node)?.query_client(&node.peer_address)?;
         self.read_remote(node, shard, Read::Stale, limit, async move {
             let answer = client.changes(request).await.map_err(|status| error_from_wire(&status))?.into_inner();
             Ok(ShardChanges {
@@ -278,7 +290,7 @@ impl ShardTransport for NodeTransport {
             read_timestamp: request.at.0,
             limit: request.count,
         };
-        let mut client = self.peers.client(&node.peer_address)?;
+        let mut client = self.peers_for(node)?.client(&node.peer_address)?;
         self.call_remote(shard, limit, async move {
             let answer = client.versions(request).await.map_err(|status| error_from_wire(&status))?.into_inner();
             Ok(ShardVersions {
@@ -310,7 +322,7 @@ impl ShardTransport for NodeTransport {
             wanted: request.wanted.clone().map(wanted_to_wire),
         };
         // On the connections of queries, so that no write waits behind megabytes of blocks.
-        let mut client = self.peers.query_client(&node.peer_address)?;
+        let mut client = self.peers_for(node)?.query_client(&node.peer_address)?;
         with_limit(limit, async move {
             match client.blocks(request).await {
                 Ok(answer) => Ok(answer.into_inner().blocks.into_iter().map(Vec::from).collect()),
@@ -343,7 +355,7 @@ impl ShardTransport for NodeTransport {
             read_timestamp,
             stale,
         };
-        let mut client = self.peers.client(&node.peer_address)?;
+        let mut client = self.peers_for(node)?.client(&node.peer_address)?;
         self.read_remote(node, shard, read, limit, async move {
             let answer = client.list(request).await.map_err(|status| error_from_wire(&status))?.into_inner();
             let documents = answer.documents.into_iter().map(stored_from_wire).collect::<Result<_, _>>()?;
@@ -363,7 +375,7 @@ impl ShardTransport for NodeTransport {
             let starts = self.replicas.fragments(shards, request.clone(), limit, Reader::Local);
             return starts.into_iter().map(|start| with_limit(limit, start).boxed()).collect();
         }
-        let mut client = match self.peers.query_client(&node.peer_address) {
+        let mut client = match self.peers_for(node).and_then(|peers| peers.query_client(&node.peer_address)) {
             Ok(client) => client,
             Err(error) => return shards.iter().map(|_| futures::future::err(error.clone()).boxed()).collect(),
         };
@@ -393,7 +405,7 @@ impl ShardTransport for NodeTransport {
         let (read_timestamp, stale) = read_to_wire(read);
         let (context, names) = (self.context(limit), names.into_iter().flatten().map(ToString::to_string).collect());
         let request = ScanRequest { context, shard: shard.0, container: container.0, read_timestamp, stale, names };
-        let mut client = self.peers.query_client(&node.peer_address)?;
+        let mut client = self.peers_for(node)?.query_client(&node.peer_address)?;
         self.read_remote(node, shard, read, limit, async move {
             let stream = open_stream(async move { client.scan(request).await })
                 .await
@@ -424,7 +436,7 @@ impl ShardTransport for NodeTransport {
             return with_limit(limit, self.replicas.count(shard, container)).await;
         }
         let request = ShardCountRequest { context: self.context(limit), shard: shard.0, container: container.0 };
-        let mut client = self.peers.client(&node.peer_address)?;
+        let mut client = self.peers_for(node)?.client(&node.peer_address)?;
         self.call_remote(shard, limit, async move {
             let answer = client.count(request).await.map_err(|status| error_from_wire(&status))?.into_inner();
             Ok((answer.documents, answer.bytes))
@@ -449,7 +461,7 @@ impl ShardTransport for NodeTransport {
             container: container.0,
             read_timestamp: at.0,
         };
-        let mut client = self.peers.client(&node.peer_address)?;
+        let mut client = self.peers_for(node)?.client(&node.peer_address)?;
         self.call_remote(shard, limit, async move {
             match client.digest(request).await {
                 Ok(answer) => Ok(Digest(answer.into_inner().digest)),
@@ -470,7 +482,7 @@ impl ShardTransport for NodeTransport {
             return with_limit(limit, self.replicas.statistics(shard, container, limit)).await;
         }
         let request = ShardCountRequest { context: self.context(limit), shard: shard.0, container: container.0 };
-        let mut client = self.peers.client(&node.peer_address)?;
+        let mut client = self.peers_for(node)?.client(&node.peer_address)?;
         self.call_remote(shard, limit, async move {
             match client.statistics(request).await {
                 Ok(answer) => Ok(statistics_from_wire(answer.into_inner())),
@@ -493,7 +505,7 @@ impl ShardTransport for NodeTransport {
         }
         let (context, indexes) = (self.context(limit), indexes.iter().map(|index| index.0).collect());
         let request = ShardIndexCountsRequest { context, shard: shard.0, container: container.0, indexes };
-        let mut client = self.peers.client(&node.peer_address)?;
+        let mut client = self.peers_for(node)?.client(&node.peer_address)?;
         self.call_remote(shard, limit, async move {
             let answer = client.index_counts(request).await.map_err(|status| error_from_wire(&status))?.into_inner();
             Ok(answer.counts.iter().map(|counts| (counts.unfit, counts.unspecific)).collect())
@@ -506,7 +518,7 @@ impl ShardTransport for NodeTransport {
             return self.replicas.resolved(shard);
         }
         let request = ShardResolvedRequest { context: self.context(limit), shard: shard.0 };
-        let mut client = self.peers.client(&node.peer_address)?;
+        let mut client = self.peers_for(node)?.client(&node.peer_address)?;
         self.read_remote(node, shard, Read::Stale, limit, async move {
             let answer = client.resolved(request).await.map_err(|status| error_from_wire(&status))?.into_inner();
             Ok(served_from_wire(answer.read))
@@ -523,7 +535,7 @@ impl ShardTransport for NodeTransport {
     ) -> Result<(), TransportError> {
         let shards = shards.iter().map(|shard| shard.0).collect();
         let request = ReadIndexesRequest { context: self.context(limit), shards, read_timestamp: at.0 };
-        let mut client = self.peers.client(&node.peer_address)?;
+        let mut client = self.peers_for(node)?.client(&node.peer_address)?;
         let answer =
             with_limit(limit, async { client.read_indexes(request).await.map_err(|status| error_from_wire(&status)) })
                 .await?;
@@ -558,7 +570,7 @@ impl ShardTransport for NodeTransport {
             anchor: txn.anchor.0,
             start_timestamp: txn.start_ts.0,
         };
-        let mut client = self.peers.urgent_client(&node.peer_address)?;
+        let mut client = self.peers_for(node)?.urgent_client(&node.peer_address)?;
         self.call_remote(shard, limit, async move {
             let answer = client.transaction(request).await.map_err(|status| error_from_wire(&status))?.into_inner();
             match Outcome::from_bytes(&answer.outcome) {
@@ -596,7 +608,7 @@ impl ShardTransport for NodeTransport {
                 .collect(),
             commit_timestamp: commit_ts.0,
         };
-        let mut client = self.peers.client(&node.peer_address)?;
+        let mut client = self.peers_for(node)?.client(&node.peer_address)?;
         self.call_remote(shard, limit, async move {
             let answer = client.refresh(request).await.map_err(|status| error_from_wire(&status))?.into_inner();
             match Outcome::from_bytes(&answer.outcome) {

@@ -25,12 +25,14 @@ mod lanes;
 mod pool;
 mod turn;
 
-use crate::blocking::{is_multi_threaded, run_blocking};
+use crate::blocking::{is_multi_threaded, run_at_process_priority, run_blocking};
 use phoenixmldb_memory::Account;
 use phoenixmldb_xdm::QueryBudget;
 use pool::{Job, POOL};
 use std::pin::pin;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::thread::Builder;
 use tokio::runtime::Handle;
 use tokio::sync::oneshot;
 use turn::Turn;
@@ -66,7 +68,7 @@ pub fn run<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> ones
 pub fn spawn_dedicated(name: String, work: impl FnOnce() + Send + 'static) -> std::io::Result<()> {
     match executor::installed() {
         Some(executor) => executor.start(Box::new(work)),
-        None => drop(std::thread::Builder::new().name(name).spawn(work)?),
+        None => drop(Builder::new().name(name).spawn(work).inspect_err(|_| note_failed_start())?),
     }
     Ok(())
 }
@@ -86,16 +88,40 @@ pub fn run_in_background<T: Send>(work: impl FnOnce() -> T + Send) -> T {
     }
     let runtime = Handle::current();
     let account: Option<Account> = phoenixmldb_memory::current();
-    let lowered = move || {
-        let _runtime = runtime.enter();
-        as_background(|| match account {
+    let mut work = Some(work);
+    let mut run = || {
+        let work = work.take()?;
+        Some(match account.clone() {
             Some(account) => account.enter(work),
             None => work(),
         })
     };
-    // A new thread, because an unprivileged one cannot get its priority back.
-    let done = tokio::task::block_in_place(|| waiting(|| std::thread::scope(|scope| scope.spawn(lowered).join())));
-    done.unwrap_or_else(|panic| std::panic::resume_unwind(panic))
+    let done = tokio::task::block_in_place(|| {
+        // A new thread, because an unprivileged one cannot get its priority back.
+        let lowered = || {
+            let _runtime = runtime.enter();
+            as_background(&mut run)
+        };
+        let joined =
+            waiting(|| std::thread::scope(|scope| Builder::new().spawn_scoped(scope, lowered).map(|it| it.join())));
+        joined.unwrap_or_else(|_| {
+            note_failed_start();
+            Ok(run_at_process_priority(&mut run))
+        })
+    });
+    done.unwrap_or_else(|panic| std::panic::resume_unwind(panic)).expect("the work runs on exactly one thread")
+}
+
+static FAILED_STARTS: AtomicU64 = AtomicU64::new(0);
+
+fn note_failed_start() {
+    FAILED_STARTS.fetch_add(1, Ordering::Relaxed);
+}
+
+/// How often the system has refused to start a thread. The work then waits, or runs on the caller's thread.
+#[must_use]
+pub fn failed_starts_total() -> u64 {
+    FAILED_STARTS.load(Ordering::Relaxed)
 }
 
 /// How a step of maintenance competes with queries.
@@ -184,7 +210,7 @@ impl Runtime {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use std::sync::atomic::{AtomicBool, Ordering};
+    use std::sync::atomic::AtomicBool;
     use std::sync::{Barrier, mpsc};
 
     #[tokio::test(flavor = "multi_thread")]
@@ -197,6 +223,22 @@ mod tests {
             spawn(move || done.send(all_run.wait().is_leader()).unwrap());
         }
         assert_eq!(ended.iter().take(jobs).filter(|is_leader| *is_leader).count(), 1);
+    }
+
+    /// Runs again in a process whose threads ask for more stack than any machine has.
+    #[test]
+    fn background_work_is_done_when_no_thread_can_be_started() {
+        let impossible_bytes = (1_u64 << 60).to_string();
+        if std::env::var("RUST_MIN_STACK").as_ref() != Ok(&impossible_bytes) {
+            let mut again = std::process::Command::new(std::env::current_exe().unwrap());
+            again.args(["--test-threads=1", "background_work_is_done_when"]).env("RUST_MIN_STACK", impossible_bytes);
+            let output = again.output().unwrap();
+            let report = String::from_utf8_lossy(&output.stdout);
+            return assert!(report.contains("1 passed"), "{output:?}");
+        }
+        let runtime = tokio::runtime::Builder::new_multi_thread().thread_stack_size(2 << 20).build().unwrap();
+        assert_eq!(runtime.block_on(async { run_in_background(|| 7) }), 7);
+        assert_eq!(failed_starts_total(), 1);
     }
 
     #[cfg(target_os = "linux")]

@@ -150,6 +150,7 @@ impl Pool {
                 });
                 let Err(error) = started else { continue };
                 state.threads -= 1;
+                super::note_failed_start();
                 tracing::debug!(%error, "failed to start a thread; jobs wait for the existing ones");
             }
             state.is_supervised = !state.queue.is_empty();

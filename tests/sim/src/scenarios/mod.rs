@@ -11,6 +11,7 @@ mod cluster_map;
 mod durability;
 mod forwarding;
 mod leases;
+mod links;
 mod local_reads;
 mod losses;
 mod membership;
@@ -151,6 +152,10 @@ pub fn run(bug: Bug) -> Vec<String> {
         Bug::RepairWithoutPeers => {
             play_on(scrub::cluster(), PLAIN_SEED, scrub::a_damaged_database_is_kept_until_a_majority_is_intact)
         }
+        Bug::VotersOnlyInLog => play(PLAIN_SEED, membership::new_voters_outlast_the_log),
+        Bug::ChildOnlyInLog => play(PLAIN_SEED, splits::an_open_child_outlasts_the_log),
+        Bug::LeadByHeartbeats => play(PLAIN_SEED, links::a_leader_whose_large_packets_vanish_is_replaced),
+        Bug::FailBackBehindBrokenLink => play(PLAIN_SEED, links::leaders_stay_where_every_node_reaches_them),
         Bug::ChangeByCaller => play(PLAIN_SEED, membership::a_change_of_voters_outlasts_its_caller),
         Bug::EndMoveUnconfirmed | Bug::VoteGoesFirst => {
             let cluster = ClusterConfig { nodes: 5, controllers: true, ..ClusterConfig::default() };

@@ -10,7 +10,7 @@ use phoenixmldb_coordinator::{BeginRequest, Isolation, NewDocument, PutRequest, 
 use phoenixmldb_shard::split::{Fence, Import, Item, SplitCommand, SplitState};
 use phoenixmldb_shard::txn::{Intent, TxnCommand, unfinished};
 use phoenixmldb_shard::{Change, Outcome, SessionStamp, ShardCommand, meta, safe_point};
-use phoenixmldb_store::{Cf, keyspace};
+use phoenixmldb_store::{Cf, Kv, keyspace};
 use phoenixmldb_types::shard_map::key_hash;
 use phoenixmldb_types::{
     Code, ContainerId, ContainerName, DocumentName, GroupId, Metadata, SessionId, ShardId, Timestamp, TxnId,
@@ -105,6 +105,15 @@ fn keyed_texts(world: &World) -> [String; 2] {
     let key_in =
         |at: usize| (0..).find(|key: &u32| ranges[at].contains(key_hash(&container, &key.to_string()))).unwrap();
     [0, 1].map(|at| format!("<d key=\"{}\"/>", key_in(at)))
+}
+
+pub(super) async fn an_open_child_outlasts_the_log(world: Arc<World>) {
+    open(&world).await;
+    for child in CHILDREN {
+        let leader = leader(&world, child).await.groups.config().own.raft_id;
+        let flushed = world.nodes[leader as usize - 1].datadb.lock().after_crash();
+        assert!(meta::configuration(&*flushed.snapshot(), child).unwrap().is_some(), "shard {child}");
+    }
 }
 
 pub(super) async fn a_read_follows_a_write_to_a_child(world: Arc<World>) {

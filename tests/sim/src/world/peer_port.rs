@@ -164,6 +164,7 @@ impl SimDialer {
         };
         if let Some(Route { network, client, .. }) = &route {
             timeout(Duration::from_millis(connect_ms), network.connect(server)).await.map_err(|_| refused())?;
+            network.fit([*client, server], recorded.as_ref().map_or(0, |recorded| recorded.body().len())).await;
             let arrives = network.arrives(*client, server).await;
             let again = || network.again().filter(|_| may_be_retried);
             if let Some((recorded, delay)) = recorded.zip(if arrives { again() } else { network.late() }) {

@@ -13,7 +13,7 @@ use phoenixmldb_node::limits::CONNECT_TIMEOUT_MS;
 use phoenixmldb_node::transport::Peers;
 use phoenixmldb_node::{ControlPlane, DataNode, DataNodeConfig, Environment};
 use phoenixmldb_raft::testing::Dice;
-use phoenixmldb_raft::{ClusterClock, Groups, GroupsConfig};
+use phoenixmldb_raft::{ClusterClock, Groups, GroupsConfig, watch_links};
 use phoenixmldb_types::clock::Clock;
 use phoenixmldb_types::limits::TRANSACTION_BYTES_MAX;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -103,6 +103,7 @@ impl World {
         let mut tasks = vec![
             tokio::spawn(follow_settings(Arc::downgrade(&groups), map.clone())),
             tokio::spawn(groups.compare_clocks(cluster_clock.clone(), map.clone())),
+            tokio::spawn(watch_links(Arc::downgrade(&groups), map.clone())),
         ];
         self.network.attach(&groups);
         let control_plane: Arc<dyn ControlPlane> = match &control {

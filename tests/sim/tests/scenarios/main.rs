@@ -18,6 +18,7 @@ mod feed;
 mod first_leader;
 mod forwarded_calls;
 mod idempotent_commits;
+mod lasting_faults;
 mod locks;
 mod log_bound;
 mod operated;

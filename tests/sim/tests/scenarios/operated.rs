@@ -37,9 +37,13 @@ pub(crate) struct Cluster {
 
 /// Runs a test under the monitor, on a cluster that has its documents.
 pub(crate) fn operate(config: ClusterConfig, test: impl AsyncFnOnce(&Cluster)) {
-    in_simulated_time(1, async {
+    operate_with_seed(1, config, test);
+}
+
+pub(crate) fn operate_with_seed(seed: u64, config: ClusterConfig, test: impl AsyncFnOnce(&Cluster)) {
+    in_simulated_time(seed, async {
         let history = Arc::new(History::new(false));
-        let world = World::start(1, config, history.clone()).await;
+        let world = World::start(seed, config, history.clone()).await;
         let cluster = Cluster { world: world.clone(), round: Cell::new(0), is_unmonitored: Arc::default() };
         tokio::spawn(monitor(world.clone(), cluster.is_unmonitored.clone()));
         cluster.until("the first leaders are in place", |seen| healthy(seen) && balanced(seen)).await;

@@ -1,0 +1,413 @@
+//! Decides from probes which links are faulty, and whether this node is to blame. Pure: callers pass the time.
+//!
+//! Nodes exchange what they have measured. One rule covers every cause: **a node is at fault if it has a bad link to a peer
+//! that a third node reaches well,** and the peer does not have more bad links than the node. Nothing follows from that unless
+//! some other node is not at fault.
+//!
+//! | fault | at fault |
+//! |---|---|
+//! | one node loses packets, is slow, or accepts no connections | that node |
+//! | one link is broken | both of its ends, so that leaders move to nodes that all can reach |
+//! | a node is down, the cluster is partitioned, or all nodes are slow | nobody: no third node does better |
+//! | the path between two sites is bad | every node, which is reported but changes nothing |
+
+use crate::limits::{
+    BROKEN_PROBES_MIN, DOUBTFUL_PROBES_MIN, EXCLUSION_FORGOTTEN_MS, EXCLUSION_MS_MAX, EXCLUSION_MS_MIN,
+    JITTERY_PROBES_MIN, PROBE_JITTER_MS_MAX, PROBES_KEPT_MAX, SLOW_PROBES_MIN, VERDICT_ROUNDS_MIN, VIEW_ROUNDS_MAX,
+};
+use serde::{Deserialize, Serialize};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::time::Duration;
+use xxhash_rust::xxh3::xxh3_64;
+
+/// What is wrong with a link, from the mildest fault to the worst. Probes carry the position of a variant.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
+pub enum LinkFault {
+    Slow,
+    LosesLargePackets,
+    Unreachable,
+}
+
+impl LinkFault {
+    /// Whether documents cannot cross the link at all.
+    #[must_use]
+    pub fn is_broken(self) -> bool {
+        self != Self::Slow
+    }
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) enum Outcome {
+    Answered(Duration),
+    /// Only a small probe was answered.
+    OnlySmall,
+    TimedOut,
+    /// The connection was refused or broke.
+    Failed,
+}
+
+/// What a node tells its peers with each probe. It lists only exceptions, so it is nearly empty in a sound cluster.
+#[derive(Clone, Default, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub(crate) struct View {
+    faults: BTreeMap<u64, LinkFault>,
+    /// The peers for which the sender does not vouch. They include those with a fault.
+    doubts: BTreeSet<u64>,
+    is_at_fault: bool,
+    /// A hash of the nodes that the sender knows. It has no doubts about the others, but cannot vouch for them.
+    members: u64,
+}
+
+#[derive(Default, Debug)]
+struct Link {
+    /// The newest come first.
+    outcomes: VecDeque<Outcome>,
+    view: Option<View>,
+    /// Rounds since the view arrived.
+    view_rounds: u32,
+}
+
+impl Link {
+    fn broken(&self) -> Option<LinkFault> {
+        let last = || self.outcomes.iter().take(BROKEN_PROBES_MIN);
+        let failures = last().filter(|outcome| !matches!(outcome, Outcome::Answered(_))).count();
+        let only_small = last().filter(|outcome| **outcome == Outcome::OnlySmall).count();
+        let fault = if 2 * only_small > failures { LinkFault::LosesLargePackets } else { LinkFault::Unreachable };
+        (failures == BROKEN_PROBES_MIN).then_some(fault)
+    }
+
+    /// Refused connections do not count, or a restart would make a link look slow.
+    fn slower_than(&self, limit: Duration) -> usize {
+        let is_slower = |outcome: &&Outcome| match outcome {
+            Outcome::Answered(round_trip) => *round_trip > limit,
+            Outcome::OnlySmall | Outcome::TimedOut => true,
+            Outcome::Failed => false,
+        };
+        self.outcomes.iter().filter(is_slower).count()
+    }
+
+    /// The round trip that distance alone cannot explain.
+    fn jitter_limit(&self) -> Duration {
+        let round_trips = self.outcomes.iter().filter_map(|outcome| match outcome {
+            Outcome::Answered(round_trip) => Some(*round_trip),
+            Outcome::OnlySmall | Outcome::TimedOut | Outcome::Failed => None,
+        });
+        2 * round_trips.min().unwrap_or_default() + Duration::from_millis(PROBE_JITTER_MS_MAX)
+    }
+
+    fn fault(&self, election_timeout: Duration) -> Option<LinkFault> {
+        let is_slow = self.slower_than(election_timeout) >= SLOW_PROBES_MIN
+            || self.slower_than(self.jitter_limit()) >= JITTERY_PROBES_MIN;
+        self.broken().or(is_slow.then_some(LinkFault::Slow))
+    }
+
+    fn is_doubtful(&self, election_timeout: Duration) -> bool {
+        !matches!(self.outcomes.front(), Some(Outcome::Answered(_)))
+            || self.slower_than(election_timeout.min(self.jitter_limit())) >= DOUBTFUL_PROBES_MIN
+    }
+}
+
+/// Keeps a node from leading for a while after a fault, and for longer each time that the fault returns.
+#[derive(Default, Debug)]
+struct Exclusion {
+    length: Duration,
+    until: Duration,
+}
+
+impl Exclusion {
+    fn begin(&mut self, now: Duration) {
+        let is_forgotten = now > self.until + Duration::from_millis(EXCLUSION_FORGOTTEN_MS);
+        let doubled = if is_forgotten { Duration::ZERO } else { 2 * self.length };
+        self.length = doubled.clamp(Duration::from_millis(EXCLUSION_MS_MIN), Duration::from_millis(EXCLUSION_MS_MAX));
+        self.until = now + self.length;
+    }
+}
+
+/// The links of one node, by the Raft identity of the peer.
+#[derive(Debug)]
+pub(crate) struct LinkHealth {
+    own: u64,
+    members: u64,
+    election_timeout: Duration,
+    links: BTreeMap<u64, Link>,
+    /// The faults for which this node was last blamed. Empty: it is not at fault.
+    blamed: BTreeMap<u64, LinkFault>,
+    /// Rounds in a row that have contradicted the verdict.
+    dissenting_rounds: u32,
+    exclusion: Exclusion,
+    isolated_since: Option<Duration>,
+}
+
+impl LinkHealth {
+    pub(crate) fn new(own: u64) -> Self {
+        Self {
+            own,
+            members: 0,
+            election_timeout: Duration::MAX,
+            links: BTreeMap::new(),
+            blamed: BTreeMap::new(),
+            dissenting_rounds: 0,
+            exclusion: Exclusion::default(),
+            isolated_since: None,
+        }
+    }
+
+    pub(crate) fn begin_round(&mut self, peers: &BTreeSet<u64>, election_timeout: Duration) {
+        self.election_timeout = election_timeout;
+        let hash = |id: &u64| xxh3_64(&id.to_be_bytes());
+        self.members = peers.iter().map(hash).fold(hash(&self.own), u64::wrapping_add);
+        self.links.retain(|peer, _| peers.contains(peer));
+        for peer in peers {
+            let link = self.links.entry(*peer).or_default();
+            link.view_rounds = link.view_rounds.saturating_add(1);
+            link.view.take_if(|_| link.view_rounds > VIEW_ROUNDS_MAX);
+        }
+    }
+
+    pub(crate) fn record(&mut self, peer: u64, outcome: Outcome) {
+        let Some(link) = self.links.get_mut(&peer) else { return };
+        // An outage says nothing about the link afterwards.
+        if link.broken().is_some() && matches!(outcome, Outcome::Answered(_)) {
+            link.outcomes.clear();
+        }
+        link.outcomes.push_front(outcome);
+        link.outcomes.truncate(PROBES_KEPT_MAX);
+    }
+
+    pub(crate) fn receive(&mut self, peer: u64, view: View) {
+        if let Some(link) = self.links.get_mut(&peer) {
+            link.view = Some(view);
+            link.view_rounds = 0;
+        }
+    }
+
+    /// `None`: this node knows no peers yet, and so vouches for none.
+    pub(crate) fn view(&self) -> Option<View> {
+        let faults = self.links.iter().filter_map(|(peer, link)| Some((*peer, link.fault(self.election_timeout)?)));
+        let doubtful = self.links.iter().filter(|(_, link)| link.is_doubtful(self.election_timeout));
+        (!self.links.is_empty()).then(|| View {
+            faults: faults.collect(),
+            doubts: doubtful.map(|(peer, _)| *peer).collect(),
+            is_at_fault: self.is_at_fault(),
+            members: self.members,
+        })
+    }
+
+    /// The worse of the two directions.
+    fn fault(&self, peer: u64) -> Option<LinkFault> {
+        let link = self.links.get(&peer)?;
+        let incoming = link.view.as_ref().and_then(|view| view.faults.get(&self.own).copied());
+        link.fault(self.election_timeout).max(incoming)
+    }
+
+    fn is_reached_by_another(&self, peer: u64) -> bool {
+        let its_view = self.links.get(&peer).and_then(|link| link.view.as_ref());
+        self.links.iter().any(|(witness, link)| {
+            *witness != peer
+                && link.view.as_ref().is_some_and(|view| view.members == self.members && !view.doubts.contains(&peer))
+                && its_view.is_none_or(|view| !view.doubts.contains(witness))
+        })
+    }
+
+    /// How many nodes other than this one report a fault on their link to the peer.
+    fn other_complaints(&self, peer: u64) -> usize {
+        self.links.values().flat_map(|link| &link.view).filter(|view| view.faults.contains_key(&peer)).count()
+    }
+
+    /// The verdict changes only after several rounds, because views arrive at different times.
+    pub(crate) fn end_round(&mut self, now: Duration) {
+        let mut blamed: BTreeMap<u64, LinkFault> =
+            self.links.keys().filter_map(|peer| Some((*peer, self.fault(*peer)?))).collect();
+        let own_faults = blamed.len();
+        blamed.retain(|peer, _| self.is_reached_by_another(*peer) && self.other_complaints(*peer) < own_faults);
+        let agrees = blamed.is_empty() == self.blamed.is_empty();
+        self.dissenting_rounds = if agrees { 0 } else { self.dissenting_rounds + 1 };
+        if agrees || self.dissenting_rounds >= VERDICT_ROUNDS_MIN {
+            if !agrees && blamed.is_empty() {
+                self.exclusion.begin(now);
+            }
+            self.blamed = blamed;
+            self.dissenting_rounds = 0;
+        }
+        let is_broken = |peer: &u64| self.fault(*peer).is_some_and(LinkFault::is_broken);
+        let is_isolated = self.should_yield() && self.links.keys().all(is_broken);
+        self.isolated_since = is_isolated.then(|| self.isolated_since.unwrap_or(now));
+    }
+
+    pub(crate) fn is_at_fault(&self) -> bool {
+        !self.blamed.is_empty()
+    }
+
+    fn has_sound_peer(&self) -> bool {
+        self.links.keys().any(|peer| self.is_sound(*peer))
+    }
+
+    /// Whether this node is at fault, and another one is not.
+    pub(crate) fn should_yield(&self) -> bool {
+        self.is_at_fault() && self.has_sound_peer()
+    }
+
+    /// Whether this node is blamed for most of its links, so that the fault is its own, and not that of one link.
+    pub(crate) fn is_culprit(&self) -> bool {
+        self.should_yield() && 2 * self.blamed.len() > self.links.len()
+    }
+
+    /// Whether other nodes should lead instead.
+    pub(crate) fn is_unfit(&self, now: Duration) -> bool {
+        (self.is_at_fault() || now < self.exclusion.until) && self.has_sound_peer()
+    }
+
+    /// Whether a link is broken right now, and either of its ends is blamed. That excludes a peer that is merely down.
+    pub(crate) fn is_broken(&self, peer: u64) -> bool {
+        let is_peer_at_fault =
+            self.links.get(&peer).and_then(|link| link.view.as_ref()).is_some_and(|view| view.is_at_fault);
+        (is_peer_at_fault || self.blamed.contains_key(&peer)) && self.fault(peer).is_some_and(LinkFault::is_broken)
+    }
+
+    /// Whether a peer has lately said that it is not at fault.
+    pub(crate) fn is_sound(&self, peer: u64) -> bool {
+        self.links.get(&peer).and_then(|link| link.view.as_ref()).is_some_and(|view| !view.is_at_fault)
+    }
+
+    /// For how long this node has been at fault, with every link broken.
+    pub(crate) fn isolated_for(&self, now: Duration) -> Duration {
+        self.isolated_since.map_or(Duration::ZERO, |since| now.saturating_sub(since))
+    }
+
+    /// The faults that operators should know. A peer that loses large packets may be unable to report that itself.
+    pub(crate) fn reported(&self) -> BTreeMap<u64, LinkFault> {
+        let lossy = self.links.iter().filter(|(_, link)| link.broken() == Some(LinkFault::LosesLargePackets));
+        lossy.map(|(peer, _)| (*peer, LinkFault::LosesLargePackets)).chain(self.blamed.clone()).collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const PROMPT: Outcome = Outcome::Answered(Duration::from_millis(1));
+    const LATE: Outcome = Outcome::Answered(Duration::from_millis(400));
+
+    struct Cluster {
+        nodes: Vec<LinkHealth>,
+        now: Duration,
+    }
+
+    impl Cluster {
+        fn new(size: u64) -> Self {
+            let mut cluster = Self { nodes: (0..size).map(LinkHealth::new).collect(), now: Duration::ZERO };
+            cluster.run(PROBES_KEPT_MAX, |_, _| PROMPT);
+            cluster
+        }
+
+        /// Runs rounds of a second. Returns the nodes that were at fault after any of them.
+        fn run(&mut self, rounds: usize, probe: impl Fn(usize, usize) -> Outcome) -> Vec<usize> {
+            let all = 0..self.nodes.len();
+            let mut at_fault = BTreeSet::new();
+            for _ in 0..rounds {
+                self.now += Duration::from_secs(1);
+                for from in all.clone() {
+                    let peers = all.clone().filter(|to| *to != from);
+                    self.nodes[from]
+                        .begin_round(&peers.clone().map(|to| to as u64).collect(), Duration::from_millis(150));
+                    for to in peers {
+                        let outcome = probe(from, to);
+                        if matches!(outcome, Outcome::Answered(_) | Outcome::OnlySmall) {
+                            self.tell(from, to);
+                            self.tell(to, from);
+                        }
+                        self.nodes[from].record(to as u64, outcome);
+                    }
+                    self.nodes[from].end_round(self.now);
+                }
+                at_fault.extend(all.clone().filter(|node| self.nodes[*node].is_at_fault()));
+            }
+            Vec::from_iter(at_fault)
+        }
+
+        fn tell(&mut self, from: usize, to: usize) {
+            if let Some(view) = self.nodes[from].view() {
+                self.nodes[to].receive(from as u64, view);
+            }
+        }
+    }
+
+    #[test]
+    fn only_a_node_that_does_worse_than_a_third_one_is_at_fault() {
+        type IsAffected = fn(usize, usize) -> bool;
+        let cases: [(&str, IsAffected, Outcome, &[usize]); 9] = [
+            ("large packets vanish", |from, to| from == 1 || to == 1, Outcome::OnlySmall, &[1]),
+            ("a node is slow", |from, to| from == 1 || to == 1, LATE, &[1]),
+            ("a node accepts no connections", |_, to| to == 1, Outcome::Failed, &[1]),
+            ("a node opens no connections", |from, _| from == 1, Outcome::Failed, &[1]),
+            ("a link is down", |from, to| from + to == 1, Outcome::TimedOut, &[0, 1]),
+            ("one direction is blocked", |from, to| (from, to) == (0, 1), Outcome::Failed, &[0, 1]),
+            ("a node is down", |from, to| from == 1 || to == 1, Outcome::TimedOut, &[]),
+            ("a partition", |from, to| (from < 2) != (to < 2), Outcome::TimedOut, &[]),
+            ("all nodes are slow", |_, _| true, LATE, &[]),
+        ];
+        for (name, is_affected, outcome, expected) in cases {
+            for size in [3, 5] {
+                let mut cluster = Cluster::new(size);
+                let at_fault = cluster.run(7, |from, to| if is_affected(from, to) { outcome } else { PROMPT });
+                assert_eq!(at_fault, expected, "{name}, with {size} nodes");
+                cluster.run(PROBES_KEPT_MAX + 4, |_, _| PROMPT);
+                assert_eq!(cluster.run(1, |_, _| PROMPT), [0; 0], "after {name}, with {size} nodes");
+            }
+        }
+    }
+
+    #[test]
+    fn a_bad_path_between_sites_demotes_nobody() {
+        for outcome in [LATE, Outcome::OnlySmall] {
+            let mut cluster = Cluster::new(6);
+            cluster.run(12, |from, to| if (from < 3) == (to < 3) { PROMPT } else { outcome });
+            assert!(cluster.nodes.iter().all(|node| !node.is_unfit(cluster.now) && !node.is_culprit()), "{outcome:?}");
+        }
+    }
+
+    #[test]
+    fn a_node_that_reaches_only_its_neighbor_is_the_one_at_fault() {
+        let is_blocked = |from: usize, to: usize| from.min(to) == 0 && from.max(to) > 1;
+        assert_eq!(
+            Cluster::new(5).run(12, |from, to| if is_blocked(from, to) { Outcome::TimedOut } else { PROMPT }),
+            [0]
+        );
+    }
+
+    #[test]
+    fn a_node_vouches_only_for_peers_that_it_knows() {
+        let mut cluster = Cluster::new(3);
+        let outdated = &mut cluster.nodes[0];
+        for _ in 0..PROBES_KEPT_MAX {
+            outdated.begin_round(&[1, 2, 9].into(), Duration::from_millis(150));
+            outdated.record(9, Outcome::Failed);
+            for peer in [1, 2] {
+                let view = outdated.links[&peer].view.clone().unwrap();
+                outdated.receive(peer, view);
+            }
+            outdated.end_round(cluster.now);
+        }
+        assert!(!outdated.is_at_fault());
+    }
+
+    #[test]
+    fn a_node_that_returns_from_an_outage_is_not_at_fault() {
+        for rounds in 1..10 {
+            let mut cluster = Cluster::new(3);
+            cluster.run(rounds, |from, to| if from == 1 || to == 1 { Outcome::TimedOut } else { PROMPT });
+            assert_eq!(cluster.run(20, |_, _| PROMPT), [0; 0], "after {rounds} rounds");
+        }
+    }
+
+    #[test]
+    fn a_fault_that_returns_excludes_a_node_for_longer() {
+        let mut cluster = Cluster::new(3);
+        let mut exclusion_s = |quiet_rounds: usize| {
+            cluster.run(quiet_rounds, |_, _| PROMPT);
+            cluster.run(10, |from, to| if from == 1 || to == 1 { Outcome::OnlySmall } else { PROMPT });
+            while !cluster.run(1, |_, _| PROMPT).is_empty() {}
+            (0..).find(|seconds| !cluster.nodes[1].is_unfit(cluster.now + Duration::from_secs(*seconds))).unwrap()
+        };
+        assert_eq!([0, 0, 0, 0, 0, 0, 700].map(&mut exclusion_s), [5, 10, 20, 40, 60, 60, 5]);
+    }
+}

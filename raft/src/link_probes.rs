@@ -1,0 +1,207 @@
+//! Probes the links to all other nodes, and gives up leadership while `link_health.rs` blames this node.
+//!
+//! Heartbeats are small, and prove only that a leader reaches its followers. A probe is larger than any packet, and has a
+//! connection of its own, so that neither a backlog of entries nor a lost probe is mistaken for the other.
+
+use crate::group::RaftGroup;
+use crate::groups::Groups;
+use crate::limits::{
+    PROBE_BYTES, PROBE_INTERVAL_MS_MIN, PROBE_INTERVAL_PER_PEER_MS, PROBE_SHIFT_MS_MAX, TRANSFER_TIMEOUT_MS,
+    UNREADY_DISK_STALL_MS,
+};
+use crate::link_health::{LinkFault, Outcome, View};
+use crate::peer::Peer;
+use crate::quorum::is_majority;
+use crate::transport::{Kind, Lane, TransportError};
+use crate::type_config::{decode, encode};
+use bytes::Bytes;
+use futures::future::join_all;
+use openraft::async_runtime::WatchReceiver;
+use phoenixmldb_types::planted::{self, Bug};
+use phoenixmldb_types::{ClusterMap, GroupId, boxed};
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+use std::pin::pin;
+use std::sync::{Arc, Weak};
+use std::time::Duration;
+use tokio::sync::watch;
+use tokio::task::JoinSet;
+use tokio::time::{Instant, sleep_until, timeout};
+
+/// The response is the receiver's view.
+#[derive(Serialize, Deserialize)]
+struct Probe {
+    from: u64,
+    view: Option<View>,
+    padding: Bytes,
+}
+
+static PADDING: [u8; PROBE_BYTES] = [0; PROBE_BYTES];
+
+/// What a node tells the control plane about its disk and its links.
+#[derive(Clone, Default, Debug)]
+pub struct Progress {
+    /// For how long the running write of the log has been waiting for the disk.
+    pub disk_stalled_for: Duration,
+    /// For how long no document has been able to reach the node, although the other nodes reach each other.
+    pub isolated_for: Duration,
+    /// By the Raft identity of the peer.
+    pub link_faults: BTreeMap<u64, LinkFault>,
+}
+
+/// Runs until the groups are dropped.
+#[boxed]
+pub async fn watch_links(groups: Weak<Groups>, maps: watch::Receiver<Option<Arc<ClusterMap>>>) {
+    let mut handing_over = JoinSet::new();
+    for round in 0_u64.. {
+        let Some(open) = groups.upgrade() else { return };
+        let map = maps.borrow().clone().filter(|map| map.shards.is_formed());
+        let nodes = map.iter().flat_map(|map| &map.nodes);
+        let own = open.config().own.raft_id;
+        let peers: Vec<Peer> = nodes.filter(|node| node.raft_id.0 != own).map(Peer::from).collect();
+        let timing = open.tuning().timing;
+        let interval_ms =
+            PROBE_INTERVAL_MS_MIN.max(4 * timing.heartbeat_ms).max(peers.len() as u64 * PROBE_INTERVAL_PER_PEER_MS);
+        // A fixed interval could always hit the same phase of a periodic stall.
+        let end = Instant::now() + Duration::from_millis(interval_ms + round * 97 % PROBE_SHIFT_MS_MAX);
+        let election_timeout = Duration::from_millis(timing.election_timeout_min_ms);
+        open.links().begin_round(&peers.iter().map(|peer| peer.raft_id).collect(), election_timeout);
+        drop(open);
+        join_all(peers.iter().map(|peer| probe(&groups, peer, Duration::from_millis(interval_ms)))).await;
+        sleep_until(end).await;
+
+        let Some(open) = groups.upgrade() else { return };
+        while handing_over.try_join_next().is_some() {}
+        if open.judge_links(&peers) && handing_over.is_empty() && !planted::on(Bug::LeadByHeartbeats) {
+            for group in open.all().into_iter().filter(|group| group.leadership().is_some()) {
+                let must_abdicate = open.is_stuck(&group);
+                handing_over.spawn(async move {
+                    if must_abdicate {
+                        return group.abdicate().await;
+                    }
+                    Groups::step_down_from(&[group], Duration::from_millis(TRANSFER_TIMEOUT_MS)).await;
+                });
+            }
+        }
+    }
+}
+
+/// Holds no group while it waits, so that a process that stops can close its groups at once.
+async fn probe(groups: &Weak<Groups>, peer: &Peer, limit: Duration) {
+    let sent = Instant::now();
+    let mut large = pin!(exchange(groups, peer, Lane::Probe, &PADDING));
+    let outcome = match timeout(limit / 2, &mut large).await {
+        Ok(true) => Outcome::Answered(sent.elapsed()),
+        Ok(false) => Outcome::Failed,
+        Err(_) => {
+            let large = timeout(limit / 2, async { large.await.then(|| sent.elapsed()) });
+            match tokio::join!(large, timeout(limit / 2, exchange(groups, peer, Lane::Urgent, &[]))) {
+                (Ok(Some(round_trip)), _) => Outcome::Answered(round_trip),
+                (_, Ok(true)) => Outcome::OnlySmall,
+                _ => Outcome::TimedOut,
+            }
+        }
+    };
+    if let Some(groups) = groups.upgrade() {
+        groups.links().record(peer.raft_id, outcome);
+    }
+}
+
+/// Returns whether the peer has responded. Earlier releases do so with a refusal.
+async fn exchange(groups: &Weak<Groups>, peer: &Peer, lane: Lane, padding: &'static [u8]) -> bool {
+    let Some(open) = groups.upgrade() else { return false };
+    let view = open.links().view();
+    let body = encode(&Probe { from: open.config().own.raft_id, view, padding: Bytes::from_static(padding) });
+    let transport = open.transport();
+    drop(open);
+    match transport.call(peer, lane, GroupId::CONTROL, Kind::Probe, body).await {
+        Ok(body) => {
+            if let (Ok(Some(view)), Some(groups)) = (decode::<Option<View>>("probe response", &body), groups.upgrade())
+            {
+                groups.links().receive(peer.raft_id, view);
+            }
+            true
+        }
+        Err(TransportError::Refused { reason, .. }) => reason.starts_with(crate::transport::UNKNOWN_KIND),
+        Err(TransportError::Unreachable { .. }) => false,
+    }
+}
+
+impl Groups {
+    pub(crate) fn receive_probe(&self, body: &[u8]) -> Result<Bytes, String> {
+        let probe: Probe = decode("probe", body).map_err(|error| error.to_string())?;
+        let mut links = self.links();
+        if let Some(view) = probe.view {
+            links.receive(probe.from, view);
+        }
+        Ok(encode(&links.view()))
+    }
+
+    /// Ends a round, and returns whether this node should give up its leaderships.
+    fn judge_links(&self, peers: &[Peer]) -> bool {
+        let now = self.runtime_clock().now();
+        let mut links = self.links();
+        let was_at_fault = links.is_at_fault();
+        links.end_round(now);
+        let is_at_fault = links.is_at_fault();
+        let should_yield = links.should_yield();
+        let faults = links.reported();
+        drop(links);
+        if is_at_fault && !was_at_fault {
+            let faulty = peers.iter().filter(|peer| faults.contains_key(&peer.raft_id));
+            let names = faulty.map(|peer| peer.name.as_str()).collect::<Vec<_>>().join(", ");
+            tracing::warn!("the network to {names} is faulty, but not for all other nodes");
+        } else if was_at_fault && !is_at_fault {
+            tracing::info!("the network to the other nodes has recovered");
+        }
+        should_yield
+    }
+
+    /// Whether no entry of this leader can reach a majority, while the other voters could form one without it.
+    fn is_stuck(&self, group: &RaftGroup) -> bool {
+        let own = self.config().own.raft_id;
+        let voters = group.server_metrics().borrow_watched().membership_config.get_joint_config().clone();
+        let links = self.links();
+        !is_majority(&voters, |id| !links.is_broken(*id))
+            && is_majority(&voters, |id| *id != own && links.is_sound(*id))
+    }
+
+    /// Whether other nodes should lead rather than this one, because of its disk or its links.
+    pub(crate) fn is_unfit(&self) -> bool {
+        let now = self.runtime_clock().now();
+        self.disk().is_unfit() || self.links().is_unfit(now) && !planted::on(Bug::FailBackBehindBrokenLink)
+    }
+
+    /// Whether documents cannot travel between this node and a peer that is running.
+    #[must_use]
+    pub fn is_link_broken(&self, peer: u64) -> bool {
+        self.links().is_broken(peer)
+    }
+
+    /// Why clients should use another node, although this one has a quorum in some of its groups.
+    #[must_use]
+    pub fn reason_not_to_serve(&self) -> Option<&'static str> {
+        if self.engine().writing_for() >= Duration::from_millis(UNREADY_DISK_STALL_MS) {
+            return Some("the disk is not responding");
+        }
+        if !self.links().should_yield() {
+            return None;
+        }
+        if self.links().is_culprit() {
+            return Some("the network to most other nodes is slow or broken");
+        }
+        let is_out_of_reach = |group: &RaftGroup| {
+            group.id() != GroupId::CONTROL
+                && (group.is_cut_off() || group.leader().is_some_and(|leader| self.is_link_broken(leader.raft_id)))
+        };
+        self.all().iter().any(is_out_of_reach).then_some("the network to the leaders of some shards is broken")
+    }
+
+    #[must_use]
+    pub fn progress(&self) -> Progress {
+        let now = self.runtime_clock().now();
+        let disk_stalled_for = self.engine().writing_for();
+        let links = self.links();
+        Progress { disk_stalled_for, isolated_for: links.isolated_for(now), link_faults: links.reported() }
+    }
+}

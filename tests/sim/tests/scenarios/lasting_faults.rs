@@ -1,0 +1,171 @@
+//! While one link, disk or node stays half broken, every node that calls itself ready serves, and `status` names the culprit.
+
+use crate::operated::{Cluster, SHARDS, node, nodes, operate, operate_with_seed};
+use crate::{put, text};
+use phoenixmldb_raft::RaftGroup;
+use phoenixmldb_raft::testing::Dice;
+use phoenixmldb_scale::{drill_size, is_ci_run, is_long_run};
+use phoenixmldb_sim::world::CONTAINER;
+use phoenixmldb_sim::{ClusterConfig, cores, run_in_order};
+use phoenixmldb_status::{healthy, render};
+use std::panic::catch_unwind;
+use std::time::Duration;
+use tokio::time::sleep;
+
+/// Service has to be back this long after a fault has begun.
+const RECOVERY: Duration = Duration::from_secs(10);
+
+/// The time that a process takes to report that it cannot serve.
+const UNREADY_AFTER: Duration = Duration::from_secs(2);
+
+const REQUEST_LIMIT: Duration = Duration::from_secs(5);
+
+#[derive(Clone, Copy, Debug)]
+enum Fault {
+    BrokenLink,
+    OneWayLink,
+    WrongMtu,
+    SlowNode,
+    HungDisk,
+    Firewall,
+}
+
+const FAULTS: [Fault; 6] =
+    [Fault::BrokenLink, Fault::OneWayLink, Fault::WrongMtu, Fault::SlowNode, Fault::HungDisk, Fault::Firewall];
+
+impl Fault {
+    fn begin(self, cluster: &Cluster, victim: u64, peer: u64) {
+        let network = &cluster.world.network;
+        match self {
+            Self::BrokenLink => {
+                network.cut(victim, peer);
+                network.cut(peer, victim);
+            }
+            Self::OneWayLink => network.cut(victim, peer),
+            Self::WrongMtu => network.lose_large_packets(victim),
+            Self::SlowNode => network.slow_down(victim, 250),
+            Self::HungDisk => cluster.world.nodes[victim as usize - 1].log.set_hanging(true),
+            Self::Firewall => network.firewall(victim),
+        }
+    }
+
+    /// How the line of `status` about it begins.
+    fn diagnosis(self, victim: u64, peer: u64) -> String {
+        match self {
+            Self::BrokenLink | Self::OneWayLink => {
+                format!("node{}: cannot reach node{}", victim.min(peer), victim.max(peer))
+            }
+            Self::WrongMtu => format!("node{victim}: loses large packets"),
+            Self::SlowNode => format!("node{victim}: responds slowly"),
+            Self::HungDisk => format!("node{victim}: disk not responding"),
+            Self::Firewall => format!("node{victim}: cannot reach"),
+        }
+    }
+}
+
+/// Larger than a packet, also when it is compressed.
+fn document(dice: &mut Dice) -> String {
+    format!("<a>{}</a>", (0..300).map(|_| format!("{:x} ", dice.roll())).collect::<String>())
+}
+
+fn is_ready(cluster: &Cluster, id: u64) -> bool {
+    let groups = cluster.world.running(id as usize - 1).unwrap().groups.clone();
+    groups.reason_not_to_serve().is_none() && !groups.all().iter().all(RaftGroup::is_cut_off)
+}
+
+fn survive(seed: u64) {
+    let fault = FAULTS[seed as usize % FAULTS.len()];
+    let size = if (seed + seed / FAULTS.len() as u64).is_multiple_of(2) { 3 } else { 5 };
+    let mut dice = Dice::new(seed);
+    let victim = dice.between(1, size);
+    let peer = (victim + dice.between(0, size - 2)) % size + 1;
+    let case = format!("seed {seed}: {fault:?} at node{victim} and node{peer} of {size}");
+    operate_with_seed(seed, nodes(size), async |cluster| {
+        // Its rules expect every fault to end soon.
+        cluster.stop_monitor();
+        fault.begin(cluster, victim, peer);
+        for (id, number) in (1..=size).cycle().zip(0..2 * SHARDS) {
+            let coordinator = cluster.through(&format!("node{id}"));
+            let content = document(&mut dice);
+            tokio::spawn(async move {
+                drop(
+                    coordinator
+                        .put_document(put(CONTAINER, &format!("early{number}.xml"), &content, true), RECOVERY)
+                        .await,
+                );
+            });
+        }
+        sleep(RECOVERY - UNREADY_AFTER).await;
+        // Slowness takes more probes to prove. Until then, the node may miss the answers that it needs.
+        let is_undecided = |id: u64| matches!(fault, Fault::SlowNode) && id == victim;
+        let ready = Vec::from_iter((1..=size).filter(|id| is_ready(cluster, *id) && !is_undecided(*id)));
+        assert!((1..=size).all(|id| id == victim || ready.contains(&id)), "{case}: only {ready:?} are ready");
+        sleep(UNREADY_AFTER).await;
+
+        let clients = ready.iter().map(|id| {
+            let coordinator = cluster.through(&format!("node{id}"));
+            let content = document(&mut dice);
+            let case = &case;
+            async move {
+                for name in (0..2 * SHARDS).map(|number| format!("{id}-{number}.xml")) {
+                    let stored = coordinator.put_document(put(CONTAINER, &name, &content, true), REQUEST_LIMIT).await;
+                    assert!(stored.is_ok(), "{case}: through node{id}: {:?}", stored.err());
+                    let found = text(&coordinator, CONTAINER, &name).await;
+                    assert!(found.as_ref().is_ok_and(Option::is_some), "{case}: through node{id}: {found:?}");
+                    sleep(Duration::from_millis(200)).await;
+                }
+            }
+        });
+        futures::future::join_all(clients).await;
+
+        let diagnosis = fault.diagnosis(victim, peer);
+        let status = render(&cluster.until(&case, |seen| render(seen).contains(&diagnosis)).await);
+        assert!(!status.contains("restart the node") && !status.contains("data-loss"), "{case}: {status}");
+        cluster.until(&case, |_| !is_undecided(victim) || !is_ready(cluster, victim)).await;
+        cluster.world.network.heal();
+        cluster.world.nodes[victim as usize - 1].log.set_hanging(false);
+        cluster.until(&case, healthy).await;
+        cluster.check().await;
+    });
+}
+
+#[test]
+fn ready_nodes_serve_while_any_single_fault_lasts() {
+    let first =
+        std::env::var("PHOENIXMLDB_SEED").ok().filter(|_| is_long_run()).map_or(0, |seed| seed.parse().unwrap());
+    let count = drill_size(if is_ci_run() { 2 } else { 1 } * FAULTS.len(), 500) as u64;
+    let mut failed = Vec::new();
+    let run = |seed: u64| catch_unwind(|| survive(seed)).is_err().then_some(seed);
+    run_in_order(Vec::from_iter(first..first + count), cores(), run, |seed| failed.extend(seed));
+    assert_eq!(failed, [0; 0]);
+}
+
+#[test]
+fn the_replicas_on_a_hung_disk_are_replaced() {
+    let config = ClusterConfig { settings: |settings| settings.repair_after_ms = 10_000, ..nodes(4) };
+    operate(config, async |cluster| {
+        cluster.stop_monitor();
+        cluster.world.nodes[0].log.set_hanging(true);
+        cluster.write().await;
+        cluster.until_down("node1").await;
+        let refused = cluster.world.operator.replace_disk("node1").await.unwrap_err();
+        assert!(refused.message.contains("still running"), "{refused:?}");
+        cluster.until("the node has no replicas", |seen| node(seen, "node1").shard_copies == 0).await;
+        cluster.check().await;
+    });
+}
+
+#[test]
+fn nobody_is_demoted_when_all_nodes_are_slow() {
+    let patient = |settings: &mut phoenixmldb_types::Settings| {
+        settings.election_timeout_min_ms = 2_000;
+        settings.election_timeout_max_ms = 3_000;
+    };
+    operate(ClusterConfig { settings: patient, ..nodes(3) }, async |cluster| {
+        let terms = async || Vec::from_iter(cluster.view().await.shards.iter().map(|shard| shard.term));
+        let before = terms().await;
+        (1..=3).for_each(|id| cluster.world.network.slow_down(id, 200));
+        sleep(Duration::from_secs(40)).await;
+        assert_eq!(terms().await, before);
+    });
+}
