@@ -8,6 +8,7 @@ from pathlib import Path
 
 import pytest
 
+import sources
 from harness import Cluster, Driver
 
 PYTHON_DRIVER = [sys.executable, str(Path(__file__).parent / "python" / "driver.py")]
@@ -64,6 +65,18 @@ def disrupted_cluster(shared_cluster: Cluster) -> Iterator[Cluster]:
 def secured_cluster() -> Iterator[Cluster]:
     with Cluster(secured=True, shards=1) as cluster:
         yield cluster
+
+
+@pytest.fixture(scope="module")
+def single_node() -> Iterator[Cluster]:
+    """For tests that store much data, where replication and TLS would only cost time."""
+    with Cluster(nodes=1, shards=1) as cluster:
+        yield cluster
+
+
+@pytest.fixture
+def xml_files(tmp_path: Path) -> list[Path]:
+    return sources.copy_files(tmp_path)
 
 
 @pytest.fixture

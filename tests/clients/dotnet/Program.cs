@@ -1,4 +1,4 @@
-// Usage: Tests driver | Tests CLASS [METHOD]
+// Usage: Tests driver | Tests store-sources CONTAINER FILE... | Tests CLASS [METHOD]
 // Every public static method of the class is a test. test_dotnet.py provides the cluster for those that need one.
 using System.Globalization;
 using System.Reflection;
@@ -6,6 +6,12 @@ using System.Reflection;
 if (args is ["driver"])
 {
     await new Driver().RunAsync();
+    return 0;
+}
+
+if (args is ["store-sources", var container, .. var files])
+{
+    await StoreSources.RunAsync(container, files);
     return 0;
 }
 

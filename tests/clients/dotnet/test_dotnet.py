@@ -6,8 +6,10 @@ from pathlib import Path
 
 import pytest
 
+import sources
 from dotnet import manual
 from harness import Cluster
+from sources import Holds
 
 # More than any test class needs, so that a hang fails instead of blocking CI.
 TIMEOUT_S = 180
@@ -43,8 +45,27 @@ def test_the_examples_print_what_the_manual_shows(variables: dict[str, str], tmp
     assert run("shop", variables=variables, cwd=tmp_path) == "".join(manual.blocks("text"))
 
 
+def test_every_kind_of_source_stores_everything_that_it_holds(
+    single_node: Cluster, container_name: str, xml_files: list[Path]
+) -> None:
+    variables = {"PHOENIXMLDB_CONNECTION": single_node.connection_string}
+    run("Tests", "store-sources", container_name, *map(str, xml_files), variables=variables)
+    kinds = dict.fromkeys(["stream", "string", "document", "read"], Holds.DOCUMENT)
+    kinds |= {"root": Holds.ROOT, "variable": Holds.ROOT, "child": Holds.CHILD, "variable-child": Holds.CHILD}
+    sources.assert_stored(single_node, container_name, xml_files, kinds)
+
+
 @pytest.mark.parametrize(
-    "tests", ["ClusterModeTests", "ClientTests", "ChangeTests", "ContentionTests", "DeletionTests", "ValidationTests"]
+    "tests",
+    [
+        "ClusterModeTests",
+        "ClientTests",
+        "ChangeTests",
+        "ContentionTests",
+        "DeletionTests",
+        "SourceTests",
+        "ValidationTests",
+    ],
 )
 def test_against_three_nodes(tests: str, variables: dict[str, str]) -> None:
     run("Tests", tests, variables=variables)

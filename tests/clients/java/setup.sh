@@ -1,4 +1,4 @@
-# Provides the JDK, JUnit and Saxon, and builds the client and its tests outside the checkout. `run` and `lint` source this file.
+# Provides the JDK, JUnit, Saxon and Woodstox, and builds the client and its tests outside the checkout. `run` and `lint` source this file.
 
 . "$(dirname "${BASH_SOURCE[0]}")/../setup.sh"
 
@@ -9,9 +9,10 @@ JAVA_WORK=$PHOENIXMLDB_CACHE/java-tests
 need_package javac default-jdk-headless
 need_package /usr/share/java/junit-platform-console.jar junit5
 need_package /usr/share/java/Saxon-HE.jar libsaxonhe-java
+need_package /usr/share/java/woodstox-core.jar libwoodstox-java
 
 CLASSPATH=$(printf '/usr/share/java/%s.jar:' junit-jupiter-{api,engine} junit-platform-{commons,console,engine,launcher,reporting} \
-    opentest4j{,-reporting-events,-reporting-schema} apiguardian-api picocli Saxon-HE)
+    opentest4j{,-reporting-events,-reporting-schema} apiguardian-api picocli Saxon-HE woodstox-core stax2-api)
 export CLASSPATH=$CLASSPATH$JAVA_WORK/classes:$JAVA_WORK/client.jar
 # Short-lived processes that share few cores gain nothing from the optimizing compiler or parallel garbage collection.
 export JAVA_TOOL_OPTIONS="-XX:TieredStopAtLevel=1 -XX:+UseSerialGC"

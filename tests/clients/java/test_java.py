@@ -8,8 +8,10 @@ from xml.etree import ElementTree
 
 import pytest
 
+import sources
 from harness import Cluster
 from java import manual
+from sources import Holds
 
 # More than any program needs, so that a hang fails instead of blocking CI.
 TIMEOUT_S = 300
@@ -32,6 +34,17 @@ def test_the_pom_has_the_version_of_the_server() -> None:
 
 def test_the_examples_print_what_the_manual_shows(secured_cluster: Cluster) -> None:
     assert java(secured_cluster, "Manual") == manual.blocks("text")
+
+
+def test_every_kind_of_source_stores_everything_that_it_holds(
+    single_node: Cluster, container_name: str, xml_files: list[Path]
+) -> None:
+    java(single_node, "io.phoenixmldb.tests.StoreSources", container_name, *map(str, xml_files))
+    documents = ["stream", "dom", "dom-plain", "dom-references", "sax", "sax-plain", "sax-input", "stax", "stax-events"]
+    kinds = dict.fromkeys([*documents, "woodstox", "woodstox-events", "read-dom", "read-source"], Holds.DOCUMENT)
+    kinds |= dict.fromkeys(["dom-child", "variable-child"], Holds.CHILD)
+    kinds |= dict.fromkeys(["stax-child", "stax-events-child", "woodstox-child"], Holds.CHILD_WITH_USED_PREFIXES)
+    sources.assert_stored(single_node, container_name, xml_files, kinds | {"variable": Holds.ROOT})
 
 
 def test_junit_classes(secured_cluster: Cluster, tmp_path: Path) -> None:

@@ -100,7 +100,7 @@ public sealed record Document(string Content, DocumentInfo Info, TimeSpan? Stale
     /// <summary>The version, for <see cref="PutOptions.IfVersion"/>.</summary>
     public ulong Version => Info.Version;
 
-    /// <summary>Parses an XML document, preserving whitespace.</summary>
+    /// <summary>Parses an XML document, preserving whitespace and the DOCTYPE. No DTD is loaded.</summary>
     public XDocument AsXDocument() => XmlText.Parse(Content);
 
     /// <summary>Deserializes a JSON document, by default with <see cref="JsonSerializerOptions.Web"/>.</summary>

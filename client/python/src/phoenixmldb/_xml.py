@@ -3,9 +3,14 @@
 import copy
 import functools
 import importlib
+import re
 import sys
 from typing import Any
 from xml.etree import ElementTree
+
+from . import _element_tree, _prolog
+
+_UNESCAPED_SECTION = re.compile(rf"{_prolog.COMMENT_OR_INSTRUCTION}|(<!\[CDATA\[.*?]]>)", re.DOTALL)
 
 
 @functools.cache
@@ -16,14 +21,23 @@ def _lxml() -> Any:
         return None
 
 
+@functools.cache
+def _lxml_parser_class() -> Any:
+    """A tree keeps a reference to its parser, which is the only place where lxml can carry data for a document."""
+    return type("Parser", (_lxml().XMLParser,), {})
+
+
 def parse(content: bytes) -> Any:
     """Returns the root element. Neither parser reads external entities or DTDs."""
-    if (etree := _lxml()) is not None:
-        # The server has already enforced its own limits on depth and text size, which exceed those of lxml.
-        parser = etree.XMLParser(resolve_entities=False, no_network=True, huge_tree=True, encoding="utf-8")
-        return etree.fromstring(content, parser)
-    builder = ElementTree.TreeBuilder(insert_comments=True, insert_pis=True)
-    return ElementTree.fromstring(content, ElementTree.XMLParser(target=builder, encoding="utf-8"))
+    if (etree := _lxml()) is None:
+        return _element_tree.parse(content)
+    # The server has already enforced its own limits on depth and text size, which exceed those of lxml.
+    parser = _lxml_parser_class()(resolve_entities=False, no_network=True, huge_tree=True, encoding="utf-8")
+    root = etree.fromstring(content, parser)
+    if (dtd := root.getroottree().docinfo.internalDTD) is not None:
+        # lxml discards the references to parameter entities.
+        parser.original_doctypes = {_identity(dtd): _prolog.of(content.decode()).doctype}
+    return root
 
 
 def is_element(value: object) -> bool:
@@ -38,13 +52,47 @@ def is_tree(value: object) -> bool:
 
 def serialize(node: Any, *, as_document: bool) -> str:
     if isinstance(node, ElementTree.ElementTree | ElementTree.Element):
-        element = copy.copy(node.getroot() if isinstance(node, ElementTree.ElementTree) else node)
+        element = node.getroot() if isinstance(node, ElementTree.ElementTree) else node
         if element is None:
             raise ValueError("the ElementTree has no root element")
-        element.tail = None
-        # ElementTree leaves carriage returns in text unescaped, and a parser would turn them into line feeds.
-        return ElementTree.tostring(element, encoding="unicode").replace("\r", "&#13;")
-    if as_document and is_element(node) and node.getroottree().getroot() is node:
+        return _element_tree.serialize(element, as_document=as_document)
+    root = node.getroot() if is_tree(node) else node
+    if as_document and root is not None and root.getroottree().getroot() is root:
         # Keeps the DOCTYPE, and the comments around the root element, of a document that is stored again.
-        node = node.getroottree()
-    return str(sys.modules["lxml.etree"].tostring(node, encoding="unicode", with_tail=False))
+        return _lxml_document(root.getroottree())
+    return _lxml_text(node)
+
+
+def _lxml_text(node: Any) -> str:
+    text = str(sys.modules["lxml.etree"].tostring(node, encoding="unicode", with_tail=False))
+    if "\r" not in text:
+        return text
+    # A parser would turn a carriage return in a CDATA section into a line feed.
+    return _UNESCAPED_SECTION.sub(lambda it: it[0].replace("\r", "]]>&#13;<![CDATA[") if it[1] else it[0], text)
+
+
+def _lxml_document(tree: Any) -> str:
+    etree = sys.modules["lxml.etree"]
+    text = _lxml_text(tree)
+    dtd = tree.docinfo.internalDTD
+    # The DOCTYPE of an HTML document need not be well-formed XML.
+    if dtd is None or isinstance(tree.parser, etree.HTMLParser):
+        return text
+    before, doctype, _ = _prolog.of(text)
+    if doctype:
+        rest = text[len(before) + len(doctype) :]
+    else:
+        # lxml writes a DOCTYPE only before a node with the same local name, which a root such as rdf:RDF never has.
+        namesake = etree.Entity(dtd.name)
+        duplicate = copy.deepcopy(tree)
+        duplicate.getroot().append(namesake)
+        before, doctype, _ = _prolog.of(_lxml_text(etree.ElementTree(namesake)))
+        rest = text[len(before) :]
+    originals: dict[object, str] = getattr(tree.parser, "original_doctypes", {})
+    declaration = '<?xml version="1.0" standalone="yes"?>' if tree.docinfo.standalone else ""
+    return declaration + before + originals.get(_identity(dtd), doctype) + rest
+
+
+def _identity(dtd: Any) -> tuple[str | None, ...]:
+    """The parts of a DOCTYPE that a program can change through lxml."""
+    return dtd.name, dtd.external_id, dtd.system_url

@@ -61,11 +61,15 @@ public final class Content {
 
     /**
      * Wraps a JAXP source. The stream, reader or file of a {@link StreamSource} is sent unchanged. DOM, SAX and StAX
-     * sources are serialized in memory, which may drop their DOCTYPE.
+     * sources are serialized in memory, with their DOCTYPE, comments and processing instructions. An element keeps the
+     * namespaces that it inherits. The client loads no DTDs or external entities, but a SAX or StAX reader that you
+     * supply keeps its own settings.
+     *
+     * @throws IllegalArgumentException if the source holds something that XML cannot represent
      */
     public static Content of(Source source) {
         if (!(source instanceof StreamSource stream)) {
-            return of(Xml.write(Objects.requireNonNull(source, "source")));
+            return Xml.content(Objects.requireNonNull(source, "source"));
         } else if (stream.getInputStream() != null) {
             return of(stream.getInputStream());
         } else if (stream.getReader() == null) {

@@ -3,6 +3,7 @@ package io.phoenixmldb.client;
 import static java.nio.charset.StandardCharsets.UTF_8;
 
 import io.phoenixmldb.client.internal.http.Response;
+import io.phoenixmldb.client.internal.xml.Doctypes;
 import java.io.ByteArrayInputStream;
 import java.io.IOException;
 import java.nio.charset.Charset;
@@ -63,7 +64,11 @@ public final class StoredDocument {
      * @throws IllegalStateException if the content is not XML
      */
     public Document dom() {
-        return Xml.parse(input());
+        Document document = Xml.parse(input());
+        if (document.getDoctype() != null && info.mediaType().isEmpty()) {
+            Doctypes.attachOriginal(document.getDoctype(), text());
+        }
+        return document;
     }
 
     /**

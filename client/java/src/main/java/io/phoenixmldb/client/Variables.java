@@ -1,6 +1,7 @@
 package io.phoenixmldb.client;
 
 import io.phoenixmldb.client.internal.text.JsonWriter;
+import io.phoenixmldb.client.internal.xml.DomSerializer;
 import java.math.BigDecimal;
 import java.time.Duration;
 import java.time.Instant;
@@ -16,7 +17,6 @@ import java.util.Collections;
 import java.util.Map;
 import java.util.Objects;
 import java.util.UUID;
-import javax.xml.transform.dom.DOMSource;
 import org.w3c.dom.Document;
 import org.w3c.dom.Element;
 
@@ -46,9 +46,9 @@ final class Variables {
         } else if (value instanceof byte[] bytes) {
             return typed("xs:base64Binary", Base64.getEncoder().encodeToString(bytes));
         } else if (value instanceof Document document) {
-            return typed("document-node()", Xml.write(new DOMSource(document)));
+            return typed("document-node()", DomSerializer.write(document));
         } else if (value instanceof Element element) {
-            return typed("element()", Xml.write(new DOMSource(element)));
+            return typed("element()", DomSerializer.write(element));
         } else if (value instanceof Map<?, ?>) {
             return typed("json", JsonWriter.write(value));
         }
