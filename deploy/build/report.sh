@@ -7,6 +7,8 @@ PHOENIXMLDB_TEST_TIMES=$(mktemp -d)
 export PHOENIXMLDB_TEST_TIMES
 # The same times afterwards, one line for each test, slowest first.
 times_report=target/test-times.txt
+# The beginning of each panic in a run that has failed.
+failures_report=target/test-failures.txt
 
 # Name, budget in CPU seconds on a 2.0 GHz Xeon, and the packages of each group. A test counts for the first group that matches.
 # Together, the budgets are what two cores manage in 15 minutes.
@@ -69,11 +71,14 @@ report_times() {
 # Prints what was skipped, what failed, and the totals of nextest and `cargo test`. Takes the run's exit status.
 summarize() {
     local verdict=PASSED
+    mkdir -p "${failures_report%/*}"
     [ "$1" = 0 ] || verdict=FAILED
     echo
     sed -nE 's/.*SKIPPED |^FILTERED /  skipped    /p
         s/^OMITTED /  omitted    /p' "$test_log" | sort -u
     [ -z "${reports_times:-}" ] || report_times
+    # The end of a long log is what gets read, so the reasons are repeated there.
+    [ "$1" = 0 ] || grep -a -A4 'panicked at' "$test_log" | cut -c1-300 | head -40 | tee "$failures_report" || true
     printf '\n%s in %d min %d s: ' $verdict $((SECONDS / 60)) $((SECONDS % 60))
     # The test runners count a test that skips itself as passed.
     awk '/^ +Summary \[|^test result: / {

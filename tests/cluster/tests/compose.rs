@@ -63,8 +63,16 @@ impl Compose {
         self.folder.path().join("admin.password")
     }
 
+    /// Runs `phoenixmldb-cluster` in a container. `docker-compose exec` would take a second of CPU time for each call.
+    fn cli(&self, service: &str, args: &[&str]) -> (bool, String) {
+        let [project, service] = [("project", self.project.as_str()), ("service", service)]
+            .map(|(label, value)| format!("--filter=label=com.docker.compose.{label}={value}"));
+        let (_, container) = run("docker", &["ps", "--quiet", &project, &service]);
+        run("docker", &[&["exec", container.trim(), "/bin/phoenixmldb-cluster"], args].concat())
+    }
+
     fn status(&self, service: &str) -> (bool, String) {
-        self.call(&["exec", "-T", service, "/bin/phoenixmldb-cluster", "status"])
+        self.cli(service, &["status"])
     }
 
     async fn healthy(&self, service: &str) -> String {
@@ -72,6 +80,9 @@ impl Compose {
         let mut status = String::new();
         until("a healthy cluster", || {
             let (good, text) = self.status(service);
+            if text != status {
+                println!("{text}");
+            }
             status = text;
             std::future::ready(good && status.ends_with("(balanced)\n"))
         })
@@ -106,16 +117,14 @@ async fn a_compose_cluster_forms_and_survives_a_killed_container() {
     let (killed, text) = three.call(&["kill", "-s", "KILL", "node3"]);
     assert!(killed, "{text}");
     until("the loss is shown", || async { three.status("node1").1.contains("node3: down") }).await;
-    let (created, text) =
-        three.call(&["exec", "-T", "node1", "/bin/phoenixmldb-cluster", "container", "create", "after"]);
+    let (created, text) = three.cli("node1", &["container", "create", "after", "--timeout", "60s"]);
     assert!(created, "{text}");
     let (started, text) = three.call(&["start", "node3"]);
     assert!(started, "{text}");
     three.healthy("node1").await;
     // The steps of docs/operate/tls.md, as they are typed for containers.
     for level in ["tls", "peers"] {
-        let secure = ["exec", "-T", "node1", "/bin/phoenixmldb-cluster", "secure", level, "--timeout", "60s"];
-        let (closed, text) = three.call(&secure);
+        let (closed, text) = three.cli("node1", &["secure", level, "--timeout", "60s"]);
         assert!(closed && text.contains(&format!("Level: {level} ")), "{text}");
     }
     three.healthy("node1").await;

@@ -12,8 +12,8 @@ use phoenixmldb_scale::{left_to_ci, skipped};
 use std::io::Write;
 use std::path::{Path, PathBuf};
 
-/// Time limit for one case, in seconds. No case needs more than a second or two of work, but the machine may be busy.
-const SECONDS: u64 = 60;
+/// Time after which a case counts as hung, in seconds. The costliest need 20 seconds of a core, and may get a tenth of one.
+const SECONDS: u64 = 480;
 /// Time limit for a case that is known to fail, in seconds. Some of them fail because they take minutes.
 const SECONDS_KNOWN: u64 = 5;
 
