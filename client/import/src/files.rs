@@ -1,5 +1,6 @@
 //! Reads and replaces single files.
 
+use phoenixmldb_backup::storage::sync_entry;
 use std::io::{ErrorKind, Write};
 use std::path::Path;
 
@@ -22,18 +23,6 @@ pub fn replace(file: &Path, partial: &Path, bytes: &[u8], is_private: bool) -> s
 /// As [`replace`], for one of many files. They are durable only after [`sync_tree`], which is much faster than a sync for each.
 pub fn replace_unsynced(file: &Path, partial: &Path, bytes: &[u8]) -> std::io::Result<()> {
     write_and_rename(file, partial, false, |new| new.write_all(bytes))
-}
-
-/// Makes the name of a new file or directory durable.
-pub fn sync_entry(path: &Path) -> std::io::Result<()> {
-    let parent = path.parent().filter(|parent| !parent.as_os_str().is_empty()).unwrap_or(Path::new("."));
-    // Windows cannot open a directory, and neither can a user who may only write to it.
-    let Ok(directory) = fs_err::File::open(parent) else { return Ok(()) };
-    match directory.sync_all() {
-        // Some network file systems do not sync directories.
-        Err(error) if matches!(error.kind(), ErrorKind::InvalidInput | ErrorKind::Unsupported) => Ok(()),
-        synced => synced,
-    }
 }
 
 /// Makes a directory durable, with everything below it.

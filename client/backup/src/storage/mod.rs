@@ -11,5 +11,6 @@ pub(crate) mod repository;
 pub use inspect::{Inventory, ListedBackup, RepositoryCheck, UnusableFile};
 pub use keys::create_key;
 pub use locations::{Storage, shown};
+pub use new_file::sync_entry;
 pub use origin::{Origin, read_whole};
 pub use pipes::{check_one_input, is_dash};

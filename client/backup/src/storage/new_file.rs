@@ -38,6 +38,18 @@ fn check_name(path: &Path, may_replace: bool) -> Result<(), JobError> {
     if !may_replace && path.symlink_metadata().is_ok() { Err(exists(path)) } else { Ok(()) }
 }
 
+/// Makes the name of a new file or directory durable.
+pub fn sync_entry(path: &Path) -> std::io::Result<()> {
+    let parent = path.parent().filter(|parent| !parent.as_os_str().is_empty()).unwrap_or(Path::new("."));
+    // Windows cannot open a directory, and neither can a user who may only write to it.
+    let Ok(directory) = fs_err::File::open(parent) else { return Ok(()) };
+    match directory.sync_all() {
+        // Some network file systems do not sync directories.
+        Err(error) if matches!(error.kind(), ErrorKind::InvalidInput | ErrorKind::Unsupported) => Ok(()),
+        synced => synced,
+    }
+}
+
 impl NewFile {
     /// Only the owner can read the new file. Errors: the path exists, unless it is a regular file that may be replaced;
     /// another process writes the same file.
@@ -111,10 +123,7 @@ impl NewFile {
             fs_err::rename(partial, &self.path).map_err(io)?;
         }
         self.partial = None;
-        let folder = File::open(self.folder()).map_err(io)?;
-        // Not every file system can do this for a folder. The file is whole in any case.
-        drop(folder.sync_all());
-        Ok(())
+        sync_entry(&self.path).map_err(io)
     }
 }
 
