@@ -5,10 +5,10 @@
 //! is a time, because entries differ in cost by orders of magnitude: a member is current if it reaches the leader's
 //! commit index within [`APPLY_WAIT_MS_MAX`].
 
+use crate::encoding::{decode, encode};
 use crate::group::RaftGroup;
 use crate::limits::{APPLY_WAIT_MS_MAX, TRANSFER_ASK_MS};
 use crate::transport::{Kind, Lane, TransportError, UNKNOWN_KIND};
-use crate::type_config::{decode, encode};
 use bytes::Bytes;
 use openraft::async_runtime::WatchReceiver;
 use std::io;

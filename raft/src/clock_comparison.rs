@@ -39,14 +39,18 @@ impl From<&MapNode> for Peer {
 }
 
 impl Groups {
-    /// Reports the time of `clock` to other nodes from now on. The returned future keeps `clock` in step with theirs.
+    /// Reports the time of `clock` to other nodes from now on.
+    pub fn serve_clock(&self, clock: Arc<ClusterClock>) {
+        // A process has one clock.
+        drop(self.cluster_clock.set(clock));
+    }
+
+    /// Keeps `clock` in step with those of the other nodes.
     pub fn compare_clocks(
         self: &Arc<Self>,
         clock: Arc<ClusterClock>,
         mut maps: watch::Receiver<Option<Arc<ClusterMap>>>,
     ) -> impl Future<Output = ()> + Send + use<> {
-        // A process has one clock.
-        drop(self.cluster_clock.set(clock.clone()));
         let groups = Arc::downgrade(self);
         async move {
             let mut was_wrong = false;

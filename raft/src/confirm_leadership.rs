@@ -11,6 +11,7 @@
 //!
 //! A leader that holds a lease (`lease.rs`) need not ask, and asking renews the lease.
 
+use crate::encoding::encode;
 use crate::error::GroupError;
 use crate::group::RaftGroup;
 use crate::heartbeat::{Answer, Heartbeat, Sent};
@@ -19,7 +20,6 @@ use crate::openraft_errors::raft_error;
 use crate::peer::Peer;
 use crate::quorum::{Voters, count_votes, is_majority, repeat_until_answered};
 use crate::transport::{Kind, Lane, TransportError};
-use crate::type_config::encode;
 use bytes::Bytes;
 use futures::stream::FuturesUnordered;
 use openraft::async_runtime::WatchReceiver;
@@ -27,7 +27,6 @@ use openraft::error::LinearizableReadError;
 use openraft::{LinearizerOption, ServerState};
 use phoenixmldb_types::boxed;
 use phoenixmldb_types::planted::{self, Bug};
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 use tokio::time::{Instant, timeout, timeout_at};
 
@@ -106,26 +105,13 @@ impl RaftGroup {
 
     async fn confirm_leadership(&self, limit: Duration) -> Result<(), GroupError> {
         let until = Instant::now() + limit;
-        while Instant::now() < until {
-            if let Some(claim) = self.claim() {
-                match timeout_at(until, self.is_followed(&claim)).await {
-                    Ok(true) if self.log().vote().leader_id.term == claim.term => {
-                        return self.wait_committed_applied(claim.commit_index, until).await;
-                    }
-                    Ok(_) => {}
-                    Err(_) => return Err(GroupError::NoQuorum),
-                }
+        if let Some(claim) = self.claim() {
+            let is_followed = timeout_at(until, self.is_followed(&claim)).await.map_err(|_| GroupError::NoQuorum)?;
+            if is_followed && self.log().vote().leader_id.term == claim.term {
+                return self.wait_committed_applied(claim.commit_index, until).await;
             }
-            self.confirm_by_openraft(until).await?;
-            // openraft takes the answer to an append as an answer to every later one that ends at the same entry, as an empty
-            // one does. Where appends overlap, a late answer could thus confirm a deposed leader.
-            if !self.meter().has_overlapped.load(Ordering::SeqCst) {
-                return Ok(());
-            }
-            // The metrics from which the claim is made may lag behind.
-            tokio::time::sleep(Duration::from_millis(1)).await;
         }
-        Err(GroupError::NoQuorum)
+        self.confirm_by_openraft(until).await
     }
 
     /// The leadership to confirm, if this replica leads and its state has everything that earlier leaders acknowledged.

@@ -6,6 +6,7 @@
 //! a small allowance of shard entries from others. That is enough to elect leaders and to finish what has begun, so nodes that are
 //! full together still serve strong reads.
 
+use crate::exclusion::Exclusion;
 use crate::limits::{EXHAUSTED_DISK_ALLOWANCE_BYTES, LOG_WRITE_MS_MAX, SLOW_DISK_MS};
 use parking_lot::Mutex;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
@@ -31,10 +32,22 @@ pub enum DiskState {
     Rejecting,
 }
 
+#[derive(Debug)]
+struct Stalls {
+    /// The origin of the exclusion's times.
+    started: Instant,
+    exclusion: Exclusion,
+}
+
+impl Default for Stalls {
+    fn default() -> Self {
+        Self { started: Instant::now(), exclusion: Exclusion::default() }
+    }
+}
+
 #[derive(Default, Debug)]
 pub(crate) struct DiskHealth {
-    /// When a write last took too long.
-    slow_at: Mutex<Option<Instant>>,
+    stalls: Mutex<Stalls>,
     is_full: AtomicBool,
     takes_nothing: AtomicBool,
     /// The part of [`EXHAUSTED_DISK_ALLOWANCE_BYTES`] that has been used since the disk was last not full.
@@ -46,8 +59,13 @@ impl DiskHealth {
     pub(crate) fn is_stalled(&self, writing_for: Duration) -> bool {
         let is_stalled = writing_for > Duration::from_millis(LOG_WRITE_MS_MAX);
         if is_stalled {
-            let before = self.slow_at.lock().replace(Instant::now());
-            if before.is_none_or(|before| before.elapsed() > Duration::from_millis(SLOW_DISK_MS)) {
+            let mut stalls = self.stalls.lock();
+            let now = stalls.started.elapsed();
+            let first = Duration::from_millis(SLOW_DISK_MS);
+            if stalls.exclusion.lasts(now) {
+                stalls.exclusion.prolong(now, first);
+            } else {
+                stalls.exclusion.begin(now, first);
                 let ms = writing_for.as_millis();
                 tracing::warn!(
                     "this node's disk has not responded for {ms} ms: transferring leadership of its groups to \
@@ -89,7 +107,8 @@ impl DiskHealth {
 
     /// Whether a write has lately taken too long.
     pub(crate) fn was_slow(&self) -> bool {
-        self.slow_at.lock().is_some_and(|at| at.elapsed() < Duration::from_millis(SLOW_DISK_MS))
+        let stalls = self.stalls.lock();
+        stalls.exclusion.lasts(stalls.started.elapsed())
     }
 }
 
@@ -112,12 +131,17 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_slow_disk_counts_as_slow_for_a_while() {
+    async fn a_slow_disk_counts_as_slow_for_a_while_and_longer_after_a_relapse() {
         let disk = DiskHealth::default();
         assert!(!disk.is_stalled(Duration::from_millis(LOG_WRITE_MS_MAX)) && !disk.was_slow());
         assert!(disk.is_stalled(Duration::from_millis(LOG_WRITE_MS_MAX + 1)) && disk.was_slow());
         assert!(!disk.is_stalled(Duration::ZERO) && disk.was_slow(), "the next write may take as long");
         tokio::time::advance(Duration::from_millis(SLOW_DISK_MS)).await;
         assert!(!disk.was_slow());
+        assert!(disk.is_stalled(Duration::from_millis(LOG_WRITE_MS_MAX + 1)));
+        for is_slow in [true, false] {
+            tokio::time::advance(Duration::from_millis(SLOW_DISK_MS)).await;
+            assert_eq!(disk.was_slow(), is_slow);
+        }
     }
 }

@@ -6,16 +6,18 @@
 //! and decides who leads.
 
 use crate::campaign::{NextStep, PreVote};
+use crate::format::{Format, VoteRequest};
 use crate::group::RaftGroup;
 use crate::groups::Groups;
 use crate::quorum::{Voters, count_votes};
 use crate::runtime::Runtime;
 use crate::timing::Timing;
 use crate::transport::{Kind, Lane};
-use crate::type_config::{C, Vote, decode, encode};
+use crate::type_config::{C, Vote};
 use futures::stream::FuturesUnordered;
 use openraft::async_runtime::WatchReceiver;
-use openraft::raft::{VoteRequest, VoteResponse};
+use openraft::error::RaftError;
+use openraft::raft::VoteResponse;
 use openraft::{AsyncRuntime, ServerState};
 use phoenixmldb_types::GroupId;
 use rand::RngExt;
@@ -73,7 +75,7 @@ impl RaftGroup {
     }
 
     /// Answers a candidate's request for a pre-vote.
-    pub(crate) fn answer_pre_vote(&self, request: &VoteRequest<C>) -> VoteResponse<C> {
+    pub(crate) fn answer_pre_vote(&self, request: &VoteRequest) -> VoteResponse<C> {
         let (vote, last, candidate) = (self.log().vote(), self.log().last(), request.vote.leader_id.voted_for);
         let sets = self.raft().server_metrics().borrow_watched().membership_config.get_joint_config().clone();
         let has_priority = (request.last_log_id, candidate) > (last, self.own().raft_id);
@@ -81,6 +83,14 @@ impl RaftGroup {
         let grants = || self.campaign().grants(self.contact().now(), pre_vote, &sets, self.timing());
         let is_free = !self.has_leader() && !self.lease().is_promised(self.lease_policy().now());
         VoteResponse::new(vote, last, request.last_log_id >= last && is_free && grants())
+    }
+
+    /// Lets openraft decide a vote by term and log alone. Its lease never ends here, and only a transfer by the leader
+    /// that this replica follows overrides it, so every request is presented as one.
+    pub(crate) async fn decide_vote(&self, request: VoteRequest) -> Result<VoteResponse<C>, RaftError<C>> {
+        let VoteRequest { vote, last_log_id, .. } = request;
+        let leadership_transfer_from = Some(self.log().vote());
+        self.raft().vote(openraft::raft::VoteRequest { vote, last_log_id, leadership_transfer_from }).await
     }
 
     /// Votes for this replica and asks the others for their votes, unless a promise forbids it.
@@ -135,7 +145,7 @@ impl Groups {
     /// and nobody when no majority is possible.
     fn pre_vote(&self, group: &RaftGroup, voters: &Voters) -> impl Future<Output = BTreeSet<u64>> + use<> {
         let vote = Vote::new(group.log().vote().leader_id.term + 1, voters.own);
-        let body = encode(&VoteRequest::<C>::new(vote, group.log().last()));
+        let body = VoteRequest::new(vote, group.log().last()).encode();
         let limit = Duration::from_millis(2 * group.timing().election_timeout_max_ms);
         let (transport, id) = (self.transport(), group.id());
         let answers: FuturesUnordered<_> = (voters.others.iter().cloned())
@@ -150,7 +160,7 @@ impl Groups {
                         let answer = answer.inspect_err(|error| fence.note_failure(id, error));
                         answer.inspect_err(|error| contact.request_failed(peer.raft_id, error)).ok()
                     });
-                    let answer = answer.and_then(|body| decode::<VoteResponse<C>>("pre-vote response", &body).ok());
+                    let answer = answer.and_then(|body| VoteResponse::<C>::decode("pre-vote response", &body).ok());
                     (peer.raft_id, answer.is_some_and(|answer| answer.vote_granted))
                 }
             })

@@ -11,7 +11,7 @@ use crate::lease::Lease;
 use crate::lease_policy::LeasePolicy;
 use crate::limits::TRANSFER_TIMEOUT_MS;
 use crate::log_store::LogStore;
-use crate::machine::Machine;
+use crate::machine::{Machine, Raft};
 use crate::meter::{Election, GroupMeter, GroupMetrics};
 use crate::network::{Network, OutgoingSnapshots};
 use crate::openraft_errors::{raft_error, stopped};
@@ -22,7 +22,7 @@ use crate::repetitions::LeaderChanges;
 use crate::timing::Timing;
 use crate::transport::Transport;
 use crate::tuning::{SharedTuning, Tuning};
-use crate::type_config::{C, Raft};
+use crate::type_config::C;
 use crate::watermark::Watermark;
 use openraft::ServerState;
 use openraft::async_runtime::WatchReceiver;
@@ -80,7 +80,7 @@ struct Inner {
     declines_leadership: AtomicBool,
     /// The last term in which this replica told another one to take over, and since when it waits for that.
     transfer: Mutex<(u64, Duration)>,
-    snapshot_lock: tokio::sync::RwLock<()>,
+    readmission: tokio::sync::Mutex<()>,
     tuning: SharedTuning,
 }
 
@@ -107,7 +107,7 @@ impl RaftGroup {
             tuning,
             ..
         } = network.clone();
-        let (barriers, closing, ended, changing, resigned, transfer, snapshot_lock) = Default::default();
+        let (barriers, closing, ended, changing, resigned, transfer, readmission) = Default::default();
         Self {
             inner: Arc::new(Inner {
                 id,
@@ -135,7 +135,7 @@ impl RaftGroup {
                 resigned,
                 declines_leadership: AtomicBool::new(false),
                 transfer,
-                snapshot_lock,
+                readmission,
                 tuning,
             }),
         }
@@ -207,9 +207,8 @@ impl RaftGroup {
         self.inner.metrics.borrow_watched().last_applied.as_ref().map_or(0, |log| log.index)
     }
 
-    /// Appends share this lock, and the handover of a received snapshot to openraft takes it alone: see `inbound.rs`.
-    pub(crate) fn snapshot_lock(&self) -> &tokio::sync::RwLock<()> {
-        &self.inner.snapshot_lock
+    pub(crate) fn readmission(&self) -> &tokio::sync::Mutex<()> {
+        &self.inner.readmission
     }
 
     pub(crate) fn meter(&self) -> &GroupMeter {

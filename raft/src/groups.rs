@@ -22,7 +22,7 @@ use crate::link_health::LinkHealth;
 use crate::log_engine::{LogEngine, LogMetrics};
 use crate::log_queue::LogQueue;
 use crate::log_store::LogStore;
-use crate::machine::{Machine, ReplicatedState};
+use crate::machine::{Machine, Raft, ReplicatedState};
 use crate::meter::{GroupMeter, Histogram, Latencies, PeerTraffic};
 use crate::network::Network;
 use crate::pace::Pace;
@@ -34,11 +34,11 @@ use crate::supervisor::LogBounds;
 use crate::ticker::Ticker;
 use crate::transport::{Kind, Lane, Transport, TransportError};
 use crate::tuning::{SharedTuning, Tuning};
-use crate::type_config::{C, Raft};
+use crate::type_config::C;
 use bytes::Bytes;
 use futures::future::BoxFuture;
-use openraft::error::Fatal;
-use openraft::{Config, SnapshotPolicy};
+use openraft::error::RaftError;
+use openraft::{Config, ConfigError, SnapshotPolicy};
 use parking_lot::{Mutex, MutexGuard, RwLock};
 use phoenixmldb_types::planted::{self, Bug};
 use phoenixmldb_types::{GroupId, RaftId, boxed};
@@ -258,7 +258,7 @@ impl Groups {
         network: Network,
         log: LogStore,
         machine: Machine,
-    ) -> tokio::task::JoinHandle<Result<Raft, Fatal<C>>> {
+    ) -> tokio::task::JoinHandle<Result<Raft, RaftError<C, ConfigError>>> {
         let own_id = self.config.own.raft_id;
         self.config.runtime.spawn(async move { Raft::new(own_id, config, network, log, machine).await })
     }
@@ -269,6 +269,7 @@ impl Groups {
             // openraft's timers are off: `heartbeat.rs` and `election.rs` do their work. openraft still uses these
             // times as the longest waits for the answers to an empty append and to a vote request.
             enable_tick: false,
+            enable_elect: false,
             heartbeat_interval: EMPTY_APPEND_MS_MAX,
             election_timeout_min: VOTE_MS_MAX,
             election_timeout_max: OPENRAFT_LEASE_MS,

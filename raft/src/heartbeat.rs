@@ -14,6 +14,7 @@
 //! A node that leads nothing pings its leaders with empty heartbeats: `reachability.rs`.
 
 use crate::disk_health::DiskState;
+use crate::encoding::{decode, decode_more, encode};
 use crate::group::RaftGroup;
 use crate::groups::Groups;
 use crate::last_contact::Leadership;
@@ -28,7 +29,6 @@ use crate::renewal::Renewals;
 use crate::repetitions::{Confirmed, Repetition};
 use crate::timing::Timing;
 use crate::transport::{Kind, Lane, Transport, TransportError};
-use crate::type_config::{decode, decode_more, encode};
 use crate::watermark::Watermark;
 use bytes::Bytes;
 use openraft::ServerState;

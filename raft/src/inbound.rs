@@ -1,17 +1,13 @@
 //! Receives what other nodes send to the groups of this process. Transports call it.
 //!
 //! ```text
-//!  frame ─► check cluster and identity ─► snapshot lock, shared ────► openraft ─► answer
-//!  snapshot ─► spool ─► check ─► snapshot lock, alone until accepted ─► openraft ─► vote
+//!  frame ─► check cluster and identity ─► openraft ─► answer
+//!  snapshot ─► spool ─► check ──────────► openraft ─► vote
 //! ```
-//!
-//! The lock keeps a snapshot and appends apart. When openraft accepts a snapshot, it drops the log entries that the
-//! snapshot covers at once, while commands of earlier appends may still wait in its queue. If one of those commands
-//! makes it apply a dropped entry, its core ends (openraft#2116, open in the pinned version). So openraft gets a
-//! snapshot only when every append is answered, and further appends only when it has accepted the snapshot.
 
 use crate::disk_health::DISK_FULL;
 use crate::election::HAS_LEADER;
+use crate::format::{AppendReply, Format, VoteRequest};
 use crate::group::RaftGroup;
 use crate::groups::Groups;
 use crate::last_contact::Leadership;
@@ -20,10 +16,9 @@ use crate::network::MUST_CATCH_UP;
 use crate::resign::RESIGNED;
 use crate::snapshot::{SnapshotData, SnapshotReader, Spool, SpoolError};
 use crate::transport::{Kind, LOG_LOST};
-use crate::type_config::{C, Snapshot, SnapshotMeta, Vote, command_bytes, decode, decode_more, encode};
+use crate::type_config::{C, LogId, Snapshot, SnapshotMeta, Vote, command_bytes};
 use bytes::Bytes;
-use openraft::async_runtime::WatchReceiver;
-use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse, TransferLeaderRequest, VoteRequest};
+use openraft::raft::{AppendEntriesRequest, TransferLeaderRequest};
 use phoenixmldb_types::{GroupId, boxed};
 
 impl Groups {
@@ -97,7 +92,7 @@ impl Groups {
 
     /// Every request of openraft begins with its sender's vote. One that does not is rejected when it is decoded.
     fn admit_sender(&self, request: &[u8]) -> Result<(), String> {
-        decode::<Vote>("vote", request).map_or(Ok(()), |vote| self.fence().admit(vote.leader_id.voted_for))
+        Vote::decode("vote", request).map_or(Ok(()), |vote| self.fence().admit(vote.leader_id.voted_for))
     }
 
     pub(crate) fn open_group(&self, group: GroupId) -> Result<RaftGroup, String> {
@@ -115,8 +110,9 @@ impl RaftGroup {
         match kind {
             Kind::HasApplied => self.answer_has_applied(body).await.map_err(|error| text(&error)),
             Kind::Append => {
-                let (request, acked): (AppendEntriesRequest<C>, _) =
-                    decode_more("append request", body).map_err(|error| text(&error))?;
+                let (request, acked) =
+                    AppendEntriesRequest::<C>::decode_more("append request", body).map_err(|error| text(&error))?;
+                let acked = Option::<LogId>::from_layout(acked.flatten())?;
                 let by = Leadership { term: request.vote.leader_id.term, leader: request.vote.leader_id.voted_for };
                 if by.term >= self.log().vote().leader_id.term {
                     // The append, and the vote for its sender, may wait for a slow disk. The leader is heard all the
@@ -133,41 +129,38 @@ impl RaftGroup {
                 if self.id().as_shard().is_some() && !self.disk().admits(bytes) {
                     return Err(DISK_FULL.to_owned());
                 }
-                let _shared = self.snapshot_lock().read().await;
-                let reply = raft.append_entries(request).await.map_err(|error| text(&error))?;
-                if let AppendEntriesResponse::HigherVote(vote) = &reply {
+                let reply = AppendReply::from(raft.append_entries(request).await.map_err(|error| text(&error))?);
+                if let AppendReply::HigherVote(vote) = &reply {
                     self.contact().unfollow_before(vote.leader_id.term);
                 } else {
                     self.contact().follow_leader(by);
-                    self.note_acked(acked.flatten()).await.map_err(|error| text(&error))?;
+                    self.note_acked(acked).await.map_err(|error| text(&error))?;
                 }
-                Ok(encode(&reply))
+                Ok(reply.encode())
             }
             Kind::Vote | Kind::PreVote => {
-                let mut request: VoteRequest<C> = decode("vote request", body).map_err(|error| text(&error))?;
+                let request = VoteRequest::decode("vote request", body).map_err(|error| text(&error))?;
                 if !self.log().may_vote_for(request.last_log_id) {
                     return Err(MUST_CATCH_UP.to_owned());
                 }
                 if kind == Kind::PreVote {
-                    return Ok(encode(&self.answer_pre_vote(&request)));
+                    return Ok(self.answer_pre_vote(&request).encode());
                 }
                 // In a transfer of leadership the old leader is still alive when the new one is elected.
-                if !request.leadership_transfer && self.has_leader() {
+                if !request.is_transfer && self.has_leader() {
                     return Err(HAS_LEADER.to_owned());
                 }
                 let term = request.vote.leader_id.term;
-                let ballot = self.lease().begin_vote(self.lease_policy().now(), term, request.leadership_transfer);
+                let ballot = self.lease().begin_vote(self.lease_policy().now(), term, request.is_transfer);
                 let ballot = ballot.ok_or(HAS_LEADER)?;
-                // Without this openraft would refuse because of its lease, which never ends here.
-                request.leadership_transfer = true;
                 let voting = self.campaign().begin_vote();
-                let reply = raft.vote(request).await.map_err(|error| text(&error))?;
+                let reply = self.decide_vote(request).await.map_err(|error| text(&error))?;
                 ballot.decided(reply.vote.leader_id.term);
                 if reply.vote_granted {
                     self.contact().unfollow_before(term);
                     voting.granted(self.contact().now());
                 }
-                Ok(encode(&reply))
+                Ok(reply.encode())
             }
             Kind::Heartbeat
             | Kind::LeaseHeartbeat
@@ -176,8 +169,8 @@ impl RaftGroup {
             | Kind::Readmit
             | Kind::Probe => Err("this frame must be addressed to a node, not to a group".to_owned()),
             Kind::TransferLeader => {
-                let request: TransferLeaderRequest<C> =
-                    decode("transfer request", body).map_err(|error| text(&error))?;
+                let request =
+                    TransferLeaderRequest::<C>::decode("transfer request", body).map_err(|error| text(&error))?;
                 if self.has_resigned() && *request.to_node_id() == self.own().raft_id {
                     return Err(RESIGNED.to_owned());
                 }
@@ -187,7 +180,7 @@ impl RaftGroup {
                 if is_question(&request) && !self.reaches_majority().await {
                     return Err("the node cannot reach a majority of the voters".to_owned());
                 }
-                raft.handle_transfer_leader(request).await.map(|reply| encode(&reply)).map_err(|error| text(&error))
+                raft.handle_transfer_leader(request).await.map(|reply| reply.encode()).map_err(|error| text(&error))
             }
         }
     }
@@ -201,33 +194,10 @@ impl RaftGroup {
         if self.has_lost_log() {
             return Err(LOG_LOST.to_owned());
         }
-        let vote: Vote = decode("snapshot sender's vote", vote).map_err(|error| error.to_string())?;
-        let meta: SnapshotMeta = decode("snapshot position", meta).map_err(|error| error.to_string())?;
-        let index = meta.last_log_id.map_or(0, |last| last.index);
+        let vote = Vote::decode("snapshot sender's vote", vote).map_err(|error| error.to_string())?;
+        let meta = SnapshotMeta::decode("snapshot position", meta).map_err(|error| error.to_string())?;
         let snapshot = Snapshot { meta, snapshot: SnapshotData::new(chunks) };
-        let mut metrics = self.raft().metrics();
-        let mut install = Box::pin(self.raft().install_full_snapshot(vote, snapshot));
-        let accepted = async move {
-            while metrics.borrow_watched().local_committed.is_none_or(|committed| committed.index < index) {
-                if metrics.changed().await.is_err() {
-                    break;
-                }
-            }
-        };
-        let reply = {
-            // openraft's core takes snapshots and appends from two queues, so appends wait until it has accepted the
-            // snapshot. They need not wait for the installation, which takes longer.
-            let _exclusive = self.snapshot_lock().write().await;
-            tokio::select! {
-                biased;
-                reply = &mut install => Some(reply),
-                () = accepted => None,
-            }
-        };
-        let reply = match reply {
-            Some(reply) => reply,
-            None => install.await,
-        };
-        reply.map(|reply| encode(&reply.vote)).map_err(|fatal| fatal.to_string())
+        let reply = self.raft().install_full_snapshot(vote, snapshot).await;
+        reply.map(|reply| reply.vote.encode()).map_err(|fatal| fatal.to_string())
     }
 }

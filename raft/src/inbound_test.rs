@@ -2,7 +2,9 @@
 
 #![allow(clippy::unwrap_used)]
 
+use crate::encoding::{decode, encode};
 use crate::error::StateFault;
+use crate::format::{AppendReply, Format, VoteRequest};
 use crate::group::RaftGroup;
 use crate::groups::{Groups, GroupsConfig};
 use crate::heartbeat::Heartbeat;
@@ -16,10 +18,10 @@ use crate::snapshot::SnapshotReader;
 use crate::testing::{Dice, SimLog, SimNetwork};
 use crate::transport::Kind;
 use crate::tuning::Tuning;
-use crate::type_config::{C, Command, CommittedLeader, Entry, LogId, Membership, SnapshotMeta, Vote, decode, encode};
+use crate::type_config::{C, Command, CommittedLeader, Entry, LogId, Membership, SnapshotMeta, Vote};
 use bytes::Bytes;
 use openraft::EntryPayload;
-use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse, VoteRequest, VoteResponse};
+use openraft::raft::{AppendEntriesRequest, VoteResponse};
 use parking_lot::Mutex;
 use phoenixmldb_types::GroupId;
 use std::collections::{BTreeMap, BTreeSet};
@@ -88,12 +90,13 @@ fn log_id(term: u64, index: u64) -> LogId {
 /// An append of the leader of `term`, with entries of term 1.
 fn append(term: u64, indexes: RangeInclusive<u64>, committed: u64) -> Bytes {
     let entry = |index| Entry { log_id: log_id(1, index), payload: EntryPayload::Normal(Command(Bytes::from("x"))) };
-    encode(&AppendEntriesRequest::<C> {
+    AppendEntriesRequest::<C> {
         vote: Vote::new_committed(term, term + 1),
         prev_log_id: indexes.start().checked_sub(1).map(|index| log_id(1, index)),
         leader_commit: Some(log_id(1, committed)),
         entries: indexes.map(entry).collect(),
-    })
+    }
+    .encode()
 }
 
 fn snapshot_at(term: u64, index: u64) -> (SnapshotMeta, Box<dyn SnapshotReader>) {
@@ -103,8 +106,8 @@ fn snapshot_at(term: u64, index: u64) -> (SnapshotMeta, Box<dyn SnapshotReader>)
 }
 
 fn is_success(answer: &Result<Bytes, String>) -> bool {
-    let answer = answer.as_ref().map(|body| decode::<AppendEntriesResponse<C>>("answer", body).unwrap());
-    matches!(answer, Ok(AppendEntriesResponse::Success))
+    let answer = answer.as_ref().map(|body| AppendReply::decode("answer", body).unwrap());
+    matches!(answer, Ok(AppendReply::Success))
 }
 
 /// Sends a hundred entries, half of them committed. Returns appends of the next leader, which sends the same entries
@@ -122,10 +125,10 @@ async fn a_replica_that_voted_later_confirms_no_older_leader() {
     let not_followed =
         || decode::<Vec<u32>>("answer", &groups.receive_heartbeat(Kind::Heartbeat, &heartbeat).unwrap()).unwrap();
     assert!(not_followed().is_empty());
-    let mut request = VoteRequest::<C>::new(Vote::new(5, 3), Some(log_id(1, 100)));
-    request.leadership_transfer = true;
-    let answer = group.receive(Kind::Vote, &encode(&request)).await.unwrap();
-    assert!(decode::<VoteResponse<C>>("answer", &answer).unwrap().vote_granted);
+    let mut request = VoteRequest::new(Vote::new(5, 3), Some(log_id(1, 100)));
+    request.is_transfer = true;
+    let answer = group.receive(Kind::Vote, &request.encode()).await.unwrap();
+    assert!(VoteResponse::<C>::decode("answer", &answer).unwrap().vote_granted);
     // An append that was answered before the vote may be noted after it.
     group.contact().follow_leader(Leadership { term: 1, leader: 2 });
     assert_eq!(not_followed(), [GROUP.0]);
@@ -141,12 +144,13 @@ fn append_voters(term: u64) -> Bytes {
     let peer = |raft_id: u64| (raft_id, Peer { raft_id, name: format!("node{raft_id}"), address: String::new() });
     let nodes: BTreeMap<u64, Peer> = (1..=3).map(peer).collect();
     let voters = openraft::Membership::new(vec![BTreeSet::from([1, 2, 3])], nodes).unwrap();
-    encode(&AppendEntriesRequest::<C> {
+    AppendEntriesRequest::<C> {
         vote: Vote::new_committed(term, term + 1),
         prev_log_id: None,
         leader_commit: None,
         entries: vec![Entry { log_id: log_id(1, 0), payload: EntryPayload::Membership(voters) }],
-    })
+    }
+    .encode()
 }
 
 /// Whether a heartbeat of the leader of `term` is answered with a promise.
@@ -216,7 +220,7 @@ async fn a_vote_whose_request_was_cancelled_still_prevents_promises() {
     let (groups, group, ..) = follower(slow_log()).await;
     assert!(is_success(&group.receive(Kind::Append, &append(1, 0..=10, 5)).await));
     sleep(Duration::from_secs(1)).await;
-    let request = encode(&VoteRequest::<C>::new(Vote::new(5, 3), Some(log_id(1, 10))));
+    let request = VoteRequest::new(Vote::new(5, 3), Some(log_id(1, 10))).encode();
     assert!(timeout(Duration::from_millis(10), group.receive(Kind::Vote, &request)).await.is_err());
     assert!(!gives_promise(&groups, 1));
     wait_stored_term(&group, 5).await;
@@ -227,9 +231,9 @@ async fn a_refused_vote_does_not_prevent_promises() {
     let (groups, group, ..) = follower(Arc::new(MemoryLog::default())).await;
     assert!(is_success(&group.receive(Kind::Append, &append(1, 0..=10, 5)).await));
     sleep(Duration::from_secs(1)).await;
-    let lagging = encode(&VoteRequest::<C>::new(Vote::new(5, 3), Some(log_id(1, 9))));
+    let lagging = VoteRequest::new(Vote::new(5, 3), Some(log_id(1, 9))).encode();
     let answer = group.receive(Kind::Vote, &lagging).await.unwrap();
-    assert!(!decode::<VoteResponse<C>>("answer", &answer).unwrap().vote_granted);
+    assert!(!VoteResponse::<C>::decode("answer", &answer).unwrap().vote_granted);
     assert!(gives_promise(&groups, 1));
 }
 
@@ -238,7 +242,7 @@ async fn a_snapshot_waits_for_the_appends_before_it() {
     let (_groups, group, counter, fatal) = follower(Arc::new(MemoryLog::default())).await;
     let (first, second) = prepare(&group).await;
     let (meta, chunks) = snapshot_at(2, 200);
-    let (vote, meta) = (encode(&Vote::new_committed(2, 3)), encode(&meta));
+    let (vote, meta) = (Vote::new_committed(2, 3).encode(), meta.encode());
     let (first, second, installed) = tokio::join!(
         group.receive(Kind::Append, &first),
         group.receive(Kind::Append, &second),
@@ -251,7 +255,7 @@ async fn a_snapshot_waits_for_the_appends_before_it() {
     assert!(fatal.lock().is_empty(), "{:?}", fatal.lock());
 }
 
-/// Provokes openraft#2116: leaders send the entries of their predecessor again, commits lag, and snapshots come in
+/// Leaders send the entries of their predecessor again, commits lag, and snapshots come in
 /// between.
 async fn hammer(seed: u64) -> Option<String> {
     let mut dice = Dice::new(seed);
@@ -281,7 +285,7 @@ async fn hammer(seed: u64) -> Option<String> {
             match frame {
                 Ok(body) => drop(group.receive(Kind::Append, &body).await),
                 Err((vote, (meta, chunks))) => {
-                    drop(group.receive_snapshot(&encode(&vote), &encode(&meta), chunks).await);
+                    drop(group.receive_snapshot(&vote.encode(), &meta.encode(), chunks).await);
                 }
             }
         }));

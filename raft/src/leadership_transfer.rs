@@ -10,6 +10,7 @@
 //! leader ends its term. A voter that has not applied its log is never chosen: see `apply_progress.rs`.
 
 use crate::error::GroupError;
+use crate::format::{Format, VoteRequest};
 use crate::group::RaftGroup;
 use crate::limits::{
     STEP_DOWN_PAUSE_MS, TRANSFER_ASK_MS, TRANSFER_LAG_ENTRIES_MAX, TRANSFER_PAUSE_MS, TRANSFER_REPEAT_MS,
@@ -18,8 +19,8 @@ use crate::limits::{
 use crate::openraft_errors::stopped;
 use crate::status::{GroupStatus, Role};
 use crate::transport::{Kind, Lane};
-use crate::type_config::{C, LogId, Vote, encode};
-use openraft::raft::{TransferLeaderRequest, VoteRequest};
+use crate::type_config::{C, LogId, Vote};
+use openraft::raft::TransferLeaderRequest;
 use phoenixmldb_types::boxed;
 use phoenixmldb_types::planted::{self, Bug};
 use std::time::Duration;
@@ -120,7 +121,7 @@ impl RaftGroup {
         let refused = |reason: String| GroupError::Refused { reason };
         let peer = &self.member(id).ok_or_else(|| refused("the target is not a member of this group".to_owned()))?;
         let request = TransferLeaderRequest::<C>::new(Vote::new(0, 0), id, None);
-        let asked = self.transport().call(peer, Lane::Urgent, self.id(), Kind::TransferLeader, encode(&request));
+        let asked = self.transport().call(peer, Lane::Urgent, self.id(), Kind::TransferLeader, request.encode());
         match tokio::time::timeout(Duration::from_millis(TRANSFER_ASK_MS), asked).await {
             Ok(Ok(_)) => Ok(()),
             Ok(Err(error)) => Err(refused(format!("the target did not take over: {error}"))),
@@ -176,11 +177,9 @@ impl RaftGroup {
     async fn end_term(&self, term: u64) {
         let Some(other) = self.status().voters.into_keys().find(|id| *id != self.own().raft_id) else { return };
         // Entries may still be appended, and openraft votes only for a log that is as long as its own.
-        let mut request =
-            VoteRequest::<C>::new(Vote::new(term + 1, other), Some(LogId::new_term_index(term, u64::MAX / 2)));
-        request.leadership_transfer = true;
+        let request = VoteRequest::new(Vote::new(term + 1, other), Some(LogId::new_term_index(term, u64::MAX / 2)));
         // An error means that the group has ended, and `supervisor.rs` notices that.
-        drop(self.raft().vote(request).await);
+        drop(self.decide_vote(request).await);
     }
 }
 

@@ -1,12 +1,12 @@
 //! Whether this process takes part in leases, and the clock that it measures them with.
 
+use crate::encoding::encode;
 use crate::lease::LeaseClock;
 use crate::lease::Promise;
 use crate::limits::{PROMISE_MS, PROMISE_MS_MAX};
 use crate::log_engine::{LogEngine, LogOp};
 use crate::runtime_clock::RuntimeClock;
 use crate::timing::Timing;
-use crate::type_config::encode;
 use phoenixmldb_types::GroupId;
 use phoenixmldb_types::planted::{self, Bug};
 use std::sync::Arc;

@@ -50,6 +50,7 @@
 //! | `disk_health` | a node with a slow disk lets others lead |
 //! | `reachability` | so does a node that its followers cannot call |
 //! | `link_probes`, `link_health` | and a node whose links are worse than those of the others |
+//! | `exclusion` | for how long such a node declines to lead again |
 //! | `apply_progress` | whether a member has applied enough of its log to vote or lead |
 //! | `quorum` | majorities, and how voters are asked |
 //! | `confirm_leadership`, `read_barrier` | proves leadership for strong reads; one proof for all that wait |
@@ -82,7 +83,8 @@
 //! | `network`, `inbound` | sends messages to other nodes; receives theirs |
 //! | `overlap` | sends several appends at once to a distant follower |
 //! | `commit_notices` | saves messages that only tell the commit index |
-//! | `type_config`, `openraft_errors` | types and encoding; errors |
+//! | `type_config`, `openraft_errors` | types; errors |
+//! | `format`, `encoding` | the bytes of votes, entries and messages; the encoding that all values share |
 //! | `runtime`, `priority` | tokio with random numbers that can be seeded; threads with a higher priority |
 #![allow(missing_docs)] // Only crates of this workspace import this one: a comment that repeats a name helps nobody.
 
@@ -97,9 +99,14 @@ mod disk_health;
 pub mod drill_faults;
 pub mod durable_file;
 mod election;
+mod encoding;
 pub mod encryption;
 pub mod error;
+mod exclusion;
 mod fence;
+mod format;
+#[cfg(test)]
+mod format_test;
 pub mod group;
 pub mod groups;
 mod heartbeat;

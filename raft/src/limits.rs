@@ -234,7 +234,7 @@ pub const NEWCOMER_LAG_ENTRIES_MAX: u64 = 200;
 pub const LOG_WRITE_MS_MAX: u64 = 1_500;
 
 /// Time for which a node does not take over leaderships after its disk was slow, in milliseconds: a disk that hangs once often
-/// does so again.
+/// does so again. It doubles with each relapse.
 pub const SLOW_DISK_MS: u64 = 30_000;
 
 /// Shard commands that a node with an exhausted disk still accepts from leaders, in bytes: enough to finish small writes and
@@ -365,8 +365,8 @@ pub const VERDICT_ROUNDS_MIN: u32 = 3;
 /// Time for which a node declines leadership after its links have recovered, in milliseconds. It doubles with each relapse.
 pub const EXCLUSION_MS_MIN: u64 = 5_000;
 
-/// The longest such time, in milliseconds: leaders should be balanced again soon after a repair.
-pub const EXCLUSION_MS_MAX: u64 = 60_000;
+/// Relapses that double an exclusion, in relapses: leaders should be balanced again within minutes of a repair.
+pub const EXCLUSION_DOUBLINGS_MAX: u32 = 3;
 
 /// Time after an exclusion from which a fault is no relapse, in milliseconds: links that flap do so more often.
 pub const EXCLUSION_FORGOTTEN_MS: u64 = 600_000;

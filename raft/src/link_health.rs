@@ -11,9 +11,10 @@
 //! | a node is down, the cluster is partitioned, or all nodes are slow | nobody: no third node does better |
 //! | the path between two sites is bad | every node, which is reported but changes nothing |
 
+use crate::exclusion::Exclusion;
 use crate::limits::{
-    BROKEN_PROBES_MIN, DOUBTFUL_PROBES_MIN, EXCLUSION_FORGOTTEN_MS, EXCLUSION_MS_MAX, EXCLUSION_MS_MIN,
-    JITTERY_PROBES_MIN, PROBE_JITTER_MS_MAX, PROBES_KEPT_MAX, SLOW_PROBES_MIN, VERDICT_ROUNDS_MIN, VIEW_ROUNDS_MAX,
+    BROKEN_PROBES_MIN, DOUBTFUL_PROBES_MIN, EXCLUSION_MS_MIN, JITTERY_PROBES_MIN, PROBE_JITTER_MS_MAX, PROBES_KEPT_MAX,
+    SLOW_PROBES_MIN, VERDICT_ROUNDS_MIN, VIEW_ROUNDS_MAX,
 };
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -55,6 +56,11 @@ pub(crate) struct View {
     is_at_fault: bool,
     /// A hash of the nodes that the sender knows. It has no doubts about the others, but cannot vouch for them.
     members: u64,
+    /// The sender leads a shard.
+    leads: bool,
+    /// The peers that say that they are at fault, each with whether it still leads a shard. A broken link hides that from
+    /// the node at its other end.
+    peers_at_fault: BTreeMap<u64, bool>,
 }
 
 #[derive(Default, Debug)]
@@ -106,20 +112,13 @@ impl Link {
     }
 }
 
-/// Keeps a node from leading for a while after a fault, and for longer each time that the fault returns.
+/// Where the shards are, as far as it decides whether a node can serve.
 #[derive(Default, Debug)]
-struct Exclusion {
-    length: Duration,
-    until: Duration,
-}
-
-impl Exclusion {
-    fn begin(&mut self, now: Duration) {
-        let is_forgotten = now > self.until + Duration::from_millis(EXCLUSION_FORGOTTEN_MS);
-        let doubled = if is_forgotten { Duration::ZERO } else { 2 * self.length };
-        self.length = doubled.clamp(Duration::from_millis(EXCLUSION_MS_MIN), Duration::from_millis(EXCLUSION_MS_MAX));
-        self.until = now + self.length;
-    }
+pub(crate) struct Placement {
+    /// This node leads a shard.
+    pub(crate) leads: bool,
+    /// The peers with a replica of a shard that this node does not have.
+    pub(crate) other_holders: BTreeSet<u64>,
 }
 
 /// The links of one node, by the Raft identity of the peer.
@@ -131,6 +130,9 @@ pub(crate) struct LinkHealth {
     links: BTreeMap<u64, Link>,
     /// The faults for which this node was last blamed. Empty: it is not at fault.
     blamed: BTreeMap<u64, LinkFault>,
+    /// The number of links for which the last round has blamed this node, whatever the verdict.
+    suspected_links: usize,
+    placement: Placement,
     /// Rounds in a row that have contradicted the verdict.
     dissenting_rounds: u32,
     exclusion: Exclusion,
@@ -145,6 +147,8 @@ impl LinkHealth {
             election_timeout: Duration::MAX,
             links: BTreeMap::new(),
             blamed: BTreeMap::new(),
+            suspected_links: 0,
+            placement: Placement::default(),
             dissenting_rounds: 0,
             exclusion: Exclusion::default(),
             isolated_since: None,
@@ -161,6 +165,10 @@ impl LinkHealth {
             link.view_rounds = link.view_rounds.saturating_add(1);
             link.view.take_if(|_| link.view_rounds > VIEW_ROUNDS_MAX);
         }
+    }
+
+    pub(crate) fn set_placement(&mut self, placement: Placement) {
+        self.placement = placement;
     }
 
     pub(crate) fn record(&mut self, peer: u64, outcome: Outcome) {
@@ -184,11 +192,14 @@ impl LinkHealth {
     pub(crate) fn view(&self) -> Option<View> {
         let faults = self.links.iter().filter_map(|(peer, link)| Some((*peer, link.fault(self.election_timeout)?)));
         let doubtful = self.links.iter().filter(|(_, link)| link.is_doubtful(self.election_timeout));
+        let views = self.links.iter().filter_map(|(peer, link)| Some((*peer, link.view.as_ref()?)));
         (!self.links.is_empty()).then(|| View {
             faults: faults.collect(),
             doubts: doubtful.map(|(peer, _)| *peer).collect(),
             is_at_fault: self.is_at_fault(),
             members: self.members,
+            leads: self.placement.leads,
+            peers_at_fault: views.filter(|(_, view)| view.is_at_fault).map(|(peer, view)| (peer, view.leads)).collect(),
         })
     }
 
@@ -219,11 +230,12 @@ impl LinkHealth {
             self.links.keys().filter_map(|peer| Some((*peer, self.fault(*peer)?))).collect();
         let own_faults = blamed.len();
         blamed.retain(|peer, _| self.is_reached_by_another(*peer) && self.other_complaints(*peer) < own_faults);
+        self.suspected_links = blamed.len();
         let agrees = blamed.is_empty() == self.blamed.is_empty();
         self.dissenting_rounds = if agrees { 0 } else { self.dissenting_rounds + 1 };
         if agrees || self.dissenting_rounds >= VERDICT_ROUNDS_MIN {
             if !agrees && blamed.is_empty() {
-                self.exclusion.begin(now);
+                self.exclusion.begin(now, Duration::from_millis(EXCLUSION_MS_MIN));
             }
             self.blamed = blamed;
             self.dissenting_rounds = 0;
@@ -246,14 +258,31 @@ impl LinkHealth {
         self.is_at_fault() && self.has_sound_peer()
     }
 
-    /// Whether this node is blamed for most of its links, so that the fault is its own, and not that of one link.
+    /// Whether this node is blamed for most of its links, so that the fault is its own, and not that of one link. This does
+    /// not wait for the verdict: a peer that restarts affects only one link.
     pub(crate) fn is_culprit(&self) -> bool {
-        self.should_yield() && 2 * self.blamed.len() > self.links.len()
+        self.has_sound_peer() && 2 * self.blamed.len().max(self.suspected_links) > self.links.len()
+    }
+
+    /// Whether a shard without a replica on this node may be led from behind a broken link.
+    pub(crate) fn misses_other_shard(&self) -> bool {
+        self.placement.other_holders.iter().any(|peer| self.hides_leader(*peer))
+    }
+
+    /// Whether a peer that other nodes reach, but this one does not, may lead a shard.
+    fn hides_leader(&self, peer: u64) -> bool {
+        if !self.fault(peer).is_some_and(LinkFault::is_broken) || !self.is_reached_by_another(peer) {
+            return false;
+        }
+        let views = self.links.values().flat_map(|link| &link.view);
+        let leads = views.filter_map(|view| view.peers_at_fault.get(&peer).copied()).max();
+        // A peer that is not at fault keeps its shards. If neither end is at fault, it has probably just restarted.
+        self.has_sound_peer() && leads.unwrap_or_else(|| self.blamed.contains_key(&peer))
     }
 
     /// Whether other nodes should lead instead.
     pub(crate) fn is_unfit(&self, now: Duration) -> bool {
-        (self.is_at_fault() || now < self.exclusion.until) && self.has_sound_peer()
+        (self.is_at_fault() || self.exclusion.lasts(now)) && self.has_sound_peer()
     }
 
     /// Whether a link is broken right now, and either of its ends is blamed. That excludes a peer that is merely down.
@@ -375,6 +404,18 @@ mod tests {
     }
 
     #[test]
+    fn a_broken_link_hides_a_leader_until_that_has_handed_over() {
+        let is_cut = |from: usize, to: usize| if from + to == 1 { Outcome::TimedOut } else { PROMPT };
+        let mut cluster = Cluster::new(5);
+        cluster.nodes[1].set_placement(Placement { leads: true, ..Placement::default() });
+        cluster.run(8, is_cut);
+        assert!(cluster.nodes[0].hides_leader(1) && !cluster.nodes[1].hides_leader(0));
+        cluster.nodes[1].set_placement(Placement::default());
+        cluster.run(2, is_cut);
+        assert!(!cluster.nodes[0].hides_leader(1));
+    }
+
+    #[test]
     fn a_node_vouches_only_for_peers_that_it_knows() {
         let mut cluster = Cluster::new(3);
         let outdated = &mut cluster.nodes[0];
@@ -408,6 +449,6 @@ mod tests {
             while !cluster.run(1, |_, _| PROMPT).is_empty() {}
             (0..).find(|seconds| !cluster.nodes[1].is_unfit(cluster.now + Duration::from_secs(*seconds))).unwrap()
         };
-        assert_eq!([0, 0, 0, 0, 0, 0, 700].map(&mut exclusion_s), [5, 10, 20, 40, 60, 60, 5]);
+        assert_eq!([0, 0, 0, 0, 0, 0, 700].map(&mut exclusion_s), [5, 10, 20, 40, 40, 40, 5]);
     }
 }

@@ -3,24 +3,24 @@
 //! Heartbeats are small, and prove only that a leader reaches its followers. A probe is larger than any packet, and has a
 //! connection of its own, so that neither a backlog of entries nor a lost probe is mistaken for the other.
 
+use crate::encoding::{decode, encode};
 use crate::group::RaftGroup;
 use crate::groups::Groups;
 use crate::limits::{
     PROBE_BYTES, PROBE_INTERVAL_MS_MIN, PROBE_INTERVAL_PER_PEER_MS, PROBE_SHIFT_MS_MAX, TRANSFER_TIMEOUT_MS,
     UNREADY_DISK_STALL_MS,
 };
-use crate::link_health::{LinkFault, Outcome, View};
+use crate::link_health::{LinkFault, Outcome, Placement, View};
 use crate::peer::Peer;
 use crate::quorum::is_majority;
 use crate::transport::{Kind, Lane, TransportError};
-use crate::type_config::{decode, encode};
 use bytes::Bytes;
 use futures::future::join_all;
 use openraft::async_runtime::WatchReceiver;
 use phoenixmldb_types::planted::{self, Bug};
 use phoenixmldb_types::{ClusterMap, GroupId, boxed};
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::pin::pin;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
@@ -66,6 +66,9 @@ pub async fn watch_links(groups: Weak<Groups>, maps: watch::Receiver<Option<Arc<
         let end = Instant::now() + Duration::from_millis(interval_ms + round * 97 % PROBE_SHIFT_MS_MAX);
         let election_timeout = Duration::from_millis(timing.election_timeout_min_ms);
         open.links().begin_round(&peers.iter().map(|peer| peer.raft_id).collect(), election_timeout);
+        let leads = open.all().iter().any(|group| group.id().as_shard().is_some() && group.leadership().is_some());
+        let other_holders = map.as_deref().map(|map| other_holders(map, own)).unwrap_or_default();
+        open.links().set_placement(Placement { leads, other_holders });
         drop(open);
         join_all(peers.iter().map(|peer| probe(&groups, peer, Duration::from_millis(interval_ms)))).await;
         sleep_until(end).await;
@@ -84,6 +87,12 @@ pub async fn watch_links(groups: Weak<Groups>, maps: watch::Receiver<Option<Arc<
             }
         }
     }
+}
+
+/// The nodes with a replica of a shard that the node `own` does not have.
+fn other_holders(map: &ClusterMap, own: u64) -> BTreeSet<u64> {
+    let replicas = map.shards.shards.iter().map(|shard| shard.replicas.iter().map(|replica| replica.raft_id.0));
+    replicas.filter(|holders| holders.clone().all(|holder| holder != own)).flatten().collect()
 }
 
 /// Holds no group while it waits, so that a process that stops can close its groups at once.
@@ -184,9 +193,6 @@ impl Groups {
         if self.engine().writing_for() >= Duration::from_millis(UNREADY_DISK_STALL_MS) {
             return Some("the disk is not responding");
         }
-        if !self.links().should_yield() {
-            return None;
-        }
         if self.links().is_culprit() {
             return Some("the network to most other nodes is slow or broken");
         }
@@ -194,7 +200,10 @@ impl Groups {
             group.id() != GroupId::CONTROL
                 && (group.is_cut_off() || group.leader().is_some_and(|leader| self.is_link_broken(leader.raft_id)))
         };
-        self.all().iter().any(is_out_of_reach).then_some("the network to the leaders of some shards is broken")
+        let should_yield = self.links().should_yield();
+        let misses_own_shard = should_yield && self.all().iter().any(is_out_of_reach);
+        (misses_own_shard || self.links().misses_other_shard())
+            .then_some("the network to the leaders of some shards is broken")
     }
 
     #[must_use]

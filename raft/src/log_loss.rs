@@ -14,6 +14,7 @@
 //! has every committed entry, and readmits the replica without leading.
 
 use crate::error::StateFault;
+use crate::format::Format;
 use crate::group::RaftGroup;
 use crate::groups::Groups;
 use crate::limits::EMPTY_APPEND_MS_MAX;
@@ -21,7 +22,7 @@ use crate::log_engine::LogLoss;
 use crate::log_store::LogStore;
 use crate::quorum::is_majority;
 use crate::transport::{Kind, Lane};
-use crate::type_config::{LogId, decode, encode};
+use crate::type_config::LogId;
 use bytes::Bytes;
 use openraft::async_runtime::WatchReceiver;
 use phoenixmldb_types::planted::{self, Bug};
@@ -81,10 +82,10 @@ impl Groups {
     }
 
     pub(crate) async fn receive_readmission(&self, id: GroupId, body: &[u8]) -> Result<Bytes, String> {
-        let upto: Option<LogId> = decode("readmission", body).map_err(|error| error.to_string())?;
+        let upto = Option::<LogId>::decode("readmission", body).map_err(|error| error.to_string())?;
         let group = self.open_group(id)?;
-        // Excludes appends and a second readmission, which would erase a newer commit index.
-        let _exclusive = group.snapshot_lock().write().await;
+        // A second readmission would erase a newer commit index.
+        let _exclusive = group.readmission().lock().await;
         if group.has_lost_log() {
             if let Err(error) = group.log().recover(upto).await {
                 // openraft writes nothing until the replica is readmitted, so it would not notice the failed disk.
@@ -127,7 +128,7 @@ impl RaftGroup {
             || planted::on(Bug::ReadmitWithoutBarrier)
             || self.quorum_barrier().await.is_ok();
         let Some(peer) = self.member(member).filter(|_| is_current && !self.is_abstaining()) else { return };
-        let call = self.transport().call(&peer, Lane::Urgent, self.id(), Kind::Readmit, encode(&self.log().last()));
+        let call = self.transport().call(&peer, Lane::Urgent, self.id(), Kind::Readmit, self.log().last().encode());
         drop(tokio::time::timeout(Duration::from_millis(EMPTY_APPEND_MS_MAX), call).await);
     }
 }

@@ -17,6 +17,8 @@
 //!
 //! A replica whose engine has lost writes does not know how far it was: see `log_loss.rs`.
 
+use crate::encoding::encode;
+use crate::format::Format;
 use crate::host::memory_share;
 use crate::limits::RESTART_LEAP_ENTRIES;
 use crate::limits::{
@@ -27,7 +29,7 @@ use crate::log_engine::{Done, LogEngine, LogOp};
 use crate::log_size::LogSize;
 use crate::meter::GroupMeter;
 use crate::peer::Peer;
-use crate::type_config::{C, CommittedLeader, Entry, LogId, Vote, command_bytes, decode, decode_more, encode};
+use crate::type_config::{C, CommittedLeader, Entry, LogId, Vote, command_bytes};
 use crate::watermark::{Watermark, Watermarks};
 use bytes::Bytes;
 use futures::stream;
@@ -125,19 +127,19 @@ fn append_membership(term: u64, index: u64, voters: BTreeMap<u64, Peer>) -> io::
     let members = openraft::Membership::new(vec![voters.keys().copied().collect()], voters);
     let payload = EntryPayload::Membership(members.map_err(|error| invalid(error.to_string()))?);
     let entry = Entry { log_id: openraft::LogId::<CommittedLeader>::new_term_index(term, index), payload };
-    Ok(LogOp::Append(vec![(index, encode(&entry))]))
+    Ok(LogOp::Append(vec![(index, entry.encode())]))
 }
 
 impl LogStore {
     /// Opens a group's log. The error says why it cannot be read, or that its end is lost.
     pub(crate) fn open(engine: Arc<dyn LogEngine>, group: GroupId, meter: Arc<GroupMeter>) -> io::Result<Self> {
         let head = engine.head(group)?;
-        let read = |what: &str, bytes: Option<Bytes>| bytes.map(|bytes| decode::<LogId>(what, &bytes)).transpose();
+        let read = |what: &str, bytes: Option<Bytes>| bytes.map(|bytes| LogId::decode(what, &bytes)).transpose();
         let purged = read("purge marker", head.purged)?;
         let catch_up_to = read("catch-up position", head.catch_up_to)?;
         let last = match head.last {
             Some((index, bytes)) => {
-                let entry: Entry = decode("last log entry", &bytes)?;
+                let entry = Entry::decode("last log entry", &bytes)?;
                 if entry.log_id.index != index {
                     return Err(invalid("last log entry has an unexpected index".to_owned()));
                 }
@@ -148,7 +150,7 @@ impl LogStore {
         let last = last.max(purged);
         // After a loss, the commit index may refer to entries that are gone.
         let stored = head.committed.filter(|_| head.loss.is_none());
-        let stored = stored.map(|bytes| decode_more::<LogId, Watermark>("committed position", &bytes));
+        let stored = stored.map(|bytes| LogId::decode_more::<Watermark>("committed position", &bytes));
         let (committed, watermark) = stored.transpose()?.unzip();
         let mut watermarks = Watermarks::default();
         watermarks.offer(watermark.flatten().unwrap_or_default(), 0);
@@ -161,7 +163,7 @@ impl LogStore {
             )));
         }
         let shared = Shared {
-            vote: head.vote.map(|bytes| decode("vote", &bytes)).transpose()?,
+            vote: head.vote.map(|bytes| Vote::decode("vote", &bytes)).transpose()?,
             committed,
             is_commit_unsaved: false,
             last,
@@ -271,7 +273,7 @@ impl LogStore {
             shared.catch_up_to = shared.catch_up_to.max(upto);
             shared.catch_up_to
         };
-        self.submit_and_wait(LogOp::Recovered(upto.map(|upto| encode(&upto)))).await?;
+        self.submit_and_wait(LogOp::Recovered(upto.map(|upto| upto.encode()))).await?;
         self.shared.lock().is_lost = false;
         Ok(())
     }
@@ -293,12 +295,12 @@ impl LogStore {
             self.submit_and_wait(LogOp::TruncateFrom(next)).await?;
         }
         if let Some(applied) = applied {
-            self.submit_and_wait(LogOp::Purge(applied.index, encode(&applied))).await?;
+            self.submit_and_wait(LogOp::Purge(applied.index, applied.encode())).await?;
         }
         let term = self.last().max(applied).map_or(0, |last| last.leader_id.term);
         if self.vote().leader_id.term < term {
             // No node has this identity, so the replica votes for nobody in that term.
-            self.submit_and_wait(LogOp::Vote(encode(&Vote::new(term, 0)))).await?;
+            self.submit_and_wait(LogOp::Vote(Vote::new(term, 0).encode())).await?;
         }
         Ok(())
     }
@@ -328,7 +330,7 @@ impl LogStore {
             shared.catch_up_to = Some(acked);
             shared.last.map_or(0, |last| last.index)
         };
-        self.submit_and_wait(LogOp::CatchUpTo(encode(&acked))).await?;
+        self.submit_and_wait(LogOp::CatchUpTo(acked.encode())).await?;
         Ok(Some(last))
     }
 
@@ -356,7 +358,7 @@ impl LogStore {
         let news = {
             let mut shared = self.shared.lock();
             let committed = shared.committed.filter(|_| std::mem::take(&mut shared.is_commit_unsaved));
-            committed.map(|committed| (committed, shared.watermarks.newest_upto(committed.index)))
+            committed.map(|committed| (committed.to_layout(), shared.watermarks.newest_upto(committed.index)))
         };
         if let Some(news) = news {
             self.engine.submit(self.group, LogOp::Committed(encode(&news)), Box::new(|_| ()));
@@ -370,7 +372,7 @@ impl LogStore {
             (shared.last, shared.catch_up_to)
         };
         match last.max(catch_up_to) {
-            Some(end) if last.is_some() => self.submit_and_wait(LogOp::Discard(encode(&end))).await,
+            Some(end) if last.is_some() => self.submit_and_wait(LogOp::Discard(end.encode())).await,
             _ => Ok(()),
         }
     }
@@ -386,11 +388,11 @@ impl LogStore {
         let (id, term) = (own.raft_id, known + 1);
         // A log that was discarded begins again behind the state.
         if let Some(applied) = applied.filter(|_| last < applied) {
-            self.submit_and_wait(LogOp::Purge(applied.index, encode(&applied))).await?;
+            self.submit_and_wait(LogOp::Purge(applied.index, applied.encode())).await?;
         }
         let index = last.max(applied).map_or(0, |end| end.index + 1);
         let append = append_membership(term, index, BTreeMap::from([(id, own)]))?;
-        self.submit_and_wait(LogOp::Vote(encode(&Vote::new(term, id)))).await?;
+        self.submit_and_wait(LogOp::Vote(Vote::new(term, id).encode())).await?;
         self.submit_and_wait(append).await
     }
 
@@ -402,7 +404,7 @@ impl LogStore {
             let voted = shared.vote.map_or(0, |vote| vote.leader_id.term);
             (end.map_or(0, |end| end.leader_id.term).max(voted), end.map_or(0, |end| end.index))
         };
-        self.submit_and_wait(LogOp::Vote(encode(&Vote::new(term + RESTART_LEAP_ENTRIES, own)))).await?;
+        self.submit_and_wait(LogOp::Vote(Vote::new(term + RESTART_LEAP_ENTRIES, own).encode())).await?;
         Ok(openraft::LogId::<CommittedLeader>::new_term_index(
             term + RESTART_LEAP_ENTRIES,
             index + RESTART_LEAP_ENTRIES,
@@ -411,7 +413,7 @@ impl LogStore {
 
     /// Drops all entries, because the state has moved on to `applied`. The log store must not be used afterwards.
     pub(crate) async fn begin_after(&self, applied: LogId) -> io::Result<()> {
-        self.submit_and_wait(LogOp::Purge(applied.index, encode(&applied))).await
+        self.submit_and_wait(LogOp::Purge(applied.index, applied.encode())).await
     }
 
     /// Appends the entry with which openraft begins a group, if the log has never had one. The log store must not be used
@@ -452,7 +454,7 @@ impl LogStore {
         if from < stored_to {
             for (_, bytes) in self.engine.read_limited(self.group, from, stored_to, bytes)? {
                 total += bytes.len();
-                entries.push(decode("log entry", &bytes)?);
+                entries.push(Entry::decode("log entry", &bytes)?);
             }
         }
         let complete = entries.last().is_none_or(|last| last.log_id.index + 1 == stored_to);
@@ -481,10 +483,9 @@ impl RaftLogReader<C> for LogStore {
         self.read(from, to, usize::MAX)
     }
 
-    /// Returns nothing if `start` has been purged, which a replication stream that is about to be replaced can ask for.
-    /// openraft would send the remaining entries as if they followed `start - 1`; it treats none as a heartbeat.
     async fn limited_get_log_entries(&mut self, start: u64, end: u64) -> Result<Vec<Entry>, io::Error> {
         let entries = self.read(start, end, APPEND_BYTES_MAX)?;
+        // A follower would take later entries as if they followed `start - 1`. openraft treats none as a heartbeat.
         let has_start = entries.first().is_some_and(|first| first.log_id.index == start);
         Ok(if has_start { entries } else { Vec::new() })
     }
@@ -530,7 +531,7 @@ impl RaftLogStorage<C> for LogStore {
 
     async fn save_vote(&mut self, vote: &Vote) -> Result<(), io::Error> {
         if !planted::on(Bug::ForgetVote) {
-            self.submit_and_wait(LogOp::Vote(encode(vote))).await?;
+            self.submit_and_wait(LogOp::Vote(vote.encode())).await?;
         }
         self.shared.lock().vote = Some(*vote);
         Ok(())
@@ -555,7 +556,7 @@ impl RaftLogStorage<C> for LogStore {
         let last_index = {
             let mut shared = self.shared.lock();
             for entry in entries {
-                let bytes = encode(&entry);
+                let bytes = entry.encode();
                 self.meter.log_append_bytes.fetch_add(bytes.len() as u64, Ordering::Relaxed);
                 shared.log_size.append(entry.log_id.index, bytes.len() as u64);
                 encoded.push((entry.log_id.index, bytes));
@@ -608,7 +609,7 @@ impl RaftLogStorage<C> for LogStore {
             shared.purged = Some(upto);
             shared.last = shared.last.max(Some(upto));
         }
-        self.engine.submit(self.group, LogOp::Purge(upto.index, encode(&upto)), Box::new(|_| ()));
+        self.engine.submit(self.group, LogOp::Purge(upto.index, upto.encode()), Box::new(|_| ()));
         Ok(())
     }
 }

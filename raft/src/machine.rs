@@ -16,19 +16,18 @@
 
 use crate::disk_health::DiskHealth;
 use crate::error::StateFault;
+use crate::format::{Format, Position};
 use crate::limits::{APPLY_BATCH_BYTES_MAX, APPLY_BATCH_ENTRIES_MAX, APPLY_IN_PLACE_BYTES_MAX};
 use crate::meter::{GroupMeter, count};
-use crate::peer::Peer;
 use crate::priority::gently;
 use crate::snapshot::{SnapshotData, SnapshotReader};
-use crate::type_config::{C, Command, LogId, Membership, Snapshot, SnapshotMeta, command_bytes, decode, encode};
+use crate::type_config::{C, Command, LogId, Members, Membership, Snapshot, SnapshotMeta, command_bytes};
 use bytes::Bytes;
 use futures::{FutureExt, StreamExt};
 use openraft::EntryPayload;
 use openraft::storage::{ApplyResponder, EntryResponder, RaftSnapshotBuilder, RaftStateMachine};
 use parking_lot::Mutex;
 use phoenixmldb_types::planted::{self, Bug};
-use serde::{Deserialize, Serialize};
 use std::io;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
@@ -77,11 +76,7 @@ pub trait ReplicatedState: Send + 'static {
     fn install(&mut self, chunks: Box<dyn SnapshotReader>, position: Bytes) -> Result<(), StateFault>;
 }
 
-#[derive(Clone, Default, Serialize, Deserialize)]
-struct Position {
-    applied: Option<LogId>,
-    membership: Membership,
-}
+pub(crate) type Raft = openraft::Raft<C, Machine>;
 
 /// The log index in a stored position. The error says why it cannot be read.
 pub fn position_index(position: &[u8]) -> io::Result<u64> {
@@ -90,12 +85,12 @@ pub fn position_index(position: &[u8]) -> io::Result<u64> {
 
 /// The last applied entry of a stored position; `None` for a new state.
 pub(crate) fn position_log_id(position: Option<&[u8]>) -> io::Result<Option<LogId>> {
-    Ok(position.map(|bytes| decode::<Position>("stored position", bytes)).transpose()?.and_then(|known| known.applied))
+    Ok(position.map(|bytes| Position::decode("stored position", bytes)).transpose()?.and_then(|known| known.applied))
 }
 
 /// The position of a state whose last entry has set these members.
-pub(crate) fn position_with_members(applied: LogId, members: openraft::Membership<u64, Peer>) -> Bytes {
-    encode(&Position { applied: Some(applied), membership: Membership::new(Some(applied), members) })
+pub(crate) fn position_with_members(applied: LogId, members: Members) -> Bytes {
+    Position { applied: Some(applied), membership: Membership::new(Some(applied), members) }.encode()
 }
 
 #[derive(Clone)]
@@ -139,7 +134,7 @@ impl Machine {
         disk: Arc<DiskHealth>,
     ) -> io::Result<Self> {
         let position = match state.position().map_err(fault)? {
-            Some(bytes) => decode("stored position", &bytes)?,
+            Some(bytes) => Position::decode("stored position", &bytes)?,
             None => Position::default(),
         };
         // All of the state that was just opened is on the disk.
@@ -257,7 +252,7 @@ impl Inner {
             };
             responders.push((slot, responder));
         }
-        let replies = self.state.apply(&entries, encode(&position)).map_err(fault)?;
+        let replies = self.state.apply(&entries, position.encode()).map_err(fault)?;
         assert_eq!(replies.len(), entries.len(), "one reply per entry");
         // The first voters need no flush: a group without a state begins with them again.
         let has_new_voters = self.position.membership.voter_ids().next().is_some()
@@ -326,7 +321,7 @@ impl RaftStateMachine<C> for Machine {
         let reader = snapshot.take().ok_or_else(|| io::Error::other("a received snapshot has chunks"))?;
         self.with("installing a snapshot", |inner| {
             let state = &mut inner.state;
-            gently(|| state.install(reader, encode(&position))).map_err(fault)?;
+            gently(|| state.install(reader, position.encode())).map_err(fault)?;
             (inner.durable, inner.position) = (position.clone(), position);
             Ok(())
         })?;

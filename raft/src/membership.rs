@@ -128,8 +128,8 @@ impl RaftGroup {
         added.map(|_| ()).map_err(|error| raft_error(error, write_error))
     }
 
-    /// Replaces the voters by joint consensus, and removes members that are no longer voters. The change goes on if the
-    /// future is dropped.
+    /// Replaces the voters, by joint consensus unless the old and new majorities always overlap, and removes members that are no
+    /// longer voters. The change goes on if the future is dropped.
     #[boxed]
     pub async fn change_voters(&self, voters: BTreeSet<u64>) -> Result<(), GroupError> {
         self.change(ChangeMembers::ReplaceAllVoters(voters)).await
@@ -175,7 +175,7 @@ impl RaftGroup {
         is_agreed && self.is_joint() && !self.changing().load(Ordering::Acquire)
     }
 
-    /// Changes the members in a task of its own. openraft proposes two changes, one after the other, and stops between
+    /// Changes the members in a task of its own. For joint consensus, openraft proposes two changes, and stops between
     /// them if nobody waits, as when the caller has given up.
     async fn change(&self, change: ChangeMembers<u64, Peer>) -> Result<(), GroupError> {
         let group = self.clone();

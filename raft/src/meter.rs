@@ -156,8 +156,6 @@ pub struct PeerTraffic {
 
 #[derive(Debug, Default)]
 pub(crate) struct GroupMeter {
-    /// Whether this replica has ever allowed appends to overlap.
-    pub(crate) has_overlapped: std::sync::atomic::AtomicBool,
     /// The last election that this replica won.
     pub(crate) election: Mutex<Option<Election>>,
     heartbeats: Mutex<BTreeMap<u64, Arc<AtomicU64>>>,

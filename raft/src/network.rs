@@ -11,7 +11,9 @@
 use crate::campaign::Campaign;
 use crate::commit_notices::{ToldCommit, hold_back};
 use crate::disk_health::DiskHealth;
+use crate::encoding::{decode, encode};
 use crate::error::StateFault;
+use crate::format::{AppendReply, Format, VoteRequest};
 use crate::last_contact::LastContact;
 use crate::lease::Lease;
 use crate::lease::Promise;
@@ -30,15 +32,15 @@ use crate::snapshot::{SnapshotData, SnapshotReader};
 use crate::ticker::Ticker;
 use crate::transport::{Kind, Lane, Transport, TransportError};
 use crate::tuning::SharedTuning;
-use crate::type_config::{C, Snapshot, Vote, command_bytes, decode, encode};
+use crate::type_config::{C, LogId, Snapshot, Vote, command_bytes};
 use bytes::Bytes;
 use futures::{FutureExt, Stream, StreamExt, stream};
 use openraft::base::{BoxFuture, BoxStream};
 use openraft::error::{RPCError, ReplicationClosed, StreamingError, Timeout, Unreachable};
 use openraft::network::{RPCOption, RPCTypes, RaftNetworkFactory};
 use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, StreamAppendResult, TransferLeaderRequest,
-    TransferLeaderResponse, VoteRequest, VoteResponse,
+    AppendEntriesRequest, AppendError, AppendResult, SnapshotResponse, TransferLeaderRequest, TransferLeaderResponse,
+    VoteResponse,
 };
 use parking_lot::Mutex;
 use phoenixmldb_types::GroupId;
@@ -166,23 +168,22 @@ fn unreachable(error: &TransportError) -> Unreachable<C> {
     Unreachable::new(error)
 }
 
+fn decode_reply<R: Format>(body: &[u8]) -> Result<R, RPCError<C>> {
+    R::decode("peer response", body).map_err(|error| RPCError::Unreachable(Unreachable::new(&error)))
+}
+
 impl Link {
-    async fn call<R>(
+    async fn call(
         &self,
         lane: Lane,
         kind: Kind,
         action: RPCTypes,
         request: Bytes,
         ttl: Duration,
-    ) -> Result<R, RPCError<C>>
-    where
-        R: for<'a> serde::Deserialize<'a>,
-    {
+    ) -> Result<Bytes, RPCError<C>> {
         let call = self.network.transport.call(&self.peer, lane, self.network.group, kind, request);
         match tokio::time::timeout(ttl, call).await {
-            Ok(Ok(body)) => {
-                decode("peer response", &body).map_err(|error| RPCError::Unreachable(Unreachable::new(&error)))
-            }
+            Ok(Ok(body)) => Ok(body),
             Ok(Err(error)) => {
                 self.network.contact.request_failed(self.peer.raft_id, &error);
                 Err(RPCError::Unreachable(unreachable(&error)))
@@ -194,22 +195,19 @@ impl Link {
         }
     }
 
-    /// Whether an append may follow an unanswered one. If so, `confirm_leadership.rs` stops trusting openraft's confirmations.
+    /// Whether an append may follow an unanswered one.
     fn allow_overlap(&self) -> bool {
-        let Network { transport, new_copies, meter, .. } = &self.network;
-        let is_allowed = transport.distance() >= Duration::from_millis(DISTANT_ROUND_TRIP_MS_MIN)
-            && !new_copies.contains(self.peer.raft_id);
-        if is_allowed {
-            meter.has_overlapped.store(true, Ordering::SeqCst);
-        }
-        is_allowed
+        self.network.transport.distance() >= Duration::from_millis(DISTANT_ROUND_TRIP_MS_MIN)
+            && !self.network.new_copies.contains(self.peer.raft_id)
+    }
+
+    fn refusal(&self, reason: &str) -> RPCError<C> {
+        let error = TransportError::Refused { peer: self.peer.to_string(), reason: reason.to_owned() };
+        RPCError::Unreachable(unreachable(&error))
     }
 
     /// Repeats an empty append until one of the copies is answered. openraft sends the next one only after that.
-    async fn heartbeat<R>(&self, request: Bytes, ttl: Duration) -> Result<R, RPCError<C>>
-    where
-        R: for<'a> serde::Deserialize<'a>,
-    {
+    async fn heartbeat(&self, request: Bytes, ttl: Duration) -> Result<Bytes, RPCError<C>> {
         let send =
             || self.call(Lane::Urgent, Kind::Append, RPCTypes::AppendEntries, request.clone(), ttl).map(Result::ok);
         let period = Duration::from_millis(2 * self.network.tuning.timing().heartbeat_ms);
@@ -237,35 +235,33 @@ impl Link {
             leader_commit: request.leader_commit,
         };
         let answer = self.append(probe, option).await?;
-        if matches!(answer, AppendEntriesResponse::Conflict) {
+        if matches!(answer, AppendReply::Conflict) {
             self.may_be_ahead.store(false, Ordering::Relaxed);
         }
-        Ok(matches!(answer, AppendEntriesResponse::Success))
+        Ok(matches!(answer, AppendReply::Success))
     }
 
     /// Waits until a new replica has applied a piece of the log. Receiving is much faster than applying, and a node that
     /// applies the backlogs of many replicas at once stalls those that already vote.
     async fn wait_applied(&self, index: u64) {
         let ttl = Duration::from_millis(COPY_APPLY_WAIT_MS_MAX);
-        let ask = || self.call::<bool>(Lane::Urgent, Kind::HasApplied, RPCTypes::AppendEntries, encode(&index), ttl);
+        let ask = || self.call(Lane::Urgent, Kind::HasApplied, RPCTypes::AppendEntries, encode(&index), ttl);
         // The replica delays each answer until it has applied the entry, or for a moment.
-        drop(tokio::time::timeout(ttl, async { while matches!(ask().await, Ok(false)) {} }).await);
+        let is_pending = |body: Bytes| matches!(decode("apply progress", &body), Ok(false));
+        drop(tokio::time::timeout(ttl, async { while ask().await.is_ok_and(is_pending) {} }).await);
     }
 
     /// Sends one append. openraft's time limit is that of a heartbeat. A large append needs more, and would be repeated
     /// for ever.
-    async fn append(
-        &self,
-        request: AppendEntriesRequest<C>,
-        option: &RPCOption,
-    ) -> Result<AppendEntriesResponse<C>, RPCError<C>> {
+    async fn append(&self, request: AppendEntriesRequest<C>, option: &RPCOption) -> Result<AppendReply, RPCError<C>> {
         let Network { log, contact, tuning, .. } = &self.network;
         let (follower, term) = (self.peer.raft_id, request.vote.leader_id.term);
         let request_is_empty = request.entries.is_empty();
-        let upto = request.entries.last().map(|entry| entry.log_id).or(request.prev_log_id);
+        let upto = Range::of(&request).last;
         let has_more_committed = upto < request.leader_commit;
         // If the follower's disk went back in time, it learns by this what it had confirmed.
-        let body = encode(&(request, log.acked_by(follower, term)));
+        let body = encode(&(request.to_layout(), log.acked_by(follower, term).to_layout()));
+        drop(request);
         // A new copy gets the log instead of a snapshot as long as the log goes back to its beginning.
         let is_copied = !request_is_empty && self.network.new_copies.contains(follower);
         // Who does not answer must not keep others waiting.
@@ -285,7 +281,8 @@ impl Link {
             let ttl = Duration::from_millis(small_ms + queued.total_bytes / LINK_BYTES_PER_MS_MIN);
             self.call(self.lane, Kind::Append, RPCTypes::AppendEntries, body, ttl).await?
         };
-        if !matches!(answer, AppendEntriesResponse::HigherVote(_)) {
+        let answer = decode_reply(&answer)?;
+        if !matches!(answer, AppendReply::HigherVote(_)) {
             contact.answered(follower, sent, None);
             if planted::on(Bug::LeaseFromAnyAnswer) {
                 self.network.lease.receive(
@@ -299,16 +296,40 @@ impl Link {
         if !request_is_empty {
             contact.data_accepted(follower);
         }
-        if let (AppendEntriesResponse::Success, Some(upto)) = (&answer, upto) {
+        if let (AppendReply::Success, Some(upto)) = (&answer, upto) {
             log.record_acked(follower, term, upto);
         }
         if is_copied {
-            if let (AppendEntriesResponse::Success, Some(upto), true) = (&answer, upto, has_more_committed) {
+            if let (AppendReply::Success, Some(upto), true) = (&answer, upto, has_more_committed) {
                 self.wait_applied(upto.index).await;
             }
             tokio::time::sleep(rest_after_entries(begun.elapsed())).await;
         }
         Ok(answer)
+    }
+
+    fn append_result(&self, reply: AppendReply, range: Range) -> Result<AppendResult<C>, RPCError<C>> {
+        match (reply, range.previous) {
+            (AppendReply::Success, _) => Ok(Ok(range.last)),
+            (AppendReply::Conflict, Some(log_id)) => Ok(Err(AppendError::Conflict { log_id, hint: None })),
+            (AppendReply::Conflict, None) => Err(self.refusal("it reports a conflict before the first entry")),
+            (AppendReply::HigherVote(vote), _) => Ok(Err(AppendError::HigherVote(vote))),
+        }
+    }
+}
+
+/// The part of the log that an append covers.
+#[derive(Clone, Copy)]
+struct Range {
+    previous: Option<LogId>,
+    /// Equals `previous` if the append is empty.
+    last: Option<LogId>,
+}
+
+impl Range {
+    fn of(request: &AppendEntriesRequest<C>) -> Self {
+        let previous = request.prev_log_id;
+        Self { previous, last: request.entries.last().map(|entry| entry.log_id).or(previous) }
     }
 }
 
@@ -319,8 +340,10 @@ impl openraft::network::v2::RaftNetworkV2<C> for Link {
         &mut self,
         request: AppendEntriesRequest<C>,
         option: RPCOption,
-    ) -> Result<AppendEntriesResponse<C>, RPCError<C>> {
-        self.append(request, &option).await
+    ) -> Result<AppendResult<C>, RPCError<C>> {
+        let range = Range::of(&request);
+        let reply = self.append(request, &option).await?;
+        self.append_result(reply, range)
     }
 
     /// Sends appends until one fails. Then openraft starts again at the last entry that is known to match.
@@ -328,7 +351,7 @@ impl openraft::network::v2::RaftNetworkV2<C> for Link {
         &'s mut self,
         input: S,
         option: RPCOption,
-    ) -> BoxFuture<'s, Result<BoxStream<'s, Result<StreamAppendResult<C>, RPCError<C>>>, RPCError<C>>>
+    ) -> BoxFuture<'s, Result<BoxStream<'s, Result<AppendResult<C>, RPCError<C>>>, RPCError<C>>>
     where
         S: Stream<Item = AppendEntriesRequest<C>> + Send + Unpin + 'static,
     {
@@ -356,25 +379,14 @@ impl openraft::network::v2::RaftNetworkV2<C> for Link {
             let (link, option) = (link.clone(), option.clone());
             let bytes = request.entries.iter().map(command_bytes).sum();
             let answer = async move {
-                let prev = request.prev_log_id;
-                let last = request.entries.last().map(|entry| entry.log_id).max(prev);
-                let answer =
-                    if is_held? { AppendEntriesResponse::Success } else { link.append(request, &option).await? };
-                let complete = match &answer {
-                    AppendEntriesResponse::Success => true,
-                    AppendEntriesResponse::PartialSuccess(upto) => *upto == last,
-                    // openraft would take this for a log that has become shorter, and stop. If the logs really differ,
-                    // the first append of the next stream finds out.
-                    AppendEntriesResponse::Conflict if nth > 0 => {
-                        let reason = "it does not have the entries before these any more".to_owned();
-                        return Err(RPCError::Unreachable(unreachable(&TransportError::Refused {
-                            peer: link.peer.to_string(),
-                            reason,
-                        })));
-                    }
-                    AppendEntriesResponse::Conflict | AppendEntriesResponse::HigherVote(_) => false,
-                };
-                Ok((answer.into_stream_result(prev, last), complete))
+                let range = Range::of(&request);
+                let reply = if is_held? { AppendReply::Success } else { link.append(request, &option).await? };
+                // openraft would take this for a log that has become shorter, and stop. If the logs really differ,
+                // the first append of the next stream finds out.
+                if reply == AppendReply::Conflict && nth > 0 {
+                    return Err(link.refusal("it no longer has the entries before these"));
+                }
+                link.append_result(reply, range)
             };
             Append { bytes, answer }
         });
@@ -382,23 +394,27 @@ impl openraft::network::v2::RaftNetworkV2<C> for Link {
         let answers = overlapped(answers, move || link.allow_overlap());
         let until_failure = stream::unfold(Some(answers), |answers| async {
             let mut answers = answers?;
-            match answers.next().await? {
-                Ok((answer, true)) => Some((Ok(answer), Some(answers))),
-                Ok((answer, false)) => Some((Ok(answer), None)),
-                Err(error) => Some((Err(error), None)),
-            }
+            let answer = answers.next().await?;
+            let is_accepted = matches!(answer, Ok(Ok(_)));
+            Some((answer, is_accepted.then_some(answers)))
         });
         Box::pin(async move { Ok::<BoxStream<'s, _>, _>(Box::pin(until_failure)) })
     }
 
     /// Asks for a vote, unless this replica has to catch up first.
-    async fn vote(&mut self, request: VoteRequest<C>, option: RPCOption) -> Result<VoteResponse<C>, RPCError<C>> {
+    async fn vote(
+        &mut self,
+        request: openraft::raft::VoteRequest<C>,
+        option: RPCOption,
+    ) -> Result<VoteResponse<C>, RPCError<C>> {
         let Network { log, contact, campaign, .. } = &self.network;
         if !log.may_vote_for(request.last_log_id) {
-            let (peer, reason) = (self.peer.to_string(), MUST_CATCH_UP.to_owned());
-            return Err(RPCError::Unreachable(unreachable(&TransportError::Refused { peer, reason })));
+            return Err(self.refusal(MUST_CATCH_UP));
         }
-        let answer = self.call(Lane::Urgent, Kind::Vote, RPCTypes::Vote, encode(&request), option.hard_ttl()).await;
+        let is_transfer = request.leadership_transfer_from.is_some();
+        let body = VoteRequest { vote: request.vote, last_log_id: request.last_log_id, is_transfer }.encode();
+        let answer = self.call(Lane::Urgent, Kind::Vote, RPCTypes::Vote, body, option.hard_ttl()).await;
+        let answer = answer.and_then(|body| decode_reply(&body));
         match &answer {
             // The voter's disk may have been slow. If this contact counted from the request, the new leader would
             // believe itself cut off.
@@ -415,7 +431,7 @@ impl openraft::network::v2::RaftNetworkV2<C> for Link {
         cancel: impl Future<Output = ReplicationClosed> + Send + 'static,
         option: RPCOption,
     ) -> Result<SnapshotResponse<C>, StreamingError<C>> {
-        let meta = encode(&snapshot.meta);
+        let meta = snapshot.meta.encode();
         let Some(chunks) = snapshot.snapshot.take() else {
             let error = TransportError::Refused { peer: self.peer.name.clone(), reason: "no chunks".to_owned() };
             return Err(StreamingError::Unreachable(unreachable(&error)));
@@ -426,13 +442,13 @@ impl openraft::network::v2::RaftNetworkV2<C> for Link {
         let (meter, tuning, pace) = (network.meter.clone(), network.tuning.clone(), network.pace.clone());
         let handed_out = network.new_copies.contains(self.peer.raft_id).then(Instant::now);
         let chunks = Box::new(PacedSnapshot { chunks, meter, tuning, pace, handed_out });
-        let send = network.transport.send_snapshot(&self.peer, network.group, encode(&vote), meta, chunks);
+        let send = network.transport.send_snapshot(&self.peer, network.group, vote.encode(), meta, chunks);
         let ttl = option.hard_ttl();
         tokio::select! {
             closed = cancel => Err(StreamingError::Closed(closed)),
             result = tokio::time::timeout(ttl, send) => match result {
                 Ok(Ok(body)) => {
-                    let vote = decode("snapshot receiver's vote", &body);
+                    let vote = Vote::decode("snapshot receiver's vote", &body);
                     let vote = vote.map_err(|error| StreamingError::Unreachable(Unreachable::new(&error)))?;
                     count(&network.meter.snapshots_sent);
                     network.contact.data_accepted(self.peer.raft_id);
@@ -456,7 +472,8 @@ impl openraft::network::v2::RaftNetworkV2<C> for Link {
     ) -> Result<TransferLeaderResponse<C>, RPCError<C>> {
         // The term may be later than the one in which the transfer was requested.
         self.network.lease.surrender(request.from_leader().leader_id.term);
-        self.call(Lane::Urgent, Kind::TransferLeader, RPCTypes::TransferLeader, encode(&request), option.hard_ttl())
-            .await
+        let ttl = option.hard_ttl();
+        let reply = self.call(Lane::Urgent, Kind::TransferLeader, RPCTypes::TransferLeader, request.encode(), ttl);
+        decode_reply(&reply.await?)
     }
 }

@@ -4,10 +4,11 @@
 //! leader's vote. The leader does not know about it, so `network.rs` asks before it sends large entries.
 
 use crate::error::StateFault;
+use crate::format::Format;
 use crate::group::RaftGroup;
 use crate::groups::Groups;
 use crate::log_store::LogStore;
-use crate::type_config::{Vote, decode, encode};
+use crate::type_config::Vote;
 use bytes::Bytes;
 use openraft::storage::RaftLogStorage;
 use phoenixmldb_types::{GroupId, boxed};
@@ -17,7 +18,7 @@ impl RaftGroup {
     /// The stored vote of this replica, for [`Groups::adopt_vote`].
     #[must_use]
     pub fn encoded_vote(&self) -> Bytes {
-        encode(&self.log().vote())
+        self.log().vote().encode()
     }
 }
 
@@ -27,7 +28,7 @@ impl Groups {
     #[boxed]
     pub async fn adopt_vote(&self, id: GroupId, vote: &[u8]) -> Result<(), StateFault> {
         let fault = |error: std::io::Error| StateFault::new(format!("storing the vote of group {id}"), error);
-        let vote: Vote = decode("leader's vote", vote).map_err(fault)?;
+        let vote = Vote::decode("leader's vote", vote).map_err(fault)?;
         let mut log = LogStore::open(self.shared_engine(), id, Arc::default()).map_err(fault)?;
         if log.vote().leader_id.term < vote.leader_id.term {
             log.save_vote(&vote).await.map_err(fault)?;

@@ -302,7 +302,7 @@ impl Heartbeats {
 
     /// The last heartbeat of a node that still sends them, even if it counts as down.
     pub(crate) fn current(&self, node: &NodeName, now: Duration) -> Option<&Heartbeat> {
-        self.get(node).filter(|last| !last.is_last && self.silent_ms(node, now) < DOWN_AFTER_MS)
+        self.get(node).filter(|last| !last.is_last && !self.is_gone(node, now))
     }
 
     /// Whether a node is down, and not merely stalled. Only then may its disk be given up, or its data count as lost.

@@ -365,9 +365,17 @@ impl Observations<'_> {
         let (there, gone) = self.voters(GroupId::CLOCK);
         let of = there.len() + gone.len();
         let names = |nodes: &[&NodeName]| nodes.iter().map(|name| name.as_str()).collect::<Vec<_>>().join(", ");
-        let next = format!("start {}", names(&gone));
+        let (stopped, stalled): (Vec<&NodeName>, Vec<&NodeName>) =
+            gone.iter().partition(|name| self.heartbeats.current(name, self.now).is_none());
+        let next = match (stopped.is_empty(), stalled.is_empty()) {
+            (_, true) => format!("start {}", names(&stopped)),
+            (true, false) => format!("check the disk and the network of {}", names(&stalled)),
+            (false, false) => {
+                format!("start {}, or check the disk and the network of {}", names(&stopped), names(&stalled))
+            }
+        };
         if let Some(lost) = lost_oracle(of, &Vec::from_iter(gone.iter().map(|name| name.as_str()))) {
-            return Some(lost);
+            return Some(Problem { next, ..lost });
         }
         // Only if the clock group is the weakest part: a shard that cannot lose a copy either shows that itself.
         let spare = |(there, gone): (Vec<&NodeName>, Vec<&NodeName>)| there.len() > (there.len() + gone.len()) / 2 + 1;

@@ -543,8 +543,7 @@ impl Process {
         let controller = controller.clone();
         tokio::spawn(incidents.supervise("controller", link.map(), move |map| controller.clone().run(map)));
 
-        // The first call makes the node answer its peers, which it must do before its port opens.
-        drop(groups.compare_clocks(self.clock.clone(), link.map()));
+        groups.serve_clock(self.clock.clone());
         let clock = self.clock.clone();
         let map = link.map();
         let compare = move |groups: Weak<Groups>| {

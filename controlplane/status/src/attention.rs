@@ -4,7 +4,7 @@ use crate::advice::{Advice, after_identity_loss, even_control_group, is_corrupt,
 use crate::facts::{announced, ignored_settings, is_single, missing_data_nodes};
 use crate::format::{plural, span};
 use crate::health::{is_cut_off, shards_state};
-use crate::overload::notices;
+use crate::overload::{MEMORY, QUEUE, notices};
 use phoenixmldb_proto::admin::{ClusterSnapshot, NodeView, Problem};
 use phoenixmldb_proto::states::{NodeStatus, ShardStatus};
 use serde::Serialize;
@@ -18,6 +18,7 @@ pub const COPIES: &str = "copies";
 pub const SETTINGS: &str = "settings";
 pub const VOTES: &str = "votes";
 pub const QUORUM: &str = "quorum";
+pub const PROCESS: &str = "process";
 
 pub(crate) const JOIN: &str = "phoenixmldb-cluster join --help";
 const WAIT: &str = "phoenixmldb-cluster status --wait healthy";
@@ -46,6 +47,12 @@ pub struct Attention<'a> {
 impl<'a> Attention<'a> {
     fn new(kind: &'a str, severity: Severity, what: String, next: &str) -> Self {
         Self { kind, severity, what, next: next.to_owned(), is_in_summary: false }
+    }
+
+    /// Whether the node copes with this by itself. `doctor` lists it, but does not count it in its exit status.
+    #[must_use]
+    pub fn is_notice(&self) -> bool {
+        [MEMORY, QUEUE, PROCESS].contains(&self.kind)
     }
 
     fn in_summary(self) -> Self {

@@ -9,7 +9,6 @@ use super::survival::Survival;
 use crate::attention::QUORUM;
 use crate::facts::is_single;
 use crate::format::{plural, span};
-use crate::overload::{MEMORY, QUEUE};
 use crate::quorum::{controllers, members};
 use phoenixmldb_proto::admin::{ClusterSnapshot, NodeView};
 use phoenixmldb_proto::states::{BalanceStatus, NodeStatus};
@@ -96,7 +95,6 @@ const CHECKS: &[Check] = &[
     check("round-trip", "unnecessary leader elections delay writes", round_trips),
     check("sync", "slow syncs add to the latency of every write", slow_disks),
     check("descriptors", "opening connections and files fails under load", descriptors),
-    check("process", "the node has recovered, but may not the next time", |known| reported(known, "process")),
     check("versions", "new features are unavailable until all nodes are upgraded", versions),
     check(SETTINGS, "the requested configuration is not in effect", |known| reported(known, SETTINGS)),
     check("scrub", "hardware that has corrupted data once is likely to do so again", |known| reported(known, "scrub")),
@@ -117,7 +115,6 @@ const KINDS: &[&str] = &[
     "clock",
     "shard-size",
     "scrub",
-    "process",
     NETWORK,
     COPIES,
     CORRUPTION,
@@ -305,8 +302,6 @@ fn unasked(known: &Known<'_>) -> Vec<Found> {
 
 /// Problems that only a later release knows.
 fn other(known: &Known<'_>) -> Vec<Found> {
-    // Any finding changes the exit status of `doctor`, which therefore lists overload separately.
-    let is_new = |kind: &str| !KINDS.contains(&kind) && ![MEMORY, QUEUE].contains(&kind);
-    let new = attention(known.cluster).into_iter().filter(|one| is_new(one.kind));
+    let new = attention(known.cluster).into_iter().filter(|one| !KINDS.contains(&one.kind) && !one.is_notice());
     new.map(|one| (one.what, one.next)).collect()
 }

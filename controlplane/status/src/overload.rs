@@ -4,12 +4,11 @@ use crate::facts::load;
 use crate::format::{bytes, latency};
 use crate::limits::LONG_QUEUE_WAIT_MS;
 use phoenixmldb_proto::admin::{ClusterSnapshot, NodeLoad};
-use serde::Serialize;
 
 pub const MEMORY: &str = "memory";
 pub const QUEUE: &str = "queue";
 
-#[derive(Clone, PartialEq, Eq, Debug, Serialize)]
+#[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Notice {
     pub kind: &'static str,
     pub what: String,
@@ -65,6 +64,22 @@ Attention: node2 is under memory pressure: 480M of 512M in use, 301M by requests
         assert_eq!(health(&busy), health(&calm));
         let found = |cluster| findings(&Known { cluster, nodes: &BTreeMap::new(), backup_ms_max: u64::MAX });
         assert_eq!(found(&busy), found(&calm));
+    }
+
+    #[test]
+    fn a_survived_incident_is_a_notice_and_not_a_finding() {
+        let calm = fixture::healthy();
+        let mut shaken = calm.clone();
+        shaken.problems.push(phoenixmldb_proto::admin::Problem {
+            kind: "process".into(),
+            level: "notice".into(),
+            subject: "node1".into(),
+            text: "log lines were dropped".into(),
+            next: "check the log collector".into(),
+        });
+        let found = |cluster| findings(&Known { cluster, nodes: &BTreeMap::new(), backup_ms_max: u64::MAX });
+        assert_eq!(found(&shaken), found(&calm));
+        assert_eq!(crate::attention::attention(&shaken).iter().filter(|one| one.is_notice()).count(), 1);
     }
 
     #[test]

@@ -1,9 +1,10 @@
 //! A simulated disk for logs: readable at once, durable after a delay, and cut back by a crash.
 
 use super::Dice;
+use crate::format::Format;
 use crate::log_engine::{Done, LogEngine, LogHead, LogOp};
 use crate::memory_log::MemoryLog;
-use crate::type_config::{Entry, LogId, decode};
+use crate::type_config::{Entry, LogId};
 use bytes::Bytes;
 use parking_lot::Mutex;
 use phoenixmldb_types::GroupId;
@@ -103,7 +104,7 @@ impl SimLog {
         let disk = self.disk.lock();
         let purged = |group: GroupId| {
             let marker = disk.durable.head(group).ok()?.purged?;
-            Some((group, decode::<LogId>("purge marker", &marker).ok()?.index))
+            Some((group, LogId::decode("purge marker", &marker).ok()?.index))
         };
         disk.durable.groups().into_iter().filter_map(purged).collect()
     }
@@ -234,7 +235,7 @@ impl Disk {
             LogOp::Vote(_) | LogOp::Committed(_) | LogOp::Purge(..) | LogOp::Discard(_) | LogOp::Recovered(_) => return,
             LogOp::ExemptFromLoss => return,
         };
-        let term = |bytes: &Bytes| decode::<Entry>("log entry", bytes).map(|entry| entry.log_id.leader_id.term).ok();
+        let term = |bytes: &Bytes| Entry::decode("log entry", bytes).map(|entry| entry.log_id.leader_id.term).ok();
         let previous =
             entries.first().and_then(|(first, _)| self.volatile.read(group, first.checked_sub(1)?, *first).ok());
         let mut before = previous.and_then(|previous| term(&previous.first()?.1));

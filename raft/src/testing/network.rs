@@ -52,6 +52,9 @@ struct NetworkState {
     wrong_mtus: BTreeSet<u64>,
     /// For each slow node, the longest delay that it adds to a message, in milliseconds.
     delays_ms: BTreeMap<u64, u64>,
+    /// Links that lose large messages, and slow links with their longest delay in milliseconds. Both apply in both directions.
+    narrow_links: BTreeSet<[u64; 2]>,
+    link_delays_ms: BTreeMap<[u64; 2], u64>,
     weather: Weather,
     dice: Dice,
     /// The requests that were sent, by the number of their kind.
@@ -70,6 +73,8 @@ impl SimNetwork {
                 paused: BTreeSet::new(),
                 firewalled,
                 wrong_mtus: BTreeSet::new(),
+                narrow_links: BTreeSet::new(),
+                link_delays_ms: BTreeMap::new(),
                 delays_ms: BTreeMap::new(),
                 weather,
                 dice: Dice::new(seed),
@@ -113,9 +118,23 @@ impl SimNetwork {
         self.state.lock().delays_ms.insert(node, delay_ms);
     }
 
+    /// Loses the large messages between two nodes until [`SimNetwork::heal`].
+    pub fn narrow_link(&self, one: u64, other: u64) {
+        self.state.lock().narrow_links.extend([[one, other], [other, one]]);
+    }
+
+    /// Delays each message between two nodes by up to `delay_ms`, until [`SimNetwork::heal`].
+    pub fn slow_down_link(&self, one: u64, other: u64, delay_ms: u64) {
+        self.state.lock().link_delays_ms.extend([([one, other], delay_ms), ([other, one], delay_ms)]);
+    }
+
     /// Returns if a message of this size can pass between two nodes, and never if it cannot.
     pub async fn fit(&self, nodes: [u64; 2], bytes: usize) {
-        if bytes > SMALL_PACKET_BYTES_MAX && nodes.iter().any(|node| self.state.lock().wrong_mtus.contains(node)) {
+        let is_narrow = || {
+            let state = self.state.lock();
+            state.narrow_links.contains(&nodes) || nodes.iter().any(|node| state.wrong_mtus.contains(node))
+        };
+        if bytes > SMALL_PACKET_BYTES_MAX && is_narrow() {
             std::future::pending().await
         }
     }
@@ -161,6 +180,8 @@ impl SimNetwork {
         state.firewalled.clear();
         state.wrong_mtus.clear();
         state.delays_ms.clear();
+        state.narrow_links.clear();
+        state.link_delays_ms.clear();
     }
 
     /// How many requests of a kind all nodes have sent.
@@ -186,7 +207,8 @@ impl SimNetwork {
             let mut state = self.state.lock();
             let weather = state.weather;
             let lost = state.dice.chance(weather.loss_per_mille);
-            let added_ms: u64 = [from, to].iter().filter_map(|node| state.delays_ms.get(node)).sum();
+            let of_nodes = [from, to].map(|node| state.delays_ms.get(&node));
+            let added_ms: u64 = of_nodes.into_iter().flatten().chain(state.link_delays_ms.get(&[from, to])).sum();
             let delay = state.dice.between(weather.delay_ms.0, weather.delay_ms.1 + added_ms);
             (!lost && !state.cuts.contains(&(from, to))).then_some(delay)
         };

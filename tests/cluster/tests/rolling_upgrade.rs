@@ -93,6 +93,11 @@ async fn a_rolling_upgrade_from_0_4_fails_no_call() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_rolling_upgrade_from_0_5_fails_no_call() {
+    upgrade_under_load("0.5.0", None).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_held_upgrade_from_0_3_is_rolled_back_and_finalized_unnoticed() {
     upgrade_under_load("0.3.0", Some(11)).await;
 }
@@ -236,9 +241,10 @@ async fn upgrade_under_load(version: &str, held_at: Option<u32>) {
         assert!(ok(&run(&["finalize", "--yes"])).starts_with("the upgrade is finalized"));
     }
     until_upgrade_is("finalized").await;
-    until("the index is rebuilt", || async {
-        let rebuilt = index().await;
-        rebuilt.version > released.version && rebuilt.state == "complete"
+    let is_outdated = ["0.3.0", "0.4.0"].contains(&version);
+    until("the index is current", || async {
+        let current = index().await;
+        (current.version > released.version) == is_outdated && current.state == "complete"
     })
     .await;
     // Features behind the generation gate become available during these rounds.

@@ -13,8 +13,9 @@ use futures::future::join_all;
 use phoenixmldb_client::admin_v1::{ClusterSnapshot, NodeView};
 use phoenixmldb_client::states::NodeStatus;
 use phoenixmldb_client::{Client, Code};
-use phoenixmldb_status::overload::{Notice, notices};
+use phoenixmldb_status::attention::attention;
 use phoenixmldb_status::{Finding, Known, NodePage, Survival, findings};
+use serde_json::json;
 use std::collections::BTreeMap;
 use std::time::Duration;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -137,12 +138,14 @@ async fn metrics_over_http(address: &str) -> Result<String, String> {
 }
 
 fn show(out: &Out, cluster: &ClusterSnapshot, found: &[Finding]) -> Result<(), CliError> {
-    let notices = notices(cluster);
+    let notices = Vec::from_iter(attention(cluster).into_iter().filter(|one| one.is_notice()));
     if out.json() {
+        let notices = notices.iter().map(|one| json!({ "kind": one.kind, "what": one.what, "next": one.next }));
+        let notices = Vec::from_iter(notices);
         let survives = cluster.formed.then(|| Survival::of(cluster));
         return out.value(
             "Diagnosis",
-            &serde_json::json!({ "cluster": cluster.cluster_id, "well": found.is_empty(), "survives": survives, "findings": found, "notices": notices }),
+            &json!({ "cluster": cluster.cluster_id, "well": found.is_empty(), "survives": survives, "findings": found, "notices": notices }),
         );
     }
     let mut lines = vec![format!("Cluster: {}", cluster.cluster_id)];
@@ -156,8 +159,8 @@ fn show(out: &Out, cluster: &ClusterSnapshot, found: &[Finding]) -> Result<(), C
     if !notices.is_empty() {
         lines.push(format!("Notices: {}", notices.len()));
     }
-    for Notice { kind, what, next } in notices {
-        lines.extend([format!("  {kind}: {what}"), format!("    next: {next}")]);
+    for notice in notices {
+        lines.extend([format!("  {}: {}", notice.kind, notice.what), format!("    next: {}", notice.next)]);
     }
     out.text(&(lines.join("\n") + "\n"))
 }

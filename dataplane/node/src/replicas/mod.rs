@@ -368,8 +368,8 @@ impl Replicas {
         }
         let group = self.groups.get(id).ok_or(TransportError::NoReplica)?;
         let is_agreed = group.change_members(voters).await.map_err(|error| self.group_error(&group, &error))?;
-        // The answer lets the old replica be deleted. Without a flush, the only copy of the documents and of the
-        // membership would then be in the write-ahead log, and accepting its loss would leave an empty group without voters.
+        // The answer lets the old replica be deleted, so the only copy must not depend on the write-ahead log. A change of
+        // voters flushes the state itself, but postpones that on an exhausted disk.
         if is_agreed && voters.len() == 1 {
             blocking(|| self.kv.flush()).map_err(|error| failed(&error))?;
         }

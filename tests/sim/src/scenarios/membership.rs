@@ -11,17 +11,20 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::timeout;
 
+/// Removing two of three voters takes joint consensus, whereas removing one takes a single step.
+const ONLY_FIRST: [u64; 1] = [1];
+
 pub(super) async fn a_change_of_voters_outlasts_its_caller(world: Arc<World>) {
     world.nodes.iter().for_each(|node| node.log.set_sync_ms((50, 50)));
     let leader = replica(&world, 1, ShardId(0));
-    timeout(Duration::from_millis(20), leader.change_voters([1, 2].into())).await.expect_err("the caller gives up");
-    eventually(|| ready(Some(leader.status()).filter(|status| !status.joint && status.voters.len() == 2))).await;
+    timeout(Duration::from_millis(20), leader.change_voters(ONLY_FIRST.into())).await.expect_err("the caller gives up");
+    eventually(|| ready(Some(leader.status()).filter(|status| !status.joint && status.voters.len() == 1))).await;
 }
 
 pub(super) async fn new_voters_outlast_the_log(world: Arc<World>) {
     let leader = replica(&world, 1, ShardId(0));
     let before = leader.status().last_index;
-    leader.change_voters([1, 2].into()).await.unwrap();
+    leader.change_voters(ONLY_FIRST.into()).await.unwrap();
     let position = keyspace::meta(ShardId(0), MetaTag::Position);
     let flushed = world.nodes[0].datadb.lock().after_crash().snapshot().get(Cf::Meta, &position).unwrap();
     assert!(flushed.is_some_and(|flushed| position_index(&flushed).unwrap() >= before + 2), "both steps are flushed");

@@ -87,7 +87,8 @@ fn an_outdated_controller_keeps_what_only_the_data_nodes_know() {
         eventually(|| async { writer.put_document(put("late", "a.xml", "<a/>", true), LIMIT).await.ok() }).await;
         lose_two_controllers(cluster).await;
         cluster.start("node3").await;
-        eventually(|| async { text(&writer, "late", "a.xml").await.ok() }).await;
+        // A write shows that the oracle has its quorum again, too.
+        eventually(|| async { writer.put_document(put("late", "b.xml", "<b/>", true), LIMIT).await.ok() }).await;
 
         let done = ask(cluster, &LOST, true).await.unwrap();
         assert_eq!((&*done.controller, &*done.oracle), ("node3", ""));

@@ -138,7 +138,8 @@ fn a_leader_sends_twenty_heartbeats_a_second() {
         let sent = || *leader.metrics().heartbeats_sent.values().max().unwrap();
         let before = sent();
         sleep(10 * SECOND).await;
-        assert!((190..=210).contains(&(sent() - before)), "{}", sent() - before);
+        // Rounds that renew a lease come in addition.
+        assert!((190..=220).contains(&(sent() - before)), "{}", sent() - before);
     });
 }
 

@@ -1,4 +1,4 @@
-//! While one link, disk or node stays half broken, every node that calls itself ready serves, and `status` names the culprit.
+//! While some links, a disk or a node stay half broken, every node that calls itself ready serves, and `status` names the culprit.
 
 use crate::operated::{Cluster, SHARDS, node, nodes, operate, operate_with_seed};
 use crate::{put, text};
@@ -28,13 +28,42 @@ enum Fault {
     SlowNode,
     HungDisk,
     Firewall,
+    SlowDisk,
+    /// Several links, each with a fault of a random kind.
+    Matrix,
 }
 
-const FAULTS: [Fault; 6] =
-    [Fault::BrokenLink, Fault::OneWayLink, Fault::WrongMtu, Fault::SlowNode, Fault::HungDisk, Fault::Firewall];
+const FAULTS: [Fault; 8] = [
+    Fault::BrokenLink,
+    Fault::OneWayLink,
+    Fault::WrongMtu,
+    Fault::SlowNode,
+    Fault::HungDisk,
+    Fault::Firewall,
+    Fault::SlowDisk,
+    Fault::Matrix,
+];
+
+/// Damages up to three links. Those of `spared` stay intact, so one node is able to serve throughout.
+fn damage_links(cluster: &Cluster, spared: u64, dice: &mut Dice) {
+    let network = &cluster.world.network;
+    let others = Vec::from_iter((1..=cluster.world.nodes.len() as u64).filter(|id| *id != spared));
+    let count = others.len() as u64;
+    for _ in 0..dice.between(2, 3) {
+        let first = dice.between(0, count - 1);
+        let one = others[first as usize];
+        let other = others[((first + dice.between(1, count - 1)) % count) as usize];
+        match dice.between(0, 3) {
+            0 => [(one, other), (other, one)].into_iter().for_each(|(from, to)| network.cut(from, to)),
+            1 => network.cut(one, other),
+            2 => network.narrow_link(one, other),
+            _ => network.slow_down_link(one, other, dice.between(20, 250)),
+        }
+    }
+}
 
 impl Fault {
-    fn begin(self, cluster: &Cluster, victim: u64, peer: u64) {
+    fn begin(self, cluster: &Cluster, victim: u64, peer: u64, dice: &mut Dice) {
         let network = &cluster.world.network;
         match self {
             Self::BrokenLink => {
@@ -46,12 +75,15 @@ impl Fault {
             Self::SlowNode => network.slow_down(victim, 250),
             Self::HungDisk => cluster.world.nodes[victim as usize - 1].log.set_hanging(true),
             Self::Firewall => network.firewall(victim),
+            Self::SlowDisk => cluster.world.nodes[victim as usize - 1].log.set_sync_ms((100, 400)),
+            Self::Matrix => damage_links(cluster, peer, dice),
         }
     }
 
-    /// How the line of `status` about it begins.
-    fn diagnosis(self, victim: u64, peer: u64) -> String {
-        match self {
+    /// How the line of `status` about it begins, if there has to be one.
+    fn diagnosis(self, victim: u64, peer: u64) -> Option<String> {
+        Some(match self {
+            Self::SlowDisk | Self::Matrix => return None,
             Self::BrokenLink | Self::OneWayLink => {
                 format!("node{}: cannot reach node{}", victim.min(peer), victim.max(peer))
             }
@@ -59,7 +91,7 @@ impl Fault {
             Self::SlowNode => format!("node{victim}: responds slowly"),
             Self::HungDisk => format!("node{victim}: disk not responding"),
             Self::Firewall => format!("node{victim}: cannot reach"),
-        }
+        })
     }
 }
 
@@ -83,7 +115,7 @@ fn survive(seed: u64) {
     operate_with_seed(seed, nodes(size), async |cluster| {
         // Its rules expect every fault to end soon.
         cluster.stop_monitor();
-        fault.begin(cluster, victim, peer);
+        fault.begin(cluster, victim, peer, &mut dice);
         for (id, number) in (1..=size).cycle().zip(0..2 * SHARDS) {
             let coordinator = cluster.through(&format!("node{id}"));
             let content = document(&mut dice);
@@ -96,10 +128,14 @@ fn survive(seed: u64) {
             });
         }
         sleep(RECOVERY - UNREADY_AFTER).await;
-        // Slowness takes more probes to prove. Until then, the node may miss the answers that it needs.
-        let is_undecided = |id: u64| matches!(fault, Fault::SlowNode) && id == victim;
-        let ready = Vec::from_iter((1..=size).filter(|id| is_ready(cluster, *id) && !is_undecided(*id)));
-        assert!((1..=size).all(|id| id == victim || ready.contains(&id)), "{case}: only {ready:?} are ready");
+        let ready = Vec::from_iter((1..=size).filter(|id| is_ready(cluster, *id)));
+        let may_be_unready = |id: u64| match fault {
+            Fault::Matrix => id != peer,
+            // Each end misses the shards of the other until that has handed them over.
+            Fault::BrokenLink | Fault::OneWayLink => id == victim || id == peer,
+            _ => id == victim,
+        };
+        assert!((1..=size).all(|id| may_be_unready(id) || ready.contains(&id)), "{case}: only {ready:?} are ready");
         sleep(UNREADY_AFTER).await;
 
         let clients = ready.iter().map(|id| {
@@ -117,20 +153,21 @@ fn survive(seed: u64) {
             }
         });
         futures::future::join_all(clients).await;
+        assert!(is_ready(cluster, peer), "{case}: node{peer} has not become ready again");
 
-        let diagnosis = fault.diagnosis(victim, peer);
+        let diagnosis = fault.diagnosis(victim, peer).unwrap_or_default();
         let status = render(&cluster.until(&case, |seen| render(seen).contains(&diagnosis)).await);
         assert!(!status.contains("restart the node") && !status.contains("data-loss"), "{case}: {status}");
-        cluster.until(&case, |_| !is_undecided(victim) || !is_ready(cluster, victim)).await;
         cluster.world.network.heal();
         cluster.world.nodes[victim as usize - 1].log.set_hanging(false);
+        cluster.world.nodes[victim as usize - 1].log.set_sync_ms((1, 2));
         cluster.until(&case, healthy).await;
         cluster.check().await;
     });
 }
 
 #[test]
-fn ready_nodes_serve_while_any_single_fault_lasts() {
+fn ready_nodes_serve_while_any_fault_lasts() {
     let first =
         std::env::var("PHOENIXMLDB_SEED").ok().filter(|_| is_long_run()).map_or(0, |seed| seed.parse().unwrap());
     let count = drill_size(if is_ci_run() { 2 } else { 1 } * FAULTS.len(), 500) as u64;

@@ -1,0 +1,60 @@
+//! The encoding of values on disk and between nodes: a version byte, followed by postcard.
+
+use bytes::Bytes;
+use serde::{Deserialize, Serialize};
+
+/// Version of the encoding. It is the first byte of every value.
+const ENCODING: u8 = 1;
+
+pub(crate) fn encode<T: Serialize>(value: &T) -> Bytes {
+    // Measuring does not read commands, whereas a growing buffer would copy them again and again.
+    let size = postcard::serialize_with_flavor(value, postcard::ser_flavors::Size::default());
+    let mut bytes = vec![ENCODING; 1 + size.expect("plain data always encodes")];
+    postcard::to_slice(value, &mut bytes[1..]).expect("plain data always encodes");
+    Bytes::from(bytes)
+}
+
+/// Decodes a value of [`encode`]. The error says that the version is unknown or the bytes are damaged.
+pub(crate) fn decode<T: for<'a> Deserialize<'a>>(what: &str, bytes: &[u8]) -> std::io::Result<T> {
+    // Later releases may add something behind the value.
+    decode_more::<T, ()>(what, bytes).map(|(value, _)| value)
+}
+
+/// Decodes a pair. Older releases send only its first half.
+pub(crate) fn decode_more<T, M>(what: &str, bytes: &[u8]) -> std::io::Result<(T, Option<M>)>
+where
+    T: for<'a> Deserialize<'a>,
+    M: for<'a> Deserialize<'a>,
+{
+    let bad = |reason: String| invalid(what, &reason);
+    let wrong = |error: postcard::Error| bad(error.to_string());
+    match bytes.split_first() {
+        Some((&ENCODING, rest)) => {
+            let (value, more) = postcard::take_from_bytes(rest).map_err(wrong)?;
+            let more = (!more.is_empty()).then(|| postcard::from_bytes(more)).transpose().map_err(wrong)?;
+            Ok((value, more))
+        }
+        Some((version, _)) => Err(bad(format!("unknown encoding version {version}"))),
+        None => Err(bad("empty".to_owned())),
+    }
+}
+
+pub(crate) fn invalid(what: &str, reason: &str) -> std::io::Error {
+    std::io::Error::new(std::io::ErrorKind::InvalidData, format!("{what}: {reason}"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn messages_can_be_read_by_older_and_newer_releases() {
+        let whole = encode(&("append", Some(7_u64)));
+        assert_eq!(decode::<String>("message", &whole).unwrap(), "append");
+        assert_eq!(decode_more("message", &whole).unwrap(), ("append".to_owned(), Some(Some(7_u64))));
+        assert_eq!(
+            decode_more::<String, Option<u64>>("message", &encode(&"append")).unwrap(),
+            ("append".to_owned(), None)
+        );
+    }
+}
