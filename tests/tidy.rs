@@ -73,7 +73,7 @@ const IMPORTS: &[(&str, &[&str])] = &[
     ("import", &["backup", "client", "status", "types", "xquery", "xdm"]),
     ("bucket", &[]),
     ("drills", &["client", "status", "types"]),
-    ("http", &["access", "proto", "status", "types", "xdm", "xquery"]),
+    ("http", &["access", "memory", "proto", "status", "types", "xdm", "xquery"]),
     ("server", &["allocator", "http", "node", "process", "proto", "types", "usage"]),
     ("status", &["proto", "types"]),
     ("local", &["client", "status"]),
@@ -133,11 +133,6 @@ const NATURAL_CIRCLES: &[(&str, &[&str], &str)] = &[
         "dataplane/xquery",
         &["compile", "eval", "functions", "xslt"],
         "built-in functions call the evaluator, which calls them by the table that the compiler reads",
-    ),
-    (
-        "raft",
-        &["machine", "type_config"],
-        "openraft's type configuration names the state machine, which is written in terms of the configuration",
     ),
     ("raft", &["groups", "heartbeat"], "the groups of a node start the thread that sends their heartbeats"),
 ];
@@ -271,7 +266,35 @@ fn every_integration_test_file_is_part_of_its_binary() {
     }
 }
 
-/// `alone()` cannot exclude tests in other processes, so nextest has to be told.
+/// Features that are tested alone fail together.
+#[test]
+fn every_command_occurs_in_the_simulation_or_the_query_model() {
+    /// Only a document of 64 MiB causes it, which tests/cluster/tests/large_documents.rs stores.
+    const EXCEPTION: &str = "ShardCommand::Upload";
+    let read = |file: &str| fs::read_to_string(root().join(file)).unwrap();
+    let mut commands = BTreeSet::new();
+    for (name, file) in [
+        ("ShardCommand", "dataplane/shard/src/command.rs"),
+        ("ContainerChange", "proto/types/src/control_request.rs"),
+        ("ControlRequest", "proto/types/src/control_request.rs"),
+    ] {
+        let source = read(file);
+        let body = source.split_once(&format!("pub enum {name} {{\n")).unwrap().1.split_once("\n}").unwrap().0;
+        let variants =
+            body.lines().filter_map(|line| line.strip_prefix("    ")?.split(|c: char| !c.is_alphabetic()).next());
+        commands.extend(variants.filter(|variant| !variant.is_empty()).map(|variant| format!("{name}::{variant}")));
+    }
+    let mut listed = BTreeSet::from([EXCEPTION.to_owned()]);
+    for line in read("tests/sim/operations.txt").lines().filter(|line| !line.starts_with('#')) {
+        let (command, rest) = line.split_once(' ').unwrap();
+        let (file, text) = rest.trim_start().split_once(' ').unwrap();
+        assert!(file.starts_with("tests/sim/") || file.contains("/query_model/"), "{line}");
+        assert!(read(file).contains(text.trim()), "{line}");
+        listed.insert(command.to_owned());
+    }
+    assert_eq!(commands, listed, "add the command to the random tests, and then to tests/sim/operations.txt");
+}
+
 #[test]
 fn every_test_that_is_left_to_ci_exists() {
     let sources: Vec<String> = files(".rs").iter().map(|path| fs::read_to_string(path).unwrap()).collect();
@@ -282,6 +305,7 @@ fn every_test_that_is_left_to_ci_exists() {
     }
 }
 
+/// `alone()` cannot exclude tests in other processes, so nextest has to be told.
 #[test]
 fn nextest_isolates_the_cluster_tests_that_must_run_alone() {
     let calls_alone = |path: &&PathBuf| {

@@ -4,8 +4,8 @@ use crate::{Client, ClientError};
 use phoenixmldb_proto::v1::deletion_service_client::DeletionServiceClient;
 use phoenixmldb_proto::v1::purge_history_request::Documents;
 use phoenixmldb_proto::v1::{
-    DeletedContainer, ListDeletedContainersRequest, PurgeContainerRequest, PurgeHistoryRequest,
-    UndeleteContainerRequest,
+    DeletedContainer, GetDeletedContainerSizeRequest, GetDeletedContainerSizeResponse, ListDeletedContainersRequest,
+    PurgeContainerRequest, PurgeDeletedContainerRequest, PurgeHistoryRequest, UndeleteContainerRequest,
 };
 
 impl Client {
@@ -34,6 +34,26 @@ impl Client {
         self.run(None, |channel| {
             let request = self.request(PurgeContainerRequest { name: name.to_owned() });
             async move { Ok(DeletionServiceClient::new(channel).purge_container(request).await?.into_inner().purged) }
+        })
+        .await
+    }
+
+    /// Erases the deleted container with this ID for good, and returns whether it was still retained. Requires release 0.6.0.
+    pub async fn purge_deleted_container(&self, id: u64) -> Result<bool, ClientError> {
+        self.run(None, |channel| {
+            let request = self.request(PurgeDeletedContainerRequest { id });
+            async move {
+                Ok(DeletionServiceClient::new(channel).purge_deleted_container(request).await?.into_inner().purged > 0)
+            }
+        })
+        .await
+    }
+
+    /// Counts the documents of the deleted container with this ID. Requires release 0.6.0.
+    pub async fn deleted_container_size(&self, id: u64) -> Result<GetDeletedContainerSizeResponse, ClientError> {
+        self.run(None, |channel| {
+            let request = self.request(GetDeletedContainerSizeRequest { id });
+            async move { Ok(DeletionServiceClient::new(channel).get_deleted_container_size(request).await?.into_inner()) }
         })
         .await
     }

@@ -1,6 +1,6 @@
 //! The rules of a container in the JSON form that the HTTP API and the CLI share.
 
-use crate::v1::{ContainerRules, ValidationMode};
+use crate::v1::{ContainerRules, IgnoredChecks, ValidationMode};
 use phoenixmldb_types::ValidationMode as Mode;
 use serde_json::{Value, json};
 
@@ -11,6 +11,14 @@ impl From<Option<Mode>> for ValidationMode {
             Some(Mode::Strict) => Self::Strict,
             Some(Mode::Warn) => Self::Warn,
         }
+    }
+}
+
+impl IgnoredChecks {
+    /// The form in which a response has the list.
+    #[must_use]
+    pub fn unless_empty(names: Vec<String>) -> Option<Self> {
+        (!names.is_empty()).then_some(Self { names })
     }
 }
 
@@ -32,6 +40,7 @@ impl ContainerRules {
             ("jsonSchema", json!(self.json_schema)),
             ("schematron", json!(self.schematron)),
             ("schematronPhase", json!(self.schematron_phase)),
+            ("ignoredChecks", json!(self.ignored_checks.as_ref().map(|checks| &checks.names))),
             ("validationMode", json!(self.mode())),
             ("schemaDigest", json!(Some(&self.schema_digest).filter(|digest| !digest.is_empty()))),
             ("namespaces", json!(Some(&self.namespaces).filter(|all| !all.is_empty()))),

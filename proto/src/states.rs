@@ -110,6 +110,7 @@ spelled! {
         Copies = "copies",
         Index = "index",
         Split = "split",
+        Erase = "erase",
     }
 }
 

@@ -7,6 +7,7 @@ use crate::limits::{
 use std::fs::read_to_string;
 use std::path::Path;
 use std::sync::LazyLock;
+use std::sync::atomic::{AtomicU64, Ordering};
 
 /// The size and free space of a file system, in bytes.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -50,17 +51,26 @@ pub fn memory_share(divisor: u64, bytes_max: u64) -> u64 {
     memory_bytes().map_or(bytes_max, |bytes| bytes_max.min(bytes / divisor))
 }
 
-/// The memory of the machine, or the limit of the process's cgroup if that is lower. It is read once. `None` if the
-/// system does not report it.
+/// 0 if the system does not report it.
+static MEMORY_BYTES: LazyLock<AtomicU64> = LazyLock::new(|| AtomicU64::new(read_memory_bytes().unwrap_or(0)));
+
+fn read_memory_bytes() -> Option<u64> {
+    let machine = read_to_string("/proc/meminfo").ok().and_then(|text| total_bytes(&text));
+    let cgroups = read_to_string("/proc/self/cgroup").ok();
+    let cgroup = cgroups.and_then(|text| cgroup_bytes(Path::new("/sys/fs/cgroup"), &text));
+    machine.into_iter().chain(cgroup).min()
+}
+
+/// The memory of the machine, or the limit of the process's cgroup if that is lower. `None` if the system does not
+/// report it.
 #[must_use]
 pub fn memory_bytes() -> Option<u64> {
-    static BYTES: LazyLock<Option<u64>> = LazyLock::new(|| {
-        let machine = read_to_string("/proc/meminfo").ok().and_then(|text| total_bytes(&text));
-        let cgroups = read_to_string("/proc/self/cgroup").ok();
-        let cgroup = cgroups.and_then(|text| cgroup_bytes(Path::new("/sys/fs/cgroup"), &text));
-        machine.into_iter().chain(cgroup).min()
-    });
-    *BYTES
+    Some(MEMORY_BYTES.load(Ordering::Relaxed)).filter(|bytes| *bytes > 0)
+}
+
+/// Reads the limit again, which changes when a container is resized.
+pub fn refresh_memory_bytes() {
+    read_memory_bytes().inspect(|bytes| MEMORY_BYTES.store(*bytes, Ordering::Relaxed));
 }
 
 /// The resident memory of this process without mapped files, which the kernel can drop. `None` if the system does not
@@ -77,14 +87,18 @@ pub fn anonymous_bytes() -> Option<u64> {
 fn cgroup_bytes(mount: &Path, cgroups: &str) -> Option<u64> {
     let limit = |line: &str| {
         let (controllers, path) = line.split_once(':')?.1.split_once(':')?;
-        let (hierarchy, file) = match controllers {
-            "" => (mount.to_owned(), "memory.max"),
-            _ if controllers.split(',').any(|name| name == "memory") => (mount.join("memory"), "memory.limit_in_bytes"),
+        let (hierarchy, files): (_, &[&str]) = match controllers {
+            // Above `memory.high`, the kernel throttles the process almost to a halt.
+            "" => (mount.to_owned(), &["memory.max", "memory.high"]),
+            _ if controllers.split(',').any(|name| name == "memory") => {
+                (mount.join("memory"), &["memory.limit_in_bytes"])
+            }
             _ => return None,
         };
         // A container may see only its own cgroup, mounted as the root, so missing directories are skipped.
-        let read = |cgroup: &Path| read_to_string(hierarchy.join(cgroup).join(file)).ok()?.trim().parse::<u64>().ok();
-        Path::new(path.trim_start_matches('/')).ancestors().filter_map(read).min()
+        let read = |file: std::path::PathBuf| read_to_string(file).ok()?.trim().parse::<u64>().ok();
+        let cgroups = Path::new(path.trim_start_matches('/')).ancestors().map(|cgroup| hierarchy.join(cgroup));
+        cgroups.flat_map(|cgroup| files.iter().map(move |file| cgroup.join(file))).filter_map(read).min()
     };
     cgroups.lines().filter_map(limit).min()
 }

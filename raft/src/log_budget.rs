@@ -66,6 +66,11 @@ impl Groups {
         }
         self.engine().reclaim(total_bytes);
     }
+
+    /// Removes the purged entries of all logs from their files, and blocks until that is done.
+    pub fn erase_purged_entries(&self) -> std::io::Result<()> {
+        self.engine().erase_purged()
+    }
 }
 
 impl RaftGroup {
@@ -74,6 +79,14 @@ impl RaftGroup {
         if self.log().bytes() >= LOG_TRIMMED_BYTES_MIN {
             self.log().request_trim(0);
         }
+    }
+
+    /// Marks all committed entries for purging, however few they are. Returns the index of the last.
+    pub fn release_committed(&self) -> u64 {
+        let status = self.status();
+        let last = status.committed.max(status.applied);
+        self.log().request_trim_upto(last);
+        last
     }
 
     /// Purges the marked entries. Those that another member still needs are retained, unless purging `is_urgent`.

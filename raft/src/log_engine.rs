@@ -123,6 +123,10 @@ pub trait LogEngine: Send + Sync + 'static {
     /// Returns the space of purged entries to the file system in the background, if that is worthwhile. `live_bytes` is
     /// the size of the entries that remain in all logs.
     fn reclaim(&self, _live_bytes: u64) {}
+    /// Removes all purged entries from the files, however little space they take, and blocks until that is done.
+    fn erase_purged(&self) -> io::Result<()> {
+        Ok(())
+    }
     /// Queues an operation; those of one group happen in order.
     fn submit(&self, group: GroupId, op: LogOp, done: Done);
     /// Queues operations in their order. Engines that can should write them together.

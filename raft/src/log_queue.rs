@@ -114,6 +114,10 @@ impl LogEngine for LogQueue {
         self.0.engine.reclaim(live_bytes);
     }
 
+    fn erase_purged(&self) -> io::Result<()> {
+        self.0.engine.erase_purged()
+    }
+
     fn spool_folder(&self) -> Option<PathBuf> {
         self.0.engine.spool_folder()
     }

@@ -233,6 +233,12 @@ impl LogStore {
         shared.trim_upto = shared.trim_upto.max(shared.log_size.shrinks_at(bytes));
     }
 
+    /// Marks the entries up to an index for purging.
+    pub(crate) fn request_trim_upto(&self, index: u64) {
+        let mut shared = self.shared.lock();
+        shared.trim_upto = shared.trim_upto.max(index);
+    }
+
     /// The last index that is marked for purging; `None` if all such entries are purged.
     pub(crate) fn pending_trim(&self) -> Option<u64> {
         let shared = self.shared.lock();

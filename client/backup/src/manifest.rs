@@ -118,6 +118,8 @@ pub struct SavedRules {
     pub schematron: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub schematron_phase: Option<String>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub ignored_checks: Vec<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub validation_mode: Option<ValidationMode>,
     #[serde(skip_serializing_if = "Option::is_none")]

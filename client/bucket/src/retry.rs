@@ -22,6 +22,14 @@ const TRANSIENT_CODES: [&str; 7] = [
     "ConditionalRequestConflict",
 ];
 
+/// Whether an error says nothing about the request. Some servers answer a header that they do not know with status 500, so
+/// that alone is not enough.
+pub(crate) fn is_overload(error: &object_store::Error) -> bool {
+    let status = cause::<RetryError>(error).and_then(RetryError::status);
+    let has_code = || TRANSIENT_CODES.iter().any(|code| reason(error).contains(code));
+    is_transient(error) && (status != Some(StatusCode::INTERNAL_SERVER_ERROR) || has_code())
+}
+
 fn is_transient(error: &object_store::Error) -> bool {
     if let Some(error) = cause::<HttpError>(error) {
         return error.kind() != HttpErrorKind::InvalidRequest;

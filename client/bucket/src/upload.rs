@@ -4,7 +4,7 @@ use crate::bucket::{Bucket, path};
 use crate::error::{BucketError, demands_checksum};
 use crate::limits::{ABORT_S_MAX, EQUAL_PARTS, PART_BYTES_MIN, PARTS_MAX, PARTS_PER_DOUBLING, UPLOADING_BYTES_MAX};
 use crate::read_back::{Comparison, Extent, Fingerprint};
-use crate::retry::retried;
+use crate::retry::{is_overload, retried};
 use crate::transport::Connector;
 use bytes::Bytes;
 use object_store::aws::Checksum;
@@ -172,7 +172,7 @@ impl Upload {
                 Ok(Comparison::Equal) => return Ok(Publication::Verified),
                 Ok(Comparison::Different) if !may_replace => return Ok(Publication::Exists),
                 // Servers without conditional writes reject them in many ways, and there is nothing to replace.
-                Ok(Comparison::Missing) if is_conditional => is_conditional = false,
+                Ok(Comparison::Missing) if is_conditional && !is_overload(&error) => is_conditional = false,
                 Ok(Comparison::Different | Comparison::Missing) => return Err(failure),
                 Ok(Comparison::Denied(denial))
                     if self.multipart.is_none() && self.bucket.is_listed_with(&self.key, &content) =>

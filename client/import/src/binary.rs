@@ -19,6 +19,12 @@ pub fn by_extension(name: &str) -> Option<&'static str> {
     if ends_in(name, &XQUERY) { Some("application/xquery") } else { mime_guess::from_path(Path::new(name)).first_raw() }
 }
 
+/// Whether a name is that of a schema that is neither XML nor JSON.
+#[must_use]
+pub fn is_plain_schema(name: &str) -> bool {
+    ends_in(name, &["dtd", "ent", "mod", "rnc"])
+}
+
 /// Whether a file must keep its bytes even if it is well-formed.
 pub(crate) fn is_verbatim_text(name: &str) -> bool {
     ends_in(name, &TEXTS) || ends_in(name, &XQUERY)

@@ -7,6 +7,7 @@ use phoenixmldb_backup::job::{
     Batch, BatchReader, BatchResponse, Calls, Cause, JobError, Observer, READS_MAX, RESPONSE_BYTES_MAX, check_clocks,
     patient, rules,
 };
+use phoenixmldb_backup::take::note_other_holder;
 use phoenixmldb_client::documents::{ListOptions, ReadOptions};
 use phoenixmldb_client::v1::{Consistency, ContainerInfo, DocumentInfo, GetDocumentResponse, ReadInfo};
 use phoenixmldb_client::{Client, ClientError, Code};
@@ -49,7 +50,11 @@ impl Export {
         let client = patient(client).await?;
         check_clocks(&client, self.at).await?;
         let container = described(&client, &self.container).await?;
-        check_readable(&client, &container, self.consistency, self.at).await?;
+        let reader = client.for_container_id(container.id);
+        check_readable(&reader, &container, self.consistency, self.at).await?;
+        if let Some(at) = self.at {
+            note_other_holder(observer, &client, &container.name, at).await;
+        }
         let rules = rules::saved(observer, &client, &container, false).await?;
         let mut settings = Settings::of(container);
         settings.rules = rules;
@@ -65,7 +70,7 @@ impl Export {
         };
         let (fetched, to_write) = mpsc::channel(1);
         let writer = tokio::task::spawn_blocking(move || write_all(folder, to_write));
-        let read = fetch_all(&client, &self.container, options, fetched).await;
+        let read = fetch_all(&reader, &self.container, options, fetched).await;
         let written = writer.await.map_err(|error| JobError::io(&std::io::Error::other(error)))?;
         let Done { folder, documents, bytes, mut refused } = written?;
         let read = read?;

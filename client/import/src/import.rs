@@ -3,7 +3,7 @@
 use crate::csv::CsvImport;
 use crate::csv::options::CsvOptions;
 use crate::documents::Source;
-use crate::dtd_defaults::DtdDefaults;
+use crate::dtd_defaults::{DtdDefaults, NamedCatalog};
 use crate::listing::{Listing, Looking, Refusal, has_rows};
 use crate::naming::Naming;
 use crate::numbering::Numbering;
@@ -39,6 +39,8 @@ pub struct ImportOptions {
     pub xinclude: bool,
     /// Apply an external DTD even if the document can be parsed without it.
     pub dtd_defaults: bool,
+    /// Locates DTDs, before any catalog among the files.
+    pub catalog: Option<NamedCatalog>,
     /// Convert invalid names to the closest valid ones.
     pub rename: bool,
     /// Skip documents that already exist.
@@ -89,7 +91,7 @@ impl Import {
             counter: &counter,
         };
         let listing = Listing::of(&options.paths, looking).map_err(|why| JobError::new(Cause::Failed, why))?;
-        let dtd_defaults = Arc::new(DtdDefaults::new(options.dtd_defaults));
+        let dtd_defaults = Arc::new(DtdDefaults::new(options.dtd_defaults).with_catalog(options.catalog.clone()));
         Ok(Self { options, naming, counter, listing, dtd_defaults })
     }
 

@@ -14,7 +14,7 @@
 //! | `clashes` | finds files that would become the same document |
 //! | `content` | what a file holds, by its first bytes |
 //! | `place`, `archive` | files on disk, on standard input, and in zip and tar archives |
-//! | `neighbors`, `dtd_defaults`, `root` | the DTDs, entities and inclusions that documents refer to |
+//! | `neighbors`, `dtd_defaults`, `published_catalogs`, `root` | the DTDs, entities and inclusions that documents refer to |
 //! | `members` | decompresses gzip, bzip2 and zstd |
 //! | `lines`, `split`, `utf8` | files with many documents |
 //! | `csv` | files with a document in each row |
@@ -48,6 +48,7 @@ mod naming;
 mod neighbors;
 mod numbering;
 mod place;
+mod published_catalogs;
 mod root;
 mod settings;
 mod split;
@@ -58,13 +59,13 @@ mod utf8;
 #[cfg(test)]
 mod listing_test;
 
-pub use binary::by_extension;
+pub use binary::{by_extension, is_plain_schema};
 pub use content::has_values;
 pub use csv::dates::DateFormat;
 pub use csv::numbers::Decimal;
 pub use csv::options::{CsvOptions, Quote};
 pub use documents::Source;
-pub use dtd_defaults::DtdDefaults;
+pub use dtd_defaults::{DtdDefaults, NamedCatalog};
 pub use export::{Export, Exported};
 pub use files::{from_json, replace, replace_unsynced, sync_tree};
 pub use import::{Import, ImportOptions, ImportProgress, Imported, shortened};

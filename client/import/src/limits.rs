@@ -68,3 +68,9 @@ pub const COMPARED_DTD_BYTES_MAX: usize = 256 << 20;
 
 /// Calls in flight at once: enough to keep every shard of a small cluster busy.
 pub const CALLS_MAX: usize = 32;
+
+/// Deepest directory below the imported one in which catalogs are searched for, in levels: DITA's is in `plugins/NAME/`.
+pub(crate) const CATALOG_SEARCH_DEPTH_MAX: usize = 4;
+
+/// Most directory entries that this search reads. A single file may be imported from a home directory.
+pub(crate) const CATALOG_SEARCH_ENTRIES_MAX: usize = 20_000;

@@ -4,7 +4,8 @@
 use crate::dtd_defaults::DtdDefaults;
 use crate::limits::{REFERENCE_BYTES, REFERENCED_BYTES_MAX};
 use crate::place::{Counter, Place};
-use crate::root::Root;
+use crate::published_catalogs;
+use crate::root::{Known, Root, uri_of};
 use phoenixmldb_types::escapes::unescaped;
 use phoenixmldb_xdm::catalog::Identifier;
 use phoenixmldb_xdm::error::fail;
@@ -13,7 +14,8 @@ use phoenixmldb_xdm::input::decode_text;
 use phoenixmldb_xdm::json::is_json;
 use phoenixmldb_xdm::parse::{DtdFiles, parse_with_files};
 use phoenixmldb_xdm::reference::{is_absolute, join};
-use phoenixmldb_xdm::serialize::xml::{document_to_xml, to_xml};
+use phoenixmldb_xdm::self_contained::self_contained;
+use phoenixmldb_xdm::serialize::xml::to_xml;
 use phoenixmldb_xdm::xinclude::{self, INVALID, Resources, UNAVAILABLE};
 use phoenixmldb_xdm::{
     EventSink, Node, ParseError, ParseOptions, QName, QueryBudget, SinkError, TreeBuilder, parse_into, parse_xml,
@@ -22,6 +24,9 @@ use std::cell::{Cell, RefCell};
 use std::io::{BufRead, ErrorKind, Read};
 use std::path::Path;
 use std::sync::Arc;
+
+/// What the URIs of the catalog that the user has named, and of the files below its directory, begin with.
+const NAMED_CATALOG: &str = "catalog:///";
 
 /// The files around a document.
 #[derive(Clone, Default)]
@@ -118,6 +123,10 @@ impl<'a> Reader<'a> {
     fn place(&self, uri: &str) -> Result<Place, Unread> {
         const MISSING: Unread = Unread::Absent("there is no such file among the imported ones");
         let refused = |reason: &str| Err(Unread::Refused(reason.to_owned()));
+        let (root, uri) = match self.dtd_defaults.catalog.as_ref().zip(uri.strip_prefix(NAMED_CATALOG)) {
+            Some((catalog, rest)) => (&catalog.root, rest),
+            None => (self.root, uri),
+        };
         if is_absolute(uri) {
             return Err(Unread::Absent("URLs and absolute paths are not read; use a relative path"));
         }
@@ -130,7 +139,7 @@ impl<'a> Reader<'a> {
         if path.split('/').any(|part| part.starts_with('.')) {
             return refused("hidden files and directories are not read; rename it");
         }
-        match self.root {
+        match root {
             Root::Nothing => Err(MISSING),
             Root::Archive(archive, numbers) => {
                 numbers.get(&path).map(|number| Place::Archive(archive.clone(), *number)).ok_or(MISSING)
@@ -194,7 +203,7 @@ impl<'a> Reader<'a> {
 
     /// Where the catalogs around the document at `uri` place a file that is not at its system identifier.
     fn locate(&self, wanted: Identifier<'_>, uri: &str) -> Option<String> {
-        if matches!(self.root, Root::Nothing)
+        if matches!(self.root, Root::Nothing) && self.dtd_defaults.catalog.is_none()
             || self.refusal.borrow().is_some()
             || self.place(&join(uri, wanted.uri)).is_ok()
         {
@@ -202,8 +211,20 @@ impl<'a> Reader<'a> {
         }
         // A separate reader, because a document that has needed only catalogs is stored unchanged.
         let reader = Self::new(self.root, self.dtd_defaults);
-        let found = self.dtd_defaults.catalogs.with(self.root, |catalogs| {
-            (catalogs.resolve(wanted, &[uri], &mut |file| reader.read(file).ok()), reader.bytes.get())
+        let found = self.dtd_defaults.catalogs.with(self.root, |Known { catalogs, published }| {
+            let read = &mut |file: &str| reader.read(file).ok();
+            let named = Vec::from_iter(self.dtd_defaults.catalog.iter().map(|it| format!("{NAMED_CATALOG}{}", it.uri)));
+            let mut found = catalogs.resolve_in(wanted, &named, read);
+            if found == Ok(None) {
+                found = catalogs.resolve(wanted, &[uri], read);
+            }
+            if found == Ok(None) {
+                // The user has not chosen these, so a faulty one is passed over.
+                let published = published.get_or_insert_with(|| published_catalogs::find(self.root));
+                let mut lookups = published.chunks(1).map(|catalog| catalogs.resolve_in(wanted, catalog, read));
+                found = Ok(lookups.find_map(|lookup| lookup.ok().flatten()));
+            }
+            (found, reader.bytes.get())
         });
         match found {
             Ok(Some(copy)) if is_absolute(&copy) => return Some(copy),
@@ -302,7 +323,7 @@ impl Neighbors {
     /// The files around the one at `path` below a root.
     #[must_use]
     pub(crate) fn new(root: Root, path: &str) -> Self {
-        Self { root, uri: path.replace('%', "%25").replace(':', "%3A"), ..Self::default() }
+        Self { root, uri: uri_of(path), ..Self::default() }
     }
 
     /// For a file given directly on the command line: the files in its directory and subdirectories.
@@ -335,9 +356,7 @@ impl Neighbors {
             let expanded = xinclude::expand(&root, &self.uri, &reader, &QueryBudget::default());
             root = Node::root_of(&expanded.map_err(|error| error.message)?);
         }
-        // The internal subset may use parameter entities that only another file declares.
-        let text = document_to_xml(&root);
-        Ok(if check(text.as_bytes()).is_ok() { text } else { to_xml(&root) }.into_bytes())
+        Ok(self_contained(&root))
     }
 }
 

@@ -28,10 +28,23 @@ impl Root {
     }
 }
 
+/// The URI of a file, relative to its root.
+pub(crate) fn uri_of(path: &str) -> String {
+    path.replace('%', "%25").replace(':', "%3A")
+}
+
+/// What is known about the catalogs of a root.
+#[derive(Default)]
+pub(crate) struct Known {
+    pub(crate) catalogs: Catalogs,
+    /// The URIs of those with other names, once they have been searched for.
+    pub(crate) published: Option<Vec<String>>,
+}
+
 #[derive(Default)]
 struct Cached {
     root: Root,
-    catalogs: Catalogs,
+    known: Known,
     bytes: usize,
 }
 
@@ -41,12 +54,12 @@ pub(crate) struct CatalogCache(Mutex<Cached>);
 
 impl CatalogCache {
     /// `lookup` also returns the number of bytes that it has read.
-    pub(crate) fn with<T>(&self, root: &Root, lookup: impl FnOnce(&mut Catalogs) -> (T, usize)) -> T {
+    pub(crate) fn with<T>(&self, root: &Root, lookup: impl FnOnce(&mut Known) -> (T, usize)) -> T {
         let mut cached = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         if !cached.root.is(root) || cached.bytes > CACHED_CATALOG_BYTES_MAX {
             *cached = Cached { root: root.clone(), ..Cached::default() };
         }
-        let (found, bytes) = lookup(&mut cached.catalogs);
+        let (found, bytes) = lookup(&mut cached.known);
         cached.bytes += bytes;
         found
     }

@@ -141,7 +141,9 @@ pub const CALLS: &[(&str, &[(&str, Need)])] = &[
             ("ListDeletedContainers", Need::Login),
             // Under another name, other users could read it.
             ("UndeleteContainer", container(&[Get, Put, Delete, Query, Container])),
+            ("GetDeletedContainerSize", container(&[Container])),
             ("PurgeContainer", container(&[Container])),
+            ("PurgeDeletedContainer", container(&[Container])),
             // It overrides the container's history.
             ("PurgeHistory", container(&[Delete, Container])),
         ],

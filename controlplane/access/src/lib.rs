@@ -13,6 +13,7 @@
 //! | [`rights`] | what all grants of a caller together allow |
 //! | [`caller`] | who calls, with which rights |
 //! | [`calls`] | one row for each call and each page: what it needs |
+//! | [`holders`] | who may undelete a container |
 //! | [`endpoint`] | who may call an endpoint, and with which rights it runs |
 //! | [`names`] | which names users and roles may have |
 //! | [`password`] | hashes of new passwords |
@@ -30,6 +31,7 @@ pub mod calls;
 pub mod endpoint;
 pub mod error;
 pub mod grant;
+pub mod holders;
 pub mod names;
 pub mod password;
 pub mod permission;

@@ -45,7 +45,13 @@ pub(crate) fn operations(known: &Operations<'_>) -> Vec<OperationView> {
         true => with_steps(operation, steps),
         false => OperationView { state: OperationStatus::Waiting.to_string(), ..operation },
     });
-    removed.chain(maintained).chain(view.rebalance()).chain(view.copies()).chain(indexes).collect()
+    removed
+        .chain(maintained)
+        .chain(view.rebalance())
+        .chain(view.copies())
+        .chain(indexes)
+        .chain(view.erasure())
+        .collect()
 }
 
 pub(crate) fn count(number: usize) -> u32 {
@@ -106,6 +112,31 @@ impl View<'_> {
 
     fn waiting(group: GroupId, from: &str, waits_for: String) -> OperationStep {
         OperationStep { group: subject(group), from: from.to_owned(), waits_for, ..OperationStep::default() }
+    }
+
+    /// Purged data is still in the files of some replicas. A replica whose node has not reported counts as one of them.
+    fn erasure(&self) -> Option<OperationView> {
+        let Operations { state, heartbeats, now, .. } = self.known;
+        let mut operation = OperationView::default();
+        let mut steps = Vec::new();
+        for group in self.placed.iter().map(|one| one.group) {
+            let copies = state.shards.copies(group);
+            let report = |copy: &Replica| heartbeats.get(&copy.node)?.groups.get(&group.0);
+            let requested = copies.iter().filter_map(report).map(|report| report.erasure_requested).max();
+            let Some(requested) = requested.filter(|requested| *requested > 0) else { continue };
+            // The leader keeps its log for a replica that is down, so all replicas wait for it.
+            let absent = copies.iter().find(|copy| heartbeats.current(&copy.node, *now).is_none());
+            let waits_for = absent.map(|copy| format!("{} is not running; start or remove it", copy.node));
+            let pending = copies.iter().filter(|copy| report(copy).is_none_or(|report| report.erased < requested));
+            let before = steps.len();
+            steps.extend(
+                pending.map(|copy| Self::waiting(group, copy.node.as_str(), waits_for.clone().unwrap_or_default())),
+            );
+            operation.all += count(copies.len());
+            operation.done += count(copies.len() - (steps.len() - before));
+        }
+        let kind = OperationKind::Erase.to_string();
+        (!steps.is_empty()).then(|| with_steps(OperationView { id: kind.clone(), kind, ..operation }, steps))
     }
 
     /// A node is being removed, or the copies of its lost disk are made again.

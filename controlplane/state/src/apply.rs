@@ -100,6 +100,7 @@ fn change(state: &mut ClusterState, command: &Command) -> Result<Outcome, Refusa
                 original_name: None,
                 restored_at: None,
                 name_vacated_at: None,
+                name_held_during: None,
                 retention: Default::default(),
                 rules: Default::default(),
             };

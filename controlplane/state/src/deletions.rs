@@ -11,7 +11,8 @@ use crate::node_state::Level;
 use crate::outcome::Outcome;
 use crate::refusal::Refusal;
 use crate::renames;
-use phoenixmldb_types::{ContainerId, ContainerName, DeletedContainer, Timestamp};
+use phoenixmldb_access::holders;
+use phoenixmldb_types::{ContainerId, ContainerName, DeletedContainer, MapContainer, Timestamp};
 
 /// Returns the number of the container, if there was one.
 pub(crate) fn delete(
@@ -32,7 +33,14 @@ pub(crate) fn delete(
         make_room(state, now_ms);
         let map_version = state.version;
         state.deleted.revision = map_version;
-        state.deleted.containers.push(DeletedContainer { container, deleted_at, deleted_ms: now_ms, map_version });
+        let holders = holders::of_name(&state.access, name.as_str());
+        state.deleted.containers.push(DeletedContainer {
+            container,
+            deleted_at,
+            deleted_ms: now_ms,
+            map_version,
+            holders,
+        });
     }
     Some(id)
 }
@@ -62,7 +70,7 @@ pub(crate) fn undelete(
         return Err(Refusal::TooMany { what: "containers".to_owned(), max: CONTAINERS_MAX });
     }
     let at = state.deleted.containers.iter().position(|deleted| deleted.container.id == id);
-    let DeletedContainer { container, .. } =
+    let DeletedContainer { container, deleted_at, .. } =
         state.deleted.containers.remove(at.ok_or_else(|| Refusal::ContainerNotFound(name.to_string()))?);
     // The repair after a loss of data skips deleted containers.
     if let Some(loss) = state.shards.losses.last_mut() {
@@ -70,7 +78,11 @@ pub(crate) fn undelete(
     }
     let renamed = if container.name == *name { String::new() } else { format!(" as {name}") };
     let text = format!("container {} undeleted{renamed}", container.name);
-    renames::list_as(state, container, name);
+    let held = (container.name == *name).then(|| container.name_vacated_at.unwrap_or_default()..deleted_at);
+    let listed = renames::list_as(state, container, name);
+    if listed.name_vacated_at > Some(deleted_at) {
+        state.containers.insert(name.clone(), MapContainer { name_held_during: held, ..listed });
+    }
     state.version += 1;
     state.deleted.revision = state.version;
     state.record(now_ms, Level::Info, "control", &text, "operator");

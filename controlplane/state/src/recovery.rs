@@ -89,6 +89,7 @@ impl Recovery<'_> {
                 original_name: None,
                 restored_at: None,
                 name_vacated_at: None,
+                name_held_during: None,
                 retention: Default::default(),
                 rules: Default::default(),
             };

@@ -39,6 +39,7 @@ pub(crate) fn list_as(state: &mut ClusterState, mut container: MapContainer, nam
     let former = former.and_then(|at| state.former_names.remove(at));
     container.name_vacated_at =
         former.and_then(|former| if former.container == container.id { former.since } else { Some(former.until) });
+    container.name_held_during = None;
     container.original_name = Some(container.placement_name().clone()).filter(|original| original != name);
     container.name = name.clone();
     state.containers.insert(name.clone(), container.clone());

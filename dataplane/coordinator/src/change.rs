@@ -155,6 +155,7 @@ mod tests {
             original_name: Some(name("staging")),
             restored_at: None,
             name_vacated_at: None,
+            name_held_during: None,
             retention: Default::default(),
             rules: Default::default(),
         }]);

@@ -14,7 +14,7 @@ use tokio::time::Instant;
 impl Coordinator {
     /// The timestamp of a read that followers may serve. One that the client has chosen may precede a purge that they lack.
     pub(crate) fn snapshot_of(&self, read: Read) -> Option<Timestamp> {
-        if let (Read::At(at), None) = (read, self.given_timestamp()) { Some(at) } else { None }
+        if let (Read::At(at) | Read::Snapshot(at), None) = (read, self.given_timestamp()) { Some(at) } else { None }
     }
 
     pub(crate) fn follows(&self, shard: ShardId) -> bool {
@@ -74,7 +74,9 @@ impl Coordinator {
                 }
                 prepared.await;
             }
-            ask(self.own_node()?, Read::StaleAt(at), deadline.saturating_duration_since(Instant::now())).await.ok()
+            let answer = ask(self.own_node()?, Read::StaleAt(at), deadline.saturating_duration_since(Instant::now()));
+            // A purge may have been applied in the meantime.
+            answer.await.ok().filter(|_| self.transport().may_read_locally(shard, at))
         });
         tokio::select! {
             biased;

@@ -1,14 +1,14 @@
 //! Caches compiled queries, because applications send the same ones again and again.
 
 use crate::limits::{CACHED_QUERY_BYTES_MAX, COMPILED_BYTES_MIN, COMPILED_PER_TEXT_BYTES, QUERY_CACHE_BYTES};
-use phoenixmldb_protocol::cache::Cache;
+use phoenixmldb_memory::cache::{Cache, Sizing};
 
 /// Compiled forms `T` by query text.
 pub(crate) struct QueryCache<T>(Cache<String, T>);
 
 impl<T: Clone + Send + Sync + 'static> Default for QueryCache<T> {
     fn default() -> Self {
-        Self(Cache::new(QUERY_CACHE_BYTES, COMPILED_BYTES_MIN as u64))
+        Self(Cache::with_sizing("queries", Sizing::ByLimit, QUERY_CACHE_BYTES, COMPILED_BYTES_MIN as u64))
     }
 }
 

@@ -1,6 +1,7 @@
 //! Rejects reads at a timestamp whose answer would differ from what a reader saw at that time.
 
 use crate::coordinator::Coordinator;
+use crate::documents::ReadAnswer;
 use crate::restores;
 use phoenixmldb_protocol::error::{CoordinatorError, utc_text};
 use phoenixmldb_protocol::transport::Read;
@@ -38,7 +39,7 @@ impl Coordinator {
         restores::check_snapshot(container, read)?;
         let at = match (self.given_timestamp(), read) {
             (Some(at), _) => self.check_name_at(container, at).map(|()| at)?,
-            (None, Read::At(at)) => at,
+            (None, Read::At(at) | Read::Snapshot(at)) => at,
             (None, Read::Newest | Read::Stale | Read::StaleAt(_)) => return Ok(()),
         };
         let hash =
@@ -55,17 +56,43 @@ impl Coordinator {
         map.shards.loss_at(read_ts, None).map_or(Ok(()), |loss| Err(incomplete(&map.shards, loss, false)))
     }
 
+    /// Reads one document at a given timestamp. Where the container's name is ambiguous then, the timestamp must begin or end a
+    /// version of this very document, so it cannot have been meant for the other container.
+    pub(crate) async fn read_own_version<F, Fut>(
+        &self,
+        container: &MapContainer,
+        at: Timestamp,
+        read_at: F,
+    ) -> Result<ReadAnswer, CoordinatorError>
+    where
+        F: Fn(Coordinator, Timestamp) -> Fut,
+        Fut: Future<Output = Result<ReadAnswer, CoordinatorError>>,
+    {
+        let Err(ambiguous) = self.check_name_at(container, at) else { return read_at(self.clone(), at).await };
+        let bound = self.clone().meaning_container(Some(container.id));
+        let version = |answer: &ReadAnswer| answer.document.as_ref().map(|(info, _)| info.stored.version);
+        let answer = read_at(bound.clone(), at).await?;
+        let is_own = match version(&answer) {
+            None => false,
+            Some(found) if found == at => true,
+            // Clients revert to a version by reading just before its successor.
+            found => version(&read_at(bound, Timestamp(at.0 + 1)).await?) != found,
+        };
+        if is_own { Ok(answer) } else { Err(ambiguous) }
+    }
+
     /// Error: the container's name belonged to another container at this timestamp, or later.
     pub(crate) fn check_name_at(&self, container: &MapContainer, at: Timestamp) -> Result<(), CoordinatorError> {
-        let vacated = container.name_vacated_at.filter(|vacated| at < *vacated && self.meant_container().is_none());
+        let vacated = container.name_vacated_after(at).filter(|_| self.meant_container().is_none());
         let Some(vacated) = vacated else { return Ok(()) };
         let name = &container.name;
         Err(CoordinatorError::Control {
             code: Code::ContainerNotFound,
             message: format!("until {}, the name {name} belonged to another container", utc_text(vacated.ms())),
             help: format!(
-                "choose a later time, or read that container under its new name; if it was deleted: phoenixmldb-cluster \
-                 container undelete {name} --as NAME"
+                "choose a later time, or a version that `history` lists; to read this container at that time, give it an \
+                 unused name; to read the other one, use its new name, or run: phoenixmldb-cluster container undelete \
+                 {name} --as NAME"
             ),
         })
     }

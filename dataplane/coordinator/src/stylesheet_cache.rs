@@ -1,7 +1,7 @@
 //! The compiled XSLT stylesheets of a node. `query/stylesheets.rs` decides whether a query may use one.
 
 use crate::limits::{STYLESHEET_CACHE_BYTES, STYLESHEET_TYPICAL_BYTES};
-use phoenixmldb_protocol::cache::Cache;
+use phoenixmldb_memory::cache::{Cache, Sizing};
 use std::any::Any;
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -20,7 +20,7 @@ pub(crate) struct StylesheetCache(Cache<String, Entry>);
 
 impl Default for StylesheetCache {
     fn default() -> Self {
-        Self(Cache::new(STYLESHEET_CACHE_BYTES, STYLESHEET_TYPICAL_BYTES))
+        Self(Cache::with_sizing("stylesheets", Sizing::ByUse, STYLESHEET_CACHE_BYTES, STYLESHEET_TYPICAL_BYTES))
     }
 }
 

@@ -377,6 +377,7 @@ fn map() -> ClusterMap {
             original_name: None,
             restored_at: None,
             name_vacated_at: None,
+            name_held_during: None,
             retention: Default::default(),
             rules: Default::default(),
         }],

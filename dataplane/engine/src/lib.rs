@@ -111,7 +111,11 @@ impl RocksEngine {
     /// As [`RocksEngine::open_with`], with the compactions of some families suspended from the start.
     pub fn open_suspending(path: &Path, limits: EngineLimits, suspended: &[Cf]) -> Result<Self, KvError> {
         let EngineLimits { files_open_max, block_cache_bytes, write_buffer_bytes } = limits;
-        let mut options = Options::default();
+        // The manifest quotes the first and last key of each file, and would keep those of deleted files, which may have been
+        // purged. These options have it rewritten instead of extended.
+        let mut options = Options::default()
+            .get_options_from_string("max_manifest_file_size=1;max_manifest_space_amp_pct=0")
+            .expect("RocksDB knows these options");
         options.set_max_open_files(i32::try_from(files_open_max).unwrap_or(i32::MAX));
         options.create_if_missing(true);
         options.create_missing_column_families(true);

@@ -21,6 +21,12 @@ pub trait Reclaim {
     /// Whether a snapshot from before the last deletion is open. Compactions retain what such a snapshot can read.
     fn is_deletion_pinned(&self) -> bool;
 
+    /// A number that grows with every write.
+    fn last_write(&self) -> u64;
+
+    /// Whether a snapshot from before this write is open.
+    fn is_pinned_before(&self, write: u64) -> bool;
+
     /// The approximate space that a range takes in files, including deleted data.
     fn stored_bytes(&self, cf: Cf, keys: &Range<Vec<u8>>) -> u64;
 
@@ -37,9 +43,17 @@ impl Reclaim for RocksEngine {
     }
 
     fn is_deletion_pinned(&self) -> bool {
+        self.is_pinned_before(self.last_deletion())
+    }
+
+    fn last_write(&self) -> u64 {
+        self.db.latest_sequence_number()
+    }
+
+    fn is_pinned_before(&self, write: u64) -> bool {
         let oldest = self.db.property_int_value("rocksdb.oldest-snapshot-sequence").ok().flatten();
         // RocksDB reports 0 if there is no snapshot.
-        oldest.is_some_and(|oldest| (1..self.last_deletion()).contains(&oldest))
+        oldest.is_some_and(|oldest| (1..write).contains(&oldest))
     }
 
     fn stored_bytes(&self, cf: Cf, keys: &Range<Vec<u8>>) -> u64 {

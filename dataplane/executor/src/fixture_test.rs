@@ -131,6 +131,7 @@ impl Replica {
             original_name: None,
             restored_at: None,
             name_vacated_at: None,
+            name_held_during: None,
             retention: Default::default(),
             rules: Default::default(),
         };

@@ -74,6 +74,7 @@ pub use fragment::{Access, AccessObserver, Invocation};
 pub use indexing::{IndexingError, SegmentContents, SegmentSource, SegmentStep, check_columns, postings_of};
 pub use metrics::Counters;
 pub use phantoms::first_phantom;
+pub use replica::erasures::NameScope;
 pub use replica::feed::{FeedReader, FeedWindows, version_of};
 pub use replica::reader::{ReadyReplica, ShardReader, stored};
 pub use replica::repair::StoredVersion;

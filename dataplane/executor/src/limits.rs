@@ -313,3 +313,7 @@ pub const VALIDATED_BYTES_MAX: u64 = 8 << 20;
 
 /// Memory for the known ranges of dead keys, in bytes: tens of thousands of ranges.
 pub const DEAD_RANGES_BYTES: u64 = 4 << 20;
+
+/// Purged documents that a replica remembers, in documents: enough for the single purges during a long transaction. Older
+/// snapshots are checked against the stored tombstones instead.
+pub const REMEMBERED_ERASURES_MAX: usize = 1_024;

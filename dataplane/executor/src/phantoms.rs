@@ -12,8 +12,8 @@ use phoenixmldb_protocol::blocking::run_blocking;
 use phoenixmldb_protocol::transport::{RefreshRequest, TransportError};
 use phoenixmldb_shard::Refusal;
 use phoenixmldb_shard::txn::{ReadSet, lock, validation};
-use phoenixmldb_store::keyspace;
 use phoenixmldb_store::mvcc::{self, Record};
+use phoenixmldb_store::{keyspace, version_gc};
 use phoenixmldb_types::DocumentName;
 use phoenixmldb_types::planted::{self, Bug};
 use std::collections::HashMap;
@@ -24,13 +24,14 @@ struct Selection<'a> {
 }
 
 struct Validator<'a> {
+    reader: &'a ShardReader,
     view: &'a View<'a>,
     selections: Vec<Selection<'a>>,
     read_bytes: u64,
 }
 
 impl<'a> Validator<'a> {
-    fn new(reader: &ShardReader, view: &'a View<'a>, request: RefreshRequest<'a>) -> Result<Self> {
+    fn new(reader: &'a ShardReader, view: &'a View<'a>, request: RefreshRequest<'a>) -> Result<Self> {
         let mut selections = Vec::new();
         for fragment in request.selections.iter().filter(|fragment| fragment.container == reader.container) {
             let plan = plan_of(fragment, reader.replica.coordinator.as_deref())?;
@@ -38,12 +39,16 @@ impl<'a> Validator<'a> {
                 plan.conditions(&fragment.variables, fragment.current).iter().filter_map(ValueCondition::new).collect();
             selections.push(Selection { folder: &fragment.folder, conditions });
         }
-        Ok(Self { view, selections, read_bytes: 0 })
+        Ok(Self { reader, view, selections, read_bytes: 0 })
     }
 
     /// Whether replacing the snapshot's version of a document by `new` may change a result.
     fn matters(&mut self, name: &DocumentName, new: &Record) -> Result<bool> {
         let old = self.view.version(name)?.filter(|_| !planted::on(Bug::SelectionIgnoresOld));
+        // What a purge has erased may have matched.
+        if old.is_none() && self.is_erased(name)? {
+            return Ok(true);
+        }
         let new =
             new.clone().into_put().filter(|info| info.media_type.is_none() && !planted::on(Bug::SelectionIgnoresNew));
         for version in old.into_iter().chain(new.map(|info| DocumentVersion { name: name.clone(), info })) {
@@ -52,6 +57,17 @@ impl<'a> Validator<'a> {
             }
         }
         Ok(false)
+    }
+
+    fn is_erased(&self, name: &DocumentName) -> Result<bool> {
+        if !self.selections.iter().any(|one| name.as_str().starts_with(one.folder))
+            || planted::on(Bug::SelectionIgnoresPurge)
+        {
+            return Ok(false);
+        }
+        let (shard, container) = self.reader.place();
+        let document = keyspace::document(shard, container, name);
+        version_gc::is_erased(&*self.view.snapshot, &document, self.reader.replica.read_ts).map_err(failed)
     }
 
     fn may_match(&mut self, version: &DocumentVersion) -> Result<bool> {

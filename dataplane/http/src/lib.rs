@@ -51,6 +51,7 @@ mod resources;
 mod results;
 mod routes;
 mod services;
+mod session_seal;
 mod sessions;
 mod spool;
 mod variables;

@@ -189,5 +189,8 @@ pub const SESSION_IDLE_MS_MAX: u64 = 30 * 60_000;
 /// Shortest interval between the writes that keep an unchanged session alive, in milliseconds.
 pub const SESSION_RENEWAL_MS_MIN: u64 = 60_000;
 
+/// Most session cookies of one request that are tried. A browser sends one for each matching path and domain.
+pub const SESSION_COOKIES_MAX: usize = 8;
+
 /// Most attempts to save a session that other requests keep changing. A browser sends about six at a time.
 pub const SESSION_SAVES_MAX: usize = 32;

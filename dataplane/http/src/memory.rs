@@ -1,6 +1,7 @@
 //! The memory that the bodies of all requests to a node may hold together.
 
 use crate::limits::{BODY_MEMORY_FACTOR, MEMORY_PER_SHORT_BODY_BYTES, SHORT_BODY_MEMORY_BYTES_MAX};
+use phoenixmldb_memory::holders::{self, Holder};
 use phoenixmldb_proto::problem::Problem;
 use phoenixmldb_types::Code;
 use std::sync::Arc;
@@ -21,9 +22,17 @@ pub(crate) struct Reservation {
     bytes: usize,
 }
 
+impl Holder for MemoryBudget {
+    fn bytes(&self) -> u64 {
+        self.used_bytes.load(Ordering::Relaxed) as u64
+    }
+}
+
 impl MemoryBudget {
     pub(crate) fn new(bytes_max: usize) -> Arc<Self> {
-        Arc::new(Self { bytes_max, used_bytes: AtomicUsize::new(0) })
+        let budget = Arc::new(Self { bytes_max, used_bytes: AtomicUsize::new(0) });
+        holders::register("request_bodies", &budget);
+        budget
     }
 
     pub(crate) fn reservation(self: &Arc<Self>) -> Reservation {

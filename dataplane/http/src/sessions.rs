@@ -1,17 +1,20 @@
 //! The sessions of visitors. Each is a document that expires, so any node can serve the next request.
 
+use crate::endpoints::catalog::Catalog;
 use crate::endpoints::source::is_missing;
-use crate::limits::{SESSION_IDLE_MS_MAX, SESSION_RENEWAL_MS_MIN, SESSION_SAVES_MAX};
+use crate::limits::{SESSION_COOKIES_MAX, SESSION_IDLE_MS_MAX, SESSION_RENEWAL_MS_MIN, SESSION_SAVES_MAX};
 use crate::services::Services;
+use crate::session_seal::{Seal, Unsealed};
 use phoenixmldb_access::hexadecimal;
 use phoenixmldb_proto::problem::Problem;
 use phoenixmldb_proto::v1::{
     ContainerSettings, CreateContainerRequest, DeleteDocumentRequest, GetDocumentRequest, PutDocumentRequest,
-    UpdateContainerRequest,
+    UpdateContainerRequest, WriteId,
 };
-use phoenixmldb_types::{Code, MediaType};
+use phoenixmldb_types::{Code, Feature, MediaType};
 use phoenixmldb_xquery::web::{Request, SessionChange};
 use sha2::{Digest, Sha256};
+use std::sync::Arc;
 
 pub(crate) const SESSIONS_CONTAINER: &str = "xquery-sessions";
 
@@ -25,13 +28,19 @@ struct Saved {
     idle_ms: u64,
 }
 
-pub(crate) struct Session {
-    /// With all permissions: the role of an application has none on the sessions of other visitors.
-    services: Services,
+/// The document of one session.
+#[derive(Clone)]
+struct Slot {
+    /// Its services have all permissions: the role of an application has none on the sessions of other visitors.
+    catalog: Arc<Catalog>,
     application: String,
     id: String,
-    saved: Option<Saved>,
     now_ms: u64,
+}
+
+pub(crate) struct Session {
+    slot: Slot,
+    saved: Option<Saved>,
 }
 
 fn new_id() -> String {
@@ -48,32 +57,30 @@ pub(crate) async fn prepare_container(services: &Services) -> Result<(), Problem
     Ok(())
 }
 
-impl Session {
-    /// Finds the session of a request, and adds it to the request.
-    pub(crate) async fn open(
-        services: &Services,
-        application: &str,
-        request: &mut Request,
-        now_ms: u64,
-    ) -> Result<Self, Problem> {
-        let id = request.cookies.iter().find(|(name, _)| name == COOKIE).map(|(_, id)| id.clone()).unwrap_or_default();
-        let mut session =
-            Self { services: services.clone(), application: application.to_owned(), id, saved: None, now_ms };
-        if !session.id.is_empty() {
-            session.saved = session.read().await?;
-        }
-        // Adopting an unknown identifier would let somebody else choose it.
-        if session.saved.is_none() {
-            session.id = new_id();
-        }
-        request.session_id.clone_from(&session.id);
-        request.session = session.saved.as_ref().map(|saved| saved.text.clone());
-        Ok(session)
+/// The value of `Set-Cookie` for a session.
+pub(crate) fn cookie(id: &str, request: &Request) -> String {
+    let path = request.base_path.trim_matches('/');
+    let secure = if request.origin.starts_with("https:") { "; Secure" } else { "" };
+    format!("{COOKIE}={id}; Path=/{path}; SameSite=Lax; HttpOnly{secure}")
+}
+
+impl Slot {
+    fn services(&self) -> &Services {
+        &self.catalog.services
     }
 
     /// The name is a hash, so that neither a listing nor a backup reveals a cookie.
     fn document(&self) -> String {
         format!("{}/{}", self.application, hexadecimal(&Sha256::digest(&self.id)))
+    }
+
+    fn seal(&self) -> Seal {
+        Seal::new(&self.catalog.access().transaction_key.0, &self.document(), &self.id)
+    }
+
+    /// Nodes of an earlier release read only plain text.
+    fn is_sealed(&self) -> bool {
+        self.catalog.supports(Feature::SealedSessions)
     }
 
     async fn read(&self) -> Result<Option<Saved>, Problem> {
@@ -82,70 +89,137 @@ impl Session {
             name: self.document(),
             ..Default::default()
         };
-        let found = match self.services.documents().get_document(request).await.map_err(Problem::from) {
+        let found = match self.services().documents().get_document(request).await.map_err(Problem::from) {
             Err(problem) if is_missing(&problem) => return Ok(None),
             found => found?.into_inner(),
         };
         let info = found.document.unwrap_or_default();
-        let text = String::from_utf8_lossy(&found.content).into_owned();
-        let saved = Saved { text, version: info.version, idle_ms: self.now_ms.saturating_sub(info.modified_ms) };
-        Ok(Some(saved).filter(|saved| saved.idle_ms <= SESSION_IDLE_MS_MAX))
+        let plain = || {
+            let text = std::str::from_utf8(&found.content).ok().filter(|_| !self.is_sealed())?;
+            Some(Unsealed { text: text.to_owned(), written_ms: info.modified_ms })
+        };
+        let saved = self.seal().open(&found.content).or_else(plain).map(|Unsealed { text, written_ms }| Saved {
+            text,
+            version: info.version,
+            idle_ms: self.now_ms.saturating_sub(written_ms),
+        });
+        Ok(saved.filter(|saved| saved.idle_ms <= SESSION_IDLE_MS_MAX))
     }
 
     /// A binary document costs no parsing and no columns.
     async fn write(&self, text: &str, if_version: Option<u64>) -> Result<(), Problem> {
+        let content = if self.is_sealed() { self.seal().close(text, self.now_ms, rand::random()) } else { text.into() };
         let request = PutDocumentRequest {
             container: SESSIONS_CONTAINER.to_owned(),
             name: self.document(),
-            content: text.to_owned().into(),
+            content: content.into(),
             media_type: MediaType::UNKNOWN.to_owned(),
             if_version,
             ..Default::default()
         };
-        Ok(self.services.documents().put_document(request).await.map(drop)?)
+        Ok(self.services().documents().put_document(request).await.map(drop)?)
     }
 
-    /// Of concurrent requests the last one wins, but none revives a session that another has closed.
-    async fn replace(&self, text: &str, mut version: u64) -> Result<(), Problem> {
-        for _ in 1..SESSION_SAVES_MAX {
-            match self.write(text, Some(version)).await {
-                Err(problem) if problem.error.code == Code::VersionConflict || is_missing(&problem) => {}
+    /// Applies a change to the current attributes. No request revives a session that another has closed.
+    async fn merge(&self, change: &SessionChange) -> Result<(), Problem> {
+        let mut attempts = 0;
+        // The session is read again, because a change that repeats what the request has found may still undo another.
+        while let Some(current) = self.read().await? {
+            let Some(text) = change.applied_to(&current.text) else { break };
+            if text == current.text && current.idle_ms < SESSION_RENEWAL_MS_MIN {
+                break;
+            }
+            attempts += 1;
+            match self.write(&text, Some(current.version)).await {
+                Err(problem) if is_missing(&problem) => break,
+                Err(problem) if problem.error.code == Code::VersionConflict && attempts < SESSION_SAVES_MAX => {}
                 written => return written,
             }
-            let Some(current) = self.read().await? else { return Ok(()) };
-            version = current.version;
         }
-        self.write(text, Some(version)).await
+        Ok(())
     }
 
     async fn create(&self, text: &str) -> Result<(), Problem> {
         match self.write(text, None).await {
-            Err(problem) if is_missing(&problem) => prepare_container(&self.services).await?,
+            Err(problem) if is_missing(&problem) => prepare_container(self.services()).await?,
             written => return written,
         }
         self.write(text, None).await
     }
 
-    /// Saves what a request has changed. Returns the value for `Set-Cookie` if a session has begun.
-    pub(crate) async fn save(mut self, change: SessionChange, request: &Request) -> Result<Option<String>, Problem> {
-        if change.is_closed && self.saved.take().is_some() {
-            let container = SESSIONS_CONTAINER.to_owned();
-            let delete =
-                DeleteDocumentRequest { container, name: self.document(), if_exists: true, ..Default::default() };
-            self.services.documents().delete_document(delete).await?;
-            self.id = new_id();
+    async fn delete(&self) -> Result<(), Problem> {
+        let container = SESSIONS_CONTAINER.to_owned();
+        let delete = DeleteDocumentRequest { container, name: self.document(), if_exists: true, ..Default::default() };
+        Ok(self.services().documents().delete_document(delete).await.map(drop)?)
+    }
+
+    /// Where the identifier of the session is kept that an update with this write id has begun. No cookie names it.
+    fn of_write(&self, write_id: &WriteId) -> Self {
+        let id = format!("{}.{}", hexadecimal(&write_id.session), write_id.sequence);
+        Self { application: format!("{}/retries", self.application), id, ..self.clone() }
+    }
+}
+
+impl Session {
+    /// Finds the session of a request, and adds it to the request. `begun` identifies one that an earlier run for the same
+    /// request has begun.
+    pub(crate) async fn open(
+        catalog: &Arc<Catalog>,
+        application: &str,
+        begun: Option<&str>,
+        request: &mut Request,
+        now_ms: u64,
+    ) -> Result<Self, Problem> {
+        let slot = |id: String| Slot { catalog: catalog.clone(), application: application.to_owned(), id, now_ms };
+        // Adopting an unknown identifier would let somebody else choose it.
+        let mut session = Self { slot: slot(new_id()), saved: None };
+        // Cookies of parent domains and of other applications can have the same name.
+        let sent = request.cookies.iter().filter(|(name, id)| name == COOKIE && !id.is_empty());
+        let sent = sent.map(|(_, id)| id.clone()).take(SESSION_COOKIES_MAX);
+        for slot in Vec::from_iter(begun.map(str::to_owned).into_iter().chain(sent).map(slot)) {
+            if let Some(saved) = slot.read().await? {
+                session = Self { slot, saved: Some(saved) };
+                break;
+            }
         }
-        match (self.saved.take(), change.text) {
-            (Some(saved), Some(text)) if text != saved.text => self.replace(&text, saved.version).await?,
+        request.session_id.clone_from(&session.slot.id);
+        request.next_session_id = new_id();
+        request.session = session.saved.as_ref().map(|saved| saved.text.clone());
+        Ok(session)
+    }
+
+    /// The session that the first attempt of a repeated update has begun.
+    pub(crate) async fn begun_by(&self, write_id: &WriteId) -> Result<Option<String>, Problem> {
+        Ok(self.slot.of_write(write_id).read().await?.map(|saved| saved.text))
+    }
+
+    /// Saves what a request has changed. Returns the identifier of the session that it has begun, if any, which a retry with
+    /// the same `write_id` gets too.
+    pub(crate) async fn save(
+        self,
+        change: SessionChange,
+        request: &Request,
+        write_id: Option<&WriteId>,
+    ) -> Result<Option<String>, Problem> {
+        let Self { mut slot, mut saved } = self;
+        if change.is_closed {
+            if saved.take().is_some() {
+                slot.delete().await?;
+            }
+            slot.id.clone_from(&request.next_session_id);
+        }
+        match (saved, change.new_session()) {
+            (Some(_), _) if change.has_attributes() => slot.merge(&change).await?,
             // The page does not depend on the renewal, and a node without a quorum can still serve it.
             (Some(saved), _) if saved.idle_ms >= SESSION_RENEWAL_MS_MIN => {
-                tokio::spawn(async move { self.write(&saved.text, Some(saved.version)).await });
+                tokio::spawn(async move { slot.write(&saved.text, Some(saved.version)).await });
             }
             (None, Some(text)) => {
-                self.create(&text).await?;
-                let path = request.base_path.trim_matches('/');
-                let secure = if request.origin.starts_with("https:") { "; Secure" } else { "" };
-                return Ok(Some(format!("{COOKIE}={}; Path=/{path}; SameSite=Lax; HttpOnly{secure}", self.id)));
+                slot.create(&text).await?;
+                if let Some(write_id) = write_id.filter(|_| slot.is_sealed()) {
+                    slot.of_write(write_id).create(&slot.id).await?;
+                }
+                return Ok(Some(slot.id));
             }
             _ => {}
         }

@@ -4,6 +4,7 @@
 
 use crate::automatic_indexes::AutomaticIndexes;
 use crate::environment::{Environment, database_path};
+use crate::eraser::Eraser;
 use crate::limits::MESSAGE_BYTES_MAX;
 use crate::memory::{buffered_bytes_max, write_bytes_max};
 use crate::metrics::counters::NodeCounters;
@@ -132,6 +133,14 @@ impl DataNode {
             let engine = engine.clone();
             let path = database_path(&config.data);
             Box::new(move |replicas| DiskReclaimer::new(replicas, engine.clone(), path.clone()).run().boxed())
+        });
+        supervise("erasure", {
+            let groups = groups.clone();
+            let engine = engine.clone();
+            let folder = config.data.clone();
+            Box::new(move |replicas| {
+                Eraser::new(replicas, groups.clone(), engine.clone(), folder.clone()).run().boxed()
+            })
         });
         supervise("cache sweep", Box::new(|replicas| sweep_caches(replicas).boxed()));
         let peers = Arc::new(environment.peers);

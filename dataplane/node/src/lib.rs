@@ -20,6 +20,7 @@
 //! | [`machine`] | the state machines to which Raft applies committed entries |
 //! | `snapshot` | sends the state of a shard to another node, and installs one |
 //! | `split` | copies a shard to its children, seals it, and opens them |
+//! | `eraser` | removes purged data from the files |
 //! | `reclaim` | frees the disk space and cache memory of deleted containers and replicas |
 //! | `scrub` | looks for corrupt data in the background, and replaces damaged replicas |
 //! | `statistics`, [`verify`] | the sizes of a container as messages; checks the databases of a stopped node |
@@ -40,6 +41,7 @@
 mod automatic_indexes;
 pub mod data_node;
 mod environment;
+mod eraser;
 mod error;
 mod governor;
 mod index_upgrade;

@@ -598,3 +598,19 @@ pub const COLUMN_URGENCY_POLL_MS: u64 = 250;
 
 /// Largest segment that is replicated while the next shard builds its own, in bytes: a second of heavy writes to one shard.
 pub const OVERLAPPED_SEGMENT_BYTES_MAX: usize = 256 << 10;
+
+/// Time between two readings of the memory limit, in milliseconds: it changes only when a container is resized.
+pub const MEMORY_LIMIT_CHECK_MS: u64 = 5_000;
+
+/// The pause after a round of erasure, as a multiple of its duration. However frequent purges are, they take a tenth of a core.
+pub const ERASURE_PAUSE_FACTOR: u32 = 9;
+
+/// Longest such pause, in milliseconds: an erasure has to end within hours, even on a large node.
+pub const ERASURE_PAUSE_MS_MAX: u64 = 3_600_000;
+
+/// How long shards that are ready for erasure wait for the others, in milliseconds, so that one compaction serves them all.
+pub const ERASURE_GATHERING_MS: u64 = 10_000;
+
+/// Largest column family that an erasure compacts as a whole, in bytes. Its few files span many shards, and would otherwise
+/// be rewritten once for each.
+pub const ERASED_AT_ONCE_BYTES_MAX: u64 = 256 << 20;

@@ -119,6 +119,7 @@ fn cost(view: &dyn Snapshot, shard: ShardId, command: &ShardCommand) -> Result<C
         | ShardCommand::RetainContainers { .. }
         | ShardCommand::SetContainers(_)
         | ShardCommand::Purge(_)
+        | ShardCommand::Erasure(_)
         | ShardCommand::DefineIndexes(_)
         | ShardCommand::StartTallies
         | ShardCommand::FenceSchemas { .. }
@@ -172,7 +173,7 @@ impl ReplicatedState for ShardMachine {
                 blocking(|| crash_point::reach(&format!("applying-{}", step.verb())));
             }
             if let ShardCommand::Purge(purge) = &command {
-                purged.push(purge.container);
+                purged.extend(blocking(|| purge.erased(&overlay, self.shard)).map_err(&broken)?);
             }
             if let ShardCommand::Split(SplitCommand::Import(import)) = &command {
                 self.has_opened |= matches!(import.items.last(), Some(Item::Open { .. }));
@@ -198,7 +199,6 @@ impl ReplicatedState for ShardMachine {
             written.map_err(&broken)?;
         } else {
             self.installer.changes.clone().while_purging(&purged, || self.write(batch)).map_err(&broken)?;
-            self.start_recording()?;
         }
         if let Some(last) = entries.last().filter(|last| self.ends_batch(&last.command)) {
             blocking(|| self.views.hold(self.kv.clone(), self.shard, last.index));

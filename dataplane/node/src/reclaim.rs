@@ -26,7 +26,7 @@ struct Garbage {
 }
 
 /// The runs of deleted containers in a shard.
-fn deleted_containers(engine: &dyn Engine, shard: ShardId) -> Result<Vec<Range<ContainerId>>, KvError> {
+pub(crate) fn deleted_containers(engine: &dyn Engine, shard: ShardId) -> Result<Vec<Range<ContainerId>>, KvError> {
     let (below, live) = containers::served(&*engine.snapshot(), shard)?;
     let starts = std::iter::once(ContainerId(0)).chain(live.iter().map(|id| ContainerId(id.0 + 1)));
     let ends = live.iter().copied().chain([below]);
@@ -34,7 +34,7 @@ fn deleted_containers(engine: &dyn Engine, shard: ShardId) -> Result<Vec<Range<C
 }
 
 /// The keys of these containers and of their name directories.
-fn key_ranges(shard: ShardId, runs: &[Range<ContainerId>]) -> Vec<Range<Vec<u8>>> {
+pub(crate) fn key_ranges(shard: ShardId, runs: &[Range<ContainerId>]) -> Vec<Range<Vec<u8>>> {
     let keys = |start, end| keyspace::container(shard, start)..keyspace::container(shard, end);
     runs.iter().flat_map(|run| [keys(run.start, run.end), keys(run.start.directory(), run.end.directory())]).collect()
 }

@@ -364,6 +364,16 @@ fn place_in_module(module: Option<&str>, place: Option<&(u32, u32)>) -> String {
 }
 
 impl CoordinatorError {
+    /// A purge has erased a document that a transaction or query would see.
+    #[must_use]
+    pub fn erased() -> Self {
+        Self::Control {
+            code: Code::TxnAborted,
+            message: "a document in the snapshot has been deleted and purged since the snapshot was taken".to_owned(),
+            help: "run the query or the transaction again".to_owned(),
+        }
+    }
+
     /// Only a quorum was missing, so a stale read may still be served.
     #[must_use]
     pub const fn lacks_quorum(&self) -> bool {
@@ -452,8 +462,8 @@ impl CoordinatorError {
                 "provide XML, which begins with <, or JSON, which begins with { or [; to store other content, use put --binary, or ?binary=true in HTTP"
             }
             Self::Malformed { error, .. } if error.needs_other_files => {
-                "declare the entity in the internal subset (between [ and ]> of the <!DOCTYPE), or replace the \
-                 reference with its text"
+                "declare the entity in the internal subset (between [ and ]> of the <!DOCTYPE), replace the \
+                 reference with its text, or make the DTD the schema of the container"
             }
             Self::Malformed { error, .. } => {
                 // Text and pictures can begin like XML or JSON.

@@ -7,7 +7,6 @@
 //! | [`cluster_access`], [`kept_trees`] | what an executor needs from the coordinator of its node, and the reverse |
 //! | [`indexing`] | the index entries of documents; which conditions and orders an index answers |
 //! | [`trees`], [`uris`], [`projecting`] | stored documents as the query engine sees them, whole or in parts |
-//! | [`cache`], [`memory_pool`] | the one cache type; memory that writes reserve |
 //! | [`threads`], [`blocking`] | threads for CPU work; CPU work within a task, and panics |
 //! | [`error`], [`limits`], [`item_size`], [`time`] | why requests fail; bounds with their reasons; dates |
 
@@ -15,7 +14,6 @@
 #![allow(missing_docs)]
 
 pub mod blocking;
-pub mod cache;
 pub mod cluster_access;
 pub mod error;
 pub mod indexing;

@@ -66,6 +66,9 @@ pub enum TransportError {
         /// The oldest timestamp that can still be read at.
         safe_point: Timestamp,
     },
+    /// A purge has erased a version that the reader would see.
+    #[error("a document in the snapshot has been purged")]
+    Erased,
     #[error("overloaded: {0}")]
     Overloaded(String),
     /// The disk of the shard's leader is full and nobody else can lead, or full disks leave it without a majority. Nothing has
@@ -101,6 +104,7 @@ impl TransportError {
         match self {
             Self::Query { code, message, .. } => CoordinatorError::Query { code, message, place: None, module: None },
             Self::TooOld { safe_point } => CoordinatorError::TooOld { safe_point: safe_point.0 },
+            Self::Erased => CoordinatorError::erased(),
             Self::ContainerDropped(container) => CoordinatorError::ContainerDropped { container },
             Self::Overloaded(what) => CoordinatorError::Overloaded { what },
             Self::ReadOnly(why) => CoordinatorError::ReadOnly { why },
@@ -135,6 +139,8 @@ pub enum Read {
     Newest,
     /// At a timestamp of the clock group; served by the leader.
     At(Timestamp),
+    /// As `At`, for the snapshot of a transaction or query. It fails instead of leaving out a document that has been purged.
+    Snapshot(Timestamp),
     /// At the timestamp that the replica has resolved; served by any replica.
     Stale,
     /// At a given timestamp; served by any replica that has resolved it.
@@ -146,6 +152,15 @@ impl Read {
     #[must_use]
     pub const fn is_stale(self) -> bool {
         matches!(self, Self::Stale | Self::StaleAt(_))
+    }
+
+    /// `None`: the replica chooses the timestamp.
+    #[must_use]
+    pub const fn timestamp(self) -> Option<Timestamp> {
+        match self {
+            Self::At(at) | Self::Snapshot(at) | Self::StaleAt(at) => Some(at),
+            Self::Newest | Self::Stale => None,
+        }
     }
 }
 
@@ -612,6 +627,17 @@ pub trait ShardTransport: Send + Sync + 'static {
         container: ContainerId,
         limit: Duration,
     ) -> Result<(u64, u64), TransportError>;
+
+    /// As [`Self::count`], for a deleted container that the shard retains.
+    async fn count_deleted(
+        &self,
+        _node: &MapNode,
+        _shard: ShardId,
+        container: ContainerId,
+        _limit: Duration,
+    ) -> Result<(u64, u64), TransportError> {
+        Err(TransportError::ContainerDropped(container))
+    }
 
     /// For each index of a container: how many documents have a value that is none of its type, and how many match every
     /// condition; answered by the leader.

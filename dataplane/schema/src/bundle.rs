@@ -1,15 +1,16 @@
 //! The frozen texts of a container's schemas.
 
+use crate::checks::Check;
 use crate::element::Element;
 use crate::error::SchemaError;
 use crate::guard::compiling;
 use crate::sources::{Loader, Sources};
-use crate::{json, relax_ng, schematron, xsd};
+use crate::{dtd, json, relax_ng, schematron, xsd};
 use phoenixmldb_xdm::atomic::SCHEMA_NAMESPACE;
 use phoenixmldb_xdm::json::is_json;
 use ring::digest;
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// A bundle has at most one schema in each of these languages.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -18,6 +19,8 @@ pub enum Language {
     XmlSchema,
     /// In XML or compact syntax. It takes the place of the XML Schema.
     RelaxNg,
+    /// An external subset. It takes the place of the XML Schema.
+    Dtd,
     /// JSON Schema, drafts 4 to 2020-12.
     JsonSchema,
     /// The ISO standard, with an XPath or XSLT query binding.
@@ -27,17 +30,15 @@ pub enum Language {
 impl Language {
     /// Recognizes the language of the schema document at `uri` by its content.
     pub fn of(uri: &str, bytes: &[u8]) -> Result<Self, SchemaError> {
-        const CONVERT: &str =
-            "DTDs are not supported; convert the schema to RELAX NG or XML Schema, for example with trang";
+        if dtd::has_name(uri) {
+            return Ok(Self::Dtd);
+        }
         // The compact syntax may begin with a bracket, like JSON.
         if relax_ng::has_compact_name(uri) {
             return Ok(Self::RelaxNg);
         }
         if is_json(bytes) {
             return Ok(Self::JsonSchema);
-        }
-        if uri.ends_with(".dtd") {
-            return Err(SchemaError::new(uri, None, SchemaError::UNSUPPORTED, CONVERT));
         }
         let root = Element::parse(uri, bytes)?;
         match root.name().uri.as_str() {
@@ -55,7 +56,7 @@ impl Language {
 /// The absolute URIs of the main schema documents, such as `phoenixmldb:///schemas/order.xsd`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Roots {
-    /// The XML Schema or RELAX NG schema, for XML documents.
+    /// The XML Schema, RELAX NG schema or DTD, for XML documents.
     pub xml_schema: Option<String>,
     /// The JSON Schema, for JSON documents.
     pub json_schema: Option<String>,
@@ -63,15 +64,21 @@ pub struct Roots {
     pub schematron: Option<String>,
     /// The Schematron phase; `None` for the schema's default phase.
     pub phase: Option<String>,
+    /// The checks that are left out.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub ignored: BTreeSet<Check>,
 }
 
 impl Roots {
     fn load(&self, sources: &mut Sources<'_>) -> Result<(), SchemaError> {
         match &self.xml_schema {
+            Some(uri) if dtd::is_used_by(uri, sources)? => drop(dtd::load(uri, sources)?),
             Some(uri) if relax_ng::is_used_by(uri, sources)? => compiling(uri, || {
                 let syntax = relax_ng::Syntax::load(uri, sources.of_schema(uri))?;
                 // Compiling reports the errors of these rules, unless a Schematron schema replaces them.
-                if let Ok(Some(rules)) = schematron::Outline::embedded(&syntax.roots, sources) {
+                if !self.ignored.contains(&Check::EmbeddedRules)
+                    && let Ok(Some(rules)) = schematron::Outline::embedded(&syntax.roots, sources)
+                {
                     drop(schematron::translation(&rules, None, sources, false));
                 }
                 Ok(())
@@ -92,7 +99,7 @@ impl Roots {
     #[must_use]
     pub fn with(mut self, language: Language, uri: &str) -> Self {
         *match language {
-            Language::XmlSchema | Language::RelaxNg => &mut self.xml_schema,
+            Language::XmlSchema | Language::RelaxNg | Language::Dtd => &mut self.xml_schema,
             Language::JsonSchema => &mut self.json_schema,
             Language::Schematron => &mut self.schematron,
         } = Some(uri.to_owned());
@@ -124,6 +131,15 @@ impl Bundle {
         self.roots.load(&mut sources).is_err() || sources.is_extended
     }
 
+    /// Whether it has something that release 0.5 cannot compile: a DTD, ignored checks, large code lists, or a relative name that
+    /// a catalog maps.
+    #[must_use]
+    pub fn has_additions(&self) -> bool {
+        let mut frozen = |uri: &str| self.read(uri);
+        let mut sources = Sources::new(&mut frozen);
+        self.roots.load(&mut sources).is_err() || sources.has_additions || !self.roots.ignored.is_empty()
+    }
+
     /// Rejects Schematron rules that compute the name of a document that cannot be in the bundle, and so would fail for every
     /// document that reaches them. This is not part of compiling, because stored bundles may have such rules.
     pub fn check_computed_references(&self) -> Result<(), SchemaError> {
@@ -150,7 +166,7 @@ impl Bundle {
         &self.sources
     }
 
-    /// The size of all texts, at most [`BUNDLE_BYTES_MAX`](crate::limits::BUNDLE_BYTES_MAX).
+    /// The size of all texts.
     #[must_use]
     pub fn bytes(&self) -> usize {
         self.sources.values().map(String::len).sum()
@@ -159,11 +175,11 @@ impl Bundle {
     /// The SHA-256 of the roots and texts, in hexadecimal. It is stored, so its definition must not change.
     #[must_use]
     pub fn digest(&self) -> String {
-        let Roots { xml_schema, json_schema, schematron, phase } = &self.roots;
+        let Roots { xml_schema, json_schema, schematron, phase, ignored } = &self.roots;
         let roots = [xml_schema, json_schema, schematron, phase].map(|root| root.as_deref().unwrap_or_default());
         let sources = self.sources.iter().flat_map(|(uri, text)| [uri.as_str(), text.as_str()]);
         let mut hash = digest::Context::new(&digest::SHA256);
-        for part in roots.into_iter().chain(sources) {
+        for part in roots.into_iter().chain(sources).chain(ignored.iter().map(|check| check.name())) {
             hash.update(&(part.len() as u64).to_be_bytes());
             hash.update(part.as_bytes());
         }

@@ -2,6 +2,7 @@
 
 use crate::bundle::{Bundle, Language, Roots};
 use crate::cache::ValidatorCache;
+use crate::checks::Check;
 use crate::context::Context;
 use crate::error::SchemaError;
 use crate::limits::QUERY_SCHEMAS_MAX;
@@ -15,7 +16,7 @@ use phoenixmldb_xdm::reference::join;
 use phoenixmldb_xdm::serialize::xml::to_xml;
 use phoenixmldb_xdm::{Array, Atomic, ErrorCode, Function, Item, Map, Node, Sequence, Str};
 use phoenixmldb_xquery::DynamicContext;
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
 
 const INVALID_SCHEMA: &str = "PXSC0001";
@@ -24,7 +25,13 @@ const NOT_FOUND: &str = "FODC0002";
 const DATABASE_URI: &str = "phoenixmldb:///";
 
 #[derive(PartialEq)]
-enum Key {
+struct Key {
+    schema: Source,
+    ignored: BTreeSet<Check>,
+}
+
+#[derive(PartialEq)]
+enum Source {
     Uri(Str),
     /// The serial number of a tree, and a row.
     Node(u64, u32),
@@ -42,9 +49,11 @@ impl QuerySchemas {
         cache: &ValidatorCache,
         node: &Node,
         schema: &Item,
+        ignored: &[Str],
         context: &DynamicContext,
     ) -> Result<Sequence> {
-        let validator = self.validator(cache, schema, context)?;
+        let ignored = Check::named(ignored.iter().map(Str::as_str)).map_err(|reason| fail("XPTY0004", reason))?;
+        let validator = self.validator(cache, schema, ignored, context)?;
         let findings =
             validator.check_node(node, &Context { now: context.current, budget: Some(context.budget.clone()) });
         if let Some(error) = findings.exceeded {
@@ -59,16 +68,23 @@ impl QuerySchemas {
         ]))
     }
 
-    fn validator(&self, cache: &ValidatorCache, schema: &Item, context: &DynamicContext) -> Result<Arc<Validator>> {
-        let key = match schema.as_node() {
-            Some(node) => Key::Node(node.tree.serial(), node.pre),
-            None => Key::Uri(schema.string_value()?),
+    fn validator(
+        &self,
+        cache: &ValidatorCache,
+        schema: &Item,
+        ignored: BTreeSet<Check>,
+        context: &DynamicContext,
+    ) -> Result<Arc<Validator>> {
+        let source = match schema.as_node() {
+            Some(node) => Source::Node(node.tree.serial(), node.pre),
+            None => Source::Uri(schema.string_value()?),
         };
+        let key = Key { schema: source, ignored };
         if let Some((_, validator)) = self.0.lock().iter().find(|(known, _)| *known == key) {
             return Ok(validator.clone());
         }
         context.budget.probe()?;
-        let validator = cache.compile(&gather(schema, context)?).map_err(rejected)?;
+        let validator = cache.compile(&gather(schema, key.ignored.clone(), context)?).map_err(rejected)?;
         let mut used = self.0.lock();
         used.push_front((key, validator.clone()));
         used.truncate(QUERY_SCHEMAS_MAX);
@@ -80,7 +96,7 @@ fn rejected(error: SchemaError) -> Box<phoenixmldb_xdm::Error> {
     fail(INVALID_SCHEMA, format!("invalid schema: {error}")).about_no_document()
 }
 
-fn gather(schema: &Item, context: &DynamicContext) -> Result<Bundle> {
+fn gather(schema: &Item, ignored: BTreeSet<Check>, context: &DynamicContext) -> Result<Bundle> {
     let (uri, main) = if let Some(node) = schema.as_node() {
         let base = node.tree.base_uri().map_or(DATABASE_URI, Str::as_str);
         let constructed = || join(base, "(constructed)").into();
@@ -90,7 +106,7 @@ fn gather(schema: &Item, context: &DynamicContext) -> Result<Bundle> {
         let bytes = context.resolver.binary(&name)?;
         (absolute(name, context), bytes)
     };
-    let roots = Roots::default().with(Language::of(&uri, &main).map_err(rejected)?, &uri);
+    let roots = Roots { ignored, ..Roots::default() }.with(Language::of(&uri, &main).map_err(rejected)?, &uri);
     let mut failure = None;
     let bundle = Bundle::gather(roots, &mut |wanted| {
         if uri == wanted {

@@ -1,4 +1,4 @@
-//! Validation of documents against XML Schema 1.0, RELAX NG, JSON Schema and ISO Schematron.
+//! Validation of documents against XML Schema 1.0, RELAX NG, DTDs, JSON Schema and ISO Schematron.
 //!
 //! ```text
 //!  stored documents ─► Bundle::gather ─► Bundle ─► Validator::compile ─► Validator ─► Report
@@ -13,20 +13,23 @@
 //! A host offers `dbxml:validate` with one [`ValidatorCache`] for the process and one [`QuerySchemas`] for each query:
 //!
 //! ```text
-//! fn validate(&self, node: &Node, schema: &Item, context: &DynamicContext) -> Result<Sequence> {
-//!     self.schemas.validate(&self.validator_cache, node, schema, context)
+//! fn validate(&self, node: &Node, schema: &Item, ignored: &[Str], context: &DynamicContext) -> Result<Sequence> {
+//!     self.schemas.validate(&self.validator_cache, node, schema, ignored, context)
 //! }
 //! ```
 
 mod bundle;
 mod cache;
+mod checks;
 mod context;
+mod dtd;
 mod element;
 mod error;
 mod fanout;
 mod findings;
 mod function;
 mod guard;
+mod ids;
 mod json;
 pub mod limits;
 mod patterns;
@@ -40,6 +43,7 @@ mod xsd;
 
 pub use bundle::{Bundle, Language, Roots};
 pub use cache::ValidatorCache;
+pub use checks::Check;
 pub use context::Context;
 pub use error::SchemaError;
 pub use function::QuerySchemas;

@@ -9,14 +9,18 @@ pub const REASON_BYTES_MAX: usize = 500;
 /// Most element names that a violation offers as alternatives. A paragraph in TEI allows hundreds.
 pub const EXPECTED_NAMES_MAX: usize = 8;
 
-/// Most text in a bundle, also after its entities are expanded. Every node holds the bundles of its containers in memory.
+/// Most text of the schemas in a bundle, also after its entities are expanded. Compiled, they take many times as much memory.
 pub const BUNDLE_BYTES_MAX: usize = 16 << 20;
+
+/// Most text of the code lists that its rules read. A bundle is stored as one document, which has to fit into a message.
+pub const LISTS_BYTES_MAX: usize = 60 << 20;
 
 /// Most documents in a bundle. Each is a separate read.
 pub const BUNDLE_DOCUMENTS_MAX: usize = 1_000;
 
-/// Most compiled schemas in a cache, measured by the text of their bundles and the patterns of RELAX NG.
-pub const CACHE_BYTES_MAX: u64 = 64 << 20;
+/// Most compiled schemas in a cache, measured by the text of their bundles and the patterns of their grammars. The largest
+/// bundle has to fit twice, because it may be replaced while it is in use.
+pub const CACHE_BYTES_MAX: u64 = 160 << 20;
 
 /// Most schemas that one query keeps compiled. A query may construct a new schema for every call.
 pub const QUERY_SCHEMAS_MAX: usize = 16;
@@ -102,6 +106,9 @@ pub const COMPACT_PREFIXES_MAX: usize = 1_000;
 
 /// Most steps for compiling a RELAX NG schema, or for one event of a document. Neither can be interrupted.
 pub const GRAMMAR_STEPS_MAX: u64 = 50_000_000;
+
+/// Most states of one content model in a DTD, where a choice of names counts as one. Each open element keeps a set of them.
+pub const CONTENT_MODEL_STATES_MAX: u16 = 5_000;
 
 /// Most objects in a JSON Schema. It bounds the length of a chain of references, and with it the stack.
 pub const JSON_SCHEMA_OBJECTS_MAX: usize = 50_000;

@@ -2,7 +2,7 @@
 
 use crate::element::Element;
 use crate::error::SchemaError;
-use crate::limits::{BUNDLE_BYTES_MAX, BUNDLE_DOCUMENTS_MAX};
+use crate::limits::{BUNDLE_BYTES_MAX, BUNDLE_DOCUMENTS_MAX, LISTS_BYTES_MAX};
 use crate::text::decode;
 use phoenixmldb_xdm::catalog::{self, Catalogs, Identifier};
 use phoenixmldb_xdm::limits::CATALOG_BYTES_MAX;
@@ -17,7 +17,10 @@ pub(crate) struct Sources<'a> {
     loader: Loader<'a>,
     texts: BTreeMap<String, String>,
     roots: BTreeMap<String, Element>,
-    bytes: usize,
+    schema_bytes: usize,
+    list_bytes: usize,
+    /// Whether the documents that are added now are code lists.
+    reads_lists: bool,
     /// The document that was read last without being added, with its URI.
     peeked: Option<(String, Vec<u8>)>,
     catalogs: Catalogs,
@@ -29,6 +32,8 @@ pub(crate) struct Sources<'a> {
     main: String,
     /// Something has been loaded that release 0.4 would reject.
     pub(crate) is_extended: bool,
+    /// The same for release 0.5.
+    pub(crate) has_additions: bool,
 }
 
 pub(crate) fn scheme(uri: &str) -> Option<&str> {
@@ -61,7 +66,9 @@ impl<'a> Sources<'a> {
             loader,
             texts: BTreeMap::new(),
             roots: BTreeMap::new(),
-            bytes: 0,
+            schema_bytes: 0,
+            list_bytes: 0,
+            reads_lists: false,
             peeked: None,
             catalogs: Catalogs::default(),
             catalog_bytes: 0,
@@ -69,6 +76,7 @@ impl<'a> Sources<'a> {
             has_mapped: false,
             main: String::new(),
             is_extended: false,
+            has_additions: false,
         }
     }
 
@@ -81,10 +89,15 @@ impl<'a> Sources<'a> {
     /// The stored document to which a catalog maps an address. A faulty catalog makes it unavailable, which is harmless for an
     /// optional reference.
     pub(crate) fn mapped(&mut self, base: &str, address: &str) -> Result<Option<String>, SchemaError> {
+        self.mapped_by(base, Identifier { uri: address, public: None })
+    }
+
+    /// The same for a reference that may have a public identifier.
+    pub(crate) fn mapped_by(&mut self, base: &str, wanted: Identifier<'_>) -> Result<Option<String>, SchemaError> {
         let mut catalogs = std::mem::take(&mut self.catalogs);
         let main = self.main.clone();
         let read = &mut |file: &str| self.read_catalog(&resolve(base, file)?);
-        let found = catalogs.resolve(Identifier { uri: address, public: None }, &[base, &main], read);
+        let found = catalogs.resolve(wanted, &[base, &main], read);
         self.catalogs = catalogs;
         self.has_mapped |= matches!(found, Ok(Some(_)));
         // Once one catalog matters, all are frozen, so that every lookup has the same result in the bundle.
@@ -140,11 +153,16 @@ impl<'a> Sources<'a> {
     }
 
     fn count(&mut self, uri: &str, bytes: usize) -> Result<(), SchemaError> {
-        self.bytes += bytes;
-        if self.bytes > BUNDLE_BYTES_MAX {
-            let message = format!("the documents of the schema exceed {} MiB", BUNDLE_BYTES_MAX >> 20);
+        let (total, max, what) = match self.reads_lists {
+            true => (&mut self.list_bytes, LISTS_BYTES_MAX, "that the rules read"),
+            false => (&mut self.schema_bytes, BUNDLE_BYTES_MAX, "of the schema"),
+        };
+        *total += bytes;
+        if *total > max {
+            let message = format!("the documents {what} exceed {} MiB in total; remove what is not needed", max >> 20);
             return Err(SchemaError::new(uri, None, SchemaError::LIMIT, message));
         }
+        self.has_additions |= self.schema_bytes + self.list_bytes > BUNDLE_BYTES_MAX;
         Ok(())
     }
 
@@ -162,7 +180,12 @@ impl<'a> Sources<'a> {
     /// Loads the document that an element refers to, and returns its URI. A missing document is an error of that element.
     pub(crate) fn locate(&mut self, from: &Element, reference: &str) -> Result<String, SchemaError> {
         let uri = match resolve(from.uri(), reference) {
-            Some(uri) => uri,
+            Some(uri) if self.texts.contains_key(&uri) || self.peek(&uri).is_some() => uri,
+            Some(missing) => {
+                let copy = self.mapped(from.uri(), &missing).ok().flatten();
+                self.has_additions |= copy.is_some();
+                copy.unwrap_or(missing)
+            }
             None => self
                 .mapped(from.uri(), reference)?
                 .ok_or_else(|| from.error(SchemaError::UNAVAILABLE, outside(reference)))?,
@@ -172,6 +195,14 @@ impl<'a> Sources<'a> {
             _ => error,
         })?;
         Ok(uri)
+    }
+
+    /// As [`Self::referenced`], for a document that rules read as data.
+    pub(crate) fn list(&mut self, from: &Element, reference: &str) -> Result<Element, SchemaError> {
+        self.reads_lists = true;
+        let root = self.referenced(from, reference);
+        self.reads_lists = false;
+        root
     }
 
     /// The root of the XML document that an element refers to.

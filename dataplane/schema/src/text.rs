@@ -96,12 +96,17 @@ fn declaration_end(markup: &str) -> usize {
 
 /// The names that values of type `xs:ENTITY` may have; `None` if an external subset, which is not read, may declare more.
 pub(crate) fn unparsed_entities(doctype: &str) -> Option<HashSet<String>> {
+    let is_external = doctype[..declaration_end(doctype)].contains(['"', '\'']);
+    (!is_external).then(|| declared_unparsed_entities(doctype))
+}
+
+/// The unparsed entities of the internal subset.
+pub(crate) fn declared_unparsed_entities(doctype: &str) -> HashSet<String> {
     let name = |rest: &str| {
         let words: Vec<&str> = rest[..declaration_end(rest)].split_whitespace().collect();
         if let [name, .., "NDATA", _] = words[..] { Some(name.to_owned()) } else { None }
     };
-    let is_external = doctype[..declaration_end(doctype)].contains(['"', '\'']);
-    (!is_external).then(|| doctype.split("<!ENTITY").skip(1).filter_map(name).collect())
+    doctype.split("<!ENTITY").skip(1).filter_map(name).collect()
 }
 
 fn json_values(text: &[u8]) -> Vec<usize> {

@@ -1,7 +1,9 @@
 //! A compiled bundle, which validates documents.
 
 use crate::bundle::{Bundle, Roots};
+use crate::checks::{Check, IgnoredIds};
 use crate::context::Context;
+use crate::dtd::{self, Dtd};
 use crate::error::SchemaError;
 use crate::fanout::Fanout;
 use crate::findings::Findings;
@@ -12,21 +14,24 @@ use crate::relax_ng::{self, RelaxNg};
 use crate::report::{Report, Violation};
 use crate::schematron::{Outline, Schematron};
 use crate::sources::Sources;
-use crate::xsd::{self, XmlSchema};
+use crate::xsd::{self, Terms, XmlSchema};
 use phoenixmldb_xdm::copy::copy_node;
 use phoenixmldb_xdm::events::Discard;
 use phoenixmldb_xdm::json::{JsonWriter, is_json, parse_json_into};
+use phoenixmldb_xdm::parse::parse_with_subset;
+use phoenixmldb_xdm::self_contained::self_contained;
 use phoenixmldb_xdm::{EventSink, Node, NodeKind, ParseError, ParseOptions, SinkError, TreeBuilder, parse_into};
 
 /// What describes the structure of XML documents.
 enum Grammar {
     XmlSchema(XmlSchema),
     RelaxNg(Box<RelaxNg>),
+    Dtd(Box<Dtd>),
 }
 
 /// Compiled schemas. Immutable, and can be shared between threads.
 ///
-/// The XML Schema or RELAX NG schema applies to XML, the JSON Schema to JSON, and Schematron to both. If only one of the first two
+/// The XML Schema, RELAX NG schema or DTD applies to XML, the JSON Schema to JSON, and Schematron to both. If only one of the first two
 /// exists, a document of the other format is a violation.
 pub struct Validator {
     xml_schema: Option<Grammar>,
@@ -34,6 +39,7 @@ pub struct Validator {
     schematron: Option<Schematron>,
     /// The Schematron rules are part of the grammar, and so do not apply to JSON.
     has_embedded_rules: bool,
+    ignored: IgnoredIds,
 }
 
 impl Validator {
@@ -41,17 +47,20 @@ impl Validator {
     pub fn compile(bundle: &Bundle) -> Result<Self, SchemaError> {
         let mut frozen = |uri: &str| bundle.read(uri);
         let sources = &mut Sources::new(&mut frozen);
-        let Roots { xml_schema, json_schema, schematron, phase } = bundle.roots();
+        let Roots { xml_schema, json_schema, schematron, phase, ignored } = bundle.roots();
         let mut embedded = None;
         let xml_schema = optional(xml_schema.as_deref(), |uri| {
+            if dtd::is_used_by(uri, sources)? {
+                return Dtd::compile(uri, sources).map(|dtd| Grammar::Dtd(dtd.into()));
+            }
             if !relax_ng::is_used_by(uri, sources.of_schema(uri))? {
                 return XmlSchema::compile(&xsd::Modules::load(uri, sources)?).map(Grammar::XmlSchema);
             }
             let syntax = relax_ng::Syntax::load(uri, sources)?;
-            if schematron.is_none()
-                && let Some(rules) = Outline::embedded(&syntax.roots, sources)?
-            {
-                embedded = Some(Schematron::compile(&rules, None, sources)?);
+            if schematron.is_none() && !ignored.contains(&Check::EmbeddedRules) {
+                let rules = Outline::embedded(&syntax.roots, sources).map_err(of_embedded_rule)?;
+                let compiled = rules.map(|rules| Schematron::compile(&rules, None, sources));
+                embedded = compiled.transpose().map_err(of_embedded_rule)?;
             }
             RelaxNg::compile(syntax).map(|schema| Grammar::RelaxNg(schema.into()))
         })?;
@@ -66,12 +75,26 @@ impl Validator {
             json_schema,
             has_embedded_rules: embedded.is_some(),
             schematron: schematron.or(embedded),
+            ignored: IgnoredIds::of(ignored),
         })
     }
 
-    /// The memory of RELAX NG patterns, which can be hundreds of times that of their text.
+    /// The memory of the grammar's patterns, which can be hundreds of times that of their text.
     pub(crate) fn pattern_bytes(&self) -> usize {
-        if let Some(Grammar::RelaxNg(schema)) = &self.xml_schema { schema.bytes() } else { 0 }
+        match &self.xml_schema {
+            Some(Grammar::RelaxNg(schema)) => schema.bytes(),
+            Some(Grammar::Dtd(dtd)) => dtd.bytes(),
+            Some(Grammar::XmlSchema(_)) | None => 0,
+        }
+    }
+
+    /// The text of a document with the entities and attribute defaults of the DTD applied. `None` without a DTD.
+    #[must_use]
+    pub fn with_dtd_applied(&self, bytes: &[u8]) -> Option<Result<Vec<u8>, ParseError>> {
+        let Some(Grammar::Dtd(dtd)) = &self.xml_schema else { return None };
+        let mut builder = TreeBuilder::new(None);
+        let parsed = parse_with_subset(bytes, &ParseOptions::default(), &mut builder, &dtd.subset);
+        Some(parsed.map(|()| self_contained(&Node::root_of(&builder.finish()))))
     }
 
     /// Validates the text of an XML or JSON document, and reports lines. Error: the text is not well-formed.
@@ -134,11 +157,16 @@ impl Validator {
             };
             let sent = match (is_json, &self.xml_schema, &self.json_schema) {
                 (false, Some(Grammar::RelaxNg(schema)), _) => {
-                    schema.validate(context.budget.as_deref(), findings, send_to)?
+                    schema.validate(context.budget.as_deref(), self.ignored, findings, send_to)?
                 }
-                (false, Some(Grammar::XmlSchema(schema)), _) => {
-                    schema.validate(context.budget.clone(), findings, send_to)?
+                (false, Some(Grammar::Dtd(dtd)), _) => {
+                    dtd.validate(context.budget.as_deref(), self.ignored, findings, send_to)?
                 }
+                (false, Some(Grammar::XmlSchema(schema)), _) => schema.validate(
+                    Terms { budget: context.budget.clone(), ignored: self.ignored },
+                    findings,
+                    send_to,
+                )?,
                 (true, _, Some(_)) => send_to(writer.insert(JsonWriter::default()))?,
                 (_, None, None) => send_to(&mut Discard)?,
                 (true, Some(_), None) | (false, None, Some(_)) => {
@@ -181,6 +209,11 @@ impl Validator {
         }
         Ok(())
     }
+}
+
+fn of_embedded_rule(error: SchemaError) -> SchemaError {
+    let message = format!("{}; to use the grammar alone, ignore the check embedded-rules", error.message);
+    SchemaError { message, ..error }
 }
 
 fn optional<T>(

@@ -62,5 +62,4 @@ fn other_documents_are_not_schemas() {
     rejected("", &[], "*empty [schema-malformed]");
     rejected(ORDER, &[], "*<order> is not in the namespace*");
     rejected("[]", &[], "*[schema-invalid]");
-    assert!(Language::of("a.dtd", b"<!ELEMENT a ANY>").unwrap_err().message.contains("trang"));
 }

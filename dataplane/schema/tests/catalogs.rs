@@ -81,6 +81,17 @@ fn a_neighbor_replaces_the_built_in_schema_of_another_publisher() {
 }
 
 #[test]
+fn a_relative_name_that_does_not_exist_is_looked_up_too() {
+    let main = rng("<include href='base.rng'/>");
+    let base = rng("<start><element name='a'><empty/></element></start>");
+    let entries = catalog("<uri name='base.rng' uri='std/base.rng'/>");
+    let others = [("catalog.xml", entries.as_str()), ("std/base.rng", &base)];
+    finds(&compile(&main, &others).unwrap(), "<a/>", "");
+    assert!(gather(Roots::default(), main.as_bytes(), &others).unwrap().has_additions());
+    assert!(!gather(Roots::default(), main.as_bytes(), &[others[0], ("base.rng", &base)]).unwrap().has_additions());
+}
+
+#[test]
 fn an_optional_reference_survives_any_catalog() {
     let xlink = xsd("<xs:import namespace='http://www.w3.org/1999/xlink' schemaLocation='http://w.invalid/x.xsd'/>");
     let test = "doc-available('http://w.invalid/a.xml')";

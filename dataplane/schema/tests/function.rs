@@ -35,8 +35,14 @@ impl Resolver for Host {
         Ok(Node::root_of(&parse_document(&self.binary(uri)?, &ParseOptions::default()).unwrap()))
     }
 
-    fn validate(&self, node: &Node, schema: &Item, context: &DynamicContext) -> Result<Sequence> {
-        self.schemas.validate(&self.cache, node, schema, context)
+    fn validate(
+        &self,
+        node: &Node,
+        schema: &Item,
+        ignored: &[phoenixmldb_xdm::Str],
+        context: &DynamicContext,
+    ) -> Result<Sequence> {
+        self.schemas.validate(&self.cache, node, schema, ignored, context)
     }
 }
 
@@ -58,6 +64,9 @@ fn a_query_gets_a_report_or_an_error() {
         ("dbxml:validate(<a/>, 's/none')", "err:FODC0002*"),
         ("dbxml:validate(<a/>, 's/o.xml')", "err:PXSC0001*s/o.xml, line 1*"),
         ("dbxml:validate(text { 1 }, 's/o.xsd')", "err:XPTY0004*"),
+        ("dbxml:validate(doc('s/o.xml'), 's/o.xsd', map { 'ignore': 'missing-id' })?valid", "true"),
+        ("dbxml:validate(<a/>, 's/o.xsd', map { 'ignore': 'all' })", "err:XPTY0004*use duplicate-id*"),
+        ("dbxml:validate(<a/>, 's/o.xsd', map { 'phase': 'p' })", "err:XPTY0004*only option*"),
         ("dbxml:validate(<a/>, map {})", "err:XPTY0004*"),
         (&format!("dbxml:validate(<a/>, {endless})"), "*PXLM0001*"),
     ] {

@@ -4,7 +4,10 @@
 
 mod bundles;
 mod catalogs;
+mod code_lists;
+mod dtd;
 mod function;
+mod ignored_checks;
 mod json_schema;
 mod large_schemas;
 mod lexical_forms;

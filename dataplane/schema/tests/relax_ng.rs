@@ -43,7 +43,7 @@ fn each_mistake_is_reported_once_with_what_was_expected() {
         (
             "who=\"duke",
             "who=\"duke fool",
-            "/play/act/speech/@who (line 6): No element has the ID \"fool\" [missing-id]",
+            "/play/act/speech/@who (line 6): No element has the ID \"fool\"; * [missing-id]",
         ),
         ("</role>", "</role><role xml:id='duke'/>", "/play/role[2]/@id (line 4): *[duplicate-id]"),
         ("n=\"2\"", "n='6'", "/play/act[2] (line 8): There is no act 6. [long]"),

@@ -31,17 +31,25 @@ fn variants(text: &str) -> Vec<String> {
 fn compare(schema: &Path, document: &Path) {
     let (folder, variants) = (tempfile::tempdir().unwrap(), variants(&std::fs::read_to_string(document).unwrap()));
     let mut xmllint = Command::new("xmllint");
-    xmllint.current_dir(&folder).args(["--nonet", "--noout", "--schema"]).arg(schema);
+    let is_dtd = schema.extension().is_some_and(|extension| extension == "dtd");
+    xmllint
+        .current_dir(&folder)
+        .args(["--nonet", "--noout", if is_dtd { "--dtdvalid" } else { "--schema" }])
+        .arg(schema);
     for (number, text) in variants.iter().enumerate() {
         std::fs::write(folder.path().join(format!("v{number}")), text).unwrap();
         xmllint.arg(format!("v{number}"));
     }
     let Ok(output) = xmllint.output() else { return skipped("xmllint is not installed") };
     let (theirs, validator) = (String::from_utf8_lossy(&output.stderr), compile_file(schema).unwrap());
-    assert!(theirs.contains("v0 validates") && theirs.contains("fails to validate"), "{theirs}");
+    let is_valid = |number: usize| match is_dtd {
+        true => !theirs.contains(&format!("Document v{number} does not validate")),
+        false => theirs.contains(&format!("v{number} validates")),
+    };
+    assert!(is_valid(0) && !(0..variants.len()).all(is_valid), "{theirs}");
     for (number, text) in variants.iter().enumerate() {
         let ours = report(&validator, text).unwrap();
-        assert_eq!(ours.is_valid(), theirs.contains(&format!("v{number} validates")), "{ours:?}\n{text}");
+        assert_eq!(ours.is_valid(), is_valid(number), "{ours:?}\n{text}");
     }
     eprintln!("{}: {} variants", document.display(), variants.len());
 }
@@ -50,6 +58,7 @@ fn compare(schema: &Path, document: &Path) {
 fn xmllint_gives_the_same_verdicts() {
     let data = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/data");
     compare(&data.join("order.xsd"), &data.join("order.xml"));
+    compare(&data.join("article.dtd"), &data.join("article.xml"));
     let Some(suite) = crate::suite::locate() else { return };
     for folder in (1..=6).map(|number| suite.join(format!("boeingData/ipo{number}"))) {
         compare(&folder.join("ipo.xsd"), &folder.join("ipo_1.xml"));

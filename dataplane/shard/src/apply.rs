@@ -58,6 +58,7 @@ pub fn apply(overlay: &mut Overlay<'_>, shard: ShardId, command: &ShardCommand) 
         }
         ShardCommand::SetContainers(list) => containers::set(overlay, shard, list).map(|()| Outcome::Done),
         ShardCommand::Purge(purge) => purge.apply(overlay, shard).map(|()| Outcome::Done),
+        ShardCommand::Erasure(step) => step.apply(overlay, shard).map(|()| Outcome::Done),
         ShardCommand::Columns(step) => step.apply(overlay, shard).map(|()| Outcome::Done),
         ShardCommand::Transaction(step) => participant::apply(overlay, shard, step),
         ShardCommand::CollectGarbage { below, documents } => {

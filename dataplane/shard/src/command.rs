@@ -7,6 +7,7 @@ use crate::change::{SessionStamp, WriteOp};
 use crate::columns::ColumnCommand;
 use crate::containers::ContainerList;
 use crate::encoding::{ENCODING, read_document, read_list, write_document, write_documents};
+use crate::erasure::ErasureCommand;
 use crate::indexes::{IndexList, IndexPage};
 use crate::outcome::Delegation;
 use crate::outcome::Outcome;
@@ -91,6 +92,8 @@ pub enum ShardCommand {
     SetContainers(ContainerList),
     /// Erases the earlier versions of deleted documents.
     Purge(Purge),
+    /// Gets purged data out of derived state, and tells the replicas when to erase it from their files.
+    Erasure(ErasureCommand),
     /// Maintains the columns of a container.
     Columns(ColumnCommand),
     /// Orders contending writers. Like [`Self::Recall`], it needs no log entry.
@@ -157,6 +160,7 @@ impl ShardCommand {
             Self::Compare => writer.u8(17).finish(),
             Self::SetContainers(list) => list.write(writer.u8(19)).finish(),
             Self::Purge(purge) => purge.write(writer.u8(20)).finish(),
+            Self::Erasure(step) => step.write(writer.u8(24)).finish(),
             Self::Columns(step) => step.write(writer.u8(21)).finish(),
             Self::Reservation(request) => request.write(writer.u8(22)).finish(),
             Self::FenceSchemas { container, revision, drain_below } => {
@@ -226,6 +230,7 @@ impl ShardCommand {
             20 => Self::Purge(Purge::read(&mut reader)?),
             21 => Self::Columns(ColumnCommand::read(&mut reader)?),
             22 => Self::Reservation(ReservationCommand::read(&mut reader)?),
+            24 => Self::Erasure(ErasureCommand::read(&mut reader)?),
             23 => {
                 let delegation = Delegation::read(&mut reader)?;
                 Self::Delegate(SessionStamp::read(&mut reader)?.read_fingerprint(&mut reader)?, delegation)

@@ -65,6 +65,7 @@ impl ShardCommand {
             Self::Reservation(_) => Some(Feature::Reservations),
             Self::StartTallies => Some(Feature::StoredTallies),
             Self::SetContainers(_) | Self::Purge(_) => Some(Feature::Undeletion),
+            Self::Erasure(_) => Some(Feature::Erasure),
             Self::Compare => Some(Feature::Scrub),
             Self::Split(_) => Some(Feature::ShardSplits),
             Self::FenceSchemas { .. } => Some(Feature::ContainerRules),

@@ -43,6 +43,7 @@ pub mod command;
 pub mod containers;
 mod encoding;
 pub mod entry;
+pub mod erasure;
 mod features;
 pub mod indexes;
 pub mod limits;
@@ -56,6 +57,7 @@ pub mod schema_fence;
 pub mod session;
 pub mod snapshot;
 pub mod split;
+pub mod stored_result;
 pub mod txn;
 pub mod uploads;
 

@@ -98,3 +98,9 @@ pub const RESERVED_DOCUMENTS_MAX: usize = 20_000;
 
 /// Longest life of a reservation, in milliseconds: a put that waits for it still has most of its default deadline left.
 pub const RESERVATION_MS_MAX: u64 = 10_000;
+
+/// Containers whose purges a shard tells apart, in containers. A replica that has missed more compacts the whole shard.
+pub const ERASED_CONTAINERS_MAX: usize = 64;
+
+/// Stored outcomes that one step of an erasure looks at, in outcomes. It bounds the log entry that drops their results.
+pub const SEARCHED_OUTCOMES_MAX: usize = 4_096;

@@ -6,6 +6,7 @@ use phoenixmldb_store::codec::{Reader, Writer};
 use phoenixmldb_store::kv::Overlay;
 use phoenixmldb_store::{Cf, KvError, Snapshot, keyspace, version_gc};
 use phoenixmldb_types::{ContainerId, DocumentName, ShardId, Timestamp};
+use std::ops::Range;
 
 /// One entry removes a limited number of versions, so a leader proposes it until nothing is left.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -16,6 +17,15 @@ pub struct Purge {
     pub names: Vec<DocumentName>,
     /// Also all documents whose names begin with this text. The leader turns it into pages of names.
     pub prefix: Option<String>,
+}
+
+/// A document whose history a purge removes.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct ErasedDocument {
+    pub container: ContainerId,
+    pub name: DocumentName,
+    /// Only readers at these timestamps can notice the purge.
+    pub lifetime: Range<Timestamp>,
 }
 
 impl Purge {
@@ -60,6 +70,18 @@ impl Purge {
             }
         }
         Ok(false)
+    }
+
+    /// What applying the command to this state erases.
+    pub fn erased(&self, view: &dyn Snapshot, shard: ShardId) -> Result<Vec<ErasedDocument>, KvError> {
+        let mut erased = Vec::new();
+        for name in &self.names {
+            let document = keyspace::document(shard, self.container, name);
+            if let Some(lifetime) = version_gc::purged_lifetime(view, &document, self.until)? {
+                erased.push(ErasedDocument { container: self.container, name: name.clone(), lifetime });
+            }
+        }
+        Ok(erased)
     }
 
     pub(crate) fn apply(&self, overlay: &mut Overlay<'_>, shard: ShardId) -> Result<(), KvError> {

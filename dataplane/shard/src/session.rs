@@ -28,15 +28,16 @@
 //! Number 0 is no write. Under it the shard stores the session's own record.
 
 use crate::change::SessionStamp;
-use crate::limits::{BULK_UPDATE_LIFETIME_MS, SESSION_OUTCOMES_MAX};
+use crate::limits::{BULK_UPDATE_LIFETIME_MS, SEARCHED_OUTCOMES_MAX, SESSION_OUTCOMES_MAX};
 use crate::outcome::Delegation;
 use crate::outcome::{Outcome, Refusal};
+use crate::stored_result::may_quote;
 use phoenixmldb_store::codec::{Reader, Writer};
 use phoenixmldb_store::keyspace::{self, FORMAT};
 use phoenixmldb_store::kv::Overlay;
 use phoenixmldb_store::{Cf, KvError, Snapshot};
 use phoenixmldb_types::planted::{self, Bug};
-use phoenixmldb_types::{SessionId, ShardId, Timestamp};
+use phoenixmldb_types::{ContainerId, SessionId, ShardId, Timestamp};
 
 /// First byte of a stored outcome that is preceded by a fingerprint. A bare outcome begins with its encoding version,
 /// which is never 0.
@@ -157,6 +158,64 @@ fn remove_records(
     let keys: Vec<_> = overlay.scan(Cf::Session, range).map(|pair| Ok(pair?.0)).collect::<Result<_, KvError>>()?;
     for key in keys {
         overlay.delete(Cf::Session, key.to_vec());
+    }
+    Ok(())
+}
+
+/// The fingerprint of a stored value, which may be empty, and its outcome.
+fn split_answer(value: &[u8]) -> Result<(&[u8], Outcome), KvError> {
+    let bytes = if value.first() == Some(&FINGERPRINTED) { 1 + size_of::<u64>() } else { 0 };
+    let (fingerprint, outcome) = value.split_at(bytes.min(value.len()));
+    Ok((fingerprint, Outcome::from_bytes(outcome)?))
+}
+
+/// Identifies the stored outcome of a write.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct OutcomeKey {
+    pub session: SessionId,
+    pub sequence: u64,
+}
+
+/// Part of the search for stored results that may quote purged data.
+pub struct QuotingPage {
+    pub found: Vec<OutcomeKey>,
+    /// The key at which to continue; `None` at the end of the shard.
+    pub next: Option<Vec<u8>>,
+}
+
+/// Searches the outcomes from the key `from` on, or from the first.
+pub fn quoting(
+    snapshot: &dyn Snapshot,
+    shard: ShardId,
+    from: Option<Vec<u8>>,
+    is_purged: impl Fn(ContainerId) -> bool,
+) -> Result<QuotingPage, KvError> {
+    let all = keyspace::shard_range(shard);
+    let mut found = Vec::new();
+    for (number, pair) in snapshot.scan(Cf::Session, from.unwrap_or(all.start)..all.end).enumerate() {
+        let (key, value) = pair?;
+        if number == SEARCHED_OUTCOMES_MAX {
+            return Ok(QuotingPage { found, next: Some(key.to_vec()) });
+        }
+        let session = keyspace::parse_session(&key)?;
+        let sequence = key.last_chunk().copied().map_or(0, u64::from_be_bytes);
+        // The result of a bulk update is its position.
+        if sequence != 0
+            && !session.is_bulk_update()
+            && matches!(split_answer(&value)?.1, Outcome::Committed(commit) if may_quote(&commit.result, &is_purged))
+        {
+            found.push(OutcomeKey { session, sequence });
+        }
+    }
+    Ok(QuotingPage { found, next: None })
+}
+
+pub(crate) fn drop_result(overlay: &mut Overlay<'_>, shard: ShardId, key: OutcomeKey) -> Result<(), KvError> {
+    let key = keyspace::session(shard, key.session, key.sequence);
+    let Some(value) = overlay.get(Cf::Session, &key)? else { return Ok(()) };
+    if let (fingerprint, Outcome::Committed(mut commit)) = split_answer(&value)? {
+        commit.result.clear();
+        overlay.put(Cf::Session, key, [fingerprint, &Outcome::Committed(commit).to_bytes()].concat());
     }
     Ok(())
 }

@@ -66,6 +66,8 @@ pub enum MetaTag {
     Deletions = 15,
     /// The state of the [columns](crate::columns) of a container, whose number follows.
     Columns = 16,
+    /// Which purged data has yet to leave the files of the replicas.
+    Erasure = 17,
 }
 
 /// What the family `txn` holds for each transaction, under its start timestamp.

@@ -20,6 +20,7 @@ use crate::{inline_cover, keyspace};
 use phoenixmldb_types::planted::{self, Bug};
 use phoenixmldb_types::{ContainerId, DocumentName, ShardId, Timestamp};
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 
 /// Number of versions of one document that a search reads one by one before it skips the others with a new scan, which
 /// costs about as much as reading these.
@@ -181,6 +182,43 @@ pub fn tombstone_with_history(
 ) -> Result<Option<Record>, KvError> {
     let Some(tombstone @ Record::Delete { .. }) = mvcc::record_at(view, document, until)? else { return Ok(None) };
     Ok(mvcc::record_at(view, document, tombstone.commit_ts().prev())?.map(|_| tombstone))
+}
+
+/// Whether a purge may have erased the version that a reader at `at` would see: the oldest record is a later tombstone.
+pub fn is_erased(view: &dyn Snapshot, document: &[u8], at: Timestamp) -> Result<bool, KvError> {
+    Ok(matches!(oldest_record(view, document)?, Some(Record::Delete { commit_ts, .. }) if commit_ts > at))
+}
+
+/// As [`is_erased`], for any document with keys in this range. Reads all their records.
+pub fn is_any_erased(view: &dyn Snapshot, keys: Range<Vec<u8>>, at: Timestamp) -> Result<bool, KvError> {
+    // Backwards, the oldest record of each document comes first.
+    let mut previous = Vec::new();
+    for pair in view.scan_backwards(Cf::Write, keys) {
+        let (key, value) = pair?;
+        let (document, commit_ts) = keyspace::split_version(&key)?;
+        if document != previous.as_slice() {
+            if commit_ts > at && matches!(Record::decode(&value, commit_ts)?, Record::Delete { .. }) {
+                return Ok(true);
+            }
+            previous = document.to_vec();
+        }
+    }
+    Ok(false)
+}
+
+/// The timestamps at which readers see a version that [`purge`] would remove.
+pub fn purged_lifetime(
+    view: &dyn Snapshot,
+    document: &[u8],
+    until: Timestamp,
+) -> Result<Option<Range<Timestamp>>, KvError> {
+    let Some(tombstone) = tombstone_with_history(view, document, until)? else { return Ok(None) };
+    Ok(oldest_record(view, document)?.map(|oldest| oldest.commit_ts()..tombstone.commit_ts()))
+}
+
+fn oldest_record(view: &dyn Snapshot, document: &[u8]) -> Result<Option<Record>, KvError> {
+    let oldest = view.scan_backwards(Cf::Write, keyspace::versions(document, Timestamp::MAX)).next().transpose()?;
+    oldest.map(|(key, value)| Record::decode(&value, keyspace::split_version(&key)?.1)).transpose()
 }
 
 /// Removes the entries that were retired by `below`, and returns those that have not been retired at all. Deciding by the

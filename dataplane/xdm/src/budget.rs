@@ -94,6 +94,11 @@ pub fn out_of_memory(shortage: Shortage) -> Box<Error> {
     limit.exceeded(shortage.to_string())
 }
 
+/// Fails for good once the request of this thread lacks memory. It is for work without a budget, such as compiling.
+pub fn check_request_memory() -> Result<()> {
+    phoenixmldb_memory::check_finally().map_err(out_of_memory)
+}
+
 /// Writes a number of bytes for people, in the largest unit that fits: bytes, KiB or MiB.
 #[must_use]
 pub fn bytes_text(bytes: u64) -> String {

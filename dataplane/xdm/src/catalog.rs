@@ -1,7 +1,9 @@
 //! OASIS XML Catalogs 1.1, which map the web addresses and public identifiers in published files to copies.
 //!
-//! No catalog is configured: those named [`FILE_NAME`] beside and above the referring file apply, the nearest first. Entries for
-//! system identifiers and for URIs are interchangeable, because published catalogs use either for the same purpose.
+//! One rule serves schemas, stylesheets and DTDs: a reference that cannot be followed is looked up as it is, and then relative to
+//! the referring file. The catalogs named [`FILE_NAME`] beside and above that file apply, the nearest first, and then those that the
+//! caller adds. Entries for system identifiers and for URIs are interchangeable, because published catalogs use either for the
+//! same purpose.
 
 use crate::limits::{CATALOG_BYTES_MAX, CATALOG_FILES_MAX};
 use crate::lines::positions;
@@ -59,6 +61,47 @@ struct Entry {
 
 fn collapsed(text: &str) -> String {
     Vec::from_iter(text.split_ascii_whitespace()).join(" ")
+}
+
+/// Escapes what a URI must not contain, so that both spellings match (§6.3).
+fn normalized(uri: &str) -> String {
+    let uri = uri.trim();
+    let mut escaped = String::new();
+    for byte in uri.strip_prefix("./").unwrap_or(uri).bytes() {
+        match byte {
+            b'!'..=b'~' if !b"\"<>\\^`{|}".contains(&byte) => escaped.push(char::from(byte)),
+            _ => escaped.push_str(&format!("%{byte:02X}")),
+        }
+    }
+    escaped
+}
+
+/// The public identifier that a `urn:publicid:` stands for (§6.4).
+fn unwrapped(urn: &str) -> Option<String> {
+    const SPELLINGS: [(&str, &str); 11] = [
+        ("+", " "),
+        (":", "//"),
+        (";", "::"),
+        ("%2B", "+"),
+        ("%3A", ":"),
+        ("%2F", "/"),
+        ("%3B", ";"),
+        ("%27", "'"),
+        ("%3F", "?"),
+        ("%23", "#"),
+        ("%25", "%"),
+    ];
+    let wrapped = urn.trim().strip_prefix("urn:publicid:")?.to_owned();
+    Some(SPELLINGS.iter().fold(wrapped, |text, (old, new)| text.replace(old, new)))
+}
+
+/// How the file at `base` would refer to `uri`; `None` if they have different schemes, or none.
+fn relative(base: &str, uri: &str) -> Option<String> {
+    let (scheme, _) = base.split_once("://")?;
+    uri.strip_prefix(scheme)?.strip_prefix("://")?;
+    let folders = base.rmatch_indices('/').map(|(at, _)| &base[..=at]);
+    let (levels, rest) = folders.enumerate().find_map(|(levels, folder)| Some((levels, uri.strip_prefix(folder)?)))?;
+    Some("../".repeat(levels) + rest)
 }
 
 /// The rule of an element, and the attributes with its pattern and its target.
@@ -124,7 +167,11 @@ fn parse(uri: &str, content: &[u8]) -> Result<Vec<Entry>, CatalogError> {
                 attribute(&node, wanted)
                     .ok_or_else(|| error(line, format!("<{}> needs the attribute {wanted}", name.local)))
             };
-            let pattern = if rule == Rule::Next { String::new() } else { required(pattern)? };
+            let pattern = match rule {
+                Rule::Next => String::new(),
+                Rule::Public | Rule::DelegatePublic => required(pattern)?,
+                Rule::Exact | Rule::Rewrite | Rule::Suffix | Rule::Delegate => normalized(&required(pattern)?),
+            };
             let target = required(target)?.replace('\\', "/").replace(' ', "%20");
             entries.push(Entry {
                 rule,
@@ -152,7 +199,7 @@ pub struct Catalogs(HashMap<String, Result<Arc<[Entry]>, CatalogError>>);
 struct Lookup<'a, 'r> {
     catalogs: &'a mut Catalogs,
     read: ReadFile<'r>,
-    uri: &'a str,
+    uri: String,
     public: Option<String>,
     visited: HashSet<String>,
     /// The chain of catalogs that has led to the current one.
@@ -162,7 +209,7 @@ struct Lookup<'a, 'r> {
 impl Lookup<'_, '_> {
     fn matches(&self, Entry { rule, pattern, .. }: &Entry) -> bool {
         match rule {
-            Rule::Exact => self.uri == pattern,
+            Rule::Exact => self.uri == *pattern,
             Rule::Rewrite | Rule::Delegate | Rule::Next => self.uri.starts_with(pattern),
             Rule::Suffix => self.uri.ends_with(pattern),
             Rule::Public => self.public.as_ref() == Some(pattern),
@@ -211,23 +258,38 @@ impl Catalogs {
         referrers: &[&str],
         read: ReadFile<'_>,
     ) -> Result<Option<String>, CatalogError> {
+        let around = |referrer: &&str| {
+            let folders = referrer.rmatch_indices('/').map(|(at, _)| &referrer[..=at]).chain([""]);
+            let folders = folders.take_while(|folder| !folder.ends_with("//")).take(CATALOG_FILES_MAX);
+            Vec::from_iter(folders.map(|folder| format!("{folder}{FILE_NAME}")))
+        };
+        let catalogs = Vec::from_iter(referrers.iter().flat_map(around));
+        if let Some(found) = self.resolve_in(wanted, &catalogs, read)? {
+            return Ok(Some(found));
+        }
+        match referrers.first().and_then(|base| relative(base, wanted.uri)) {
+            Some(uri) => self.resolve_in(Identifier { uri: &uri, ..wanted }, &catalogs, read),
+            None => Ok(None),
+        }
+    }
+
+    /// The same with the catalogs at the given URIs.
+    pub fn resolve_in(
+        &mut self,
+        wanted: Identifier<'_>,
+        catalogs: &[String],
+        read: ReadFile<'_>,
+    ) -> Result<Option<String>, CatalogError> {
+        let public = wanted.public.map(|public| unwrapped(public).unwrap_or_else(|| public.to_owned()));
         let mut lookup = Lookup {
             catalogs: self,
             read,
-            uri: wanted.uri.trim(),
-            public: wanted.public.map(collapsed),
+            uri: normalized(wanted.uri),
+            public: public.or_else(|| unwrapped(wanted.uri)).as_deref().map(collapsed),
             visited: HashSet::new(),
             open: Vec::new(),
         };
-        for referrer in referrers {
-            let folders = referrer.rmatch_indices('/').map(|(at, _)| &referrer[..=at]).chain([""]);
-            for folder in folders.take_while(|folder| !folder.ends_with("//")).take(CATALOG_FILES_MAX) {
-                if let Some(found) = lookup.search(&format!("{folder}{FILE_NAME}"))? {
-                    return Ok(Some(found));
-                }
-            }
-        }
-        Ok(None)
+        catalogs.iter().find_map(|catalog| lookup.search(catalog).transpose()).transpose()
     }
 }
 
@@ -239,4 +301,28 @@ pub fn advice(uri: &str) -> String {
     format!(
         "map the address to a copy with a {FILE_NAME} in the same or a higher folder: <catalog xmlns=\"{NAMESPACE}\"><uri name=\"{name}\" uri=\"{file}\"/></catalog>"
     )
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_spelling_of_a_reference_finds_its_entry() {
+        for (entry, uri) in [
+            ("system systemId='file:///C:/Program%20Files/a.dtd'", "file:///C:/Program Files/a.dtd"),
+            ("uri name='http://w.invalid/größe.xsd'", "http://w.invalid/gr%C3%B6%C3%9Fe.xsd"),
+            ("public publicId='-//X//DTD A+B//EN'", "urn:publicid:-:X:DTD+A%2BB:EN"),
+            ("uri name='base.rnc'", "db:///c/house/base.rnc"),
+            ("uri name='./sub/base.rnc'", "db:///c/house/sub/base.rnc"),
+            ("uri name='../std/base.rnc'", "db:///c/std/base.rnc"),
+        ] {
+            let text = format!("<catalog xmlns='{NAMESPACE}'><{entry} uri='copy'/></catalog>");
+            let read = &mut |file: &str| (file == "db:///c/catalog.xml").then(|| text.clone().into_bytes());
+            let mut find =
+                |uri| Catalogs::default().resolve(Identifier { uri, public: None }, &["db:///c/house/g"], read);
+            assert_eq!(find(uri), Ok(Some("db:///c/copy".to_owned())), "{entry}");
+            assert_eq!(find("db:///c/other/base.rnc"), Ok(None), "{entry}");
+        }
+    }
 }

@@ -13,8 +13,8 @@ use std::sync::Arc;
 /// Copies a node with everything below it into a new tree. The new tree has a base URI, but no document URI.
 ///
 /// With `preserve`, elements keep all namespaces in scope, otherwise only those that their own name and their
-/// attributes use. Attributes that a document type declared to be IDs lose that property. Error:
-/// [`SinkError::TooLarge`].
+/// attributes use. Attributes that a document type declared to be IDs lose that property, but a document
+/// keeps its document type declaration. Error: [`SinkError::TooLarge`].
 pub fn copy_node(node: &Node, preserve: bool, base_uri: Option<Str>) -> Result<Arc<Tree>, SinkError> {
     let (tree, pre) = (&*node.tree, node.pre);
     let last = pre + tree.size(pre);
@@ -36,6 +36,9 @@ pub fn copy_node(node: &Node, preserve: bool, base_uri: Option<Str>) -> Result<A
         out.copy_rows(tree, pre, last)?;
     }
     out.forget_declared_ids();
+    if node.kind() == NodeKind::Document {
+        out.keep_doctype(tree);
+    }
     Ok(out.finish())
 }
 

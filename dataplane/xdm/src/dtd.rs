@@ -1,5 +1,5 @@
-//! The internal subset of a document type: entities, attribute defaults and ID types (XML 1.0 §3.2 to §4.7). Documents
-//! are not validated against it.
+//! The internal subset of a document type: entities, attribute defaults and ID types (XML 1.0 §3.2 to §4.7). The parser
+//! does not validate against it.
 //!
 //! The external subset and external parameter entities are read only on request, by `external_dtd.rs`;
 //! `document_types.rs` and `character_entities.rs` know what the usual ones declare. Declarations behind a reference to
@@ -7,6 +7,7 @@
 //! standalone.
 
 use crate::cursor::{Cursor, ParseError, line_ends, predefined};
+use crate::declaration::{Declaration, Presence, plain_value};
 use crate::document_types::AttributeType;
 use crate::error::quoted;
 use crate::names::is_name_char;
@@ -89,6 +90,8 @@ pub(crate) struct Dtd {
     has_characters: bool,
     /// Whether the external subset is a well-known one.
     is_known_type: bool,
+    /// `None` unless the DTD is read for validation.
+    recorded: Option<Vec<Declaration>>,
 }
 
 /// A declared parameter entity.
@@ -112,6 +115,45 @@ pub(crate) struct ExternalId<'t> {
 }
 
 impl Dtd {
+    /// A DTD that also keeps the declarations that validation needs.
+    pub(crate) fn recording() -> Self {
+        Self { recorded: Some(Vec::new()), ..Self::default() }
+    }
+
+    pub(crate) const fn is_recording(&self) -> bool {
+        self.recorded.is_some()
+    }
+
+    /// Also drops the parameter entities, which no document can use.
+    pub(crate) fn finish_recording(&mut self) -> Vec<Declaration> {
+        self.parameters = HashMap::new();
+        self.recorded.take().unwrap_or_default()
+    }
+
+    /// The URI of the first external parameter entity that was not available.
+    pub(crate) fn unread_module(&self) -> Option<&str> {
+        self.cut_by.as_ref().map(|(_, uri)| uri.as_str())
+    }
+
+    /// Takes a DTD that has already been read as the external subset, whichever one the document names.
+    pub(crate) fn adopt(&mut self, subset: &Self) {
+        self.external = None;
+        self.has_characters |= subset.has_characters;
+        for (name, entity) in &subset.entities {
+            self.entities.entry_ref(name.as_str()).or_insert_with(|| entity.clone());
+        }
+        for (element, list) in &subset.attributes {
+            let own = self.attributes.entry_ref(element.as_str()).or_insert_with(|| list.clone());
+            if !Arc::ptr_eq(own, list) {
+                let AttributeList { types, defaults } = Arc::make_mut(own);
+                defaults.extend(list.defaults.iter().filter(|(name, ..)| !types.contains_key(name)).cloned());
+                for (name, kind) in &list.types {
+                    types.entry(name.clone()).or_insert(*kind);
+                }
+            }
+        }
+    }
+
     /// The entity with this name: declared here, or known to be declared by an unread part.
     pub(crate) fn entity_named(&self, name: &str) -> Option<Entity> {
         let characters = || character_entities::replacement(name).filter(|_| self.has_characters).map(Entity::Internal);
@@ -226,9 +268,14 @@ impl Dtd {
                 self.attlist(cursor)?;
             } else if cursor.eat("<!ELEMENT") {
                 cursor.require_space()?;
-                cursor.name()?;
+                let name = cursor.name()?;
                 cursor.require_space()?;
+                let begin = cursor.at;
                 content_model(cursor)?;
+                if let Some(recorded) = &mut self.recorded {
+                    let model = cursor.text[begin..cursor.at].into();
+                    recorded.push(Declaration::Element { name: name.into(), model });
+                }
                 end(cursor)?;
             } else if cursor.eat("<!NOTATION") {
                 cursor.require_space()?;
@@ -317,7 +364,12 @@ impl Dtd {
             let uri = if base.is_empty() { system.to_owned() } else { join(base, system) };
             let uri = loader.and_then(|files| (files.locate)(Identifier { uri: &uri, public })).unwrap_or(uri);
             let general = if is_unparsed { Entity::Unparsed } else { Entity::External(uri.clone()) };
-            let is_known = character_entities::is_character_set(public, system);
+            // Some files that are named like sets of characters declare more.
+            let is_standard =
+                public.is_some_and(|id| ["ISO ", "+//ISO", "-//W3C//"].iter().any(|owner| id.starts_with(owner)));
+            let may_declare_more = self.is_recording() || public.is_some() && !is_standard;
+            let is_wanted = || may_declare_more && loader.is_some_and(|files| (files.load)(&uri).is_ok());
+            let is_known = character_entities::is_character_set(public, system) && !is_wanted();
             (if is_known { Parameter::Characters } else { Parameter::External(uri) }, general)
         } else {
             let raw = cursor.quoted()?;
@@ -338,7 +390,7 @@ impl Dtd {
 
     fn attlist(&mut self, cursor: &mut Cursor<'_>) -> Result<(), ParseError> {
         cursor.require_space()?;
-        let element = cursor.name()?.to_owned();
+        let element = Str::from(cursor.name()?);
         loop {
             let is_spaced = cursor.skip_space();
             if cursor.eat(">") {
@@ -349,14 +401,18 @@ impl Dtd {
             }
             let attribute = Str::from(cursor.name()?);
             cursor.require_space()?;
+            let begin = cursor.at;
             let kind = attribute_type(cursor)?;
+            let written_kind = &cursor.text[begin..cursor.at];
             cursor.require_space()?;
-            let default = if cursor.eat("#REQUIRED") || cursor.eat("#IMPLIED") {
+            let is_required = cursor.eat("#REQUIRED");
+            let is_fixed = !is_required && cursor.eat("#FIXED");
+            if is_fixed {
+                cursor.require_space()?;
+            }
+            let default = if is_required || !is_fixed && cursor.eat("#IMPLIED") {
                 None
             } else {
-                if cursor.eat("#FIXED") {
-                    cursor.require_space()?;
-                }
                 let value = cursor.quoted()?;
                 self.check_default(cursor, value)?;
                 Some(Str::from(value))
@@ -370,6 +426,19 @@ impl Dtd {
                 return Err(cursor.error(format!("<{element}> is declared with more than {max} attributes")));
             }
             if !declared.types.contains_key(&attribute) {
+                if let Some(recorded) = &mut self.recorded {
+                    let presence = match &default {
+                        Some(value) if is_fixed => Presence::Fixed(plain_value(value)),
+                        None if is_required => Presence::Required,
+                        _ => Presence::Optional,
+                    };
+                    recorded.push(Declaration::Attribute {
+                        element: element.clone(),
+                        name: attribute.clone(),
+                        kind: written_kind.into(),
+                        presence,
+                    });
+                }
                 declared.defaults.extend(default.map(|value| (attribute.clone(), kind, value)));
                 declared.types.insert(attribute, kind);
             }

@@ -11,7 +11,7 @@ use crate::names::is_name_start;
 use crate::reference::join;
 
 /// The text of a file without its text declaration; `None` if it is not available.
-fn load(origin: Origin<'_>, system: &str) -> Option<String> {
+pub(crate) fn load(origin: Origin<'_>, system: &str) -> Option<String> {
     let text = (origin.loader?.load)(system).ok()?;
     let text = text.strip_prefix('\u{FEFF}').unwrap_or(&text);
     let declared = text.strip_prefix("<?xml").filter(|rest| rest.starts_with(char::is_whitespace));
@@ -111,7 +111,7 @@ impl Dtd {
                 open_sections -= 1;
             } else if let Some(name) = reference(cursor)? {
                 self.parameter(cursor, name, origin)?;
-            } else if cursor.eat("<!ELEMENT") {
+            } else if !self.is_recording() && cursor.eat("<!ELEMENT") {
                 // Content models are most of a large DTD, and only validation needs them.
                 declaration_text(cursor)?;
             } else if cursor.rest().starts_with("<!") {
@@ -227,6 +227,13 @@ mod tests {
         let document = "<!DOCTYPE a SYSTEM 'elsewhere' [<!ENTITY % n SYSTEM 'n.txt'> %n;]><a>&e;</a>";
         assert_eq!(read(document, &[("n.txt", "<!ENTITY e 'x'>")]).unwrap(), "<a>x</a>");
         assert!(read(document, &[]).unwrap_err().contains("n.txt"));
+    }
+
+    #[test]
+    fn a_file_that_is_only_named_like_a_set_of_characters_is_read() {
+        let document = "<!DOCTYPE a [<!ENTITY % n PUBLIC '-//X//ENTITIES MathML Domain//EN' 'n'> %n;]><a>&e;</a>";
+        assert_eq!(read(document, &[("n", "<!ENTITY e 'x'>")]).unwrap(), "<a>x</a>");
+        assert_eq!(read(&document.replace("&e;", "&alpha;"), &[]).unwrap(), "<a>α</a>");
     }
 
     #[test]

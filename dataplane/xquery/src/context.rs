@@ -5,7 +5,7 @@
 //! module share it. The dynamic context is passed to each run.
 
 use crate::shards::Shards;
-use crate::web::{HTTP_NAMESPACE, REQUEST_NAMESPACE, Request, SessionChange, WEB_NAMESPACE};
+use crate::web::{HTTP_NAMESPACE, REQUEST_NAMESPACE, Request, SessionEdit, WEB_NAMESPACE};
 use phoenixmldb_xdm::atomic::Moment;
 use phoenixmldb_xdm::error::{Result, fail};
 use phoenixmldb_xdm::types::SequenceType;
@@ -325,8 +325,8 @@ pub trait Resolver: Send + Sync {
     }
     /// The report of `dbxml:validate`. `schema` is a node, or a string with an absolute URI. `context` is that of the
     /// calling query. Error: PXSC0001.
-    fn validate(&self, node: &Node, schema: &Item, context: &DynamicContext) -> Result<Sequence> {
-        let _ = (node, schema, context);
+    fn validate(&self, node: &Node, schema: &Item, ignored: &[Str], context: &DynamicContext) -> Result<Sequence> {
+        let _ = (node, schema, ignored, context);
         Err(fail("PXSC0001", "dbxml:validate() is not available in this expression; call it in a query"))
     }
     /// Receives a finding of a Schematron schema: the number of the assertion, its subject, the message, and the code of a
@@ -359,9 +359,9 @@ pub trait Resolver: Send + Sync {
     fn application_files(&self) -> Option<&BTreeMap<String, String>> {
         None
     }
-    /// Receives the visitor's session at the end of each evaluation of an endpoint.
-    fn save_session(&self, change: SessionChange) {
-        let _ = change;
+    /// Receives each change of the visitor's session when it is made, so that it survives a later error.
+    fn edit_session(&self, edit: SessionEdit) {
+        let _ = edit;
     }
     /// The name of the user who runs the query; `None` for an anonymous caller.
     fn user(&self) -> Option<&str> {

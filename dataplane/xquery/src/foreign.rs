@@ -30,6 +30,23 @@ pub(crate) const UPDATE_STATEMENTS: [(&str, &str); 5] = [
 
 pub(crate) const UPDATE_OPERATOR: &str = "instead of the update operator of BaseX, write $node transform with { … }";
 
+pub(crate) const CSV_METHOD: &str = "unlike in BaseX, the method csv writes one row for each item; return the record elements instead of their csv element";
+
+/// Functions of the BaseX dialect that compile, but do not do the same as in BaseX: prefix, local names and difference.
+const DIFFERENCES: [(&str, &str, &str); 5] = [
+    ("db", "drop", "it empties the container, so db:get then returns nothing instead of failing"),
+    ("db", "add", "it fails if the path is taken; use db:put to replace a document"),
+    ("prof", "current-ms current-ns time track", "the clock stands still during a request"),
+    ("admin", "write-log", "it writes nothing"),
+    ("random", "seeded-double seeded-integer", "the same seed gives other values"),
+];
+
+/// How a function of the dialect differs from that of BaseX.
+pub(crate) fn difference(prefix: &str, local: &str) -> Option<&'static str> {
+    let found = DIFFERENCES.iter().find(|(own, names, _)| *own == prefix && names.split(' ').any(|name| name == local));
+    found.map(|(_, _, difference)| *difference)
+}
+
 const MODULES: &[Module] = &[
     Module {
         prefixes: &["db", "xmldb"],
@@ -199,7 +216,11 @@ const MODULES: &[Module] = &[
         advice: "use parse-json(), json-to-xml(), or serialize() with the method json",
         functions: &[],
     },
-    Module { prefixes: &["csv"], advice: "use parse-csv(), csv-to-xml(), or the output method csv", functions: &[] },
+    Module {
+        prefixes: &["csv"],
+        advice: "use parse-csv() or csv-to-xml(); to write CSV, return the records themselves with the output method csv",
+        functions: &[],
+    },
     Module {
         prefixes: &["xquery"],
         advice: "query text cannot be evaluated; use function-lookup() or load-xquery-module()",
@@ -207,7 +228,7 @@ const MODULES: &[Module] = &[
     },
     Module {
         prefixes: &["exist"],
-        advice: "set serialization parameters with declare option output:…",
+        advice: "replace exist:serialize with declare option output:…, and $exist:path and the like with %rest:path",
         functions: &[],
     },
     Module { prefixes: &["validate", "validation"], advice: "use dbxml:validate($node, $schema)", functions: &[] },

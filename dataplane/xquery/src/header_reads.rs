@@ -12,6 +12,8 @@ pub struct HeaderReads {
     pub named: BTreeSet<String>,
     /// It computes a name or loads code, and so may read any header.
     pub is_open_ended: bool,
+    /// It calls a function of that namespace, also one that returns no header.
+    pub calls_request: bool,
 }
 
 fn literal(plan: &Plan) -> Option<String> {
@@ -37,6 +39,7 @@ impl HeaderReads {
             Op::FunctionRef(FunctionRef::Builtin(builtin, ..)) => (builtin.entry, None),
             _ => return,
         };
+        self.calls_request |= entry.namespace == REQUEST_NAMESPACE;
         if entry.namespace == REQUEST_NAMESPACE && matches!(entry.local, "header" | "header-names") {
             let name = argument.and_then(literal);
             self.is_open_ended |= name.is_none();

@@ -27,6 +27,7 @@ pub mod limits;
 mod planned_query;
 mod planner;
 pub mod query;
+mod session_change;
 pub mod shards;
 mod stack;
 pub mod survey;

@@ -237,3 +237,6 @@ pub const SURVEY_FINDINGS_MAX: usize = 500;
 
 /// Largest session of a visitor as XML, in bytes. Every request of that visitor may read it.
 pub const SESSION_BYTES_MAX: usize = 1 << 20;
+
+/// Most names that `dbxml:validate` reads from its option `ignore`. Only a few checks exist, so more are repetitions or mistakes.
+pub const IGNORED_CHECKS_MAX: usize = 100;

@@ -6,7 +6,7 @@ use crate::foreign::{self, UNSUPPORTED};
 use crate::interface::Interface;
 use crate::limits::SURVEY_FINDINGS_MAX;
 use crate::stack::for_tree;
-use crate::syntax::ast::{DeclarationKind, ExprKind, Module, Span};
+use crate::syntax::ast::{Annotation, AnnotationValue, DeclarationKind, ExprKind, Module, Span};
 use crate::syntax::{locate, normalize_lines};
 use phoenixmldb_xdm::error::{Error, Location, fail};
 
@@ -42,11 +42,23 @@ fn conventions(module: &Module, context: &StaticContext) -> Vec<Error> {
             ExprKind::DirectElement(element) if element.name.to_string() == "rest:forward" => {
                 warn(expr.span, format!("rest:forward is not supported: {}", foreign::replacement("web", "forward")));
             }
+            ExprKind::Call { name, .. } if context.is_basex => {
+                if let Some(difference) = name.prefix().and_then(|prefix| foreign::difference(prefix, &name.local)) {
+                    warn(expr.span, format!("{name} differs from BaseX: {difference}"));
+                }
+            }
             _ => {}
         }
     }
     for declaration in &module.prolog {
         let DeclarationKind::Function(function) = &declaration.kind else { continue };
+        let is_csv = |annotation: &&Annotation| {
+            let has_csv = |value: &AnnotationValue| matches!(value, AnnotationValue::String(method) if method == "csv");
+            annotation.name.to_string() == "output:method" && annotation.values.iter().any(has_csv)
+        };
+        if let Some(method) = function.annotations.iter().find(is_csv).filter(|_| context.is_basex) {
+            warn(method.name.span, foreign::CSV_METHOD.to_owned());
+        }
         for name in function.annotations.iter().map(|annotation| &annotation.name) {
             let namespace = name.prefix().and_then(|prefix| context.namespace(prefix)).unwrap_or_default();
             if let Some(prefix @ ("ws" | "templates")) = foreign::prefix_of(&namespace) {
@@ -68,6 +80,10 @@ impl Survey {
             Interface::declared(&module, &text)
         });
         let interface = interface.map_err(|error| errors.push(*error)).unwrap_or_default();
+        if text.contains("exist-db.org") {
+            let hint = format!("; for BaseX code, {}", foreign::USE_DIALECT);
+            errors.iter_mut().for_each(|error| error.message = error.message.replace(&hint, ""));
+        }
         errors.sort_by_key(|error| error.span);
         // The parser tries some constructs twice.
         errors.dedup_by(|one, other| one.span == other.span && one.message == other.message);

@@ -1,5 +1,6 @@
 //! What a query that runs as an HTTP endpoint shares with its host: its code and its request.
 
+pub use crate::session_change::{SessionChange, SessionEdit};
 use phoenixmldb_xdm::{Node, NodeKind, Tree};
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
@@ -40,19 +41,12 @@ pub struct Request {
     pub client_address: String,
     /// Identifies the visitor's session, or the one that a change would begin. Empty unless the code uses sessions.
     pub session_id: String,
+    /// Identifies the session that would begin after that one is closed.
+    pub next_session_id: String,
     /// The text that an earlier request has saved.
     pub session: Option<String>,
     /// The media type with which the host serves a file of this name.
     pub media_type_of: Option<fn(&str) -> Option<&'static str>>,
-}
-
-/// What a request has done to its session.
-#[derive(Debug, Default)]
-pub struct SessionChange {
-    /// The session with which it began has been closed.
-    pub is_closed: bool,
-    /// The new content, which after a close belongs to a new session.
-    pub text: Option<String>,
 }
 
 /// A version of a document that stores code.
@@ -94,6 +88,13 @@ pub struct Invocation {
     pub request: Request,
     /// Set by the last evaluation, so that a retried transaction changes the session once.
     pub session_change: Mutex<SessionChange>,
+}
+
+impl Invocation {
+    /// The edits since the last call.
+    pub fn take_session_change(&self) -> SessionChange {
+        std::mem::take(&mut *self.session_change.lock().unwrap_or_else(std::sync::PoisonError::into_inner))
+    }
 }
 
 /// Marks a tree whose root, or the last child element of whose document node, is a `rest:response` that code has

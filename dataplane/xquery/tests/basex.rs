@@ -94,7 +94,7 @@ fn a_survey_lists_every_obstacle_once_with_its_line() {
         (9, "request:parameter()"),
         (10, "$missing"),
         (11, "else ()"),
-        (12, "\"dialect\""),
+        (12, "collection("),
     ];
     let findings = Survey::of(module, &NoResolver).findings;
     assert_eq!(findings.len(), expected.len(), "{findings:#?}");
@@ -102,6 +102,9 @@ fn a_survey_lists_every_obstacle_once_with_its_line() {
         assert!(finding.location.line == line && finding.message.contains(advice), "{finding:?}");
         assert_eq!(finding.is_warning, line == 8);
     }
+    // Only code that is not for eXist-db is referred to the dialect.
+    assert!(findings.iter().all(|finding| !finding.message.contains("for BaseX code")));
+    assert!(Survey::of("db:get('c')", &NoResolver).findings[0].message.contains("\"dialect\""));
 }
 
 #[test]

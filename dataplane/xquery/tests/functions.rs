@@ -49,7 +49,7 @@ const CRYPTO: &str = "hmac 2 3, uuid 0";
 /// Functions that ask the database.
 const DATABASE: &str = "metadata 1 2";
 /// Functions that manage documents.
-const MANAGEMENT: &str = "binary-doc 1, containers 0, copy 2 3, delete 1 2, doc-at 2, move 2 3, put 2 3, remove-metadata 2, set-metadata 2 3, validate 2, xinclude 1";
+const MANAGEMENT: &str = "binary-doc 1, containers 0, copy 2 3, delete 1 2, doc-at 2, move 2 3, put 2 3, remove-metadata 2, set-metadata 2 3, validate 2 3, xinclude 1";
 /// Functions for HTTP endpoints.
 const ENDPOINTS: &str = "http 1, user 0";
 const REST: &str = "base-uri 0, build-absolute-uri 1, uri 0";
@@ -88,7 +88,8 @@ fn the_function_table_is_complete() {
         (phoenixmldb_xquery::context::ARRAY_NAMESPACE, ARRAY),
         (
             "urn:phoenixmldb:host",
-            "decode 2, files 1, media-type 1, request 1, save-session 2, set-state 2, state 1, utf-8 1",
+            "begin-session 1, close-session 0, decode 2, edit-session 3, files 1, media-type 1, request 1, set-state 2, \
+             state 1, utf-8 1",
         ),
     ] {
         for entry in list.split(", ") {

@@ -141,6 +141,12 @@ impl Meter {
         self.0.waiters.notify_waiters();
     }
 
+    /// Makes every further check fail with the shortage that one has found.
+    pub(crate) fn abandon(&self, shortage: Shortage) {
+        self.0.cancellation.get_or_init(|| shortage);
+        self.0.is_alarmed.store(true, SeqCst);
+    }
+
     /// Waits until the request is canceled. A request that waits for something else reaches no check, and would keep its memory.
     pub async fn canceled(&self) -> Shortage {
         loop {

@@ -14,12 +14,15 @@
 //! | `account`, `scope` | the memory of one request; which request a thread or a future works for |
 //! | [`samples`] | which request owns which block |
 //! | [`ledger`] | the total of all requests, and the limits that the node has set |
+//! | [`holders`], [`cache`] | the memory that outlives requests; the cache that most of it is in |
 //! | `shortage` | why a request cannot have more memory |
 //!
 //! Programs without the tracking allocator, such as the CLI, have no accounts, and every check succeeds.
 
 mod account;
 mod balance;
+pub mod cache;
+pub mod holders;
 pub mod ledger;
 pub mod limits;
 pub mod samples;
@@ -28,5 +31,5 @@ mod shortage;
 
 pub use account::{Account, Exemption};
 pub use balance::Meter;
-pub use scope::{Scoped, cancellation, check, current, expect, inherit, request_bytes_max};
+pub use scope::{Scoped, cancellation, check, check_finally, current, expect, inherit, request_bytes_max};
 pub use shortage::Shortage;

@@ -13,3 +13,6 @@ pub const ANNOUNCED_BYTES_MIN: u64 = 1 << 20;
 /// Part of the memory of all requests from which one of them counts as running alone, in percent. A retry would not get
 /// much more.
 pub const ALONE_PERCENT: u64 = 75;
+
+/// Memory limit from which the caches of compiled queries have their full size, in bytes: together they then take a tenth.
+pub const FULL_CODE_CACHES_FROM_BYTES: u64 = 1 << 30;

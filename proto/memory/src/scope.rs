@@ -86,6 +86,11 @@ pub fn check() -> Result<(), Shortage> {
     with_current(|account| account.check()).unwrap_or(Ok(()))
 }
 
+/// As [`check`], but a failure is final. It suits code that recovers from errors, and would otherwise report another one.
+pub fn check_finally() -> Result<(), Shortage> {
+    with_current(|account| account.check().inspect_err(|shortage| account.abandon(*shortage))).unwrap_or(Ok(()))
+}
+
 /// [`Meter::cancellation`](crate::Meter::cancellation) for the current request.
 #[must_use]
 pub fn cancellation() -> Option<Shortage> {

@@ -21,6 +21,7 @@ use crate::shard_map::ShardMap;
 use crate::timestamp::Timestamp;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 use std::sync::Arc;
 
 /// Settings that hold for the whole cluster.
@@ -185,6 +186,9 @@ pub struct MapContainer {
     /// Up to this timestamp, its name belonged to another container.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub name_vacated_at: Option<Timestamp>,
+    /// The exception to that: it had this very name until it was deleted, and has been undeleted since.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub name_held_during: Option<Range<Timestamp>>,
 }
 
 impl MapContainer {
@@ -192,6 +196,13 @@ impl MapContainer {
     #[must_use]
     pub fn placement_name(&self) -> &ContainerName {
         self.original_name.as_ref().unwrap_or(&self.name)
+    }
+
+    /// When another container last gave up the name, if that one may have had it at this timestamp.
+    #[must_use]
+    pub fn name_vacated_after(&self, at: Timestamp) -> Option<Timestamp> {
+        let was_own = self.name_held_during.as_ref().is_some_and(|held| held.contains(&at));
+        self.name_vacated_at.filter(|vacated| at < *vacated && !was_own)
     }
 
     /// The options that would create the container as it is now, apart from indexes that have a name of their own.
@@ -277,6 +288,10 @@ pub struct DeletedContainer {
     pub deleted_ms: u64,
     /// The first version of the cluster map without it.
     pub map_version: u64,
+    /// The users whose grants on its name allowed undeleting it when it was deleted. The empty name stands for anonymous
+    /// clients. Users with those permissions on all containers are not listed.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub holders: BTreeSet<String>,
 }
 
 /// All deleted containers that are retained.

@@ -6,7 +6,7 @@
 //! a receiver accepts whatever it can decode. A node can hold the generation until an operator finalizes the upgrade.
 
 /// The generation of this release. A feature that ships in a later release takes the next number.
-pub const GENERATION: u32 = 13;
+pub const GENERATION: u32 = 14;
 
 /// The generation of release 0.3.0, the oldest that can run beside this one. Its features need no gate.
 ///
@@ -112,4 +112,10 @@ features! {
     AbandonedSplits: 13, "abandoning a split";
     /// Container changes that are sent as a [`ControlRequest`](crate::ControlRequest).
     ControlCall: 13, "the general control call";
+    /// The commands that follow a purge, and stored results that name their containers.
+    Erasure: 14, "erasing purged data from the files";
+    /// Sessions of visitors that are stored encrypted.
+    SealedSessions: 14, "encrypting sessions";
+    /// DTDs, ignored checks, large code lists, and relative names that a catalog maps.
+    PublishingSchemas: 14, "a schema with a DTD, ignored checks, large code lists or a mapped relative name";
 }

@@ -71,6 +71,10 @@ bugs! {
     LocalReadPastLock = "local-read-past-lock",
     /// A serializable commit misses a document that has stopped matching its query.
     SelectionIgnoresOld = "selection-ignores-old",
+    /// A serializable commit takes a purged document for one that did not exist.
+    SelectionIgnoresPurge = "selection-ignores-purge",
+    /// An open snapshot silently loses a purged document.
+    SnapshotIgnoresPurge = "snapshot-ignores-purge",
     /// A serializable commit misses a document that has begun to match its query.
     SelectionIgnoresNew = "selection-ignores-new",
     /// A serializable commit misses a prepared change of a document that matches its query.

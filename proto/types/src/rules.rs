@@ -38,6 +38,9 @@ pub struct Schemas {
     pub schematron: Option<String>,
     /// The Schematron phase, unless it is the default one.
     pub phase: Option<String>,
+    /// The names of the checks that are left out.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub ignored_checks: Vec<String>,
     /// Applies to all three.
     pub mode: ValidationMode,
     /// Identifies the content of the bundle.

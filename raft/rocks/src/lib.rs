@@ -509,6 +509,10 @@ impl LogEngine for RocksLog {
         entries.map_while(Result::ok).map(|(_, entry)| entry.len() as u64).sum()
     }
 
+    fn erase_purged(&self) -> io::Result<()> {
+        self.reclaimer.erase_purged()
+    }
+
     fn reclaim(&self, live_bytes: u64) {
         self.reclaimer.request(live_bytes);
     }

@@ -6,7 +6,7 @@
 use crate::{Db, LOG, META, family, log_key};
 use phoenixmldb_raft::host::DiskSpace;
 use phoenixmldb_types::GroupId;
-use rocksdb::{CompactOptions, FlushOptions};
+use rocksdb::{BottommostLevelCompaction, CompactOptions, FlushOptions};
 use std::collections::BTreeMap;
 use std::io;
 use std::path::Path;
@@ -43,6 +43,8 @@ impl PurgedRanges {
 
 /// The thread that reclaims space. Dropping it waits for the requests that were accepted.
 pub(crate) struct Reclaimer {
+    db: Arc<Db>,
+    buffer_bytes: u64,
     requests: Option<SyncSender<u64>>,
     thread: Option<JoinHandle<()>>,
 }
@@ -50,6 +52,7 @@ pub(crate) struct Reclaimer {
 impl Reclaimer {
     pub(crate) fn start(db: Arc<Db>, purged: Arc<PurgedRanges>, buffer_bytes: u64) -> io::Result<Self> {
         let (requests, received) = sync_channel(1);
+        let own = db.clone();
         let thread = std::thread::Builder::new().name("raft-reclaim".to_owned()).spawn(move || {
             for live_bytes in received {
                 if let Err(error) = reclaim(&db, &purged, live_bytes, buffer_bytes) {
@@ -57,7 +60,23 @@ impl Reclaimer {
                 }
             }
         })?;
-        Ok(Self { requests: Some(requests), thread: Some(thread) })
+        Ok(Self { db: own, buffer_bytes, requests: Some(requests), thread: Some(thread) })
+    }
+
+    pub(crate) fn erase_purged(&self) -> io::Result<()> {
+        let db = &*self.db;
+        let rewritten_bytes = stored_bytes(db.path()).min(COMPACTION_WRITE_BUFFERS_MAX * self.buffer_bytes);
+        if DiskSpace::of(db.path()).is_some_and(|disk| disk.free_bytes < rewritten_bytes + 2 * self.buffer_bytes) {
+            return Err(io::ErrorKind::StorageFull.into());
+        }
+        // The write-ahead log is deleted only once all families are flushed.
+        let log = family(db, LOG);
+        db.flush_cfs_opt(&[&log, &family(db, META)], &FlushOptions::default()).map_err(io::Error::other)?;
+        let mut options = CompactOptions::default();
+        options.set_exclusive_manual_compaction(false);
+        options.set_bottommost_level_compaction(BottommostLevelCompaction::ForceOptimized);
+        db.compact_range_cf_opt(&log, None::<&[u8]>, None::<&[u8]>, &options);
+        Ok(())
     }
 
     pub(crate) fn request(&self, live_bytes: u64) {

@@ -81,7 +81,7 @@ impl Compose {
         until("a healthy cluster", || {
             let (good, text) = self.status(service);
             if text != status {
-                println!("{text}");
+                eprintln!("{text}");
             }
             status = text;
             std::future::ready(good && status.ends_with("(balanced)\n"))

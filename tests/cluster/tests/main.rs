@@ -27,6 +27,7 @@ mod doctor;
 mod documented_commands;
 mod documents;
 mod drills;
+mod erasure;
 mod failover;
 mod fair_sharing;
 mod full_disk;

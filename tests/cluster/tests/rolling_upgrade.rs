@@ -108,6 +108,11 @@ async fn a_held_upgrade_from_0_4_is_rolled_back_and_finalized_unnoticed() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_held_upgrade_from_0_5_is_rolled_back_and_finalized_unnoticed() {
+    upgrade_under_load("0.5.0", Some(13)).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_rolling_upgrade_from_0_2_is_refused_with_steps_that_work() {
     let Some(previous) = released_server("0.2.0") else { return };
     let current = sibling("phoenixmldb-server").unwrap();

@@ -6,6 +6,7 @@ use futures::TryStreamExt;
 use phoenixmldb_proto::PublicError;
 use phoenixmldb_proto::v1::change_service_client::ChangeServiceClient;
 use phoenixmldb_proto::v1::container_service_client::ContainerServiceClient;
+use phoenixmldb_proto::v1::deletion_service_client::DeletionServiceClient;
 use phoenixmldb_proto::v1::document_service_client::DocumentServiceClient;
 use phoenixmldb_proto::v1::query_service_client::QueryServiceClient;
 use phoenixmldb_proto::v1::transaction_service_client::TransactionServiceClient;
@@ -102,6 +103,10 @@ impl Api {
         ContainerServiceClient::new(self.channel())
     }
 
+    fn deletions(&self) -> DeletionServiceClient<PeerChannel> {
+        DeletionServiceClient::new(self.channel())
+    }
+
     fn transactions(&self) -> TransactionServiceClient<PeerChannel> {
         TransactionServiceClient::new(self.channel())
     }
@@ -178,6 +183,34 @@ impl Api {
         let call_id = Some(Bytes::copy_from_slice(&call_id.to_be_bytes()));
         let request = v1::DeleteContainerRequest { name: name.to_owned(), if_exists: true, call_id };
         self.unary(self.containers().delete_container(self.request(request))).await.map(drop)
+    }
+
+    pub async fn rename_container(&self, name: &str, new_name: &str, call_id: u128) -> Result<()> {
+        let call_id = Some(Bytes::copy_from_slice(&call_id.to_be_bytes()));
+        let request = v1::RenameContainerRequest { name: name.to_owned(), new_name: new_name.to_owned(), call_id };
+        self.unary(self.containers().rename_container(self.request(request))).await.map(drop)
+    }
+
+    /// Brings back the deleted containers of a name. There need not be any.
+    pub async fn undelete_container(&self, name: &str) -> Result<()> {
+        let request = self.request(v1::ListDeletedContainersRequest {});
+        let deleted = self.unary(self.deletions().list_deleted_containers(request)).await?.containers;
+        for container in deleted.into_iter().filter(|container| container.name == name) {
+            let request = v1::UndeleteContainerRequest { id: container.id, name: container.name };
+            self.unary(self.deletions().undelete_container(self.request(request))).await?;
+        }
+        Ok(())
+    }
+
+    pub async fn purge_container(&self, name: &str) -> Result<()> {
+        let request = v1::PurgeContainerRequest { name: name.to_owned() };
+        self.unary(self.deletions().purge_container(self.request(request))).await.map(drop)
+    }
+
+    pub async fn purge_history(&self, container: &str, name: &str) -> Result<()> {
+        let documents = Some(v1::purge_history_request::Documents::Name(name.to_owned()));
+        let request = v1::PurgeHistoryRequest { container: container.to_owned(), documents };
+        self.unary(self.deletions().purge_history(self.request(request))).await.map(drop)
     }
 
     pub async fn update_container(&self, name: &str, settings: v1::ContainerSettings) -> Result<()> {

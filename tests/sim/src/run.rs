@@ -248,6 +248,7 @@ async fn run_under_faults(clients: &Arc<Clients>, faults: u64) -> u64 {
     running.push(tokio::spawn(clients.clone().totaller()));
     running.push(tokio::spawn(clients.clone().consumer()));
     running.push(tokio::spawn(clients.clone().expirer()));
+    running.push(tokio::spawn(clients.clone().custodian()));
     running.push(tokio::spawn(clients.clone().contenders()));
     running.push(tokio::spawn(clients.clone().updaters()));
     let faults = nemesis::disturb(&clients.world, &clients.history, faults).await;
@@ -285,7 +286,10 @@ async fn run_under_faults(clients: &Arc<Clients>, faults: u64) -> u64 {
 async fn check_final_state(clients: &Clients) -> Result<(), Broken> {
     let limit = Duration::from_millis(RECOVERY_MS_MAX);
     clients.world.late_requests_arrived().await;
-    // This check comes first: reads would resolve locks that the recovery has to find.
+    if let Err(what) = clients.check_erasures().await {
+        clients.history.violation("custody", what);
+    }
+    // This check comes before all reads, which would resolve locks that the recovery has to find.
     clients.check_locks(tokio::time::Instant::now() + limit).await?;
     clients.check_unfinished(tokio::time::Instant::now() + limit).await?;
     let read = |name: String| async move {

@@ -2,7 +2,7 @@
 
 use crate::job::{JobError, Observer, needs_upgrade};
 use crate::manifest::SavedRules;
-use phoenixmldb_client::v1::{ContainerInfo, ContainerRules, RulesChange, ValidationMode};
+use phoenixmldb_client::v1::{ContainerInfo, ContainerRules, IgnoredChecks, RulesChange, ValidationMode};
 use phoenixmldb_client::{Client, ClientError, Code};
 
 /// The rules as a listing of containers has them, without the texts of the schemas.
@@ -14,6 +14,7 @@ pub fn without_sources(rules: Option<ContainerRules>) -> SavedRules {
         json_schema: rules.json_schema,
         schematron: rules.schematron,
         schematron_phase: rules.schematron_phase,
+        ignored_checks: rules.ignored_checks.unwrap_or_default().names,
         schema_digest: Some(rules.schema_digest).filter(|digest| !digest.is_empty()),
         namespaces: rules.namespaces,
         schema_sources: Default::default(),
@@ -50,6 +51,7 @@ pub fn change_of(saved: SavedRules) -> RulesChange {
         json_schema: saved.json_schema,
         schematron: saved.schematron,
         schematron_phase: saved.schematron_phase,
+        ignored_checks: IgnoredChecks::unless_empty(saved.ignored_checks),
         validation_mode: ValidationMode::from(saved.validation_mode).into(),
         schema_digest: saved.schema_digest.unwrap_or_default(),
         namespaces: saved.namespaces,

@@ -23,6 +23,8 @@ pub struct Refill<'a> {
     pub shards: &'a [u32],
     /// An earlier attempt may have removed the only record of which documents with a shard key were on the shards.
     pub is_repeated: bool,
+    /// Outdated versions stay too.
+    pub keeps_existing: bool,
 }
 
 /// The documents that clients have deleted after this timestamp.
@@ -91,7 +93,9 @@ impl Refill<'_> {
                         outdated.insert(name.to_string(), version);
                     }
                 };
-                container.compare(client, archive, 0, note).await?;
+                if !self.keeps_existing {
+                    container.compare(client, archive, 0, note).await?;
+                }
                 let since = cluster
                     .data_losses
                     .last()

@@ -1,10 +1,10 @@
 //! What a backup of an earlier time must not take from today's containers.
 
 use crate::Container;
-use crate::job::{JobError, Observer};
-use phoenixmldb_client::Client;
+use crate::job::Observer;
 use phoenixmldb_client::admin_v1::ClusterSnapshot;
 use phoenixmldb_client::documents::ListOptions;
+use phoenixmldb_client::{Client, Code};
 use phoenixmldb_types::{ContainerName, Timestamp};
 
 /// Gives a container the expiry that it had at `at`. Otherwise a copy that is rescued from a mistaken one would delete itself.
@@ -15,10 +15,15 @@ pub(super) fn rewind_expiry(cluster: &ClusterSnapshot, container: &mut Container
     }
 }
 
-/// Error: the name belonged to another container at `at`, so the backup would restore other documents under it.
-pub(super) async fn check_name(client: &Client, container: &Container, at: u64) -> Result<(), JobError> {
+/// Says so if the name belonged to another container at `at`, because a restore will put other documents under it.
+pub async fn note_other_holder(observer: &dyn Observer, client: &Client, name: &str, at: u64) {
     let first = ListOptions { page_size: 1, at_timestamp: Some(at), ..ListOptions::default() };
-    Ok(client.list_documents_with(container.name.as_str(), first).await.map(drop)?)
+    let listed = client.list_documents_with(name, first).await;
+    if listed.is_err_and(|error| error.code() == Some(Code::ContainerNotFound)) {
+        observer.note(&format!(
+            "at that time, the name {name} belonged to another container; these are the documents of the one that has it now"
+        ));
+    }
 }
 
 /// Names the containers that existed at `at`, and have been deleted since. Earlier releases do not know them.

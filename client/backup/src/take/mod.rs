@@ -29,6 +29,7 @@ use phoenixmldb_types::{ContainerName, Timestamp};
 use std::path::Path;
 use std::time::Duration;
 
+pub use earlier_time::note_other_holder;
 pub use passes::{Taken, Written};
 pub use single::open_base;
 

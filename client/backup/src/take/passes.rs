@@ -174,7 +174,7 @@ pub(super) async fn write(
                 End::Whole { documents: 0, .. } if is_later => {}
                 End::Whole { documents, bytes, digest } => {
                     if what.at.is_some() {
-                        earlier_time::check_name(client, &container, at).await?;
+                        earlier_time::note_other_holder(observer, client, container.name.as_str(), at).await;
                     }
                     container.digest = digest;
                     (container.documents, container.bytes) = (documents, bytes);

@@ -22,6 +22,9 @@ use std::path::PathBuf;
 /// Skipped paths that a note names for each reason. A folder of tools can have thousands; `--json` lists them all.
 const SKIPPED_SHOWN_MAX: usize = 10;
 
+/// Places that the migration report shows for one cause. A ported application can have hundreds.
+const SAME_OBSTACLES_SHOWN_MAX: usize = 5;
+
 /// Deploy an application from a folder
 #[derive(clap::Parser)]
 #[command(after_help = "\
@@ -103,10 +106,18 @@ impl Deploy {
         if out.json() {
             return out.value("ObstacleList", &obstacles.iter().map(Obstacle::to_json).collect::<Value>());
         }
+        let mut causes: BTreeMap<&str, usize> = BTreeMap::new();
         for Obstacle { file, line, column, message, is_warning } in obstacles {
-            let place = if *line == 0 { String::new() } else { format!(":{line}:{column}") };
-            let severity = if *is_warning { "warning" } else { "error" };
-            out.text(&format!("{}{place}: {severity}: {message}\n", self.folder.join(file).display()))?;
+            let count = causes.entry(message).or_default();
+            *count += 1;
+            if *count <= SAME_OBSTACLES_SHOWN_MAX {
+                let place = if *line == 0 { String::new() } else { format!(":{line}:{column}") };
+                let severity = if *is_warning { "warning" } else { "error" };
+                out.text(&format!("{}{place}: {severity}: {message}\n", self.folder.join(file).display()))?;
+            }
+        }
+        for (message, count) in causes.into_iter().filter(|(_, count)| *count > SAME_OBSTACLES_SHOWN_MAX) {
+            out.text(&format!("{count} places in all, which --json lists: {message}\n"))?;
         }
         let warnings = obstacles.iter().filter(|obstacle| obstacle.is_warning).count();
         out.line(&format!("errors: {}, warnings: {warnings}", obstacles.len() - warnings))

@@ -19,9 +19,12 @@ use tokio::time::Instant;
 /// Time between two looks at an operation.
 const POLL: Duration = Duration::from_millis(200);
 
+/// How long before its arrival a heartbeat may have been composed.
+const REPORT_DELAY: Duration = Duration::from_secs(1);
+
 /// List, wait for or cancel background operations
 ///
-/// Background operations include node removal, rebuilds, maintenance, rebalancing, splits and index builds.
+/// Background operations include node removal, rebuilds, maintenance, rebalancing, splits, index builds and the erasure of purged data.
 #[derive(clap::Parser)]
 #[command(after_help = "\
 Examples:
@@ -71,6 +74,9 @@ impl Command for Ops {
         match self {
             Self::Ls => list(&out, &snapshot(&client).await?),
             Self::Wait { id } => {
+                if id == "erase" {
+                    check_erases(&snapshot(&client).await?)?;
+                }
                 let end = follow(&out, &client, &id, global.timeout).await?;
                 let result = end.text(&id)?;
                 if let Some(node) = id.strip_prefix("rebuild-")
@@ -89,6 +95,7 @@ impl Command for Ops {
 fn success<'a>(id: &str, result: &'a str) -> &'a str {
     match id {
         "copies" => "finished: no replicas remain to be added or removed",
+        "erase" => "finished: no replica holds purged data",
         "rebalance" => "finished: no rebalancing is in progress",
         "split" => "finished: no split is in progress",
         _ => result,
@@ -182,16 +189,37 @@ fn end(cluster: &ClusterSnapshot, id: &str) -> Option<End> {
     })
 }
 
+/// A cluster that does not erase lists no such operation, which must not pass for a confirmation.
+fn check_erases(cluster: &ClusterSnapshot) -> Result<(), CliError> {
+    if cluster
+        .upgrade
+        .as_ref()
+        .is_some_and(|upgrade| upgrade.generation < phoenixmldb_types::Feature::Erasure.generation())
+    {
+        let why = "this cluster does not erase purged data from its files yet";
+        return Err(
+            CliError::new(Exit::Refused, why).next("upgrade all nodes, finalize the upgrade, and repeat the purge")
+        );
+    }
+    Ok(())
+}
+
+/// Whether every healthy node has composed a heartbeat within the last `span`.
+fn has_reports_since(cluster: &ClusterSnapshot, span: Duration) -> bool {
+    let mut running = cluster.nodes.iter().filter(|node| node.state == "healthy");
+    running.all(|node| Duration::from_millis(node.last_seen_ms + cluster.view_age_ms) + REPORT_DELAY < span)
+}
+
 fn check(id: &str) -> Result<(), CliError> {
     let is_about_one = ["remove-", "rebuild-", "maintenance-", "index-"]
         .iter()
         .any(|kind| id.len() > kind.len() && id.starts_with(kind));
-    if is_about_one || ["rebalance", "split", "copies"].contains(&id) {
+    if is_about_one || ["rebalance", "split", "copies", "erase"].contains(&id) {
         return Ok(());
     }
     let why = format!(
         "{id:?} is not an operation ID; expected remove-NODE, rebuild-NODE, maintenance-NODE, index-CONTAINER, \
-         rebalance, split or copies"
+         rebalance, split, copies or erase"
     );
     Err(CliError::usage(why).next("phoenixmldb-cluster ops ls"))
 }
@@ -220,10 +248,13 @@ pub(crate) async fn follow_to(
     let mut shown = ProgressLine::new(out);
     // Without a plan, the number is taken from the progress of the operation.
     let has_plan = shards_wanted > 0;
+    let begun = Instant::now();
     loop {
         let seen = snapshot(client).await;
         let shards = seen.as_ref().map_or(0, |cluster| cluster.shards.len());
-        match seen.as_ref().ok().and_then(|cluster| end(cluster, id)) {
+        // An erasure is known only from heartbeats, so earlier ones may lack a purge that has just returned.
+        let is_informed = |cluster: &&ClusterSnapshot| id != "erase" || has_reports_since(cluster, begun.elapsed());
+        match seen.as_ref().ok().filter(is_informed).and_then(|cluster| end(cluster, id)) {
             Some(_) if shards < shards_wanted => return Ok(End::Undone(canceled_split(shards))),
             Some(end) => return Ok(end),
             None => {}
@@ -286,6 +317,9 @@ async fn cancel(out: &Out, client: &Client, id: &str, limit: Duration) -> Result
             format!("the disk of {node} was declared lost, and its replicas are being rebuilt"),
             format!("start {node} with an empty data directory, then run: phoenixmldb-cluster ops wait {id}"),
         ),
+        OperationKind::Erase => {
+            refuse("purged data cannot be brought back".to_owned(), "phoenixmldb-cluster ops wait erase".to_owned())
+        }
         OperationKind::Copies => refuse(
             "the operation results from the configured replication factor".to_owned(),
             "phoenixmldb-cluster config set sharding.replicationFactor=NUMBER".to_owned(),

@@ -16,6 +16,8 @@ use phoenixmldb_client::{Client, ClientError, Code, PublicError};
 use phoenixmldb_import::{DtdDefaults, Neighbors, by_extension, has_values};
 use phoenixmldb_types::MediaType;
 use phoenixmldb_types::limits::{DOCUMENT_BYTES_MAX, STREAMED_DOCUMENT_BYTES_MAX};
+use phoenixmldb_xdm::json::parse_document;
+use phoenixmldb_xdm::{ParseError, ParseOptions};
 use serde_json::json;
 use std::io::{IsTerminal, Read};
 use std::path::{Path, PathBuf};
@@ -47,6 +49,9 @@ pub(crate) struct Put {
     /// Apply the attribute defaults of an external DTD even if the document can be parsed without it
     #[arg(long, conflicts_with_all = ["binary", "media_type"])]
     dtd_defaults: bool,
+    /// Locate DTDs with this XML catalog; they must be in or below its directory
+    #[arg(long, value_name = "FILE", value_parser = phoenixmldb_import::NamedCatalog::open, conflicts_with_all = ["binary", "media_type"])]
+    catalog: Option<phoenixmldb_import::NamedCatalog>,
     /// Fail if the document already exists
     #[arg(long)]
     no_overwrite: bool,
@@ -72,7 +77,7 @@ impl Put {
         }
         let mut neighbors = if file == Path::new("-") { Neighbors::default() } else { Neighbors::of_file(file) };
         neighbors.expands_inclusions = self.xinclude;
-        neighbors.dtd_defaults = DtdDefaults::new(self.dtd_defaults).into();
+        neighbors.dtd_defaults = DtdDefaults::new(self.dtd_defaults).with_catalog(self.catalog.clone()).into();
         let completed = neighbors.complete(text);
         if let Some(warning) = neighbors.dtd_defaults.warning() {
             report(warning);
@@ -82,6 +87,13 @@ impl Put {
                 .help("correct the reference; the files must be in or below the directory of the document");
             ClientError::Refused { error: Box::new(error), node: String::new(), attempts: 0 }.into()
         })
+    }
+
+    /// Whether the text is a DTD or a compact grammar. A document with such a name remains a document.
+    fn is_plain_schema(&self, text: &[u8]) -> bool {
+        let has_name = phoenixmldb_import::is_plain_schema(&self.name);
+        let is_no_document = |error: ParseError| !error.needs_other_files;
+        has_name && parse_document(text, &ParseOptions::default()).is_err_and(is_no_document)
     }
 
     /// The file with the text, or `-`.
@@ -176,10 +188,12 @@ impl Command for Put {
         format!("store {}/{}", self.container, self.name)
     }
 
-    async fn run(self, global: Global) -> Result<Exit, CliError> {
+    async fn run(mut self, global: Global) -> Result<Exit, CliError> {
         let (out, client) = (global.out()?, global.client()?);
+        let text = Text::read(self.input("put")?).map_err(|error| CliError::io(&error))?;
+        self.binary |= matches!(&text, Text::InMemory(text) if self.is_plain_schema(text));
         let file = self.input("put")?;
-        let text = match Text::read(file).map_err(|error| CliError::io(&error))? {
+        let text = match text {
             Text::InMemory(text) => Text::InMemory(self.completed(file, text.into())?.into()),
             Text::File(_) | Text::Spooled(_) if self.xinclude || self.dtd_defaults => {
                 let flag = if self.xinclude { "--xinclude" } else { "--dtd-defaults" };

@@ -56,6 +56,9 @@ pub(crate) struct RestoreNode {
     /// Refill these shards after their loss was accepted; may bring back documents deleted since the backup
     #[arg(long, value_name = "SHARDS", value_delimiter = ',')]
     refill: Vec<LostShard>,
+    /// With --refill, never replace a document, even if the backup has a newer version
+    #[arg(long, requires = "refill")]
+    keep_existing: bool,
 }
 
 impl Command for RestoreNode {
@@ -220,7 +223,7 @@ impl RestoreNode {
         let list = shards.iter().map(ToString::to_string).collect::<Vec<_>>().join(",");
         let resume = format!("repeat the command with --refill {list} in place of --accept-data-loss");
         out.note(&format!("refilling from the backup; if this is interrupted, {resume}"));
-        let refill = Refill { shards, is_repeated: !self.refill.is_empty() };
+        let refill = Refill { shards, is_repeated: !self.refill.is_empty(), keeps_existing: self.keep_existing };
         let done = refill.run(out, client, cluster, archive).await.map_err(CliError::from);
         let done = done.map_err(|error| match error.exit {
             Exit::Usage => error,

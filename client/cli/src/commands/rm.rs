@@ -51,6 +51,7 @@ impl Command for Rm {
         if let Some(name) = name {
             if *purge {
                 global.confirm("document", name, "erases the document and its history for good")?;
+                check_purgeable(&client, container, Documents::Name(name.clone())).await?;
             }
             let answer = match client.delete_document(container, name, *if_exists).await {
                 // A mistyped name must not pass for an erased document.
@@ -80,6 +81,9 @@ impl Command for Rm {
             let history = if *purge { ", and erases the history of all such names for good" } else { "" };
             global.confirm("container", container, &format!("deletes {documents} from {container}{which}{history}"))?;
         }
+        if *purge && count > 0 {
+            check_purgeable(&client, container, Documents::Prefix(prefix.to_owned())).await?;
+        }
         let deleted = delete(&client, container, prefix).await?;
         if *purge {
             purge_history(&client, container, Documents::Prefix(prefix.to_owned())).await?;
@@ -95,6 +99,14 @@ impl Command for Rm {
 
 async fn has_history(client: &Client, container: &str, name: &str) -> Result<bool, ClientError> {
     Ok(!client.list_versions(container, name, None, 1).await?.versions.is_empty())
+}
+
+/// Keeps a purge that will be denied from deleting anything. While the documents exist, a permitted purge is refused.
+async fn check_purgeable(client: &Client, container: &str, documents: Documents) -> Result<(), ClientError> {
+    match client.purge_history(container, documents).await {
+        Err(error) if matches!(error.code(), Some(Code::PermissionDenied | Code::Unsupported)) => Err(error),
+        _ => Ok(()),
+    }
 }
 
 async fn purge_history(client: &Client, container: &str, documents: Documents) -> Result<(), CliError> {

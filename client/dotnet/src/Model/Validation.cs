@@ -31,6 +31,9 @@ public record ContainerRules
     /// <summary>The Schematron phase, unless it is the default one.</summary>
     public string? SchematronPhase { get; init; }
 
+    /// <summary>Checks to leave out: <c>missing-id</c>, <c>duplicate-id</c> or <c>embedded-rules</c>.</summary>
+    public IReadOnlyList<string>? IgnoredChecks { get; init; }
+
     /// <summary>The mode of all schemas. It is strict at first.</summary>
     public ValidationMode? ValidationMode { get; init; }
 
@@ -43,6 +46,7 @@ public record ContainerRules
         JsonSchema = json.Optional("jsonSchema")?.GetString(),
         Schematron = json.Optional("schematron")?.GetString(),
         SchematronPhase = json.Optional("schematronPhase")?.GetString(),
+        IgnoredChecks = json.Optional("ignoredChecks")?.EnumerateArray().Select(name => name.GetString()!).ToArray(),
         ValidationMode =
             Enum.TryParse(json.Optional("validationMode")?.GetString(), true, out ValidationMode mode) ? mode : null,
         DefaultNamespaces = json.Optional("namespaces")?.Strings(),
@@ -54,6 +58,7 @@ public record ContainerRules
         json["jsonSchema"] = Json.String(JsonSchema);
         json["schematron"] = Json.String(Schematron);
         json["schematronPhase"] = Json.String(SchematronPhase);
+        json["ignoredChecks"] = IgnoredChecks is null ? null : new JsonArray(IgnoredChecks.Select(Json.String).ToArray());
         json["validationMode"] = ValidationMode is { } mode ? JsonNamingPolicy.CamelCase.ConvertName($"{mode}") : null;
         json["namespaces"] = DefaultNamespaces is null ? null : Json.Object(DefaultNamespaces!);
         return json;

@@ -11,6 +11,8 @@ class ContainerRules(TypedDict, total=False):
     json_schema: str | None
     schematron: str | None
     schematron_phase: str | None
+    ignored_checks: list[str] | None
+    """Checks to leave out: ``missing-id``, ``duplicate-id`` or ``embedded-rules``."""
     validation_mode: Literal["strict", "warn"]
     namespaces: Mapping[str, str | None] | None
     """URIs by prefix, for queries and index definitions. The empty prefix is the default element namespace."""
@@ -21,6 +23,7 @@ _MEMBERS = {
     "json_schema": "jsonSchema",
     "schematron": "schematron",
     "schematron_phase": "schematronPhase",
+    "ignored_checks": "ignoredChecks",
     "validation_mode": "validationMode",
     "namespaces": "namespaces",
 }

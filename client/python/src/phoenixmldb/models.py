@@ -157,6 +157,7 @@ class ContainerInfo:
     schematron_phase: str | None = None
     validation_mode: Literal["strict", "warn"] | None = None
     namespaces: dict[str, str] = field(default_factory=dict)
+    ignored_checks: tuple[str, ...] = ()
 
 
 @dataclass(frozen=True)
@@ -401,6 +402,7 @@ def parse_container_info(members: Mapping[str, Any]) -> ContainerInfo:
         schematron_phase=members.get("schematronPhase"),
         validation_mode=members.get("validationMode"),
         namespaces=members.get("namespaces", {}),
+        ignored_checks=tuple(members.get("ignoredChecks", ())),
     )
 
 

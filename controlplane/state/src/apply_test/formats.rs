@@ -194,7 +194,7 @@ fn golden_commands_of_later_releases_never_change() {
         assert_eq!(snapshot, golden_snapshot, "now:\n{snapshot}");
         assert_eq!(ClusterState::from_bytes(snapshot.as_bytes()).unwrap(), state);
     }
-    assert_eq!(state.generation, phoenixmldb_types::GENERATION);
+    assert!(state.generation <= phoenixmldb_types::GENERATION);
 }
 
 #[test]

@@ -8,6 +8,7 @@ use crate::limits::{
     ADMISSION_WAIT_MS_MAX, ADMISSION_WAIT_PERCENT, HEAVY_QUERY_MS_MIN, LATE_QUERY_PERCENT, RESTRICTED_MS,
     RESTRICTED_QUERIES_MAX, RETRY_AFTER_MS_MAX, RETRY_AFTER_MS_MIN, RUNNING_QUERIES_PER_CORE_MAX,
 };
+use crate::query_shape::QueryShape;
 use parking_lot::Mutex;
 use phoenixmldb_memory::Meter;
 use phoenixmldb_protocol::error::CoordinatorError;
@@ -63,19 +64,10 @@ impl Default for QueryAdmission {
     }
 }
 
-/// Queries that differ only in their numbers and quoted texts have the same hash. A collision only makes two share a flow.
-fn shape_hash(text: &str) -> u64 {
-    let mut hasher = DefaultHasher::new();
-    let unquoted = text.as_bytes().split(|byte| matches!(byte, b'"' | b'\'')).step_by(2);
-    let pieces = unquoted.flat_map(|piece| piece.split(u8::is_ascii_digit));
-    pieces.for_each(|piece| hasher.write(piece));
-    hasher.finish()
-}
-
 fn flow_of(user: Option<&str>, text: &str) -> Flow {
     let mut hasher = DefaultHasher::new();
     user.hash(&mut hasher);
-    Flow { user: hasher.finish(), shape: shape_hash(text) }
+    Flow { user: hasher.finish(), shape: QueryShape::of(text).hash }
 }
 
 impl State {

@@ -2,7 +2,7 @@
 //! key, the batch is one transaction, which also changes the name directory.
 
 use crate::coordinator::Coordinator;
-use crate::documents::encode::{encode_binary, encode_document_with};
+use crate::documents::encode::{encode_binary, encode_document_with, needs_dtd};
 use crate::documents::request::{DocumentInfo, DocumentRef};
 use crate::documents::validation::Admitted;
 use crate::documents::write::SingleWrite;
@@ -173,16 +173,22 @@ impl Coordinator {
             documents.iter().map(|document| document.content.len()).sum::<usize>() >= BACKGROUND_BATCH_BYTES_MIN;
         let encoded = if is_large { run_in_background(encode) } else { encode() }?;
         let (mut names, mut contents) = (Vec::new(), Vec::new());
-        for ((place, name), encoded) in named.into_iter().zip(encoded) {
+        let validation = self.validation(container, deadline).await?;
+        for ((place, name), mut encoded) in named.into_iter().zip(encoded) {
+            let NewDocument { content, metadata, .. } = &documents[place];
+            let is_incomplete = needs_dtd(&encoded);
+            if is_incomplete && let Some(text) = validation.with_dtd_applied(content) {
+                encoded =
+                    encode_document_with(DocumentRef { container, name: &name }, &text, metadata.as_ref(), &options);
+            }
             match encoded {
                 Ok(encoded) => {
                     names.push((place, name));
-                    contents.push((encoded, Some(documents[place].content)));
+                    contents.push((encoded, Some(*content).filter(|_| !is_incomplete)));
                 }
                 Err(error) => results[place] = Some(Err(error)),
             }
         }
-        let validation = self.validation(container, deadline).await?;
         let mut rejected: Option<Fingerprint> = None;
         let mut room = BATCH_VIOLATIONS_MAX;
         let mut shorten = |violations: &mut Vec<Violation>| {

@@ -14,6 +14,7 @@ use phoenixmldb_protocol::trees::unreadable;
 use phoenixmldb_schema::Bundle;
 use phoenixmldb_shard::{Change, Precondition};
 use phoenixmldb_store::EncodedDocument;
+use phoenixmldb_types::limits::DOCUMENT_BYTES_MAX;
 use phoenixmldb_types::{Code, DocumentName, MapContainer, MediaType, Schemas, Timestamp, boxed};
 use tokio::time::Instant;
 
@@ -38,6 +39,11 @@ impl Coordinator {
         let encoded = run_blocking(bundle.bytes(), || {
             EncodedDocument::from_binary(&serde_json::to_vec(bundle).expect("strings are valid JSON"), media_type)
         });
+        let bytes = encoded.encoded_bytes();
+        if bytes > DOCUMENT_BYTES_MAX {
+            let what = "the encoded schemas with their code lists";
+            return Err(CoordinatorError::TooLarge { what, bytes, max: DOCUMENT_BYTES_MAX });
+        }
         self.change_bundle(container, stored_as, Change::Put(encoded), deadline).await
     }
 

@@ -3,9 +3,12 @@
 use super::containers::check_renamable;
 use crate::coordinator::Coordinator;
 use crate::limits::FAN_OUT_MAX;
+use crate::shards::retry::RequestKind;
+use phoenixmldb_access::holders;
 use phoenixmldb_protocol::error::CoordinatorError;
 use phoenixmldb_protocol::transport::{PageRequest, Read};
 use phoenixmldb_shard::ShardCommand;
+use phoenixmldb_shard::erasure::{DROPPED_CONTAINERS, ErasureCommand};
 use phoenixmldb_shard::purge::Purge;
 use phoenixmldb_types::limits::DOCUMENT_NAME_BYTES_MAX;
 use phoenixmldb_types::{
@@ -19,6 +22,14 @@ use tokio::time::Instant;
 pub enum Purged<'a> {
     Name(&'a str),
     Prefix(&'a str),
+}
+
+fn not_retained(id: ContainerId) -> CoordinatorError {
+    CoordinatorError::Control {
+        code: Code::ContainerNotFound,
+        message: format!("no deleted container with the ID {} is retained", id.0),
+        help: "phoenixmldb-cluster container ls --deleted".to_owned(),
+    }
 }
 
 impl Coordinator {
@@ -51,10 +62,14 @@ impl Coordinator {
         let stored =
             map.stored_containers().find(|container| container.id == id).map(|container| container.name.clone());
         if !stored.as_ref().map_or(Ok(false), |stored| self.call().sees(stored.as_str()))? {
+            return Err(not_retained(id));
+        }
+        let deleted = map.deleted.containers.iter().find(|deleted| deleted.container.id == id);
+        if deleted.is_some_and(|deleted| !holders::may_undelete(&map.access, &self.call().caller, deleted)) {
             return Err(CoordinatorError::Control {
-                code: Code::ContainerNotFound,
-                message: format!("no deleted container with the ID {} is retained", id.0),
-                help: "phoenixmldb-cluster container ls --deleted".to_owned(),
+                code: Code::PermissionDenied,
+                message: format!("{} did not hold the container when it was deleted", self.call().caller.shown()),
+                help: "ask an administrator, or a user who held it then, to undelete it".to_owned(),
             });
         }
         if stored.is_some_and(|stored| stored != name) {
@@ -79,7 +94,57 @@ impl Coordinator {
         if purged > 0 {
             self.control().call(ControlRequest::Purge(deletions)).await?;
         }
-        self.tell_shards_which_containers_exist(deadline).await.map(|()| purged)
+        self.tell_shards_which_containers_exist(deadline).await?;
+        // Also without a deletion, because an earlier attempt may have ended before this step.
+        self.request_erasure(DROPPED_CONTAINERS, deadline).await.map(|()| purged)
+    }
+
+    /// Has all replicas remove what was purged from a container from their files, in the background.
+    async fn request_erasure(&self, container: ContainerId, deadline: Instant) -> Result<(), CoordinatorError> {
+        if self.require(Feature::Erasure).is_err() {
+            return Ok(());
+        }
+        let at = self.now(deadline.saturating_duration_since(Instant::now())).await?;
+        let command = &ShardCommand::Erasure(ErasureCommand::Request { container, at });
+        self.ask_every_shard(FAN_OUT_MAX, |shard| self.send_idempotent(shard, command, deadline)).await.map(drop)
+    }
+
+    async fn deleted_container(&self, id: ContainerId) -> Result<Option<DeletedContainer>, CoordinatorError> {
+        self.control().refresh().await?;
+        let deleted = self.router().map()?.deleted.containers.iter().find(|one| one.container.id == id).cloned();
+        let Some(deleted) = deleted else { return Ok(None) };
+        Ok(self.call().sees(deleted.container.name.as_str())?.then_some(deleted))
+    }
+
+    /// The number of documents in a deleted container, and the bytes of their texts.
+    #[boxed]
+    pub async fn deleted_container_size(
+        &self,
+        id: ContainerId,
+        limit: Duration,
+    ) -> Result<(u64, u64), CoordinatorError> {
+        let deadline = Instant::now() + limit;
+        self.deleted_container(id).await?.ok_or_else(|| not_retained(id))?;
+        let transport = self.transport();
+        let count = |shard| {
+            self.ask_leader(shard, deadline, RequestKind::Read, move |node, left| async move {
+                transport.count_deleted(&node, shard, id, left).await
+            })
+        };
+        let counts = self.ask_every_shard(FAN_OUT_MAX, count).await?;
+        Ok(counts.iter().fold((0, 0), |total, (_, shard)| (total.0 + shard.0, total.1 + shard.1)))
+    }
+
+    /// Erases one deleted container. Returns whether it was still retained.
+    #[boxed]
+    pub async fn purge_deleted_container(&self, id: ContainerId, limit: Duration) -> Result<bool, CoordinatorError> {
+        let deadline = Instant::now() + limit;
+        let deleted = self.deleted_container(id).await?;
+        if let Some(deleted) = &deleted {
+            self.control().call(ControlRequest::Purge(vec![deleted.map_version])).await?;
+        }
+        self.tell_shards_which_containers_exist(deadline).await?;
+        self.request_erasure(DROPPED_CONTAINERS, deadline).await.map(|()| deleted.is_some())
     }
 
     /// Erases the earlier versions of deleted documents. A repeated call continues where the last one has stopped.
@@ -113,7 +178,7 @@ impl Coordinator {
                 let command = &ShardCommand::Purge(purge);
                 self.ask_every_shard(FAN_OUT_MAX, |shard| self.send_idempotent(shard, command, deadline)).await?;
             }
-            Ok(())
+            self.request_erasure(container.id, deadline).await
         };
         self.with_container(&ContainerName::parse(container)?, purge).await
     }

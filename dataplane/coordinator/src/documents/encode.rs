@@ -85,6 +85,11 @@ pub(crate) fn encode_document_with(
     run_blocking(text.len(), || with_placement(document, with_postings(document.container, encoded)?))
 }
 
+/// Whether a document is rejected only because the entities or prefixes that it uses are declared in its DTD.
+pub(crate) const fn needs_dtd(encoded: &Result<EncodedDocument, CoordinatorError>) -> bool {
+    matches!(encoded, Err(CoordinatorError::Malformed { error, .. }) if error.needs_other_files)
+}
+
 /// Encodes the content of a binary document. Error: [`CoordinatorError::TooLarge`].
 pub(crate) fn encode_binary(
     document: DocumentRef<'_>,
@@ -122,6 +127,7 @@ mod tests {
             original_name: None,
             restored_at: None,
             name_vacated_at: None,
+            name_held_during: None,
             retention: Default::default(),
             rules: Default::default(),
         };

@@ -61,7 +61,7 @@ pub use request::{DeleteRequest, DocumentInfo, GetRequest, PutRequest, ReadAnswe
 pub use upload::Pieces;
 
 use crate::coordinator::Coordinator;
-use crate::documents::encode::{encode_binary, encode_document_with};
+use crate::documents::encode::{encode_binary, encode_document_with, needs_dtd};
 use crate::documents::put::PutMetadata;
 use crate::documents::request::DocumentRef;
 use crate::documents::write::SingleWrite;
@@ -101,15 +101,36 @@ impl Coordinator {
     ) -> Result<DocumentInfo, CoordinatorError> {
         let options = self.parse_options(document.container);
         let PutMetadata { metadata, based_on } = self.metadata_of_put(document, request, deadline).await?;
-        let encoded = match &request.media_type {
-            Some(media_type) => encode_binary(document, request.content, media_type, metadata.as_ref())?,
-            None => encode_document_with(document, request.content, metadata.as_ref(), &options)?,
+        let mut encoded = match &request.media_type {
+            Some(media_type) => encode_binary(document, request.content, media_type, metadata.as_ref()),
+            None => encode_document_with(document, request.content, metadata.as_ref(), &options),
         };
+        let is_incomplete = needs_dtd(&encoded);
+        if is_incomplete && let Some(text) = self.with_dtd_applied(document, request.content, deadline).await? {
+            encoded = encode_document_with(document, &text, metadata.as_ref(), &options);
+        }
+        let encoded = encoded?;
         let validation = self.validation(document.container, deadline).await?;
-        let (encoded, report) = validation.of_document(encoded, Some(request.content)).await?;
+        // The lines of the completed text are not those that the writer knows.
+        let (encoded, report) =
+            validation.of_document(encoded, Some(request.content).filter(|_| !is_incomplete)).await?;
         let admitted = self.admit_put(&validation, document, encoded, report, request.stamp, deadline).await?;
         let info = self.put_encoded(document, admitted.encoded, based_on, request, deadline).await?;
         Ok(DocumentInfo { warnings: admitted.warnings, ..info })
+    }
+
+    /// The text of a document with the container's frozen DTD applied, or else the stored one that it names.
+    #[boxed]
+    async fn with_dtd_applied(
+        &self,
+        document: DocumentRef<'_>,
+        text: &[u8],
+        deadline: Instant,
+    ) -> Result<Option<Vec<u8>>, CoordinatorError> {
+        if let Some(completed) = self.validation(document.container, deadline).await?.with_dtd_applied(text) {
+            return Ok(Some(completed));
+        }
+        self.with_stored_dtd(document.container.name.as_str(), document.name.as_str(), text.to_vec(), deadline).await
     }
 
     /// Deletes a document. Returns whether the document existed, and the version of the deletion.

@@ -71,12 +71,11 @@ impl Coordinator {
         if let Some(at) = at {
             consistency = this.check_given_timestamp(at, consistency, limit).await?;
         }
-        let stale = at.map_or(Read::Stale, |at| Read::StaleAt(Timestamp(at)));
-        let strong = at.map_or(Read::Newest, |at| Read::At(Timestamp(at)));
-        let read_as = |container: &MapContainer, read| {
+        let read_as = |this: &Self, container: &MapContainer, read| {
+            let this = this.clone();
             let container = container.clone();
             async move {
-                let container = &container;
+                let (this, container) = (&this, &container);
                 this.check_snapshot(container, read, Some(name).filter(|_| composed.is_none()))?;
                 let read_named = |name| async move {
                     let document = DocumentRef { container, name };
@@ -93,20 +92,25 @@ impl Coordinator {
             }
         };
         let read_as = &read_as;
-        let read = |container: MapContainer| async move {
+        let read = |this: Self, container: MapContainer, at: Option<Timestamp>| async move {
+            let stale = at.map_or(Read::Stale, Read::StaleAt);
             if consistency == ReadConsistency::Stale {
-                return read_as(&container, stale).await;
+                return read_as(&this, &container, stale).await;
             }
-            match read_as(&container, strong).await {
-                Err(error) if falls_back_to_stale(&error, consistency) => read_as(&container, stale).await,
+            match read_as(&this, &container, at.map_or(Read::Newest, Read::At)).await {
+                Err(error) if falls_back_to_stale(&error, consistency) => read_as(&this, &container, stale).await,
                 answer => answer,
             }
         };
         match at {
             // A deleted container took its old versions with it, so another container of the same name is no
             // substitute.
-            Some(_) => read(self.find_container(container).await?).await,
-            None => self.with_container(container, read).await,
+            Some(at) => {
+                let container = &self.find_container(container).await?;
+                let read_at = |this, at| read(this, container.clone(), Some(at));
+                Box::pin(this.read_own_version(container, Timestamp(at), read_at)).await
+            }
+            None => self.with_container(container, |container| read(this.clone(), container, None)).await,
         }
     }
 
@@ -159,7 +163,7 @@ impl Coordinator {
         let read = match read {
             Read::Newest => self.strong_point(None, left).await?.read,
             Read::Stale => self.stale_point(&self.router().shards()?, None, deadline, true).await?.0.read,
-            Read::At(_) | Read::StaleAt(_) => read,
+            Read::At(_) | Read::Snapshot(_) | Read::StaleAt(_) => read,
         };
         let (entry, served) = self.directory_entry(document, read, deadline).await?;
         let Some(entry) = entry else { return Ok(ReadAnswer { document: None, served }) };

@@ -140,6 +140,13 @@ impl Validation<'_> {
         Ok(Box::pin(self.of_documents(vec![(encoded, text)])).await?.pop().expect("one result for each document"))
     }
 
+    /// The text of a document with the container's DTD applied. `None` if there is no DTD, or if it does not make the document
+    /// well-formed.
+    pub(crate) fn with_dtd_applied(&self, text: &[u8]) -> Option<Vec<u8>> {
+        let validator = &self.validator.as_ref()?.validator;
+        run_blocking(text.len(), || validator.with_dtd_applied(text))?.ok()
+    }
+
     /// Whether a document with this report must not be stored.
     pub(crate) fn rejects(&self, report: &Report) -> bool {
         let mode = self.container.rules.schemas.as_ref().map(|schemas| schemas.mode);

@@ -201,7 +201,10 @@ impl Coordinator {
                 return Err(CoordinatorError::Field { field: "since_timestamp", rule });
             }
             Some(since) => {
-                self.check_name_at(&container, since)?;
+                // A feed follows the container that has the name now. An earlier position can only be another's.
+                if since.ms() < container.created_ms {
+                    self.check_name_at(&container, since)?;
+                }
                 self.check_given_timestamp(since.0, ReadConsistency::Strong, limit).await.map(|_| since)?
             }
         };

@@ -99,7 +99,9 @@ impl Coordinator {
         };
         let request = Arc::new(FragmentRequest { read: Read::StaleAt(at), ..request.clone() });
         let started = join_all(transport.clone().fragments(&own, &ready, &request, limit)).await;
-        ready.into_iter().zip(started).filter_map(|(shard, parts)| Some((shard, parts.ok()?))).collect()
+        // A purge may have been applied in the meantime.
+        let started = ready.into_iter().zip(started).filter(|(shard, _)| transport.may_read_locally(*shard, at));
+        started.filter_map(|(shard, parts)| Some((shard, parts.ok()?))).collect()
     }
 
     /// Whether an index serves a condition of the fragment.

@@ -28,7 +28,7 @@ use phoenixmldb_protocol::error::{CoordinatorError, USE_BATCHES, engine_error};
 use phoenixmldb_protocol::items::{ItemKind, OutputForm, ResultItem, Style, serialize};
 use phoenixmldb_protocol::threads::yielding_budget;
 use phoenixmldb_protocol::time::utc;
-use phoenixmldb_protocol::transport::{FragmentRequest, Output};
+use phoenixmldb_protocol::transport::{FragmentRequest, Output, Read, ReadConsistency};
 use phoenixmldb_types::Feature;
 use phoenixmldb_xdm::budget::out_of_memory;
 use phoenixmldb_xdm::error::fail;
@@ -113,11 +113,15 @@ impl QueryRun<'_> {
             TransactionState::Open(buffer) => Some(buffer.writes.clone()),
             TransactionState::Ended(_) => None,
         });
+        let is_stale = request.consistency == ReadConsistency::Stale;
         let scope = ReadScope {
             query: Some(compiled.clone()),
             default_container: request.default_container.clone(),
             namespaces: compiled.namespaces.clone(),
-            read: point.read,
+            read: match point.read {
+                Read::At(at) if coordinator.given_timestamp().is_none() && !is_stale => Read::Snapshot(at),
+                read => read,
+            },
             deadline,
             current: utc(request.now_ms),
             shard_key: request.shard_key.clone(),
@@ -208,6 +212,8 @@ impl QueryRun<'_> {
         let Self { request, compiled, deadline, .. } = *self;
         let budget = yielding_budget(u64::MAX, move || Instant::now() >= deadline);
         let mut context = dynamic_context(request, resolver.clone());
+        // Only the last evaluation changes the session.
+        drop(request.invocation.as_ref().map(|invocation| invocation.take_session_change()));
         context.budget = budget.clone();
         // If the caller drops this future, nobody wants the result any more.
         let _cancel = CancelOnDrop(budget);

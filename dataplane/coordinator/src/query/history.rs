@@ -1,5 +1,6 @@
 //! `dbxml:doc-at`: earlier versions of documents in queries.
 
+use crate::coordinator::Coordinator;
 use crate::documents::request::DocumentRef;
 use crate::query::reader::{ClusterReader, Fetched, refuse_binary};
 use phoenixmldb_protocol::error::CoordinatorError;
@@ -50,17 +51,24 @@ impl ClusterReader {
         }
         self.coordinator.check_given_timestamp(at.0, ReadConsistency::Stale, Duration::ZERO).await?;
         let coordinator = self.coordinator.clone().with_given_timestamp(Some(at.0));
-        coordinator.check_snapshot(container, Read::Newest, Some(name))?;
         // A query sees nothing beyond its own snapshot.
-        let read = match self.scope.read {
-            Read::At(snapshot) => Read::At(at.min(snapshot)),
+        let read = |at: Timestamp| match self.scope.read {
+            Read::Snapshot(snapshot) if at >= snapshot => Read::Snapshot(snapshot),
+            Read::At(snapshot) | Read::Snapshot(snapshot) => Read::At(at.min(snapshot)),
             Read::StaleAt(snapshot) => Read::StaleAt(at.min(snapshot)),
             Read::Newest | Read::Stale => Read::StaleAt(at),
         };
-        if read == self.scope.read {
+        if read(at) == self.scope.read {
             self.reads.lock().documents.insert(document.key(), container.name.clone());
         }
-        let found = coordinator.read_document(document, read, ContentWanted::Whole, deadline).await?.document;
+        let read_at = |coordinator: Coordinator, at| {
+            let read = read(at);
+            async move {
+                coordinator.check_snapshot(container, Read::Newest, Some(name))?;
+                coordinator.read_document(document, read, ContentWanted::Whole, deadline).await
+            }
+        };
+        let found = coordinator.read_own_version(container, at, read_at).await?.document;
         let Some((info, Some(content))) = found else { return Ok(None) };
         if self
             .restricted_shard(container)?

@@ -8,7 +8,7 @@ use crate::query::held_documents::Origin;
 use crate::query::reader::{ClusterReader, Fetched};
 use parking_lot::Mutex;
 use phoenixmldb_protocol::limits::JOINED_BYTES_MAX;
-use phoenixmldb_protocol::transport::{Read, Stored};
+use phoenixmldb_protocol::transport::Stored;
 use phoenixmldb_protocol::trees::unreadable;
 use phoenixmldb_types::{ContainerId, DocumentName, MapContainer, ShardId};
 use phoenixmldb_xdm::{Node, Tree};
@@ -36,7 +36,7 @@ impl ClusterReader {
     pub(crate) fn address_of(&self, tree: &Tree) -> Option<DocumentAddress> {
         let planned = &self.scope.query.as_ref()?.planned;
         let key = &Origin::of(tree)?.key;
-        let is_repeatable = matches!(self.scope.read, Read::At(_) | Read::StaleAt(_))
+        let is_repeatable = self.scope.read.timestamp().is_some()
             && planned.mentions_collections()
             && !planned.generates_ids()
             && !self.scope.allow_partial

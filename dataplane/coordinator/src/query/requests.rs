@@ -71,7 +71,10 @@ impl ClusterReader {
 
     /// Checks that the shards can join these containers, and that this moves less data than fetching the target.
     async fn may_broadcast(&self, target: &Target, joined: &[String]) -> Option<()> {
-        if self.scope.shard_key.is_some() || self.scope.allow_partial || !matches!(self.scope.read, Read::At(_)) {
+        if self.scope.shard_key.is_some()
+            || self.scope.allow_partial
+            || !matches!(self.scope.read, Read::At(_) | Read::Snapshot(_))
+        {
             return None;
         }
         let bytes_max = self.joined_bytes_max();

@@ -27,7 +27,7 @@ use phoenixmldb_xdm::{Atomic, Item, Node, Sequence, Str, Tree};
 use phoenixmldb_xquery::context::{NodeSource, StaticContext};
 use phoenixmldb_xquery::distribute::documents_variable;
 use phoenixmldb_xquery::shards::{ShardRequest, Shards};
-use phoenixmldb_xquery::web::{Invocation, Request, SessionChange};
+use phoenixmldb_xquery::web::{Invocation, Request, SessionEdit};
 use phoenixmldb_xquery::{DynamicContext, Resolver};
 use std::collections::{BTreeMap, HashMap};
 use std::sync::atomic::Ordering;
@@ -290,12 +290,12 @@ impl Resolver for ClusterResolver {
         }
     }
 
-    fn validate(&self, node: &Node, schema: &Item, context: &DynamicContext) -> Result<Sequence> {
+    fn validate(&self, node: &Node, schema: &Item, ignored: &[Str], context: &DynamicContext) -> Result<Sequence> {
         // Validators are cached for all queries too.
         if self.scout.is_some() {
             return Ok(Sequence::Empty);
         }
-        self.schemas.validate(self.reader().coordinator.validators(), node, schema, context)
+        self.schemas.validate(self.reader().coordinator.validators(), node, schema, ignored, context)
     }
 
     fn request(&self) -> Option<&Request> {
@@ -306,9 +306,9 @@ impl Resolver for ClusterResolver {
         self.files.as_ref().map(|files| &*files.documents)
     }
 
-    fn save_session(&self, change: SessionChange) {
+    fn edit_session(&self, edit: SessionEdit) {
         if let Some(invocation) = self.invocation.as_ref().filter(|_| self.scout.is_none()) {
-            *invocation.session_change.lock().unwrap_or_else(PoisonError::into_inner) = change;
+            invocation.session_change.lock().unwrap_or_else(PoisonError::into_inner).record(edit);
         }
     }
 
@@ -319,7 +319,7 @@ impl Resolver for ClusterResolver {
     fn module(&self, namespace: &str, hints: &[Str]) -> Result<Vec<(Option<Str>, String)>> {
         let (consistency, at) = match self.reader().scope.read {
             Read::Newest => (ReadConsistency::Auto, None),
-            Read::At(at) => (ReadConsistency::Strong, Some(at.0)),
+            Read::At(at) | Read::Snapshot(at) => (ReadConsistency::Strong, Some(at.0)),
             Read::Stale => (ReadConsistency::Stale, None),
             Read::StaleAt(at) => (ReadConsistency::Stale, Some(at.0)),
         };

@@ -13,7 +13,7 @@ use crate::limits::FAN_OUT_MAX;
 use crate::query::evaluate::run_engine;
 use crate::rules::sources::{Sources, canonical_uri};
 use phoenixmldb_protocol::error::CoordinatorError;
-use phoenixmldb_schema::{Bundle, Language, Roots, SchemaError};
+use phoenixmldb_schema::{Bundle, Check, Language, Roots, SchemaError};
 use phoenixmldb_shard::{Outcome, Refusal, ShardCommand};
 use phoenixmldb_types::rules::changed_namespaces;
 use phoenixmldb_types::xquery_module::{ENDPOINTS_CONTAINER, MODULES_CONTAINER};
@@ -32,6 +32,7 @@ pub struct RulesChange {
     pub json_schema: Option<String>,
     pub schematron: Option<String>,
     pub phase: Option<String>,
+    pub ignored_checks: Option<Vec<String>>,
     /// Schemas whose content tells their language.
     pub schemas: Vec<String>,
     /// Texts that take the place of all stored documents.
@@ -69,7 +70,10 @@ fn invalid(field: &'static str, rule: impl Into<String>) -> CoordinatorError {
 impl RulesChange {
     fn changes_bundle(&self) -> bool {
         let named = [&self.xml_schema, &self.json_schema, &self.schematron, &self.phase];
-        self.clears_schemas || !self.schemas.is_empty() || named.iter().any(|value| value.is_some())
+        self.clears_schemas
+            || self.ignored_checks.is_some()
+            || !self.schemas.is_empty()
+            || named.iter().any(|value| value.is_some())
     }
 
     fn recognize_languages(&mut self, sources: &mut Sources) -> Result<(), CoordinatorError> {
@@ -80,7 +84,7 @@ impl RulesChange {
                 CoordinatorError::InvalidSchema { module: module.clone(), line: None, code, message }
             })?;
             let root = match Language::of(&module, &bytes).map_err(invalid_schema)? {
-                Language::XmlSchema | Language::RelaxNg => &mut self.xml_schema,
+                Language::XmlSchema | Language::RelaxNg | Language::Dtd => &mut self.xml_schema,
                 Language::JsonSchema => &mut self.json_schema,
                 Language::Schematron => &mut self.schematron,
             };
@@ -123,13 +127,20 @@ impl RulesChange {
                 "the container has no Schematron schema; set one, or omit the phase",
             ));
         }
+        let ignored = self.ignored_checks.as_ref().map(|names| Check::named(names.iter().map(String::as_str)));
+        let ignored = ignored.transpose().map_err(|rule| invalid("ignored_checks", rule))?;
+        let kept = std::mem::take(&mut roots.ignored);
         if roots == Roots::default() {
-            return Ok(None);
+            let is_futile = ignored.is_some_and(|checks| !checks.is_empty());
+            let rule = "the container has no schema; set one, or ignore no checks";
+            return if is_futile { Err(invalid("ignored_checks", rule)) } else { Ok(None) };
         }
+        roots.ignored = ignored.unwrap_or(kept);
         let Some(frozen) = frozen else {
             return Bundle::gather(roots, &mut |uri| sources.load(uri)).and_then(checked).map_err(invalid_schema);
         };
-        let fresh = (named != Roots::default()).then(|| Bundle::gather(named, &mut |uri| sources.load(uri)));
+        let named = (named != Roots::default()).then(|| Roots { ignored: roots.ignored.clone(), ..named });
+        let fresh = named.map(|named| Bundle::gather(named, &mut |uri| sources.load(uri)));
         let fresh = fresh.transpose().map_err(invalid_schema)?;
         let mut load = |uri: &str| {
             let text = fresh.iter().chain([frozen]).find_map(|bundle| bundle.sources().get(uri));
@@ -211,9 +222,19 @@ impl Coordinator {
             let sources = Sources::new(self, std::mem::take(&mut change.sources), now, deadline);
             bundle = self.compile_bundle(change, frozen, sources).await?;
             rules.schemas = bundle.as_ref().map(|bundle| {
-                let Roots { xml_schema, json_schema, schematron, phase } = bundle.roots().clone();
+                let Roots { xml_schema, json_schema, schematron, phase, ignored } = bundle.roots().clone();
+                let ignored_checks = ignored.iter().map(|check| check.name().to_owned()).collect();
                 let mode = kept.map(|schemas| schemas.mode).unwrap_or_default();
-                Schemas { xml_schema, json_schema, schematron, phase, mode, digest: bundle.digest(), stored_as: now }
+                Schemas {
+                    xml_schema,
+                    json_schema,
+                    schematron,
+                    phase,
+                    ignored_checks,
+                    mode,
+                    digest: bundle.digest(),
+                    stored_as: now,
+                }
             });
         }
         if let Some(mode) = mode {
@@ -232,6 +253,7 @@ impl Coordinator {
         let slot = self.admit("container set", sources.time_left()).await?;
         let this = self.clone();
         let extension = self.require(Feature::ExtendedSchemas);
+        let additions = self.require(Feature::PublishingSchemas);
         run_engine(move || {
             let _slot = slot;
             let gathered = change.gather(frozen.as_ref(), &mut sources);
@@ -239,6 +261,7 @@ impl Coordinator {
             if let Some(bundle) = &bundle {
                 this.validators().compile(bundle).map_err(invalid_schema)?;
                 extension.or_else(|error| if bundle.is_extended() { Err(error) } else { Ok(()) })?;
+                additions.or_else(|error| if bundle.has_additions() { Err(error) } else { Ok(()) })?;
             }
             Ok(bundle)
         })

@@ -114,6 +114,7 @@ impl Round {
             TransportError::ReadOnly(why) => Err(CoordinatorError::ReadOnly { why }),
             TransportError::ContainerDropped(container) => Err(CoordinatorError::ContainerDropped { container }),
             TransportError::TooOld { safe_point } => Err(CoordinatorError::TooOld { safe_point: safe_point.0 }),
+            TransportError::Erased => Err(CoordinatorError::erased()),
             TransportError::Query { code, message, .. } => {
                 Err(CoordinatorError::Query { code, message, place: None, module: None })
             }

@@ -6,7 +6,7 @@ use crate::limits::{
     RETRY_DOCUMENTS_MAX,
 };
 use futures::future::BoxFuture;
-use phoenixmldb_protocol::cache::Cache;
+use phoenixmldb_memory::cache::Cache;
 use phoenixmldb_shard::txn::reservation::{Claim, Reservation};
 use phoenixmldb_types::{ShardId, TxnHandle};
 use std::collections::{BTreeMap, BTreeSet};
@@ -118,8 +118,8 @@ pub(crate) struct RecentConflicts {
 impl Default for RecentConflicts {
     fn default() -> Self {
         Self {
-            retries: Cache::new(CONTENTION_BYTES_MAX, CONTENTION_ENTRY_BYTES),
-            documents: Cache::new(CONTENTION_BYTES_MAX, CONTENTION_ENTRY_BYTES),
+            retries: Cache::new("contention", CONTENTION_BYTES_MAX, CONTENTION_ENTRY_BYTES),
+            documents: Cache::new("contention", CONTENTION_BYTES_MAX, CONTENTION_ENTRY_BYTES),
         }
     }
 }

@@ -21,11 +21,17 @@ pub(crate) struct Containers {
     map_at_begin: Option<Arc<ClusterMap>>,
     /// Containers that are not in that map, as the transaction first found them.
     newer: Mutex<BTreeMap<ContainerName, ContainerId>>,
+    used: Mutex<std::collections::BTreeSet<ContainerId>>,
 }
 
 impl Containers {
     pub(crate) fn new(map_at_begin: Arc<ClusterMap>) -> Self {
-        Self { map_at_begin: Some(map_at_begin), newer: Mutex::default() }
+        Self { map_at_begin: Some(map_at_begin), ..Self::default() }
+    }
+
+    /// The containers that the transaction has looked up.
+    pub(crate) fn used(&self) -> Vec<ContainerId> {
+        self.used.lock().iter().copied().collect()
     }
 
     /// Checks that the name of a container still stands for the transaction's container.
@@ -35,6 +41,7 @@ impl Containers {
         let at_begin = self.map_at_begin.as_ref().and_then(|map| map.container(&present.name)).map(|known| known.id);
         let container =
             at_begin.unwrap_or_else(|| *self.newer.lock().entry(present.name.clone()).or_insert(present.id));
+        self.used.lock().insert(container);
         if container == present.id { Ok(()) } else { Err(CoordinatorError::ContainerDropped { container }) }
     }
 }

@@ -87,9 +87,13 @@ impl Coordinator {
 
     /// Makes the commit of a transaction with a write id store `result`, provided that every replica can decode it.
     pub fn store_with_commit(&self, handle: TxnHandle, result: Vec<u8>) {
-        let is_supported = self.router().map().is_ok_and(|map| map.supports(Feature::StoredResults));
-        if is_supported && let Ok(transaction) = self.active_transaction(handle) {
-            *transaction.result.lock() = result;
+        if self.require(Feature::StoredResults).is_ok()
+            && let Ok(transaction) = self.active_transaction(handle)
+        {
+            *transaction.result.lock() = match self.require(Feature::Erasure) {
+                Ok(()) => phoenixmldb_shard::stored_result::labeled(&transaction.containers.used(), result),
+                Err(_) => result,
+            };
         }
     }
 

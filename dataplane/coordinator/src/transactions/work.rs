@@ -198,7 +198,7 @@ impl Coordinator {
         let (key, buffer) = (document.key(), guard.buffer());
         let Some(own) = buffer.writes.get(&key) else {
             let options =
-                ReadOptions { read: Read::At(read_ts), content: ContentWanted::whole_if(with_content), deadline };
+                ReadOptions { read: Read::Snapshot(read_ts), content: ContentWanted::whole_if(with_content), deadline };
             let answer = transaction.prefetcher.read(self, document, options).await?;
             if is_serializable {
                 buffer.reads.documents.insert(key, document.container.name.clone());
@@ -210,7 +210,7 @@ impl Coordinator {
         let info = self.uncommitted_info(document, written)?;
         let mut content = with_content.then(|| written.clone());
         if let Some(content) = content.as_mut().filter(|content| content.metadata.is_none()) {
-            content.metadata = self.stored_metadata(document, Read::At(read_ts), deadline).await?;
+            content.metadata = self.stored_metadata(document, Read::Snapshot(read_ts), deadline).await?;
         }
         Ok(ReadAnswer { document: Some((info, content)), served })
     }
@@ -223,7 +223,7 @@ impl Coordinator {
         document: DocumentRef<'_>,
         deadline: Instant,
     ) -> Result<Option<Metadata>, CoordinatorError> {
-        let read = Read::At(guard.transaction.read_ts());
+        let read = Read::Snapshot(guard.transaction.read_ts());
         match guard.buffer().writes.get(&document.key()).map(|write| &write.change) {
             Some(Change::Delete | Change::Expire) => return Ok(None),
             Some(Change::Put(own)) if own.metadata.is_some() => return Ok(own.metadata.clone()),

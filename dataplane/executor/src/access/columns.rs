@@ -64,7 +64,7 @@ impl PartSource for StoredSegment<'_> {
 impl StoredSegment<'_> {
     pub(crate) fn key(&self) -> SegmentKey {
         let (shard, container) = self.reader.place();
-        SegmentKey { shard, container, state: self.reader.replica.guard.state(), id: self.listed.id }
+        SegmentKey { shard, container, state: self.reader.replica.guard.state(container), id: self.listed.id }
     }
 
     /// The documents in the reader's folder, including removed ones.

@@ -20,7 +20,6 @@ use crate::scale::scaled;
 use crate::shard_run::ShardRun;
 use crate::tuples::{run_over, tuple};
 use phoenixmldb_protocol::indexing::order::exceptional_marks;
-use phoenixmldb_protocol::transport::Read;
 use phoenixmldb_store::dead_ranges::CurrentPostings;
 use phoenixmldb_store::kv::Scan;
 use phoenixmldb_store::posting::{self, Posting, Rank};
@@ -280,8 +279,7 @@ pub(crate) fn by_index_order(run: &ShardRun<'_>) -> Result<Option<Vec<DocumentNa
         let postings = current.scan(values, order.descending).map(|pair| ranked(&pair.map_err(failed)?.0));
         let postings = postings.inspect(|found| last = found.as_ref().ok().map(|(rank, _)| rank.clone()));
         // A shard that is asked again has to find the same keys, so the timestamp must be fixed.
-        let is_shared =
-            run.request().limit_spans_shards && matches!(run.request().read, Read::At(_) | Read::StaleAt(_));
+        let is_shared = run.request().limit_spans_shards && run.request().read.timestamp().is_some();
         let others = run.fragment.ranked_keys.lock().clone();
         let look_and_share = |names: &[DocumentName]| {
             let keys = look(names)?;

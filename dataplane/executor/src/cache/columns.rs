@@ -3,7 +3,7 @@
 use crate::limits::{COLUMN_DEMAND_MS, COLUMN_PART_BYTES};
 use parking_lot::Mutex;
 use phoenixmldb_columns::{DecodedPart, PartKey};
-use phoenixmldb_protocol::cache::Cache;
+use phoenixmldb_memory::cache::Cache;
 use phoenixmldb_types::{ContainerId, ShardId};
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -26,7 +26,7 @@ pub struct ColumnCache {
 
 impl ColumnCache {
     pub(crate) fn new(bytes_max: u64) -> Self {
-        Self { parts: Cache::new(bytes_max, COLUMN_PART_BYTES), demand: Mutex::default() }
+        Self { parts: Cache::new("columns", bytes_max, COLUMN_PART_BYTES), demand: Mutex::default() }
     }
 
     pub(crate) fn record_demand(&self, shard: ShardId, container: ContainerId, now: Instant) {

@@ -4,7 +4,7 @@
 //! the documents that have changed since.
 
 use crate::limits::{CONTAINER_CACHE_PERCENT_MAX, CONTAINER_ENTRY_BYTES};
-use phoenixmldb_protocol::cache::Cache;
+use phoenixmldb_memory::cache::Cache;
 use phoenixmldb_types::{ContainerId, ShardId, Timestamp};
 use std::hash::Hash;
 use std::sync::Arc;
@@ -81,12 +81,12 @@ impl Drop for Allowance<'_> {
 }
 
 impl<K: Clone + Eq + Hash + HeapSize, T: HeapSize> ContainerCache<K, T> {
-    pub(crate) fn new(bytes_max: u64) -> Self
+    pub(crate) fn new(name: &'static str, bytes_max: u64) -> Self
     where
         K: Send + Sync + 'static,
         T: Send + Sync + 'static,
     {
-        Self { entries: Cache::new(bytes_max, CONTAINER_ENTRY_BYTES), building_bytes: AtomicUsize::new(0) }
+        Self { entries: Cache::new(name, bytes_max, CONTAINER_ENTRY_BYTES), building_bytes: AtomicUsize::new(0) }
     }
 
     /// What one of so many shards may take for its entry, so that the entries of all fit together. All builders of the node
@@ -97,7 +97,7 @@ impl<K: Clone + Eq + Hash + HeapSize, T: HeapSize> ContainerCache<K, T> {
         Allowance { building_bytes: &self.building_bytes, building_bytes_max, bytes: 0, bytes_max }
     }
 
-    pub(crate) const fn bytes_max(&self) -> u64 {
+    pub(crate) fn bytes_max(&self) -> u64 {
         self.entries.bytes_max()
     }
 
@@ -135,7 +135,7 @@ mod tests {
 
     #[test]
     fn only_entries_of_deleted_containers_are_evicted() {
-        let cache = ContainerCache::new(1 << 20);
+        let cache = ContainerCache::new("test", 1 << 20);
         cache.put(PLACE, &(), entry(0, 5));
         let bytes = cache.bytes();
         cache.put((ShardId(1), ContainerId(2)), &(), entry(0, 5));
@@ -146,7 +146,7 @@ mod tests {
 
     #[test]
     fn builders_share_the_memory_of_the_cache() {
-        let cache: ContainerCache<(), ()> = ContainerCache::new(1_000);
+        let cache: ContainerCache<(), ()> = ContainerCache::new("test", 1_000);
         assert!(!cache.allowance(4).covers(200) && cache.allowance(4).covers(150));
         let mut first = cache.allowance(1);
         assert!(first.covers(600));
@@ -157,7 +157,7 @@ mod tests {
 
     #[test]
     fn an_older_entry_replaces_only_one_of_another_state() {
-        let cache = ContainerCache::new(1 << 20);
+        let cache = ContainerCache::new("test", 1 << 20);
         let at = |state| cache.get(PLACE, &(), state).map(|entry| entry.at.0);
         cache.put(PLACE, &(), entry(0, 5));
         cache.put(PLACE, &(), entry(0, 4));

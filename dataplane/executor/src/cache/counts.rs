@@ -30,7 +30,7 @@ pub struct Counts(ContainerCache<(), Tally>);
 
 impl Default for Counts {
     fn default() -> Self {
-        Self(ContainerCache::new(COUNT_CACHE_BYTES))
+        Self(ContainerCache::new("counts", COUNT_CACHE_BYTES))
     }
 }
 
@@ -56,7 +56,7 @@ impl Counts {
         place: (ShardId, ContainerId),
         resolved: Timestamp,
     ) -> Result<DocumentsAndBytes, KvError> {
-        let is_outdated = self.0.get(place, &(), guard.state()).is_none_or(|entry| entry.at < resolved);
+        let is_outdated = self.0.get(place, &(), guard.state(place.1)).is_none_or(|entry| entry.at < resolved);
         if is_outdated && !tally::are_kept(view, place.0)? {
             self.tally(view, guard, place, resolved)?;
         }
@@ -65,7 +65,7 @@ impl Counts {
 
     /// The last count, whenever it was made.
     pub(crate) fn latest(&self, guard: &InstallGuard, place: (ShardId, ContainerId)) -> Option<Tally> {
-        self.0.get(place, &(), guard.state()).map(|entry| *entry.value)
+        self.0.get(place, &(), guard.state(place.1)).map(|entry| *entry.value)
     }
 
     /// As [`Self::count`], with separate figures for the documents that are not binary.
@@ -84,14 +84,14 @@ impl Counts {
         }
         // Other writes can still commit below the end of time.
         let is_settled = at != Timestamp::MAX;
-        let corrected = match self.0.get(place, &(), guard.state()).filter(|entry| entry.at <= at) {
+        let corrected = match self.0.get(place, &(), guard.state(place.1)).filter(|entry| entry.at <= at) {
             Some(entry) if last_commit <= entry.at => return Ok(*entry.value),
             Some(entry) => corrected(view, guard.commits(), last_commit, place, (*entry.value, entry.at), at)?,
             None => None,
         };
         let counted = corrected.map_or_else(|| mvcc::tally(view, place.0, place.1, at), Ok)?;
         if is_settled {
-            self.0.put(place, &(), CacheEntry { state: guard.state(), at, value: Arc::new(counted) });
+            self.0.put(place, &(), CacheEntry { state: guard.state(place.1), at, value: Arc::new(counted) });
         }
         Ok(counted)
     }
@@ -140,7 +140,7 @@ mod tests {
             assert_eq!(counted, mvcc::count(&*view, PLACE.0, PLACE.1, at).unwrap(), "{at:?}");
             counted.0
         };
-        let kept = || counts.0.get(PLACE, &(), changes.guard().state()).map(|kept| kept.at.0);
+        let kept = || counts.0.get(PLACE, &(), changes.guard().state(PLACE.1)).map(|kept| kept.at.0);
         write("a", put(), 10);
         write("b", put(), 20);
         assert_eq!((count(Timestamp(30)), kept()), (2, Some(30)));

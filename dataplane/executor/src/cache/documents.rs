@@ -4,7 +4,7 @@
 //! the replica's state, which changes when a snapshot replaces it. So writes need not invalidate anything.
 
 use crate::limits::{DECODED_DOCUMENT_BYTES, DECODED_NAME_BYTES, DECODED_SUMMARY_FACTOR, DECODED_USES_MAX};
-use phoenixmldb_protocol::cache::{Cache, Equivalent};
+use phoenixmldb_memory::cache::{Cache, Equivalent};
 use phoenixmldb_types::{ContainerId, DocumentName, ShardId, Timestamp};
 use phoenixmldb_xdm::Tree;
 use phoenixmldb_xdm::limits::SUMMARY_ROWS_MIN;
@@ -58,7 +58,7 @@ pub(crate) struct DocumentCache(Cache<DocumentKey, CachedDocument>);
 
 impl DocumentCache {
     pub(crate) fn new(bytes_max: u64) -> Self {
-        Self(Cache::new(bytes_max, DECODED_DOCUMENT_BYTES))
+        Self(Cache::new("documents", bytes_max, DECODED_DOCUMENT_BYTES))
     }
 
     /// The cached version of a document, which the caller has to check.
@@ -83,7 +83,7 @@ impl DocumentCache {
         self.0.retain(|(_, container, _)| !is_deleted(*container));
     }
 
-    pub(crate) const fn bytes_max(&self) -> u64 {
+    pub(crate) fn bytes_max(&self) -> u64 {
         self.0.bytes_max()
     }
 

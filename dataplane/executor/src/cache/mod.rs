@@ -83,12 +83,12 @@ impl Caches {
             names: SharedNames::default(),
             outlines: Outlines::new(if auto_index { decoded_bytes / DECODED_PER_OUTLINE_BYTES } else { 0 }),
             counts: Counts::default(),
-            dead_ranges: ContainerCache::new(DEAD_RANGES_BYTES),
-            values: ContainerCache::new(decoded_bytes / DECODED_PER_VALUE_BYTES),
+            dead_ranges: ContainerCache::new("dead_ranges", DEAD_RANGES_BYTES),
+            values: ContainerCache::new("values", decoded_bytes / DECODED_PER_VALUE_BYTES),
             columns: ColumnCache::new(decoded_bytes / DECODED_PER_COLUMN_BYTES),
             selections: Selections::new(decoded_bytes / DECODED_PER_SELECTION_BYTES),
-            projections: ContainerCache::new(projection_bytes),
-            positions: ContainerCache::new(decoded_bytes / DECODED_PER_POSITION_BYTES),
+            projections: ContainerCache::new("projections", projection_bytes),
+            positions: ContainerCache::new("positions", decoded_bytes / DECODED_PER_POSITION_BYTES),
         }
     }
 

@@ -5,7 +5,7 @@
 
 use crate::limits::OUTLINE_BYTES;
 use crate::metrics::{Counters, increment};
-use phoenixmldb_protocol::cache::Cache;
+use phoenixmldb_memory::cache::Cache;
 use phoenixmldb_store::Snapshot;
 use phoenixmldb_store::content::{self, DamagedBlock};
 use phoenixmldb_store::keyspace;
@@ -28,7 +28,7 @@ pub struct OutlinedBlock {
 
 impl Outlines {
     pub(crate) fn new(bytes_max: u64) -> Self {
-        Self(Cache::new(bytes_max, OUTLINE_BYTES))
+        Self(Cache::new("outlines", bytes_max, OUTLINE_BYTES))
     }
 
     /// The block at a place in a version, unless the reader can do without it. `document` is the beginning of the document's keys.

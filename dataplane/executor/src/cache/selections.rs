@@ -5,7 +5,7 @@ use super::columns::SegmentKey;
 use crate::limits::{SELECTION_BYTES, SHARED_CONDITION_VALUES_MAX};
 use fixedbitset::FixedBitSet;
 use phoenixmldb_columns::{SearchedPath, TextMatches};
-use phoenixmldb_protocol::cache::Cache;
+use phoenixmldb_memory::cache::Cache;
 use phoenixmldb_types::{ContainerId, IndexKey, Timestamp};
 use phoenixmldb_xdm::ValueRange;
 use phoenixmldb_xquery::distribute::index_predicates::Condition;
@@ -54,8 +54,8 @@ fn range_bytes(range: &ValueRange) -> usize {
 impl Selections {
     pub(crate) fn new(bytes_max: u64) -> Self {
         Self {
-            conditions: Cache::new(bytes_max / 2, SELECTION_BYTES),
-            searches: Cache::new(bytes_max / 2, SELECTION_BYTES),
+            conditions: Cache::new("selections", bytes_max / 2, SELECTION_BYTES),
+            searches: Cache::new("selections", bytes_max / 2, SELECTION_BYTES),
         }
     }
 

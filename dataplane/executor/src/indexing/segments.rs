@@ -10,11 +10,11 @@ use crate::limits::{
     COMPACTION_JOURNAL_ENTRIES_MAX, JOURNAL_WINDOW_ENTRIES_MAX, SEGMENT_DOCUMENTS_MAX, STALE_DOCUMENTS_MAX,
 };
 use phoenixmldb_store::columns::{self, SegmentState};
-use phoenixmldb_store::index_state;
 use phoenixmldb_store::words::IndexKeys;
 use phoenixmldb_store::words::journal::{self, Journal};
 use phoenixmldb_store::words::manifest::{Manifest, Segment, Window};
 use phoenixmldb_store::words::update::SegmentUpdate;
+use phoenixmldb_store::{KvError, index_state};
 use phoenixmldb_types::IndexKey;
 
 pub struct SegmentStep {
@@ -54,11 +54,10 @@ impl<'a> SegmentSource<'a> {
         Ok(draft)
     }
 
-    /// `None`: nothing is left to do, or the shard does not know the index yet. Without `may_build`, the first build does
-    /// not go on.
-    pub fn next_step(self, may_build: bool) -> Result<Option<SegmentStep>, IndexingError> {
+    /// The state is `None` if the shard does not know the index yet.
+    fn locate(self) -> Result<(IndexKey, IndexKeys, Option<SegmentState>), KvError> {
         let Self { view, shard, container, contents } = self;
-        let (index, keys, state) = match contents {
+        Ok(match contents {
             SegmentContents::Columns => {
                 (IndexKey(0), IndexKeys::of_columns(shard, container), columns::get(view, shard, container)?)
             }
@@ -73,7 +72,25 @@ impl<'a> SegmentSource<'a> {
                 });
                 (index.key, IndexKeys::new(shard, container, index.key), state)
             }
-        };
+        })
+    }
+
+    /// The journal and the manifest, if the shard knows the index.
+    pub fn progress(self) -> Result<Option<(Journal, Manifest)>, KvError> {
+        let (_, keys, state) = self.locate()?;
+        state.map(|state| Ok((state.journal, Manifest::get(self.view, &keys)?))).transpose()
+    }
+
+    /// `None`: nothing is left to do, or the shard does not know the index yet. Without `may_build`, the first build does
+    /// not go on.
+    pub fn next_step(self, may_build: bool) -> Result<Option<SegmentStep>, IndexingError> {
+        self.next_step_compacting(may_build, 0)
+    }
+
+    /// As [`Self::next_step`], but first rewrites the segments below an id that have removed documents.
+    pub fn next_step_compacting(self, may_build: bool, below: u64) -> Result<Option<SegmentStep>, IndexingError> {
+        let (index, keys, state) = self.locate()?;
+        let state = state.map(|state| SegmentState { compact_below: state.compact_below.max(below), ..state });
         let Some(state @ SegmentState { journal, .. }) = state else { return Ok(None) };
         // A long journal slows down every query, and comes first.
         let may_compact = journal.entries() <= COMPACTION_JOURNAL_ENTRIES_MAX;

@@ -113,8 +113,7 @@ impl JoinedContainers {
 
 fn fetched(run: &ShardRun<'_>, Fetch { container, read, documents }: &Fetch) -> Result<Sequence> {
     // Without a timestamp, what another query has fetched may be too old.
-    let coordinator =
-        run.reader.replica.coordinator.as_ref().filter(|_| matches!(read, Read::At(_) | Read::StaleAt(_)));
+    let coordinator = run.reader.replica.coordinator.as_ref().filter(|_| read.timestamp().is_some());
     let coordinator = coordinator.ok_or_else(|| not_joined(format!("{container} cannot be fetched on this node")))?;
     let fetch = || coordinator.joined_documents(container, *read, run.invocation.deadline);
     let fetched = threads::waiting(|| threads::block_on(documents.lock()).get_or_insert_with(fetch).clone());

@@ -22,7 +22,7 @@ pub(crate) struct DeadKeys<'a> {
 impl ShardReader {
     pub(crate) fn dead_keys(&self, view: &View<'_>, space: KeySpace) -> DeadKeys<'_> {
         let key = DeadRangesKey { space, folder: self.folder().to_owned() };
-        let cached = self.caches.dead_ranges.get(self.place(), &key, self.replica.guard.state());
+        let cached = self.caches.dead_ranges.get(self.place(), &key, self.replica.guard.state(self.container));
         let cached = cached.filter(|entry| !entry.value.is_empty());
         // An unreadable document fails only the queries that need it.
         let ranges = cached.as_ref().and_then(|entry| corrected(self, view, space, entry).ok()).unwrap_or_default();
@@ -67,7 +67,11 @@ impl Drop for DeadKeys<'_> {
         ranges.end_run();
         let is_settled = replica.read_ts != Timestamp::MAX && replica.guard.is_intact();
         if is_settled && (self.was_cached || !ranges.is_empty()) {
-            let entry = CacheEntry { state: replica.guard.state(), at: replica.read_ts, value: ranges.clone().into() };
+            let entry = CacheEntry {
+                state: replica.guard.state(self.reader.container),
+                at: replica.read_ts,
+                value: ranges.clone().into(),
+            };
             self.reader.caches.dead_ranges.put(self.reader.place(), &self.key, entry);
         }
     }

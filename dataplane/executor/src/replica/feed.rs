@@ -125,6 +125,7 @@ impl FeedReader<'_> {
     fn view(&self, request: &ShardChangesRequest) -> Result<Box<dyn Snapshot + '_>> {
         let view = self.kv.snapshot();
         let oldest = if planted::on(Bug::FeedAtSafePoint) { request.after.at } else { request.after.complete_ts() };
+        self.guard.check_no_purge(request.container)?;
         check_view(&*view, &self.guard, (self.shard, request.container), oldest)?;
         Ok(view)
     }
@@ -158,7 +159,7 @@ impl FeedReader<'_> {
         if let Some(recent) = self.guard.commits().in_order(&keys, after, until, count + 1).map_err(failed)? {
             return Ok(page(&recent, after, &Position::end_of(until), count));
         }
-        let source = Source { keys, state: self.guard.state() };
+        let source = Source { keys, state: self.guard.state(request.container) };
         if let Some(page) = self.windows.page(&source, after, count) {
             return Ok(page);
         }

@@ -10,6 +10,7 @@
 //! | `repair` | replaces a damaged block with that of another replica |
 
 pub(crate) mod dead_keys;
+pub(crate) mod erasures;
 pub(crate) mod feed;
 pub(crate) mod reader;
 pub(crate) mod recent_commits;

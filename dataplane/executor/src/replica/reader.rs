@@ -185,7 +185,7 @@ impl ShardReader {
         K: Clone + Eq + Hash + HeapSize,
         T: HeapSize,
     {
-        self.may_cache().then(|| cache.get(self.place(), key, self.replica.guard.state()))?
+        self.may_cache().then(|| cache.get(self.place(), key, self.replica.guard.state(self.container)))?
     }
 
     /// Caches a value that describes the container as this reader sees it.
@@ -197,7 +197,11 @@ impl ShardReader {
         let value = value.into();
         let ReadyReplica { guard, read_ts, .. } = &self.replica;
         if self.may_cache() && guard.is_intact() {
-            cache.put(self.place(), key, CacheEntry { state: guard.state(), at: *read_ts, value: value.clone() });
+            cache.put(
+                self.place(),
+                key,
+                CacheEntry { state: guard.state(self.container), at: *read_ts, value: value.clone() },
+            );
         }
         value
     }
@@ -535,7 +539,7 @@ impl Document<'_> {
     pub(crate) fn open(&self) -> Result<Content> {
         let ShardReader { replica, caches, .. } = self.reader;
         if let Some(cached) = caches.documents.get(self.cache_key())
-            && (cached.state, cached.commit_ts) == (replica.guard.state(), self.info.commit_ts)
+            && (cached.state, cached.commit_ts) == (replica.guard.state(self.reader.container), self.info.commit_ts)
         {
             increment(&caches.counters.decoded_hits);
             self.count_read();
@@ -556,7 +560,8 @@ impl Document<'_> {
         let mut tree = self.uncached_tree(container_name, content)?;
         let ShardReader { replica, caches, .. } = self.reader;
         let has_own_names = !caches.names.share(&mut tree);
-        let cached = CachedDocument::new(replica.guard.state(), self.info.commit_ts, tree.clone(), None);
+        let cached =
+            CachedDocument::new(replica.guard.state(self.reader.container), self.info.commit_ts, tree.clone(), None);
         caches.documents.put(self.cache_key(), cached, has_own_names);
         Ok(tree)
     }

@@ -46,8 +46,12 @@ impl Commits {
     fn note_eviction(&mut self, commit: &Commit) {
         self.complete_above = self.complete_above.map(|above| above.max(commit.at));
         let Ok(container) = keyspace::parse_container(&commit.key) else { return };
+        self.forget_until(container, commit.at);
+    }
+
+    fn forget_until(&mut self, container: ContainerId, at: Timestamp) {
         let newest = self.evicted.entry(container).or_default();
-        *newest = commit.at.max(*newest);
+        *newest = at.max(*newest);
         if self.evicted.len() > EVICTED_CONTAINERS_MAX {
             let evicted = std::mem::take(&mut self.evicted);
             self.started_above = self.started_above.map(|above| evicted.into_values().fold(above, Timestamp::max));
@@ -120,6 +124,11 @@ impl RecentCommits {
         // An index build can write a record again.
         found.dedup();
         found.into_iter().take(count).map(|(_, key)| Position::of_key(key)).collect::<Result<_, _>>().map(Some)
+    }
+
+    /// Stops listing the versions of a container up to a timestamp for feeds, because some of them no longer exist.
+    pub(crate) fn forget_until(&self, container: ContainerId, at: Timestamp) {
+        self.commits.lock().forget_until(container, at);
     }
 
     /// The state was replaced.

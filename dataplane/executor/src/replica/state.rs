@@ -1,15 +1,17 @@
 //! Tells a reader whether its view of a replica is complete: no snapshot has replaced the state, and no version that it
 //! may see has been removed.
 
+use super::erasures::{Erasures, Loss, NameScope};
 use super::recent_commits::RecentCommits;
 use crate::error::failed;
 use parking_lot::{Mutex, MutexGuard};
+use phoenixmldb_protocol::blocking::run_blocking;
 use phoenixmldb_protocol::transport::TransportError;
+use phoenixmldb_shard::purge::ErasedDocument;
 use phoenixmldb_shard::split::DirtyKeys;
 use phoenixmldb_shard::{containers, retention, safe_point};
-use phoenixmldb_store::{Batch, Snapshot};
+use phoenixmldb_store::{Batch, Kv, Snapshot, keyspace, version_gc};
 use phoenixmldb_types::{ContainerId, ShardId, Timestamp};
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -20,8 +22,8 @@ pub struct StateChanges {
     installs: AtomicU64,
     /// Counts the begins and ends of purges.
     purges: AtomicU64,
-    /// For each container whose history has been purged, that count at the end of its last purge.
-    purged: Mutex<BTreeMap<ContainerId, u64>>,
+    /// A purge has the number that the count reaches at its end.
+    erasures: Mutex<Erasures>,
     commits: RecentCommits,
     /// Every guard has a clone.
     readers: Arc<()>,
@@ -34,6 +36,8 @@ pub struct InstallGuard {
     changes: Arc<StateChanges>,
     seen: u64,
     purges_seen: u64,
+    /// The documents that must not be purged while the reader runs.
+    watched: Option<NameScope>,
     _reader: Arc<()>,
 }
 
@@ -50,6 +54,7 @@ impl StateChanges {
             changes: self.clone(),
             seen: self.installs.load(Ordering::Acquire),
             purges_seen: self.purges.load(Ordering::Acquire),
+            watched: None,
             _reader: self.readers.clone(),
         }
     }
@@ -73,16 +78,23 @@ impl StateChanges {
     /// Declares that every commit above this one will be recorded. Call it when the state has been opened or replaced.
     pub fn start(&self, last_commit: Timestamp) {
         self.commits.start(last_commit);
+        self.erasures.lock().start(last_commit);
     }
 
-    /// Runs `write`, which removes versions of these containers above the safe point. Their running readers fail, and nothing
-    /// that was cached before is used afterwards. Call [`Self::start`] next.
-    pub fn while_purging<T>(&self, containers: &[ContainerId], write: impl FnOnce() -> T) -> T {
+    /// Whether it is certain that no purge has changed the state at this timestamp.
+    #[must_use]
+    pub fn is_unpurged_at(&self, at: Timestamp) -> bool {
+        self.erasures.lock().is_intact_at(at)
+    }
+
+    /// Runs `write`, which erases the histories of these documents. Running readers that could see them fail, and nothing that
+    /// was cached for their containers is used afterwards.
+    pub fn while_purging<T>(&self, erased: &[ErasedDocument], write: impl FnOnce() -> T) -> T {
         let end = self.purges.load(Ordering::Acquire) + 2;
-        self.purged.lock().extend(containers.iter().map(|container| (container.base(), end)));
+        self.erasures.lock().record(end, erased);
+        erased.iter().for_each(|document| self.commits.forget_until(document.container, document.lifetime.end));
         self.purges.fetch_add(1, Ordering::AcqRel);
         let written = write();
-        self.commits.clear();
         self.purges.fetch_add(1, Ordering::AcqRel);
         written
     }
@@ -105,15 +117,65 @@ impl InstallGuard {
         &self.changes.commits
     }
 
-    /// The number of the state that an intact guard belongs to. A state that replaces it has another number.
+    /// Identifies the state of a container that an intact guard belongs to. It changes with an installation, and with a purge
+    /// of that container.
     #[must_use]
-    pub(crate) fn state(&self) -> u64 {
-        self.seen + self.purges_seen
+    pub(crate) fn state(&self, container: ContainerId) -> u64 {
+        let last_purge = self.last_purge(container);
+        // Purges have even numbers, so no later reader uses what is cached by one that has overlapped a purge.
+        (self.seen << 32) + last_purge - u64::from(last_purge > self.purges_seen)
     }
 
-    fn overlaps_purge(&self, container: ContainerId) -> bool {
-        self.changes.purges.load(Ordering::Acquire) > 0
-            && self.changes.purged.lock().get(&container.base()).is_some_and(|end| *end > self.purges_seen)
+    fn last_purge(&self, container: ContainerId) -> u64 {
+        let has_purges = self.changes.purges.load(Ordering::Acquire) > 0;
+        if has_purges { self.changes.erasures.lock().last_purge(container) } else { 0 }
+    }
+
+    /// Error: a document of the container has been purged since the guard was taken, so the read has to start again.
+    pub(crate) fn check_no_purge(&self, container: ContainerId) -> Result<(), TransportError> {
+        let refused =
+            || TransportError::Unreachable("documents of the container were purged during the read".to_owned());
+        if self.last_purge(container) > self.purges_seen { Err(refused()) } else { Ok(()) }
+    }
+
+    /// Makes [`check_view`] fail once a version in this scope, which the reader could see, is purged.
+    #[must_use]
+    pub fn watching(self, scope: NameScope) -> Self {
+        Self { watched: Some(scope), ..self }
+    }
+
+    /// Error: an earlier purge has erased a watched version that a reader at `at` would see.
+    pub fn check_unpurged(
+        &self,
+        kv: &dyn Kv,
+        (shard, container): (ShardId, ContainerId),
+        at: Timestamp,
+    ) -> Result<(), TransportError> {
+        let Some(scope) = &self.watched else { return Ok(()) };
+        let loss = self.changes.erasures.lock().loss(container, scope, at, None);
+        let search = || {
+            let view = kv.snapshot();
+            match scope {
+                NameScope::Prefix(prefix) => {
+                    version_gc::is_any_erased(&*view, keyspace::name_range(shard, container, prefix, None), at)
+                }
+                NameScope::Names(names) => names.iter().try_fold(false, |found, name| {
+                    Ok(found || version_gc::is_erased(&*view, &keyspace::document(shard, container, name), at)?)
+                }),
+            }
+        };
+        let is_erased = match loss {
+            Loss::None => false,
+            Loss::Certain => true,
+            Loss::Unknown => run_blocking(usize::MAX, search).map_err(failed)?,
+        };
+        if is_erased { Err(TransportError::Erased) } else { Ok(()) }
+    }
+
+    fn has_lost_watched(&self, container: ContainerId, at: Timestamp) -> bool {
+        self.watched.as_ref().filter(|_| self.changes.purges.load(Ordering::Acquire) > 0).is_some_and(|scope| {
+            self.changes.erasures.lock().loss(container, scope, at, Some(self.purges_seen)) != Loss::None
+        })
     }
 
     /// Error: a view taken since the guard may show a state that was half replaced.
@@ -142,7 +204,7 @@ impl Drop for RunningInstall<'_> {
 }
 
 /// Checks that a view still has every version of the container that a reader at `at` may see. Take the view after
-/// `guard`. Errors: a snapshot has replaced the state, the container was deleted, or `at` precedes its history.
+/// `guard`. Errors: a snapshot has replaced the state, a watched version was purged, the container was deleted, or `at` precedes its history.
 pub fn check_view(
     view: &dyn Snapshot,
     guard: &InstallGuard,
@@ -150,8 +212,8 @@ pub fn check_view(
     at: Timestamp,
 ) -> Result<(), TransportError> {
     guard.check()?;
-    if guard.overlaps_purge(container) {
-        return Err(TransportError::Unreachable("documents of the container were purged during the read".to_owned()));
+    if guard.has_lost_watched(container, at) {
+        return Err(TransportError::Erased);
     }
     if containers::is_deleted(view, shard, container).map_err(failed)? {
         return Err(TransportError::ContainerDropped(container));

@@ -51,6 +51,7 @@ struct ContainerManifest {
     json_schema: String,
     schematron: String,
     schematron_phase: String,
+    ignored_checks: Vec<String>,
     validation_mode: Option<ValidationMode>,
 }
 
@@ -62,6 +63,7 @@ impl ContainerManifest {
             json_schema: given(&self.json_schema),
             schematron: given(&self.schematron),
             schematron_phase: given(&self.schematron_phase),
+            ignored_checks: v1::IgnoredChecks::unless_empty(self.ignored_checks.clone()),
             validation_mode: v1::ValidationMode::from(self.validation_mode).into(),
             ..ContainerRules::default()
         };

@@ -12,8 +12,7 @@ use phoenixmldb_xquery::survey::{Finding, Survey};
 use phoenixmldb_xquery::syntax::{locate, normalize_lines};
 use std::sync::Arc;
 
-const CONTROLLER: &str =
-    "the URL rewriting of eXist-db is not supported; declare routes with %rest:path, and move assets to static/";
+const CONTROLLER: &str = "the URL rewriting of eXist-db is not supported; delete this file, declare routes with %rest:path, and move assets to static/";
 
 fn with_help(problem: &Problem) -> String {
     let error = &problem.error;
@@ -49,6 +48,16 @@ fn of_code(file: &CodeFile, folder: &Folder, sources: &Sources, routes: &mut Rou
             findings.push(Finding { location, message: with_help(&problem), is_warning: false });
         }
     }
+    // None of a controller's code is of use here, so its errors would only hide the others.
+    if matches!(file.path.rsplit('/').next(), Some("controller.xq" | "controller.xql")) && text.contains("exist") {
+        let is_warning = findings.iter().all(|finding| finding.is_warning);
+        return vec![Obstacle {
+            file: file.path.clone(),
+            message: CONTROLLER.to_owned(),
+            is_warning,
+            ..Obstacle::default()
+        }];
+    }
     let placed = findings.into_iter().map(|Finding { location, message, is_warning }| Obstacle {
         file: file.path.clone(),
         line: location.line,
@@ -56,15 +65,7 @@ fn of_code(file: &CodeFile, folder: &Folder, sources: &Sources, routes: &mut Rou
         message,
         is_warning,
     });
-    let is_controller =
-        matches!(file.path.rsplit('/').next(), Some("controller.xq" | "controller.xql")) && text.contains("exist");
-    let whole = || Obstacle {
-        file: file.path.clone(),
-        message: CONTROLLER.to_owned(),
-        is_warning: true,
-        ..Obstacle::default()
-    };
-    placed.chain(is_controller.then(whole)).collect()
+    placed.collect()
 }
 
 /// `stored` is the code of the cluster, which the application may import.

@@ -6,6 +6,7 @@ use crate::endpoints::source::{self, SourceId, is_missing};
 use crate::endpoints::views;
 use crate::services::Services;
 use axum::Router;
+use phoenixmldb_access::{Permission, Permissions};
 use phoenixmldb_proto::problem::Problem;
 use phoenixmldb_proto::v1::application_service_server::ApplicationService;
 use phoenixmldb_proto::v1::{
@@ -15,6 +16,7 @@ use phoenixmldb_proto::v1::{
     PutEndpointResponse, PutModuleRequest, PutModuleResponse, UndeployRequest,
 };
 use phoenixmldb_types::Code;
+use phoenixmldb_types::xquery_module::MODULES_CONTAINER;
 use phoenixmldb_xquery::syntax::ast::ModuleKind;
 use phoenixmldb_xquery::syntax::parse_module;
 use std::sync::Arc;
@@ -59,6 +61,7 @@ fn library(text: &str) -> Option<(String, bool)> {
 
 async fn put_module(author: Author, request: PutModuleRequest) -> Result<PutModuleResponse, Problem> {
     let PutModuleRequest { source, allow_incomplete } = request;
+    author.require(MODULES_CONTAINER, Permissions::of(&[Permission::Put]))?;
     let text = source.clone();
     let parsed = compiling(move || library(&text)).await?;
     let allows_incomplete = allow_incomplete && parsed.as_ref().is_some_and(|(_, has_imports)| *has_imports);

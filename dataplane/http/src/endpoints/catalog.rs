@@ -11,6 +11,7 @@ use crate::memory::too_large;
 use crate::services::Services;
 use futures::{StreamExt, TryStreamExt};
 use parking_lot::Mutex;
+use phoenixmldb_memory::Shortage;
 use phoenixmldb_proto::problem::Problem;
 use phoenixmldb_proto::v1::{ListDocumentsRequest, ListDocumentsResponse};
 use phoenixmldb_types::xquery_module::{ENDPOINTS_CONTAINER, MODULES_CONTAINER};
@@ -48,9 +49,25 @@ pub(crate) struct Catalog {
     turn: tokio::sync::Mutex<()>,
 }
 
-/// Runs the compiler on a thread that may block.
+/// Runs the compiler on a thread that may block. Its memory counts for the current request, and a shortage stops it.
 pub(crate) async fn compiling<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> Result<T, Problem> {
-    tokio::task::spawn_blocking(work).await.map_err(internal)
+    let account = phoenixmldb_memory::current();
+    let charged = move || match account {
+        Some(account) => account.enter(work),
+        None => work(),
+    };
+    let done = tokio::task::spawn_blocking(charged).await.map_err(internal)?;
+    // The result would report the shortage as a fault of the code.
+    match phoenixmldb_memory::cancellation() {
+        None => Ok(done),
+        Some(shortage @ Shortage::TooLarge { .. }) => {
+            Err(Problem::new(Code::TooLarge, format!("compiling the code failed: {shortage}"))
+                .help("split the module, or give the node more memory"))
+        }
+        Some(shortage @ Shortage::Crowded { .. }) => {
+            Err(Problem::new(Code::Overloaded, format!("compiling the code failed: {shortage}")).help("retry shortly"))
+        }
+    }
 }
 
 fn internal(error: tokio::task::JoinError) -> Problem {

@@ -91,7 +91,14 @@ impl Unit {
         let interface = Interface::of(&source.text, &recorder).map_err(|error| Fault::of_engine(&error, id));
         let inputs = recorder.inputs.into_inner();
         let texts = inputs.keys().filter_map(|id| sources.get(id)).map(|source| &source.text);
-        let reads_request = texts.clone().any(|text| text.contains("request:") || text.contains(REQUEST_NAMESPACE));
+        // Where the compiler cannot tell which functions are called, any mention of the namespace counts.
+        let is_mentioned = || texts.clone().any(|text| text.contains("request:") || text.contains(REQUEST_NAMESPACE));
+        let reads_request = match &interface {
+            Ok(known) if known.directive.is_none() && !known.header_reads.is_open_ended => {
+                known.header_reads.calls_request
+            }
+            _ => is_mentioned(),
+        };
         let may_share = texts.clone().any(|text| text.to_ascii_lowercase().contains("access-control-allow-origin"));
         Self { inputs, interface, reads_request, may_share }
     }

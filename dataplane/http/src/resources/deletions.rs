@@ -93,6 +93,14 @@ async fn purge_document(context: &Context) -> Result<Value, Problem> {
     if context.transaction()?.is_some() {
         return Err(not_in_transaction("purge").help("commit the deletion, then repeat it with purge=true"));
     }
+    let request =
+        PurgeHistoryRequest { container: context.container(), documents: Some(Documents::Name(context.name())) };
+    // While the document exists, a permitted purge is refused. So one that is denied deletes nothing.
+    if let Err(problem) = context.services.deletions().purge_history(request.clone()).await.map_err(Problem::from)
+        && matches!(problem.error.code, Code::PermissionDenied | Code::Unsupported)
+    {
+        return Err(problem);
+    }
     let outcome = match documents::delete_named(context, context.container(), context.name()).await {
         // A mistyped name must not pass for an erased document.
         Err(problem) if problem.error.code == Code::DocumentNotFound && has_history(context).await? => {
@@ -100,8 +108,6 @@ async fn purge_document(context: &Context) -> Result<Value, Problem> {
         }
         outcome => outcome?,
     };
-    let documents = Some(Documents::Name(context.name()));
-    let request = PurgeHistoryRequest { container: context.container(), documents };
     context.services.deletions().purge_history(request).await.map_err(unfinished)?;
     Ok(outcome)
 }

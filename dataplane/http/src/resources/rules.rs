@@ -17,8 +17,16 @@ use serde::{Deserialize, Deserializer};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 
-const MEMBERS: [&str; 7] =
-    ["xmlSchema", "jsonSchema", "schematron", "schematronPhase", "validationMode", "schemaSources", "namespaces"];
+const MEMBERS: [&str; 8] = [
+    "xmlSchema",
+    "jsonSchema",
+    "schematron",
+    "schematronPhase",
+    "ignoredChecks",
+    "validationMode",
+    "schemaSources",
+    "namespaces",
+];
 
 /// A member of a merge patch: absent to keep a value, or `null` to remove it.
 type Patched<T> = Option<Option<T>>;
@@ -38,6 +46,8 @@ pub(super) struct RuleMembers {
     schematron: Patched<String>,
     #[serde(deserialize_with = "present")]
     schematron_phase: Patched<String>,
+    #[serde(deserialize_with = "present")]
+    ignored_checks: Patched<Vec<String>>,
     validation_mode: Option<ValidationMode>,
     schema_sources: Option<BTreeMap<String, String>>,
     #[serde(deserialize_with = "present")]
@@ -60,6 +70,7 @@ impl RuleMembers {
             json_schema: self.json_schema.map(Option::unwrap_or_default),
             schematron: self.schematron.map(Option::unwrap_or_default),
             schematron_phase: self.schematron_phase.map(Option::unwrap_or_default),
+            ignored_checks: self.ignored_checks.map(|names| v1::IgnoredChecks { names: names.unwrap_or_default() }),
             validation_mode: v1::ValidationMode::from(self.validation_mode).into(),
             namespaces: namespaces.map(|(prefix, uri)| (prefix, uri.unwrap_or_default())).collect(),
             schema_digest: String::new(),

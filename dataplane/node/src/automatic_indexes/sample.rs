@@ -128,6 +128,7 @@ mod tests {
             original_name: None,
             restored_at: None,
             name_vacated_at: None,
+            name_held_during: None,
             retention: Default::default(),
             rules: Default::default(),
         };

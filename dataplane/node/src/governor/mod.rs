@@ -8,15 +8,15 @@ mod policy;
 
 use crate::limits::{
     BASE_MEMORY_BYTES, CANCELED_BYTES_MIN, CANCELED_MS_MAX, CONGESTED_THREADS_MIN, GOVERNOR_BUSY_MS, GOVERNOR_IDLE_MS,
-    MEMORY_WARNING_INTERVAL_MS,
+    MEMORY_LIMIT_CHECK_MS, MEMORY_WARNING_INTERVAL_MS,
 };
 use crate::memory::request_bytes_max;
 use phoenixmldb_coordinator::QueryAdmission;
+use phoenixmldb_memory::holders::{self, Allowance};
 use phoenixmldb_memory::ledger::{self, Outlook};
 use phoenixmldb_memory::samples::largest_requests;
-use phoenixmldb_protocol::cache::resize_caches;
 use phoenixmldb_protocol::threads::{busy_threads, end_spare_threads};
-use phoenixmldb_raft::host::{anonymous_bytes, memory_bytes};
+use phoenixmldb_raft::host::{anonymous_bytes, memory_bytes, refresh_memory_bytes};
 use phoenixmldb_raft::raise_priority;
 use policy::{Candidate, Policy, Reading, victims};
 use std::time::Duration;
@@ -28,7 +28,10 @@ struct Governor {
     policy: Policy,
     admission: QueryAdmission,
     release_freed_memory: fn(),
-    cache_percent: u64,
+    /// The limit from which the caches have derived their sizes.
+    first_limit_bytes: u64,
+    allowance: Option<Allowance>,
+    limit_read_at: Instant,
     released_at: Instant,
     canceled_at: Option<Instant>,
     warned_at: Option<Instant>,
@@ -51,7 +54,9 @@ pub(crate) fn start(admission: QueryAdmission, peers: Handle, release_freed_memo
         policy: Policy::new(limit_bytes, now),
         admission,
         release_freed_memory,
-        cache_percent: 100,
+        first_limit_bytes: limit_bytes,
+        allowance: None,
+        limit_read_at: now,
         released_at: now,
         canceled_at: None,
         warned_at: None,
@@ -70,6 +75,7 @@ impl Governor {
     /// Returns the time until the next step.
     fn step(&mut self) -> Duration {
         let now = Instant::now();
+        self.follow_limit(now);
         let mut reading = read();
         // Connections, replication and small requests grow without waking the governor.
         let is_busy = self.policy.is_busy(reading) || self.policy.is_high(reading) || busy_threads() > 0;
@@ -89,16 +95,36 @@ impl Governor {
             is_congested: decision.is_short || busy_threads() >= CONGESTED_THREADS_MIN,
         });
         self.admission.set_paused(decision.is_short);
+        let percent = decision.cache_percent * self.limit_bytes.min(self.first_limit_bytes) / self.first_limit_bytes;
+        let allowance = Allowance { percent, limit_bytes: self.limit_bytes };
+        if self.allowance.replace(allowance) != Some(allowance) {
+            holders::resize(allowance);
+        }
         if decision.excess_bytes > 0 {
             self.cancel(decision.excess_bytes, now);
-        }
-        if std::mem::replace(&mut self.cache_percent, decision.cache_percent) != decision.cache_percent {
-            resize_caches(decision.cache_percent);
         }
         if decision.is_short {
             self.warn(reading, now);
         }
         pause
+    }
+
+    fn follow_limit(&mut self, now: Instant) {
+        if now < self.limit_read_at + Duration::from_millis(MEMORY_LIMIT_CHECK_MS) {
+            return;
+        }
+        self.limit_read_at = now;
+        refresh_memory_bytes();
+        if let Some(limit_bytes) = memory_bytes().filter(|bytes| *bytes != self.limit_bytes) {
+            tracing::info!(
+                from_mib = self.limit_bytes >> 20,
+                to_mib = limit_bytes >> 20,
+                "the memory limit has changed"
+            );
+            self.limit_bytes = limit_bytes;
+            self.policy = Policy::new(limit_bytes, now);
+            ledger::govern(request_bytes_max(), std::thread::current());
+        }
     }
 
     fn cancel(&mut self, excess_bytes: u64, now: Instant) {

@@ -9,6 +9,7 @@
 //! | `cluster` | work that spans all shards, on one node |
 //! | `index_build` | builds indexes of containers that had documents before |
 //! | `columns` | builds, updates and checks the columns of containers |
+//! | `settlement` | removes purged data from stored results, columns and text indexes |
 //! | `progress` | how far this work has got on each shard |
 //!
 //! A shard that does not answer delays only what needs it.
@@ -20,6 +21,7 @@ pub(crate) mod index_build;
 pub(crate) mod progress;
 mod recovery;
 mod retention;
+mod settlement;
 pub(crate) mod version_gc;
 
 use crate::replicas::Replicas;

@@ -62,6 +62,11 @@ impl Replicas {
         GroupReport {
             index_builds: self.index_reports(shard),
             split: self.split_report(shard),
+            erasure_requested: phoenixmldb_shard::erasure::Erasure::load(&*self.kv().snapshot(), shard)
+                .unwrap_or_default()
+                .requested
+                .0,
+            erased: self.erasures.erased(shard).0,
             resolved_timestamp: self.newest_resolved(shard).unwrap_or_default().0,
             ..GroupReport::default()
         }

@@ -48,6 +48,10 @@ pub(super) fn families(queue: AdmissionStatus) -> Vec<Family> {
             "Memory allocated by requests in progress.",
             ledger::requests_bytes(),
         ),
+        phoenixmldb_memory::holders::bytes_by_name().into_iter().fold(
+            Family::gauge("phoenixmldb_memory_held_bytes", "Estimated memory that outlives requests, such as caches."),
+            |family, (holder, bytes)| family.with(&[("holder", holder)], bytes),
+        ),
         gauge(
             "phoenixmldb_memory_pressure",
             "1 while the node admits no queries because it is short of memory.",

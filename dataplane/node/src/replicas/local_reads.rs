@@ -52,8 +52,13 @@ impl Replicas {
         Some(())
     }
 
-    pub(crate) fn read_index_for(&self, shard: ShardId, at: Timestamp) -> Option<u64> {
+    fn read_index_for(&self, shard: ShardId, at: Timestamp) -> Option<u64> {
         self.read_indexes.lock().get(&shard).filter(|known| at.0 <= known.value).map(|known| known.index)
+    }
+
+    /// A follower serves a snapshot as a stale read, which would not notice a purged document.
+    pub(crate) fn may_read_locally(&self, shard: ShardId, at: Timestamp) -> bool {
+        self.read_index_for(shard, at).is_some() && self.state_changes(shard).is_unpurged_at(at)
     }
 
     /// Whether later views have all versions of the scope up to `at`. The caller holds an install guard.

@@ -36,6 +36,7 @@ pub(crate) mod column_pace;
 mod contact;
 mod discard;
 mod distortion;
+pub(crate) mod erasures;
 mod failback;
 mod foreground;
 mod grant_frames;
@@ -131,6 +132,7 @@ pub struct Replicas {
     opened_at: Mutex<HashMap<GroupId, tokio::time::Instant>>,
     executor: Arc<Executor>,
     pub(crate) column_builds: ColumnBuilds,
+    pub(crate) erasures: erasures::Erasures,
     feed_windows: FeedWindows,
     counters: Arc<NodeCounters>,
     state_changes: Mutex<HashMap<ShardId, Arc<StateChanges>>>,
@@ -206,6 +208,7 @@ impl Replicas {
             foreground: foreground::Foreground::default(),
             in_flight: Mutex::default(),
             read_indexes: Mutex::default(),
+            erasures: erasures::Erasures::default(),
             opened_at: Mutex::default(),
             executor: Executor::new(decoded_bytes_max(), auto_index),
             column_builds: ColumnBuilds::new(column_documents_min as u64),

@@ -14,7 +14,7 @@ use crate::error::failed;
 use crate::limits::BLOCKS_ANSWER_BYTES;
 use crate::transactions::locks::LockScope;
 use futures::FutureExt;
-use phoenixmldb_executor::{InstallGuard, Invocation, ReadyReplica, StoredVersion, check_view, stored};
+use phoenixmldb_executor::{InstallGuard, Invocation, NameScope, ReadyReplica, StoredVersion, check_view, stored};
 use phoenixmldb_protocol::blocking::run_blocking;
 use phoenixmldb_protocol::threads::run_in_background;
 use phoenixmldb_protocol::transport::{
@@ -27,7 +27,7 @@ use phoenixmldb_store::keyspace::{self, MetaTag};
 use phoenixmldb_store::mvcc::{self, VersionInfo};
 use phoenixmldb_store::statistics::ContainerStatistics;
 use phoenixmldb_store::words::{self, IndexKeys};
-use phoenixmldb_store::{EncodedDocument, KvError, Snapshot, content, posting};
+use phoenixmldb_store::{EncodedDocument, KvError, Snapshot, content, posting, tally};
 use phoenixmldb_types::folders::Folders;
 use phoenixmldb_types::planted::{self, Bug};
 use phoenixmldb_types::{ContainerId, Digest, DocumentName, IndexKey, ShardId, Timestamp};
@@ -64,9 +64,9 @@ impl Replicas {
         let group = self.group(shard)?;
         let guard = self.state_changes(shard).guard();
         let at = match read {
-            Read::Newest | Read::At(_) => {
+            Read::Newest | Read::At(_) | Read::Snapshot(_) => {
                 let at = match read {
-                    Read::At(at) => {
+                    Read::At(at) | Read::Snapshot(at) => {
                         self.wait_decided(shard, &group, at).await?;
                         at
                     }
@@ -111,6 +111,39 @@ impl Replicas {
         self.counters.record_shard_request(shard);
         self.foreground.note_request();
         Ok(PreparedRead { at, served: self.served(&group, at, read.is_stale()), guard })
+    }
+
+    /// Makes a reader fail if a purge erases a version in its scope while it runs. A snapshot also fails if that has
+    /// happened already.
+    fn watch_purges(
+        &self,
+        ready: PreparedRead,
+        read: Read,
+        place: (ShardId, ContainerId),
+        scope: NameScope,
+    ) -> Result<PreparedRead, TransportError> {
+        let guard = ready.guard.watching(scope);
+        if matches!(read, Read::Snapshot(_)) && !planted::on(Bug::SnapshotIgnoresPurge) {
+            guard.check_unpurged(&*self.kv, place, ready.at)?;
+        }
+        Ok(PreparedRead { guard, ..ready })
+    }
+
+    /// As [`Self::prepare_read`], for a reader of one view. Purges matter to it only if it reads a snapshot.
+    async fn prepare_view(
+        &self,
+        shard: ShardId,
+        read: Read,
+        locks: LockScope<'_>,
+        scope: impl FnOnce() -> NameScope,
+    ) -> Result<PreparedRead, TransportError> {
+        let ready = self.prepare_read(shard, read, locks).await?;
+        let (LockScope::Document(container, _) | LockScope::Names(container, _)) = locks;
+        if matches!(read, Read::Snapshot(_)) {
+            self.watch_purges(ready, read, (shard, container), scope())
+        } else {
+            Ok(ready)
+        }
     }
 
     /// Waits until no write in flight can commit at or below `at`. Error: the replica has lost its quorum, without which a write that it
@@ -169,8 +202,9 @@ impl Replicas {
         how: Read,
         wanted: ContentWanted,
     ) -> Result<(Option<(Stored, Option<EncodedDocument>)>, Served), TransportError> {
+        let scope = || NameScope::Names([name.clone()].into());
         let PreparedRead { at, mut served, guard } =
-            self.prepare_read(shard, how, LockScope::Document(container, name)).await?;
+            self.prepare_view(shard, how, LockScope::Document(container, name), scope).await?;
         let document = keyspace::document(shard, container, name);
         let bytes_max = wanted.bytes_max();
         let load = |view: &dyn Snapshot, info: &VersionInfo| {
@@ -209,7 +243,9 @@ impl Replicas {
     /// Reads several documents from one view. A damaged one is returned without content, and repaired when it is read alone.
     pub async fn get_many(&self, shard: ShardId, request: &BatchReadRequest) -> Result<BatchRead, TransportError> {
         let &BatchReadRequest { container, ref names, read, bytes_max } = request;
-        let PreparedRead { at, guard, .. } = self.prepare_read(shard, read, LockScope::Names(container, "")).await?;
+        let scope = || NameScope::Names(names.as_slice().into());
+        let PreparedRead { at, guard, .. } =
+            self.prepare_view(shard, read, LockScope::Names(container, ""), scope).await?;
         let view = self.kv.snapshot();
         check_view(&*view, &guard, (shard, container), at)?;
         let mut versions = Vec::with_capacity(names.len());
@@ -291,8 +327,9 @@ impl Replicas {
     /// Lists one page of documents, in name order.
     pub async fn list(&self, shard: ShardId, request: PageRequest<'_>) -> Result<ShardPage, TransportError> {
         let PageRequest { container, prefix, delimiter, after, count, read } = request;
+        let scope = || NameScope::Prefix(prefix.into());
         let PreparedRead { at, served, guard } =
-            self.prepare_read(shard, read, LockScope::Names(container, prefix)).await?;
+            self.prepare_view(shard, read, LockScope::Names(container, prefix), scope).await?;
         let reader = self.executor.reader(self.replica_at(shard, at, guard), container);
         let (found, more) = reader.list(Folders { prefix, delimiter }, after, count as usize)?;
         let documents = found.into_iter().map(|(name, info)| stored(name, &info)).collect();
@@ -310,7 +347,7 @@ impl Replicas {
         reader: Reader,
     ) -> Vec<FragmentStart> {
         let FragmentRequest { container, read, .. } = *request;
-        let folder = request.folder.clone();
+        let folder: Arc<str> = request.folder.as_str().into();
         let map = self.map();
         let known = map.iter().flat_map(|map| &map.containers).find(|known| known.id == container);
         let execution = self.executor.prepare(Invocation {
@@ -326,6 +363,7 @@ impl Replicas {
             let folder = folder.clone();
             let mut start = async move {
                 let ready = replicas.prepare_read(shard, read, LockScope::Names(container, &folder)).await?;
+                let ready = replicas.watch_purges(ready, read, (shard, container), NameScope::Prefix(folder))?;
                 Ok(execution.add(replicas.ready_replica(shard, ready)))
             }
             .boxed();
@@ -346,6 +384,9 @@ impl Replicas {
         read: Read,
     ) -> Result<DocumentStream, TransportError> {
         let ready = self.prepare_read(shard, read, LockScope::Names(container, "")).await?;
+        let scope =
+            names.as_deref().map_or_else(|| NameScope::Prefix("".into()), |names| NameScope::Names(names.into()));
+        let ready = self.watch_purges(ready, read, (shard, container), scope)?;
         Ok(self.executor.scan(self.executor.reader(self.ready_replica(shard, ready), container), names))
     }
 
@@ -365,6 +406,22 @@ impl Replicas {
         let reader = self.executor.reader(self.ready_replica(shard, ready), container);
         // May read all keys of the container.
         blocking(|| reader.count_all())
+    }
+
+    /// As [`Self::count`], for a deleted container.
+    pub(crate) async fn count_deleted(
+        &self,
+        shard: ShardId,
+        container: ContainerId,
+    ) -> Result<(u64, u64), TransportError> {
+        let ready = self.prepare_read(shard, Read::Newest, LockScope::Names(container, "")).await?;
+        let view = self.kv.snapshot();
+        ready.guard.check()?;
+        let count = || match tally::newest(&*view, shard, container)? {
+            Some(stored) => Ok(stored.all),
+            None => mvcc::count(&*view, shard, container, Timestamp::MAX),
+        };
+        blocking(count).map_err(|error| failed(&error))
     }
 
     /// Reads the record of every version in the container.

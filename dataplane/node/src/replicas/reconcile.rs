@@ -316,7 +316,8 @@ impl Replicas {
     /// Returns whether there was nothing to do.
     async fn build_derived_data(&self, shard: ShardId, group: &RaftGroup, token: LeaderToken) -> bool {
         let has_columns = self.build_columns(shard, group, token).await;
-        self.build_indexes(shard, group, token).await && has_columns
+        let has_indexes = self.build_indexes(shard, group, token).await;
+        self.settle_erasure(shard, group, token).await && has_indexes && has_columns
     }
 
     /// False for a sealed parent, and for a child that its parent has not opened. Only the parent may configure a child.

@@ -25,6 +25,7 @@ use phoenixmldb_raft::status::DiskState;
 use phoenixmldb_raft::{GroupError, LeaderToken, RaftGroup};
 use phoenixmldb_shard::columns::ColumnCommand;
 use phoenixmldb_shard::entry::Entry;
+use phoenixmldb_shard::erasure::ErasureCommand;
 use phoenixmldb_shard::split::{Import, SplitCommand};
 use phoenixmldb_shard::txn::TxnCommand;
 use phoenixmldb_shard::txn::reservation::ReservationCommand;
@@ -161,6 +162,7 @@ impl Replicas {
                 Ok(Outcome::Done)
             }
             ShardCommand::SetContainers(_)
+            | ShardCommand::Erasure(ErasureCommand::Request { .. })
             | ShardCommand::SetRetention(_)
             | ShardCommand::FenceSchemas { .. }
             | ShardCommand::Columns(ColumnCommand::Build(_)) => {
@@ -174,6 +176,7 @@ impl Replicas {
             | ShardCommand::IndexDocuments(_)
             | ShardCommand::UpdateSegments(_)
             | ShardCommand::Columns(ColumnCommand::Compact(_) | ColumnCommand::Update(_))
+            | ShardCommand::Erasure(ErasureCommand::DropResults(_) | ErasureCommand::Settle(_))
             | ShardCommand::StartTallies
             | ShardCommand::Compare
             | ShardCommand::Split(_)

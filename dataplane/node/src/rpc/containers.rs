@@ -45,6 +45,7 @@ pub(super) fn rules_to_wire(container: &MapContainer) -> Option<ContainerRules> 
         json_schema: path(schemas.json_schema),
         schematron: path(schemas.schematron),
         schematron_phase: schemas.phase,
+        ignored_checks: phoenixmldb_proto::v1::IgnoredChecks::unless_empty(schemas.ignored_checks),
         validation_mode: mode.into(),
         schema_digest: schemas.digest,
         namespaces: container.rules.namespaces.clone(),

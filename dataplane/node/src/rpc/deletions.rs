@@ -8,9 +8,9 @@ use phoenixmldb_proto::deadline::limit;
 use phoenixmldb_proto::v1::deletion_service_server::DeletionService;
 use phoenixmldb_proto::v1::purge_history_request::Documents;
 use phoenixmldb_proto::v1::{
-    DeletedContainer, ListDeletedContainersRequest, ListDeletedContainersResponse, PurgeContainerRequest,
-    PurgeContainerResponse, PurgeHistoryRequest, PurgeHistoryResponse, UndeleteContainerRequest,
-    UndeleteContainerResponse,
+    DeletedContainer, GetDeletedContainerSizeRequest, GetDeletedContainerSizeResponse, ListDeletedContainersRequest,
+    ListDeletedContainersResponse, PurgeContainerRequest, PurgeContainerResponse, PurgeDeletedContainerRequest,
+    PurgeHistoryRequest, PurgeHistoryResponse, UndeleteContainerRequest, UndeleteContainerResponse,
 };
 use phoenixmldb_types::ContainerId;
 use tonic::{Request, Response, Status};
@@ -56,6 +56,25 @@ impl DeletionService for DeletionRpc {
         let coordinator = for_caller(&self.coordinator, &request)?;
         let purged = coordinator.purge_container(&request.get_ref().name, limit(&request)).await.map_err(status)?;
         Ok(Response::new(PurgeContainerResponse { purged: u32::try_from(purged).unwrap_or(u32::MAX) }))
+    }
+
+    async fn purge_deleted_container(
+        &self,
+        request: Request<PurgeDeletedContainerRequest>,
+    ) -> Result<Response<PurgeContainerResponse>, Status> {
+        let coordinator = for_caller(&self.coordinator, &request)?;
+        let purged = coordinator.purge_deleted_container(ContainerId(request.get_ref().id), limit(&request));
+        Ok(Response::new(PurgeContainerResponse { purged: u32::from(purged.await.map_err(status)?) }))
+    }
+
+    async fn get_deleted_container_size(
+        &self,
+        request: Request<GetDeletedContainerSizeRequest>,
+    ) -> Result<Response<GetDeletedContainerSizeResponse>, Status> {
+        let coordinator = for_caller(&self.coordinator, &request)?;
+        let size = coordinator.deleted_container_size(ContainerId(request.get_ref().id), limit(&request));
+        let (documents, bytes) = size.await.map_err(status)?;
+        Ok(Response::new(GetDeletedContainerSizeResponse { documents, bytes }))
     }
 
     async fn purge_history(

@@ -33,6 +33,7 @@ fn change_from_wire(wire: v1::RulesChange) -> Result<RulesChange, Status> {
         json_schema: rules.json_schema,
         schematron: rules.schematron,
         phase: rules.schematron_phase,
+        ignored_checks: rules.ignored_checks.map(|checks| checks.names),
         namespaces: rules.namespaces,
         schemas: wire.schemas,
         sources: wire.sources,

@@ -169,7 +169,7 @@ impl ShardService for ShardRpc {
         let request = request.into_inner();
         self.serve(request.context, async {
             let (shard, container) = (ShardId(request.shard), ContainerId(request.container));
-            let read = read_from_wire(request.read_timestamp, request.stale);
+            let read = read_from_wire(request.read_timestamp, request.stale, request.is_snapshot);
             let names = request.names.iter().map(|text| name(text)).collect::<Result<Vec<_>, _>>()?;
             let documents =
                 self.replicas.scan(shard, container, Some(names).filter(|names| !names.is_empty()), read).await?;
@@ -201,7 +201,7 @@ impl ShardService for ShardRpc {
         let request = request.into_inner();
         self.serve(request.context, async {
             let (shard, container) = (ShardId(request.shard), ContainerId(request.container));
-            let how = read_from_wire(request.read_timestamp, request.stale);
+            let how = read_from_wire(request.read_timestamp, request.stale, request.is_snapshot);
             let name = name(&request.name)?;
             let content = match request.beginning_is_enough {
                 true => ContentWanted::Beginning,
@@ -219,13 +219,13 @@ impl ShardService for ShardRpc {
     }
 
     async fn get_many(&self, request: Request<ShardGetManyRequest>) -> Result<Response<ShardGetManyResponse>, Status> {
-        let ShardGetManyRequest { context, shard, container, names, read_timestamp, stale, bytes_max } =
+        let ShardGetManyRequest { context, shard, container, names, read_timestamp, stale, is_snapshot, bytes_max } =
             request.into_inner();
         self.serve(context, async {
             let request = BatchReadRequest {
                 container: ContainerId(container),
                 names: names.iter().map(|text| name(text)).collect::<Result<_, _>>()?,
-                read: read_from_wire(read_timestamp, stale),
+                read: read_from_wire(read_timestamp, stale, is_snapshot),
                 bytes_max,
             };
             let found = self.replicas.get_many(ShardId(shard), &request).await?;
@@ -298,7 +298,7 @@ impl ShardService for ShardRpc {
         let request = request.into_inner();
         self.serve(request.context, async {
             let (shard, container) = (ShardId(request.shard), ContainerId(request.container));
-            let how = read_from_wire(request.read_timestamp, request.stale);
+            let how = read_from_wire(request.read_timestamp, request.stale, request.is_snapshot);
             let after = Some(request.after.as_str()).filter(|after| !after.is_empty());
             let wanted = PageRequest {
                 container,
@@ -361,7 +361,10 @@ impl ShardService for ShardRpc {
         let request = request.into_inner();
         self.serve(request.context, async {
             let (shard, container) = (ShardId(request.shard), ContainerId(request.container));
-            let (documents, bytes) = self.replicas.count(shard, container).await?;
+            let (documents, bytes) = match request.is_deleted {
+                true => self.replicas.count_deleted(shard, container).await?,
+                false => self.replicas.count(shard, container).await?,
+            };
             Ok(ShardCountResponse { documents, bytes })
         })
         .await
@@ -381,7 +384,7 @@ impl ShardService for ShardRpc {
         &self,
         request: Request<ShardCountRequest>,
     ) -> Result<Response<ShardStatisticsResponse>, Status> {
-        let ShardCountRequest { context, shard, container } = request.into_inner();
+        let ShardCountRequest { context, shard, container, .. } = request.into_inner();
         let limit = Duration::from_millis(context.as_ref().map_or(0, |context| context.remaining_ms));
         self.serve(context, async {
             self.replicas.statistics(ShardId(shard), ContainerId(container), limit).await.map(statistics_to_wire)

@@ -70,7 +70,7 @@ fn commit_to_wire(commit: &Committed, replayed: bool) -> CommitTransactionRespon
 pub(super) fn with_result<T>(message: T, stored: Option<Vec<u8>>) -> Response<T> {
     let mut response = Response::new(message);
     if let Some(result) = stored {
-        response.extensions_mut().insert(CommitResult(result));
+        response.extensions_mut().insert(CommitResult(phoenixmldb_shard::stored_result::content(&result).to_vec()));
     }
     response
 }

@@ -1,6 +1,6 @@
 //! Turns requests and results of fragments into messages between nodes, and back.
 
-use super::wire::{read_from_wire, read_to_wire, stored_from_wire, stored_to_wire};
+use super::wire::{WireRead, read_from_wire, read_to_wire, stored_from_wire, stored_to_wire};
 use crate::error::failed;
 use phoenixmldb_proto::internal::{
     self as wire, AtomicValue, Binding, FragmentItem, FragmentOutput, FragmentResponse, FragmentsStart, RequestContext,
@@ -71,7 +71,7 @@ pub(super) fn request_to_wire(
         local: name.local.to_string(),
         values: values_to_wire(values),
     };
-    let (read_timestamp, stale) = read_to_wire(request.read);
+    let WireRead { read_timestamp, stale, is_snapshot } = read_to_wire(request.read);
     wire::FragmentRequest {
         context,
         shard: shard.0,
@@ -80,6 +80,7 @@ pub(super) fn request_to_wire(
         folder: request.folder.clone(),
         read_timestamp,
         stale,
+        is_snapshot,
         query: request.query.clone(),
         aggregate: request.aggregate,
         variables: request.variables.iter().map(binding).collect(),
@@ -108,7 +109,7 @@ pub(crate) fn request_from_wire(request: &wire::FragmentRequest) -> Result<Fragm
         container: ContainerId(request.container),
         container_name: request.container_name.clone(),
         folder: request.folder.clone(),
-        read: read_from_wire(request.read_timestamp, request.stale),
+        read: read_from_wire(request.read_timestamp, request.stale, request.is_snapshot),
         query: request.query.clone(),
         aggregate: request.aggregate,
         variables,

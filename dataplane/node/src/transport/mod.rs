@@ -60,8 +60,8 @@ use std::future::Future;
 use std::sync::Arc;
 use std::time::Duration;
 use wire::{
-    error_from_wire, open_from_wire, read_to_wire, running_query_from_wire, served_from_wire, stored_from_wire,
-    unfinished_from_wire, wanted_to_wire,
+    WireRead, error_from_wire, open_from_wire, read_to_wire, running_query_from_wire, served_from_wire,
+    stored_from_wire, unfinished_from_wire, wanted_to_wire,
 };
 
 pub struct NodeTransport {
@@ -100,6 +100,20 @@ impl NodeTransport {
         let remaining_ms = u64::try_from(limit.as_millis()).unwrap_or(u64::MAX);
         let (cluster_id, incarnation) = (self.cluster_id.clone(), self.replicas.incarnation());
         Some(RequestContext { cluster_id, incarnation, from: self.own.to_string(), remaining_ms })
+    }
+
+    async fn count_remote(
+        &self,
+        node: &MapNode,
+        request: ShardCountRequest,
+        limit: Duration,
+    ) -> Result<(u64, u64), TransportError> {
+        let mut client = self.peers_for(node)?.client(&node.peer_address)?;
+        self.call_remote(ShardId(request.shard), limit, async move {
+            let answer = client.count(request).await.map_err(|status| error_from_wire(&status))?.into_inner();
+            Ok((answer.documents, answer.bytes))
+        })
+        .await
     }
 
     /// Limits the time of a call to another node. The call is given up early if the replica here has lost touch with
@@ -176,7 +190,7 @@ impl ShardTransport for NodeTransport {
         if node.name == self.own {
             return with_limit(limit, self.replicas.get(shard, container, name, read, content)).await;
         }
-        let (read_timestamp, stale) = read_to_wire(read);
+        let WireRead { read_timestamp, stale, is_snapshot } = read_to_wire(read);
         let with_content = content != ContentWanted::Nothing;
         let request = ShardGetRequest {
             context: self.context(limit),
@@ -185,6 +199,7 @@ impl ShardTransport for NodeTransport {
             name: name.to_string(),
             read_timestamp,
             stale,
+            is_snapshot,
             with_content,
             beginning_is_enough: content == ContentWanted::Beginning,
         };
@@ -215,7 +230,7 @@ impl ShardTransport for NodeTransport {
             return with_limit(limit, self.replicas.get_many(shard, request)).await;
         }
         let read = request.read;
-        let (read_timestamp, stale) = read_to_wire(request.read);
+        let WireRead { read_timestamp, stale, is_snapshot } = read_to_wire(request.read);
         let request = ShardGetManyRequest {
             context: self.context(limit),
             shard: shard.0,
@@ -223,6 +238,7 @@ impl ShardTransport for NodeTransport {
             names: request.names.iter().map(ToString::to_string).collect(),
             read_timestamp,
             stale,
+            is_snapshot,
             bytes_max: request.bytes_max,
         };
         let document = |found: ShardGetResponse| {
@@ -343,7 +359,7 @@ impl ShardTransport for NodeTransport {
         if node.name == self.own {
             return with_limit(limit, self.replicas.list(shard, request)).await;
         }
-        let (read_timestamp, stale) = read_to_wire(read);
+        let WireRead { read_timestamp, stale, is_snapshot } = read_to_wire(read);
         let request = ShardListRequest {
             context: self.context(limit),
             shard: shard.0,
@@ -354,6 +370,7 @@ impl ShardTransport for NodeTransport {
             limit: count,
             read_timestamp,
             stale,
+            is_snapshot,
         };
         let mut client = self.peers_for(node)?.client(&node.peer_address)?;
         self.read_remote(node, shard, read, limit, async move {
@@ -402,9 +419,10 @@ impl ShardTransport for NodeTransport {
         if node.name == self.own {
             return with_limit(limit, self.replicas.scan(shard, container, names.map(<[_]>::to_vec), read)).await;
         }
-        let (read_timestamp, stale) = read_to_wire(read);
+        let WireRead { read_timestamp, stale, is_snapshot } = read_to_wire(read);
         let (context, names) = (self.context(limit), names.into_iter().flatten().map(ToString::to_string).collect());
-        let request = ScanRequest { context, shard: shard.0, container: container.0, read_timestamp, stale, names };
+        let request =
+            ScanRequest { context, shard: shard.0, container: container.0, read_timestamp, stale, is_snapshot, names };
         let mut client = self.peers_for(node)?.query_client(&node.peer_address)?;
         self.read_remote(node, shard, read, limit, async move {
             let stream = open_stream(async move { client.scan(request).await })
@@ -435,13 +453,32 @@ impl ShardTransport for NodeTransport {
         if node.name == self.own {
             return with_limit(limit, self.replicas.count(shard, container)).await;
         }
-        let request = ShardCountRequest { context: self.context(limit), shard: shard.0, container: container.0 };
-        let mut client = self.peers_for(node)?.client(&node.peer_address)?;
-        self.call_remote(shard, limit, async move {
-            let answer = client.count(request).await.map_err(|status| error_from_wire(&status))?.into_inner();
-            Ok((answer.documents, answer.bytes))
-        })
-        .await
+        let request = ShardCountRequest {
+            context: self.context(limit),
+            shard: shard.0,
+            container: container.0,
+            is_deleted: false,
+        };
+        self.count_remote(node, request, limit).await
+    }
+
+    async fn count_deleted(
+        &self,
+        node: &MapNode,
+        shard: ShardId,
+        container: ContainerId,
+        limit: Duration,
+    ) -> Result<(u64, u64), TransportError> {
+        if node.name == self.own {
+            return with_limit(limit, self.replicas.count_deleted(shard, container)).await;
+        }
+        let request = ShardCountRequest {
+            context: self.context(limit),
+            shard: shard.0,
+            container: container.0,
+            is_deleted: true,
+        };
+        self.count_remote(node, request, limit).await
     }
 
     async fn digest(
@@ -481,7 +518,12 @@ impl ShardTransport for NodeTransport {
         if node.name == self.own {
             return with_limit(limit, self.replicas.statistics(shard, container, limit)).await;
         }
-        let request = ShardCountRequest { context: self.context(limit), shard: shard.0, container: container.0 };
+        let request = ShardCountRequest {
+            context: self.context(limit),
+            shard: shard.0,
+            container: container.0,
+            is_deleted: false,
+        };
         let mut client = self.peers_for(node)?.client(&node.peer_address)?;
         self.call_remote(shard, limit, async move {
             match client.statistics(request).await {
@@ -547,7 +589,7 @@ impl ShardTransport for NodeTransport {
     }
 
     fn may_read_locally(&self, shard: ShardId, at: Timestamp) -> bool {
-        self.replicas.read_index_for(shard, at).is_some()
+        self.replicas.may_read_locally(shard, at)
     }
 
     fn distance(&self) -> Duration {

@@ -40,6 +40,7 @@ pub(crate) fn error_to_wire(error: TransportError) -> PublicError {
         TransportError::TooOld { safe_point } => {
             PublicError::new(Code::TimestampTooOld, message).with("safe_point", safe_point.0)
         }
+        TransportError::Erased => PublicError::new(Code::TxnAborted, message),
         TransportError::Overloaded(what) => PublicError::new(Code::Overloaded, what),
         TransportError::ReadOnly(why) => PublicError::new(Code::ReadOnly, why),
         TransportError::Unreachable(reason) => PublicError::new(Code::ShardUnavailable, reason),
@@ -83,6 +84,7 @@ pub(super) fn error_from_wire(status: &Status) -> TransportError {
         Code::TimestampTooOld => TransportError::TooOld {
             safe_point: Timestamp(error.get("safe_point").and_then(|at| at.parse().ok()).unwrap_or_default()),
         },
+        Code::TxnAborted => TransportError::Erased,
         Code::Overloaded => TransportError::Overloaded(error.message),
         Code::ReadOnly => TransportError::ReadOnly(error.message),
         Code::QueryDynamic => TransportError::Query {
@@ -233,21 +235,28 @@ pub(super) fn unfinished_from_wire(left: UnfinishedInfo) -> Result<Unfinished, T
     })
 }
 
-/// The timestamp of a read, 0 for none, and whether the read may be stale.
-pub(crate) fn read_to_wire(read: Read) -> (u64, bool) {
-    match read {
-        Read::Newest => (0, false),
-        Read::At(at) => (at.0, false),
-        Read::Stale => (0, true),
-        Read::StaleAt(at) => (at.0, true),
+/// The fields with which requests say how to read.
+pub(crate) struct WireRead {
+    /// 0 if the read is not at a timestamp.
+    pub(crate) read_timestamp: u64,
+    pub(crate) stale: bool,
+    pub(crate) is_snapshot: bool,
+}
+
+pub(crate) fn read_to_wire(read: Read) -> WireRead {
+    WireRead {
+        read_timestamp: read.timestamp().unwrap_or_default().0,
+        stale: read.is_stale(),
+        is_snapshot: matches!(read, Read::Snapshot(_)),
     }
 }
 
-pub(crate) fn read_from_wire(read_timestamp: u64, stale: bool) -> Read {
+pub(crate) fn read_from_wire(read_timestamp: u64, stale: bool, is_snapshot: bool) -> Read {
     match (read_timestamp, stale) {
         (0, true) => Read::Stale,
         (at, true) => Read::StaleAt(Timestamp(at)),
         (0, false) => Read::Newest,
+        (at, false) if is_snapshot => Read::Snapshot(Timestamp(at)),
         (at, false) => Read::At(Timestamp(at)),
     }
 }
@@ -315,6 +324,7 @@ mod tests {
             TransportError::Opening,
             TransportError::ContainerDropped(ContainerId(3)),
             TransportError::TooOld { safe_point: Timestamp(9) },
+            TransportError::Erased,
             TransportError::Overloaded("full".to_owned()),
             TransportError::ReadOnly("full".to_owned()),
             TransportError::Unreachable("starting".to_owned()),

@@ -11,7 +11,6 @@ mod compact;
 mod datatypes;
 mod derivatives;
 mod grammar;
-mod ids;
 mod markup;
 mod names;
 mod restrictions;
@@ -21,6 +20,7 @@ mod syntax;
 mod table;
 mod tokens;
 
+use crate::checks::IgnoredIds;
 use crate::error::SchemaError;
 use crate::findings::Findings;
 use crate::limits::{SPARE_GRAMMARS_BYTES_MAX, SPARE_SCHEMAS_MAX};
@@ -87,12 +87,13 @@ impl RelaxNg {
     pub(crate) fn validate<T>(
         &self,
         budget: Option<&QueryBudget>,
+        ignored: IgnoredIds,
         findings: &mut Findings,
         send: impl FnOnce(&mut dyn EventSink) -> T,
     ) -> T {
         let spare = self.spares.lock().pop();
         let mut table = spare.map_or_else(|| self.grammar.table.clone(), |mut spare| std::mem::take(&mut spare.table));
-        let mut run = Run::new(&self.grammar, &mut table, budget, findings);
+        let mut run = Run::new(&self.grammar, &mut table, budget, ignored, findings);
         let sent = send(&mut run);
         run.finish();
         let mut spares = self.spares.lock();

@@ -1,9 +1,10 @@
 //! Validates the events of one document, and recovers from violations so that each mistake is reported once.
 
 use super::grammar::{Grammar, NEXT_TEXTS, Value};
-use super::ids::Ids;
 use super::table::{EMPTY, Id, Leaves, NOT_ALLOWED, Table, has};
+use crate::checks::{IgnoredIds, MISSING_ID_ADVICE};
 use crate::findings::{Finding, Findings, ONE_ROOT, expectation, step};
+use crate::ids::Ids;
 use crate::report::Violation;
 use crate::text::{one_line, unparsed_entities};
 use hashbrown::HashMap;
@@ -57,6 +58,7 @@ pub(super) struct Run<'a> {
     /// By depth and name, the elements of the latest parent.
     siblings: HashMap<(usize, QName), Siblings>,
     ids: Ids,
+    ignored: IgnoredIds,
     /// `None` if an external DTD may declare any.
     entities: Option<HashSet<String>>,
     elements: usize,
@@ -75,6 +77,7 @@ impl<'a> Run<'a> {
         grammar: &'a Grammar,
         table: &'a mut Table,
         budget: Option<&'a QueryBudget>,
+        ignored: IgnoredIds,
         findings: &'a mut Findings,
     ) -> Self {
         Self {
@@ -91,6 +94,7 @@ impl<'a> Run<'a> {
             has_words: false,
             siblings: HashMap::new(),
             ids: Ids::default(),
+            ignored,
             entities: Some(HashSet::new()),
             elements: 0,
             skipped_levels: 0,
@@ -268,16 +272,19 @@ impl<'a> Run<'a> {
                     format!("The value {} is invalid; expected a declared unparsed entity", quoted(text)),
                 );
             }
-        } else if is_of_type(AtomicType::IdRef) {
+        } else if is_of_type(AtomicType::IdRef) && !self.ignored.missing {
             for id in text.split_ascii_whitespace() {
                 if !self.ids.is_known(id) && !self.table.is_exhausted() && self.is_active() {
-                    let finding =
-                        self.finding(&own_step(), "missing-id", format!("No element has the ID {}", quoted(id)));
+                    let finding = self.finding(
+                        &own_step(),
+                        "missing-id",
+                        format!("No element has the ID {}{MISSING_ID_ADVICE}", quoted(id)),
+                    );
                     self.ids.expect(id, finding);
                     self.account();
                 }
             }
-        } else if is_of_type(AtomicType::Id) && !self.ids.define(text.trim_ascii()) {
+        } else if is_of_type(AtomicType::Id) && !self.ids.define(text.trim_ascii()) && !self.ignored.duplicates {
             self.report(&own_step(), "duplicate-id", format!("An earlier element has the ID {}", quoted(text)));
         }
     }

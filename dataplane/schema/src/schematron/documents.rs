@@ -165,7 +165,7 @@ impl<'a, 'l> Documents<'a, 'l> {
     }
 
     fn freeze(&mut self, at: &Element, reference: &str, is_required: bool) -> Result<Option<Str>, SchemaError> {
-        match self.sources.referenced(at, reference) {
+        match self.sources.list(at, reference) {
             Ok(root) => Ok(Some(self.frozen.entry(root.uri().clone()).or_insert(root).uri().clone())),
             Err(error) if is_required || error.code == SchemaError::LIMIT => Err(error),
             Err(_) => Ok(None),

@@ -87,6 +87,7 @@ impl Schematron {
                     Some(module) => SchemaError::new(module, Some(line), code, message),
                 }
             })?;
+        let stylesheet = stylesheet.with_fixed_documents(documents.0.values().map(|document| &*document.tree));
         Ok(Self { stylesheet, checks: checks.into(), documents })
     }
 

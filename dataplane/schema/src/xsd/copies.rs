@@ -6,11 +6,12 @@
 use super::modules::Modules;
 use super::original::{Original, Prepared, copies_bytes_max};
 use super::pool::Pool;
+use super::run::Terms;
 use crate::error::SchemaError;
 use crate::findings::Findings;
 use crate::limits::{INTERNED_BYTES_MAX, SMALL_SCHEMA_BYTES_MAX, THREAD_SCHEMAS_MAX};
+use phoenixmldb_xdm::EventSink;
 use phoenixmldb_xdm::events::Discard;
-use phoenixmldb_xdm::{EventSink, QueryBudget};
 use std::cell::RefCell;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Weak};
@@ -58,13 +59,13 @@ impl XmlSchema {
     /// Validates the events that `send` produces, and replaces `findings` with the result.
     pub(crate) fn validate<T>(
         &self,
-        budget: Option<Arc<QueryBudget>>,
+        terms: Terms,
         findings: &mut Findings,
         send: impl FnOnce(&mut dyn EventSink) -> T,
     ) -> T {
         let (sent, found) = match &self.pool {
-            Some(pool) => pool.validate(budget, send),
-            None => self.validate_here(budget, send),
+            Some(pool) => pool.validate(terms, send),
+            None => self.validate_here(terms, send),
         };
         match found {
             Ok(found) => *findings = found,
@@ -78,7 +79,7 @@ impl XmlSchema {
 
     fn validate_here<T>(
         &self,
-        budget: Option<Arc<QueryBudget>>,
+        terms: Terms,
         send: impl FnOnce(&mut dyn EventSink) -> T,
     ) -> (T, Result<Findings, SchemaError>) {
         let copy = match self.take_kept().map_or_else(|| self.make_copy(), Ok) {
@@ -86,7 +87,7 @@ impl XmlSchema {
             Err(error) => return (send(&mut Discard), Err(error)),
         };
         let prepared = copy.prepared.as_ref().expect("a copy in use has its schema");
-        let mut run = prepared.start(budget);
+        let mut run = prepared.start(terms);
         let sent = send(&mut run);
         let findings = run.finish();
         if self.original.interned_bytes(prepared) <= INTERNED_BYTES_MAX {

@@ -21,4 +21,5 @@ mod worker;
 
 pub(crate) use copies::XmlSchema;
 pub(crate) use modules::Modules;
+pub(crate) use run::Terms;
 pub use worker::set_thread_priority;

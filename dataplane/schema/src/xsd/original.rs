@@ -7,12 +7,11 @@ use super::compile::Documents;
 use super::complexity;
 use super::modules::Modules;
 use super::run::Run;
+use super::run::Terms;
 use crate::error::SchemaError;
 use crate::guard::compiling;
 use crate::limits::{INTERNED_BYTES_MAX, SPARE_SCHEMAS_MAX, THREAD_SCHEMAS_BYTES_MAX};
 use parking_lot::Mutex;
-use phoenixmldb_xdm::QueryBudget;
-use std::sync::Arc;
 use xsd_schema::SchemaSet;
 use xsd_schema::validation::{SchemaValidator, ValidationFlags};
 
@@ -25,8 +24,8 @@ self_cell::self_cell!(
 );
 
 impl Prepared {
-    pub(super) fn start(&self, budget: Option<Arc<QueryBudget>>) -> Run<'_> {
-        Run::new(self.borrow_owner(), self.borrow_dependent(), budget)
+    pub(super) fn start(&self, terms: Terms) -> Run<'_> {
+        Run::new(self.borrow_owner(), self.borrow_dependent(), terms)
     }
 }
 

@@ -4,13 +4,15 @@
 //! are ready. A document waits for a copy only if all workers of its schema have been evicted.
 
 use super::original::{Original, copies_bytes_max};
+use super::run::Terms;
 use super::worker::Worker;
 use crate::error::SchemaError;
 use crate::findings::Findings;
 use crate::limits::{INTERNED_BYTES_MAX, SCHEMA_WORKERS_MAX, WORKER_INTERNED_BYTES_MAX, WORKERS_MAX};
 use parking_lot::Mutex;
+use phoenixmldb_memory::holders::{self, Holder};
+use phoenixmldb_xdm::EventSink;
 use phoenixmldb_xdm::events::Discard;
-use phoenixmldb_xdm::{EventSink, QueryBudget};
 use std::sync::{Arc, LazyLock, Weak, mpsc};
 
 struct Member {
@@ -41,6 +43,13 @@ pub(super) struct Pool {
     starting: Mutex<()>,
 }
 
+/// The workers end when the cache of schemas evicts theirs.
+impl Holder for Pool {
+    fn bytes(&self) -> u64 {
+        MEMBERS.lock().iter().filter(|member| self.owns(member)).map(|member| member.bytes as u64).sum()
+    }
+}
+
 impl Drop for Pool {
     fn drop(&mut self) {
         MEMBERS.lock().retain(|member| member.pool.strong_count() > 0);
@@ -51,12 +60,13 @@ impl Pool {
     pub(super) fn start(original: Arc<Original>) -> Result<Arc<Self>, SchemaError> {
         let pool = Arc::new(Self { original, starting: Mutex::default() });
         pool.first_worker()?;
+        holders::register("schema_workers", &pool);
         Ok(pool)
     }
 
     pub(super) fn validate<T>(
         self: &Arc<Self>,
-        budget: Option<Arc<QueryBudget>>,
+        terms: Terms,
         send: impl FnOnce(&mut dyn EventSink) -> T,
     ) -> (T, Result<Findings, SchemaError>) {
         let worker = match self.least_busy().map_or_else(|| self.first_worker(), Ok) {
@@ -66,7 +76,7 @@ impl Pool {
         if worker.pending_batches() > 0 && self.may_grow() {
             self.add_in_background(Weak::new());
         }
-        let (sent, outcome) = worker.validate(budget, send);
+        let (sent, outcome) = worker.validate(terms, send);
         let interned_bytes = outcome.as_ref().map_or(usize::MAX, |outcome| outcome.interned_bytes);
         if interned_bytes > WORKER_INTERNED_BYTES_MAX {
             retire(&Arc::downgrade(&worker));

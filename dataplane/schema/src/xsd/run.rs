@@ -2,6 +2,7 @@
 
 use super::base64::{Base64, unwrapped, unwrapped_attribute};
 use super::lexical::reworded;
+use crate::checks::{IgnoredIds, MISSING_ID_ADVICE};
 use crate::error::SchemaError;
 use crate::findings::{Finding, Findings, ONE_ROOT, expectation, in_namespace, step};
 use crate::guard::fault;
@@ -29,11 +30,18 @@ const INSTANCE_NAMESPACE: &str = "http://www.w3.org/2001/XMLSchema-instance";
 /// What an element costs, in steps of a query.
 const ELEMENT_STEPS: u64 = 16;
 
-struct Errors(Findings);
+/// What applies to the validation of one document.
+#[derive(Clone)]
+pub(crate) struct Terms {
+    pub(crate) budget: Option<Arc<QueryBudget>>,
+    pub(crate) ignored: IgnoredIds,
+}
+
+struct Errors(Findings, IgnoredIds);
 
 impl ValidationSink for Errors {
     fn on_error(&mut self, error: ValidationError) {
-        if self.0.is_truncated {
+        if self.0.is_truncated || self.1.covers(error.constraint) {
             return;
         }
         let written = |each: &PathStep| {
@@ -46,7 +54,7 @@ impl ValidationSink for Errors {
             path: path.map_or_else(|| "/".to_owned(), |path| path.steps().map(written).collect()),
             element: error.location.map(|location| location.line),
             code: code.to_owned(),
-            reason: error.message,
+            reason: error.message + if code == "cvc-id.1" { MISSING_ID_ADVICE } else { "" },
         }));
     }
 
@@ -89,11 +97,11 @@ impl<'a> Run<'a> {
     pub(super) fn new(
         set: &'a SchemaSet,
         validator: &'a SchemaValidator<'a>,
-        budget: Option<Arc<QueryBudget>>,
+        Terms { budget, ignored }: Terms,
     ) -> Self {
         Self {
             set,
-            runtime: validator.start_run(Errors(Findings::default())),
+            runtime: validator.start_run(Errors(Findings::default(), ignored)),
             budget,
             open: Vec::new(),
             namespaces: NamespaceContextSnapshot::default(),

@@ -3,11 +3,12 @@
 //! Documents arrive in batches of events, and take turns. So a long or stalled upload does not hold up other documents.
 
 use super::original::{Original, Prepared};
+use super::run::Terms;
 use crate::error::SchemaError;
 use crate::findings::Findings;
 use crate::limits::EVENT_BATCH_BYTES_MAX;
 use phoenixmldb_memory::Account;
-use phoenixmldb_xdm::{Doctype, EventSink, QName, QueryBudget, SinkError};
+use phoenixmldb_xdm::{Doctype, EventSink, QName, SinkError};
 use std::collections::HashMap;
 use std::ops::Range;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
@@ -69,7 +70,7 @@ struct Request {
     document: u64,
     batch: Batch,
     is_last: bool,
-    budget: Option<Arc<QueryBudget>>,
+    terms: Terms,
     account: Account,
     /// Only the last batch of a document has an outcome.
     reply: SyncSender<Option<Outcome>>,
@@ -108,22 +109,18 @@ impl Worker {
     }
 
     /// The outcome is `None` if the thread has failed.
-    pub(super) fn validate<T>(
-        &self,
-        budget: Option<Arc<QueryBudget>>,
-        send: impl FnOnce(&mut dyn EventSink) -> T,
-    ) -> (T, Option<Outcome>) {
+    pub(super) fn validate<T>(&self, terms: Terms, send: impl FnOnce(&mut dyn EventSink) -> T) -> (T, Option<Outcome>) {
         let document = self.documents.fetch_add(1, Ordering::Relaxed);
-        let mut relay = Relay { worker: self, document, budget, batch: Batch::default(), is_open: false };
+        let mut relay = Relay { worker: self, document, terms, batch: Batch::default(), is_open: false };
         (send(&mut relay), relay.flush(true))
     }
 }
 
 fn serve(original: &Original, copy: &Prepared, requests: Receiver<Request>) {
     let mut open = HashMap::new();
-    for Request { document, batch, is_last, budget, account, reply } in requests {
+    for Request { document, batch, is_last, terms, account, reply } in requests {
         let outcome = account.enter(|| {
-            let mut run = open.remove(&document).unwrap_or_else(|| copy.start(budget));
+            let mut run = open.remove(&document).unwrap_or_else(|| copy.start(terms));
             batch.replay(&mut run).expect("a run turns its errors into findings");
             if is_last {
                 return Some(Outcome { findings: run.finish(), interned_bytes: original.interned_bytes(copy) });
@@ -139,7 +136,7 @@ fn serve(original: &Original, copy: &Prepared, requests: Receiver<Request>) {
 struct Relay<'a> {
     worker: &'a Worker,
     document: u64,
-    budget: Option<Arc<QueryBudget>>,
+    terms: Terms,
     batch: Batch,
     /// Whether the worker holds state for the document.
     is_open: bool,
@@ -163,7 +160,7 @@ impl Relay<'_> {
             document: self.document,
             batch: std::mem::take(&mut self.batch),
             is_last,
-            budget: self.budget.clone(),
+            terms: self.terms.clone(),
             account: phoenixmldb_memory::current().unwrap_or_default(),
             reply,
         }));

@@ -23,6 +23,7 @@ use crate::cursor::{Cursor, line_ends, predefined};
 use crate::dtd::{Dtd, Entity, external_id};
 use crate::error::quoted;
 use crate::events::{EventSink, SinkError};
+use crate::external_subset::ExternalSubset;
 use crate::names::{QName, XML_NAMESPACE, is_name_char};
 use crate::tree::Tree;
 use crate::window::Window;
@@ -109,6 +110,16 @@ pub fn parse_with_files(
     files: DtdFiles<'_>,
 ) -> Result<(), ParseError> {
     parse_whole(bytes, Parser { dtd_files: Some(files), ..Parser::new(options, sink, files.load) })
+}
+
+/// The same as [`parse_into`], with `subset` in place of whichever external subset the document type declaration names.
+pub fn parse_with_subset(
+    bytes: &[u8],
+    options: &ParseOptions,
+    sink: &mut dyn EventSink,
+    subset: &ExternalSubset,
+) -> Result<(), ParseError> {
+    parse_whole(bytes, Parser { subset: Some(subset), ..Parser::new(options, sink, &no_entities) })
 }
 
 fn parse_whole(bytes: &[u8], mut parser: Parser<'_>) -> Result<(), ParseError> {
@@ -207,6 +218,7 @@ struct Parser<'a> {
     loader: Loader<'a>,
     /// `None`: the external parts of the DTD are not read.
     dtd_files: Option<DtdFiles<'a>>,
+    subset: Option<&'a ExternalSubset>,
     dtd: Dtd,
     open: Vec<OpenElement>,
     bindings: Vec<(Str, Str)>,
@@ -257,6 +269,7 @@ impl<'a> Parser<'a> {
             sink,
             loader,
             dtd_files: None,
+            subset: None,
             dtd: Dtd::default(),
             open: Vec::new(),
             bindings: vec![(Str::from("xml"), Str::from(XML_NAMESPACE))],
@@ -357,6 +370,9 @@ impl<'a> Parser<'a> {
         }
         if let Some(files) = self.dtd_files {
             self.dtd.read_external_subset(cursor, files)?;
+        }
+        if let Some(ExternalSubset(subset)) = self.subset {
+            self.dtd.adopt(subset);
         }
         cursor.require(">")
     }

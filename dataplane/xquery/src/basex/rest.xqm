@@ -27,7 +27,6 @@ declare function _:output($result, $declared-method as xs:string, $json-options 
       else if ($method) then $item
       else typeswitch ($item)
         case function(*) | attribute() return serialize($item, map { 'method': 'adaptive' })
-        default return $item,
-    host:save-session(exists(host:state('session-closed')), host:state('session') ! serialize(.))
+        default return $item
   )
 };

@@ -1,5 +1,5 @@
-(:~ A session is an element with an entry for each attribute. The state "session" has it once a request has changed it,
-    and rest.xqm hands it to the host. :)
+(:~ A session is an element with an entry for each attribute. The state "session" has it once a request has changed it.
+    The host is told each change at once. :)
 module namespace _ = 'urn:phoenixmldb:basex:session';
 declare namespace host = 'urn:phoenixmldb:host';
 
@@ -70,12 +70,20 @@ declare %private variable $_:saved := parse-xml(host:request('session'))/session
 
 declare %private function _:current() as element()? { (host:state('session'), if (host:state('session-closed')) then () else $_:saved)[1] };
 
-declare %private function _:change($entries as element()*) {
-  host:set-state('session', <session created="{ _:created() }">{ $entries }</session>)
+declare %private function _:begin() {
+  if (_:current()) then ()
+  else (host:begin-session(string(current-dateTime())), host:set-state('session', <session created="{ current-dateTime() }"/>))
+};
+
+declare %private function _:change($name as xs:string, $entry as element()?) {
+  let $session := <session created="{ _:created() }">{ _:current()/entry[@name != $name], $entry }</session>
+  return (host:edit-session($name, $entry ! serialize(.), serialize($session)), host:set-state('session', $session))
 };
 
 (:~ An identifier is of use only if the next request has it too. :)
-declare function _:id() as xs:string { if (_:current()) then () else _:change(()), host:request('session-id') };
+declare function _:id() as xs:string {
+  _:begin(), host:request(if (host:state('session-closed')) then 'next-session-id' else 'session-id')
+};
 
 declare function _:created() as xs:dateTime { xs:dateTime((_:current()/@created, current-dateTime())[1]) };
 declare function _:accessed() as xs:dateTime { current-dateTime() };
@@ -88,8 +96,10 @@ declare function _:get($name as xs:string, $default) {
 };
 
 declare function _:set($name as xs:string, $value) {
-  _:change((_:current()/entry[@name != $name], <entry name="{ $name }">{ _:encode($value) }</entry>))
+  let $entry := <entry name="{ $name }">{ _:encode($value) }</entry>
+  return (_:begin(), _:change($name, $entry))
 };
 
-declare function _:delete($name as xs:string) { if (_:names() = $name) then _:change(_:current()/entry[@name != $name]) else () };
-declare function _:close() { host:set-state('session', ()), host:set-state('session-closed', true()) };
+(:~ Another request may have set the attribute since this one began. :)
+declare function _:delete($name as xs:string) { if (_:current()) then _:change($name, ()) else () };
+declare function _:close() { host:close-session(), host:set-state('session', ()), host:set-state('session-closed', true()) };

@@ -30,6 +30,7 @@ impl Compiler {
     /// Compiles an expression in tail position: its value is that of the surrounding function, if [`Self::tail_of`] is
     /// set.
     pub(super) fn tail(&mut self, expr: &Expr) -> Result<Plan> {
+        phoenixmldb_xdm::budget::check_request_memory()?;
         let outer = std::mem::take(&mut self.updates);
         let result = stacker::maybe_grow(limits::STACK_RED_ZONE_BYTES, limits::STACK_SEGMENT_BYTES, || self.op(expr));
         let result = result.and_then(|op| self.categorized(expr, op));

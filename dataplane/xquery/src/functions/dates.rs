@@ -168,8 +168,9 @@ fn formatted(ctx: &mut CallContext<'_>, args: Vec<Sequence>) -> Result<Sequence>
     let args = Args::new(args);
     let Some(value) = args.atomic(0)? else { return Ok(Sequence::Empty) };
     let Some(moment) = moment_of(&value) else { return Ok(Sequence::Empty) };
-    let foreign_language = args.text(2)?.is_some_and(|language| !language.starts_with("en"));
-    let mut manner = Manner { foreign_language, ..Manner::default() };
+    let language = args.text(2)?.filter(|language| !language.starts_with("en"));
+    let names = language.as_deref().and_then(super::format::names::Names::of);
+    let mut manner = Manner { foreign_language: language.is_some(), names, ..Manner::default() };
     if let Some(calendar) = args.text(3)? {
         let calendar = calendar.trim();
         let plain = match calendar.strip_prefix("Q{") {

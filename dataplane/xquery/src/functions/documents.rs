@@ -82,7 +82,7 @@ fn doc(ctx: &mut CallContext<'_>, args: Vec<Sequence>) -> Result<Sequence> {
             format!("{uri} has a fragment identifier; remove it with replace(@href, '#.*', '')"),
         ));
     }
-    let document = ctx.evaluator.read_document(&uri)?;
+    let document = ctx.evaluator.read_document(&uri, ctx.static_context.base_uri.as_deref())?;
     source_document(ctx, document)
 }
 
@@ -108,7 +108,7 @@ fn binary_doc(ctx: &mut CallContext<'_>, args: Vec<Sequence>) -> Result<Sequence
 fn doc_available(ctx: &mut CallContext<'_>, args: Vec<Sequence>) -> Result<Sequence> {
     let Some(text) = Args::new(args).text(0)? else { return Ok(boolean(false)) };
     let Ok(uri) = absolute(ctx, &text, "FODC0005") else { return Ok(boolean(false)) };
-    Ok(boolean(!uri.contains('#') && ctx.evaluator.read_document(&uri).is_ok()))
+    Ok(boolean(!uri.contains('#') && ctx.evaluator.read_document(&uri, ctx.static_context.base_uri.as_deref()).is_ok()))
 }
 
 pub(crate) fn collection_uri(ctx: &CallContext<'_>, args: Vec<Sequence>) -> Result<Option<String>> {

@@ -4,7 +4,7 @@ use super::args::{Args, strings};
 use super::signature::{Depends, FunctionEntry, function};
 use crate::eval::CallContext;
 use crate::limits::SESSION_BYTES_MAX;
-use crate::web::SessionChange;
+use crate::web::SessionEdit;
 use phoenixmldb_xdm::error::{Result, fail};
 use phoenixmldb_xdm::input::decode_text;
 use phoenixmldb_xdm::{Atomic, Sequence};
@@ -19,7 +19,11 @@ const fn stateful(entry: FunctionEntry) -> FunctionEntry {
 pub(super) const TABLE: &[FunctionEntry] = &[
     stateful(function(HOST, "state", &["xs:string"], "item()*", state)),
     stateful(function(HOST, "set-state", &["xs:string", "item()*"], "item()*", set_state)),
-    stateful(function(HOST, "save-session", &["xs:boolean", "xs:string?"], "item()*", save_session)),
+    stateful(function(HOST, "begin-session", &["xs:string"], "item()*", |ctx, args| {
+        edit_session(ctx, SessionEdit::Begin(Args::new(args).text_or_empty(0)?.to_string()))
+    })),
+    stateful(function(HOST, "edit-session", &["xs:string", "xs:string?", "xs:string"], "item()*", set_attribute)),
+    stateful(function(HOST, "close-session", &[], "item()*", |ctx, _| edit_session(ctx, SessionEdit::Close))),
     function(HOST, "request", &["xs:string"], "xs:string?", request).depends(Depends::Documents),
     function(HOST, "files", &["xs:string"], "xs:string*", files).depends(Depends::Documents),
     function(HOST, "media-type", &["xs:string"], "xs:string?", |ctx, args| {
@@ -45,14 +49,20 @@ fn set_state(ctx: &mut CallContext<'_>, args: Vec<Sequence>) -> Result<Sequence>
     Ok(Sequence::Empty)
 }
 
-fn save_session(ctx: &mut CallContext<'_>, args: Vec<Sequence>) -> Result<Sequence> {
+/// Takes the name of the attribute, its entry, and the whole session with it.
+fn set_attribute(ctx: &mut CallContext<'_>, args: Vec<Sequence>) -> Result<Sequence> {
     let args = Args::new(args);
-    let text = args.text(1)?.map(|text| text.to_string());
-    if text.as_ref().is_some_and(|text| text.len() > SESSION_BYTES_MAX) {
+    let entry = args.text(1)?.map(|entry| entry.to_string());
+    if entry.is_some() && args.text_or_empty(2)?.len() > SESSION_BYTES_MAX {
         let message = format!("the session exceeds {SESSION_BYTES_MAX} bytes; keep large values in a container");
         return Err(fail("FOER0000", message));
     }
-    ctx.dynamic().resolver.save_session(SessionChange { is_closed: args.get(0).effective_boolean_value()?, text });
+    edit_session(ctx, SessionEdit::Set { name: args.text_or_empty(0)?.to_string(), entry })
+}
+
+#[allow(clippy::unnecessary_wraps, reason = "it ends function bodies")]
+fn edit_session(ctx: &mut CallContext<'_>, edit: SessionEdit) -> Result<Sequence> {
+    ctx.dynamic().resolver.edit_session(edit);
     Ok(Sequence::Empty)
 }
 
@@ -62,6 +72,7 @@ fn request(ctx: &mut CallContext<'_>, args: Vec<Sequence>) -> Result<Sequence> {
         "origin" => Some(request.origin.as_str()),
         "client-address" => Some(request.client_address.as_str()),
         "session-id" => Some(request.session_id.as_str()),
+        "next-session-id" => Some(request.next_session_id.as_str()),
         "session" => request.session.as_deref(),
         _ => None,
     }))

@@ -100,6 +100,7 @@ impl<'a> Cursor<'a> {
             let max = limits::QUERY_DEPTH_MAX;
             return Err(self.error("XPST0003", format!("expressions are nested more than {max} levels deep")));
         }
+        phoenixmldb_xdm::budget::check_request_memory()?;
         self.depth += 1;
         let height = std::mem::take(&mut self.height);
         let result = stacker::maybe_grow(limits::STACK_RED_ZONE_BYTES, limits::STACK_SEGMENT_BYTES, || f(self));

@@ -180,7 +180,8 @@ fn document(ctx: &mut CallContext<'_>, args: Vec<Sequence>) -> Result<Sequence> 
 
 fn stream_available(ctx: &mut CallContext<'_>, args: Vec<Sequence>) -> Result<Sequence> {
     let uri = lexical::absolute(&text(&args[0])?, ctx.static_context.base_uri.as_deref());
-    Ok((!args[0].is_empty() && ctx.evaluator.read_document(&uri).is_ok()).into())
+    Ok((!args[0].is_empty() && ctx.evaluator.read_document(&uri, ctx.static_context.base_uri.as_deref()).is_ok())
+        .into())
 }
 
 fn copies(ctx: &mut CallContext<'_>, mut args: Vec<Sequence>, copy: fn(&Node) -> Result<Node>) -> Result<Sequence> {

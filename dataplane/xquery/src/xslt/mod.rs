@@ -10,7 +10,9 @@
 //! values, whereas instructions write to an output, so that nested templates build one tree without copying.
 
 mod cache;
+mod catalogs;
 mod compile;
+mod constants;
 pub(crate) mod exslt;
 pub(crate) mod file_patterns;
 pub(crate) mod functions;
@@ -34,14 +36,15 @@ use crate::fault::guarded;
 use crate::stack::for_tree;
 use crate::syntax::ast::Span;
 use crate::syntax::parse_xpath;
-use phoenixmldb_xdm::Sequence;
 use phoenixmldb_xdm::error::Result;
+use phoenixmldb_xdm::{Sequence, Tree};
 use std::sync::Arc;
 
 /// A compiled stylesheet. It is immutable, and can be shared between threads.
 #[derive(Clone, Debug)]
 pub struct Stylesheet {
     program: Arc<Program>,
+    shared: Option<Arc<run::Shared>>,
 }
 
 impl Stylesheet {
@@ -49,13 +52,25 @@ impl Stylesheet {
     ///
     /// Errors: the static errors of XSLT and XPath, with module and line.
     pub fn compile(source: &Source, options: &CompileOptions, context: &DynamicContext) -> Result<Self> {
-        guarded(|| Ok(Self { program: for_tree(|| compile::compile(source, None, options, context))?.program }))
+        let program = guarded(|| for_tree(|| compile::compile(source, None, options, context)))?.program;
+        Ok(Self { program, shared: None })
+    }
+
+    /// Promises that every transformation gets no parameters, and can read exactly these documents. The keys and global
+    /// variables that depend on nothing else are then computed once.
+    #[must_use]
+    pub fn with_fixed_documents<'a>(self, documents: impl Iterator<Item = &'a Tree>) -> Self {
+        let declared = self.program.stylesheet.as_ref();
+        let shared = declared.map(|declared| Arc::new(for_tree(|| run::Shared::new(declared, documents))));
+        Self { shared, ..self }
     }
 
     /// Runs the stylesheet. Errors: dynamic errors and type errors, with module and line.
     pub fn transform(&self, invocation: &Invocation, context: &DynamicContext) -> Result<Transformed> {
         guarded(|| {
-            run::transform(&mut Evaluator::new(Arc::new(context.clone()), self.program.clone()), invocation, None)
+            let mut evaluator = Evaluator::new(Arc::new(context.clone()), self.program.clone());
+            evaluator.xslt.get_or_insert_default().shared.clone_from(&self.shared);
+            run::transform(&mut evaluator, invocation, None)
         })
     }
 }

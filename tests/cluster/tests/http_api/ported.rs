@@ -22,6 +22,10 @@ const LOGIN: &str = r#"module namespace page = 'urn:page';
     declare %rest:path('/who') %output:method('json') function page:who() {
         <json type='object'><id type='number'>{ session:get('user')?id ?: 0 }</id></json>
     };
+    declare %rest:path('/reject') function page:reject() { session:close(), web:error(401, 'logged out') };
+    declare %rest:path('/fail') function page:fail() { session:set('user', map { 'id': 8 }), error() };
+    declare %rest:path('/switch') function page:switch() { session:close(), session:set('user', map { 'id': 9 }), session:id() };
+    declare %updating %rest:path('/join') function page:join() { session:set('user', map { 'id': 5 }), update:output('in') };
     declare %rest:path('/logout') function page:logout() { let $user := session:get('user') return (session:close(), $user?id) };"#;
 
 async fn deploy(api: &Api, target: &str, files: &[(&str, &str)]) -> Page {
@@ -104,6 +108,22 @@ async fn a_session_follows_its_visitor_to_any_node(nodes: &[Api]) {
     assert_eq!((stranger.body.as_str(), stranger.headers.get("set-cookie")), (r#"{"id":0}"#, None));
     assert_eq!(visit(2, "logout", cookie).await.body, "7");
     assert_eq!(visit(0, "who", cookie).await.body, r#"{"id":0}"#);
+
+    let cookie_of = |page: &Page| page.headers["set-cookie"].split_once(';').unwrap().0.to_owned();
+    let failed = cookie_of(&expect(500, nodes[0].send("GET /app/guests/fail").await));
+    assert_eq!(visit(1, "who", &format!("{planted}; {failed}")).await.body, r#"{"id":8}"#);
+    let switched = visit(2, "switch", &failed).await;
+    let cookie = cookie_of(&switched);
+    assert_eq!(cookie, format!("JSESSIONID={}", switched.body));
+    expect(401, nodes[0].request("GET /app/guests/reject").header("Cookie", &cookie).send().await);
+    for closed in [failed, cookie] {
+        assert_eq!(visit(1, "who", &closed).await.body, r#"{"id":0}"#);
+    }
+    for node in &nodes[..2] {
+        let join =
+            node.request("POST /app/guests/join").header("Idempotency-Key", "5d1f7c0e-93ab-4f6e-8a52-7b0c1d2e3f40");
+        assert_eq!(visit(2, "who", &cookie_of(&expect(200, join.send().await))).await.body, r#"{"id":5}"#);
+    }
 }
 
 async fn the_report_has_every_obstacle(api: &Api) {

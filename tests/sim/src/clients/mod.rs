@@ -9,6 +9,7 @@
 //! | [`lists`] | append to lists and read them in transactions |
 //! | [`keyed`] | move documents between shard keys |
 //! | [`renewed`] | deletes a container and creates it again |
+//! | `custodian` | purges, swaps, reverts and undeletes |
 //! | [`totals`] | deletes documents, and checks cached sums and counts |
 //! | `feed` | mirrors containers from their change feeds, and reads their history |
 //! | `expiring` | writes documents that expire |
@@ -19,6 +20,7 @@
 
 pub mod accounts;
 mod contenders;
+mod custodian;
 pub mod documents;
 mod expiring;
 mod feed;

@@ -86,6 +86,8 @@ pub fn run(bug: Bug) -> Vec<String> {
         Bug::CommitWithoutRefresh => play(PLAIN_SEED, transactions::a_serializable_commit_validates_its_reads),
         Bug::LocalReadBeforeIndex => play(PLAIN_SEED, local_reads::a_follower_serves_acknowledged_writes),
         Bug::LocalReadPastLock => play(PLAIN_SEED, local_reads::a_follower_leaves_locked_documents_to_the_leader),
+        Bug::SelectionIgnoresPurge => play(PLAIN_SEED, selections::a_purged_match_conflicts),
+        Bug::SnapshotIgnoresPurge => play(PLAIN_SEED, selections::only_a_snapshot_that_loses_a_document_fails),
         Bug::SelectionIgnoresOld | Bug::SelectionIgnoresNew => {
             play(PLAIN_SEED, selections::only_a_matching_change_conflicts)
         }

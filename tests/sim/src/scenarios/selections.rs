@@ -2,7 +2,7 @@
 
 use super::steps::{LIMIT, ask, coordinator, prepare, put, shard_of};
 use crate::world::{CONTAINER, World};
-use phoenixmldb_coordinator::{BeginRequest, Coordinator, Isolation};
+use phoenixmldb_coordinator::{BeginRequest, Coordinator, Isolation, Purged};
 use phoenixmldb_types::{Code, TxnHandle};
 use std::sync::Arc;
 
@@ -52,5 +52,47 @@ pub(super) async fn only_a_matching_lock_conflicts(world: Arc<World>) {
         let txn = begin(&here, "count(collection('sim')/u[@key = 'a'])").await;
         prepare(&world, "user", &[shard_of(&here, "user")]).await;
         assert_eq!(conflicts(&here, txn).await, expected, "{locked}");
+    }
+}
+
+async fn delete_and_purge(here: &Coordinator, name: &str) {
+    here.delete_document(CONTAINER, name, None, false, None, LIMIT).await.unwrap();
+    here.purge_history(CONTAINER, Purged::Name(name), LIMIT).await.unwrap();
+}
+
+pub(super) async fn a_purged_match_conflicts(world: Arc<World>) {
+    let here = coordinator(&world, 1);
+    for is_stored_again in [false, true] {
+        store(&here, MATCHING).await;
+        let txn = begin(&here, "exists(collection('sim')/u[@key = 'a'])").await;
+        delete_and_purge(&here, "user").await;
+        if is_stored_again {
+            store(&here, OTHER).await;
+        }
+        assert!(conflicts(&here, txn).await, "stored again: {is_stored_again}");
+    }
+}
+
+pub(super) async fn only_a_snapshot_that_loses_a_document_fails(world: Arc<World>) {
+    const COUNT: &str = "count(collection('sim')/u)";
+    let here = coordinator(&world, 1);
+    let before = begin(&here, COUNT).await;
+    store(&here, MATCHING).await;
+    let mut during = Vec::new();
+    for _ in 0..4 {
+        during.push(begin(&here, COUNT).await);
+    }
+    delete_and_purge(&here, "user").await;
+    let after = begin(&here, COUNT).await;
+    for (txn, query, is_lost) in [
+        (before, COUNT, false),
+        (after, COUNT, false),
+        (during[0], COUNT, true),
+        (during[1], "doc-available('sim/user')", true),
+        (during[2], "doc-available('sim/other')", false),
+        (during[3], "count(collection('sim/folder/'))", false),
+    ] {
+        let code = ask(&here, txn, query).await.err().map(|error| error.code());
+        assert_eq!(code, is_lost.then_some(Code::TxnAborted), "{query}");
     }
 }

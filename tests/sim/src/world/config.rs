@@ -163,6 +163,7 @@ pub(super) fn container(id: u64, name: ContainerName, shard_key_path: Option<Sha
         original_name: None,
         restored_at: None,
         name_vacated_at: None,
+        name_held_during: None,
         retention: Default::default(),
         rules: Default::default(),
     }

@@ -43,6 +43,14 @@ impl Reclaim for SimEngine {
         false
     }
 
+    fn last_write(&self) -> u64 {
+        0
+    }
+
+    fn is_pinned_before(&self, _: u64) -> bool {
+        false
+    }
+
     fn stored_bytes(&self, _: Cf, _: &Range<Vec<u8>>) -> u64 {
         0
     }

@@ -39,6 +39,15 @@ fn installed(running: &Running) -> u64 {
     running.groups.all().iter().map(|group| group.metrics().snapshots_installed_total).sum()
 }
 
+/// As the disk monitor of a real process does, for a disk that always has room.
+async fn trim_logs(groups: std::sync::Weak<phoenixmldb_raft::Groups>) {
+    while let Some(open) = groups.upgrade() {
+        open.trim_logs(phoenixmldb_raft::LogBudget { bytes: u64::MAX, can_flush: true }).await;
+        drop(open);
+        tokio::time::sleep(std::time::Duration::from_secs(1)).await;
+    }
+}
+
 impl World {
     /// Starts a node that is down, with the data on its disks.
     pub async fn boot(self: &Arc<Self>, at: usize) {
@@ -105,6 +114,7 @@ impl World {
             tokio::spawn(follow_settings(Arc::downgrade(&groups), map.clone())),
             tokio::spawn(groups.compare_clocks(cluster_clock.clone(), map.clone())),
             tokio::spawn(watch_links(Arc::downgrade(&groups), map.clone())),
+            tokio::spawn(trim_logs(Arc::downgrade(&groups))),
         ];
         self.network.attach(&groups);
         let control_plane: Arc<dyn ControlPlane> = match &control {

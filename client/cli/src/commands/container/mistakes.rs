@@ -38,10 +38,9 @@ pub(super) async fn undelete(
     new_name: &str,
     id: Option<u64>,
 ) -> Result<(), CliError> {
-    let mut deleted = client.list_deleted_containers().await?.into_iter();
-    let Some(DeletedContainer { id, deleted_timestamp, .. }) =
-        deleted.rfind(|one| one.name == name && id.is_none_or(|id| id == one.id))
-    else {
+    let mut deleted = client.list_deleted_containers().await?;
+    deleted.retain(|one| one.name == name && id.is_none_or(|id| id == one.id));
+    let Some(DeletedContainer { id, deleted_timestamp, deleted_ms, .. }) = deleted.pop() else {
         let next =
             "phoenixmldb-cluster container ls --deleted; if it was purged or its retention has ended, restore a backup";
         return Err(CliError::new(
@@ -56,6 +55,13 @@ pub(super) async fn undelete(
         }
         _ => error.into(),
     })?;
+    if !deleted.is_empty() {
+        out.note(&format!(
+            "undeleted the container with ID {id}, which was deleted last, at {}; for the others of that name, see: \
+             phoenixmldb-cluster container ls --deleted",
+            time(deleted_ms)
+        ));
+    }
     if client
         .get_cluster()
         .await
@@ -69,15 +75,6 @@ pub(super) async fn undelete(
         out.value("Container", &json!({ "name": new_name, "id": id, "undeleted": true }))?;
     }
     Ok(())
-}
-
-/// Returns whether there was a container of this name, deleted or not.
-pub(super) async fn purge(client: &Client, name: &str, if_exists: bool) -> Result<bool, CliError> {
-    // This comes first, so that nothing is deleted through a node that cannot purge.
-    let is_retained = client.list_deleted_containers().await?.iter().any(|deleted| deleted.name == name);
-    let was_listed = client.delete_container(name, if_exists || is_retained).await?;
-    client.purge_container(name).await?;
-    Ok(was_listed || is_retained)
 }
 
 /// Asks before an expiry that deletes existing documents. Scripts are not asked.

@@ -1,6 +1,7 @@
 //! `container`: creates, lists, shows, configures, validates, renames and deletes containers.
 
 mod mistakes;
+mod purge;
 mod rule_flags;
 mod validate;
 
@@ -137,6 +138,9 @@ Examples:
         /// Erase it for good, together with deleted containers of that name
         #[arg(long)]
         purge: bool,
+        /// With --purge, erase only the container with this ID
+        #[arg(long, requires = "purge")]
+        id: Option<u64>,
     },
     /// Bring a deleted container back
     #[command(after_help = "\
@@ -209,18 +213,12 @@ impl Command for Container {
                     out.value("Container", &json!({ "name": new_name, "renamedFrom": name }))?;
                 }
             }
-            Self::Delete { name, if_exists, purge } => {
-                let deleted = if purge {
-                    global.confirm(
-                        "container",
-                        &name,
-                        "erases the container, its documents and their history for good",
-                    )?;
-                    mistakes::purge(&client, &name, if_exists).await?
-                } else {
-                    global.confirm("container", &name, "deletes the container and all its documents")?;
-                    client.delete_container(&name, if_exists).await?
-                };
+            Self::Delete { name, if_exists, purge: true, id } => {
+                purge::run(&global, &client, &name, id, if_exists).await?;
+            }
+            Self::Delete { name, if_exists, .. } => {
+                global.confirm("container", &name, "deletes the container and all its documents")?;
+                let deleted = client.delete_container(&name, if_exists).await?;
                 if out.json() {
                     out.value("Container", &json!({ "name": name, "deleted": deleted }))?;
                 }
@@ -253,11 +251,13 @@ fn print_rules(out: &Out, rules: &ContainerRules) -> Result<(), CliError> {
         ValidationMode::Strict => Some("strict"),
         ValidationMode::Warn => Some("warn"),
     };
+    let ignored = rules.ignored_checks.as_ref().map(|checks| checks.names.join(", "));
     for (label, value) in [
         ("XML Schema", rules.xml_schema.as_deref()),
         ("JSON Schema", rules.json_schema.as_deref()),
         ("Schematron", rules.schematron.as_deref()),
         ("Schematron phase", rules.schematron_phase.as_deref()),
+        ("Ignored checks", ignored.as_deref()),
         ("Validation", mode),
     ] {
         value.map_or(Ok(()), |value| out.line(&format!("{label}: {value}")))?;

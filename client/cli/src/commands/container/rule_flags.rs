@@ -1,16 +1,19 @@
 //! The flags for the schemas and default namespaces of a container.
 
 use crate::output::printable;
-use phoenixmldb_client::v1::{ContainerRules, RulesChange, ValidationMode};
+use phoenixmldb_client::v1::{ContainerRules, IgnoredChecks, RulesChange, ValidationMode};
 
 #[derive(clap::Args)]
 pub(crate) struct RuleFlags {
-    /// Validate writes against this stored XML Schema, RELAX NG, JSON Schema or Schematron schema; repeatable, once per language
+    /// Validate writes against this stored XML Schema, RELAX NG schema, DTD, JSON Schema or Schematron schema; repeatable, once per language
     #[arg(long, value_name = "CONTAINER/NAME", value_parser = printable)]
     schema: Vec<String>,
     /// Use this Schematron phase instead of the default one
     #[arg(long, value_name = "NAME", value_parser = printable)]
     phase: Option<String>,
+    /// Leave out this check: missing-id, duplicate-id or embedded-rules; repeatable; none restores them all
+    #[arg(long, value_name = "CHECK", value_parser = printable, value_delimiter = ',')]
+    ignore: Vec<String>,
     /// Store invalid documents, and report their violations as warnings
     #[arg(long)]
     warn: bool,
@@ -59,6 +62,10 @@ impl RuleFlags {
             json_schema: removed(Language::Json),
             schematron: removed(Language::Schematron),
             schematron_phase: self.phase,
+            ignored_checks: IgnoredChecks::unless_empty(self.ignore).map(|mut checks| {
+                checks.names.retain(|name| name != "none");
+                checks
+            }),
             validation_mode: mode.into(),
             namespaces: self.namespace.into_iter().collect(),
             schema_digest: String::new(),

@@ -50,6 +50,9 @@ pub(crate) struct Import {
     /// Apply the attribute defaults of an external DTD even if the document can be parsed without it
     #[arg(long, conflicts_with_all = ["csv", "split"])]
     dtd_defaults: bool,
+    /// Locate DTDs with this XML catalog; they must be in or below its directory
+    #[arg(long, value_name = "FILE", value_parser = phoenixmldb_import::NamedCatalog::open, conflicts_with_all = ["csv", "split"])]
+    catalog: Option<phoenixmldb_import::NamedCatalog>,
     /// Convert file names that are not valid document names to the closest valid name
     #[arg(long)]
     rename: bool,
@@ -80,6 +83,7 @@ impl Command for Import {
             all: self.all,
             xinclude: self.xinclude,
             dtd_defaults: self.dtd_defaults,
+            catalog: self.catalog.clone(),
             rename: self.rename,
             resume: self.resume,
         })?;
@@ -121,6 +125,7 @@ impl Import {
         words.extend(self.all.then(|| "--all".to_owned()));
         words.extend(self.xinclude.then(|| "--xinclude".to_owned()));
         words.extend(self.dtd_defaults.then(|| "--dtd-defaults".to_owned()));
+        words.extend(self.catalog.iter().flat_map(|catalog| ["--catalog".to_owned(), catalog.path()]));
         words.extend(self.rename.then(|| "--rename".to_owned()));
         words.push("--resume".to_owned());
         words.iter().map(|word| quoted(word)).collect::<Vec<_>>().join(" ")

@@ -47,6 +47,9 @@ struct Visit {
     /// Set if a page of another site has sent the request.
     cross_site: Option<CrossSite>,
     admission: Option<Admission>,
+    /// Other sites may read the response, which therefore depends on `Origin`.
+    is_shared: bool,
+    begun_session: Option<run::BegunSession>,
 }
 
 /// Why a request has no response yet.
@@ -126,6 +129,8 @@ impl Visit {
             arrived: Instant::now(),
             cross_site: None,
             admission: None,
+            is_shared: false,
+            begun_session: None,
         })
     }
 
@@ -133,6 +138,7 @@ impl Visit {
         let table = &*snapshot.table;
         let may_be_outdated = snapshot.as_of < self.arrived;
         let route = route(table, &self.target);
+        self.is_shared = other_sites::is_shared(table, &route);
         if let Some(CrossSite(refusal)) = self.cross_site.clone() {
             self.admission = Box::pin(self.admission(table, &route)).await;
             self.admission.ok_or_else(|| Failure::new(refusal.into(), None))?;
@@ -211,7 +217,19 @@ pub(crate) async fn invoke(
         visit.target.is_preflight = true;
     }
     let mut response = match (visit.respond().await, visit.cross_site.take()) {
-        (outcome, None) => outcome?,
+        (outcome, None) if visit.begun_session.is_none() && !visit.is_shared => outcome?,
+        (outcome, None) => {
+            let mut response = outcome.unwrap_or_else(|problem| problem.into_response().map(Into::into));
+            let headers = response.headers_mut();
+            if let Some(begun) = visit.begun_session.take() {
+                headers.append(header::SET_COOKIE, begun.cookie);
+            }
+            // A cache would otherwise give this response, which they cannot read, to those sites.
+            if visit.is_shared {
+                headers.append(header::VARY, header::HeaderValue::from_static("Origin"));
+            }
+            response
+        }
         (outcome, Some(CrossSite(refusal))) => {
             let response = outcome.unwrap_or_else(|problem| problem.into_response().map(Into::into));
             let help = "add the page's origin to corsOrigins in application.json, or to http.corsOrigins";

@@ -14,6 +14,16 @@ pub(super) enum Admission {
     Response,
 }
 
+/// Whether the settings of the route's application admit other sites.
+pub(super) fn is_shared(table: &Table, route: &Route<'_>) -> bool {
+    let application = match route {
+        Route::Endpoint(found) => found.endpoint.application.as_ref(),
+        Route::File(file) => Some(&file.application),
+        Route::Refused(..) | Route::NotFound => None,
+    };
+    application.and_then(|name| table.applications.get(name)).is_some_and(|it| !it.settings.cors_origins.is_empty())
+}
+
 impl Visit {
     /// The method that a preflight request announces.
     pub(super) fn announced_method(&self) -> Option<&HeaderValue> {

@@ -99,6 +99,11 @@ impl Retry {
         Ok(Some(Self { write_id, digest: digest(endpoint, request, is_anonymous), claim }))
     }
 
+    /// Whether nobody else can repeat the update, so that its repetition may be given the session that it has begun.
+    pub(super) fn is_private(&self) -> bool {
+        matches!(self.claim, Claim::Any)
+    }
+
     /// Fails if the response of an earlier request may belong to another visitor.
     pub(super) fn check_replay(&self, response: &Response) -> Result<(), Problem> {
         let is_own = match self.claim {

@@ -14,15 +14,15 @@ use crate::endpoints::routing::Match;
 use crate::endpoints::table::{Endpoint, Table};
 use crate::media::{CSV, FORM};
 use crate::services::Services;
-use crate::sessions::Session;
+use crate::sessions::{self, Session};
 use crate::{headers, json_doubles};
 use axum::http::{HeaderValue, StatusCode, header};
 use axum::response::Response;
 use futures::StreamExt;
 use phoenixmldb_proto::problem::Problem;
-use phoenixmldb_proto::v1::{ExecuteRequest, Isolation, QueryOptions, TransactionExecuteRequest, Variable};
+use phoenixmldb_proto::v1::{ExecuteRequest, Isolation, QueryOptions, TransactionExecuteRequest, Variable, WriteId};
 use phoenixmldb_xquery::web::{Invocation, Request};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 
 /// A query with everything that it needs.
 pub(super) struct Call<'a> {
@@ -33,6 +33,18 @@ pub(super) struct Call<'a> {
     variables: Vec<Variable>,
     session: Option<Session>,
     pub(super) output: Output,
+}
+
+/// A session that a request has begun.
+pub(super) struct BegunSession {
+    id: String,
+    pub(super) cookie: HeaderValue,
+}
+
+/// A committed update that only its sender can repeat.
+struct PrivateWrite {
+    id: WriteId,
+    is_replayed: bool,
 }
 
 /// The cause must not invite a retry, which would repeat the update.
@@ -102,8 +114,8 @@ impl Visit {
         if definition.has_session {
             let owner = endpoint.application.clone().unwrap_or_else(|| endpoint.source.document());
             let now_ms = jiff::Timestamp::now().as_millisecond().unsigned_abs();
-            session =
-                Some(Box::pin(Session::open(&self.context.catalog.services, &owner, &mut request, now_ms)).await?);
+            let begun = self.begun_session.as_ref().map(|begun| begun.id.as_str());
+            session = Some(Box::pin(Session::open(&self.context.catalog, &owner, begun, &mut request, now_ms)).await?);
         }
         let imports_as_caller = !definition.is_function && endpoint.call.role.is_none() && !endpoint.call.is_public;
         let invocation = Arc::new(Invocation {
@@ -204,19 +216,38 @@ impl Visit {
         let session = call.session.take();
         let invocation = call.invocation.clone();
         let is_updating = call.definition.is_updating;
-        let mut response = self.evaluate(call).await?;
-        if let Some(session) = session {
-            let change = std::mem::take(&mut *invocation.session_change.lock().unwrap_or_else(PoisonError::into_inner));
-            let saved = Box::pin(session.save(change, &invocation.request)).await;
-            let cookie = saved.map_err(|problem| if is_updating { after_commit(&problem) } else { problem })?;
-            if let Some(cookie) = cookie.and_then(|cookie| HeaderValue::try_from(cookie).ok()) {
-                response.headers_mut().append(header::SET_COOKIE, cookie);
-            }
+        let mut write = None;
+        let outcome = self.evaluate(call, &mut write).await;
+        // Outdated code is run again, and must leave no trace.
+        if let Some(session) = session.filter(|_| !outcome.as_ref().is_err_and(errors::precedes_verification)) {
+            let saved = Box::pin(self.save_session(session, &invocation, write)).await;
+            saved.map_err(|problem| if is_updating && outcome.is_ok() { after_commit(&problem) } else { problem })?;
         }
-        self.delivery.finish(response).await
+        self.delivery.finish(outcome?).await
     }
 
-    async fn evaluate(&mut self, call: Call<'_>) -> Result<Response, Problem> {
+    async fn save_session(
+        &mut self,
+        session: Session,
+        invocation: &Invocation,
+        write: Option<PrivateWrite>,
+    ) -> Result<(), Problem> {
+        let begun = match write {
+            Some(PrivateWrite { id, is_replayed: true }) => session.begun_by(&id).await?,
+            write => {
+                let write_id = write.map(|write| write.id);
+                session.save(invocation.take_session_change(), &invocation.request, write_id.as_ref()).await?
+            }
+        };
+        if let Some(id) = begun
+            && let Ok(cookie) = HeaderValue::try_from(sessions::cookie(&id, &invocation.request))
+        {
+            self.begun_session = Some(BegunSession { id, cookie });
+        }
+        Ok(())
+    }
+
+    async fn evaluate(&mut self, call: Call<'_>, write: &mut Option<PrivateWrite>) -> Result<Response, Problem> {
         let Call { endpoint, definition, invocation, services, mut variables, output, .. } = call;
         let context = &self.context.with_services(services);
         let query = definition.query();
@@ -236,6 +267,12 @@ impl Visit {
         let isolation = if definition.is_basex { Isolation::Serializable } else { Isolation::Snapshot };
         let transaction = AutoCommit::single(statement, isolation);
         let mut committed = transaction.run_with(&context.services, write_id).await?;
+        let private = retry.as_ref().filter(|retry| retry.is_private());
+        *write =
+            private.map(|retry| PrivateWrite { id: retry.write_id.clone(), is_replayed: committed.commit.replayed });
+        if committed.commit.replayed {
+            drop(invocation.take_session_change());
+        }
         let messages = futures::stream::iter(committed.take_messages()).map(Ok).boxed();
         let mut response = output.respond(context, messages).await?;
         if let Some(retry) = retry.filter(|_| committed.commit.replayed) {

@@ -1,6 +1,7 @@
-//! `fn:format-date`, `fn:format-time` and `fn:format-dateTime` (F&O 3.1 §9.8.4), in English and the Gregorian calendar.
+//! `fn:format-date`, `fn:format-time` and `fn:format-dateTime` (F&O 3.1 §9.8.4), in the Gregorian calendar.
 
 use super::integer::Picture;
+use super::names::{Name, Names};
 use super::{PictureError, in_family, zero_of};
 use crate::limits::PICTURE_WIDTH_MAX;
 use phoenixmldb_xdm::error::quoted;
@@ -21,8 +22,10 @@ pub(crate) struct Components {
 /// How a value is formatted, in addition to the picture.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Manner {
-    /// The requested language is not English. The result begins with a note about that.
+    /// The requested language is not English.
     pub(crate) foreign_language: bool,
+    /// Its names of months and days. Without them, the result is in English and begins with a note about that.
+    pub(crate) names: Option<Names>,
     /// The requested calendar is known, but neither AD nor ISO. The result begins with a note about that.
     pub(crate) foreign_calendar: bool,
     /// Whether weeks are numbered by the rules of ISO 8601.
@@ -49,10 +52,23 @@ fn error(picture: &str, reason: &str) -> PictureError {
     PictureError::new("FOFD1340", format!("picture {}: {reason}", quoted(picture)))
 }
 
+/// The variable markers of a picture, without white space.
+fn markers(picture: &str) -> impl Iterator<Item = String> {
+    let markers = picture.split("[[").flat_map(|part| part.split('[').skip(1));
+    markers.map(|rest| rest.chars().take_while(|c| *c != ']').filter(|c| !c.is_whitespace()).collect())
+}
+
+/// Whether a marker asks for words or an ordinal, which exist only in English.
+fn needs_english(marker: &str) -> bool {
+    let presentation = marker.get(1..).unwrap_or_default();
+    presentation.starts_with(['w', 'W']) || presentation.split(',').next().is_some_and(|head| head.ends_with('o'))
+}
+
 /// Formats components. Errors: `FOFD1340` for a wrong picture, `FOFD1350` for a component that the value does not have.
-pub(crate) fn format(components: &Components, picture: &str, manner: Manner) -> Result<String, PictureError> {
+pub(crate) fn format(components: &Components, picture: &str, mut manner: Manner) -> Result<String, PictureError> {
     let mut text = String::new();
-    if manner.foreign_language {
+    manner.names = manner.names.filter(|_| !markers(picture).any(|marker| needs_english(&marker)));
+    if manner.foreign_language && manner.names.is_none() {
         text.push_str("[Language: en]");
     }
     if manner.foreign_calendar {
@@ -170,7 +186,12 @@ fn component(of: &Components, text: &str, picture: &str, manner: Manner) -> Resu
     let number = |value: i64| self::number(value, &marker, picture);
     match specifier {
         'Y' => year(date()?.0, &marker, picture),
-        'M' => named(i64::from(date()?.1), MONTHS[date()?.1 as usize - 1], &marker, picture, specifier),
+        'M' => {
+            let month = date()?.1;
+            let index = month as usize - 1;
+            let in_language = |names: Names| names.month(index, picture.contains("[D"));
+            named(month.into(), manner.names.map_or(plain(MONTHS[index]), in_language), &marker, picture, specifier)
+        }
         'D' => number(i64::from(date()?.2)),
         'd' => {
             let (year, month, day) = date()?;
@@ -179,7 +200,8 @@ fn component(of: &Components, text: &str, picture: &str, manner: Manner) -> Resu
         'F' => {
             let (year, month, day) = date()?;
             let weekday = weekday(year, month, day);
-            named(weekday + 1, DAYS[weekday as usize], &marker, picture, specifier)
+            let name = manner.names.map_or(plain(DAYS[weekday as usize]), |names| names.day(weekday as usize));
+            named(weekday + 1, name, &marker, picture, specifier)
         }
         'W' => {
             let (year, month, day) = date()?;
@@ -193,7 +215,7 @@ fn component(of: &Components, text: &str, picture: &str, manner: Manner) -> Resu
         'h' => number(i64::from((time()?.0 + 11) % 12 + 1)),
         'P' => {
             let half = if time()?.0 < 12 { "am" } else { "pm" };
-            named(0, half, &marker, picture, specifier)
+            named(0, plain(half), &marker, picture, specifier)
         }
         'm' => number(i64::from(time()?.1)),
         's' => number(i64::from(time()?.2)),
@@ -201,11 +223,11 @@ fn component(of: &Components, text: &str, picture: &str, manner: Manner) -> Resu
         'Z' | 'z' => Ok(zone(of, &marker, specifier)),
         'C' => {
             date().or_else(|_| time().map(|_| (0, 0, 0)))?;
-            named(0, if manner.iso { "ISO" } else { "AD" }, &marker, picture, specifier)
+            named(0, plain(if manner.iso { "ISO" } else { "AD" }), &marker, picture, specifier)
         }
         _ => {
             let (year, _, _) = date()?;
-            named(0, if year > 0 { "AD" } else { "BC" }, &marker, picture, specifier)
+            named(0, plain(if year > 0 { "AD" } else { "BC" }), &marker, picture, specifier)
         }
     }
 }
@@ -247,7 +269,15 @@ fn year(year: i64, marker: &Marker<'_>, picture: &str) -> Result<String, Picture
     digits(if rest.is_empty() { "0" } else { rest }, marker, picture)
 }
 
-fn named(value: i64, name: &str, marker: &Marker<'_>, picture: &str, specifier: char) -> Result<String, PictureError> {
+const fn plain(full: &'static str) -> Name {
+    Name { full, short: None }
+}
+
+fn named(value: i64, name: Name, marker: &Marker<'_>, picture: &str, specifier: char) -> Result<String, PictureError> {
+    let fits = |text: &&str| marker.width_max.is_none_or(|max| text.chars().count() <= max);
+    let is_wide_enough = |text: &&str| marker.width_min.is_none_or(|min| text.chars().count() >= min);
+    let name =
+        name.short.filter(|short| !fits(&name.full) && fits(short) && is_wide_enough(short)).unwrap_or(name.full);
     let mut text = match marker.presentation {
         "N" => name.to_uppercase(),
         "n" => name.to_lowercase(),

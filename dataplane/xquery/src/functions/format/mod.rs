@@ -5,6 +5,7 @@
 
 pub(crate) mod date;
 pub(crate) mod integer;
+pub(crate) mod names;
 pub(crate) mod number;
 mod numerals;
 mod words;

@@ -58,6 +58,8 @@ fn parse(text: &str, uri: Option<&Str>, findings: &mut Option<Vec<Error>>) -> Re
     cursor.findings = findings.take();
     let module = for_tree(|| cursor.module());
     *findings = cursor.findings;
+    // The parser may have taken a shortage for a syntax error.
+    phoenixmldb_xdm::budget::check_request_memory()?;
     module.map_err(|error| placed(error, &text, uri))
 }
 

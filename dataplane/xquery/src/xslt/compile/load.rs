@@ -10,12 +10,13 @@ use crate::functions::parsing::{attribute, elements};
 use crate::limits::{STYLESHEET_BYTES_PER_ELEMENT, STYLESHEET_DEPTH_MAX, STYLESHEET_MODULES_MAX};
 use crate::syntax::ast::{Expr, Span};
 use crate::syntax::parse_xpath;
+use crate::xslt::catalogs::Unreadable;
 use crate::xslt::invocation::{CompileOptions, Source};
 use crate::xslt::lexical::{self, XSLT_NAMESPACE, is_blank};
 use crate::xslt::run::{checked, evaluate_alone};
 use phoenixmldb_xdm::atomic::compare::{Comparison, deep_equal};
 use phoenixmldb_xdm::axes::{Axis, walk};
-use phoenixmldb_xdm::catalog::{self, Catalogs, Identifier};
+use phoenixmldb_xdm::catalog::Catalogs;
 use phoenixmldb_xdm::error::{Location, Result, fail};
 use phoenixmldb_xdm::lines::{Position, positions};
 use phoenixmldb_xdm::serialize::{self, Parameters};
@@ -113,29 +114,14 @@ impl<'a> Loader<'a> {
         Ok(())
     }
 
-    /// The stored copy of a module whose address has another scheme than the modules that lead to it. `refusal` says why it
-    /// cannot be read there.
+    /// The stored copy of a module that cannot be read at its address. `refusal` says why.
     fn copy_of(&mut self, uri: &str, refusal: &str) -> Result<Option<Str>> {
-        let scheme = |uri: &str| uri.split_once(':').map(|(scheme, _)| scheme.to_owned());
-        let bases = self.open.iter().rev().filter_map(|open| open.root.tree.base_uri().map(Str::as_str));
-        let referrers = Vec::from_iter(bases.filter(|base| base.contains("://")));
-        if referrers.first().is_none_or(|base| scheme(base) == scheme(uri)) {
-            return Ok(None);
-        }
-        let mut failure = None;
-        let found = self.catalogs.resolve(Identifier { uri, public: None }, &referrers, &mut |file| {
-            let content = self.dynamic.resolver.binary(file);
-            self.read_uris.extend((content.is_ok() || file.ends_with(catalog::FILE_NAME)).then(|| file.into()));
-            failure = failure
-                .take()
-                .or_else(|| content.as_ref().err().filter(|error| !error.is(ErrorCode("FODC0002"))).cloned());
-            content.ok()
-        });
-        match failure.map_or(Ok(found), Err)? {
-            Ok(Some(copy)) => Ok(Some(lexical::absolute(&copy, Some(referrers[0])))),
-            Ok(None) => Err(fail("FODC0002", format!("{refusal}, or {}", catalog::advice(uri)))),
-            Err(error) => Err(fail("FODC0002", error.to_string())),
-        }
+        let referrers = self.open.iter().rev().filter_map(|open| open.root.tree.base_uri().map(Str::as_str)).collect();
+        // The copy is no longer the right one once a document is stored at the address itself.
+        let is_storable = |base: &&str| base.split(':').next() == uri.split(':').next();
+        let unreadable = Unreadable { uri, refusal, referrers };
+        self.read_uris.extend(unreadable.referrers.iter().any(is_storable).then(|| uri.into()));
+        unreadable.copy(&mut self.catalogs, &*self.dynamic.resolver, &mut self.read_uris)
     }
 
     fn document(&mut self, uri: &str) -> Result<Node> {

@@ -8,6 +8,7 @@ use crate::eval::{Env, Evaluator, sorted_nodes};
 use crate::functions::nodes::base_of;
 use crate::functions::parsing::tree_bytes;
 use crate::functions::uri::is_reference;
+use crate::xslt::catalogs::Unreadable;
 use crate::xslt::lexical::{self, is_blank};
 use crate::xslt::plan::{SourceDocument, SpaceRule};
 use phoenixmldb_xdm::error::{Error, Result, fail, quoted};
@@ -66,14 +67,30 @@ impl Evaluator {
         if self.program.stylesheet.is_some() { self.xslt_state().of_tree(tree).number } else { tree.serial() }
     }
 
-    /// The document at an absolute URI. Stylesheets are written for files, so they can also read XML that is stored as a
-    /// binary document, as HTML templates are.
-    pub(crate) fn read_document(&mut self, uri: &str) -> Result<Node> {
+    /// The document at an absolute URI, which the module at `base` refers to. Stylesheets are written for files, so they can
+    /// also read XML that is stored as a binary document, as HTML templates are, and catalogs apply to them.
+    pub(crate) fn read_document(&mut self, uri: &str, base: Option<&str>) -> Result<Node> {
+        let Some(declared) = self.program.stylesheet.clone() else { return self.dynamic.resolver.document(uri) };
+        let error = match self.read_file(uri) {
+            Err(error) if error.is(ErrorCode("FODC0002")) && !declared.defers_errors => error,
+            document => return document,
+        };
+        let principal = declared.locations.first().and_then(|location| location.module.as_deref());
+        let unreadable =
+            Unreadable { uri, refusal: &error.message, referrers: base.into_iter().chain(principal).collect() };
+        let catalogs = &mut self.xslt.get_or_insert_default().catalogs;
+        match unreadable.copy(catalogs, &*self.dynamic.resolver, &mut Vec::new())? {
+            Some(copy) => self.read_file(&copy),
+            None => Err(error),
+        }
+    }
+
+    fn read_file(&mut self, uri: &str) -> Result<Node> {
         if let Some(known) = self.xslt.as_ref().and_then(|state| state.parsed_binaries.get(&Str::from(uri))) {
             return Ok(known.clone());
         }
         match self.dynamic.resolver.document(uri) {
-            Err(error) if self.program.stylesheet.is_some() && error.is(ErrorCode("FODC0002")) => {
+            Err(error) if error.is(ErrorCode("FODC0002")) => {
                 let Ok(bytes) = self.dynamic.resolver.binary(uri) else { return Err(error) };
                 Transformer::with(self, |transformer| transformer.parse_binary(uri, &bytes))
             }
@@ -187,7 +204,7 @@ impl Transformer<'_> {
         let uri = lexical::absolute(reference, base.as_deref());
         let document = match self.declared.modules.get(&uri) {
             Some(module) => module.clone(),
-            None if is_reference(&uri) => self.evaluator.read_document(&uri)?,
+            None if is_reference(&uri) => self.evaluator.read_document(&uri, base.as_deref())?,
             None => return Err(fail("FODC0005", format!("{} is not a valid URI", quoted(href)))),
         };
         let mut node = self.strip(document)?.expect("a root is never stripped");

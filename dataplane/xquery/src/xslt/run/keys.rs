@@ -1,6 +1,7 @@
 //! The `key` function. The index of a tree is built when it is first needed.
 
 use super::grouping::{KeyTable, keys_in};
+use super::shared::KeyIndex;
 use super::{Transformer, alone};
 use crate::eval::Env;
 use crate::xslt::plan::Key;
@@ -25,7 +26,12 @@ impl Transformer<'_> {
         let key = &self.declared.keys[index];
         let tree = &top.tree;
         if self.state().of_tree(tree).keys.try_insert(index, None).is_ok() {
-            let built = self.isolated(|this| this.build_index(key, top));
+            let shared = self.state().shared.clone();
+            let mut build = || self.isolated(|this| this.build_index(key, top));
+            let built = match shared.as_ref().and_then(|shared| shared.index(tree, index)) {
+                Some(slot) => slot.get_or_compute(build),
+                None => build(),
+            };
             let keys = &mut self.state().of_tree(tree).keys;
             keys.remove(&index);
             keys.insert(index, Some(built?));
@@ -55,7 +61,7 @@ impl Transformer<'_> {
         Ok(Sequence::nodes(tree, &all))
     }
 
-    fn build_index(&mut self, key: &Key, node: &Node) -> Result<KeyTable<Arc<[u32]>>> {
+    fn build_index(&mut self, key: &Key, node: &Node) -> Result<KeyIndex> {
         let held = self.budget().held_bytes();
         let mut table: KeyTable<Vec<u32>> = KeyTable::new(self.evaluator.comparison(&key.collation));
         let mut env = Env::new(key.definitions.iter().map(|definition| definition.slots).max().unwrap_or(0), None);
@@ -85,6 +91,6 @@ impl Transformer<'_> {
         let bytes = self.budget().held_bytes().saturating_sub(held);
         self.budget().shrink_to(held);
         self.retain(Some(&node.tree), bytes)?;
-        Ok(table.map(Arc::from))
+        Ok(Arc::new(table.map(Arc::from)))
     }
 }

@@ -19,6 +19,7 @@ mod operations;
 mod output;
 mod patterns;
 mod results;
+mod shared;
 mod sorting;
 mod state;
 mod templates;
@@ -28,6 +29,7 @@ pub(super) use accumulators::Phase;
 pub(super) use constructors::{copy_of, snapshot};
 pub(super) use evaluate::evaluate_alone;
 pub(super) use results::transform;
+pub(super) use shared::Shared;
 pub(crate) use state::State;
 
 use super::lexical::recoded;

@@ -194,7 +194,14 @@ impl Transformer<'_> {
         let value = match self.evaluator.dynamic.variables.get(&global.name).filter(|_| global.is_param) {
             Some(given) => checked(given.clone(), global.value.check.as_ref(), self.budget())
                 .map_err(|error| recoded(error, "XTTE0590")),
-            None => self.isolated(|this| this.value(&global.value, env)),
+            None => {
+                let shared = self.state().shared.clone();
+                let mut compute = || self.isolated(|this| this.value(&global.value, env));
+                match shared.as_ref().and_then(|shared| shared.global(index)) {
+                    Some(slot) => slot.get_or_compute(compute),
+                    None => compute(),
+                }
+            }
         };
         let value = value.inspect_err(|_| self.state().has_failed = !self.declared.defers_errors)?;
         let bytes = self.budget().held_bytes().saturating_sub(held);

@@ -3,13 +3,14 @@
 use super::accumulators::{Accumulated, Origin};
 use super::documents::Stripped;
 use super::evaluate::Prepared;
-use super::grouping::KeyTable;
 use super::merging::MergeGroup;
 use super::operations::ArgumentKey;
 use super::results::Results;
+use super::shared::{KeyIndex, Shared};
 use crate::xslt::message_log::MessageLog;
 use crate::xslt::plan::ParamId;
 use hashbrown::HashMap;
+use phoenixmldb_xdm::catalog::Catalogs;
 use phoenixmldb_xdm::error::Result;
 use phoenixmldb_xdm::{Node, QueryBudget, Sequence, Str, Tree};
 use std::sync::{Arc, Weak};
@@ -96,7 +97,7 @@ pub(super) struct TreeState {
     pub(super) number: u64,
     pub(super) retained: Retained,
     /// The rows for each value of a key; `None` while the index is being built.
-    pub(super) keys: HashMap<usize, Option<KeyTable<Arc<[u32]>>>>,
+    pub(super) keys: HashMap<usize, Option<KeyIndex>>,
     /// The numbers of counted nodes, by cache id and row.
     pub(super) numbers: HashMap<(usize, u32), usize>,
     /// The last selection of each part of a pattern, by cache id and level.
@@ -121,6 +122,9 @@ pub(crate) struct State {
     pub(super) documents: HashMap<(Str, Option<Str>), Node>,
     /// The binary documents that were read as XML, by URI.
     pub(super) parsed_binaries: HashMap<Str, Node>,
+    pub(super) catalogs: Catalogs,
+    /// What this transformation shares with all others of its stylesheet.
+    pub(in crate::xslt) shared: Option<Arc<Shared>>,
     pub(super) function_results: HashMap<(usize, Vec<ArgumentKey>), Sequence>,
     pub(super) prepared: HashMap<(u32, Str), Arc<Prepared>>,
     pub(super) retained: Retained,

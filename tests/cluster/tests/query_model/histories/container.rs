@@ -25,7 +25,7 @@ pub(super) struct Container {
     pub(super) history: Vec<(u64, Arc<Snapshot>)>,
     /// Earlier queries, whose repetition finds the caches that they filled.
     pub(super) queries: Vec<String>,
-    client: Client,
+    pub(super) client: Client,
 }
 
 impl Container {
@@ -113,7 +113,7 @@ impl Container {
         }
     }
 
-    async fn put(&mut self, name: &str, transaction: Option<&Transaction>) {
+    pub(super) async fn put(&mut self, name: &str, transaction: Option<&Transaction>) {
         let container = self.definition.name;
         let NewDocument { content, metadata, .. } = self.put_in_model(name);
         let options = PutOptions { metadata, ..PutOptions::default() };
@@ -123,7 +123,7 @@ impl Container {
         }
     }
 
-    async fn delete(&mut self, name: &str, transaction: Option<&Transaction>) {
+    pub(super) async fn delete(&mut self, name: &str, transaction: Option<&Transaction>) {
         self.documents.remove(name);
         let deleted = match transaction {
             Some(transaction) => transaction.delete(self.definition.name, name, false).await.map(drop),
@@ -168,7 +168,7 @@ impl Container {
     }
 
     /// Returns the request that does the same in the cluster.
-    fn put_in_model(&mut self, name: &str) -> NewDocument {
+    pub(super) fn put_in_model(&mut self, name: &str) -> NewDocument {
         let metadata = self.grammar.random.random_bool(0.5).then(|| self.metadata());
         let inherited = self.documents.remove(name).map(|old| old.metadata);
         let document = Document {

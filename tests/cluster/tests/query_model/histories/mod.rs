@@ -4,6 +4,7 @@
 //! |---|---|
 //! | a shape of document, index or query | `grammar.txt` |
 //! | a kind of write | `container.rs` |
+//! | an operation on history or on a whole container | `lifecycle.rs` |
 //! | a kind of container or step | this file |
 //! | an access path | `access_paths.rs`, and pass its thresholds through the executor's `scaled` |
 
@@ -11,11 +12,13 @@ mod access_paths;
 mod checks;
 mod container;
 mod grammar;
+mod lifecycle;
 mod model;
 mod scaled;
 
 use checks::Checks;
 use container::{Container, Definition};
+use lifecycle::Lifecycle;
 use model::Format;
 use phoenixmldb_client::{Client, TransactionOptions};
 use phoenixmldb_cluster_tests::{drill_size, is_long_run, random, turn};
@@ -54,11 +57,12 @@ enum Step {
     Commit,
     Rollback,
     IndexChange,
+    Lifecycle(Lifecycle),
 }
 
 /// What each container goes through, in random order: in every round of a long run, and otherwise in every two rounds.
 const STEPS: [Step; 8] = {
-    use Step::*;
+    use Step::{Batch, BulkUpdate, Commit, IndexChange, Rollback, Update, Writes};
     [Batch, Writes, Update, BulkUpdate, Commit, Commit, Rollback, IndexChange]
 };
 
@@ -70,6 +74,7 @@ async fn take(step: Step, client: &Client, container: &mut Container, checks: &m
         Step::Update => container.update(None).await,
         Step::BulkUpdate => container.bulk_update().await,
         Step::IndexChange => container.change_index().await,
+        Step::Lifecycle(step) => container.undergo(step).await,
         Step::Commit | Step::Rollback => {
             let before = container.documents.clone();
             let transaction = client.begin(TransactionOptions::default()).await.unwrap();
@@ -117,12 +122,21 @@ async fn run(seed: u64, checks: &mut Checks) {
             let is_due = |position: &usize| is_long_run() || (round + target + position).is_multiple_of(2);
             steps.extend((0..STEPS.len()).filter(is_due).map(|position| (target, STEPS[position])));
         }
+        // Each takes place twice in a short run, and in every round of a long one.
+        for (position, step) in Lifecycle::ALL.into_iter().enumerate() {
+            if is_long_run() || (round + position).is_multiple_of(2) {
+                steps.push((random.random_range(0..containers.len()), Step::Lifecycle(step)));
+            }
+        }
         steps.shuffle(&mut random);
         let split_position = random.random_range(0..steps.len());
         for (position, (target, step)) in steps.into_iter().enumerate() {
             if position == split_position {
                 println!("split");
                 servers.split().await;
+            }
+            if matches!(step, Step::Lifecycle(Lifecycle::Purge)) {
+                servers.finish_split().await;
             }
             take(step, servers.client(), &mut containers[target], checks).await;
         }

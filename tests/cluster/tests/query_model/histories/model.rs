@@ -59,6 +59,12 @@ impl Snapshot {
         Arc::new(Self(documents.iter().map(|(name, document)| (name.clone(), document.parse(name, format))).collect()))
     }
 
+    pub(super) fn without(&self, name: &str) -> Arc<Self> {
+        let mut documents = self.0.clone();
+        documents.remove(name);
+        Arc::new(Self(documents))
+    }
+
     /// The string values of a query's items, or the code of its error.
     pub(super) fn answer(self: &Arc<Self>, text: &str) -> Answer {
         let options = Options { optimize: false, ..Options::default() };

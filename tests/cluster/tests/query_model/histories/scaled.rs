@@ -51,7 +51,7 @@ impl ScaledServers {
     pub(super) async fn finish_split(&self) {
         let is_done = |cluster: &ClusterSnapshot| {
             cluster.shards.len() == self.shards as usize
-                && cluster.operations.is_empty()
+                && cluster.operations.iter().all(|operation| operation.id == "erase")
                 && phoenixmldb_status::healthy(cluster)
         };
         wait_for(self.client(), "the end of the split", is_done).await.unwrap();

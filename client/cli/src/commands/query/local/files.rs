@@ -263,8 +263,8 @@ impl Resolver for Files {
         }
     }
 
-    fn validate(&self, node: &Node, schema: &Item, context: &DynamicContext) -> Result<Sequence> {
-        self.schemas.validate(&self.validators, node, schema, context)
+    fn validate(&self, node: &Node, schema: &Item, ignored: &[Str], context: &DynamicContext) -> Result<Sequence> {
+        self.schemas.validate(&self.validators, node, schema, ignored, context)
     }
 
     fn trace(&self, line: &dyn Fn() -> String) {

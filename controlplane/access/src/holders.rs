@@ -1,0 +1,27 @@
+//! Who may undelete a container. Grants refer to names, so whoever is granted a name later must not reach the data of its
+//! earlier holders.
+
+use crate::caller::Caller;
+use crate::permission::Permission::{Container, Delete, Get, Put, Query};
+use crate::permission::Permissions;
+use phoenixmldb_types::{Access, DeletedContainer};
+use std::collections::BTreeSet;
+
+const NEEDED: Permissions = Permissions::of(&[Get, Put, Delete, Query, Container]);
+
+/// The value of [`DeletedContainer::holders`] for a container that is deleted now.
+#[must_use]
+pub fn of_name(access: &Access, container: &str) -> BTreeSet<String> {
+    let callers = access.users.keys().cloned().map(Some).chain([None]).map(|user| Caller::of(access, user));
+    let holds = |caller: &Caller| caller.rights.on(container).contains(NEEDED) && !caller.rights.has(NEEDED);
+    callers.filter(holds).map(|caller| caller.user.unwrap_or_default()).collect()
+}
+
+/// Whether the caller held the container when it was deleted, or holds all containers.
+#[must_use]
+pub fn may_undelete(access: &Access, caller: &Caller, deleted: &DeletedContainer) -> bool {
+    let name = caller.user.as_deref().unwrap_or_default();
+    // The name of a user can be reused too.
+    let is_same_user = access.users.get(name).is_none_or(|user| user.since_ms <= deleted.deleted_ms);
+    caller.rights.has(NEEDED) || deleted.holders.contains(name) && is_same_user
+}
