@@ -43,6 +43,8 @@ struct Custodian {
     session: u128,
     /// Counts the writes and calls, and is the value of the next put.
     sequence: u64,
+    /// The last round goes on after the run has ended, so that no container stays deleted.
+    stopped_at: Option<Instant>,
 }
 
 impl Custodian {
@@ -60,12 +62,12 @@ impl Custodian {
         self.session | u128::from(self.sequence)
     }
 
-    /// Repeats a step on random nodes until it succeeds. `None`: the run has ended before.
+    /// Repeats a step on random nodes until it succeeds. `None`: it still fails long after the run has ended.
     async fn until_done<T, Fut>(&mut self, what: &str, step: impl Fn(Api) -> Fut) -> Option<T>
     where
         Fut: Future<Output = api::Result<T>>,
     {
-        while !self.clients.stopped() {
+        while !self.clients.stopped() || self.stopped_at.get_or_insert_with(Instant::now).elapsed() < PATIENCE {
             if let Some(api) = self.clients.random_node(&mut self.dice) {
                 match step(api).await {
                     Ok(answer) => return Some(answer),
@@ -181,16 +183,12 @@ impl Custodian {
         self.until_done("purge", |api| async move { api.purge_container(SCRAP).await }).await
     }
 
-    /// Returns when the run ends.
     async fn work(&mut self) -> Option<()> {
         for container in [PURGED, SWAPPED[0], SWAPPED[1]] {
             self.create(container).await?;
         }
-        for container in SWAPPED {
-            let history = ContainerSettings { history_ms: Some(HISTORY_MS), expire_after_ms: None };
-            self.until_done("history", |api| async move { api.update_container(container, history).await }).await?;
-        }
-        loop {
+        self.keep_history(HISTORY_MS).await?;
+        while !self.clients.stopped() {
             match self.dice.between(0, 6) {
                 0 | 1 => self.swap_and_revert().await?,
                 2 => self.delete_and_undelete().await?,
@@ -199,6 +197,16 @@ impl Custodian {
             }
             sleep(Duration::from_millis(self.dice.between(200, 2_000))).await;
         }
+        // The final checks expect old versions to be collected.
+        self.keep_history(0).await
+    }
+
+    async fn keep_history(&mut self, history_ms: u64) -> Option<()> {
+        let history = ContainerSettings { history_ms: Some(history_ms), expire_after_ms: None };
+        for container in SWAPPED {
+            self.until_done("history", |api| async move { api.update_container(container, history).await }).await?;
+        }
+        Some(())
     }
 }
 
@@ -206,7 +214,7 @@ impl Clients {
     pub(crate) async fn custodian(self: Arc<Self>) {
         let dice = Dice::new(self.world.seed() ^ (11 << 57));
         let session = u128::from(self.world.seed()) << 64 | 0xC057 << 40;
-        Custodian { clients: self, dice, session, sequence: 0 }.work().await;
+        Custodian { clients: self, dice, session, sequence: 0, stopped_at: None }.work().await;
     }
 
     /// Waits until the leaders of all shards have settled their purges. Error: the shards that have not.
