@@ -367,7 +367,8 @@ impl Dtd {
             // Some files that are named like sets of characters declare more.
             let is_standard =
                 public.is_some_and(|id| ["ISO ", "+//ISO", "-//W3C//"].iter().any(|owner| id.starts_with(owner)));
-            let may_declare_more = self.is_recording() || public.is_some() && !is_standard;
+            let may_declare_more =
+                self.is_recording() || public.is_some() && (!is_standard || system.ends_with(".mod"));
             let is_wanted = || may_declare_more && loader.is_some_and(|files| (files.load)(&uri).is_ok());
             let is_known = character_entities::is_character_set(public, system) && !is_wanted();
             (if is_known { Parameter::Characters } else { Parameter::External(uri) }, general)

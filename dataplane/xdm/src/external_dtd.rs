@@ -233,6 +233,8 @@ mod tests {
     fn a_file_that_is_only_named_like_a_set_of_characters_is_read() {
         let document = "<!DOCTYPE a [<!ENTITY % n PUBLIC '-//X//ENTITIES MathML Domain//EN' 'n'> %n;]><a>&e;</a>";
         assert_eq!(read(document, &[("n", "<!ENTITY e 'x'>")]).unwrap(), "<a>x</a>");
+        let module = document.replace("-//X//", "-//W3C//").replace("'n'", "'n.mod'");
+        assert_eq!(read(&module, &[("n.mod", "<!ENTITY e 'x'>")]).unwrap(), "<a>x</a>");
         assert_eq!(read(&document.replace("&e;", "&alpha;"), &[]).unwrap(), "<a>α</a>");
     }
 

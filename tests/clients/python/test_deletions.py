@@ -116,7 +116,7 @@ def test_an_invalid_request_changes_nothing(db: Client, orders: Container) -> No
     assert retained(db, orders.name) == [deleted]
 
 
-def test_a_denied_purge_reports_the_deletion(secured_cluster: Cluster, container_name: str) -> None:
+def test_a_denied_purge_deletes_nothing(secured_cluster: Cluster, container_name: str) -> None:
     cluster = secured_cluster
     cluster.cli("container", "create", container_name)
     cluster.cli("role", "set", "deleter", *(f"{action}:{container_name}" for action in ["get", "put", "delete"]))
@@ -124,9 +124,9 @@ def test_a_denied_purge_reports_the_deletion(secured_cluster: Cluster, container
     with Client(cluster.endpoints, user="deleter", password=cluster.password, tls_ca=cluster.ca) as db:
         orders = db.container(container_name)
         orders.put("a", "<a/>")
-        with pytest.raises(phoenixmldb.PermissionDenied, match="the deletion is done"):
+        with pytest.raises(phoenixmldb.PermissionDenied, match="needs container"):
             orders.delete("a", purge=True)
-        assert has_content(orders, "a")
+        assert orders.exists("a")
 
 
 def test_only_a_delete_by_expiry_is_marked(db: Client, orders: Container) -> None:

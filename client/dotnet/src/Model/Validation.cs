@@ -58,7 +58,8 @@ public record ContainerRules
         json["jsonSchema"] = Json.String(JsonSchema);
         json["schematron"] = Json.String(Schematron);
         json["schematronPhase"] = Json.String(SchematronPhase);
-        json["ignoredChecks"] = IgnoredChecks is null ? null : new JsonArray(IgnoredChecks.Select(Json.String).ToArray());
+        json["ignoredChecks"] =
+            IgnoredChecks is null ? null : new JsonArray(IgnoredChecks.Select(Json.String).ToArray());
         json["validationMode"] = ValidationMode is { } mode ? JsonNamingPolicy.CamelCase.ConvertName($"{mode}") : null;
         json["namespaces"] = DefaultNamespaces is null ? null : Json.Object(DefaultNamespaces!);
         return json;
