@@ -1,6 +1,7 @@
 //! Which files are binary documents, and which media types they get.
 
 use crate::content::ends_in;
+use crate::listing::DTD_PARTS;
 use crate::place::{Counter, Place};
 use phoenixmldb_types::MediaType;
 use phoenixmldb_types::limits::MEDIA_TYPE_BYTES_MAX;
@@ -19,10 +20,19 @@ pub fn by_extension(name: &str) -> Option<&'static str> {
     if ends_in(name, &XQUERY) { Some("application/xquery") } else { mime_guess::from_path(Path::new(name)).first_raw() }
 }
 
-/// Whether a name is that of a schema that is neither XML nor JSON.
+/// Whether a file is a schema that is neither XML nor JSON. A document with the name of one is not, even if it is malformed.
 #[must_use]
-pub fn is_plain_schema(name: &str) -> bool {
-    ends_in(name, &["dtd", "ent", "mod", "rnc"])
+pub fn is_plain_schema(name: &str, text: &[u8]) -> bool {
+    (ends_in(name, &DTD_PARTS) || ends_in(name, &["rnc"])) && !begins_as_document(&String::from_utf8_lossy(text))
+}
+
+/// Whether the first thing after comments and processing instructions is an element, a DOCTYPE or a JSON object.
+fn begins_as_document(text: &str) -> bool {
+    let mut rest = text.trim_start_matches('\u{feff}').trim_start();
+    while let Some((_, end)) = [("<!--", "-->"), ("<?", "?>")].into_iter().find(|(start, _)| rest.starts_with(start)) {
+        rest = rest.split_once(end).map_or("", |(_, after)| after.trim_start());
+    }
+    rest.starts_with("<!DOCTYPE") || rest.starts_with(['<', '{']) && !rest.starts_with("<!")
 }
 
 /// Whether a file must keep its bytes even if it is well-formed.
@@ -44,6 +54,21 @@ mod tests {
     use super::*;
     use crate::listing::{Listing, Looking};
     use crate::naming::Naming;
+
+    #[test]
+    fn a_malformed_document_with_the_name_of_a_schema_is_no_schema() {
+        for (name, text, is_schema) in [
+            ("a.dtd", "<?xml encoding='UTF-8'?> <!-- <!DOCTYPE a> --> <!ELEMENT a EMPTY>", true),
+            ("a.ENT", "%lists;", true),
+            ("a.rnc", "element a { empty }", true),
+            ("a.mod", "\u{feff}<?xml version='1.0'?><!-- a module --><module>", false),
+            ("a.dtd", "<!DOCTYPE a [<!ELEMENT a EMPTY>]><a>", false),
+            ("a.ent", "{\"a\":", false),
+            ("a.xml", "<!ELEMENT a EMPTY>", false),
+        ] {
+            assert_eq!(is_plain_schema(name, text.as_bytes()), is_schema, "{name}: {text}");
+        }
+    }
 
     #[test]
     fn all_takes_other_files_but_no_broken_xml() {

@@ -32,7 +32,7 @@ const DOCUMENTS: [&str; 31] = [
 ];
 
 /// Extensions of DTDs and external entities, which can begin with `<?xml` without being documents.
-const DTD_PARTS: [&str; 3] = ["dtd", "ent", "mod"];
+pub(crate) const DTD_PARTS: [&str; 3] = ["dtd", "ent", "mod"];
 
 /// Endings of files in which every line is a document.
 const VALUES: [&str; 2] = ["ndjson", "jsonl"];

@@ -112,7 +112,8 @@ impl Eraser {
                 continue;
             }
             let erased = self.replicas.erasures.erased(shard);
-            let erasure = Erasure::load(&*self.engine.snapshot(), shard).unwrap_or_default();
+            // The replica reports an unreadable record as a pending erasure.
+            let Ok(erasure) = Erasure::load(&*self.engine.snapshot(), shard) else { continue };
             self.unfinished.extend((erasure.requested > erased).then_some(shard));
             if erasure.settled > erased {
                 let pending = Pending {

@@ -8,6 +8,7 @@
 //! | [`indexing`] | the index entries of documents; which conditions and orders an index answers |
 //! | [`trees`], [`uris`], [`projecting`] | stored documents as the query engine sees them, whole or in parts |
 //! | [`threads`], [`blocking`] | threads for CPU work; CPU work within a task, and panics |
+//! | [`memory_pool`] | memory that requests reserve before they use it |
 //! | [`error`], [`limits`], [`item_size`], [`time`] | why requests fail; bounds with their reasons; dates |
 
 // Only crates of this workspace use this one. Comments are written where a name does not say enough.

@@ -71,6 +71,12 @@ impl Erasure {
         Ok(Self { requested, settled, containers: containers.into_iter().collect(), forgotten })
     }
 
+    /// The request that a replica reports. If it cannot read its record, no erasure must be confirmed for it.
+    #[must_use]
+    pub fn last_request(view: &dyn Snapshot, shard: ShardId) -> Timestamp {
+        Self::load(view, shard).map_or(Timestamp::MAX, |erasure| erasure.requested)
+    }
+
     fn store(&self, overlay: &mut Overlay<'_>, shard: ShardId) {
         let writer = Writer::new().u8(FORMAT).u64(self.requested.0).u64(self.settled.0).u64(self.forgotten.0);
         let writer = writer.varint(self.containers.len() as u64);
@@ -137,6 +143,17 @@ impl ErasureCommand {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use phoenixmldb_store::{Batch, Kv, MemoryKv};
+
+    #[test]
+    fn an_unreadable_record_is_a_request_that_no_replica_has_met() {
+        let kv = MemoryKv::default();
+        assert_eq!(Erasure::last_request(&*kv.snapshot(), ShardId(1)), Timestamp::ZERO);
+        let mut batch = Batch::default();
+        batch.put(Cf::Meta, keyspace::meta(ShardId(1), MetaTag::Erasure), vec![FORMAT, 1]);
+        kv.write(batch).unwrap();
+        assert_eq!(Erasure::last_request(&*kv.snapshot(), ShardId(1)), Timestamp::MAX);
+    }
 
     #[test]
     fn a_replica_that_has_missed_many_requests_erases_everything() {

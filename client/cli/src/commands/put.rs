@@ -91,9 +91,9 @@ impl Put {
 
     /// Whether the text is a DTD or a compact grammar. A document with such a name remains a document.
     fn is_plain_schema(&self, text: &[u8]) -> bool {
-        let has_name = phoenixmldb_import::is_plain_schema(&self.name);
         let is_no_document = |error: ParseError| !error.needs_other_files;
-        has_name && parse_document(text, &ParseOptions::default()).is_err_and(is_no_document)
+        phoenixmldb_import::is_plain_schema(&self.name, text)
+            && parse_document(text, &ParseOptions::default()).is_err_and(is_no_document)
     }
 
     /// The file with the text, or `-`.

@@ -7,7 +7,6 @@ use phoenixmldb_protocol::threads::Runtime;
 use phoenixmldb_protocol::transport::ReadConsistency;
 use phoenixmldb_protocol::trees::unreadable;
 use phoenixmldb_protocol::uris::{document_uri, path_of};
-use phoenixmldb_schema::SchemaError;
 use phoenixmldb_schema::limits::LISTS_BYTES_MAX;
 use phoenixmldb_types::{Code, ContainerName, DocumentName, Timestamp};
 use std::collections::BTreeMap;
@@ -65,7 +64,7 @@ impl Sources {
         self.runtime.block_on(self.read(uri)).map_err(|error| {
             let reason = error.to_string();
             // Catalogs are looked for by name, and a large document of that name is something else.
-            let is_unrelated = matches!(error, CoordinatorError::InvalidSchema { .. })
+            let is_unrelated = matches!(error, CoordinatorError::TooLarge { .. })
                 && uri.rsplit('/').next() == Some(phoenixmldb_xdm::catalog::FILE_NAME);
             if !is_unrelated
                 && !matches!(error.code(), Code::ContainerNotFound | Code::DocumentNotFound | Code::InvalidArgument)
@@ -92,13 +91,7 @@ impl Sources {
         };
         let bytes = usize::try_from(info.stored.bytes).unwrap_or(usize::MAX);
         if bytes > LISTS_BYTES_MAX {
-            let max_mib = LISTS_BYTES_MAX >> 20;
-            return Err(CoordinatorError::InvalidSchema {
-                module: uri.to_owned(),
-                line: None,
-                code: SchemaError::LIMIT.to_owned(),
-                message: format!("the document has {bytes} bytes, but a schema can read at most {max_mib} MiB"),
-            });
+            return Err(CoordinatorError::TooLarge { what: "a schema document", bytes, max: LISTS_BYTES_MAX });
         }
         let content = self.coordinator.whole(&info, content, self.deadline).await?;
         match content.media_type {

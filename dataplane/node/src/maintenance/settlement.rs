@@ -116,7 +116,7 @@ impl Settlement<'_> {
 impl Replicas {
     /// Returns whether there was nothing to do.
     pub(crate) async fn settle_erasure(&self, shard: ShardId, group: &RaftGroup, token: LeaderToken) -> bool {
-        let erasure = Erasure::load(&*self.kv().snapshot(), shard).unwrap_or_default();
+        let Ok(erasure) = Erasure::load(&*self.kv().snapshot(), shard) else { return false };
         if erasure.settled >= erasure.requested {
             return true;
         }

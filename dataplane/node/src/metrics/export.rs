@@ -14,6 +14,7 @@ use phoenixmldb_executor::Executor;
 use phoenixmldb_proto::admin::NodeLoad;
 use phoenixmldb_proto::internal::{ContainerCount, GroupReport};
 use phoenixmldb_raft::{LATENCY_BOUNDS_US, Latencies};
+use phoenixmldb_shard::erasure::Erasure;
 use phoenixmldb_types::clock::Clock;
 use phoenixmldb_types::exposition::{Buckets, Family, Labels};
 use phoenixmldb_types::{Code, GroupId, Retry, ShardId, Timestamp};
@@ -62,10 +63,7 @@ impl Replicas {
         GroupReport {
             index_builds: self.index_reports(shard),
             split: self.split_report(shard),
-            erasure_requested: phoenixmldb_shard::erasure::Erasure::load(&*self.kv().snapshot(), shard)
-                .unwrap_or_default()
-                .requested
-                .0,
+            erasure_requested: Erasure::last_request(&*self.kv().snapshot(), shard).0,
             erased: self.erasures.erased(shard).0,
             resolved_timestamp: self.newest_resolved(shard).unwrap_or_default().0,
             ..GroupReport::default()
