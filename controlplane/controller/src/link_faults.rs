@@ -27,13 +27,16 @@ impl<'a> LinkFaults<'a> {
         *worst = fault.max(*worst);
     }
 
-    /// Explains the links with as few findings as it can, beginning with the node that has most of them.
-    pub(crate) fn findings(mut self) -> Vec<Finding<'a>> {
+    /// Explains the links with as few findings as it can, beginning with the node that has most of them. A node whose
+    /// heartbeats are missing comes first, because it would otherwise appear to have stopped.
+    pub(crate) fn findings(mut self, is_silent: impl Fn(&NodeName) -> bool) -> Vec<Finding<'a>> {
         let mut findings = Vec::new();
         while findings.len() < FINDINGS_MAX {
             let nodes: BTreeSet<&NodeName> = self.0.keys().flatten().copied().collect();
             let links_of = |node: &&NodeName| self.0.keys().filter(|ends| ends.contains(node)).count();
-            let Some(subject) = nodes.into_iter().rev().max_by_key(links_of) else { break };
+            let Some(subject) = nodes.into_iter().rev().max_by_key(|node| (is_silent(node), links_of(node))) else {
+                break;
+            };
             let own: Vec<_> = self.0.extract_if(.., |ends, _| ends.contains(&subject)).collect();
             let peers: Vec<&str> =
                 own.iter().flat_map(|(ends, _)| ends).filter(|end| **end != subject).map(|end| end.as_str()).collect();
@@ -71,23 +74,22 @@ mod tests {
     use super::*;
     use crate::fixture::name;
 
-    fn explained(links: &[(usize, usize, LinkFault)]) -> Vec<String> {
+    fn explained(links: &[(usize, usize, LinkFault)], silent: &[usize]) -> Vec<String> {
         let names = Vec::from_iter((0..6).map(name));
         let mut faults = LinkFaults::default();
         links.iter().for_each(|(from, to, fault)| faults.add(&names[*from], &names[*to], *fault));
-        faults.findings().iter().map(|one| format!("{}: {}. {}", one.subject, one.text, one.next)).collect()
+        let findings = faults.findings(|node| silent.iter().any(|at| names[*at] == *node));
+        findings.iter().map(|one| format!("{}: {}. {}", one.subject, one.text, one.next)).collect()
     }
 
     #[test]
     fn a_node_with_several_faulty_links_is_named_once() {
         use LinkFault::{LosesLargePackets, Unreachable};
         assert_eq!(
-            explained(&[
-                (1, 3, LosesLargePackets),
-                (2, 3, LosesLargePackets),
-                (3, 1, LosesLargePackets),
-                (5, 4, Unreachable)
-            ]),
+            explained(
+                &[(1, 3, LosesLargePackets), (2, 3, LosesLargePackets), (3, 1, LosesLargePackets), (5, 4, Unreachable)],
+                &[]
+            ),
             [
                 "node3: loses large packets to or from node1 and node2. \
                  check the MTU on the network of node3; no restart is needed",
@@ -95,6 +97,11 @@ mod tests {
                  check the routes and firewalls between node4 and node5; no restart is needed",
             ]
         );
-        assert_eq!(explained(&[]), [""; 0]);
+        assert_eq!(explained(&[], &[]), [""; 0]);
+    }
+
+    #[test]
+    fn the_silent_end_of_a_link_is_named() {
+        assert!(explained(&[(1, 2, LinkFault::Unreachable)], &[2])[0].starts_with("node2: cannot reach node1"));
     }
 }

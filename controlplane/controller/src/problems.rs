@@ -221,7 +221,8 @@ impl Observations<'_> {
                 }
             }
         }
-        faults.findings().into_iter().map(|one| problem("network", "warn", one.subject, one.text, one.next)).collect()
+        let findings = faults.findings(|node| self.heartbeats.current(node, self.now).is_none());
+        findings.into_iter().map(|one| problem("network", "warn", one.subject, one.text, one.next)).collect()
     }
 
     fn hung_disk(&self, name: &NodeName) -> Option<Problem> {

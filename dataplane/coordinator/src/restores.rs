@@ -17,10 +17,7 @@ pub(crate) fn unfinished(name: &ContainerName, restore: &UnfinishedRestore) -> C
 
 /// Error: the read has a snapshot from before the container's restore finished.
 pub(crate) fn check_snapshot(container: &MapContainer, read: Read) -> Result<(), CoordinatorError> {
-    let at = match read {
-        Read::At(at) | Read::Snapshot(at) | Read::StaleAt(at) => at,
-        Read::Newest | Read::Stale => return Ok(()),
-    };
+    let Some(at) = read.timestamp() else { return Ok(()) };
     let Some(restored_at) = container.restored_at.filter(|restored_at| at < *restored_at) else { return Ok(()) };
     Err(CoordinatorError::Control {
         code: Code::ContainerNotFound,

@@ -5,6 +5,7 @@ use crate::documents::ReadAnswer;
 use crate::restores;
 use phoenixmldb_protocol::error::{CoordinatorError, utc_text};
 use phoenixmldb_protocol::transport::Read;
+use phoenixmldb_types::planted::{self, Bug};
 use phoenixmldb_types::shard_map::{DataLoss, ShardMap, document_hash};
 use phoenixmldb_types::{Code, DocumentName, MapContainer, Timestamp};
 
@@ -78,7 +79,7 @@ impl Coordinator {
             // Clients revert to a version by reading just before its successor.
             found => version(&read_at(bound, Timestamp(at.0 + 1)).await?) != found,
         };
-        if is_own { Ok(answer) } else { Err(ambiguous) }
+        if is_own && !planted::on(Bug::VersionsByName) { Ok(answer) } else { Err(ambiguous) }
     }
 
     /// Error: the container's name belonged to another container at this timestamp, or later.

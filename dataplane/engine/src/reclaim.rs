@@ -19,7 +19,9 @@ pub trait Reclaim {
     fn last_deletion(&self) -> u64;
 
     /// Whether a snapshot from before the last deletion is open. Compactions retain what such a snapshot can read.
-    fn is_deletion_pinned(&self) -> bool;
+    fn is_deletion_pinned(&self) -> bool {
+        self.is_pinned_before(self.last_deletion())
+    }
 
     /// A number that grows with every write.
     fn last_write(&self) -> u64;
@@ -40,10 +42,6 @@ pub trait Reclaim {
 impl Reclaim for RocksEngine {
     fn last_deletion(&self) -> u64 {
         self.last_deletion.load(Ordering::Acquire)
-    }
-
-    fn is_deletion_pinned(&self) -> bool {
-        self.is_pinned_before(self.last_deletion())
     }
 
     fn last_write(&self) -> u64 {

@@ -30,7 +30,8 @@ impl ValidatorCache {
     pub fn compile(&self, bundle: &Bundle) -> Result<Arc<Validator>, SchemaError> {
         self.0.get_or_insert_with(&bundle.digest(), || {
             let validator = Validator::compile(bundle)?;
-            let bytes = ENTRY_BYTES + bundle.bytes() + validator.pattern_bytes();
+            // An entry that did not fit would be compiled again for every document.
+            let bytes = (ENTRY_BYTES + bundle.bytes() + validator.compiled_bytes()).min(CACHE_BYTES_MAX as usize / 2);
             Ok((Arc::new(validator), bytes))
         })
     }

@@ -18,7 +18,7 @@ pub const LISTS_BYTES_MAX: usize = 60 << 20;
 /// Most documents in a bundle. Each is a separate read.
 pub const BUNDLE_DOCUMENTS_MAX: usize = 1_000;
 
-/// Most compiled schemas in a cache, measured by the text of their bundles and the patterns of their grammars. The largest
+/// Most compiled schemas in a cache, measured by their texts, patterns and code lists. The largest
 /// bundle has to fit twice, because it may be replaced while it is in use.
 pub const CACHE_BYTES_MAX: u64 = 160 << 20;
 

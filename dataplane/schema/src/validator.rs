@@ -79,13 +79,14 @@ impl Validator {
         })
     }
 
-    /// The memory of the grammar's patterns, which can be hundreds of times that of their text.
-    pub(crate) fn pattern_bytes(&self) -> usize {
-        match &self.xml_schema {
+    /// The memory of the grammar's patterns and of the rules' code lists, which can be many times that of their text.
+    pub(crate) fn compiled_bytes(&self) -> usize {
+        let patterns = match &self.xml_schema {
             Some(Grammar::RelaxNg(schema)) => schema.bytes(),
             Some(Grammar::Dtd(dtd)) => dtd.bytes(),
             Some(Grammar::XmlSchema(_)) | None => 0,
-        }
+        };
+        patterns + self.schematron.as_ref().map_or(0, Schematron::document_bytes)
     }
 
     /// The text of a document with the entities and attribute defaults of the DTD applied. `None` without a DTD.

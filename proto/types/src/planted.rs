@@ -75,6 +75,8 @@ bugs! {
     SelectionIgnoresPurge = "selection-ignores-purge",
     /// An open snapshot silently loses a purged document.
     SnapshotIgnoresPurge = "snapshot-ignores-purge",
+    /// A container cannot read its own versions from before it got its name.
+    VersionsByName = "versions-by-name",
     /// A serializable commit misses a document that has begun to match its query.
     SelectionIgnoresNew = "selection-ignores-new",
     /// A serializable commit misses a prepared change of a document that matches its query.

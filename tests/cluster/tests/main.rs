@@ -52,6 +52,7 @@ mod offline_admin;
 mod operations;
 #[path = "../../../tui/tests/pty/mod.rs"]
 mod pty;
+mod publishing;
 mod queries;
 mod query_model;
 mod query_profile;

@@ -56,6 +56,7 @@ fn cluster(bug: Bug) -> ClusterConfig {
             | Bug::AcceptOlderMap
             | Bug::UseUnstoredMap
             | Bug::MissingWithoutMap
+            | Bug::VersionsByName
     );
     if is_in_control_plane { whole } else { ClusterConfig::default() }
 }

@@ -91,6 +91,11 @@ impl Schematron {
         Ok(Self { stylesheet, checks: checks.into(), documents })
     }
 
+    /// The memory of the documents that the rules read, with an equal allowance for their key indexes.
+    pub(crate) fn document_bytes(&self) -> usize {
+        2 * self.documents.0.values().map(|document| document.tree.bytes()).sum::<usize>()
+    }
+
     pub(crate) fn validate(&self, tree: &Arc<Tree>, context: &Context, findings: &mut Findings) {
         findings.elements = elements_before(tree, tree.len());
         let run = Arc::new(Run {

@@ -1,6 +1,7 @@
 //! How a node joins the cluster map, and what it does with a late, old or unstorable one. The nodes 1 to 3 are the controllers.
 
 use super::steps::{LIMIT, put, text};
+use crate::api::{Api, put_request};
 use crate::world::World;
 use phoenixmldb_types::{Code, ContainerOptions};
 use std::sync::Arc;
@@ -27,6 +28,19 @@ pub(super) async fn a_node_with_an_old_map_does_not_deny_a_container(world: Arc<
     world.network.heal();
     assert_eq!(text(&late, "new", "a.xml").await.unwrap().as_deref(), Some("<a/>"));
     assert_eq!(text(&late, "none", "a.xml").await.unwrap_err().code(), Code::ContainerNotFound);
+}
+
+pub(super) async fn a_container_keeps_its_versions_in_a_swap(world: Arc<World>) {
+    let api = Api::new(&world, LAST);
+    let mut versions = Vec::new();
+    for name in ["old", "new"] {
+        api.create_container(name, None).await.unwrap();
+        versions.push(api.put(put_request(name, "a.xml", &format!("<{name}/>"))).await.unwrap().version);
+    }
+    api.rename_container("old", "retired", 1).await.unwrap();
+    api.rename_container("new", "old", 2).await.unwrap();
+    assert_eq!(api.get("old", "a.xml", Some(versions[1])).await.unwrap().unwrap().text, "<new/>");
+    assert_eq!(api.get("old", "a.xml", Some(versions[0])).await.err().unwrap().code, Code::ContainerNotFound);
 }
 
 pub(super) async fn a_controller_that_is_behind_does_not_set_a_map_back(world: Arc<World>) {

@@ -140,6 +140,7 @@ pub fn run(bug: Bug) -> Vec<String> {
         Bug::ExpireByOracleClock => play(PLAIN_SEED, changes::clocks_that_are_a_year_ahead_delete_nothing),
         Bug::ExpireSkipsIdle => play(PLAIN_SEED, changes::a_document_expires_in_an_idle_container),
         Bug::MissingWithoutMap => play_with_controllers(cluster_map::a_node_with_an_old_map_does_not_deny_a_container),
+        Bug::VersionsByName => play_with_controllers(cluster_map::a_container_keeps_its_versions_in_a_swap),
         Bug::AcceptOlderMap => play_with_controllers(cluster_map::a_controller_that_is_behind_does_not_set_a_map_back),
         Bug::UseUnstoredMap => play_with_controllers(cluster_map::a_map_is_not_used_before_it_is_stored),
         Bug::AdmitOtherDisk => play_with_controllers(cluster_map::an_empty_disk_does_not_inherit_a_membership),

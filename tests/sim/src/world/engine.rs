@@ -39,10 +39,6 @@ impl Reclaim for SimEngine {
         0
     }
 
-    fn is_deletion_pinned(&self) -> bool {
-        false
-    }
-
     fn last_write(&self) -> u64 {
         0
     }

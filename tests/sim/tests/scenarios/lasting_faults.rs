@@ -10,7 +10,7 @@ use phoenixmldb_sim::{ClusterConfig, cores, run_in_order};
 use phoenixmldb_status::{healthy, render};
 use std::panic::catch_unwind;
 use std::time::Duration;
-use tokio::time::sleep;
+use tokio::time::{sleep, timeout};
 
 /// Service has to be back this long after a fault has begun.
 const RECOVERY: Duration = Duration::from_secs(10);
@@ -127,7 +127,14 @@ fn survive(seed: u64) {
                 );
             });
         }
-        sleep(RECOVERY - UNREADY_AFTER).await;
+        let watch_advice = async {
+            loop {
+                let status = render(&cluster.view().await);
+                assert!(!status.contains("restart the node"), "{case}: {status}");
+                sleep(Duration::from_millis(250)).await;
+            }
+        };
+        timeout(RECOVERY - UNREADY_AFTER, watch_advice).await.unwrap_err();
         let ready = Vec::from_iter((1..=size).filter(|id| is_ready(cluster, *id)));
         let may_be_unready = |id: u64| match fault {
             Fault::Matrix => id != peer,

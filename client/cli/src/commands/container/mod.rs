@@ -252,8 +252,9 @@ fn print_rules(out: &Out, rules: &ContainerRules) -> Result<(), CliError> {
         ValidationMode::Warn => Some("warn"),
     };
     let ignored = rules.ignored_checks.as_ref().map(|checks| checks.names.join(", "));
+    let is_dtd = rules.xml_schema.as_ref().is_some_and(|uri| uri.to_ascii_lowercase().ends_with(".dtd"));
     for (label, value) in [
-        ("XML Schema", rules.xml_schema.as_deref()),
+        (if is_dtd { "DTD" } else { "XML Schema" }, rules.xml_schema.as_deref()),
         ("JSON Schema", rules.json_schema.as_deref()),
         ("Schematron", rules.schematron.as_deref()),
         ("Schematron phase", rules.schematron_phase.as_deref()),
