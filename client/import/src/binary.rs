@@ -1,12 +1,14 @@
 //! Which files are binary documents, and which media types they get.
 
 use crate::content::ends_in;
-use crate::listing::DTD_PARTS;
 use crate::place::{Counter, Place};
 use phoenixmldb_types::MediaType;
 use phoenixmldb_types::limits::MEDIA_TYPE_BYTES_MAX;
 use std::io::{BufRead, Read};
 use std::path::Path;
+
+/// Extensions of DTDs and external entities, which can begin with `<?xml` without being documents.
+pub(crate) const DTD_PARTS: [&str; 3] = ["dtd", "ent", "mod"];
 
 /// Extensions of XQuery files, which the table of media types lacks.
 const XQUERY: [&str; 5] = ["xq", "xql", "xqm", "xquery", "xqy"];

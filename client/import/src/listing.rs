@@ -1,7 +1,7 @@
 //! Finds documents in files, folders and archives, by their content, and gives a reason for each file that is none.
 
 use crate::archive::{Archive, Entry, spool};
-use crate::binary;
+use crate::binary::{self, DTD_PARTS};
 use crate::content::{Content, begins_with_array, declares_xml, ends_in, has_values, whole};
 use crate::limits::{HEAD_BYTES, XZ_KIB_MAX};
 use crate::members;
@@ -30,9 +30,6 @@ const DOCUMENTS: [&str; 31] = [
     "kml", "mathml", "mei", "musicxml", "owl", "rdf", "rng", "rss", "sch", "svg", "tei", "wsdl", "xhtml", "xlf",
     "xliff", "xsd", "xsl", "xslt",
 ];
-
-/// Extensions of DTDs and external entities, which can begin with `<?xml` without being documents.
-pub(crate) const DTD_PARTS: [&str; 3] = ["dtd", "ent", "mod"];
 
 /// Endings of files in which every line is a document.
 const VALUES: [&str; 2] = ["ndjson", "jsonl"];

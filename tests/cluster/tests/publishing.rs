@@ -32,7 +32,7 @@ async fn an_import_reads_the_dtd_through_the_given_catalog(servers: &Servers) {
         tokio::task::block_in_place(|| command.current_dir(folder).output().unwrap())
     };
     assert!(!import(&[]).status.success(), "the entity is not declared without the catalog");
-    ok(&import(&["--catalog", "vendor/map.xml"]));
+    drop(ok(&import(&["--catalog", "vendor/map.xml"])));
     assert_eq!(completed(servers, "imported").await, ["review", "Acta"]);
 }
 
@@ -66,7 +66,8 @@ async fn a_stylesheet_finds_a_document_through_a_catalog_and_names_months(server
     {
         client.put_document("styles", name, text).await.unwrap();
     }
-    let query = "string(transform(map { 'stylesheet-location': 'styles/page.xsl', 'source-node': <a/> })?output)";
+    let query =
+        "string(transform(map { 'stylesheet-location': 'styles/page.xsl', 'source-node': document { <a/> } })?output)";
     assert_eq!(texts(client, query).await, ["Mittwoch, März"]);
 }
 
