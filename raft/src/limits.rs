@@ -337,6 +337,9 @@ pub const PROBE_INTERVAL_PER_PEER_MS: u64 = 62;
 /// Most by which a round of probes is prolonged, in milliseconds: enough to sample every phase of a stall within a few rounds.
 pub const PROBE_SHIFT_MS_MAX: u64 = 250;
 
+/// Small probes that follow a prompt one after a late one, in probes: a link that loses a tenth of its packets then delays most rounds.
+pub const PROBE_REPEATS_MAX: usize = 8;
+
 /// Probes of a link that are remembered, in probes: enough to notice that a third of them is late.
 pub const PROBES_KEPT_MAX: usize = 12;
 

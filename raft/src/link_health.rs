@@ -100,6 +100,24 @@ impl Link {
         2 * round_trips.min().unwrap_or_default() + Duration::from_millis(PROBE_JITTER_MS_MAX)
     }
 
+    fn late_probes(&self, election_timeout: Duration) -> usize {
+        self.slower_than(self.prompt_limit(election_timeout))
+    }
+
+    fn prompt_limit(&self, election_timeout: Duration) -> Duration {
+        election_timeout.min(self.jitter_limit())
+    }
+
+    fn record(&mut self, outcome: Outcome) {
+        // An outage says nothing about the link afterwards, but the probes before it still do.
+        if self.broken().is_some() && matches!(outcome, Outcome::Answered(_)) {
+            let outage = self.outcomes.iter().take_while(|outcome| !matches!(outcome, Outcome::Answered(_))).count();
+            self.outcomes.drain(..outage);
+        }
+        self.outcomes.push_front(outcome);
+        self.outcomes.truncate(PROBES_KEPT_MAX);
+    }
+
     fn fault(&self, election_timeout: Duration) -> Option<LinkFault> {
         let is_slow = self.slower_than(election_timeout) >= SLOW_PROBES_MIN
             || self.slower_than(self.jitter_limit()) >= JITTERY_PROBES_MIN;
@@ -108,7 +126,7 @@ impl Link {
 
     fn is_doubtful(&self, election_timeout: Duration) -> bool {
         !matches!(self.outcomes.front(), Some(Outcome::Answered(_)))
-            || self.slower_than(election_timeout.min(self.jitter_limit())) >= DOUBTFUL_PROBES_MIN
+            || self.late_probes(election_timeout) >= DOUBTFUL_PROBES_MIN
     }
 }
 
@@ -172,13 +190,18 @@ impl LinkHealth {
     }
 
     pub(crate) fn record(&mut self, peer: u64, outcome: Outcome) {
-        let Some(link) = self.links.get_mut(&peer) else { return };
-        // An outage says nothing about the link afterwards.
-        if link.broken().is_some() && matches!(outcome, Outcome::Answered(_)) {
-            link.outcomes.clear();
+        if let Some(link) = self.links.get_mut(&peer) {
+            link.record(outcome);
         }
-        link.outcomes.push_front(outcome);
-        link.outcomes.truncate(PROBES_KEPT_MAX);
+    }
+
+    /// The round trip above which a probe is late, if any link of this node has lately had such a probe. A fault of the node shows
+    /// on all its links.
+    pub(crate) fn suspicion(&self, peer: u64) -> Option<Duration> {
+        let link = self.links.get(&peer)?;
+        // A peer that is down is no reason.
+        let has_late = |link: &Link| link.broken().is_none() && link.late_probes(self.election_timeout) > 0;
+        self.links.values().any(has_late).then(|| link.prompt_limit(self.election_timeout))
     }
 
     pub(crate) fn receive(&mut self, peer: u64, view: View) {
@@ -207,7 +230,9 @@ impl LinkHealth {
     fn fault(&self, peer: u64) -> Option<LinkFault> {
         let link = self.links.get(&peer)?;
         let incoming = link.view.as_ref().and_then(|view| view.faults.get(&self.own).copied());
-        link.fault(self.election_timeout).max(incoming)
+        // Random loss spares some probes, so the blame lasts until nearly all are prompt again.
+        let lingers = self.blamed.contains_key(&peer) && link.late_probes(self.election_timeout) >= DOUBTFUL_PROBES_MIN;
+        link.fault(self.election_timeout).max(incoming).or(lingers.then_some(LinkFault::Slow))
     }
 
     fn is_reached_by_another(&self, peer: u64) -> bool {
@@ -302,6 +327,17 @@ impl LinkHealth {
         self.isolated_since.map_or(Duration::ZERO, |since| now.saturating_sub(since))
     }
 
+    /// The peers that have failed this node's last probe, but not that of another node. This is known long before a verdict.
+    pub(crate) fn missed_peers(&self) -> BTreeMap<u64, LinkFault> {
+        let fault = |link: &Link| match link.outcomes.front()? {
+            Outcome::Answered(_) => link.fault(self.election_timeout),
+            Outcome::OnlySmall => Some(LinkFault::LosesLargePackets),
+            Outcome::TimedOut | Outcome::Failed => Some(LinkFault::Unreachable),
+        };
+        let failed = self.links.iter().filter_map(|(peer, link)| Some((*peer, fault(link)?)));
+        failed.filter(|(peer, _)| self.is_reached_by_another(*peer)).collect()
+    }
+
     /// The faults that operators should know. A peer that loses large packets may be unable to report that itself.
     pub(crate) fn reported(&self) -> BTreeMap<u64, LinkFault> {
         let lossy = self.links.iter().filter(|(_, link)| link.broken() == Some(LinkFault::LosesLargePackets));
@@ -383,6 +419,20 @@ mod tests {
                 assert_eq!(cluster.run(1, |_, _| PROMPT), [0; 0], "after {name}, with {size} nodes");
             }
         }
+    }
+
+    #[test]
+    fn a_node_that_loses_packets_at_random_stays_at_fault() {
+        let mut cluster = Cluster::new(3);
+        let mut run = |rounds: usize, outcome: Outcome| {
+            cluster.run(rounds, |from, to| if from == 1 || to == 1 { outcome } else { PROMPT });
+            cluster.nodes[1].is_at_fault()
+        };
+        assert!(run(8, LATE));
+        for (rounds, outcome) in [(3, Outcome::OnlySmall), (5, PROMPT), (2, LATE), (9, PROMPT), (1, LATE)] {
+            assert!(run(rounds, outcome), "after {rounds} times {outcome:?}");
+        }
+        assert!(!run(PROBES_KEPT_MAX + 4, PROMPT));
     }
 
     #[test]

@@ -7,8 +7,8 @@ use crate::encoding::{decode, encode};
 use crate::group::RaftGroup;
 use crate::groups::Groups;
 use crate::limits::{
-    PROBE_BYTES, PROBE_INTERVAL_MS_MIN, PROBE_INTERVAL_PER_PEER_MS, PROBE_SHIFT_MS_MAX, TRANSFER_TIMEOUT_MS,
-    UNREADY_DISK_STALL_MS,
+    PROBE_BYTES, PROBE_INTERVAL_MS_MIN, PROBE_INTERVAL_PER_PEER_MS, PROBE_REPEATS_MAX, PROBE_SHIFT_MS_MAX,
+    TRANSFER_TIMEOUT_MS, UNREADY_DISK_STALL_MS,
 };
 use crate::link_health::{LinkFault, Outcome, Placement, View};
 use crate::peer::Peer;
@@ -47,6 +47,8 @@ pub struct Progress {
     pub isolated_for: Duration,
     /// By the Raft identity of the peer.
     pub link_faults: BTreeMap<u64, LinkFault>,
+    /// The peers that another node reaches, but this one has just failed to.
+    pub missed_peers: BTreeMap<u64, LinkFault>,
 }
 
 /// Runs until the groups are dropped.
@@ -100,7 +102,7 @@ async fn probe(groups: &Weak<Groups>, peer: &Peer, limit: Duration) {
     let sent = Instant::now();
     let mut large = pin!(exchange(groups, peer, Lane::Probe, &PADDING));
     let outcome = match timeout(limit / 2, &mut large).await {
-        Ok(true) => Outcome::Answered(sent.elapsed()),
+        Ok(true) => Outcome::Answered(slowest_round_trip(groups, peer, sent, limit).await),
         Ok(false) => Outcome::Failed,
         Err(_) => {
             let large = timeout(limit / 2, async { large.await.then(|| sent.elapsed()) });
@@ -114,6 +116,23 @@ async fn probe(groups: &Weak<Groups>, peer: &Peer, limit: Duration) {
     if let Some(groups) = groups.upgrade() {
         groups.links().record(peer.raft_id, outcome);
     }
+}
+
+/// Follows an answered probe with small ones if the link is under suspicion, because one packet rarely meets random loss.
+async fn slowest_round_trip(groups: &Weak<Groups>, peer: &Peer, sent: Instant, limit: Duration) -> Duration {
+    let mut slowest = sent.elapsed();
+    let Some(prompt) = groups.upgrade().and_then(|groups| groups.links().suspicion(peer.raft_id)) else {
+        return slowest;
+    };
+    for _ in 0..PROBE_REPEATS_MAX {
+        if slowest > prompt || sent.elapsed() > limit / 4 {
+            break;
+        }
+        let repeated = Instant::now();
+        drop(timeout(limit / 2, exchange(groups, peer, Lane::Probe, &[])).await);
+        slowest = slowest.max(repeated.elapsed());
+    }
+    slowest
 }
 
 /// Returns whether the peer has responded. Earlier releases do so with a refusal.
@@ -211,6 +230,11 @@ impl Groups {
         let now = self.runtime_clock().now();
         let disk_stalled_for = self.engine().writing_for();
         let links = self.links();
-        Progress { disk_stalled_for, isolated_for: links.isolated_for(now), link_faults: links.reported() }
+        Progress {
+            disk_stalled_for,
+            isolated_for: links.isolated_for(now),
+            link_faults: links.reported(),
+            missed_peers: links.missed_peers(),
+        }
     }
 }

@@ -61,6 +61,8 @@ pub struct Heartbeat {
     /// For how long all its links have been broken, while the other nodes reach each other.
     pub isolated_ms: u64,
     pub link_faults: BTreeMap<RaftId, LinkFault>,
+    /// The peers that another node reaches, but this one has just failed to.
+    pub missed_peers: BTreeMap<RaftId, LinkFault>,
     pub incidents: Vec<Incident>,
     /// The node's copies, by group.
     pub groups: BTreeMap<u32, GroupReport>,
@@ -93,7 +95,9 @@ impl Heartbeat {
             clients.truncate(NOTES_MAX);
             clients.iter_mut().for_each(|client| shorten(client, NOTE_BYTES_MAX));
         }
-        self.link_faults.retain(|peer, _| state.by_raft_id(*peer).is_some());
+        for faults in [&mut self.link_faults, &mut self.missed_peers] {
+            faults.retain(|peer, _| state.by_raft_id(*peer).is_some());
+        }
         self.incidents.truncate(NOTES_MAX);
         for Incident { what, next } in &mut self.incidents {
             [what, next].into_iter().for_each(|text| shorten(text, NOTE_BYTES_MAX));

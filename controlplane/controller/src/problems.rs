@@ -12,9 +12,10 @@ use crate::link_faults::LinkFaults;
 use crate::time_span::span;
 use crate::trends::Trends;
 use phoenixmldb_proto::admin::{DataLossView, NodeLoad, Problem};
+use phoenixmldb_proto::internal::LinkFault;
 use phoenixmldb_state::{ClusterState, Event, NodeRecord, NodeState};
 use phoenixmldb_types::shard_map::{DataLoss, Replica};
-use phoenixmldb_types::{Feature, GroupId, NodeName, ShardMap};
+use phoenixmldb_types::{Feature, GroupId, NodeName, RaftId, ShardMap};
 use std::time::Duration;
 
 /// Separates the two parts of the reason why a node is down: how long it has been silent, and what may have stopped it.
@@ -215,10 +216,13 @@ impl Observations<'_> {
     fn network(&self) -> Vec<Problem> {
         let mut faults = LinkFaults::default();
         for name in self.state.nodes.keys() {
-            for (peer, fault) in self.heartbeats.current(name, self.now).iter().flat_map(|last| &last.link_faults) {
-                if let Some(peer) = self.state.by_raft_id(*peer) {
-                    faults.add(name, &peer.name, *fault);
-                }
+            let Some(last) = self.heartbeats.current(name, self.now) else { continue };
+            let named = |(peer, fault): (&RaftId, &LinkFault)| Some((&self.state.by_raft_id(*peer)?.name, *fault));
+            // A node counts as down before any verdict on its links.
+            let missed = last.missed_peers.iter().filter_map(named);
+            let down = missed.filter(|(peer, _)| self.heartbeats.health(peer, self.now) == Health::Down);
+            for (peer, fault) in last.link_faults.iter().filter_map(named).chain(down) {
+                faults.add(name, peer, fault);
             }
         }
         let findings = faults.findings(|node| self.heartbeats.current(node, self.now).is_none());

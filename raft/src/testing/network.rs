@@ -26,6 +26,12 @@ const RESUMED_POLL_MS: u64 = 20;
 /// Largest message that still passes a node with a wrong MTU, in bytes.
 const SMALL_PACKET_BYTES_MAX: usize = 1_450;
 
+/// Time after which Linux sends a lost packet again, in milliseconds.
+const RETRANSMISSION_MS: u64 = 200;
+
+/// Most losses of one packet, in losses: more are too rare to matter.
+const RETRANSMISSIONS_MAX: u32 = 6;
+
 /// How the network treats messages on connections that are not cut.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Weather {
@@ -52,6 +58,8 @@ struct NetworkState {
     wrong_mtus: BTreeSet<u64>,
     /// For each slow node, the longest delay that it adds to a message, in milliseconds.
     delays_ms: BTreeMap<u64, u64>,
+    /// For each lossy node, how many of a thousand packets have to be sent again.
+    losses_per_mille: BTreeMap<u64, u64>,
     /// Links that lose large messages, and slow links with their longest delay in milliseconds. Both apply in both directions.
     narrow_links: BTreeSet<[u64; 2]>,
     link_delays_ms: BTreeMap<[u64; 2], u64>,
@@ -76,6 +84,7 @@ impl SimNetwork {
                 narrow_links: BTreeSet::new(),
                 link_delays_ms: BTreeMap::new(),
                 delays_ms: BTreeMap::new(),
+                losses_per_mille: BTreeMap::new(),
                 weather,
                 dice: Dice::new(seed),
                 requests: BTreeMap::new(),
@@ -116,6 +125,11 @@ impl SimNetwork {
     /// Delays each message to and from a node by up to `delay_ms`, until [`SimNetwork::heal`].
     pub fn slow_down(&self, node: u64, delay_ms: u64) {
         self.state.lock().delays_ms.insert(node, delay_ms);
+    }
+
+    /// Loses packets to and from a node until [`SimNetwork::heal`]. As with TCP, each loss doubles the delay of the next attempt.
+    pub fn lose_packets(&self, node: u64, per_mille: u64) {
+        self.state.lock().losses_per_mille.insert(node, per_mille);
     }
 
     /// Loses the large messages between two nodes until [`SimNetwork::heal`].
@@ -180,6 +194,7 @@ impl SimNetwork {
         state.firewalled.clear();
         state.wrong_mtus.clear();
         state.delays_ms.clear();
+        state.losses_per_mille.clear();
         state.narrow_links.clear();
         state.link_delays_ms.clear();
     }
@@ -209,7 +224,11 @@ impl SimNetwork {
             let lost = state.dice.chance(weather.loss_per_mille);
             let of_nodes = [from, to].map(|node| state.delays_ms.get(&node));
             let added_ms: u64 = of_nodes.into_iter().flatten().chain(state.link_delays_ms.get(&[from, to])).sum();
-            let delay = state.dice.between(weather.delay_ms.0, weather.delay_ms.1 + added_ms);
+            let mut delay = state.dice.between(weather.delay_ms.0, weather.delay_ms.1 + added_ms);
+            if let Some(per_mille) = [from, to].iter().find_map(|node| state.losses_per_mille.get(node).copied()) {
+                let losses = (0..RETRANSMISSIONS_MAX).take_while(|_| state.dice.chance(per_mille));
+                delay += losses.map(|earlier| RETRANSMISSION_MS << earlier).sum::<u64>();
+            }
             (!lost && !state.cuts.contains(&(from, to))).then_some(delay)
         };
         match delay {

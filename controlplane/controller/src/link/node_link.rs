@@ -280,6 +280,11 @@ impl Link {
             disk_stalled_ms: ms(progress.disk_stalled_for),
             isolated_ms: ms(progress.isolated_for),
             link_faults: progress.link_faults.into_iter().map(|(peer, fault)| (peer, to_wire(fault).into())).collect(),
+            missed_peers: progress
+                .missed_peers
+                .into_iter()
+                .map(|(peer, fault)| (peer, to_wire(fault).into()))
+                .collect(),
             incidents: incidents.map(|one| Incident { what: one.what, next: one.next }).collect(),
             groups: groups.all().iter().map(|group| report(group, reports.remove(&group.id()))).collect(),
             ..heartbeat

@@ -16,6 +16,7 @@ use futures::Stream;
 use phoenixmldb_proto::PublicError;
 use phoenixmldb_proto::admin::SplitShardRequest;
 use phoenixmldb_proto::admin::{ChangeSettingsRequest, ListEventsResponse, NodeLoad, RebalanceRequest, RefusedCall};
+use phoenixmldb_proto::internal::LinkFault;
 use phoenixmldb_proto::internal::control_service_server::{ControlService, ControlServiceServer};
 use phoenixmldb_proto::internal::{
     AnnounceRequest, AnnounceResponse, BalanceRequest, BalanceResponse, CertifyRequest, CertifyResponse,
@@ -42,6 +43,7 @@ use phoenixmldb_proto::internal::{SplitRequest, SplitResponse};
 use phoenixmldb_state::{Backup, ClusterState, Command, Finding};
 use phoenixmldb_types::{Code, Epoch, MapNode, NodeName, RaftId, ShardId};
 use prost::Message;
+use std::collections::BTreeMap;
 use std::pin::Pin;
 use std::sync::Arc;
 use tokio_stream::StreamExt;
@@ -86,6 +88,11 @@ impl ControlRpc {
             controllers.take(1).fold(error, |error, address| error.with("leader_address", address)).into()
         })
     }
+}
+
+/// Leaves out the kinds of fault that a later release has added.
+fn known_faults(faults: impl IntoIterator<Item = (u64, i32)>) -> BTreeMap<RaftId, LinkFault> {
+    faults.into_iter().filter_map(|(peer, fault)| Some((RaftId(peer), fault.try_into().ok()?))).collect()
 }
 
 fn map_bytes(state: &ClusterState) -> Result<Bytes, Status> {
@@ -145,9 +152,8 @@ impl ControlService for ControlRpc {
             notes: request.notes,
             disk_stalled_ms: request.disk_stalled_ms,
             isolated_ms: request.isolated_ms,
-            link_faults: (request.link_faults.into_iter())
-                .filter_map(|(peer, fault)| Some((RaftId(peer), fault.try_into().ok()?)))
-                .collect(),
+            link_faults: known_faults(request.link_faults),
+            missed_peers: known_faults(request.missed_peers),
             incidents: request.incidents,
             corruption: request.corruption,
             is_repairing: request.is_repairing,

@@ -26,6 +26,7 @@ enum Fault {
     OneWayLink,
     WrongMtu,
     SlowNode,
+    LossyNode,
     HungDisk,
     Firewall,
     SlowDisk,
@@ -33,7 +34,7 @@ enum Fault {
     Matrix,
 }
 
-const FAULTS: [Fault; 8] = [
+const FAULTS: [Fault; 9] = [
     Fault::BrokenLink,
     Fault::OneWayLink,
     Fault::WrongMtu,
@@ -42,6 +43,7 @@ const FAULTS: [Fault; 8] = [
     Fault::Firewall,
     Fault::SlowDisk,
     Fault::Matrix,
+    Fault::LossyNode,
 ];
 
 /// Damages up to three links. Those of `spared` stay intact, so one node is able to serve throughout.
@@ -73,6 +75,7 @@ impl Fault {
             Self::OneWayLink => network.cut(victim, peer),
             Self::WrongMtu => network.lose_large_packets(victim),
             Self::SlowNode => network.slow_down(victim, 250),
+            Self::LossyNode => network.lose_packets(victim, dice.between(100, 200)),
             Self::HungDisk => cluster.world.nodes[victim as usize - 1].log.set_hanging(true),
             Self::Firewall => network.firewall(victim),
             Self::SlowDisk => cluster.world.nodes[victim as usize - 1].log.set_sync_ms((100, 400)),
@@ -88,7 +91,7 @@ impl Fault {
                 format!("node{}: cannot reach node{}", victim.min(peer), victim.max(peer))
             }
             Self::WrongMtu => format!("node{victim}: loses large packets"),
-            Self::SlowNode => format!("node{victim}: responds slowly"),
+            Self::SlowNode | Self::LossyNode => format!("node{victim}: responds slowly"),
             Self::HungDisk => format!("node{victim}: disk not responding"),
             Self::Firewall => format!("node{victim}: cannot reach"),
         })
@@ -107,7 +110,7 @@ fn is_ready(cluster: &Cluster, id: u64) -> bool {
 
 fn survive(seed: u64) {
     let fault = FAULTS[seed as usize % FAULTS.len()];
-    let size = if (seed + seed / FAULTS.len() as u64).is_multiple_of(2) { 3 } else { 5 };
+    let size = if seed.is_multiple_of(2) { 3 } else { 5 };
     let mut dice = Dice::new(seed);
     let victim = dice.between(1, size);
     let peer = (victim + dice.between(0, size - 2)) % size + 1;
