@@ -20,7 +20,7 @@ use crate::limits::{FINISH_MS_MAX, FINISH_PEERS_MS_MIN, HAND_OVER_MS_MAX, SHUTDO
 use crate::metrics;
 use crate::ports::advertise::{advertised, is_loopback};
 use crate::ports::browsers::{BrowserGuard, host_of};
-use crate::ports::dispatch::{Dispatcher, GrpcServices, HttpServices, dispatch};
+use crate::ports::dispatch::{Dispatcher, HttpServices, LocalServices, dispatch};
 use crate::ports::health::{self, DataNodes};
 use crate::ports::http::{MoreMetrics, Scrape, Scraped, forming_routes, greetings_only, routes, wrong_port};
 use crate::ports::multiplex;
@@ -32,6 +32,7 @@ use crate::resources::ResourceProbe;
 use crate::rpc::access::AccessRpc;
 use crate::rpc::admin::AdminRpc;
 use crate::rpc::identities::{NodeIdentity, Rejections};
+use crate::rpc::local_admin::LocalAdmin;
 use crate::rpc::node_metrics::MetricsRpc;
 use crate::saved_files::{SavedMap, check_complete};
 use crate::security::certificate_files::CertificateFiles;
@@ -47,7 +48,6 @@ use crate::view::View;
 use axum::Router;
 use futures::FutureExt;
 use futures::future::OptionFuture;
-use phoenixmldb_access::Call;
 use phoenixmldb_controller::ControllerConfig;
 use phoenixmldb_controller::link::{
     ClientConfig, ControlClient, Link, LinkConfig, OwnController, follow_settings, tuning, votes,
@@ -81,7 +81,7 @@ pub struct DataRole<'a> {
     pub metrics: MoreMetrics,
     pub add_client_services: &'a dyn Fn(&mut RoutesBuilder),
     pub add_peer_services: &'a dyn Fn(&mut RoutesBuilder),
-    pub http_api: Option<&'a dyn Fn(GrpcServices) -> HttpServices>,
+    pub http_api: Option<&'a dyn Fn(LocalServices) -> HttpServices>,
 }
 
 impl DataRole<'_> {
@@ -459,8 +459,12 @@ impl Process {
         let ticker = groups.ticker();
         tokio::spawn(incidents.supervise("cluster view", view.clone(), move |view| view.keep_fresh(ticker)));
         let mut client = RoutesBuilder::default();
-        client.add_service(ClusterServiceServer::new(AdminRpc::new(view.clone())));
-        client.add_service(AccessServiceServer::new(AccessRpc::new(view.clone(), self.config.clock.clone())));
+        let admin = LocalAdmin {
+            cluster: Arc::new(AdminRpc::new(view.clone())),
+            access: Arc::new(AccessRpc::new(view.clone(), self.config.clock.clone())),
+        };
+        client.add_service(ClusterServiceServer::from_arc(admin.cluster.clone()));
+        client.add_service(AccessServiceServer::from_arc(admin.access.clone()));
         health::add(&mut client, self.config.data_role, &self.readiness)?;
         (data_role.add_client_services)(&mut client);
         let (security, given) = (self.security.clone(), self.config.access.clone());
@@ -513,23 +517,20 @@ impl Process {
         if !self.config.data_role {
             served = served.fallback(health::redirect_to_data_nodes(link.map()));
         }
-        let unrestricted = served.clone().layer(axum::Extension(Call::unrestricted()));
+        let local = LocalServices { admin: Arc::new(admin), gate: Arc::new(gate.clone()), map: link.map() };
         let mut all = http.merge(served);
         let gate = axum::middleware::from_fn_with_state(gate, gate::check);
         if self.config.data_role {
             let calls = multiplex::service(all.clone().layer(gate.clone()));
             all = all.route_service(phoenixmldb_proto::multiplex::PATH, calls);
         }
-        let guard = |routes: Router| {
-            routes.layer(axum::middleware::map_response(crate::ports::oversized::explain)).layer(gate.clone())
-        };
         let mut api = None;
         if let Some(build) = data_role.http_api {
-            let built = build(GrpcServices { guarded: guard(all.clone()), unrestricted, map: link.map() });
+            let built = build(local);
             all = all.merge(built.grpc);
             api = Some(built.handler);
         }
-        let guarded = guard(all);
+        let guarded = all.layer(axum::middleware::map_response(crate::ports::oversized::explain)).layer(gate);
         let dispatcher =
             Dispatcher { guard: self.browser_guard(), map: link.map(), api, data_nodes: DataNodes::new(link.map()) };
         self.client_port.serve(guarded.layer(axum::middleware::from_fn_with_state(Arc::new(dispatcher), dispatch)));

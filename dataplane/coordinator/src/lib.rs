@@ -90,7 +90,7 @@ pub use spill_space::{SpillFile, SpillSpace};
 pub use transactions::active::BeginRequest;
 pub use transactions::at_leader::RetryTransfer;
 pub use transactions::attempt::Retry;
-pub use transactions::idempotent::{Begun, CommitAnswer};
+pub use transactions::idempotent::{Begun, CommitAnswer, RequestIdentity};
 pub use transactions::outcome::TransactionOutcome;
 pub use transactions::work::MetadataRequest;
 pub use validator_threads::start as start_validator_threads;

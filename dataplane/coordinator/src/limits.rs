@@ -528,3 +528,7 @@ pub const MODULE_FOLDER_LISTING_MS_MAX: u64 = 500;
 /// Time for which a node that has kept a request waiting is asked last, in milliseconds: asking it last costs little, and
 /// asking it first costs a hedge. A replica that names it as the leader overrides this.
 pub const SILENCE_REMEMBERED_MS: u64 = 60_000;
+
+/// Documents of a container that a transaction may have changed for its queries to still run on the shards, in documents: each
+/// shard looks up all their names.
+pub const HIDDEN_DOCUMENTS_MAX: usize = 1_000;

@@ -75,6 +75,15 @@ impl ShardTransport for Shards {
         None
     }
 
+    fn fragment_over(
+        &self,
+        _: Vec<(phoenixmldb_types::DocumentName, Arc<phoenixmldb_xdm::Tree>)>,
+        _: &Arc<FragmentRequest>,
+        _: Duration,
+    ) -> phoenixmldb_protocol::transport::FragmentStream {
+        Box::pin(futures::stream::iter([gone()]))
+    }
+
     async fn ping(&self, _: &MapNode, _: Duration) -> bool {
         true
     }

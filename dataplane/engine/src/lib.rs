@@ -24,6 +24,7 @@ use family::{WRITE_BUFFER_BYTES_DEFAULT, family_options};
 use parking_lot::{Mutex, RwLock};
 use phoenixmldb_store::keyspace;
 use phoenixmldb_store::kv::{Batch, Caching, Cf, Cursor, Kv, KvError, Scan, Snapshot, Write};
+use phoenixmldb_store::resident::{ReadCounts, Resident};
 use rocksdb::{
     BoundColumnFamily, Cache, ColumnFamilyDescriptor, DB, DBWithThreadMode, Direction, FlushOptions, IteratorMode,
     MultiThreaded, Options, ReadOptions, SnapshotWithThreadMode, WriteBatch, WriteOptions,
@@ -78,6 +79,7 @@ impl Default for EngineLimits {
 /// Dropping it flushes nothing: the Raft log has what is missing.
 pub struct RocksEngine {
     db: Db,
+    resident: Resident,
     write_buffer_bytes: u64,
     /// The sequence number after the last deletion of a range of documents; 0 if there was none in this process.
     last_deletion: AtomicU64,
@@ -135,6 +137,7 @@ impl RocksEngine {
             .map_err(|error| KvError::Database { what: "opening", reason: format!("{}: {error}", path.display()) })?;
         Ok(Self {
             db,
+            resident: Resident::default(),
             write_buffer_bytes,
             last_deletion: AtomicU64::new(0),
             corruption: Mutex::default(),
@@ -160,11 +163,23 @@ impl RocksEngine {
         }
     }
 
-    /// Call it after the batch was written.
-    fn note_deletions(&self, batch: &Batch) {
-        if batch.writes.iter().any(|write| matches!(write, Write::DeleteRange(Cf::Write, _))) {
+    /// Returns false if the batch would have to wait, and may not.
+    fn write_batch(&self, batch: &Batch, may_wait: bool) -> Result<bool, KvError> {
+        let mut options = WriteOptions::default();
+        options.disable_wal(true);
+        options.set_no_slowdown(!may_wait);
+        let is_written = self.resident.write(batch, || {
+            let _stable = self.replacement.read();
+            match self.db.write_opt(self.encoded(batch), &options) {
+                Ok(()) => Ok(true),
+                Err(error) if !may_wait && error.kind() == rocksdb::ErrorKind::Incomplete => Ok(false),
+                Err(error) => Err(self.failed("writing")(error)),
+            }
+        })?;
+        if is_written && batch.writes.iter().any(|write| matches!(write, Write::DeleteRange(Cf::Write, _))) {
             self.last_deletion.fetch_max(self.db.latest_sequence_number(), Ordering::Release);
         }
+        Ok(is_written)
     }
 
     /// The sum of a numeric property of RocksDB over some column families.
@@ -202,6 +217,8 @@ impl RocksEngine {
 pub trait Engine: Kv + Reclaim + Scrub {
     /// Size of the database's files, and of the changes in memory that are not yet in a file, in bytes.
     fn bytes(&self) -> u64;
+
+    fn read_counts(&self) -> ReadCounts;
 }
 
 impl Engine for RocksEngine {
@@ -209,38 +226,32 @@ impl Engine for RocksEngine {
         self.property(&Cf::ALL, "rocksdb.total-sst-files-size")
             + self.property(&Cf::ALL, "rocksdb.cur-size-all-mem-tables")
     }
+
+    fn read_counts(&self) -> ReadCounts {
+        self.resident.counts()
+    }
 }
 
 impl Kv for RocksEngine {
     fn snapshot(&self) -> Box<dyn Snapshot + '_> {
-        let _stable = self.replacement.read();
-        let families = Cf::ALL.map(|cf| self.handle(cf));
-        let erasures = self.erasures.load(Ordering::Relaxed);
-        Box::new(RocksSnapshot { engine: self, snapshot: self.db.snapshot(), families, erasures })
+        self.resident.snapshot(|| {
+            let _stable = self.replacement.read();
+            let families = Cf::ALL.map(|cf| self.handle(cf));
+            let erasures = self.erasures.load(Ordering::Relaxed);
+            Box::new(RocksSnapshot { engine: self, snapshot: self.db.snapshot(), families, erasures })
+        })
+    }
+
+    fn latest(&self) -> Box<dyn Snapshot + '_> {
+        self.resident.latest(self)
     }
 
     fn write(&self, batch: Batch) -> Result<(), KvError> {
-        let mut options = WriteOptions::default();
-        options.disable_wal(true);
-        let _stable = self.replacement.read();
-        self.db.write_opt(self.encoded(&batch), &options).map_err(self.failed("writing"))?;
-        self.note_deletions(&batch);
-        Ok(())
+        self.write_batch(&batch, true).map(drop)
     }
 
     fn write_now(&self, batch: &Batch) -> Result<bool, KvError> {
-        let mut options = WriteOptions::default();
-        options.disable_wal(true);
-        options.set_no_slowdown(true);
-        let _stable = self.replacement.read();
-        match self.db.write_opt(self.encoded(batch), &options) {
-            Ok(()) => {
-                self.note_deletions(batch);
-                Ok(true)
-            }
-            Err(error) if error.kind() == rocksdb::ErrorKind::Incomplete => Ok(false),
-            Err(error) => Err(self.failed("writing")(error)),
-        }
+        self.write_batch(batch, false)
     }
 
     fn flush(&self) -> Result<(), KvError> {

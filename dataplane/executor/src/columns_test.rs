@@ -132,7 +132,8 @@ fn an_index_or_a_scan_is_chosen_where_it_is_faster() {
         ("count($D/o[v = 7])".to_owned(), "the index o/v"),
         ("count($D/o[s = 'S1'])".to_owned(), "columns"),
         (top(""), "the index o/v"),
-        (top("[s = 'S1']"), "columns"),
+        (top("[s = 'S1']"), "the index o/v"),
+        (top("[contains(@id, '77')][s = 'S1']"), "columns"),
         ("$D/o[contains(n, 'ink')]".to_owned(), "full scan"),
         ("$D/o/s".to_owned(), "full scan"),
     ] {

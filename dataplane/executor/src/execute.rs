@@ -2,7 +2,9 @@
 
 use crate::access::cached_values::Unchecked;
 use crate::access::candidates::Candidates;
+use crate::access::index_order::{Chosen, Patience};
 use crate::access::learner::Learner;
+use crate::access::ordered_shards::OrderedShards;
 use crate::access::projection::{self, ProjectionLookup};
 use crate::access::scan::{Scan, Scanned};
 use crate::access::text_matches::IndexedSearch;
@@ -47,6 +49,7 @@ struct Survey<'a> {
 pub(crate) fn execute(
     run: &ShardRun<'_>,
     joined: &JoinedContainers,
+    ordered: &OrderedShards,
     observer: Option<&dyn AccessObserver>,
 ) -> Result<Vec<Atomic>> {
     let mut declined = Vec::new();
@@ -54,6 +57,9 @@ pub(crate) fn execute(
         run.task.checkpoint()?;
         let survey = survey(run, &declined)?;
         let path = choose(&survey.situation);
+        if path != AccessPath::IndexOrder {
+            ordered.withdraw(run.reader);
+        }
         run.summary.borrow_mut().found_by = describe(run, path, &survey);
         // Only running them tells whether columns decline.
         if run.is_estimate() && path != AccessPath::Columns {
@@ -65,7 +71,7 @@ pub(crate) fn execute(
         if matches!(path, AccessPath::Columns | AccessPath::Projection | AccessPath::FullScan) {
             run.reader.caches.columns.record_demand(run.reader.replica.shard, run.reader.container, Instant::now());
         }
-        match follow(run, path, survey, joined)? {
+        match follow(run, path, survey, joined, ordered)? {
             Outcome::Answered(values) => return Ok(values),
             Outcome::Selected(names) => {
                 run.summary.borrow_mut().expected_documents = Some(names.len() as u64);
@@ -119,12 +125,13 @@ fn survey<'a>(run: &ShardRun<'a>, declined: &[AccessPath]) -> Result<Survey<'a>>
         && !declined.contains(&AccessPath::Columns);
     situation.has_columns = wants_columns && columns::journal(run, &view)?.is_some();
     if situation.has_columns {
+        situation.has_ordering_index &= run.fragment.value_order().is_some_and(is_shallow);
+        conditions.retain(|condition| !situation.has_ordering_index || !index_order::follows_bounds(run, condition));
         if !conditions.is_empty() {
-            index_lookup::narrow(run, &view, &conditions, columns::cost_in_documents(run)?, candidates)?;
+            let postings_max = columns::cost_in_documents(run, SELECTED_DOCUMENTS_MIN)?;
+            index_lookup::narrow(run, &view, &conditions, postings_max, candidates)?;
         }
         situation.candidates = candidates.count().map(|count| count as u64);
-
-        situation.has_ordering_index &= run.fragment.value_order().is_some_and(is_shallow);
         return Ok(survey);
     }
     if let Some(projected) = run.fragment.projected()
@@ -157,7 +164,11 @@ fn survey<'a>(run: &ShardRun<'a>, declined: &[AccessPath]) -> Result<Survey<'a>>
 
 /// Whether the first few documents in the order of an index are likely to be enough.
 fn is_shallow(order: &ValueOrder) -> bool {
-    !order.is_filtered && !matches!(order.wanted, WantedValues::First(items) if items > SELECTED_DOCUMENTS_MIN as u64)
+    match order.wanted {
+        WantedValues::First(items) => items <= SELECTED_DOCUMENTS_MIN as u64,
+        WantedValues::Distinct => !order.is_filtered,
+        WantedValues::Extreme => true,
+    }
 }
 
 const fn is_of_words(condition: &Condition) -> bool {
@@ -218,7 +229,13 @@ fn report(run: &ShardRun<'_>, path: AccessPath, survey: &Survey<'_>, observer: &
     Ok(())
 }
 
-fn follow<'a>(run: &ShardRun<'a>, path: AccessPath, survey: Survey<'a>, joined: &JoinedContainers) -> Result<Outcome> {
+fn follow<'a>(
+    run: &ShardRun<'a>,
+    path: AccessPath,
+    survey: Survey<'a>,
+    joined: &JoinedContainers,
+    ordered: &OrderedShards,
+) -> Result<Outcome> {
     let Survey { situation, candidates, projection, positions, indexed, unchecked } = survey;
     Ok(match path {
         AccessPath::KeysOnly => match run.fragment.plan.needs {
@@ -265,17 +282,35 @@ fn follow<'a>(run: &ShardRun<'a>, path: AccessPath, survey: Survey<'a>, joined: 
             Some(search) => over_text_index(run, &search, &candidates, joined)?,
             None => Outcome::Declined,
         },
-        AccessPath::IndexOrder => match index_order::by_index_order(run)? {
-            Some(names) => over_candidates(run, names, joined)?,
-            None => Outcome::Declined,
-        },
+        AccessPath::IndexOrder => {
+            let patience = if situation.has_columns { Patience::BesideColumns } else { Patience::Full };
+            match ordered.choose(run, patience)? {
+                Some(chosen) => over_chosen(run, chosen, joined)?,
+                None => Outcome::Declined,
+            }
+        }
         AccessPath::FullScan => {
             run.task.turn.recruit();
             let Unchecked { conditions, is_cache_full, prefix } = unchecked;
             let learner = if is_cache_full { Learner::filter(&conditions) } else { Learner::new(run, &conditions) };
-            Outcome::Answered(evaluate(run, Scanned { names: None, prefix, learner }, joined)?)
+            Outcome::Answered(evaluate(run, Scanned { prefix, learner, ..Scanned::default() }, joined)?)
         }
     })
+}
+
+fn over_chosen(run: &ShardRun<'_>, chosen: Chosen, joined: &JoinedContainers) -> Result<Outcome> {
+    let Chosen { names, opened, documents, bytes } = chosen;
+    {
+        let mut summary = run.summary.borrow_mut();
+        summary.documents += documents;
+        summary.bytes += bytes;
+        summary.expected_documents = Some(names.len() as u64);
+    }
+    let names = Vec::from_iter(names);
+    if opened.is_empty() || names.len() - opened.len() > scaled(SELECTED_DOCUMENTS_MIN) {
+        return over_candidates(run, names, joined);
+    }
+    evaluate(run, Scanned { opened, ..Scanned::named(names) }, joined).map(Outcome::Answered)
 }
 
 /// Runs the fragment over the parts of many candidates at a time, unless they are few or their trees stay cached.
@@ -298,7 +333,11 @@ fn over_candidates(run: &ShardRun<'_>, names: Vec<DocumentName>, joined: &Joined
 }
 
 /// Evaluates the fragment over the trees of documents.
-fn evaluate<'a>(run: &'a ShardRun<'a>, documents: Scanned<'a>, joined: &JoinedContainers) -> Result<Vec<Atomic>> {
+pub(crate) fn evaluate<'a>(
+    run: &'a ShardRun<'a>,
+    documents: Scanned<'a>,
+    joined: &JoinedContainers,
+) -> Result<Vec<Atomic>> {
     let sides = joined.sides(run)?;
     let context = run.context(&sides.containers);
     let runner = &mut run.fragment.plan.query.runner(&context);

@@ -3,14 +3,18 @@
 //! They run on threads for CPU work, and are never rejected: their query has been admitted by its coordinator. A slow reader
 //! slows down the thread, and the thread ends soon after the deadline has passed or the reader is gone.
 
+use crate::access::ordered_shards::OrderedShards;
+use crate::access::scan::Scanned;
 use crate::cache::Caches;
 use crate::error::{Result, failed};
-use crate::execute::execute;
+use crate::execute::{evaluate, execute};
 use crate::fragment::{AccessObserver, BoundFragment, Invocation};
 use crate::limits::FRAGMENT_BYTES_BUFFERED;
 use crate::metrics::increment;
 use crate::operators::join::{Fetches, JoinedContainers};
-use crate::replica::reader::{ReadyReplica, Selection, ShardReader};
+use crate::replica::reader::{DocumentVersion, OpenedDocument, ReadyReplica, Selection, ShardReader};
+use crate::replica::shared_snapshot::SharedSnapshot;
+use crate::replica::state::StateChanges;
 use crate::schedule::byte_channel::{self, Sender};
 use crate::schedule::task::{IsCanceled, Task};
 use crate::schedule::workers::{Turn, Workers};
@@ -18,10 +22,14 @@ use crate::shard_run::{PartSender, ShardRun};
 use futures::StreamExt;
 use futures::stream::BoxStream;
 use phoenixmldb_protocol::blocking::catch_panic;
+use phoenixmldb_protocol::cluster_access::ClusterAccess;
 use phoenixmldb_protocol::transport::{DocumentStream, FragmentPart, FragmentStream, FragmentSummary};
+use phoenixmldb_store::MemoryKv;
+use phoenixmldb_store::mvcc::VersionInfo;
 use phoenixmldb_types::exposition::Family;
 use phoenixmldb_types::limits::DOCUMENT_BYTES_MAX;
-use phoenixmldb_types::{ContainerId, DocumentName};
+use phoenixmldb_types::{ContainerId, DocumentName, ShardId, Timestamp};
+use phoenixmldb_xdm::{Atomic, Tree};
 use std::cell::{OnceCell, RefCell};
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock};
@@ -50,6 +58,8 @@ struct SharedRequest {
     /// Bound by the first shard that runs.
     fragment: OnceLock<Result<BoundFragment>>,
     joined: JoinedContainers,
+    snapshot: Arc<SharedSnapshot>,
+    ordered: OrderedShards,
     /// How many have been added.
     shards: AtomicUsize,
 }
@@ -98,8 +108,15 @@ impl Executor {
     #[must_use]
     pub fn prepare(self: &Arc<Self>, invocation: Invocation) -> Execution {
         let joined = self.fetches.share(&invocation.request.joined, invocation.request.read);
-        let shards = AtomicUsize::new(0);
-        let request = SharedRequest { executor: self.clone(), invocation, fragment: OnceLock::new(), joined, shards };
+        let request = SharedRequest {
+            executor: self.clone(),
+            invocation,
+            fragment: OnceLock::new(),
+            joined,
+            snapshot: Arc::default(),
+            ordered: OrderedShards::default(),
+            shards: AtomicUsize::new(0),
+        };
         Execution { request: Arc::new(request), workers: Workers::new(self.cores) }
     }
 
@@ -140,7 +157,7 @@ impl Executor {
                 increment(&executor.caches.counters.fragments_cut_short);
             }
             drop(open);
-            sender.send_last(last.unwrap_or_else(|error| Err(failed(error))));
+            task.send_last(&sender, last.unwrap_or_else(|error| Err(failed(error))));
         }));
         receiver.boxed()
     }
@@ -223,13 +240,55 @@ impl Executor {
 impl Execution {
     /// Queues the fragment for one shard.
     pub fn add(&self, replica: ReadyReplica) -> FragmentStream {
+        let SharedRequest { executor, invocation, snapshot, ordered, .. } = &*self.request;
+        let request = &invocation.request;
+        let reader = Arc::new(executor.reader(replica, request.container).for_fragment(request, snapshot.clone()));
+        // A shard that is asked again has to find the same keys, so the timestamp must be fixed.
+        if request.limit_spans_shards && request.read.timestamp().is_some() {
+            ordered.add(reader.clone());
+        }
+        self.submit(reader, |shared, run| {
+            let values = execute(run, &shared.joined, &shared.ordered, shared.executor.observer.get().map(Arc::as_ref));
+            shared.ordered.withdraw(run.reader);
+            values
+        })
+    }
+
+    /// Queues the fragment for documents that no shard has yet. They are sorted by name.
+    pub fn add_trees(
+        &self,
+        trees: Vec<(DocumentName, Arc<Tree>)>,
+        coordinator: Option<Arc<dyn ClusterAccess>>,
+    ) -> FragmentStream {
+        let guard = Arc::new(StateChanges::default()).guard();
+        let kv = Arc::new(MemoryKv::default());
+        let empty = ReadyReplica { kv, shard: ShardId(0), read_ts: Timestamp::MAX, guard, coordinator };
+        let reader = self.request.executor.reader(empty, self.request.invocation.request.container);
+        self.submit(Arc::new(reader), move |shared, run| {
+            let mut documents = Scanned::named(trees.iter().map(|(name, _)| name.clone()).collect());
+            run.summary.borrow_mut().documents = trees.len() as u64;
+            for (name, tree) in trees {
+                let info = VersionInfo { text_bytes: tree.bytes() as u64, ..VersionInfo::default() };
+                documents.opened.insert(name.clone(), OpenedDocument { version: DocumentVersion { name, info }, tree });
+            }
+            evaluate(run, documents, &shared.joined)
+        })
+    }
+
+    /// `work` sends the results, and returns the values of an aggregate.
+    fn submit(
+        &self,
+        reader: Arc<ShardReader>,
+        work: impl for<'a> FnOnce(&SharedRequest, &'a ShardRun<'a>) -> Result<Vec<Atomic>> + Send + 'static,
+    ) -> FragmentStream {
         let shared = self.request.clone();
         shared.shards.fetch_add(1, Ordering::Relaxed);
         let Invocation { request, deadline, .. } = &shared.invocation;
-        let reader = shared.executor.reader(replica, request.container).in_folder(&request.folder);
         let schedule =
             Schedule { deadline: Some(*deadline), is_streaming: !request.aggregate && request.sort_keys == 0 };
-        self.request.executor.submit(&self.workers, schedule, move |task, sender| shared.run(&reader, task, sender))
+        self.request
+            .executor
+            .submit(&self.workers, schedule, move |task, sender| shared.run(&reader, task, sender, work))
     }
 
     pub fn start(&self) {
@@ -239,7 +298,13 @@ impl Execution {
 
 impl SharedRequest {
     /// Returns the last part, which has the summary and the values of an aggregate.
-    fn run(&self, reader: &ShardReader, task: &Task<'_>, sender: &PartSender) -> Result<FragmentPart> {
+    fn run(
+        &self,
+        reader: &ShardReader,
+        task: &Task<'_>,
+        sender: &PartSender,
+        work: impl for<'a> FnOnce(&Self, &'a ShardRun<'a>) -> Result<Vec<Atomic>>,
+    ) -> Result<FragmentPart> {
         let started = Instant::now();
         let invocation = &self.invocation;
         let fragment =
@@ -248,7 +313,7 @@ impl SharedRequest {
         let summary = RefCell::new(FragmentSummary { node: invocation.node.clone(), ..FragmentSummary::default() });
         let shards = self.shards.load(Ordering::Relaxed).max(1);
         let run = ShardRun { invocation, fragment, reader, task, sender, summary, shards, size: OnceCell::new() };
-        let values = execute(&run, &self.joined, self.executor.observer.get().map(Arc::as_ref))?;
+        let values = work(self, &run)?;
         let mut summary = run.summary.into_inner();
         summary.items += values.len() as u64;
         summary.elapsed_us = u64::try_from(started.elapsed().as_micros()).unwrap_or(u64::MAX);

@@ -67,6 +67,7 @@ pub(crate) fn request(fragment: &str, output: Output) -> FragmentRequest {
         container: PLACE.1,
         container_name: "c".to_owned(),
         folder: String::new(),
+        hidden: Arc::default(),
         read: Read::Newest,
         query,
         aggregate: plan.combine.is_some() && matches!(plan.reduction, Reduction::None),

@@ -3,14 +3,13 @@
 use crate::cache::value_keys::{ValueSource, accepted_keys};
 use crate::error::{Result, query_error};
 use crate::key_ranges::KeyRanges;
-use parking_lot::Mutex;
 use phoenixmldb_protocol::cluster_access::ClusterAccess;
 use phoenixmldb_protocol::indexing::indexer::compared_name;
 use phoenixmldb_protocol::indexing::marks::has_marks;
 use phoenixmldb_protocol::indexing::order::ordering_index;
 use phoenixmldb_protocol::indexing::values::indexed_conditions;
 use phoenixmldb_protocol::transport::{FragmentRequest, Output};
-use phoenixmldb_store::posting::{self, Mark, Posting, Rank};
+use phoenixmldb_store::posting::{self, Mark, Posting};
 use phoenixmldb_store::projector::KeptName;
 use phoenixmldb_types::{ContainerId, DeclaredIndex, IndexKey, ShardId};
 use phoenixmldb_xdm::{Atomic, Item, QName, Sequence, ValueRange};
@@ -21,7 +20,7 @@ use phoenixmldb_xquery::distribute::typed_values::{ANY_ELEMENT, ComparedAs};
 use phoenixmldb_xquery::distribute::value_order::ValueOrder;
 use phoenixmldb_xquery::distribute::{FragmentPlan, Needs, Reduction};
 use phoenixmldb_xquery::fulltext::inverted::WordQuery;
-use std::collections::BTreeMap;
+use std::ops::Range;
 use std::slice::from_ref;
 use std::sync::{Arc, OnceLock};
 use tokio::time::Instant;
@@ -59,6 +58,8 @@ pub(crate) struct IndexCondition {
     pub(crate) index: DeclaredIndex,
     /// Columns can check it as well.
     pub(crate) is_in_columns: bool,
+    /// It compares whole nodes in one namespace, as a sort key does.
+    is_of_whole_nodes: bool,
     /// Without the shard and the container, with which every key begins.
     pub(crate) postings: KeyRanges,
     /// For a segmented index, which has no postings.
@@ -82,8 +83,14 @@ fn index_conditions(indexes: &[DeclaredIndex], conditions: &[Condition]) -> Vec<
         let failing = casts_additional.then(|| Posting::additional_no_number(index.key).range(&[]));
         let postings = values.iter().flat_map(|range| posting::ranges(range, &[], index.key)).chain(failing).collect();
         let terms = if index.is_segmented { values } else { Vec::new() };
-        let new =
-            IndexCondition { index, is_in_columns: condition.is_of_node_values(), postings, terms, bounds: Vec::new() };
+        let new = IndexCondition {
+            index,
+            is_in_columns: condition.is_of_node_values(),
+            is_of_whole_nodes: !condition.is_text_node && !condition.any_namespace,
+            postings,
+            terms,
+            bounds: Vec::new(),
+        };
         match all
             .iter_mut()
             .find(|(known, its_kind)| known.index.key == new.index.key && kind.is_some() && *its_kind == kind)
@@ -109,7 +116,20 @@ impl IndexCondition {
                 ..*self
             });
         }
+        self.is_of_whole_nodes &= other.is_of_whole_nodes;
         self.bounds.push(other);
+    }
+
+    /// The part of `values` in which a document that has a single value in the index must have it. `values` has the postings of one
+    /// kind. `None` if the condition does not tell.
+    pub(crate) fn bounds_in(&self, index: &DeclaredIndex, values: &Range<Vec<u8>>) -> Option<Range<Vec<u8>>> {
+        let own = Vec::from_iter(self.postings.all().iter().filter(|range| posting::kind_of_values(range).is_some()));
+        let is_comparable = self.index.key == index.key
+            && self.is_of_whole_nodes
+            && has_marks(index)
+            && own.iter().all(|range| posting::kind_of_values(range) == posting::kind_of_values(values));
+        let (first, last) = own.first().zip(own.last()).filter(|_| is_comparable)?;
+        Some((&first.start).max(&values.start).clone()..(&last.end).min(&values.end).clone())
     }
 }
 
@@ -147,8 +167,6 @@ pub(crate) struct BoundFragment {
     /// Computed by the first shard that needs it.
     pub(crate) bound_search: OnceLock<Option<BoundSearch>>,
     pub(crate) word_queries: OnceLock<Vec<Option<WordQuery>>>,
-    /// The keys that the shards have found so far in the order of an index, each with the number of its items.
-    pub(crate) ranked_keys: Mutex<BTreeMap<Rank, u64>>,
     pub(crate) ordering_index: Option<DeclaredIndex>,
     /// The request asks for whole documents, so no access path may leave out one that matches.
     pub(crate) selects_documents: bool,
@@ -175,7 +193,6 @@ impl BoundFragment {
             value_conditions: OnceLock::new(),
             bound_search: OnceLock::new(),
             word_queries: OnceLock::new(),
-            ranked_keys: Mutex::default(),
             // An index may list most of the container before the first document of a folder.
             ordering_index: order
                 .filter(|_| request.folder.is_empty())

@@ -132,6 +132,9 @@ pub(crate) fn fragments() -> Vec<String> {
         }
         fragments.push(orders(3, "", &[(key, "descending"), ("$o/@k", "")]));
         fragments.push(orders(1, "where $o/@k = 'a'", &[(key, "descending")]));
+        for bounds in ["$o/v < 50", "$o/w >= 20 and $o/w < 70", "$o/@k >= '2'", "$o/@d < xs:date('2026-01-03')"] {
+            fragments.extend(["", "descending"].map(|order| orders(2, &format!("where {bounds}"), &[(key, order)])));
+        }
     }
     fragments
 }

@@ -317,3 +317,21 @@ pub const DEAD_RANGES_BYTES: u64 = 4 << 20;
 /// Purged documents that a replica remembers, in documents: enough for the single purges during a long transaction. Older
 /// snapshots are checked against the stored tombstones instead.
 pub const REMEMBERED_ERASURES_MAX: usize = 1_024;
+
+/// Views for which a shard uses the snapshot that its request shares, in views: a lookup or a page takes fewer.
+pub const SHARED_VIEWS_MAX: u64 = 8;
+
+/// Trees that a walk along an index keeps for the evaluation of its documents, in bytes: pages of thousands of small documents.
+pub const OPENED_TREES_BYTES_MAX: usize = 4 << 20;
+
+/// Documents of each shard that a filtered walk along an index may read in place of its columns, in documents: opening and
+/// scanning even small columns costs about as much.
+pub const FILTERED_WALK_DOCUMENTS_MIN: usize = 32;
+
+/// Text of the documents that a node sends along with the sort keys of a page, in bytes: more would cost more than asking for the
+/// winners afterwards.
+pub const ATTACHED_DOCUMENTS_BYTES_MAX: u64 = 128 << 10;
+
+/// Steps that a serializable commit evaluates for one of its queries on the changed documents of a shard, in steps: some tens of
+/// milliseconds. Further changes count as conflicts.
+pub const VALIDATED_STEPS_MAX: u64 = 2_000_000;

@@ -1,26 +1,67 @@
-//! Validates the queries of a serializable transaction by their conditions.
+//! Validates the queries of a serializable transaction against the documents that have changed since its snapshot.
 //!
-//! A fragment finds nothing in a document that fails one of its conditions. Its result therefore still holds at the commit unless
-//! a document has changed that satisfied all of them at the snapshot, or does so now.
+//! The result of a fragment still holds at the commit unless a document has changed in which it found something at the snapshot, or
+//! does so now. Its conditions rule out most documents without a tree, and the fragment itself decides about the others.
 
 use crate::cache::value_keys::{KeyCollector, Keys, ValueSource};
 use crate::error::{Result, failed};
 use crate::fragment::{ValueCondition, plan_of};
-use crate::limits::VALIDATED_BYTES_MAX;
+use crate::limits::{VALIDATED_BYTES_MAX, VALIDATED_STEPS_MAX};
 use crate::replica::reader::{DocumentVersion, ShardReader, View};
+use crate::tuples::run_over;
 use phoenixmldb_protocol::blocking::run_blocking;
-use phoenixmldb_protocol::transport::{RefreshRequest, TransportError};
+use phoenixmldb_protocol::transport::{FragmentRequest, RefreshRequest, TransportError};
 use phoenixmldb_shard::Refusal;
 use phoenixmldb_shard::txn::{ReadSet, lock, validation};
 use phoenixmldb_store::mvcc::{self, Record};
 use phoenixmldb_store::{keyspace, version_gc};
-use phoenixmldb_types::DocumentName;
 use phoenixmldb_types::planted::{self, Bug};
+use phoenixmldb_types::{DocumentName, Timestamp};
+use phoenixmldb_xdm::{Function, Item, QueryBudget, Sequence, Tree};
+use phoenixmldb_xquery::distribute::FragmentPlan;
+use phoenixmldb_xquery::{DynamicContext, NoResolver};
 use std::collections::HashMap;
+use std::sync::Arc;
 
 struct Selection<'a> {
-    folder: &'a str,
+    request: &'a FragmentRequest,
+    plan: Arc<FragmentPlan>,
     conditions: Vec<ValueCondition>,
+    /// For all documents together.
+    budget: Arc<QueryBudget>,
+}
+
+impl Selection<'_> {
+    fn covers(&self, name: &DocumentName) -> bool {
+        name.as_str().starts_with(&self.request.folder)
+    }
+
+    /// Whether the fragment fails on a document, or gives another result than for no document.
+    fn finds_something(&self, tree: &Arc<Tree>) -> bool {
+        let mut context = DynamicContext::new(self.request.current, Arc::new(NoResolver));
+        let variables = self.request.variables.iter();
+        context.variables = variables
+            .map(|(name, values)| (name.clone(), values.iter().cloned().map(Item::Atomic).collect()))
+            .collect();
+        context.budget = self.budget.clone();
+        let mut runner = self.plan.query.runner(&context);
+        let Ok(found) = run_over(&mut runner, tree) else { return true };
+        !found.is_empty() && !runner.run(Sequence::Empty).is_ok_and(|neutral| are_identical(&found, &neutral))
+    }
+}
+
+/// For partial results, which are values or arrays of values.
+fn are_identical(one: &Sequence, other: &Sequence) -> bool {
+    let values = |items: &Sequence| -> Option<Vec<_>> {
+        items.iter().map(|item| item.as_atomic().map(|value| value.identity())).collect()
+    };
+    let columns = |items: &Sequence| -> Option<Vec<_>> {
+        match items.iter().collect::<Vec<_>>().as_slice() {
+            [Item::Function(Function::Array(array))] => array.iter().map(values).collect(),
+            _ => Some(vec![values(items)?]),
+        }
+    };
+    columns(one).is_some_and(|one| Some(one) == columns(other))
 }
 
 struct Validator<'a> {
@@ -37,7 +78,8 @@ impl<'a> Validator<'a> {
             let plan = plan_of(fragment, reader.replica.coordinator.as_deref())?;
             let conditions =
                 plan.conditions(&fragment.variables, fragment.current).iter().filter_map(ValueCondition::new).collect();
-            selections.push(Selection { folder: &fragment.folder, conditions });
+            let budget = Arc::new(QueryBudget::new(VALIDATED_STEPS_MAX, None));
+            selections.push(Selection { request: fragment, plan, conditions, budget });
         }
         Ok(Self { reader, view, selections, read_bytes: 0 })
     }
@@ -60,9 +102,7 @@ impl<'a> Validator<'a> {
     }
 
     fn is_erased(&self, name: &DocumentName) -> Result<bool> {
-        if !self.selections.iter().any(|one| name.as_str().starts_with(one.folder))
-            || planted::on(Bug::SelectionIgnoresPurge)
-        {
+        if !self.selections.iter().any(|one| one.covers(name)) || planted::on(Bug::SelectionIgnoresPurge) {
             return Ok(false);
         }
         let (shard, container) = self.reader.place();
@@ -72,8 +112,8 @@ impl<'a> Validator<'a> {
 
     fn may_match(&mut self, version: &DocumentVersion) -> Result<bool> {
         let mut known: HashMap<&ValueSource, Keys> = HashMap::new();
-        'selections: for selection in self.selections.iter().filter(|one| version.name.as_str().starts_with(one.folder))
-        {
+        let mut tree = None;
+        'selections: for selection in self.selections.iter().filter(|one| one.covers(&version.name)) {
             for ValueCondition { source, accepted, .. } in &selection.conditions {
                 if !known.contains_key(source) {
                     self.read_bytes += version.info.text_bytes;
@@ -88,7 +128,21 @@ impl<'a> Validator<'a> {
                     continue 'selections;
                 }
             }
-            return Ok(true);
+            self.read_bytes += version.info.text_bytes;
+            // A query can ask for the time of a version, which a lock does not have yet.
+            if self.read_bytes > VALIDATED_BYTES_MAX || version.info.commit_ts == Timestamp::ZERO {
+                return Ok(true);
+            }
+            let tree = match &mut tree {
+                Some(tree) => tree,
+                none => {
+                    let document = self.view.document(version);
+                    none.insert(document.uncached_tree(&selection.request.container_name, document.open()?)?)
+                }
+            };
+            if selection.finds_something(tree) {
+                return Ok(true);
+            }
         }
         Ok(false)
     }

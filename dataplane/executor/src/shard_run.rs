@@ -31,7 +31,12 @@ pub(crate) struct ShardRun<'a> {
     pub(crate) size: OnceCell<DocumentsAndBytes>,
 }
 
-impl ShardRun<'_> {
+impl<'a> ShardRun<'a> {
+    /// The same work on another shard, with a summary of its own.
+    pub(crate) fn on(&self, reader: &'a ShardReader) -> Self {
+        Self { reader, summary: RefCell::default(), size: OnceCell::new(), ..*self }
+    }
+
     pub(crate) fn request(&self) -> &FragmentRequest {
         &self.invocation.request
     }

@@ -19,7 +19,7 @@ use phoenixmldb_proto::v1::{
     TransactionDeleteRequest, TransactionExecuteRequest, TransactionPutRequest, TransactionSetMetadataRequest, WriteId,
 };
 use phoenixmldb_types::Code;
-use phoenixmldb_types::idempotency::{CommitResult, ExpectedLookups, LastStatement};
+use phoenixmldb_types::idempotency::{CommitResult, ExpectedLookups, LastStatement, OnlyDocument};
 use phoenixmldb_types::limits::{REQUEST_DEADLINE_MS_DEFAULT, WARNINGS_MAX};
 use prost::Message;
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
@@ -61,14 +61,13 @@ impl Statement {
     }
 
     async fn run(&self, services: &Services, transaction_id: String, commits_next: bool) -> Result<Output, Problem> {
-        let mut client = services.transactions();
         match self {
             Self::Put(request) => {
-                let put = client.transaction_put(TransactionPutRequest { transaction_id, ..request.clone() }).await?;
+                let put = services.transaction_put(TransactionPutRequest { transaction_id, ..request.clone() }).await?;
                 Ok(Output::Warnings(put.into_inner().document.unwrap_or_default().warnings))
             }
             Self::Delete(request) => {
-                client.transaction_delete(TransactionDeleteRequest { transaction_id, ..request.clone() }).await?;
+                services.transaction_delete(TransactionDeleteRequest { transaction_id, ..request.clone() }).await?;
                 Ok(Output::None)
             }
             Self::Execute(request) => {
@@ -78,7 +77,7 @@ impl Statement {
                 if commits_next {
                     request.extensions_mut().insert(LastStatement);
                 }
-                let mut stream = results::of_transaction(client.transaction_execute(request).await?.into_inner());
+                let mut stream = results::of_transaction(services.transaction_execute(request).await?.into_inner());
                 let mut messages = Vec::new();
                 let mut bytes = 0;
                 while let Some(message) = stream.next().await.transpose().map_err(results::query_problem)? {
@@ -101,7 +100,7 @@ impl Statement {
                 }
                 let request = TransactionSetMetadataRequest { transaction_id, ..request.clone() };
                 Ok(Output::Metadata(
-                    client.transaction_set_metadata(request).await?.into_inner().metadata.unwrap_or_default(),
+                    services.transaction_set_metadata(request).await?.into_inner().metadata.unwrap_or_default(),
                 ))
             }
         }
@@ -195,7 +194,7 @@ impl Drop for RollbackGuard {
     fn drop(&mut self) {
         if let (Some(transaction_id), Ok(runtime)) = (self.transaction_id.take(), tokio::runtime::Handle::try_current())
         {
-            let mut client = self.services.transactions();
+            let client = self.services.clone();
             runtime
                 .spawn(async move { client.rollback_transaction(RollbackTransactionRequest { transaction_id }).await });
         }
@@ -265,6 +264,16 @@ impl AutoCommit {
         !self.is_batch && matches!(self.statements[..], [Statement::Execute(_)])
     }
 
+    /// The document that the request changes, if it names exactly one.
+    fn only_document(&self) -> Option<OnlyDocument> {
+        let (container, name) = match &self.statements[..] {
+            [Statement::Patch(patch)] => (&patch.container, &patch.name),
+            [Statement::SetMetadata(request, _)] => (&request.container, &request.name),
+            _ => return None,
+        };
+        Some(OnlyDocument { container: container.clone(), name: name.clone() })
+    }
+
     /// The commit of an earlier request, with the result that the `extensions` of the call carry.
     fn replay(&self, commit: CommitTransactionResponse, extensions: &Extensions) -> Committed {
         let stored = extensions.get().and_then(|CommitResult(bytes)| ExecuteResponse::decode(&bytes[..]).ok());
@@ -284,7 +293,7 @@ impl AutoCommit {
         may_be_remote: bool,
     ) -> Result<Committed, Problem> {
         let transaction_id = guard.transaction_id.clone().unwrap_or_default();
-        let mut client = guard.services.transactions();
+        let client = guard.services.clone();
         let rollback =
             client.rollback_transaction(RollbackTransactionRequest { transaction_id: transaction_id.clone() }).await;
         guard.transaction_id = None;
@@ -326,7 +335,10 @@ impl AutoCommit {
         request
             .extensions_mut()
             .insert(ExpectedLookups(self.statements.iter().filter_map(Statement::lookup).collect()));
-        let (_, begun, extensions) = in_time().transactions().begin_transaction(request).await?.into_parts();
+        if let Some(document) = self.only_document() {
+            request.extensions_mut().insert(document);
+        }
+        let (_, begun, extensions) = in_time().begin_transaction(request).await?.into_parts();
         if let Some(commit) = begun.earlier_commit {
             return Ok(self.replay(commit, &extensions));
         }
@@ -349,7 +361,7 @@ impl AutoCommit {
         if stores_result && let Some(result) = output.to_stored() {
             request.extensions_mut().insert(result);
         }
-        match in_time().transactions().commit_transaction(request).await.map_err(Problem::from) {
+        match in_time().commit_transaction(request).await.map_err(Problem::from) {
             Ok(commit) => {
                 guard.transaction_id = None;
                 let (_, commit, extensions) = commit.into_parts();

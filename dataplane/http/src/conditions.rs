@@ -120,10 +120,10 @@ pub(crate) async fn current_version(
     let Some(transaction_id) = transaction else {
         let consistency = Consistency::Strong.into();
         let request = DocumentExistsRequest { container, name, consistency, shard_key: None };
-        return Ok(services.documents().document_exists(request).await?.into_inner().document.map(|it| it.version));
+        return Ok(services.document_exists(request).await?.into_inner().document.map(|it| it.version));
     };
     let request = TransactionGetRequest { transaction_id, container, name, ..TransactionGetRequest::default() };
-    match services.transactions().transaction_get(request).await.map_err(Problem::from) {
+    match services.transaction_get(request).await.map_err(Problem::from) {
         Ok(found) => Ok(found.into_inner().document.map(|document| document.version)),
         Err(problem) if problem.error.code == Code::DocumentNotFound => Ok(None),
         Err(problem) => Err(problem),

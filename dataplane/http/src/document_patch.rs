@@ -29,14 +29,13 @@ impl DocumentPatch {
         transaction_id: String,
         write_id: Option<WriteId>,
     ) -> Result<Vec<SchemaViolation>, Problem> {
-        let mut client = services.transactions();
         let read = TransactionGetRequest {
             transaction_id: transaction_id.clone(),
             container: self.container.clone(),
             name: self.name.clone(),
             ..TransactionGetRequest::default()
         };
-        let found = client.transaction_get(read).await?.into_inner();
+        let found = services.transaction_get(read).await?.into_inner();
         if found.format() != DocumentFormat::Json {
             let problem = unsupported("a merge patch applies only to a JSON document".to_owned());
             return Err(problem.help("replace the document with PUT, or change XML with POST /v1/update"));
@@ -54,6 +53,6 @@ impl DocumentPatch {
             write_id,
             ..TransactionPutRequest::default()
         };
-        Ok(client.transaction_put(put).await?.into_inner().document.unwrap_or_default().warnings)
+        Ok(services.transaction_put(put).await?.into_inner().document.unwrap_or_default().warnings)
     }
 }

@@ -1,11 +1,11 @@
 //! The HTTP API under `/v1`, stored endpoints under `/app`, and the web console under `/ui`.
 //!
 //! ```text
-//!  request ─► browser guards (process) ─► routes ─► resources ─► services ─► gate (process) ─► gRPC services of this node
+//!  request ─► browser guards (process) ─► routes ─► resources ─► services ─► gate (process) ─► services of this node
 //! ```
 //!
-//! Every request becomes in-process gRPC calls that carry the caller's credentials. Permissions, the audit log, limits
-//! and metrics therefore apply exactly as they do to gRPC clients.
+//! Handlers call the same services as gRPC clients do, through the same gate and with the caller's credentials. Permissions, the
+//! audit log, limits and metrics therefore apply alike.
 //!
 //! | file | what |
 //! |---|---|
@@ -19,11 +19,12 @@
 //! | `document_patch` | a merge patch as a statement of a transaction |
 //! | `prefix` | the path prefix of a proxy |
 //! | `binary` | which uploads are binary documents; ranges |
-//! | `services`, `auto_commit` | in-process gRPC clients; transactions that last for one request |
+//! | `services`, `admitted_messages`, `auto_commit` | calls of the services; transactions that last for one request |
 //! | `views`, `results`, `item_joiner`, `delivery`, `gzip`, `spool` | responses |
 
 #![allow(missing_docs)] // only our own server imports this crate
 
+mod admitted_messages;
 mod applications;
 mod auto_commit;
 mod binary;
@@ -83,6 +84,7 @@ use services::Services;
 use std::sync::Arc;
 use tokio::sync::watch;
 
+pub use services::Backend;
 pub use spool::{CreateFile, TemporaryFile};
 
 /// What the API may use of its node's memory and disk.
@@ -95,7 +97,7 @@ pub struct NodeResources {
 /// Serves `/v1`, `/app` and `/ui` on a data node.
 pub struct HttpApi {
     routes: Routes,
-    guarded: Router,
+    backend: Arc<Backend>,
     catalog: Arc<Catalog>,
     budget: Arc<MemoryBudget>,
     create_file: CreateFile,
@@ -106,23 +108,17 @@ fn is_console(path: &str) -> bool {
 }
 
 impl HttpApi {
-    /// `guarded` has the node's gRPC services behind the gate. `unrestricted` has them with all permissions, and is used
-    /// only to read the code and the files of applications, which callers may use without being allowed to read them.
     #[must_use]
-    pub fn new(
-        guarded: Router,
-        unrestricted: Router,
-        map: watch::Receiver<Option<Arc<ClusterMap>>>,
-        resources: NodeResources,
-    ) -> Self {
-        let catalog = Arc::new(Catalog::new(Services::internal(unrestricted), map));
+    pub fn new(backend: Backend, map: watch::Receiver<Option<Arc<ClusterMap>>>, resources: NodeResources) -> Self {
+        let backend = Arc::new(backend);
+        let catalog = Arc::new(Catalog::new(Services::internal(backend.clone()), map));
         let budget = MemoryBudget::new(resources.bodies_bytes_max);
-        Self { routes: Routes::new(), guarded, catalog, budget, create_file: resources.create_file }
+        Self { routes: Routes::new(), backend, catalog, budget, create_file: resources.create_file }
     }
 
     /// The gRPC services that this crate implements. The caller puts them behind the gate.
     pub fn grpc_services(&self) -> Router {
-        let rpc = ApplicationRpc { guarded: self.guarded.clone(), catalog: self.catalog.clone() };
+        let rpc = ApplicationRpc { backend: self.backend.clone(), catalog: self.catalog.clone() };
         let service = ApplicationServiceServer::new(rpc).max_decoding_message_size(limits::DEPLOY_BYTES_MAX);
         let service = service.accept_compressed(tonic::codec::CompressionEncoding::Zstd);
         Router::new().route_service(&format!("/{SERVICE_NAME}/{{*method}}"), service)
@@ -162,7 +158,7 @@ impl HttpApi {
     async fn invoke(&self, head: Parts, body: Body, delivery: Delivery) -> Result<Response, Problem> {
         let body = RequestBody::new(body, &head.headers, self.budget.reservation())?;
         let parameters = Parameters::parse(head.uri.query().unwrap_or_default())?;
-        let services = Services::for_caller(self.guarded.clone(), &head, None);
+        let services = Services::for_caller(self.backend.clone(), &head, None);
         let cross_site = head.extensions.get::<CrossSite>().cloned();
         let context = Context::new(head, Vec::new(), parameters, services, self.catalog.clone());
         resources::app::invoke(context, body, delivery, cross_site).boxed().await
@@ -186,7 +182,7 @@ impl HttpApi {
         headers::check_write(&head.method, &head.headers, body.declared_bytes(), &operation.headers)?;
         let timeout = parameters.timeout()?;
         body.limit_silence(timeout);
-        let services = Services::for_caller(self.guarded.clone(), &head, timeout);
+        let services = Services::for_caller(self.backend.clone(), &head, timeout);
         if !body.is_empty() {
             services.authenticate().await?;
         }

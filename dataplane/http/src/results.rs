@@ -4,6 +4,7 @@
 //! the error, and text is aborted before its last chunk, which clients report as an incomplete response. HTTP/1.0 has no
 //! chunks; see [`crate::spool`].
 
+use crate::admitted_messages::AdmittedMessages;
 use crate::item_joiner::{ItemJoiner, Joined};
 use crate::limits::HELD_BACK_BYTES;
 use crate::media::{self, CSV, CSV_LINES, JSON, NDJSON, TEXT, XML};
@@ -22,11 +23,11 @@ use phoenixmldb_types::Code;
 use phoenixmldb_xdm::serialize::Parameters;
 use serde::Serialize;
 use serde_json::Value;
-use tonic::{Status, Streaming};
+use tonic::Status;
 
 pub(crate) type Messages = BoxStream<'static, Result<ExecuteResponse, Status>>;
 
-pub(crate) fn of_transaction(messages: Streaming<TransactionExecuteResponse>) -> Messages {
+pub(crate) fn of_transaction(messages: AdmittedMessages<TransactionExecuteResponse>) -> Messages {
     let convert = |message: TransactionExecuteResponse| ExecuteResponse {
         items: message.items,
         summary: message.summary,

@@ -1,38 +1,37 @@
-//! In-process clients of the node's gRPC services.
+//! Calls the services of this node for one HTTP request. Each call passes the gate, as that of a gRPC client does.
 
+use crate::admitted_messages::AdmittedMessages;
 use crate::json_doubles;
-use axum::Router;
 use axum::http::request::Parts;
-use axum::http::{HeaderValue, Request, header};
-use phoenixmldb_access::EndpointCall;
-use phoenixmldb_proto::admin::access_service_client::AccessServiceClient;
-use phoenixmldb_proto::admin::cluster_service_client::ClusterServiceClient;
-use phoenixmldb_proto::admin::{WhoAmIRequest, WhoAmIResponse};
+use axum::http::{HeaderValue, header};
+use futures::{Stream, StreamExt};
+use phoenixmldb_access::{Call, EndpointCall};
+use phoenixmldb_proto::local::{AdminServices, Admission, DataServices, Gate, Messages, Pending};
 use phoenixmldb_proto::problem::Problem;
-use phoenixmldb_proto::v1::change_service_client::ChangeServiceClient;
-use phoenixmldb_proto::v1::container_service_client::ContainerServiceClient;
-use phoenixmldb_proto::v1::deletion_service_client::DeletionServiceClient;
-use phoenixmldb_proto::v1::document_service_client::DocumentServiceClient;
-use phoenixmldb_proto::v1::index_service_client::IndexServiceClient;
-use phoenixmldb_proto::v1::query_service_client::QueryServiceClient;
-use phoenixmldb_proto::v1::rule_service_client::RuleServiceClient;
-use phoenixmldb_proto::v1::transaction_service_client::TransactionServiceClient;
-use phoenixmldb_proto::v1::{CompileRequest, CompileResponse, Variable};
-use phoenixmldb_types::Connection;
+use phoenixmldb_proto::{admin, v1};
 use phoenixmldb_types::idempotency::IdempotencyKey;
+use phoenixmldb_types::{Code, Connection};
 use phoenixmldb_xquery::web::Invocation;
-use std::convert::Infallible;
 use std::sync::Arc;
-use std::task::{Context, Poll};
 use std::time::Duration;
 use tokio::time::Instant;
 use tonic::transport::server::TcpConnectInfo;
-use tower::Service;
+use tonic::{IntoRequest, Request, Response, Status};
 
-/// A transport that passes each call to a router, with the identity and the timeout of one HTTP request.
+/// What the HTTP API is built on.
+pub struct Backend {
+    pub data: DataServices,
+    pub admin: Arc<dyn AdminServices>,
+    /// Absent in the simulation, where nobody logs in.
+    pub gate: Option<Arc<dyn Gate>>,
+}
+
+/// The services, with the identity and the timeout of one HTTP request.
 #[derive(Clone)]
 pub(crate) struct Services {
-    router: Router,
+    backend: Arc<Backend>,
+    /// The calls have all permissions, and are not audited.
+    is_internal: bool,
     authorization: Option<HeaderValue>,
     connection: Option<Connection>,
     timeout: Option<Duration>,
@@ -42,26 +41,44 @@ pub(crate) struct Services {
     has_json_doubles: bool,
 }
 
+/// A call that passes no gate.
+struct Unguarded;
+
+impl Admission for Unguarded {
+    fn revocation(&self) -> Option<Status> {
+        None
+    }
+
+    fn answered(&self, error: Option<Status>) -> Pending<'_, Option<Status>> {
+        Box::pin(std::future::ready(error))
+    }
+
+    fn ended(&self, _: Option<Code>) {}
+}
+
 impl Services {
-    pub(crate) fn for_caller(router: Router, head: &Parts, timeout: Option<Duration>) -> Self {
+    pub(crate) fn for_caller(backend: Arc<Backend>, head: &Parts, timeout: Option<Duration>) -> Self {
         let authorization = head.headers.get(header::AUTHORIZATION).cloned();
         let key = || IdempotencyKey { arrived: Instant::now().into_std(), is_bulk_load: false };
         let idempotency_key = head.headers.contains_key("Idempotency-Key").then(key);
         let connection = head.extensions.get().cloned();
-        Self { authorization, connection, timeout, idempotency_key, ..Self::internal(router) }
+        Self { is_internal: false, authorization, connection, timeout, idempotency_key, ..Self::internal(backend) }
     }
 
     /// For the caller of a gRPC method.
-    pub(crate) fn for_call<T>(router: Router, request: &tonic::Request<T>) -> Self {
+    pub(crate) fn for_call<T>(backend: Arc<Backend>, request: &Request<T>) -> Self {
         let login = request.metadata().get(header::AUTHORIZATION.as_str());
         let authorization = login.and_then(|login| HeaderValue::from_bytes(login.as_encoded_bytes()).ok());
         let timeout = Some(phoenixmldb_proto::deadline::limit(request));
-        Self { authorization, connection: request.extensions().get().cloned(), timeout, ..Self::internal(router) }
+        let connection = request.extensions().get().cloned();
+        Self { is_internal: false, authorization, connection, timeout, ..Self::internal(backend) }
     }
 
-    pub(crate) fn internal(router: Router) -> Self {
+    /// For the code and the files of applications, which callers may use without being allowed to read them.
+    pub(crate) fn internal(backend: Arc<Backend>) -> Self {
         Self {
-            router,
+            backend,
+            is_internal: true,
             authorization: None,
             connection: None,
             timeout: None,
@@ -92,7 +109,7 @@ impl Services {
     }
 
     /// The variables as a query gets them. A retry is compared by those that the client has sent.
-    pub(crate) fn variables(&self, sent: Vec<Variable>) -> Vec<Variable> {
+    pub(crate) fn variables(&self, sent: Vec<v1::Variable>) -> Vec<v1::Variable> {
         if self.has_json_doubles { json_doubles::convert(sent) } else { sent }
     }
 
@@ -120,84 +137,181 @@ impl Services {
         Self { idempotency_key, ..self.clone() }
     }
 
-    pub(crate) fn changes(&self) -> ChangeServiceClient<Self> {
-        ChangeServiceClient::new(self.clone()).max_decoding_message_size(usize::MAX)
+    /// Gives a request what a gRPC call would have, and has the gate admit it.
+    async fn admit<T>(&self, path: &'static str, request: &mut Request<T>) -> Result<Arc<dyn Admission>, Status> {
+        if let Some(timeout) = self.timeout {
+            let value = format!("{}m", timeout.as_millis().max(1)).parse();
+            request.metadata_mut().insert("grpc-timeout", value.expect("digits are a valid header value"));
+        }
+        let extensions = request.extensions_mut();
+        if let Some(connection) = &self.connection {
+            extensions.insert(TcpConnectInfo { local_addr: None, remote_addr: Some(connection.client()) });
+            extensions.insert(connection.clone());
+        }
+        if let Some(key) = self.idempotency_key {
+            extensions.insert(key);
+        }
+        if let Some(endpoint) = &self.endpoint {
+            extensions.insert(endpoint.clone());
+        }
+        if let Some(invocation) = &self.invocation {
+            extensions.insert(invocation.clone());
+        }
+        match self.backend.gate.as_ref().filter(|_| !self.is_internal) {
+            Some(gate) => gate.admit(path, self.authorization.as_ref(), extensions).await,
+            None => {
+                extensions.insert(Call::unrestricted());
+                Ok(Arc::new(Unguarded))
+            }
+        }
     }
 
-    pub(crate) fn containers(&self) -> ContainerServiceClient<Self> {
-        ContainerServiceClient::new(self.clone()).max_decoding_message_size(usize::MAX)
+    async fn unary<'a, T, U>(
+        &'a self,
+        path: &'static str,
+        mut request: Request<T>,
+        call: impl FnOnce(Request<T>) -> Pending<'a, Result<Response<U>, Status>>,
+    ) -> Result<Response<U>, Status> {
+        let admission = self.admit(path, &mut request).await?;
+        answered(&*admission, call(request).await).await
     }
 
-    pub(crate) fn deletions(&self) -> DeletionServiceClient<Self> {
-        DeletionServiceClient::new(self.clone())
+    async fn streaming<'a, T, U>(
+        &'a self,
+        path: &'static str,
+        mut request: Request<T>,
+        call: impl FnOnce(Request<T>) -> Pending<'a, Result<Response<Messages<U>>, Status>>,
+    ) -> Result<Response<AdmittedMessages<U>>, Status> {
+        let admission = self.admit(path, &mut request).await?;
+        let response = answered(&*admission, call(request).await).await?;
+        Ok(response.map(|messages| AdmittedMessages::new(messages, admission)))
     }
 
-    pub(crate) fn documents(&self) -> DocumentServiceClient<Self> {
-        DocumentServiceClient::new(self.clone()).max_decoding_message_size(usize::MAX)
-    }
-
-    pub(crate) fn rules(&self) -> RuleServiceClient<Self> {
-        RuleServiceClient::new(self.clone()).max_decoding_message_size(usize::MAX)
-    }
-
-    pub(crate) fn indexes(&self) -> IndexServiceClient<Self> {
-        IndexServiceClient::new(self.clone())
-    }
-
-    pub(crate) fn queries(&self) -> QueryServiceClient<Self> {
-        QueryServiceClient::new(self.clone()).max_decoding_message_size(usize::MAX)
-    }
-
-    pub(crate) fn transactions(&self) -> TransactionServiceClient<Self> {
-        TransactionServiceClient::new(self.clone()).max_decoding_message_size(usize::MAX)
-    }
-
-    pub(crate) fn cluster(&self) -> ClusterServiceClient<Self> {
-        ClusterServiceClient::new(self.clone()).max_decoding_message_size(usize::MAX)
+    /// The service checks the caller's permissions before it asks for the second piece.
+    pub(crate) async fn put_document_stream(
+        &self,
+        pieces: impl Stream<Item = v1::PutDocumentPiece> + Send + 'static,
+    ) -> Result<Response<v1::PutDocumentResponse>, Status> {
+        let mut request = Request::new(());
+        let admission = self.admit("/phoenixmldb.v1.DocumentService/PutDocumentStream", &mut request).await?;
+        let checking = admission.clone();
+        let pieces = pieces.map(move |piece| checking.revocation().map_or(Ok(piece), Err)).boxed();
+        answered(&*admission, self.backend.data.documents.put_pieces(request.map(|()| pieces)).await).await
     }
 
     /// Fails if the cluster does not admit the caller.
-    pub(crate) async fn authenticate(&self) -> Result<WhoAmIResponse, Problem> {
-        Ok(AccessServiceClient::new(self.clone()).who_am_i(WhoAmIRequest {}).await?.into_inner())
+    pub(crate) async fn authenticate(&self) -> Result<admin::WhoAmIResponse, Problem> {
+        let request = Request::new(admin::WhoAmIRequest {});
+        let call = |request| self.backend.admin.who_am_i(request);
+        Ok(self.unary("/phoenixmldb.admin.v1.AccessService/WhoAmI", request, call).await?.into_inner())
     }
 
-    pub(crate) async fn compile(&self, module: &str) -> Result<CompileResponse, Problem> {
-        Ok(self.queries().compile(CompileRequest { module: module.to_owned() }).await?.into_inner())
+    pub(crate) async fn compile(&self, module: &str) -> Result<v1::CompileResponse, Problem> {
+        let request = Request::new(v1::CompileRequest { module: module.to_owned() });
+        let call = |request| self.backend.data.queries.compile(request);
+        Ok(self.unary("/phoenixmldb.v1.QueryService/Compile", request, call).await?.into_inner())
     }
 }
 
-impl Service<Request<tonic::body::Body>> for Services {
-    type Response = axum::response::Response;
-    type Error = Infallible;
-    type Future = axum::routing::future::RouteFuture<Infallible>;
-
-    fn poll_ready(&mut self, _: &mut Context<'_>) -> Poll<Result<(), Infallible>> {
-        Poll::Ready(Ok(()))
+async fn answered<T>(admission: &dyn Admission, answer: Result<T, Status>) -> Result<T, Status> {
+    match answer {
+        Ok(response) => admission.answered(None).await.map_or(Ok(response), Err),
+        Err(error) => Err(admission.answered(Some(error.clone())).await.unwrap_or(error)),
     }
+}
 
-    fn call(&mut self, mut request: Request<tonic::body::Body>) -> Self::Future {
-        if let Some(authorization) = &self.authorization {
-            request.headers_mut().insert(header::AUTHORIZATION, authorization.clone());
-        }
-        if let Some(timeout) = self.timeout {
-            let value = HeaderValue::try_from(format!("{}m", timeout.as_millis().max(1)));
-            request.headers_mut().insert("grpc-timeout", value.expect("digits are a valid header value"));
-        }
-        if let Some(connection) = &self.connection {
-            request
-                .extensions_mut()
-                .insert(TcpConnectInfo { local_addr: None, remote_addr: Some(connection.client()) });
-            request.extensions_mut().insert(connection.clone());
-        }
-        if let Some(key) = self.idempotency_key {
-            request.extensions_mut().insert(key);
-        }
-        if let Some(endpoint) = &self.endpoint {
-            request.extensions_mut().insert(endpoint.clone());
-        }
-        if let Some(invocation) = &self.invocation {
-            request.extensions_mut().insert(invocation.clone());
-        }
-        self.router.call(request)
+/// Defines a method for each row: its name, its name in gRPC, and its messages.
+macro_rules! calls {
+    ($kind:ident, $wrapper:ident: $($($field:ident).+ $service:literal { $($rows:tt)+ })+) => {
+        $(calls!(@service $kind, $wrapper, [$($field).+], $service, $($rows)+);)+
+    };
+    (@service $kind:ident, $wrapper:ident, $field:tt, $service:literal, $($name:ident $method:literal ($request:ty) -> $response:ty;)+) => {
+        impl Services {$(
+            pub(crate) fn $name(
+                &self,
+                request: impl IntoRequest<$request>,
+            ) -> Pending<'_, Result<Response<$wrapper<$response>>, Status>> {
+                let call = |request| calls!(@backend self, $field).$name(request);
+                Box::pin(self.$kind(concat!("/", $service, "/", $method), request.into_request(), call))
+            }
+        )+}
+    };
+    (@backend $services:ident, [$($field:ident).+]) => { $services.backend.$($field).+ };
+}
+
+type Single<T> = T;
+
+calls! { unary, Single:
+    data.changes "phoenixmldb.v1.ChangeService" {
+        list_changes "ListChanges" (v1::ListChangesRequest) -> v1::ListChangesResponse;
+        list_versions "ListVersions" (v1::ListVersionsRequest) -> v1::ListVersionsResponse;
+    }
+    data.containers "phoenixmldb.v1.ContainerService" {
+        create_container "CreateContainer" (v1::CreateContainerRequest) -> v1::CreateContainerResponse;
+        delete_container "DeleteContainer" (v1::DeleteContainerRequest) -> v1::DeleteContainerResponse;
+        get_container "GetContainer" (v1::GetContainerRequest) -> v1::GetContainerResponse;
+        list_containers "ListContainers" (v1::ListContainersRequest) -> v1::ListContainersResponse;
+        rename_container "RenameContainer" (v1::RenameContainerRequest) -> v1::RenameContainerResponse;
+        update_container "UpdateContainer" (v1::UpdateContainerRequest) -> v1::UpdateContainerResponse;
+    }
+    data.deletions "phoenixmldb.v1.DeletionService" {
+        list_deleted_containers "ListDeletedContainers" (v1::ListDeletedContainersRequest) -> v1::ListDeletedContainersResponse;
+        purge_container "PurgeContainer" (v1::PurgeContainerRequest) -> v1::PurgeContainerResponse;
+        purge_history "PurgeHistory" (v1::PurgeHistoryRequest) -> v1::PurgeHistoryResponse;
+        undelete_container "UndeleteContainer" (v1::UndeleteContainerRequest) -> v1::UndeleteContainerResponse;
+    }
+    data.documents "phoenixmldb.v1.DocumentService" {
+        delete_document "DeleteDocument" (v1::DeleteDocumentRequest) -> v1::DeleteDocumentResponse;
+        document_exists "DocumentExists" (v1::DocumentExistsRequest) -> v1::DocumentExistsResponse;
+        get_document "GetDocument" (v1::GetDocumentRequest) -> v1::GetDocumentResponse;
+        list_documents "ListDocuments" (v1::ListDocumentsRequest) -> v1::ListDocumentsResponse;
+        put_document "PutDocument" (v1::PutDocumentRequest) -> v1::PutDocumentResponse;
+        put_documents "PutDocuments" (v1::PutDocumentsRequest) -> v1::PutDocumentsResponse;
+    }
+    data.indexes "phoenixmldb.v1.IndexService" {
+        create_index "CreateIndex" (v1::CreateIndexRequest) -> v1::CreateIndexResponse;
+        drop_index "DropIndex" (v1::DropIndexRequest) -> v1::DropIndexResponse;
+        list_indexes "ListIndexes" (v1::ListIndexesRequest) -> v1::ListIndexesResponse;
+    }
+    data.queries "phoenixmldb.v1.QueryService" {
+        explain "Explain" (v1::ExplainRequest) -> v1::ExplainResponse;
+        kill_query "KillQuery" (v1::KillQueryRequest) -> v1::KillQueryResponse;
+        list_queries "ListQueries" (v1::ListQueriesRequest) -> v1::ListQueriesResponse;
+        list_query_statistics "ListQueryStatistics" (v1::ListQueryStatisticsRequest) -> v1::ListQueryStatisticsResponse;
+        prepare_bulk_update "PrepareBulkUpdate" (v1::PrepareBulkUpdateRequest) -> v1::PrepareBulkUpdateResponse;
+    }
+    data.rules "phoenixmldb.v1.RuleService" {
+        get_rules "GetRules" (v1::GetRulesRequest) -> v1::GetRulesResponse;
+        set_rules "SetRules" (v1::SetRulesRequest) -> v1::SetRulesResponse;
+        validate_documents "ValidateDocuments" (v1::ValidateDocumentsRequest) -> v1::ValidateDocumentsResponse;
+    }
+    data.transactions "phoenixmldb.v1.TransactionService" {
+        begin_transaction "BeginTransaction" (v1::BeginTransactionRequest) -> v1::BeginTransactionResponse;
+        commit_transaction "CommitTransaction" (v1::CommitTransactionRequest) -> v1::CommitTransactionResponse;
+        get_transaction "GetTransaction" (v1::GetTransactionRequest) -> v1::GetTransactionResponse;
+        list_transactions "ListTransactions" (v1::ListTransactionsRequest) -> v1::ListTransactionsResponse;
+        rollback_transaction "RollbackTransaction" (v1::RollbackTransactionRequest) -> v1::RollbackTransactionResponse;
+        transaction_delete "TransactionDelete" (v1::TransactionDeleteRequest) -> v1::TransactionDeleteResponse;
+        transaction_get "TransactionGet" (v1::TransactionGetRequest) -> v1::TransactionGetResponse;
+        transaction_put "TransactionPut" (v1::TransactionPutRequest) -> v1::TransactionPutResponse;
+        transaction_set_metadata "TransactionSetMetadata" (v1::TransactionSetMetadataRequest) -> v1::TransactionSetMetadataResponse;
+    }
+    admin "phoenixmldb.admin.v1.ClusterService" {
+        get_cluster "GetCluster" (admin::GetClusterRequest) -> admin::GetClusterResponse;
+        get_topology "GetTopology" (admin::GetTopologyRequest) -> admin::GetTopologyResponse;
+        list_events "ListEvents" (admin::ListEventsRequest) -> admin::ListEventsResponse;
+    }
+}
+
+calls! { streaming, AdmittedMessages:
+    data.documents "phoenixmldb.v1.DocumentService" {
+        get_document_stream "GetDocumentStream" (v1::GetDocumentRequest) -> v1::GetDocumentPiece;
+    }
+    data.queries "phoenixmldb.v1.QueryService" {
+        execute "Execute" (v1::ExecuteRequest) -> v1::ExecuteResponse;
+        run_bulk_update "RunBulkUpdate" (v1::RunBulkUpdateRequest) -> v1::BulkUpdateProgress;
+    }
+    data.transactions "phoenixmldb.v1.TransactionService" {
+        transaction_execute "TransactionExecute" (v1::TransactionExecuteRequest) -> v1::TransactionExecuteResponse;
     }
 }

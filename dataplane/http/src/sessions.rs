@@ -51,9 +51,9 @@ fn new_id() -> String {
 pub(crate) async fn prepare_container(services: &Services) -> Result<(), Problem> {
     let name = SESSIONS_CONTAINER.to_owned();
     let create = CreateContainerRequest { name: name.clone(), if_not_exists: true, ..Default::default() };
-    services.containers().create_container(create).await?;
+    services.create_container(create).await?;
     let settings = Some(ContainerSettings { expire_after_ms: Some(SESSION_IDLE_MS_MAX), ..Default::default() });
-    services.containers().update_container(UpdateContainerRequest { name, settings, call_id: None }).await?;
+    services.update_container(UpdateContainerRequest { name, settings, call_id: None }).await?;
     Ok(())
 }
 
@@ -89,7 +89,7 @@ impl Slot {
             name: self.document(),
             ..Default::default()
         };
-        let found = match self.services().documents().get_document(request).await.map_err(Problem::from) {
+        let found = match self.services().get_document(request).await.map_err(Problem::from) {
             Err(problem) if is_missing(&problem) => return Ok(None),
             found => found?.into_inner(),
         };
@@ -117,7 +117,7 @@ impl Slot {
             if_version,
             ..Default::default()
         };
-        Ok(self.services().documents().put_document(request).await.map(drop)?)
+        Ok(self.services().put_document(request).await.map(drop)?)
     }
 
     /// Applies a change to the current attributes. No request revives a session that another has closed.
@@ -150,7 +150,7 @@ impl Slot {
     async fn delete(&self) -> Result<(), Problem> {
         let container = SESSIONS_CONTAINER.to_owned();
         let delete = DeleteDocumentRequest { container, name: self.document(), if_exists: true, ..Default::default() };
-        Ok(self.services().documents().delete_document(delete).await.map(drop)?)
+        Ok(self.services().delete_document(delete).await.map(drop)?)
     }
 
     /// Where the identifier of the session is kept that an update with this write id has begun. No cookie names it.

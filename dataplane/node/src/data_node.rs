@@ -27,6 +27,7 @@ use futures::{FutureExt, TryFutureExt};
 use phoenixmldb_coordinator::{ControlPlane, Coordinator, Router, SpillSpace, start_validator_threads};
 use phoenixmldb_proto::internal::forward_service_server::ForwardServiceServer;
 use phoenixmldb_proto::internal::seed_service_server::SeedServiceServer;
+use phoenixmldb_proto::local::DataServices;
 use phoenixmldb_proto::v1::change_service_server::ChangeServiceServer;
 use phoenixmldb_proto::v1::container_service_server::ContainerServiceServer;
 use phoenixmldb_proto::v1::deletion_service_server::DeletionServiceServer;
@@ -40,7 +41,7 @@ use phoenixmldb_raft::{Groups, StateFault};
 use phoenixmldb_types::clock::Clock;
 use phoenixmldb_types::{ClusterId, ClusterMap, NodeName, boxed};
 use std::path::PathBuf;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 use tokio::sync::watch;
 use tonic::service::RoutesBuilder;
@@ -88,7 +89,21 @@ pub struct DataNode {
     counters: Arc<NodeCounters>,
     metrics: Arc<NodeMetrics>,
     query_limits: crate::rpc::QueryLimits,
+    client_services: OnceLock<ClientServices>,
     background_tasks: Vec<tokio::task::JoinHandle<()>>,
+}
+
+/// The gRPC routes and the HTTP API share them, and with them their limits.
+#[derive(Clone)]
+struct ClientServices {
+    changes: Arc<ChangeRpc>,
+    containers: Arc<ContainerRpc>,
+    deletions: Arc<DeletionRpc>,
+    documents: Arc<DocumentRpc>,
+    indexes: Arc<IndexRpc>,
+    queries: Arc<QueryRpc>,
+    rules: Arc<RuleRpc>,
+    transactions: Arc<ForwardingRpc>,
 }
 
 /// The parts of a node beneath its services.
@@ -220,6 +235,7 @@ impl DataNode {
             counters,
             metrics,
             query_limits: config.query_limits,
+            client_services: OnceLock::new(),
             background_tasks,
         }
     }
@@ -270,57 +286,65 @@ impl DataNode {
 
     /// Adds the services of the client port.
     pub fn add_client_services(&self, routes: &mut RoutesBuilder) {
+        let ClientServices { changes, containers, deletions, documents, indexes, queries, rules, transactions } =
+            self.client_services().clone();
         routes.add_service(Admission::new(
             self.counters.clone(),
-            DocumentServiceServer::new(DocumentRpc::new(
-                self.coordinator.clone(),
-                self.clock.clone(),
-                self.counters.clone(),
-            ))
-            .max_decoding_message_size(MESSAGE_BYTES_MAX)
-            .max_encoding_message_size(MESSAGE_BYTES_MAX),
+            DocumentServiceServer::from_arc(documents)
+                .max_decoding_message_size(MESSAGE_BYTES_MAX)
+                .max_encoding_message_size(MESSAGE_BYTES_MAX),
         ));
-        routes.add_service(ContainerServiceServer::new(ContainerRpc::new(
-            self.coordinator.clone(),
-            self.counters.clone(),
-        )));
-        routes.add_service(ChangeServiceServer::new(ChangeRpc {
-            coordinator: self.coordinator.clone(),
-            clock: self.clock.clone(),
-            counters: self.counters.clone(),
-        }));
-        let deletions = DeletionRpc { coordinator: self.coordinator.clone(), history_ms: self.replicas.history_ms() };
-        routes.add_service(DeletionServiceServer::new(deletions));
-        let rules = RuleRpc { coordinator: self.coordinator.clone(), counters: self.counters.clone() };
-        routes.add_service(RuleServiceServer::new(rules).max_decoding_message_size(MESSAGE_BYTES_MAX));
+        routes.add_service(ContainerServiceServer::from_arc(containers));
+        routes.add_service(ChangeServiceServer::from_arc(changes));
+        routes.add_service(DeletionServiceServer::from_arc(deletions));
+        routes.add_service(RuleServiceServer::from_arc(rules).max_decoding_message_size(MESSAGE_BYTES_MAX));
         routes.add_service(RestoreServiceServer::new(RestoreRpc::new(
             self.coordinator.clone(),
             self.replicas.clone(),
             self.restorer.clone(),
         )));
-        routes.add_service(IndexServiceServer::new(IndexRpc::new(self.coordinator.clone(), self.counters.clone())));
+        routes.add_service(IndexServiceServer::from_arc(indexes));
         routes.add_service(
-            QueryServiceServer::new(QueryRpc::new(
-                self.coordinator.clone(),
-                self.query_limits,
-                self.clock.clone(),
-                self.counters.clone(),
-            ))
-            .max_decoding_message_size(MESSAGE_BYTES_MAX)
-            .max_encoding_message_size(MESSAGE_BYTES_MAX),
+            QueryServiceServer::from_arc(queries)
+                .max_decoding_message_size(MESSAGE_BYTES_MAX)
+                .max_encoding_message_size(MESSAGE_BYTES_MAX),
         );
-        let forwarder = Forwarder {
+        routes.add_service(Admission::new(
+            self.counters.clone(),
+            TransactionServiceServer::from_arc(transactions)
+                .max_decoding_message_size(MESSAGE_BYTES_MAX)
+                .max_encoding_message_size(MESSAGE_BYTES_MAX),
+        ));
+    }
+
+    /// The same services, for the HTTP API.
+    #[must_use]
+    pub fn local_services(&self) -> DataServices {
+        let ClientServices { changes, containers, deletions, documents, indexes, queries, rules, transactions } =
+            self.client_services().clone();
+        DataServices { changes, containers, deletions, documents, indexes, queries, rules, transactions }
+    }
+
+    fn client_services(&self) -> &ClientServices {
+        let coordinator = || self.coordinator.clone();
+        let counters = || self.counters.clone();
+        let clock = || self.clock.clone();
+        let forwarder = || Forwarder {
             own: self.coordinator.router().own().clone(),
             cluster_id: self.cluster_id.to_string(),
             replicas: self.replicas.clone(),
             peers: self.peers.clone(),
         };
-        routes.add_service(Admission::new(
-            self.counters.clone(),
-            TransactionServiceServer::new(ForwardingRpc::new(self.transaction_rpc(), forwarder))
-                .max_decoding_message_size(MESSAGE_BYTES_MAX)
-                .max_encoding_message_size(MESSAGE_BYTES_MAX),
-        ));
+        self.client_services.get_or_init(|| ClientServices {
+            changes: Arc::new(ChangeRpc { coordinator: coordinator(), clock: clock(), counters: counters() }),
+            containers: Arc::new(ContainerRpc::new(coordinator(), counters())),
+            deletions: Arc::new(DeletionRpc { coordinator: coordinator(), history_ms: self.replicas.history_ms() }),
+            documents: Arc::new(DocumentRpc::new(coordinator(), clock(), counters())),
+            indexes: Arc::new(IndexRpc::new(coordinator(), counters())),
+            queries: Arc::new(QueryRpc::new(coordinator(), self.query_limits, clock(), counters())),
+            rules: Arc::new(RuleRpc { coordinator: coordinator(), counters: counters() }),
+            transactions: Arc::new(ForwardingRpc::new(self.transaction_rpc(), forwarder())),
+        })
     }
 
     fn transaction_rpc(&self) -> TransactionRpc {

@@ -491,7 +491,11 @@ pub const RETIRED_KEPT_MS_MAX: u64 = 600_000;
 /// Pause after measuring the shards with their history, in multiples of the time that it took: a hundredth of one thread.
 pub const SIZE_PAUSE_MAX: u32 = 100;
 
-/// Shortest time between two such measurements of a shard without commits, in milliseconds: that of garbage collection.
+/// Part of its size that has to be written to a shard before it is measured again, in bytes of the shard for each one written: a
+/// split then begins at most that late.
+pub const SIZE_WRITTEN_PART_MIN: u64 = 64;
+
+/// Shortest time between two such measurements of a shard with fewer writes, in milliseconds: that of garbage collection.
 pub const SIZE_IDLE_INTERVAL_MS: u64 = 300_000;
 
 /// Memory for the keys of change feeds that catch up, in bytes: one scan of a container then serves over a million events.
@@ -585,6 +589,10 @@ pub const COLUMN_TEXT_BYTES_MIN: u64 = 4 << 20;
 
 /// Fewest documents that get columns by their size, in documents: each write to fewer would replace much of a segment.
 pub const COLUMN_LARGE_DOCUMENTS_MIN: u64 = 16;
+
+/// Changed documents of a shard from which a pause of the writes has its columns brought up to date, in documents: the next query
+/// reads fewer in about a millisecond.
+pub const COLUMN_JOURNAL_ENTRIES_MIN: u64 = 64;
 
 /// Time without a write after which columns are brought up to date, in milliseconds: just under one round.
 pub const COLUMN_QUIET_MS_MIN: u64 = 700;

@@ -15,7 +15,6 @@ use phoenixmldb_shard::clock::ClockState;
 use phoenixmldb_shard::split::{Item, SplitCommand};
 use phoenixmldb_shard::txn::{TxnCommand, participant};
 use phoenixmldb_shard::{ShardCommand, apply, meta};
-use phoenixmldb_store::apply_cache::ApplyCache;
 use phoenixmldb_store::keyspace::{self, MetaTag};
 use phoenixmldb_store::kv::Overlay;
 use phoenixmldb_store::{Batch, Cf, Kv, KvError, Snapshot};
@@ -32,7 +31,6 @@ pub(crate) struct ShardMachine {
     shard: ShardId,
     kv: Arc<dyn Kv>,
     installer: SnapshotInstaller,
-    cache: ApplyCache,
     views: Arc<HeldViews>,
     /// It has opened as the child of a split, and has not asked for a flush yet.
     has_opened: bool,
@@ -49,8 +47,7 @@ impl ShardMachine {
     ) -> Result<Self, StateFault> {
         let installer = SnapshotInstaller::new(shard, kv.clone(), changes, folder);
         installer.resume()?;
-        let machine =
-            Self { shard, kv, installer, cache: ApplyCache::default(), views: Arc::default(), has_opened: false };
+        let machine = Self { shard, kv, installer, views: Arc::default(), has_opened: false };
         machine.start_recording()?;
         Ok(machine)
     }
@@ -71,8 +68,7 @@ impl ShardMachine {
         keyspace::meta(self.shard, MetaTag::Position)
     }
 
-    fn write(&mut self, batch: Batch) -> Result<(), KvError> {
-        self.cache.record(&batch);
+    fn write(&self, batch: Batch) -> Result<(), KvError> {
         self.installer.changes.record(&batch);
         let written = self.installer.changes.dirty_keys().select(&batch);
         if !self.kv.write_now(&batch)? {
@@ -155,8 +151,7 @@ impl ReplicatedState for ShardMachine {
     fn apply(&mut self, entries: &[CommittedEntry], position: Bytes) -> Result<Vec<Bytes>, StateFault> {
         let broken = storage_fault("applying log entries to a shard");
         let view = self.kv.snapshot();
-        let cached = self.cache.over(&*view);
-        let mut overlay = Overlay::new(&cached);
+        let mut overlay = Overlay::new(&*view);
         let mut replies = Vec::with_capacity(entries.len());
         let mut has_large_step = false;
         let mut purged = Vec::new();
@@ -198,7 +193,7 @@ impl ReplicatedState for ShardMachine {
             let written = if has_large_step { aside(|| self.write(batch)) } else { self.write(batch) };
             written.map_err(&broken)?;
         } else {
-            self.installer.changes.clone().while_purging(&purged, || self.write(batch)).map_err(&broken)?;
+            self.installer.changes.while_purging(&purged, || self.write(batch)).map_err(&broken)?;
         }
         if let Some(last) = entries.last().filter(|last| self.ends_batch(&last.command)) {
             blocking(|| self.views.hold(self.kv.clone(), self.shard, last.index));
@@ -224,7 +219,6 @@ impl ReplicatedState for ShardMachine {
     }
 
     fn install(&mut self, chunks: Box<dyn SnapshotReader>, position: Bytes) -> Result<(), StateFault> {
-        self.cache = ApplyCache::default();
         self.installer.install(chunks, &position)?;
         self.start_recording()
     }

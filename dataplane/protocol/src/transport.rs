@@ -272,6 +272,8 @@ pub struct FragmentRequest {
     pub container_name: String,
     /// If not empty, the fragment sees only the names with this prefix.
     pub folder: String,
+    /// Sorted names that it does not see, because its transaction has changed the documents. Requires `Feature::HiddenDocuments`.
+    pub hidden: Arc<[DocumentName]>,
     pub read: Read,
     /// The text of the fragment.
     pub query: String,
@@ -358,7 +360,7 @@ pub struct FragmentPart {
     pub items: Vec<ResultItem>,
     /// Tuples that begin in this part, in order; only with sort keys.
     pub tuples: Vec<Tuple>,
-    /// The selected documents in name order, if the request asks for [`Output::Documents`].
+    /// The selected documents in name order, for [`Output::Documents`]. For [`Output::Keys`], those of some of the tuples.
     pub documents: Vec<SelectedDocument>,
     /// Partial results of an aggregate.
     pub values: Vec<Atomic>,
@@ -668,6 +670,14 @@ pub trait ShardTransport: Send + Sync + 'static {
         request: &Arc<FragmentRequest>,
         limit: Duration,
     ) -> Vec<FragmentStart>;
+
+    /// Runs a fragment on this node, over documents that are sorted by name.
+    fn fragment_over(
+        &self,
+        trees: Vec<(DocumentName, Arc<Tree>)>,
+        request: &Arc<FragmentRequest>,
+        limit: Duration,
+    ) -> FragmentStream;
 
     /// Reads all documents of a container, or those with these `names`, which are in their order.
     async fn scan(

@@ -173,6 +173,11 @@ impl Batch {
 
 pub trait Kv: Send + Sync + 'static {
     fn snapshot(&self) -> Box<dyn Snapshot + '_>;
+    /// For a few metadata keys or locks, which an engine can read without a snapshot. Each read is as of the moment when it is made,
+    /// so two may disagree. A lock can appear just before its batch is written, and remain until just after its removal.
+    fn latest(&self) -> Box<dyn Snapshot + '_> {
+        self.snapshot()
+    }
     /// Writes a batch. What was written is durable only after [`Kv::flush`].
     fn write(&self, batch: Batch) -> Result<(), KvError>;
     /// As [`Kv::write`], but never waits for the disk. When the database has to catch up with its disk first, nothing

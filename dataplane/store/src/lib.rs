@@ -38,14 +38,13 @@
 //! | [`codec`] | bytes of keys and values |
 //! | [`kv`], [`memory`] | what the store needs of a database; one in memory for tests |
 //! | [`cursor`] | reads neighboring keys through one iterator |
-//! | [`apply_cache`] | what a replica reads for nearly every log entry, in memory |
+//! | [`resident`] | what nearly every request and log entry reads, in memory |
 //! | [`limits`] | bounds |
 //!
 //! This crate is pure: no clock, no randomness, and no I/O except through the traits in [`kv`]. It knows neither Raft
 //! nor queries.
 #![allow(missing_docs)] // Only crates of this workspace import this one: a comment that repeats a name helps nobody.
 
-pub mod apply_cache;
 pub mod binary;
 mod block;
 pub mod codec;
@@ -73,6 +72,7 @@ pub mod outline;
 pub mod posting;
 pub mod projector;
 pub mod references;
+pub mod resident;
 pub mod statistics;
 pub mod tally;
 pub mod text;

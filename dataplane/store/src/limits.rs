@@ -29,12 +29,12 @@ pub const CACHED_DOCUMENT_BYTES_MAX: u64 = 256 << 20;
 /// its table file in the cache, and without them every read would load both.
 pub const CACHED_BLOCK_DISTANCE_BYTES: usize = 1 << 20;
 
-/// Memory for the apply cache of one replica, in bytes: several hundred sessions, and 64 MiB on a node with 256 shards. A
-/// full cache starts again empty.
-pub const APPLY_CACHE_BYTES_MAX: usize = 256 << 10;
+/// Memory for the resident keys of one replica, in bytes: its metadata, its locks and several hundred sessions, and at most 64 MiB
+/// on a node with 256 shards.
+pub const RESIDENT_SHARD_BYTES_MAX: usize = 256 << 10;
 
-/// Largest region of the apply cache, in bytes: a few hundred locks or outcomes. A larger one is read from the database.
-pub const APPLY_CACHE_REGION_BYTES_MAX: usize = 64 << 10;
+/// Largest region of resident keys, in bytes: a few hundred locks or outcomes. A larger one is read from the database.
+pub const RESIDENT_REGION_BYTES_MAX: usize = 64 << 10;
 
 /// Keys that a cursor steps over before it seeks, in keys: a seek costs about as much as a dozen steps.
 pub const CURSOR_STEPS_MAX: usize = 10;

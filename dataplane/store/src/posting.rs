@@ -84,6 +84,17 @@ impl Attachment {
     }
 }
 
+/// Whether the entries of a kind have no value. Most indexes have none of them.
+pub(crate) const fn is_exceptional_kind(kind: u8) -> bool {
+    matches!(kind, 0 | 1 | 4..=7)
+}
+
+/// The kind of the entries in one of the [`ranges`] that were made without a container. `None` if they have no value.
+#[must_use]
+pub fn kind_of_values(range: &Range<Vec<u8>>) -> Option<u8> {
+    range.start.get(size_of::<u32>()).copied().filter(|kind| !is_exceptional_kind(*kind))
+}
+
 fn begin(index: IndexKey, kind: u8) -> Writer {
     Writer::with_capacity(24).u32(index.0).u8(kind)
 }

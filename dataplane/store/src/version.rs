@@ -13,7 +13,7 @@ use phoenixmldb_types::{MediaType, Timestamp};
 const WITH_MEDIA_TYPE: u8 = 20;
 
 /// A version that has content.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Default)]
 pub struct VersionInfo {
     /// From when on readers see the version. Clients know it as the document's version number.
     pub commit_ts: Timestamp,

@@ -114,6 +114,8 @@ features! {
     ControlCall: 13, "the general control call";
     /// The commands that follow a purge, and stored results that name their containers.
     Erasure: 14, "erasing purged data from the files";
+    /// Fragments that leave out the documents which their transaction has changed.
+    HiddenDocuments: 14, "running queries on the shards after a write";
     /// Sessions of visitors that are stored encrypted.
     SealedSessions: 14, "encrypting sessions";
     /// DTDs, ignored checks, large code lists, and relative names that a catalog maps.

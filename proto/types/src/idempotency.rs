@@ -20,6 +20,15 @@ pub struct CommitResult(pub Vec<u8>);
 #[derive(Clone, Debug, Default)]
 pub struct ExpectedLookups(pub Vec<(String, String)>);
 
+/// The only document that every attempt of a transaction changes. Its shard can then keep the write id, as it does for a put.
+#[derive(Clone, Debug)]
+pub struct OnlyDocument {
+    /// The name of its container.
+    pub container: String,
+    /// Its name in that container.
+    pub name: String,
+}
+
 /// Says that the commit follows a query, so that a coordinator on another node need not wait for it. If either call fails, the
 /// transaction may therefore have committed.
 #[derive(Clone, Copy, Debug)]

@@ -97,6 +97,8 @@ bugs! {
     ForgetUnknownIndex = "forget-unknown-index",
     /// After the decision, locks are resolved only on the anchor, and only by the coordinator.
     ForgetLocks = "forget-locks",
+    /// The locks in memory do not follow the writes of the shard.
+    ResidentMissesLocks = "resident-misses-locks",
     /// A node whose disk was lost is admitted under its name, as if it still had its replicas.
     AdmitOtherDisk = "admit-other-disk",
     /// The old replica of a move leaves the map before its group has agreed to do without it.

@@ -23,6 +23,14 @@ pub const CALL_LIMIT: Duration = Duration::from_secs(2);
 
 pub type Result<T> = std::result::Result<T, PublicError>;
 
+#[derive(Debug)]
+pub struct HttpAnswer {
+    pub status: u16,
+    /// Empty if there is none.
+    pub entity_tag: String,
+    pub body: String,
+}
+
 /// A stored version of a document.
 #[derive(Debug)]
 pub struct Found {
@@ -231,16 +239,35 @@ impl Api {
 
     /// Runs an updating query over HTTP, in a transaction that the node retries. Returns the status and the body.
     pub async fn update(&self, query: &str, session: u128, sequence: u64) -> Result<(u16, String)> {
-        let request = axum::extract::Request::post(format!("/v1/update?timeout={}ms", self.limit.as_millis()))
-            .header("Content-Type", "application/xquery")
+        let request = axum::extract::Request::builder().method("POST").header("Content-Type", "application/xquery");
+        let answer = self.write_over_http(request, "/v1/update", query, session, sequence).await?;
+        Ok((answer.status, answer.body))
+    }
+
+    /// Completes a request with a write id and the time limit, and sends it.
+    pub async fn write_over_http(
+        &self,
+        request: axum::http::request::Builder,
+        path: &str,
+        body: &str,
+        session: u128,
+        sequence: u64,
+    ) -> Result<HttpAnswer> {
+        let request = request
+            .uri(format!("{path}?timeout={}ms", self.limit.as_millis()))
             .header("Phoenixml-Write-Id", format!("{session:032x}.{sequence}.{sequence}.0"))
-            .body(query.to_owned().into())
+            .body(body.to_owned().into())
             .expect("the URL and the headers are valid");
         self.in_time(async {
             let (head, body) = self.world.http(self.at, request).await?.into_parts();
             let body =
                 axum::body::to_bytes(body, usize::MAX).await.map_err(|error| Status::from_error(error.into()))?;
-            Ok((head.status.as_u16(), String::from_utf8_lossy(&body).into_owned()))
+            let entity_tag = head.headers.get("ETag").and_then(|tag| tag.to_str().ok()).unwrap_or_default().to_owned();
+            Ok(HttpAnswer {
+                status: head.status.as_u16(),
+                entity_tag,
+                body: String::from_utf8_lossy(&body).into_owned(),
+            })
         })
         .await
     }

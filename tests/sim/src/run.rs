@@ -251,6 +251,7 @@ async fn run_under_faults(clients: &Arc<Clients>, faults: u64) -> u64 {
     running.push(tokio::spawn(clients.clone().custodian()));
     running.push(tokio::spawn(clients.clone().contenders()));
     running.push(tokio::spawn(clients.clone().updaters()));
+    running.push(tokio::spawn(clients.clone().patchers()));
     let faults = nemesis::disturb(&clients.world, &clients.history, faults).await;
     let calm = tokio::spawn(clients.clone().record_calm());
     stop_changing.store(true, Ordering::Relaxed);

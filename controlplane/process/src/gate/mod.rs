@@ -11,6 +11,7 @@
 //!
 //! | file | what |
 //! |---|---|
+//! | `passage` | admits a call, and audits it when it ends |
 //! | `rules` | what this node asks of connections, and which calls its audit log has |
 //! | `sign_in` | who a login belongs to |
 //! | `passwords` | hashes of passwords, and how many are computed at a time |
@@ -23,6 +24,7 @@
 mod admitted;
 mod delays;
 pub(crate) mod keys;
+mod passage;
 pub(crate) mod passwords;
 mod remembered;
 mod rules;
@@ -31,7 +33,6 @@ mod streams;
 
 use crate::audit::AuditLog;
 use crate::config::{CallerRules, ProcessConfig};
-use crate::ports::encryption::GET_TOKEN;
 use crate::ports::http::is_grpc;
 use crate::security::node_security::NodeSecurity;
 use admitted::Admitted;
@@ -43,13 +44,13 @@ use phoenixmldb_access::audit::Entry;
 use phoenixmldb_access::{Call, Caller, Denied, EndpointCall, Need, Permission, Permissions};
 use phoenixmldb_proto::PublicError;
 use phoenixmldb_proto::admin::RefusedCall;
+use phoenixmldb_proto::local::Admission;
 use phoenixmldb_proto::problem::http_help;
 use phoenixmldb_types::clock::Clock;
 use phoenixmldb_types::connection::Connection;
 use phoenixmldb_types::exposition::Family;
 use phoenixmldb_types::{Access, ClusterMap, Code, NodeName, SecurityLevel};
-use rules::Audited;
-use sign_in::{SignIn, claimed_name};
+use sign_in::SignIn;
 use std::path::Path;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, OnceLock};
@@ -290,23 +291,6 @@ impl Gate {
     }
 }
 
-/// Turns the answer of a node that the others no longer talk to into one that sends its caller to a member. Clients may have the
-/// address of a removed node for a long time.
-fn elsewhere_if_removed(gate: &Gate, answer: Response) -> Response {
-    let is_shut_out = |error: &PublicError| error.code == Code::IdentityMismatch || error.help == GET_TOKEN;
-    let Some(error) = refusal(answer.headers()).filter(is_shut_out) else {
-        return answer;
-    };
-    let map = gate.map.borrow();
-    let member = map.iter().flat_map(|map| &map.nodes).find(|node| node.name != gate.node && node.data);
-    let Some(member) = member else { return answer };
-    let help = format!("connect to a cluster member: --endpoint {}", member.client_address);
-    refuse(
-        PublicError::new(Code::NotLeader, error.message).help(help).with("leader_address", &member.client_address),
-        true,
-    )
-}
-
 /// Answers a request that needs no login.
 async fn serve_anybody(gate: &Gate, request: Request, next: Next) -> Response {
     if request.uri().path() != "/ready" {
@@ -323,91 +307,29 @@ async fn serve_anybody(gate: &Gate, request: Request, next: Next) -> Response {
 
 /// Lets a request through, with its [`Call`], or answers it with a refusal.
 pub(crate) async fn check(State(gate): State<Gate>, mut request: Request, next: Next) -> Response {
-    let needed = rules::needed(&gate.rules, request.uri().path());
-    if needed == Need::Nobody {
+    let uri = request.uri().clone();
+    if rules::needed(&gate.rules, uri.path()) == Need::Nobody {
         return serve_anybody(&gate, request, next).await;
     }
-    // The gate owns the sender, so the wait cannot fail. The link limits its duration.
-    let mut is_refreshed = gate.security.is_access_refreshed.subscribe();
-    drop(is_refreshed.wait_for(|is_refreshed| *is_refreshed).await);
-    if rules::reveals_plain_client(request.uri().path(), needed) {
-        gate.note(request.extensions().get());
-    }
-    if gate.access().is_open() {
-        if gate.awaits_users {
-            let message = "the users in the configuration file have not been loaded into the cluster yet";
-            let error = PublicError::new(Code::ControlUnavailable, message)
-                .help("retry shortly; check with: phoenixmldb-cluster ready");
-            return refuse(error, is_grpc(&request));
-        }
-        if gate.map.borrow().is_none() && rules::changes_cluster(needed) {
-            let message = "this node has not received the cluster map yet, and cannot check permissions";
-            let error = PublicError::new(Code::Forming, message)
-                .help("retry shortly, or use another node; check with: phoenixmldb-cluster ready");
-            return refuse(error, is_grpc(&request));
-        }
-        if let Err(error) = rules::check_connection(&gate.rules, false, request.extensions().get()) {
-            return refuse(error, is_grpc(&request));
-        }
-        let needed = if let Need::Container(needed) = needed { needed } else { Permissions::NONE };
-        request.extensions_mut().insert(Call { needed, ..Call::unrestricted() });
-        return elsewhere_if_removed(&gate, next.run(request).await);
-    }
     let login = request.headers().get(header::AUTHORIZATION).cloned();
-    let connection = request.extensions().get::<Connection>().cloned();
-    let (uri, from) = (request.uri().clone(), connection.as_ref().map(Connection::client));
-    let endpoint = request.extensions().get::<Arc<EndpointCall>>().cloned();
-    let audited = rules::audited(&gate.rules, uri.path(), needed);
-    let access = gate.access();
-    let admitted = match audited == Audited::First && gate.log.is_broken() {
-        true => Err(PublicError::new(Code::ReadOnly, "the audit log of this node cannot be written")
-            .help("free up disk space on this node, or connect to another node")),
-        false => gate.admit(needed, login.as_ref(), connection.as_ref(), endpoint.as_deref()).await,
+    let passage = match gate.pass(uri.path(), login.as_ref(), request.extensions_mut()).await {
+        Ok(passage) => passage,
+        Err(error) => return refuse(error, is_grpc(&request)),
     };
-    let mut entry = Entry {
-        node: gate.node.to_string(),
-        address: from.map(|from| from.to_string()).unwrap_or_default(),
-        call: uri.path().trim_start_matches('/').chars().take(CALL_CHARS_MAX).collect(),
-        ..Entry::default()
+    let mut answer = match passage.admitted() {
+        Some(admitted) => gate.run_admitted(admitted, request, next).await,
+        None => next.run(request).await,
     };
-    let mut call = match admitted {
-        Ok(call) => call,
-        Err(error) => {
-            entry.user = login.as_ref().and_then(claimed_name).unwrap_or_default();
-            gate.log.add(gate.ended(entry, None, Some(error.code)));
-            return refuse(error, is_grpc(&request));
-        }
-    };
-    // A query finds out what it is about, and whether it may, while its result is on its way.
-    let is_query = streams::is_query(uri.path());
-    let about = (streams::is_transfer(uri.path()) || audited != Audited::No).then(About::default);
-    call.about.clone_from(&about);
-    if let Some(endpoint) = &endpoint {
-        call.note(&endpoint.grant());
+    if let Some(error) = refusal(answer.headers()).and_then(|error| passage.redirection(&error)) {
+        answer = refuse(error, true);
     }
-    entry.user = call.caller.user.clone().unwrap_or_default();
-    request.extensions_mut().insert(call.clone());
-    let admitted = Arc::new(Admitted { call, login, access, endpoint });
-    let answer = elsewhere_if_removed(&gate, gate.run_admitted(&admitted, request, next).await);
-    let is_logged = move |refusal| {
-        audited != Audited::No || matches!(refusal, Some(Code::PermissionDenied | Code::Unauthenticated))
-    };
-    let refused = refusal(answer.headers()).map(|error| error.code);
-    if is_query && refused.is_none() {
+    if !passage.audit(refusal(answer.headers()).map(|error| error.code)).await {
         return streams::at_end(answer, move |trailers| {
-            let refused = trailers.map_or(Some(Code::Cancelled), |trailers| refusal(trailers).map(|error| error.code));
-            if is_logged(refused) {
-                gate.log.add(gate.ended(entry, about, refused));
-            }
+            passage.ended(trailers.map_or(Some(Code::Cancelled), |trailers| refusal(trailers).map(|error| error.code)));
         });
     }
-    match audited {
-        Audited::First => gate.log.add_durably(gate.ended(entry, about, refused)).await,
-        Audited::Yes | Audited::No if is_logged(refused) => gate.log.add(gate.ended(entry, about, refused)),
-        Audited::Yes | Audited::No => {}
-    }
-    match streams::is_endless(uri.path()) {
-        true => streams::until(gate.lost(admitted), answer),
-        false => answer,
+    match passage.admitted().filter(|_| streams::is_endless(uri.path())) {
+        Some(admitted) => streams::until(gate.lost(admitted.clone()), answer),
+        None => answer,
     }
 }

@@ -11,6 +11,7 @@ use axum::http::{StatusCode, header};
 use axum::middleware::Next;
 use axum::response::{IntoResponse, Redirect, Response};
 use futures::future::BoxFuture;
+use phoenixmldb_proto::local::{AdminServices, Gate};
 use phoenixmldb_proto::problem::Problem;
 use phoenixmldb_proto::{CrossSite, EndpointAtRoot};
 use phoenixmldb_types::{Access, ClusterMap};
@@ -20,19 +21,17 @@ use tokio::sync::watch;
 /// Serves `/v1`, `/app` and `/ui`.
 pub type HttpHandler = Arc<dyn Fn(Request) -> BoxFuture<'static, Response> + Send + Sync>;
 
-/// What the data role builds on the gRPC services of its node.
+/// What the data role builds on the services of its node.
 pub struct HttpServices {
     pub handler: HttpHandler,
     /// Further gRPC services, which the gate has yet to guard.
     pub grpc: Router,
 }
 
-/// The gRPC services of this node, on which the HTTP API is built.
-pub struct GrpcServices {
-    /// Behind the gate, as clients reach them.
-    pub guarded: Router,
-    /// With all permissions, and without entries in the audit log.
-    pub unrestricted: Router,
+/// What the HTTP API needs besides the services of the data role.
+pub struct LocalServices {
+    pub admin: Arc<dyn AdminServices>,
+    pub gate: Arc<dyn Gate>,
     pub map: watch::Receiver<Option<Arc<ClusterMap>>>,
 }
 

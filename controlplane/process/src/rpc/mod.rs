@@ -8,6 +8,7 @@ mod certificates;
 mod check_shards;
 mod exported_access;
 pub(crate) mod identities;
+pub(crate) mod local_admin;
 pub(crate) mod node_metrics;
 mod registration;
 mod verbs;

@@ -1,5 +1,6 @@
 //! Collects what the shards compute for an operator: partial results, ranked tuples, or the names of documents.
 
+use crate::change::DocumentKey;
 use crate::limits::FAN_OUT_MAX;
 use crate::query::deep_pages::{is_complete, share_of};
 use crate::query::reader::{ClusterReader, Fetched};
@@ -100,7 +101,12 @@ impl ClusterReader {
     pub(crate) async fn ranked_tuples(&self, target: &Target, request: FragmentRequest) -> Fetched<Vec<RankedTuple>> {
         let begun = Instant::now();
         let mut tuples = Vec::new();
+        self.attached.lock().clear();
         let add = |shard: ShardId, part: FragmentPart| {
+            for document in part.documents {
+                let key = DocumentKey { container: target.container.id, name: document.stored.name.clone() };
+                self.attached.lock().insert(key, (shard, document));
+            }
             let ranked = part.tuples.into_iter().map(|tuple| RankedTuple {
                 keys: tuple.keys,
                 items: tuple.items,
@@ -146,17 +152,29 @@ impl ClusterReader {
         self.ranked_tuples(target, FragmentRequest { limit_spans_shards, ..request(limit) }).await
     }
 
-    /// The documents of some tuples in name order, each with its shard.
+    /// The stored documents of some tuples in name order, each with its shard.
     pub(crate) async fn named_documents(
         &self,
         container: &MapContainer,
         tuples: &[&RankedTuple],
     ) -> Fetched<Vec<(ShardId, SelectedDocument)>> {
-        let mut names: BTreeMap<ShardId, BTreeSet<DocumentName>> = BTreeMap::new();
-        for tuple in tuples {
-            names.entry(ShardId(tuple.shard)).or_default().insert(DocumentName::parse(&tuple.document)?);
+        let mut attached = std::mem::take(&mut *self.attached.lock());
+        let mut found = Vec::new();
+        let mut missing: BTreeMap<ShardId, BTreeSet<DocumentName>> = BTreeMap::new();
+        let shards = BTreeMap::from_iter(tuples.iter().map(|tuple| (&tuple.document, ShardId(tuple.shard))));
+        for (name, shard) in shards {
+            let key = DocumentKey { container: container.id, name: DocumentName::parse(name)? };
+            if self.scope.writes.contains_key(&key) {
+                continue;
+            }
+            match attached.remove(&key) {
+                Some(document) => found.push(document),
+                None => drop(missing.entry(shard).or_default().insert(key.name)),
+            }
         }
-        self.documents_by_shard(container, names).await
+        found.extend(self.documents_by_shard(container, missing).await?);
+        found.sort_by(|(_, one), (_, other)| one.stored.name.cmp(&other.stored.name));
+        Ok(found)
     }
 
     /// Those of the named documents that their shards have, in name order.

@@ -23,7 +23,7 @@ use parking_lot::Mutex;
 use phoenixmldb_protocol::error::{CoordinatorError, byte_offset};
 use phoenixmldb_protocol::kept_trees::{KeptTree, KeptTrees};
 use phoenixmldb_protocol::threads::Runtime;
-use phoenixmldb_protocol::transport::{ContentWanted, Read, Stored};
+use phoenixmldb_protocol::transport::{ContentWanted, Read, SelectedDocument, Stored};
 use phoenixmldb_protocol::trees::{is_of_container, tree, unreadable};
 use phoenixmldb_protocol::uris::{is_absolute, path_of, require_internal};
 use phoenixmldb_shard::Change;
@@ -101,6 +101,8 @@ pub(crate) struct ClusterReader {
     /// Set if the query reads only known parts of the documents in its collections.
     pub(crate) projector: Option<Mutex<TreeProjector>>,
     pub(crate) written: Mutex<HashMap<NameRange, WrittenDocuments>>,
+    /// The documents that the shards have sent with the tuples of the last page.
+    pub(crate) attached: Mutex<HashMap<DocumentKey, (ShardId, SelectedDocument)>>,
     pub(crate) container_bytes: Mutex<HashMap<String, Option<u64>>>,
     /// What a serializable transaction has to check when it commits.
     pub(crate) reads: Mutex<Reads>,
@@ -146,6 +148,7 @@ impl ClusterReader {
             scope,
             runtime: Runtime::current(),
             written: Mutex::default(),
+            attached: Mutex::default(),
             container_bytes: Mutex::default(),
             reads: Mutex::default(),
             read_containers: Mutex::default(),

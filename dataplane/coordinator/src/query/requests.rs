@@ -1,5 +1,6 @@
 //! Turns what an operator asks for into fragments on the right shards.
 
+use crate::limits::HIDDEN_DOCUMENTS_MAX;
 use crate::query::pruning::{key_path, required_keys};
 use crate::query::reader::{ClusterReader, Fetched};
 use crate::query::results::ErrorMapper;
@@ -7,7 +8,7 @@ use phoenixmldb_protocol::error::{CoordinatorError, engine_error};
 use phoenixmldb_protocol::items::Style;
 use phoenixmldb_protocol::limits::JOINED_BYTES_MAX;
 use phoenixmldb_protocol::transport::{FragmentRequest, FragmentStream, Output, Read, TransportError};
-use phoenixmldb_types::{ContainerName, Feature, MapContainer, ShardId};
+use phoenixmldb_types::{ContainerName, DocumentName, Feature, MapContainer, ShardId};
 use phoenixmldb_xdm::atomic::json_number;
 use phoenixmldb_xquery::distribute::documents_variable;
 use phoenixmldb_xquery::distribute::{FragmentPlan, Needs};
@@ -25,6 +26,8 @@ pub(crate) struct Target {
     pub(crate) shards: Vec<ShardId>,
     /// The shard keys to which the fragment's conditions restrict it.
     pub(crate) keys: Option<Vec<String>>,
+    /// The sorted names that the query's transaction has changed. The shards leave them out, and this node stands in for them.
+    pub(crate) hidden: Arc<[DocumentName]>,
 }
 
 /// Whether a shard could not compile a fragment, as one of an earlier release may not. The query has compiled.
@@ -55,18 +58,37 @@ impl ClusterReader {
             }
             (None, None) => self.coordinator.router().shards()?,
         };
-        Ok(Target { request: request.clone(), container, folder, shards, keys })
+        Ok(Target { request: request.clone(), container, folder, shards, keys, hidden: Arc::default() })
     }
 
     /// The target of a fragment that computes results. `None`: the shards cannot or should not compute them.
     pub(crate) async fn pushed_target(&self, container: &str, request: &ShardRequest) -> Fetched<Option<Target>> {
         let target = self.target(container, request).await?;
-        // The shards cannot see what the transaction has written.
+        let joined = request.fragment.as_ref().map_or(&[][..], |fragment| fragment.joined());
         if self.is_written(&target.container, &target.folder) {
+            return if joined.is_empty() { Box::pin(self.beside_writes(target)).await } else { Ok(None) };
+        }
+        Ok((joined.is_empty() || self.may_broadcast(&target, joined).await.is_some()).then_some(target))
+    }
+
+    /// A target whose shards leave out what the transaction has written. `None` if they cannot.
+    async fn beside_writes(&self, target: Target) -> Fetched<Option<Target>> {
+        let written = self.scope.writes.keys().filter(|key| key.is_in(target.container.id, &target.folder));
+        let hidden = BTreeSet::from_iter(written.take(HIDDEN_DOCUMENTS_MAX + 1).map(|key| key.name.clone()));
+        let plan =
+            target.request.fragment.as_ref().map(|fragment| self.coordinator.fragment_plan(&fragment.text(Some(1))));
+        // A text index counts the words of all stored documents.
+        let is_search = plan.is_some_and(|plan| !plan.is_ok_and(|plan| plan.text_search.is_none()));
+        if is_search
+            || hidden.len() > HIDDEN_DOCUMENTS_MAX
+            || target.shards.is_empty()
+            || !self.coordinator.router().map()?.supports(Feature::HiddenDocuments)
+        {
             return Ok(None);
         }
-        let joined = request.fragment.as_ref().map_or(&[][..], |fragment| fragment.joined());
-        Ok((joined.is_empty() || self.may_broadcast(&target, joined).await.is_some()).then_some(target))
+        // They are decoded now, on the thread of the engine.
+        self.written_documents(&target.container, &target.folder).await?;
+        Ok(Some(Target { hidden: hidden.into_iter().collect(), ..target }))
     }
 
     /// Checks that the shards can join these containers, and that this moves less data than fetching the target.
@@ -128,6 +150,7 @@ impl ClusterReader {
             container: target.container.id,
             container_name: target.container.name.to_string(),
             folder: target.folder.clone(),
+            hidden: target.hidden.clone(),
             read: self.scope.read,
             query: fragment
                 .map_or_else(|| format!("${}", documents_variable()), |fragment| fragment.text(limit).into_owned()),
@@ -146,15 +169,14 @@ impl ClusterReader {
 
     /// Notes what a serializable transaction has to validate for a fragment.
     pub(crate) fn record_read(&self, request: &Arc<FragmentRequest>) {
-        let has_conditions = |plan: Arc<FragmentPlan>| {
-            plan.needs == Needs::Content && !plan.conditions(&request.variables, request.current).is_empty()
-        };
+        let depends_on_content = |plan: Arc<FragmentPlan>| plan.needs == Needs::Content && !plan.selects_all;
         let is_selection = self.scope.transaction.as_ref().is_some_and(|transaction| transaction.is_serializable())
             && !request.joined.contains(&request.container_name)
             && self.coordinator.router().map().is_ok_and(|map| map.supports(Feature::SelectionValidation))
-            && self.coordinator.fragment_plan(&request.query).is_ok_and(has_conditions);
+            && self.coordinator.fragment_plan(&request.query).is_ok_and(depends_on_content);
         if is_selection {
-            self.reads.lock().add_selection(request.clone());
+            let request = FragmentRequest { hidden: Arc::default(), ..FragmentRequest::clone(request) };
+            self.reads.lock().add_selection(Arc::new(request));
         } else {
             self.reads.lock().add_collection(request.container, &request.folder);
         }
@@ -168,7 +190,16 @@ impl ClusterReader {
     ) -> Fetched<Vec<(ShardId, FragmentStream)>> {
         let request = Arc::new(request);
         self.record_read(&request);
-        let started = self.coordinator.start_fragments(&target.shards, &request, self.scope.deadline).await;
+        let mut started = self.coordinator.start_fragments(&target.shards, &request, self.scope.deadline).await;
+        if let Some(shard) =
+            target.shards.first().filter(|_| !target.hidden.is_empty() && request.output != Output::Estimate)
+        {
+            let written = Box::pin(self.written_documents(&target.container, &target.folder)).await?;
+            let trees = written.iter().map(|(name, root)| (name.clone(), root.tree.clone())).collect();
+            let limit = self.scope.deadline.saturating_duration_since(Instant::now());
+            // The work counts as that of a shard, whose own summary follows and names the access path.
+            started.insert(0, (*shard, Ok(self.coordinator.transport().fragment_over(trees, &request, limit))));
+        }
         let mut statistics = self.statistics.lock();
         statistics.operator(target.request.operator).requests += 1;
         statistics.has_read_all_shards |= target.keys.is_none();

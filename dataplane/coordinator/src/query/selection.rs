@@ -176,7 +176,11 @@ impl ClusterReader {
     }
 
     /// The documents that the transaction has put into a container or folder, in name order.
-    async fn written_documents(&self, container: &MapContainer, folder: &str) -> Fetched<Arc<[(DocumentName, Node)]>> {
+    pub(crate) async fn written_documents(
+        &self,
+        container: &MapContainer,
+        folder: &str,
+    ) -> Fetched<Arc<[(DocumentName, Node)]>> {
         let range = NameRange { container: container.id, prefix: folder.to_owned() };
         if let Some(known) = self.written.lock().get(&range) {
             return Ok(known.clone());

@@ -21,6 +21,7 @@ use phoenixmldb_xquery::Sources;
 use phoenixmldb_xquery::shards::{
     DocumentAddress, DocumentStream, PartialResults, RankedTuple, Row, Shape, ShardRequest, Shards,
 };
+use std::collections::{BTreeMap, HashSet};
 use std::sync::atomic::{AtomicBool, Ordering};
 
 /// What the engine has left to the query's task.
@@ -170,8 +171,19 @@ impl Shards for ClusterShards {
             self.wait(async { reader.find_container(&phoenixmldb_types::ContainerName::parse(&name)?).await })?;
         let documents = self.wait(reader.named_documents(&container, tuples))?;
         reader.has_fetched.store(true, Ordering::Relaxed);
-        let roots = documents.into_iter().map(|(shard, document)| reader.root_of_selected(&container, shard, document));
-        roots.collect::<Fetched<_>>().map_err(|error| reader.query_error(error))
+        let mut roots = BTreeMap::new();
+        for (shard, document) in documents {
+            let name = document.stored.name.clone();
+            let root = reader.root_of_selected(&container, shard, document);
+            roots.insert(name, root.map_err(|error| reader.query_error(error))?);
+        }
+        if reader.is_written(&container, "") {
+            let folder = reader.folder_of(request.collection.as_deref()).map_err(|error| reader.query_error(error))?;
+            let wanted = HashSet::<&str>::from_iter(tuples.iter().map(|tuple| &*tuple.document));
+            let written = self.wait(reader.written_documents(&container, &folder))?;
+            roots.extend(written.iter().filter(|(name, _)| wanted.contains(name.as_str())).cloned());
+        }
+        Ok(roots.into_values().collect())
     }
 
     fn deliver(&self, request: &ShardRequest, sort_keys: usize) -> Result<bool> {

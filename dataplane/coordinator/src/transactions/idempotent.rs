@@ -4,6 +4,7 @@
 //! The shard that the id hashes to is the anchor of every attempt, so their decisions are ordered by one log. The entry
 //! that commits one attempt also records the answer, and aborts every attempt that is decided later. An attempt can first
 //! *delegate* the id, once and for all attempts, to the shard of its documents, which then commits them in one entry without locks.
+//! A request that names its only document needs no entry for that, because all its attempts choose the same shard.
 //!
 //! That alone guarantees safety. The lookups here make sure that the other attempts report the commit, instead of
 //! running again or failing because of its effects: one before an attempt begins, and one after it has failed. An attempt
@@ -20,9 +21,9 @@ use phoenixmldb_protocol::error::CoordinatorError;
 use phoenixmldb_protocol::transport::OpenTransaction;
 use phoenixmldb_shard::Delegation;
 use phoenixmldb_shard::{Committed, Outcome, Refusal, SessionStamp, ShardCommand};
-use phoenixmldb_types::shard_map::session_hash;
-use phoenixmldb_types::{Feature, TxnHandle, boxed};
-use phoenixmldb_types::{ShardId, Timestamp};
+use phoenixmldb_types::idempotency::OnlyDocument;
+use phoenixmldb_types::shard_map::{document_hash, session_hash};
+use phoenixmldb_types::{ContainerName, DocumentName, Feature, ShardId, Timestamp, TxnHandle, boxed};
 use std::time::Duration;
 use tokio::time::Instant;
 
@@ -34,6 +35,15 @@ pub enum Begun {
     AlreadyCommitted(Committed),
 }
 
+/// What all attempts of a request have in common.
+#[derive(Clone, Copy, Debug)]
+pub struct RequestIdentity<'a> {
+    pub stamp: SessionStamp,
+    /// Tells the request from another one with the same stamp.
+    pub digest: &'a [u8],
+    pub only_document: Option<&'a OnlyDocument>,
+}
+
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct CommitAnswer {
     pub commit: Committed,
@@ -42,18 +52,18 @@ pub struct CommitAnswer {
 }
 
 impl Coordinator {
-    /// Opens a transaction whose commit is recorded under `stamp`. `digest` identifies the client's request.
+    /// Opens a transaction whose commit is recorded under the stamp of a write id.
     ///
     /// Error: [`CoordinatorError::WriteIdReused`] if the stamp was used for something else.
     #[boxed]
-    pub async fn begin_once(
-        &self,
+    pub async fn begin_once<'a>(
+        &'a self,
         request: BeginRequest,
         retry: Retry,
-        stamp: SessionStamp,
-        digest: &[u8],
+        identity: RequestIdentity<'a>,
         limit: Duration,
     ) -> Result<Begun, CoordinatorError> {
+        let RequestIdentity { stamp, digest, only_document } = identity;
         let deadline = Instant::now() + limit;
         if request.read_only {
             let rule = "a read-only transaction commits nothing; omit the write id".to_owned();
@@ -66,7 +76,11 @@ impl Coordinator {
             .filter(|failed| failed.stamp.get() == Some(&stamp))
             .and_then(|failed| *failed.delegation.lock());
         let recalled = async {
-            if delegation.is_some() { Ok(None) } else { self.recall_from(&mut delegation, stamp, deadline).await }
+            if delegation.is_some() {
+                return Ok(None);
+            }
+            delegation = only_document.and_then(|document| self.delegation_to(document));
+            self.recall_from(&mut delegation, stamp, deadline).await
         };
         let (recalled, open) = futures::join!(
             recalled,
@@ -83,6 +97,14 @@ impl Coordinator {
         transaction.stamp.get_or_init(|| stamp);
         *transaction.delegation.lock() = delegation;
         Ok(Begun::Open(open))
+    }
+
+    /// A delegation that is not recorded, and so never expires. `None` if a shard key decides where the document is.
+    fn delegation_to(&self, document: &OnlyDocument) -> Option<Delegation> {
+        self.require(Feature::DelegatedWriteIds).ok()?;
+        let container = self.router().container(&ContainerName::parse(&document.container).ok()?).ok()?;
+        let hash = document_hash(container.placement_name(), &DocumentName::parse(&document.name).ok()?);
+        (!container.is_keyed()).then_some(Delegation { hash, at: Timestamp::MAX })
     }
 
     /// Makes the commit of a transaction with a write id store `result`, provided that every replica can decode it.

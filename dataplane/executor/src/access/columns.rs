@@ -3,7 +3,7 @@
 use super::segments::SegmentSet;
 use crate::cache::columns::SegmentKey;
 use crate::error::{Result, failed};
-use crate::limits::{COLUMNAR_PART_MIN, SELECTED_DOCUMENTS_MIN};
+use crate::limits::COLUMNAR_PART_MIN;
 use crate::replica::reader::{ShardReader, View};
 use crate::scale::scaled;
 use crate::shard_run::ShardRun;
@@ -31,14 +31,14 @@ pub(crate) fn open<'a>(run: &ShardRun<'_>, view: &'a View<'_>) -> Result<Option<
         return Ok(None);
     }
     let mut set = SegmentSet::open(view, IndexKeys::of_columns(shard, container), journal)?;
-    set.iter_mut().for_each(|set| set.stale.retain(|name| run.reader.sees(name)));
+    set.iter_mut().for_each(|set| set.stale.retain(|name| run.reader.is_in_folder(name)));
     Ok(set)
 }
 
-/// How many documents cost as much to read as a scan of the columns.
-pub(crate) fn cost_in_documents(run: &ShardRun<'_>) -> Result<usize> {
+/// How many documents cost as much to read as a scan of the columns, and at least `least`.
+pub(crate) fn cost_in_documents(run: &ShardRun<'_>, least: usize) -> Result<usize> {
     let documents = run.reader.approximate_count()?.map_or(0, |(documents, _)| documents);
-    Ok(scaled(SELECTED_DOCUMENTS_MIN).max((documents / COLUMNAR_PART_MIN) as usize))
+    Ok(scaled(least).max((documents / COLUMNAR_PART_MIN) as usize))
 }
 
 /// One segment of a set. It holds no cursor, so its user may wait for a client.

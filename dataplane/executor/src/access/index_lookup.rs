@@ -118,7 +118,21 @@ fn documents(
     most: usize,
 ) -> std::result::Result<Option<BTreeSet<DocumentName>>, KvError> {
     let mut names = Vec::new();
-    let Some((first, last)) = ranges.all().first().zip(ranges.all().last()) else { return Ok(Some(BTreeSet::new())) };
+    // The database has these few in memory, which saves the cursor a seek for each.
+    for range in ranges.all().iter().filter(|range| posting::kind_of_values(range).is_none()) {
+        for pair in snapshot.scan(Cf::Index, [prefix, &range.start].concat()..[prefix, &range.end].concat()) {
+            let (key, value) = pair?;
+            if !inline_cover::is_retired(&value, read_ts) {
+                names.push(posting::document_of(&key)?);
+            }
+            if names.len() > most {
+                return Ok(None);
+            }
+        }
+    }
+    let mut of_values = ranges.all().iter().filter(|range| posting::kind_of_values(range).is_some());
+    let Some(first) = of_values.next() else { return Ok(Some(names.into_iter().collect())) };
+    let last = of_values.next_back().unwrap_or(first);
     let start = [prefix, &first.start].concat();
     let mut postings = snapshot.cursor(Cf::Index, start.clone()..[prefix, &last.end].concat(), Caching::Keep);
     postings.seek(&start);

@@ -6,7 +6,7 @@
 //! | `learner` | filters documents by their events, and builds cached values on the way |
 //! | `parts` | reads only some nodes of each document, from its blocks |
 //! | `candidates`, `index_lookup`, `cached_values` | the documents that may satisfy the conditions |
-//! | `index_order` | the documents with the first values in some order |
+//! | `index_order`, `ordered_shards` | the documents with the first values in some order, on all shards of the node |
 //! | `json_order` | where the order of an index differs from that of JSON values |
 //! | `projection` | streams the parts of documents in segments, and caches those that fit |
 //! | `segments` | corrects the segments of a text index or of columns to the timestamp of a reader |
@@ -23,6 +23,7 @@ pub(crate) mod index_lookup;
 pub(crate) mod index_order;
 mod json_order;
 pub(crate) mod learner;
+pub(crate) mod ordered_shards;
 pub(crate) mod parts;
 pub(crate) mod projection;
 pub(crate) mod scan;

@@ -7,13 +7,13 @@ use crate::limits::{
     AGGREGATED_BYTES_MAX, AGGREGATED_DOCUMENTS_MAX, FILTERED_DOCUMENTS_MAX, FILTERED_DOCUMENTS_MIN,
     SCAN_PAGE_DOCUMENTS, TREE_PER_TEXT_BYTES,
 };
-use crate::replica::reader::{Content, Document, DocumentVersion, Selection};
+use crate::replica::reader::{Content, Document, DocumentVersion, OpenedDocument, Selection};
 use crate::scale::scaled;
 use crate::shard_run::ShardRun;
 use phoenixmldb_protocol::trees;
 use phoenixmldb_types::DocumentName;
 use phoenixmldb_xdm::{Node, Tree};
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 
 /// The documents that a scan looks at.
@@ -21,6 +21,8 @@ use std::sync::Arc;
 pub(crate) struct Scanned<'a> {
     /// Sorted; `None`: all documents.
     pub(crate) names: Option<Vec<DocumentName>>,
+    /// Those of the named documents that have been read and counted already.
+    pub(crate) opened: BTreeMap<DocumentName, OpenedDocument>,
     /// Stands in for the first of all documents.
     pub(crate) prefix: Option<KnownPrefix>,
     pub(crate) learner: Learner<'a>,
@@ -87,11 +89,24 @@ fn each_passing(
 impl Scan<'_> {
     /// Calls `visit` with each document that may match, until it returns false.
     pub(crate) fn each_document(self, mut visit: impl FnMut(&Document<'_>, Arc<Tree>) -> Result<bool>) -> Result<()> {
-        let Self { run, documents: Scanned { names, prefix, mut learner }, joined_trees } = self;
+        let Self { run, documents: Scanned { names, opened, prefix, mut learner }, joined_trees } = self;
+        if names.as_ref().is_some_and(|names| names.len() == opened.len()) {
+            let view = run.reader.view()?;
+            for OpenedDocument { version, tree } in opened.into_values() {
+                run.task.checkpoint()?;
+                if !visit(&view.revisited(&version), tree)? {
+                    break;
+                }
+            }
+            return Ok(());
+        }
         let container = &run.request().container_name;
         // Trees beyond the shard's share would only displace each other, and those of other queries.
         let mut cached_bytes_left = run.reader.caches.documents.bytes_max() / run.shards as u64;
         let mut with_tree = |document: &Document<'_>| {
+            if let Some(opened) = opened.get(document.name) {
+                return visit(document, opened.tree.clone());
+            }
             run.examine(document)?;
             let content = match joined_trees.get(document.name) {
                 Some(tree) => Content::Tree(tree.clone()),

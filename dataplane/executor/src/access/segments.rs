@@ -30,6 +30,7 @@ impl<'a> SegmentSet<'a> {
         let Manifest { newest, segments, .. } = Manifest::get(snapshot, &keys).map_err(failed)?;
         let Some(mut stale) = view.changes_until(newest)? else { return Ok(None) };
         stale.extend(journal::names(snapshot, &keys, journal.start..journal.end).map_err(failed)?);
+        stale.extend(view.hidden().cloned());
         Ok((stale.len() <= STALE_DOCUMENTS_MAX).then_some(Self { snapshot, keys, segments, stale }))
     }
 

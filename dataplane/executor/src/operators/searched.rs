@@ -168,7 +168,9 @@ pub(crate) fn over_text_index(
     }
     index.stale.extend(inexact);
     let stored = StoredMatches::find(run, &index, wanted)?;
-    if matches!(search.goal, Goal::Hits(_)) && may_spare_hits(run) && stored.fields() > columns::cost_in_documents(run)?
+    if matches!(search.goal, Goal::Hits(_))
+        && may_spare_hits(run)
+        && stored.fields() > columns::cost_in_documents(run, SELECTED_DOCUMENTS_MIN)?
     {
         match over_columns(run, joined)? {
             Outcome::Declined => {}

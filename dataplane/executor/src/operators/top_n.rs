@@ -3,9 +3,13 @@
 use super::writer::Writer;
 use crate::access::scan::Scan;
 use crate::error::{Result, query_error};
-use crate::limits::{FIRST_BYTES_KEPT_MAX, FIRST_TUPLES_KEPT_MIN};
+use crate::limits::{ATTACHED_DOCUMENTS_BYTES_MAX, FIRST_BYTES_KEPT_MAX, FIRST_TUPLES_KEPT_MIN};
+use crate::replica::reader::DocumentVersion;
 use crate::scale::scaled;
+use crate::shard_run::ShardRun;
 use crate::tuples::{run_over, tuple};
+use phoenixmldb_protocol::transport::{DocumentContent, Output, SelectedDocument};
+use phoenixmldb_store::limits::UNCHANGED_BLOCKS_MIN;
 use phoenixmldb_xdm::atomic::Moment;
 use phoenixmldb_xdm::{Item, Sequence, Tree, size};
 use phoenixmldb_xquery::distribute::{Kinds, Runner, SortKeys, Sorting};
@@ -38,11 +42,12 @@ impl TopN<'_> {
 /// Sends the winners in document order, so that tuples with equal keys keep that order on the coordinator. Sends some
 /// more if holding them would take too much memory.
 pub(crate) fn top_n(scan: Scan<'_>, runner: &mut Runner, wanted: TopN<'_>) -> Result<()> {
-    let sort_keys = scan.run.request().sort_keys;
-    let mut writer = Writer::new(scan.run);
+    let run = scan.run;
+    let sort_keys = run.request().sort_keys;
+    let mut writer = Writer::new(run);
     let mut kinds = Kinds::default();
     let mut held = Contenders { wanted, tuples: Vec::new(), bytes: 0 };
-    scan.each_document(|_, tree| {
+    scan.each_document(|document, tree| {
         for result in run_over(runner, &tree)?.iter() {
             let (keys, items) = tuple(&result, sort_keys)?;
             let items = items.len() as u64;
@@ -51,7 +56,16 @@ pub(crate) fn top_n(scan: Scan<'_>, runner: &mut Runner, wanted: TopN<'_>) -> Re
             if items > 0 || is_first_of_kind {
                 let bytes = tree.bytes() as u64 + size::of_item(&result);
                 held.bytes += bytes;
-                held.tuples.push(Contender { tree: tree.clone(), result, keys, items, bytes, is_first_of_kind });
+                let version = document.version();
+                held.tuples.push(Contender {
+                    version,
+                    tree: tree.clone(),
+                    result,
+                    keys,
+                    items,
+                    bytes,
+                    is_first_of_kind,
+                });
             }
         }
         if held.is_full() {
@@ -63,11 +77,15 @@ pub(crate) fn top_n(scan: Scan<'_>, runner: &mut Runner, wanted: TopN<'_>) -> Re
         Ok(true)
     })?;
     held.drop_losers()?;
+    if run.request().output == Output::Keys {
+        writer.attach(held.documents(run)?);
+    }
     held.send(&mut writer)?;
     writer.flush()
 }
 
 struct Contender {
+    version: DocumentVersion,
     tree: Arc<Tree>,
     result: Item,
     keys: SortKeys,
@@ -96,6 +114,28 @@ impl Contenders<'_> {
         self.tuples.retain(|tuple| is_winner.next() == Some(true) || tuple.is_first_of_kind);
         self.bytes = self.tuples.iter().map(|tuple| tuple.bytes).sum();
         Ok(())
+    }
+
+    /// The documents of the tuples if they are few and small, which spares the coordinator a request for the winners.
+    fn documents(&self, run: &ShardRun<'_>) -> Result<Vec<SelectedDocument>> {
+        let mut tuples = Vec::from_iter(self.tuples.iter().filter(|tuple| tuple.items > 0));
+        tuples.dedup_by(|one, other| one.version.name == other.version.name);
+        let bytes: u64 = tuples.iter().map(|tuple| tuple.version.info.text_bytes).sum();
+        // An update needs the blocks of a large document.
+        let has_large = tuples.iter().any(|tuple| tuple.version.info.content_blocks() >= UNCHANGED_BLOCKS_MIN);
+        if tuples.is_empty() || has_large || bytes > ATTACHED_DOCUMENTS_BYTES_MAX / run.shards as u64 {
+            return Ok(Vec::new());
+        }
+        let view = run.reader.view()?;
+        let selected = |tuple: &Contender| {
+            let document = view.revisited(&tuple.version);
+            let content = match run.invocation.is_local {
+                true => DocumentContent::Tree(tuple.tree.clone()),
+                false => DocumentContent::Encoded(document.encoded(usize::MAX)?),
+            };
+            Ok(SelectedDocument { stored: document.stored(), content })
+        };
+        tuples.into_iter().map(selected).collect()
     }
 
     fn send(&mut self, writer: &mut Writer<'_>) -> Result<()> {

@@ -6,7 +6,7 @@ use crate::shard_run::ShardRun;
 use crate::tuples::{document_name, tuple};
 use phoenixmldb_protocol::item_size;
 use phoenixmldb_protocol::items::serialize;
-use phoenixmldb_protocol::transport::{FragmentPart, Output, TransportError, Tuple};
+use phoenixmldb_protocol::transport::{FragmentPart, Output, SelectedDocument, TransportError, Tuple};
 use phoenixmldb_xdm::serialize::Parameters;
 use phoenixmldb_xdm::{Item, Sequence, Tree, size};
 use phoenixmldb_xquery::NoResolver;
@@ -50,6 +50,11 @@ impl<'a> Writer<'a> {
             self.flush_if_full()?;
         }
         self.flush()
+    }
+
+    /// Adds the documents of the tuples that follow.
+    pub(super) fn attach(&mut self, documents: Vec<SelectedDocument>) {
+        self.part.documents = documents;
     }
 
     /// Adds a tuple that has no serialized items, and stands for `items` items of the result.

@@ -41,7 +41,7 @@ fn corrected(
     let at = reader.replica.read_ts;
     let snapshot = &*view.snapshot;
     // The entry can be more recent than the view.
-    let last_commit = meta::timestamp(&*reader.replica.kv.snapshot(), shard, MetaTag::LastCommit).map_err(failed)?;
+    let last_commit = meta::timestamp(&*reader.replica.kv.latest(), shard, MetaTag::LastCommit).map_err(failed)?;
     let changed =
         reader.replica.guard.commits().listed(last_commit, reader.place(), (entry.at.min(at), entry.at.max(at)));
     let Some(changed) = changed.map_err(failed)? else { return Ok(DeadRanges::default()) };

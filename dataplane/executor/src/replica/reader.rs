@@ -2,6 +2,7 @@
 //! of a collection, so they are left out here, and no access path or cache ever sees one.
 
 use super::repair::StoredVersion;
+use super::shared_snapshot::{OwnedSnapshot, SharedSnapshot};
 use super::state::{InstallGuard, check_view};
 use crate::cache::Caches;
 use crate::cache::container::{CacheEntry, ContainerCache, HeapSize};
@@ -11,13 +12,13 @@ use crate::cache::documents::{CachedDocument, DocumentRef};
 use crate::error::{Result, failed};
 use crate::limits::TREE_PER_TEXT_BYTES;
 use crate::limits::{
-    ANNOUNCED_PER_TEXT_BYTES, OUTLINED_BLOCKS_MIN, SCAN_PAGE_DOCUMENTS, SWEPT_CACHED_DOCUMENTS_MAX,
+    ANNOUNCED_PER_TEXT_BYTES, OUTLINED_BLOCKS_MIN, SCAN_PAGE_DOCUMENTS, SHARED_VIEWS_MAX, SWEPT_CACHED_DOCUMENTS_MAX,
     SWEPT_PAGE_DOCUMENTS,
 };
 use crate::metrics::increment;
 use crate::scale::scaled;
 use phoenixmldb_protocol::cluster_access::ClusterAccess;
-use phoenixmldb_protocol::transport::Stored;
+use phoenixmldb_protocol::transport::{FragmentRequest, Stored};
 use phoenixmldb_protocol::trees;
 use phoenixmldb_shard::{meta, read};
 use phoenixmldb_store::content::{self, DamagedBlock};
@@ -70,6 +71,11 @@ pub struct ShardReader {
     pub(crate) container: ContainerId,
     /// The reader sees only the names with this prefix.
     folder: String,
+    /// Sorted names that the reader does not see, because its transaction has changed the documents.
+    hidden: Arc<[DocumentName]>,
+    snapshot: Arc<SharedSnapshot>,
+    /// How many views it has taken.
+    views: AtomicU64,
     pub(crate) caches: Arc<Caches>,
     /// For the largest document that has been read.
     announced_bytes: AtomicU64,
@@ -78,12 +84,18 @@ pub struct ShardReader {
 /// A view of the database that has every version the reader may see. Drop it soon: it keeps old files on the disk.
 pub(crate) struct View<'a> {
     reader: &'a ShardReader,
-    pub(crate) snapshot: Box<dyn Snapshot + 'a>,
+    pub(crate) snapshot: Arc<OwnedSnapshot>,
 }
 
 pub(crate) struct DocumentVersion {
     pub(crate) name: DocumentName,
     pub(crate) info: VersionInfo,
+}
+
+/// A document whose tree has been built.
+pub(crate) struct OpenedDocument {
+    pub(crate) version: DocumentVersion,
+    pub(crate) tree: Arc<Tree>,
 }
 
 /// Which documents a reader visits.
@@ -142,7 +154,23 @@ pub(crate) enum Content {
 impl ShardReader {
     #[must_use]
     pub fn new(replica: ReadyReplica, container: ContainerId, caches: Arc<Caches>) -> Self {
-        Self { replica, container, folder: String::new(), caches, announced_bytes: AtomicU64::new(0) }
+        Self {
+            replica,
+            container,
+            folder: String::new(),
+            hidden: Arc::default(),
+            snapshot: Arc::default(),
+            views: AtomicU64::new(0),
+            caches,
+            announced_bytes: AtomicU64::new(0),
+        }
+    }
+
+    /// For a fragment, whose shards share a snapshot.
+    pub(crate) fn for_fragment(self, request: &FragmentRequest, snapshot: Arc<SharedSnapshot>) -> Self {
+        // An earlier snapshot may lack what this replica has waited for.
+        snapshot.release();
+        Self { hidden: request.hidden.clone(), snapshot, ..self.in_folder(&request.folder) }
     }
 
     /// Restricts the reader to the names with a prefix.
@@ -159,8 +187,12 @@ impl ShardReader {
         &self.folder
     }
 
-    pub(crate) fn sees(&self, name: &DocumentName) -> bool {
+    pub(crate) fn is_in_folder(&self, name: &DocumentName) -> bool {
         name.as_str().starts_with(self.folder.as_str())
+    }
+
+    pub(crate) fn sees(&self, name: &DocumentName) -> bool {
+        self.is_in_folder(name) && self.hidden.binary_search(name).is_err()
     }
 
     pub(crate) fn place(&self) -> (ShardId, ContainerId) {
@@ -168,15 +200,19 @@ impl ShardReader {
     }
 
     pub(crate) fn view(&self) -> Result<View<'_>> {
-        let snapshot = self.replica.kv.snapshot();
+        // A long scan must not keep old files.
+        if self.views.fetch_add(1, Ordering::Relaxed) >= SHARED_VIEWS_MAX {
+            self.snapshot.release();
+        }
+        let snapshot = self.snapshot.get(&self.replica.kv);
         check_view(&*snapshot, &self.replica.guard, self.place(), self.replica.read_ts)?;
         Ok(View { reader: self, snapshot })
     }
 
     /// Whether the reader may use and fill the caches of containers. A read of the newest versions may not, because it
-    /// cannot tell which commits it has missed. Nor may the reader of a folder: the entries describe whole containers.
+    /// cannot tell which commits it has missed. Nor may one that leaves out documents: the entries describe whole containers.
     pub(crate) fn may_cache(&self) -> bool {
-        self.caches.auto_index && self.replica.read_ts != Timestamp::MAX && !self.has_folder()
+        self.caches.auto_index && self.replica.read_ts != Timestamp::MAX && !self.has_folder() && self.hidden.is_empty()
     }
 
     /// An entry for this container, which may be outdated; see [`View::changes_since`].
@@ -240,7 +276,7 @@ impl ShardReader {
         if self.has_folder() {
             return Ok(None);
         }
-        let stored = tally::newest(&*self.replica.kv.snapshot(), self.replica.shard, self.container).map_err(failed)?;
+        let stored = tally::newest(&*self.replica.kv.latest(), self.replica.shard, self.container).map_err(failed)?;
         Ok(stored.or_else(|| self.caches.counts.latest(&self.replica.guard, self.place())).map(|tally| tally.parsed))
     }
 
@@ -313,9 +349,7 @@ impl ShardReader {
     ) -> Result<bool> {
         let view = self.view()?;
         for version in versions {
-            let document =
-                Document { is_examined: Cell::new(true), is_read: Cell::new(true), ..view.document(version) };
-            if !visit(&document)? {
+            if !visit(&view.revisited(version))? {
                 return Ok(false);
             }
         }
@@ -337,9 +371,10 @@ impl<'a> View<'a> {
     {
         let ReadyReplica { shard, read_ts, guard, .. } = &self.reader.replica;
         let last_commit_in = |view: &dyn Snapshot| meta::timestamp(view, *shard, MetaTag::LastCommit).map_err(failed);
-        // An entry from after the reader's timestamp is valid only if nothing was committed in between. That takes a new
-        // view to tell, because the entry can be more recent than this one.
-        if entry.at > *read_ts && last_commit_in(&*self.reader.view()?.snapshot)? > *read_ts {
+        // An entry from after the reader's timestamp is valid only if nothing was committed in between. This view cannot
+        // tell, because the entry can be more recent.
+        if entry.at > *read_ts && (last_commit_in(&*self.reader.replica.kv.latest())? > *read_ts || !guard.is_intact())
+        {
             return Ok(None);
         }
         let last_commit = last_commit_in(&*self.snapshot)?;
@@ -377,7 +412,18 @@ impl<'a> View<'a> {
         } else {
             caches.counts.tally(&*self.snapshot, &replica.guard, self.reader.place(), replica.read_ts)
         };
-        Ok(tally.map_err(failed)?.parsed)
+        let mut tally = tally.map_err(failed)?;
+        for name in self.hidden() {
+            let info = read::info(&*self.snapshot, replica.shard, *container, name, replica.read_ts).map_err(failed)?;
+            tally.replace(info.as_ref(), None);
+        }
+        Ok(tally.parsed)
+    }
+
+    /// The names in the reader's folder that it does not see.
+    pub(crate) fn hidden(&self) -> impl Iterator<Item = &'a DocumentName> + use<'a> {
+        let reader = self.reader;
+        reader.hidden.iter().filter(move |name| reader.is_in_folder(name))
     }
 
     /// The version that the reader sees; `None` if the document does not exist.
@@ -426,7 +472,7 @@ impl<'a> View<'a> {
                     if taken == documents_max {
                         remaining.after = Some(name.clone());
                     }
-                    Some((name, info))
+                    self.reader.sees(&name).then_some((name, info))
                 }
             };
             if let Some((name, info)) = found.filter(|(_, info)| info.media_type.is_none())
@@ -436,6 +482,11 @@ impl<'a> View<'a> {
             }
         }
         Ok(true)
+    }
+
+    /// A document that has been counted before.
+    pub(crate) fn revisited(&'a self, version: &'a DocumentVersion) -> Document<'a> {
+        Document { is_examined: Cell::new(true), is_read: Cell::new(true), ..self.document(version) }
     }
 
     pub(crate) fn document(&'a self, version: &'a DocumentVersion) -> Document<'a> {

@@ -10,7 +10,7 @@ use phoenixmldb_protocol::transport::TransportError;
 use phoenixmldb_shard::purge::ErasedDocument;
 use phoenixmldb_shard::split::DirtyKeys;
 use phoenixmldb_shard::{containers, retention, safe_point};
-use phoenixmldb_store::{Batch, Kv, Snapshot, keyspace, version_gc};
+use phoenixmldb_store::{Batch, Cf, Kv, Snapshot, Write, keyspace, version_gc};
 use phoenixmldb_types::{ContainerId, ShardId, Timestamp};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -25,6 +25,7 @@ pub struct StateChanges {
     /// A purge has the number that the count reaches at its end.
     erasures: Mutex<Erasures>,
     commits: RecentCommits,
+    written_bytes: AtomicU64,
     /// Every guard has a clone.
     readers: Arc<()>,
     dirty_keys: Mutex<DirtyKeys>,
@@ -73,6 +74,17 @@ impl StateChanges {
     /// Records what a batch commits. Call it before the batch is written, because a reader may see it at once.
     pub fn record(&self, batch: &Batch) {
         self.commits.record(batch);
+        let bytes = batch.writes.iter().map(|write| match write {
+            Write::Put(Cf::Write | Cf::Block, key, value) => key.len() + value.len(),
+            _ => 0,
+        });
+        self.written_bytes.fetch_add(bytes.sum::<usize>() as u64, Ordering::Relaxed);
+    }
+
+    /// The size of all versions that have been recorded.
+    #[must_use]
+    pub fn written_bytes(&self) -> u64 {
+        self.written_bytes.load(Ordering::Relaxed)
     }
 
     /// Declares that every commit above this one will be recorded. Call it when the state has been opened or replaced.

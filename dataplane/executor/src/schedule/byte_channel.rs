@@ -13,8 +13,10 @@ use tokio_stream::wrappers::UnboundedReceiverStream;
 /// Bytes that one permit stands for. A smaller message takes one permit as well.
 const UNIT_BYTES: usize = 1 << 10;
 
+pub(crate) type Room = OwnedSemaphorePermit;
+
 pub(crate) struct Sender<T> {
-    messages: mpsc::UnboundedSender<(T, Option<OwnedSemaphorePermit>)>,
+    messages: mpsc::UnboundedSender<(T, Option<Room>)>,
     free_units: Arc<Semaphore>,
     units_max: usize,
 }
@@ -52,23 +54,24 @@ impl Drop for Reader {
 }
 
 impl<T> Sender<T> {
-    fn units(&self, bytes: usize) -> usize {
-        (bytes / UNIT_BYTES).clamp(1, self.units_max)
+    fn units(&self, bytes: usize) -> u32 {
+        u32::try_from((bytes / UNIT_BYTES).clamp(1, self.units_max)).unwrap_or(u32::MAX)
     }
 
-    pub(crate) fn has_room(&self, bytes: usize) -> bool {
-        self.free_units.available_permits() >= self.units(bytes)
+    /// Takes the room for a message if there is any.
+    pub(crate) fn try_reserve(&self, bytes: usize) -> Option<Room> {
+        self.free_units.clone().try_acquire_many_owned(self.units(bytes)).ok()
     }
 
     /// Blocks this thread until there is room for the message. Returns false if the reader is gone.
     pub(crate) fn send(&self, message: T, bytes: usize) -> bool {
-        let permits = self.free_units.clone().acquire_many_owned(u32::try_from(self.units(bytes)).unwrap_or(u32::MAX));
+        let permits = self.free_units.clone().acquire_many_owned(self.units(bytes));
         threads::block_on(permits).is_ok_and(|permits| self.messages.send((message, Some(permits))).is_ok())
     }
 
-    /// Sends one of the last messages without waiting, so that the thread can go on to other work.
-    pub(crate) fn send_last(&self, message: T) {
-        drop(self.messages.send((message, None)));
+    /// Sends without waiting. The last messages need no room, so that the thread can go on to other work.
+    pub(crate) fn send_now(&self, message: T, room: Option<Room>) {
+        drop(self.messages.send((message, room)));
     }
 
     /// Whether the reader is gone.

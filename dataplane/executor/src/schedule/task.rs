@@ -41,6 +41,7 @@ impl<'a> Task<'a> {
         }
         if now >= self.recruit_at.get() {
             self.recruit_at.set(now + Duration::from_millis(RECRUIT_INTERVAL_MS));
+            self.turn.flush();
             self.turn.recruit();
             threads::checkpoint();
         }
@@ -49,14 +50,21 @@ impl<'a> Task<'a> {
     }
 
     /// Sends a message, and waits while the channel is full. Error: the reader is gone.
-    pub(crate) fn send<T>(&self, sender: &Sender<T>, message: T, bytes: usize) -> Result<()> {
+    pub(crate) fn send<T: 'static>(&self, sender: &Sender<T>, message: T, bytes: usize) -> Result<()> {
         self.has_sent.set(true);
-        let is_sent = if sender.has_room(bytes) {
-            sender.send(message, bytes)
-        } else {
-            self.turn.hand_over();
-            threads::waiting(|| sender.send(message, bytes))
-        };
-        if is_sent { Ok(()) } else { Err(canceled()) }
+        if let Some(room) = sender.try_reserve(bytes) {
+            let sender = sender.clone();
+            self.turn.send_soon(move || sender.send_now(message, Some(room)));
+            return Ok(());
+        }
+        self.turn.flush();
+        self.turn.hand_over();
+        if threads::waiting(|| sender.send(message, bytes)) { Ok(()) } else { Err(canceled()) }
+    }
+
+    /// Sends one of the last messages, and never waits.
+    pub(crate) fn send_last<T: 'static>(&self, sender: &Sender<T>, message: T) {
+        let sender = sender.clone();
+        self.turn.send_soon(move || sender.send_now(message, None));
     }
 }

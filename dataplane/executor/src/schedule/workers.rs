@@ -7,7 +7,7 @@ use crate::limits::THREAD_OVERHEAD_BYTES;
 use parking_lot::Mutex;
 use phoenixmldb_memory::Account;
 use phoenixmldb_protocol::threads;
-use std::cell::Cell;
+use std::cell::{Cell, RefCell};
 use std::collections::VecDeque;
 use std::sync::Arc;
 use tokio::time::Instant;
@@ -34,6 +34,8 @@ pub(crate) struct Turn {
     workers: Arc<Workers>,
     is_held: Cell<bool>,
     pub(crate) started: Instant,
+    /// Each message would wake the reader, so those of quick jobs are sent together.
+    unsent: RefCell<Vec<Box<dyn FnOnce()>>>,
 }
 
 impl Workers {
@@ -65,7 +67,7 @@ impl Workers {
         drop(queue);
         let workers = self.clone();
         let take_jobs = move || {
-            let turn = Turn { workers, is_held: Cell::new(true), started: Instant::now() };
+            let turn = Turn::new(workers);
             while let Some(job) = turn.next_job() {
                 job(&turn);
             }
@@ -76,6 +78,7 @@ impl Workers {
 
 impl Drop for Turn {
     fn drop(&mut self) {
+        self.flush();
         if !self.is_held.get() {
             self.workers.account.add(-THREAD_OVERHEAD_BYTES);
         }
@@ -83,6 +86,19 @@ impl Drop for Turn {
 }
 
 impl Turn {
+    fn new(workers: Arc<Workers>) -> Self {
+        Self { workers, is_held: Cell::new(true), started: Instant::now(), unsent: RefCell::default() }
+    }
+
+    /// Puts off sending a message until the next [`Self::flush`], at the latest until this thread has no more jobs.
+    pub(crate) fn send_soon(&self, send: impl FnOnce() + 'static) {
+        self.unsent.borrow_mut().push(Box::new(send));
+    }
+
+    pub(crate) fn flush(&self) {
+        self.unsent.take().into_iter().for_each(|send| send());
+    }
+
     /// Starts another thread if jobs are waiting and a core is left.
     pub(crate) fn recruit(&self) {
         self.workers.add_thread_below(self.workers.threads_max);
@@ -148,7 +164,7 @@ mod tests {
     fn a_thread_that_stays_with_one_shard_is_charged_until_it_ends() {
         let workers = Workers::new(1);
         workers.queue.lock().threads = 1;
-        let turn = Turn { workers: workers.clone(), is_held: Cell::new(true), started: Instant::now() };
+        let turn = Turn::new(workers.clone());
         turn.hand_over();
         turn.hand_over();
         assert_eq!(workers.account.bytes(), THREAD_OVERHEAD_BYTES as u64);

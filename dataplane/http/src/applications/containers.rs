@@ -100,7 +100,7 @@ impl ContainerPlan {
         deployed: &Application,
     ) -> Result<(), Problem> {
         let request = GetContainerRequest { name: name.to_owned(), ..GetContainerRequest::default() };
-        let found = match author.services.containers().get_container(request).await.map_err(Problem::from) {
+        let found = match author.services.get_container(request).await.map_err(Problem::from) {
             Err(problem) if problem.error.code == Code::ContainerNotFound => {
                 let options = ContainerOptions {
                     shard_key_path: container.shard_key_path.clone().unwrap_or_default(),
@@ -135,7 +135,7 @@ impl ContainerPlan {
             self.sync_documents(name, container, deployed.documents.get(name).unwrap_or(&BTreeMap::new()));
         }
         let request = ListIndexesRequest { container: name.to_owned(), ..ListIndexesRequest::default() };
-        let existing = author.services.indexes().list_indexes(request).await?.into_inner().indexes;
+        let existing = author.services.list_indexes(request).await?.into_inner().indexes;
         for index in &container.indexes {
             match existing.iter().find(|known| known.name == index.name()) {
                 Some(known) if IndexDefinition::parse(&known.definition).is_ok_and(|known| known == *index) => continue,
@@ -232,16 +232,16 @@ impl ContainerPlan {
     /// What the new code and the initial documents need.
     pub(super) async fn create(&self, author: &Author) -> Result<(), Problem> {
         for request in &self.created {
-            author.services.containers().create_container(request.clone()).await?;
+            author.services.create_container(request.clone()).await?;
         }
         for schemas in &self.schemas {
-            author.services.rules().set_rules(schemas.request()).await?;
+            author.services.set_rules(schemas.request()).await?;
         }
         for request in &self.replaced {
-            author.services.indexes().drop_index(request.clone()).await?;
+            author.services.drop_index(request.clone()).await?;
         }
         for request in &self.indexes {
-            author.services.indexes().create_index(request.clone()).await?;
+            author.services.create_index(request.clone()).await?;
         }
         Ok(())
     }
@@ -249,7 +249,7 @@ impl ContainerPlan {
     /// Drops the indexes that only the old code needed.
     pub(super) async fn clean_up(&self, author: &Author) -> Result<(), Problem> {
         for request in &self.dropped {
-            author.services.indexes().drop_index(request.clone()).await?;
+            author.services.drop_index(request.clone()).await?;
         }
         Ok(())
     }

@@ -254,7 +254,7 @@ async fn delete_listed(services: &Services, container: &str, listed: ListDocumen
     let deletes = futures::stream::iter(listed.documents).map(|info| async move {
         let container = container.to_owned();
         let request = DeleteDocumentRequest { container, name: info.name, if_exists: true, ..Default::default() };
-        services.documents().delete_document(request).await.map(drop)
+        services.delete_document(request).await.map(drop)
     });
     Ok(deletes.buffer_unordered(SOURCE_READS_MAX).try_collect().await?)
 }
@@ -303,7 +303,7 @@ impl Author {
             }
         }
         let puts = futures::stream::iter(puts).map(|request| async move {
-            let put = || async { Ok(self.services.documents().put_document(request.clone()).await?) };
+            let put = || async { Ok(self.services.put_document(request.clone()).await?) };
             self.creating(STATIC_CONTAINER, put).await.map(drop)
         });
         puts.buffer_unordered(SOURCE_READS_MAX).try_collect::<()>().await?;
@@ -320,7 +320,7 @@ impl Author {
         for container in written.map(|(id, _)| id.container()).collect::<BTreeSet<_>>() {
             let request =
                 phoenixmldb_proto::v1::ListIndexesRequest { container: container.to_owned(), ..Default::default() };
-            let exists = || async { Ok(self.services.indexes().list_indexes(request.clone()).await?) };
+            let exists = || async { Ok(self.services.list_indexes(request.clone()).await?) };
             self.creating(container, exists).await?;
         }
         let transaction = AutoCommit { statements, isolation: Isolation::Snapshot, is_batch: true };

@@ -80,7 +80,7 @@ impl Author {
 
     async fn create_container(&self, name: &str) -> Result<(), Problem> {
         let create = CreateContainerRequest { name: name.to_owned(), if_not_exists: true, ..Default::default() };
-        self.services.containers().create_container(create).await?;
+        self.services.create_container(create).await?;
         Ok(())
     }
 

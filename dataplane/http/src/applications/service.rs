@@ -4,8 +4,7 @@ use super::Author;
 use crate::endpoints::catalog::{Catalog, compiling};
 use crate::endpoints::source::{self, SourceId, is_missing};
 use crate::endpoints::views;
-use crate::services::Services;
-use axum::Router;
+use crate::services::{Backend, Services};
 use phoenixmldb_access::{Permission, Permissions};
 use phoenixmldb_proto::problem::Problem;
 use phoenixmldb_proto::v1::application_service_server::ApplicationService;
@@ -23,7 +22,7 @@ use std::sync::Arc;
 use tonic::{Request, Response, Status};
 
 pub(crate) struct ApplicationRpc {
-    pub(crate) guarded: Router,
+    pub(crate) backend: Arc<Backend>,
     pub(crate) catalog: Arc<Catalog>,
 }
 
@@ -33,7 +32,7 @@ impl ApplicationRpc {
         request: Request<T>,
         handle: impl FnOnce(Author, T) -> F,
     ) -> Result<Response<R>, Status> {
-        let services = Services::for_call(self.guarded.clone(), &request);
+        let services = Services::for_call(self.backend.clone(), &request);
         let handled = async { handle(Author::new(&services, &self.catalog).await?, request.into_inner()).await };
         Box::pin(handled).await.map(Response::new).map_err(|problem: Problem| problem.error.into())
     }
@@ -42,7 +41,7 @@ impl ApplicationRpc {
 async fn delete(author: &Author, id: &SourceId, if_exists: bool) -> Result<bool, Problem> {
     let container = id.container().to_owned();
     let request = DeleteDocumentRequest { container, name: id.document(), ..DeleteDocumentRequest::default() };
-    match author.services.documents().delete_document(request).await.map_err(Problem::from) {
+    match author.services.delete_document(request).await.map_err(Problem::from) {
         Err(problem) if is_missing(&problem) && if_exists => Ok(false),
         Err(problem) if is_missing(&problem) => Err(id.not_found()),
         deleted => deleted.map(|_| true),

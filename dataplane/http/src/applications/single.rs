@@ -89,7 +89,7 @@ impl SingleChange {
         let content = self.change.after.sources[&self.id].to_document(&self.id)?.into();
         let request =
             PutDocumentRequest { container: container.to_owned(), name: self.id.document(), content, ..request };
-        let put = || async { Ok(author.services.documents().put_document(request.clone()).await?.into_inner()) };
+        let put = || async { Ok(author.services.put_document(request.clone()).await?.into_inner()) };
         let stored = author.creating(container, put).await?;
         if self.change.is_unnoticed() {
             tokio::time::sleep(TABLE_AGE_MAX).await;

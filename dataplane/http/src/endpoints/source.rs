@@ -162,7 +162,7 @@ pub(crate) fn is_missing(problem: &Problem) -> bool {
 pub(crate) async fn read(services: &Services, id: &SourceId, at: Option<u64>) -> Result<Option<Source>, Problem> {
     let container = id.container().to_owned();
     let request = GetDocumentRequest { container, name: id.document(), at_timestamp: at, ..Default::default() };
-    match services.documents().get_document(request).await.map_err(Problem::from) {
+    match services.get_document(request).await.map_err(Problem::from) {
         Err(problem) if is_missing(&problem) => Ok(None),
         found => Ok(Some(Source::of_document(found?.get_ref()))),
     }
@@ -174,7 +174,7 @@ pub(crate) async fn list_page(
     request: ListDocumentsRequest,
 ) -> Result<ListDocumentsResponse, Problem> {
     let request = ListDocumentsRequest { page_size: LISTED_SOURCES_MAX, ..request };
-    match services.documents().list_documents(request).await.map_err(Problem::from) {
+    match services.list_documents(request).await.map_err(Problem::from) {
         Err(problem) if is_missing(&problem) => Ok(ListDocumentsResponse::default()),
         page => Ok(page?.into_inner()),
     }

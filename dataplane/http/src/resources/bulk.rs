@@ -114,7 +114,7 @@ impl Loader<'_> {
 
     async fn send(&self, documents: Vec<NewDocument>, write_id: Option<WriteId>) -> Result<Vec<PutResult>, Problem> {
         let container = self.context.container();
-        let mut client = self.context.services.for_bulk_load().documents();
+        let client = self.context.services.for_bulk_load();
         if let [NewDocument { name, content, metadata, media_type }] = &documents[..]
             && content.len() > BATCH_BYTES_MAX
         {

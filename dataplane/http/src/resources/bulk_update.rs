@@ -3,6 +3,7 @@
 //! The status is sent before the first batch, so only the last line tells whether the update is complete. It has the member
 //! `summary` or `error`, as that of a query result does.
 
+use crate::admitted_messages::AdmittedMessages;
 use crate::body::RequestBody;
 use crate::context::Context;
 use crate::json;
@@ -25,7 +26,6 @@ use serde::Deserialize;
 use serde_json::value::RawValue;
 use serde_json::{Value, json};
 use std::convert::Infallible;
-use tonic::Streaming;
 
 /// A JSON request. Its members override the URL parameters.
 #[derive(Deserialize, Default)]
@@ -79,12 +79,12 @@ impl Request {
 
     async fn prepare(&self, context: &Context) -> Result<PrepareBulkUpdateResponse, Problem> {
         let request = PrepareBulkUpdateRequest { update: Some(self.update.clone()) };
-        Ok(context.services.queries().prepare_bulk_update(request).await?.into_inner())
+        Ok(context.services.prepare_bulk_update(request).await?.into_inner())
     }
 }
 
 /// The next line of the response, and whether more follow.
-async fn next_line(messages: &mut Streaming<BulkUpdateProgress>, token: &str) -> (Value, bool) {
+async fn next_line(messages: &mut AdmittedMessages<BulkUpdateProgress>, token: &str) -> (Value, bool) {
     let problem = match messages.message().await {
         Ok(Some(progress)) if progress.state() == BulkUpdateState::Complete => {
             // The audit log records a call as cancelled unless its stream is read to the end.
@@ -120,7 +120,7 @@ pub(crate) async fn run(context: Context, mut body: RequestBody) -> Result<Respo
         token: token.clone(),
         batch_size: request.batch_size.unwrap_or(0),
     };
-    let messages = context.services.queries().run_bulk_update(request).await?.into_inner();
+    let messages = context.services.run_bulk_update(request).await?.into_inner();
     let lines = futures::stream::unfold(Some((messages, token)), |state| async move {
         let (mut messages, token) = state?;
         let (line, has_more) = next_line(&mut messages, &token).await;

@@ -137,7 +137,7 @@ impl Feed {
         let default = Duration::from_millis(REQUEST_DEADLINE_MS_DEFAULT + 2 * u64::from(wait_ms));
         let services = self.services.with_timeout(self.services.timeout().unwrap_or(default));
         let request = ListChangesRequest { wait_ms, ..self.request.clone() };
-        let (_, page, memory) = services.changes().list_changes(request).await?.into_parts();
+        let (_, page, memory) = services.list_changes(request).await?.into_parts();
         self.request.after.clone_from(&page.cursor);
         self.request.since_timestamp = None;
         Ok(Held { page, memory })
@@ -213,7 +213,7 @@ pub(crate) async fn history(context: Context, _: RequestBody) -> Result<Response
         before: context.parameters.number("before")?,
         limit: context.parameters.page_size()?,
     };
-    let page = context.services.changes().list_versions(request).await?.into_inner();
+    let page = context.services.list_versions(request).await?.into_inner();
     let versions: Value = page.versions.iter().map(version_view).collect();
     Ok(json::ok(&json!({ "versions": versions, "more": page.more })))
 }

@@ -16,7 +16,7 @@ pub(crate) const OPENAPI: &str = include_str!("../../../../proto/public/openapi.
 
 /// The same document as `phoenixmldb-cluster status --json`.
 pub(crate) async fn status(context: Context, _: RequestBody) -> Result<Response, Problem> {
-    let snapshot = context.services.cluster().get_cluster(GetClusterRequest {}).await?.into_inner().cluster;
+    let snapshot = context.services.get_cluster(GetClusterRequest {}).await?.into_inner().cluster;
     let mut report = json!(Report::new(&snapshot.unwrap_or_default()));
     report["apiVersion"] = json!("phoenixmldb.io/v1");
     report["kind"] = json!("ClusterStatus");
@@ -26,11 +26,11 @@ pub(crate) async fn status(context: Context, _: RequestBody) -> Result<Response,
 pub(crate) async fn events(context: Context, _: RequestBody) -> Result<Response, Problem> {
     let after_id = context.parameters.number("after")?.unwrap_or(0);
     let request = ListEventsRequest { after_id, limit: context.parameters.page_size()? };
-    Ok(json::ok(&json!(context.services.cluster().list_events(request).await?.into_inner())))
+    Ok(json::ok(&json!(context.services.list_events(request).await?.into_inner())))
 }
 
 pub(crate) async fn topology(context: Context, _: RequestBody) -> Result<Response, Problem> {
-    let topology = context.services.cluster().get_topology(GetTopologyRequest {}).await?.into_inner().topology;
+    let topology = context.services.get_topology(GetTopologyRequest {}).await?.into_inner().topology;
     let mut topology = json!(topology.unwrap_or_default());
     for shard in topology["shards"].as_array_mut().into_iter().flatten() {
         for hash in ["hashFirst", "hashLast"] {

@@ -75,7 +75,7 @@ fn view(info: ContainerInfo, has_counts: bool) -> Value {
 
 pub(crate) async fn list(context: Context, _: RequestBody) -> Result<Response, Problem> {
     let with_counts = context.parameters.flag("counts")?;
-    let listed = context.services.containers().list_containers(ListContainersRequest { with_counts }).await?;
+    let listed = context.services.list_containers(ListContainersRequest { with_counts }).await?;
     let containers: Value = listed.into_inner().containers.into_iter().map(|info| view(info, with_counts)).collect();
     Ok(json::ok(&json!({ "containers": containers })))
 }
@@ -83,7 +83,7 @@ pub(crate) async fn list(context: Context, _: RequestBody) -> Result<Response, P
 pub(crate) async fn get(context: Context, _: RequestBody) -> Result<Response, Problem> {
     let with_statistics = context.parameters.flag("statistics")?;
     let request = GetContainerRequest { name: context.container(), with_statistics, per_shard: false };
-    let found = context.services.containers().get_container(request).await?.into_inner();
+    let found = context.services.get_container(request).await?.into_inner();
     let mut container = view(found.container.unwrap_or_default(), true);
     if let Some(statistics) = found.statistics {
         container["statistics"] = json!({
@@ -115,7 +115,7 @@ pub(crate) async fn create(context: Context, mut body: RequestBody) -> Result<Re
         let mut request =
             CreateContainerRequest { name: context.container(), options: Some(options), if_not_exists, call_id: None };
         request.call_id = call_id(&context, &request).await?;
-        let response = context.services.containers().create_container(request).await.map_err(Problem::from);
+        let response = context.services.create_container(request).await.map_err(Problem::from);
         response.map(tonic::Response::into_inner).map(|made| (made.container, made.created))
     };
     let (container, created) = if if_not_exists { outcome } else { outcome.map_err(exists_as_precondition) }?;
@@ -146,7 +146,7 @@ pub(crate) async fn update(context: Context, mut body: RequestBody) -> Result<Re
     let settings = Some(ContainerSettings { history_ms, expire_after_ms });
     let mut request = UpdateContainerRequest { name: context.container(), settings, call_id: None };
     request.call_id = call_id(&context, &request).await?;
-    let outcome = context.services.containers().update_container(request).await?.into_inner();
+    let outcome = context.services.update_container(request).await?.into_inner();
     Ok(json::ok(&view(outcome.container.unwrap_or_default(), false)))
 }
 
@@ -154,7 +154,7 @@ pub(crate) async fn rename(context: Context, mut body: RequestBody) -> Result<Re
     let Rename { new_name } = context.read_options::<Rename>(&mut body).await?;
     let mut request = RenameContainerRequest { name: context.container(), new_name, call_id: None };
     request.call_id = call_id(&context, &request).await?;
-    let outcome = context.services.containers().rename_container(request).await?.into_inner();
+    let outcome = context.services.rename_container(request).await?.into_inner();
     Ok(json::ok(&view(outcome.container.unwrap_or_default(), false)))
 }
 
@@ -162,6 +162,6 @@ pub(super) async fn delete_named(context: &Context) -> Result<Value, Problem> {
     let if_exists = context.parameters.flag("ifExists")?;
     let mut request = DeleteContainerRequest { name: context.container(), if_exists, call_id: None };
     request.call_id = call_id(context, &request).await?;
-    let outcome = context.services.containers().delete_container(request).await?.into_inner();
+    let outcome = context.services.delete_container(request).await?.into_inner();
     Ok(json!({ "deleted": outcome.deleted }))
 }

@@ -33,7 +33,7 @@ fn view(deleted: &DeletedContainer) -> Value {
 }
 
 async fn retained(context: &Context) -> Result<Vec<DeletedContainer>, Problem> {
-    let listed = context.services.deletions().list_deleted_containers(ListDeletedContainersRequest {}).await?;
+    let listed = context.services.list_deleted_containers(ListDeletedContainersRequest {}).await?;
     Ok(listed.into_inner().containers)
 }
 
@@ -46,7 +46,7 @@ pub(crate) async fn list(context: Context, _: RequestBody) -> Result<Response, P
 pub(crate) async fn undelete(context: Context, mut body: RequestBody) -> Result<Response, Problem> {
     let id = number("id", &context.name())?;
     let Undelete { name } = context.read_options::<Undelete>(&mut body).await?;
-    context.services.deletions().undelete_container(UndeleteContainerRequest { id, name: name.clone() }).await?;
+    context.services.undelete_container(UndeleteContainerRequest { id, name: name.clone() }).await?;
     Ok(json::ok(&json!({ "name": name, "id": id.to_string() })))
 }
 
@@ -78,13 +78,13 @@ async fn purge_container(context: &Context) -> Result<Value, Problem> {
         Err(problem) if problem.error.code == Code::ContainerNotFound && is_retained => json!({ "deleted": false }),
         outcome => outcome?,
     };
-    context.services.deletions().purge_container(PurgeContainerRequest { name }).await.map_err(unfinished)?;
+    context.services.purge_container(PurgeContainerRequest { name }).await.map_err(unfinished)?;
     Ok(outcome)
 }
 
 async fn has_history(context: &Context) -> Result<bool, Problem> {
     let request = ListVersionsRequest { container: context.container(), name: context.name(), before: None, limit: 1 };
-    let listed = context.services.changes().list_versions(request).await?;
+    let listed = context.services.list_versions(request).await?;
     Ok(!listed.into_inner().versions.is_empty())
 }
 
@@ -96,7 +96,7 @@ async fn purge_document(context: &Context) -> Result<Value, Problem> {
     let request =
         PurgeHistoryRequest { container: context.container(), documents: Some(Documents::Name(context.name())) };
     // While the document exists, a permitted purge is refused. So one that is denied deletes nothing.
-    if let Err(problem) = context.services.deletions().purge_history(request.clone()).await.map_err(Problem::from)
+    if let Err(problem) = context.services.purge_history(request.clone()).await.map_err(Problem::from)
         && matches!(problem.error.code, Code::PermissionDenied | Code::Unsupported)
     {
         return Err(problem);
@@ -108,6 +108,6 @@ async fn purge_document(context: &Context) -> Result<Value, Problem> {
         }
         outcome => outcome?,
     };
-    context.services.deletions().purge_history(request).await.map_err(unfinished)?;
+    context.services.purge_history(request).await.map_err(unfinished)?;
     Ok(outcome)
 }

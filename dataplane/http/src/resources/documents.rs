@@ -1,6 +1,7 @@
 //! `/v1/containers/{container}/documents`: lists, reads, writes and deletes documents.
 
 use super::{bulk, with_header};
+use crate::admitted_messages::AdmittedMessages;
 use crate::body::RequestBody;
 use crate::conditions::{EntityTags, check_read, exists_as_precondition, only_creates, required_version, set_etag};
 use crate::context::Context;
@@ -33,7 +34,6 @@ use rand::RngExt;
 use serde_json::{Value, json};
 use std::sync::Arc;
 use std::time::Duration;
-use tonic::Streaming;
 
 /// The default deadline of a streamed document, which includes the time that the client takes to send or read it.
 const STREAM_TIMEOUT: Duration = Duration::from_millis(REQUEST_DEADLINE_MS_MAX);
@@ -59,7 +59,7 @@ pub(crate) async fn list(context: Context, _: RequestBody) -> Result<Response, P
         consistency: parameters.consistency()?.into(),
         at_timestamp: parameters.number("at")?,
     };
-    let page = context.services.documents().list_documents(request).await?.into_inner();
+    let page = context.services.list_documents(request).await?.into_inner();
     let next_token = encode_page_token(&page.next_page_token);
     let mut response = json::ok(&without_nulls(json!({
         "documents": page.documents.iter().map(views::document).collect::<Value>(),
@@ -80,7 +80,7 @@ pub(crate) async fn list(context: Context, _: RequestBody) -> Result<Response, P
 /// A document whose text is `head.content`, followed by `rest`.
 pub(super) struct Download {
     pub(super) head: GetDocumentResponse,
-    rest: Option<Streaming<GetDocumentPiece>>,
+    rest: Option<AdmittedMessages<GetDocumentPiece>>,
 }
 
 impl Download {
@@ -96,7 +96,7 @@ impl Download {
         let for_update = context.parameters.flag("forUpdate")?;
         if let Some(transaction_id) = context.transaction()? {
             let request = TransactionGetRequest { transaction_id, container, name, format: format.into(), for_update };
-            let found = context.services.transactions().transaction_get(request).await?.into_inner();
+            let found = context.services.transaction_get(request).await?.into_inner();
             let head = GetDocumentResponse {
                 document: found.document,
                 content: found.content,
@@ -125,7 +125,7 @@ impl Download {
             Some(_) => Duration::MAX,
             None => Duration::from_millis(REQUEST_DEADLINE_MS_DEFAULT),
         };
-        let opened = tokio::time::timeout(limit, services.documents().get_document_stream(request)).await;
+        let opened = tokio::time::timeout(limit, services.get_document_stream(request)).await;
         let late = |_| Problem::new(Code::DeadlineExceeded, format!("the read did not finish within {limit:?}"));
         let mut pieces = opened.map_err(late)??.into_inner();
         let first = pieces.message().await?.ok_or_else(incomplete)?;
@@ -179,7 +179,7 @@ fn incomplete() -> Problem {
 }
 
 /// The node ends a download with an empty piece that has `is_last`.
-async fn next_piece(pieces: &mut Streaming<GetDocumentPiece>) -> Result<Option<Bytes>, Problem> {
+async fn next_piece(pieces: &mut AdmittedMessages<GetDocumentPiece>) -> Result<Option<Bytes>, Problem> {
     let piece = pieces.message().await?.ok_or_else(incomplete)?;
     Ok(Some(piece.content).filter(|content| !(piece.is_last && content.is_empty())))
 }
@@ -268,7 +268,7 @@ async fn put_in_transaction(
         media_type,
         content_type,
     };
-    let outcome = context.services.transactions().transaction_put(request).await?.into_inner();
+    let outcome = context.services.transaction_put(request).await?.into_inner();
     Ok(PutDocumentResponse { document: outcome.document, created: false })
 }
 
@@ -282,9 +282,6 @@ async fn put_streamed(
     let failure = Arc::new(Mutex::new(None));
     let reported = failure.clone();
     let first = PutDocumentPiece { put: Some(put), content: received, is_last: false };
-    // tonic sends what it has when the stream is pending. The service thus checks the caller's permissions before the body
-    // is polled, and a client that waits for `100 Continue` is rejected without uploading anything.
-    let pause = futures::stream::once(tokio::task::yield_now()).filter_map(|()| std::future::ready(None));
     let rest = futures::stream::unfold(Some((text, reported)), |state| async move {
         let (mut text, failure) = state?;
         match text.next().await {
@@ -298,10 +295,9 @@ async fn put_streamed(
             }
         }
     });
-    let pieces = futures::stream::iter([first]).chain(pause).chain(rest);
+    let pieces = futures::stream::iter([first]).chain(rest);
     let services = context.services.with_timeout(context.services.timeout().unwrap_or(STREAM_TIMEOUT));
-    let mut client = services.documents();
-    let outcome = client.put_document_stream(pieces).boxed().await;
+    let outcome = services.put_document_stream(pieces).boxed().await;
     outcome.map(tonic::Response::into_inner).map_err(|status| failure.lock().take().unwrap_or_else(|| status.into()))
 }
 
@@ -316,7 +312,7 @@ async fn put_directly(
         while content.len() <= SMALL_BODY_BYTES_MAX {
             let Some(chunk) = text.next().await? else {
                 let request = PutDocumentRequest { content: content.into(), ..put };
-                return Ok(context.services.documents().put_document(request).await?.into_inner());
+                return Ok(context.services.put_document(request).await?.into_inner());
             };
             text.body.reserve(content.len() + chunk.len())?;
             content.extend_from_slice(&chunk);
@@ -401,11 +397,11 @@ pub(super) async fn delete_named(context: &Context, container: String, name: Str
     }
     if let Some(transaction_id) = context.transaction()? {
         let request = TransactionDeleteRequest { transaction_id, container, name, if_exists, write_id, if_version };
-        let outcome = context.services.transactions().transaction_delete(request).await?.into_inner();
+        let outcome = context.services.transaction_delete(request).await?.into_inner();
         return Ok(json!({ "deleted": outcome.deleted }));
     }
     let request = DeleteDocumentRequest { container, name, if_version, if_exists, write_id };
-    let outcome = context.services.documents().delete_document(request).await?.into_inner();
+    let outcome = context.services.delete_document(request).await?.into_inner();
     let version = outcome.deleted.then(|| outcome.version.to_string());
     Ok(without_nulls(json!({ "deleted": outcome.deleted, "version": version })))
 }

@@ -32,7 +32,7 @@ fn view(info: &IndexInfo) -> Value {
 pub(crate) async fn list(context: Context, _: RequestBody) -> Result<Response, Problem> {
     let with_counts = context.parameters.flag("counts")?;
     let request = ListIndexesRequest { container: context.container(), with_counts, with_automatic: true };
-    let listed = context.services.indexes().list_indexes(request).await?.into_inner();
+    let listed = context.services.list_indexes(request).await?.into_inner();
     Ok(json::ok(&json!({ "indexes": listed.indexes.iter().map(view).collect::<Value>() })))
 }
 
@@ -46,7 +46,7 @@ pub(crate) async fn create(context: Context, mut body: RequestBody) -> Result<Re
     let mut request =
         CreateIndexRequest { container: context.container(), definition, if_not_exists: true, call_id: None };
     request.call_id = call_id(&context, &request).await?;
-    let outcome = context.services.indexes().create_index(request).await?.into_inner();
+    let outcome = context.services.create_index(request).await?.into_inner();
     let status = if outcome.created { StatusCode::ACCEPTED } else { StatusCode::OK };
     Ok(json::respond(status, &view(&outcome.index.unwrap_or_default())))
 }
@@ -56,6 +56,6 @@ pub(crate) async fn delete(context: Context, _: RequestBody) -> Result<Response,
     let mut request =
         DropIndexRequest { container: context.container(), name: context.name(), if_exists, call_id: None };
     request.call_id = call_id(&context, &request).await?;
-    let outcome = context.services.indexes().drop_index(request).await?.into_inner();
+    let outcome = context.services.drop_index(request).await?.into_inner();
     Ok(json::ok(&json!({ "deleted": outcome.dropped })))
 }

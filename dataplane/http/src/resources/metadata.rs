@@ -61,9 +61,7 @@ async fn change(context: &Context, request: TransactionSetMetadataRequest) -> Re
         }
         let request =
             TransactionSetMetadataRequest { transaction_id, write_id: write_id::of(context).await?, ..request };
-        return Ok(respond(
-            services.transactions().transaction_set_metadata(request).await?.into_inner().metadata.as_ref(),
-        ));
+        return Ok(respond(services.transaction_set_metadata(request).await?.into_inner().metadata.as_ref()));
     }
     let committed = AutoCommit::single(Statement::SetMetadata(request, tags), Isolation::Snapshot).run(context).await?;
     let version = committed.commit.commit_timestamp;
@@ -73,7 +71,7 @@ async fn change(context: &Context, request: TransactionSetMetadataRequest) -> Re
             let request =
                 GetDocumentRequest { container: context.container(), name: context.name(), ..Default::default() };
             let request = GetDocumentRequest { at_timestamp: Some(version), ..request };
-            let mut pieces = services.documents().get_document_stream(request).await?.into_inner();
+            let mut pieces = services.get_document_stream(request).await?.into_inner();
             pieces.message().await?.and_then(|piece| piece.head?.metadata)
         }
     };

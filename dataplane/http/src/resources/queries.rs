@@ -175,7 +175,7 @@ impl Query {
     ) -> Result<Messages, Problem> {
         self.reject_isolation()?;
         let request = TransactionExecuteRequest { transaction_id, write_id, ..self.into_statement()? };
-        Ok(results::of_transaction(context.services.transactions().transaction_execute(request).await?.into_inner()))
+        Ok(results::of_transaction(context.services.transaction_execute(request).await?.into_inner()))
     }
 }
 
@@ -204,7 +204,7 @@ pub(crate) async fn query(context: Context, mut body: RequestBody) -> Result<Res
         accepts_packed: true,
         profile: false,
     };
-    let run = async { writer.respond(context.services.queries().execute(request).await?.into_inner().boxed()).await };
+    let run = async { writer.respond(context.services.execute(request).await?.into_inner().boxed()).await };
     match run.await {
         // The same code also reports an update in a place where the language allows none.
         Err(problem) if problem.error.get("xquery_code") == Some("XUST0001") => {
@@ -231,7 +231,7 @@ pub(crate) async fn explain(context: Context, mut body: RequestBody) -> Result<R
     let query = Query::read(&context, &mut body).await?;
     let request =
         ExplainRequest { query: query.text.clone(), variables: query.variables, options: Some(query.options) };
-    let explained = context.services.queries().explain(request).await?.into_inner();
+    let explained = context.services.explain(request).await?.into_inner();
     let updating = context.services.compile(&query.text).await?.updating;
     Ok(json::ok(&json!({ "plan": explained.plan, "updating": updating })))
 }
@@ -251,12 +251,12 @@ fn running(query: &RunningQuery) -> Value {
 }
 
 pub(crate) async fn list(context: Context, _: RequestBody) -> Result<Response, Problem> {
-    let listed = context.services.queries().list_queries(ListQueriesRequest {}).await?.into_inner();
+    let listed = context.services.list_queries(ListQueriesRequest {}).await?.into_inner();
     let queries: Value = listed.queries.iter().map(running).collect();
     Ok(json::ok(&json!({ "queries": queries, "missingNodes": listed.missing_nodes })))
 }
 
 pub(crate) async fn kill(context: Context, _: RequestBody) -> Result<Response, Problem> {
-    context.services.queries().kill_query(KillQueryRequest { id: context.name() }).await?;
+    context.services.kill_query(KillQueryRequest { id: context.name() }).await?;
     Ok(StatusCode::NO_CONTENT.into_response())
 }

@@ -14,6 +14,6 @@ pub(crate) async fn list(context: Context, _: RequestBody) -> Result<Response, P
     let unknown = || wrong_value("sort", sort, &format!("one of {}", ORDERS.map(|(name, _)| name).join(", ")));
     let order = order_named(sort).ok_or_else(unknown)?;
     let request = ListQueryStatisticsRequest { order: order.into(), limit: context.parameters.page_size()? };
-    let statistics = context.services.queries().list_query_statistics(request).await?.into_inner();
+    let statistics = context.services.list_query_statistics(request).await?.into_inner();
     Ok(json::ok(&to_json(&statistics)))
 }

@@ -85,12 +85,11 @@ impl RuleMembers {
 pub(super) async fn set(context: &Context, mut request: SetRulesRequest) -> Result<SetRulesResponse, Problem> {
     request.container = context.container();
     request.call_id = call_id(context, &request).await?;
-    Ok(context.services.rules().set_rules(request).await?.into_inner())
+    Ok(context.services.set_rules(request).await?.into_inner())
 }
 
 pub(crate) async fn schemas(context: Context, _: RequestBody) -> Result<Response, Problem> {
-    let found =
-        context.services.rules().get_rules(GetRulesRequest { container: context.container() }).await?.into_inner();
+    let found = context.services.get_rules(GetRulesRequest { container: context.container() }).await?.into_inner();
     let mut view = json!({});
     // Without the digest, the response is valid as the settings of another container.
     ContainerRules { schema_digest: String::new(), ..found.rules.unwrap_or_default() }.add_to(&mut view);
@@ -101,7 +100,7 @@ pub(crate) async fn schemas(context: Context, _: RequestBody) -> Result<Response
 pub(crate) async fn validate(context: Context, _: RequestBody) -> Result<Response, Problem> {
     let [prefix, after] = ["prefix", "after"].map(|name| context.parameters.string(name).unwrap_or_default());
     let request = ValidateDocumentsRequest { container: context.container(), prefix, after };
-    let page = context.services.rules().validate_documents(request).await?.into_inner();
+    let page = context.services.validate_documents(request).await?.into_inner();
     Ok(json::ok(&without_nulls(json!({
         "checked": page.checked,
         "reports": page.reports.iter().map(ValidationReport::to_json).collect::<Value>(),

@@ -47,7 +47,7 @@ fn view(info: &TransactionInfo) -> Value {
 
 pub(crate) async fn list(context: Context, _: RequestBody) -> Result<Response, Problem> {
     let request = ListTransactionsRequest { stuck: context.parameters.flag("stuck")? };
-    let listed = context.services.transactions().list_transactions(request).await?.into_inner();
+    let listed = context.services.list_transactions(request).await?.into_inner();
     let transactions: Value = listed.transactions.iter().map(view).collect();
     Ok(json::ok(&json!({ "transactions": transactions, "missingNodes": listed.missing_nodes })))
 }
@@ -62,7 +62,7 @@ pub(crate) async fn begin(context: Context, mut body: RequestBody) -> Result<Res
         retry_of: options.retry_of.unwrap_or_default(),
         ..BeginTransactionRequest::default()
     };
-    let begun = context.services.transactions().begin_transaction(request).await?.into_inner();
+    let begun = context.services.begin_transaction(request).await?.into_inner();
     let info = begun.transaction.unwrap_or_default();
     let location = format!("/v1/transactions/{}", info.transaction_id);
     Ok(with_header(json::respond(StatusCode::CREATED, &view(&info)), header::LOCATION, &location))
@@ -70,17 +70,17 @@ pub(crate) async fn begin(context: Context, mut body: RequestBody) -> Result<Res
 
 pub(crate) async fn get(context: Context, _: RequestBody) -> Result<Response, Problem> {
     let request = GetTransactionRequest { transaction_id: context.name(), settle: context.parameters.flag("settle")? };
-    let found = context.services.transactions().get_transaction(request).await?.into_inner();
+    let found = context.services.get_transaction(request).await?.into_inner();
     Ok(json::ok(&view(&found.transaction.unwrap_or_default())))
 }
 
 pub(crate) async fn rollback(context: Context, _: RequestBody) -> Result<Response, Problem> {
     let request = RollbackTransactionRequest { transaction_id: context.name() };
-    let outcome = context.services.transactions().rollback_transaction(request).await?.into_inner();
+    let outcome = context.services.rollback_transaction(request).await?.into_inner();
     Ok(json::ok(&json!({ "rolledBack": outcome.rolled_back })))
 }
 
 pub(crate) async fn commit(context: Context, _: RequestBody) -> Result<Response, Problem> {
     let request = CommitTransactionRequest { transaction_id: context.name() };
-    Ok(json::ok(&views::commit(context.services.transactions().commit_transaction(request).await?.get_ref())))
+    Ok(json::ok(&views::commit(context.services.commit_transaction(request).await?.get_ref())))
 }

@@ -63,10 +63,10 @@ async fn start(context: &Context) -> Result<Messages, Problem> {
     });
     let Some(transaction_id) = context.transaction()? else {
         let request = ExecuteRequest { query, variables, options, ..Default::default() };
-        return Ok(context.services.queries().execute(request).await?.into_inner().boxed());
+        return Ok(context.services.execute(request).await?.into_inner().boxed());
     };
     let request = TransactionExecuteRequest { transaction_id, query, variables, options, ..Default::default() };
-    Ok(results::of_transaction(context.services.transactions().transaction_execute(request).await?.into_inner()))
+    Ok(results::of_transaction(context.services.transaction_execute(request).await?.into_inner()))
 }
 
 struct Transformed {

@@ -4,7 +4,9 @@
 //! reads every version of the shard. The pause grows with the time that counting takes, so that it uses at most a
 //! twentieth of one thread. Queries that count documents use the same counts.
 
-use crate::limits::{COUNT_INTERVAL_MS_MIN, COUNT_PAUSE_MAX, SIZE_IDLE_INTERVAL_MS, SIZE_PAUSE_MAX};
+use crate::limits::{
+    COUNT_INTERVAL_MS_MIN, COUNT_PAUSE_MAX, SIZE_IDLE_INTERVAL_MS, SIZE_PAUSE_MAX, SIZE_WRITTEN_PART_MIN,
+};
 use crate::replicas::Replicas;
 use parking_lot::Mutex;
 use phoenixmldb_executor::{Caches, InstallGuard};
@@ -31,8 +33,8 @@ pub struct DocumentCounts {
 
 struct MeasuredSize {
     size: RetainedSize,
-    /// The shard's last commit when the scan began.
-    last_commit: Timestamp,
+    /// What had been written to the replica when the scan began.
+    written_bytes: u64,
     ended: Instant,
     took: Duration,
 }
@@ -75,10 +77,12 @@ impl DocumentCounts {
 
     /// Scans a shard if that is due. `led` is the number of shards that share the time for scans.
     async fn measure(&self, replicas: &Replicas, shard: ShardId, led: usize) {
-        let Ok(last_commit) = meta::timestamp(&*replicas.kv().snapshot(), shard, MetaTag::LastCommit) else { return };
+        let written_bytes = replicas.state_changes(shard).written_bytes();
         let is_due = self.sizes.lock().get(&shard).is_none_or(|known| {
             // Garbage collection shrinks a shard without any commit.
-            let pause_ms = if known.last_commit == last_commit { SIZE_IDLE_INTERVAL_MS } else { COUNT_INTERVAL_MS_MIN };
+            let has_grown =
+                written_bytes.saturating_sub(known.written_bytes) > known.size.bytes / SIZE_WRITTEN_PART_MIN;
+            let pause_ms = if has_grown { COUNT_INTERVAL_MS_MIN } else { SIZE_IDLE_INTERVAL_MS };
             let round = known.took.saturating_mul(u32::try_from(led).unwrap_or(u32::MAX));
             known.ended.elapsed() >= Duration::from_millis(pause_ms).max(round.saturating_mul(SIZE_PAUSE_MAX))
         });
@@ -86,7 +90,7 @@ impl DocumentCounts {
         let scan = move || {
             let begun = Instant::now();
             let size = RetainedSize::scan(&*kv.snapshot(), shard)?;
-            Ok::<_, KvError>(MeasuredSize { size, last_commit, ended: Instant::now(), took: begun.elapsed() })
+            Ok::<_, KvError>(MeasuredSize { size, written_bytes, ended: Instant::now(), took: begun.elapsed() })
         };
         if is_due && let Ok(Ok(measured)) = spawn_scan(scan).await {
             self.sizes.lock().insert(shard, measured);
@@ -116,7 +120,7 @@ impl DocumentCounts {
                 self.measure(&replicas, *shard, led.len()).await;
             }
             let is_current = |shard: &ShardId| {
-                let last_commit = meta::timestamp(&*replicas.kv().snapshot(), *shard, MetaTag::LastCommit);
+                let last_commit = meta::timestamp(&*replicas.kv().latest(), *shard, MetaTag::LastCommit);
                 last_commit.is_ok_and(|last_commit| !self.is_due(*shard, last_commit))
             };
             for shard in led.into_iter().filter(|shard| !is_current(shard)) {

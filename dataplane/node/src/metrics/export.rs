@@ -15,6 +15,7 @@ use phoenixmldb_proto::admin::NodeLoad;
 use phoenixmldb_proto::internal::{ContainerCount, GroupReport};
 use phoenixmldb_raft::{LATENCY_BOUNDS_US, Latencies};
 use phoenixmldb_shard::erasure::Erasure;
+use phoenixmldb_store::resident::ReadCounts;
 use phoenixmldb_types::clock::Clock;
 use phoenixmldb_types::exposition::{Buckets, Family, Labels};
 use phoenixmldb_types::{Code, GroupId, Retry, ShardId, Timestamp};
@@ -43,6 +44,7 @@ struct Gauges {
     latches_waiting: u64,
     writes_in_flight: u64,
     data_bytes: u64,
+    reads: ReadCounts,
     automatic_indexes: u64,
     admission: AdmissionStatus,
     /// For each copy here, how far it is behind its leader in time.
@@ -63,7 +65,7 @@ impl Replicas {
         GroupReport {
             index_builds: self.index_reports(shard),
             split: self.split_report(shard),
-            erasure_requested: Erasure::last_request(&*self.kv().snapshot(), shard).0,
+            erasure_requested: Erasure::last_request(&*self.kv().latest(), shard).0,
             erased: self.erasures.erased(shard).0,
             resolved_timestamp: self.newest_resolved(shard).unwrap_or_default().0,
             ..GroupReport::default()
@@ -173,6 +175,7 @@ impl NodeMetrics {
             latches_waiting,
             writes_in_flight,
             data_bytes: self.engine.bytes(),
+            reads: self.engine.read_counts(),
             lag_ms: self.lag_ms(now),
         }
     }
@@ -206,6 +209,13 @@ fn families(counters: &NodeCounters, executor: &Executor, gauges: &Gauges) -> Ve
         lag.add(&[("shard", &shard.to_string())], *lag_ms as f64 / 1e3);
     }
     families.push(lag);
+    let ReadCounts { snapshots, point_reads, iterators } = gauges.reads;
+    let help = "Operations that reads have made on the document database, by kind.";
+    let mut reads = Family::counter("phoenixmldb_storage_reads_total", help);
+    for (kind, count) in [("snapshot", snapshots), ("point", point_reads), ("iterator", iterators)] {
+        reads.add(&[("kind", kind)], count);
+    }
+    families.push(reads);
     let gauge = |name, help, value: u64| Family::gauge(name, help).with(&[], value);
     families.extend([
         gauge(

@@ -3,7 +3,7 @@
 //! A document is copied by every merge of its segment, so small segments are made only if queries profit from them.
 
 use super::index_builds::IndexBuilds;
-use crate::limits::{COLUMN_DELAY_MS_MAX, COLUMN_QUIET_MS_MIN, COLUMN_URGENCY_POLL_MS};
+use crate::limits::{COLUMN_DELAY_MS_MAX, COLUMN_JOURNAL_ENTRIES_MIN, COLUMN_QUIET_MS_MIN, COLUMN_URGENCY_POLL_MS};
 use parking_lot::Mutex;
 use phoenixmldb_executor::limits::SEGMENT_DOCUMENTS_MAX;
 use phoenixmldb_protocol::threads::Urgency;
@@ -42,7 +42,9 @@ impl Pace {
         if std::mem::replace(&mut self.backlog, backlog) != backlog {
             self.changed = now;
         }
-        let is_quiet = now >= self.changed + Duration::from_millis(COLUMN_QUIET_MS_MIN);
+        // Steady writes pause all the time, and each tiny segment would cost a log entry and a later merge.
+        let is_tiny = matches!(backlog, Backlog::Journaled(..COLUMN_JOURNAL_ENTRIES_MIN));
+        let is_quiet = !is_tiny && now >= self.changed + Duration::from_millis(COLUMN_QUIET_MS_MIN);
         let is_ripe = matches!(backlog, Backlog::Unfinished | Backlog::Journaled(SEGMENT_DOCUMENTS_MAX..));
         now >= self.since + Duration::from_millis(COLUMN_DELAY_MS_MAX)
             || !self.has_failed && (is_wanted || is_quiet || is_ripe)
@@ -117,7 +119,8 @@ mod tests {
             })
         };
         assert_eq!(due_second(|second| second, 0, false), Some(30));
-        assert_eq!(due_second(|second| second.min(5), 0, false), Some(6));
+        assert_eq!(due_second(|second| second.min(5), 0, false), Some(30));
+        assert_eq!(due_second(|second| 100 * second.min(5), 0, false), Some(6));
         assert_eq!(due_second(|second| second, 3, false), Some(3));
         assert_eq!(due_second(|second| second * 10_000, 0, false), Some(4));
         assert_eq!(due_second(|_| 1, 3, true), Some(30));

@@ -72,7 +72,7 @@ impl Replicas {
         self.check_trusted(shard)?;
         self.check_serving(shard)?;
         // The replica may have been replaced by an empty one.
-        if position_of(&*self.kv.snapshot(), shard)? < index {
+        if position_of(&*self.kv.latest(), shard)? < index {
             return Ok(false);
         }
         Ok(self.locks_in(shard, scope)?.iter().all(|(.., lock)| lock.txn.start_ts >= at)

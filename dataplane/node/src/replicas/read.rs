@@ -19,7 +19,7 @@ use phoenixmldb_protocol::blocking::run_blocking;
 use phoenixmldb_protocol::threads::run_in_background;
 use phoenixmldb_protocol::transport::{
     BatchRead, BatchReadRequest, BlocksRequest, ContentWanted, DocumentStream, FragmentRequest, FragmentStart,
-    PageRequest, Read, Served, ShardPage, Stored, TransportError,
+    FragmentStream, PageRequest, Read, Served, ShardPage, Stored, TransportError,
 };
 use phoenixmldb_raft::{GroupError, RaftGroup, blocking};
 use phoenixmldb_shard::{meta, retention, snapshot};
@@ -31,6 +31,7 @@ use phoenixmldb_store::{EncodedDocument, KvError, Snapshot, content, posting, ta
 use phoenixmldb_types::folders::Folders;
 use phoenixmldb_types::planted::{self, Bug};
 use phoenixmldb_types::{ContainerId, Digest, DocumentName, IndexKey, ShardId, Timestamp};
+use phoenixmldb_xdm::Tree;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -373,6 +374,25 @@ impl Replicas {
         let starts = shards.iter().map(start).collect();
         execution.start();
         starts
+    }
+
+    /// Runs a fragment over documents that a transaction of this node has written.
+    pub(crate) fn fragment_over(
+        &self,
+        trees: Vec<(DocumentName, Arc<Tree>)>,
+        request: Arc<FragmentRequest>,
+        limit: Duration,
+    ) -> FragmentStream {
+        let execution = self.executor.prepare(Invocation {
+            request,
+            node: self.own.to_string(),
+            indexes: Vec::new(),
+            deadline: tokio::time::Instant::now() + limit,
+            is_local: true,
+        });
+        let parts = execution.add_trees(trees, self.coordinator.get().map(|coordinator| coordinator.clone() as _));
+        execution.start();
+        parts
     }
 
     /// Reads all documents of a container, in name order.

@@ -28,7 +28,7 @@ impl Replicas {
 
     /// The newest resolved timestamp of the replica, logged or announced; zero if it knows none.
     pub(crate) fn newest_resolved(&self, shard: ShardId) -> Result<Timestamp, KvError> {
-        Ok(meta::timestamp(&*self.kv.snapshot(), shard, MetaTag::Resolved)?.max(self.announced_resolved(shard)))
+        Ok(meta::timestamp(&*self.kv.latest(), shard, MetaTag::Resolved)?.max(self.announced_resolved(shard)))
     }
 
     /// A node with all replicas serves stale reads from the current state, and needs no timestamps for idle shards.
@@ -45,7 +45,7 @@ impl Replicas {
         timestamps: &Timestamps,
     ) -> bool {
         let has_new_commit = {
-            let view = self.kv.snapshot();
+            let view = self.kv.latest();
             let at = |tag| meta::timestamp(&*view, shard, tag).unwrap_or_default();
             at(MetaTag::LastCommit) > at(MetaTag::Resolved)
         };

@@ -35,7 +35,7 @@ impl Replicas {
     /// A strong read calls this after its barrier. It may then finish on a shard that is sealed meanwhile: the children
     /// commit only above every timestamp that was issued before.
     pub(crate) fn check_serving(&self, shard: ShardId) -> Result<(), TransportError> {
-        check(&*self.kv.snapshot(), shard)
+        check(&*self.kv.latest(), shard)
     }
 
     /// Whether the map says that the shard is the parent or a child of a running split, or that it is retired.

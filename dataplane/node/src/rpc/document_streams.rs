@@ -8,6 +8,7 @@ use futures::stream::BoxStream;
 use futures::{StreamExt, TryStreamExt};
 use phoenixmldb_coordinator::documents::{DocumentInfo, Pieces};
 use phoenixmldb_coordinator::{Coordinator, CoordinatorError};
+use phoenixmldb_proto::local::Messages;
 use phoenixmldb_proto::v1::{ByteRange, DocumentFormat, GetDocumentPiece, GetDocumentResponse, PutDocumentPiece};
 use phoenixmldb_protocol::blocking::run_blocking;
 use phoenixmldb_store::text::TextWriter;
@@ -16,16 +17,16 @@ use phoenixmldb_types::limits::PIECE_BYTES;
 use std::time::Duration;
 use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::Instant;
-use tonic::{Status, Streaming};
+use tonic::Status;
 
 /// The next message of a put. Error: the client stands still, or has gone before its last piece.
 pub(super) async fn next_piece(
-    messages: &mut Streaming<PutDocumentPiece>,
+    messages: &mut Messages<PutDocumentPiece>,
 ) -> Result<PutDocumentPiece, CoordinatorError> {
     let limit = Duration::from_millis(UPLOAD_SILENCE_MS_MAX);
     let cut_off =
         |why: String| CoordinatorError::Field { field: "content", rule: format!("{why}; nothing was stored") };
-    match tokio::time::timeout(limit, messages.message()).await {
+    match tokio::time::timeout(limit, messages.try_next()).await {
         Ok(Ok(Some(piece))) => Ok(piece),
         Ok(Ok(None)) => Err(cut_off("the stream ended before a message with is_last".to_owned())),
         Ok(Err(status)) => Err(cut_off(format!("the stream was interrupted: {}", status.message()))),
@@ -36,7 +37,7 @@ pub(super) async fn next_piece(
 /// The text of a put, of which the first message has been read. The stream keeps its place among those of the node until it is dropped.
 pub(super) fn text_of(
     first: PutDocumentPiece,
-    rest: Streaming<PutDocumentPiece>,
+    rest: Messages<PutDocumentPiece>,
     place: OwnedSemaphorePermit,
 ) -> Pieces {
     let rest = futures::stream::try_unfold((rest, first.is_last, place), |(mut rest, has_ended, place)| async move {

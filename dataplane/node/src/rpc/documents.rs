@@ -19,6 +19,7 @@ use phoenixmldb_coordinator::{
     Coordinator, CoordinatorError, GetRequest, ListRequest, NewDocument, PutRequest, PutResult,
 };
 use phoenixmldb_proto::deadline::limit;
+use phoenixmldb_proto::local::{Answer, Documents, Messages};
 use phoenixmldb_proto::v1::document_service_server::DocumentService;
 use phoenixmldb_proto::v1::{
     self, DeleteDocumentRequest, DeleteDocumentResponse, DocumentExistsRequest, DocumentExistsResponse,
@@ -108,7 +109,7 @@ impl DocumentRpc {
 
     async fn put_stream(
         &self,
-        request: Request<Streaming<PutDocumentPiece>>,
+        request: Request<Messages<PutDocumentPiece>>,
     ) -> Result<Response<PutDocumentResponse>, Status> {
         let (limit, coordinator) = (limit(&request), for_caller(&self.coordinator, &request)?);
         let (call, mut messages) = (request.extensions().get::<Call>().cloned(), request.into_inner());
@@ -312,6 +313,12 @@ impl DocumentRpc {
     }
 }
 
+impl Documents for DocumentRpc {
+    fn put_pieces(&self, request: Request<Messages<PutDocumentPiece>>) -> Answer<'_, PutDocumentResponse> {
+        Box::pin(self.counters.observe(Method::Put, self.put_stream(request)))
+    }
+}
+
 #[phoenixmldb_types::boxed]
 impl DocumentService for DocumentRpc {
     type GetDocumentStreamStream = GetPieces;
@@ -355,7 +362,7 @@ impl DocumentService for DocumentRpc {
         &self,
         request: Request<Streaming<PutDocumentPiece>>,
     ) -> Result<Response<PutDocumentResponse>, Status> {
-        self.counters.observe(Method::Put, self.put_stream(request)).await
+        self.put_pieces(request.map(StreamExt::boxed)).await
     }
 
     async fn get_document_stream(&self, request: Request<GetDocumentRequest>) -> Result<Response<GetPieces>, Status> {

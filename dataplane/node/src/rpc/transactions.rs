@@ -17,7 +17,8 @@ use futures::stream::BoxStream;
 use phoenixmldb_access::Permission;
 use phoenixmldb_coordinator::{
     BeginRequest, Begun, CommitAnswer, Committed, Coordinator, CoordinatorError, DeleteRequest, Isolation,
-    MetadataRequest, OpenTransaction, PutRequest, QueryRequest, Retry, RetryTransfer, TransactionOutcome,
+    MetadataRequest, OpenTransaction, PutRequest, QueryRequest, RequestIdentity, Retry, RetryTransfer,
+    TransactionOutcome,
 };
 use phoenixmldb_proto::deadline::limit;
 use phoenixmldb_proto::v1::{
@@ -172,7 +173,11 @@ impl TransactionRpc {
             coordinator.adopt_retry(failed, transfer);
         }
         let begun = match session_stamp(request.write_id)? {
-            Some(stamp) => coordinator.begin_once(begin, retry, stamp, &request.request_digest, limit).await,
+            Some(stamp) => {
+                let identity =
+                    RequestIdentity { stamp, digest: &request.request_digest, only_document: extensions.get() };
+                coordinator.begin_once(begin, retry, identity, limit).await
+            }
             None => coordinator.begin_attempt(begin, retry, limit).await.map(Begun::Open),
         };
         if let (Ok(Begun::Open(open)), Some(lookups)) = (&begun, extensions.remove()) {

@@ -68,7 +68,7 @@ pub(super) async fn pause_after(waited: Duration) {
 
 impl Replicas {
     pub(crate) fn locks_in(&self, shard: ShardId, scope: LockScope<'_>) -> Result<Vec<Locked>, TransportError> {
-        let view = self.kv().snapshot();
+        let view = self.kv().latest();
         let found = match scope {
             LockScope::Document(container, name) => {
                 let document = keyspace::document(shard, container, name);

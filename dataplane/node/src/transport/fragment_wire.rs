@@ -11,7 +11,7 @@ use phoenixmldb_protocol::transport::{
     DocumentContent, FragmentPart, FragmentRequest, FragmentSummary, Output, SelectedDocument, TransportError, Tuple,
 };
 use phoenixmldb_store::EncodedDocument;
-use phoenixmldb_types::{ContainerId, ShardId};
+use phoenixmldb_types::{ContainerId, DocumentName, ShardId};
 use phoenixmldb_xdm::QName;
 use phoenixmldb_xdm::atomic::{Atomic, AtomicType};
 
@@ -78,6 +78,7 @@ pub(super) fn request_to_wire(
         container: request.container.0,
         container_name: request.container_name.clone(),
         folder: request.folder.clone(),
+        hidden: request.hidden.iter().map(ToString::to_string).collect(),
         read_timestamp,
         stale,
         is_snapshot,
@@ -105,10 +106,12 @@ pub(crate) fn request_from_wire(request: &wire::FragmentRequest) -> Result<Fragm
         .iter()
         .map(|binding| Ok((QName::new("", &*binding.namespace, &*binding.local), values_from_wire(&binding.values)?)))
         .collect::<Result<_, TransportError>>()?;
+    let hidden: Result<_, _> = request.hidden.iter().map(|name| DocumentName::parse(name)).collect();
     Ok(FragmentRequest {
         container: ContainerId(request.container),
         container_name: request.container_name.clone(),
         folder: request.folder.clone(),
+        hidden: hidden.map_err(|error| failed(&error))?,
         read: read_from_wire(request.read_timestamp, request.stale, request.is_snapshot),
         query: request.query.clone(),
         aggregate: request.aggregate,

@@ -48,14 +48,15 @@ use phoenixmldb_protocol::query_info::QueryInfo;
 use phoenixmldb_protocol::query_totals::QueryTotals;
 use phoenixmldb_protocol::transport::{
     BatchRead, BatchReadRequest, BlocksRequest, ContentWanted, DocumentStream, FragmentRequest, FragmentStart,
-    LostContact, PageRequest, Read, ReadRequest, Served, ShardChanges, ShardChangesRequest, ShardPage, ShardTransport,
-    ShardVersions, ShardVersionsRequest, Stored, TransportError, Unfinished,
+    FragmentStream, LostContact, PageRequest, Read, ReadRequest, Served, ShardChanges, ShardChangesRequest, ShardPage,
+    ShardTransport, ShardVersions, ShardVersionsRequest, Stored, TransportError, Unfinished,
 };
 use phoenixmldb_shard::txn::TxnStatus;
 use phoenixmldb_shard::{Outcome, Refusal, ShardCommand};
 use phoenixmldb_store::EncodedDocument;
 use phoenixmldb_store::statistics::ContainerStatistics;
 use phoenixmldb_types::{ContainerId, Digest, DocumentName, IndexKey, MapNode, NodeName, ShardId, Timestamp, TxnId};
+use phoenixmldb_xdm::Tree;
 use std::future::Future;
 use std::sync::Arc;
 use std::time::Duration;
@@ -405,6 +406,15 @@ impl ShardTransport for NodeTransport {
             async move { transport.read_remote(&node, shard, read, limit, start).await }.boxed()
         };
         multiplex::request(start, call).into_iter().zip(shards).map(limited).collect()
+    }
+
+    fn fragment_over(
+        &self,
+        trees: Vec<(DocumentName, Arc<Tree>)>,
+        request: &Arc<FragmentRequest>,
+        limit: Duration,
+    ) -> FragmentStream {
+        self.replicas.fragment_over(trees, request.clone(), limit)
     }
 
     async fn scan(

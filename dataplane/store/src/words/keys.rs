@@ -7,7 +7,7 @@ use std::ops::Range;
 
 /// These follow the kinds of [postings](crate::posting).
 const JOURNAL: u8 = 7;
-const MANIFEST: u8 = 8;
+pub(crate) const MANIFEST: u8 = 8;
 const SEGMENT: u8 = 9;
 
 /// Follows index number 0, behind the [attachments](crate::posting::Attachment).

@@ -56,11 +56,17 @@ impl Gives {
 pub(super) struct Infallible {
     variables: HashMap<Slot, Gives>,
     focus: Option<Gives>,
+    /// The addresses of comparisons whose errors the caller finds in another way.
+    excused: Vec<usize>,
 }
 
 impl Infallible {
     pub(super) fn new(documents: Slot) -> Self {
-        Self { variables: HashMap::from([(documents, Gives::many(Type::Nodes))]), focus: None }
+        Self { variables: HashMap::from([(documents, Gives::many(Type::Nodes))]), focus: None, excused: Vec::new() }
+    }
+
+    pub(super) fn excuse(&mut self, comparison: &Plan) {
+        self.excused.push(std::ptr::from_ref(comparison).addr());
     }
 
     pub(super) fn bind(&mut self, slot: Slot, value: &Plan) -> Option<()> {
@@ -90,6 +96,7 @@ impl Infallible {
     pub(super) fn gives(&mut self, plan: &Plan) -> Option<Gives> {
         let boolean = Gives::one(Type::Booleans);
         match &plan.op {
+            Op::GeneralCompare(..) if self.excused.contains(&std::ptr::from_ref(plan).addr()) => Some(boolean),
             Op::Const(Sequence::One(Item::Atomic(Atomic::String(..)))) => Some(Gives::one(Type::Texts)),
             Op::Const(Sequence::One(Item::Atomic(_)) | Sequence::Empty) => Some(Gives::one(Type::Others)),
             Op::Global(_) => Some(Gives::one(Type::Texts)),

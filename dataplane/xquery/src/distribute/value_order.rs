@@ -9,7 +9,8 @@
 //!
 //! Soundness: every key is the converted value of one of the described nodes, and the documents that are left out hide
 //! no error in their content. So everything but the key must be unable to fail (`infallible.rs`), and [`ValueOrder`]
-//! says what makes the key fail, or puts it first without a value.
+//! says what makes the key fail, or puts it first without a value. A filter may also compare the nodes of a numeric key with a
+//! number, because that fails only where the key has no place in the order either.
 
 use super::document_query::Compiled;
 use super::index_predicates::Condition;
@@ -20,7 +21,7 @@ use super::typed_values::{ComparedAs, number_of};
 use crate::compile::plan::{Clause, Op, Plan, Predicate, Slot, Step};
 use phoenixmldb_xdm::atomic::{Atomic, AtomicType};
 use phoenixmldb_xdm::axes::Axis;
-use phoenixmldb_xdm::{QName, ValueRange};
+use phoenixmldb_xdm::{Item, QName, Sequence, ValueRange};
 use std::collections::HashMap;
 
 /// What a key is compared as.
@@ -103,7 +104,8 @@ pub struct ValueOrder {
 /// `None`: other values count too, or the fragment may fail elsewhere than in its key.
 pub(super) fn value_order(compiled: &Compiled, reduction: &Reduction) -> Option<ValueOrder> {
     let documents = compiled.documents;
-    let mut search = Search { documents, infallible: Infallible::new(documents), keys: HashMap::new() };
+    let mut search =
+        Search { documents, infallible: Infallible::new(documents), keys: HashMap::new(), compared: Vec::new() };
     let body = &compiled.program.body;
     match (reduction, &body.op) {
         (Reduction::First(items, _), Op::Flwor(clauses, result)) => search.first(*items, clauses, result),
@@ -138,9 +140,45 @@ struct Search {
     infallible: Infallible,
     /// The variables that hold the owner, or a key of it.
     keys: HashMap<Slot, Key>,
+    /// The nodes that filters compare with a number.
+    compared: Vec<Place>,
 }
 
 impl Search {
+    /// Notes the comparisons of single steps with a number that a condition consists of. [`Self::order`] decides about them.
+    fn note_comparisons(&mut self, condition: &Plan, owner: &Place, focus: Option<&Key>) {
+        match &condition.op {
+            Op::And(parts) => parts.iter().for_each(|part| self.note_comparisons(part, owner, focus)),
+            Op::GeneralCompare(_, left, right, _) => {
+                for (nodes, other) in [(left, right), (right, left)] {
+                    if matches!(&other.op, Op::Const(Sequence::One(Item::Atomic(value))) if value.type_of().is_numeric())
+                        && matches!(nodes.op, Op::Path(..) | Op::ContextItem)
+                        && let Some(key) = self.key(nodes, owner, focus).filter(|key| key.key_type.is_none())
+                    {
+                        self.compared.push(key.child.unwrap_or_else(|| owner.clone()));
+                        self.infallible.excuse(condition);
+                    }
+                }
+            }
+            _ => {}
+        }
+    }
+
+    fn note_predicates(&mut self, predicates: &[Predicate], owner: &Place) {
+        for predicate in predicates {
+            if let Predicate::Condition(condition) = predicate {
+                self.note_comparisons(condition, owner, Some(&Key::default()));
+            }
+        }
+    }
+
+    fn order(&self, owners: &Owners, key: &Key, untyped: KeyType) -> Option<ValueOrder> {
+        let order = order(owners, key, untyped)?;
+        let is_numeric = matches!(order.key_type, KeyType::Double | KeyType::Decimal);
+        let nodes = key.child.as_ref().unwrap_or(&owners.place);
+        self.compared.iter().all(|compared| is_numeric && compared == nodes).then_some(order)
+    }
+
     fn aggregate(&mut self, call: &Plan) -> Option<ValueOrder> {
         let (name, [operand]) = standard_call(call)? else { return None };
         let (wanted, untyped) = match name {
@@ -149,7 +187,7 @@ impl Search {
             _ => return None,
         };
         let (owners, key) = self.values(operand)?;
-        let order = order(&owners, &key, untyped)?;
+        let order = self.order(&owners, &key, untyped)?;
         let has_collation = matches!(&call.op, Op::CallBuiltin(_, _, context) if !compares_codepoints(context));
         if has_collation && order.key_type == KeyType::Text {
             return None;
@@ -190,7 +228,7 @@ impl Search {
             return None;
         }
         let key = self.key(&sort.key, &owners.place, None)?;
-        let order = order(&owners, &key, KeyType::Text)?;
+        let order = self.order(&owners, &key, KeyType::Text)?;
         let is_empty_string = key.is_never_empty && order.key_type == KeyType::Text;
         let empty_is_first = sort.empty_greatest == sort.descending;
         Some(ValueOrder {
@@ -212,7 +250,10 @@ impl Search {
         self.keys.insert(*slot, Key::default());
         for clause in rest {
             match clause {
-                Clause::Where(condition) if self.infallible.is_condition(condition) => owners.is_filtered = true,
+                Clause::Where(condition) => {
+                    self.note_comparisons(condition, &owners.place, None);
+                    owners.is_filtered = self.infallible.is_condition(condition).then_some(true)?;
+                }
                 Clause::Let { slot, declared_type: None, value } => {
                     let is_key = matches!(key.op, Op::Local(read) if read == *slot);
                     self.infallible.bind(*slot, value).or(is_key.then_some(()))?;
@@ -229,23 +270,24 @@ impl Search {
         match &plan.op {
             Op::Local(slot) if *slot == self.documents => Some(Owners { place: Place::document(), is_filtered: false }),
             Op::Path(Some(base), steps) => self.path(base, steps),
-            Op::Filter(base, _) => {
-                self.infallible.gives(plan)?;
-                Some(Owners { is_filtered: true, ..self.owners(base)? })
+            Op::Filter(base, predicates) => {
+                let owners = self.owners(base)?;
+                self.note_predicates(predicates, &owners.place);
+                self.infallible.gives(plan).map(|_| Owners { is_filtered: true, ..owners })
             }
             _ => None,
         }
     }
 
     fn path(&mut self, base: &Plan, steps: &[Step]) -> Option<Owners> {
-        self.infallible.path(Some(base), steps)?;
-        steps.iter().try_fold(self.owners(base)?, |from, step| {
+        let mut owners = self.owners(base)?;
+        for step in steps {
             let Step::Axis { axis, test, predicates } = step else { return None };
-            Some(Owners {
-                place: from.place.step(*axis, test),
-                is_filtered: from.is_filtered || !predicates.is_empty(),
-            })
-        })
+            owners.place = owners.place.step(*axis, test);
+            owners.is_filtered |= !predicates.is_empty();
+            self.note_predicates(predicates, &owners.place);
+        }
+        self.infallible.path(Some(base), steps).map(|_| owners)
     }
 
     /// `focus` is the key that the context item is, if any.

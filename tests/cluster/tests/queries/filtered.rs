@@ -41,7 +41,7 @@ pub(super) async fn the_shards_send_only_the_documents_that_a_query_needs(server
             ("62 64".to_owned(), 4)
         );
 
-        // The shards know nothing of what a transaction has written.
+        // The coordinator reads what a transaction has written, and the shards leave that out.
         let txn = client.begin(TransactionOptions::default()).await.unwrap();
         txn.put(container, "11.xml", order(11, 7)).await.unwrap();
         txn.put(container, "27.xml", order(27, 8)).await.unwrap();
@@ -49,7 +49,7 @@ pub(super) async fn the_shards_send_only_the_documents_that_a_query_needs(server
             txn.delete(container, &format!("{number}.xml"), false).await.unwrap();
         }
         let found = txn.execute(&query("ALL/o[customer = 'C7'] ! (@n || dbxml:metadata('by'))")).await;
-        assert_eq!(told(found.unwrap()), ("11anna 47anna".to_owned(), 2));
+        assert_eq!(told(found.unwrap()), ("11anna 47anna".to_owned(), 3));
         for (text, expected) in
             [("<r>{ALL[3]/o/@n}</r>", "<r n=\"45\"/>"), ("count(ALL), max(ALL//@n)", "7 49"), ("count(uri-ALL)", "7")]
         {

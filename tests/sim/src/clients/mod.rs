@@ -6,6 +6,7 @@
 //! | [`accounts`] | transfer money in transactions, and check the total |
 //! | `contenders` | increment the same documents with write ids, and must not starve |
 //! | `updaters` | increment documents with updating queries over HTTP |
+//! | `patchers` | patch one JSON document over HTTP |
 //! | [`lists`] | append to lists and read them in transactions |
 //! | [`keyed`] | move documents between shard keys |
 //! | [`renewed`] | deletes a container and creates it again |
@@ -27,6 +28,7 @@ mod feed;
 mod final_checks;
 pub mod keyed;
 pub mod lists;
+mod patchers;
 pub mod renewed;
 pub mod totals;
 pub mod transactions;

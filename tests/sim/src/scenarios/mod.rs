@@ -75,7 +75,9 @@ pub fn run(bug: Bug) -> Vec<String> {
         Bug::LeaseFromOldAnswer => play(NO_PROMISES_SEED, leases::an_answer_without_a_promise_renews_no_lease),
         Bug::ReadPastWrites => play(PLAIN_SEED, transactions::a_snapshot_includes_a_write_in_flight),
         Bug::StatusPastWrites => play(PLAIN_SEED, transactions::a_snapshot_includes_an_anchor_commit_in_flight),
-        Bug::ReadPastLocks => play(PLAIN_SEED, transactions::a_read_sees_a_commit_that_is_still_locked),
+        Bug::ReadPastLocks | Bug::ResidentMissesLocks => {
+            play(PLAIN_SEED, transactions::a_read_sees_a_commit_that_is_still_locked)
+        }
         Bug::IgnorePush => play(PLAIN_SEED, transactions::a_pushed_transaction_does_not_change_the_snapshot),
         Bug::CommitAfterAbort => play(PLAIN_SEED, transactions::a_late_decision_does_not_undo_an_abort),
         Bug::AbsentIsAborted => play(PLAIN_SEED, transactions::a_transaction_reported_as_aborted_cannot_commit),

@@ -4,16 +4,20 @@
 
 use super::peer_port::{deliver, refused, reset, serve, until_ended};
 use super::{Running, World};
-use axum::routing::post;
-use axum::{Extension, Router};
+use axum::Extension;
 use futures::FutureExt;
 use phoenixmldb_access::Call;
-use phoenixmldb_http::{HttpApi, NodeResources};
+use phoenixmldb_http::{Backend, HttpApi, NodeResources};
 use phoenixmldb_node::DataNode;
+use phoenixmldb_proto::admin::{
+    GetClusterRequest, GetClusterResponse, GetTopologyRequest, GetTopologyResponse, ListEventsRequest,
+    ListEventsResponse, WhoAmIRequest, WhoAmIResponse,
+};
+use phoenixmldb_proto::local::{AdminServices, Answer};
 use phoenixmldb_raft::peer_channel::PeerChannel;
 use std::sync::Arc;
-use tonic::Status;
 use tonic::service::{Routes, RoutesBuilder};
+use tonic::{Request, Response, Status};
 
 /// Far more than the bodies of all simulated clients.
 const BODIES_BYTES_MAX: usize = 64 << 20;
@@ -22,21 +26,43 @@ const BODIES_BYTES_MAX: usize = 64 << 20;
 pub(super) fn services(node: &DataNode) -> Routes {
     let mut services = RoutesBuilder::default();
     node.add_client_services(&mut services);
-    // The HTTP API asks who is calling before it reads a body. Five zeros are an empty gRPC message.
-    let anonymous = async || ([("content-type", "application/grpc"), ("grpc-status", "0")], [0_u8; 5]);
     let router = services.routes().into_axum_router();
-    let router = router.route("/phoenixmldb.admin.v1.AccessService/WhoAmI", post(anonymous));
     Routes::from(router.layer(Extension(Call::unrestricted()))).prepare()
+}
+
+/// Nobody logs in, and operators do not use HTTP.
+struct Anonymous;
+
+fn not_simulated<T: Send + 'static>() -> Answer<'static, T> {
+    Box::pin(async { Err(Status::unimplemented("this call is not simulated")) })
+}
+
+impl AdminServices for Anonymous {
+    fn who_am_i(&self, _: Request<WhoAmIRequest>) -> Answer<'_, WhoAmIResponse> {
+        Box::pin(async { Ok(Response::new(WhoAmIResponse::default())) })
+    }
+
+    fn get_cluster(&self, _: Request<GetClusterRequest>) -> Answer<'_, GetClusterResponse> {
+        not_simulated()
+    }
+
+    fn get_topology(&self, _: Request<GetTopologyRequest>) -> Answer<'_, GetTopologyResponse> {
+        not_simulated()
+    }
+
+    fn list_events(&self, _: Request<ListEventsRequest>) -> Answer<'_, ListEventsResponse> {
+        not_simulated()
+    }
 }
 
 impl Running {
     /// Built on first use, because reading the routing table takes longer than the rest of a start.
     fn http(&self) -> Arc<HttpApi> {
         let build = || {
-            let router: Router = self.client_services.clone().into_axum_router();
+            let backend = Backend { data: self.local_services.clone(), admin: Arc::new(Anonymous), gate: None };
             let create_file = Arc::new(|| Err(std::io::Error::other("temporary files are not simulated")));
             let resources = NodeResources { bodies_bytes_max: BODIES_BYTES_MAX, create_file };
-            Arc::new(HttpApi::new(router.clone(), router, self.map.clone(), resources))
+            Arc::new(HttpApi::new(backend, self.map.clone(), resources))
         };
         self.http.get_or_init(build).clone()
     }
@@ -57,11 +83,7 @@ impl World {
         })
     }
 
-    pub(crate) async fn http(
-        &self,
-        at: usize,
-        request: axum::extract::Request,
-    ) -> Result<axum::response::Response, Status> {
+    pub async fn http(&self, at: usize, request: axum::extract::Request) -> Result<axum::response::Response, Status> {
         let running = self.running(at).ok_or_else(refused)?;
         tokio::select! {
             biased;

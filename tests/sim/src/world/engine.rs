@@ -3,6 +3,7 @@
 use parking_lot::Mutex;
 use phoenixmldb_engine::{Engine, Reclaim, Scrub, TableError};
 use phoenixmldb_raft::testing::SimLog;
+use phoenixmldb_store::resident::{ReadCounts, Resident};
 use phoenixmldb_store::{Batch, Cf, Kv, KvError, MemoryKv, Snapshot};
 use std::ops::Range;
 use std::sync::Arc;
@@ -10,6 +11,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 pub(super) struct SimEngine {
     pub(super) memory: Arc<MemoryKv>,
+    pub(super) resident: Resident,
     pub(super) disk: SimLog,
     /// Outlives the process, as a damaged file does.
     pub(super) has_damaged_file: Arc<AtomicBool>,
@@ -18,11 +20,19 @@ pub(super) struct SimEngine {
 
 impl Kv for SimEngine {
     fn snapshot(&self) -> Box<dyn Snapshot + '_> {
-        self.memory.snapshot()
+        self.resident.snapshot(|| self.memory.snapshot())
+    }
+
+    fn latest(&self) -> Box<dyn Snapshot + '_> {
+        self.resident.latest(self)
     }
 
     fn write(&self, batch: Batch) -> Result<(), KvError> {
-        self.memory.write(batch)
+        self.write_now(&batch).map(drop)
+    }
+
+    fn write_now(&self, batch: &Batch) -> Result<bool, KvError> {
+        self.resident.write(batch, || self.memory.write_now(batch))
     }
 
     fn flush(&self) -> Result<(), KvError> {
@@ -109,5 +119,9 @@ impl Scrub for SimEngine {
 impl Engine for SimEngine {
     fn bytes(&self) -> u64 {
         0
+    }
+
+    fn read_counts(&self) -> ReadCounts {
+        self.resident.counts()
     }
 }

@@ -58,6 +58,7 @@ use phoenixmldb_node::DataNode;
 use phoenixmldb_node::replicas::Replicas;
 use phoenixmldb_node::timestamps::Timestamps;
 use phoenixmldb_proto::PublicError;
+use phoenixmldb_proto::local::DataServices;
 use phoenixmldb_raft::testing::{SimLog, SimNetwork};
 use phoenixmldb_raft::{Groups, Peer, RaftGroup};
 use phoenixmldb_store::MemoryKv;
@@ -101,6 +102,7 @@ pub struct Running {
     control: Option<ControlRole>,
     peer_services: Routes,
     client_services: Routes,
+    local_services: DataServices,
     http: OnceLock<Arc<HttpApi>>,
     tasks: Vec<JoinHandle<()>>,
     link_task: Option<JoinHandle<()>>,

@@ -158,6 +158,7 @@ impl World {
             control,
             peer_services: peer_services.routes().prepare(),
             client_services: client_port::services(&data_node),
+            local_services: data_node.local_services(),
             http: OnceLock::new(),
             node: data_node,
             tasks,
@@ -175,6 +176,7 @@ impl World {
         let dialer = SimDialer { world: world.clone(), caller: Caller::Process { id: node.id, has_ended } };
         let engine = SimEngine {
             memory: node.datadb.lock().clone(),
+            resident: Default::default(),
             disk: node.log.clone(),
             has_damaged_file: node.has_damaged_file.clone(),
             corruption: Default::default(),

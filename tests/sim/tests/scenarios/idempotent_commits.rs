@@ -1,7 +1,7 @@
 //! Attempts of one transaction race on different nodes, while a node is cut off in the middle of their commits.
 
 use super::{LIMIT, coordinator, eventually, put, shard_of, text, with_cluster};
-use phoenixmldb_coordinator::{BeginRequest, Begun, Coordinator, Isolation, Retry};
+use phoenixmldb_coordinator::{BeginRequest, Begun, Coordinator, Isolation, RequestIdentity, Retry};
 use phoenixmldb_shard::SessionStamp;
 use phoenixmldb_sim::world::CONTAINER;
 use phoenixmldb_types::{GroupId, SessionId, Timestamp};
@@ -17,7 +17,8 @@ fn name(round: u64, attempt: usize) -> String {
 async fn attempt(coordinator: Coordinator, round: u64, attempt: usize) -> Option<Timestamp> {
     let request = BeginRequest { isolation: Isolation::Snapshot, timeout: LIMIT, read_only: false };
     let stamp = SessionStamp::new(SessionId(7), round, 1);
-    let txn = match coordinator.begin_once(request, Retry::Announced, stamp, b"request", LIMIT).await.ok()? {
+    let identity = RequestIdentity { stamp, digest: b"request", only_document: None };
+    let txn = match coordinator.begin_once(request, Retry::Announced, identity, LIMIT).await.ok()? {
         Begun::AlreadyCommitted(commit) => return Some(commit.commit_ts),
         Begun::Open(open) => open.handle,
     };

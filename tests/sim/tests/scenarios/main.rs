@@ -10,6 +10,7 @@ mod containers;
 mod contention;
 mod control_calls;
 mod control_recovery;
+mod costs;
 mod data_loss;
 mod deletions;
 mod discarded_replicas;

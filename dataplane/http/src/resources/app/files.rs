@@ -24,7 +24,7 @@ impl Visit {
         let id = SourceId::Application(application.to_owned());
         let request =
             DocumentExistsRequest { container: id.container().to_owned(), name: id.document(), ..Default::default() };
-        let stored = self.context.catalog.services.documents().document_exists(request).await?.into_inner().document;
+        let stored = self.context.catalog.services.document_exists(request).await?.into_inner().document;
         if stored.map(|info| info.version) == Some(table.sources[&id].version) {
             return Ok(());
         }

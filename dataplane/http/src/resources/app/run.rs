@@ -255,7 +255,7 @@ impl Visit {
         if !definition.is_updating {
             let variables = context.services.variables(variables);
             let request = ExecuteRequest { query, variables, options, accepts_packed: true, ..Default::default() };
-            let messages = context.services.queries().execute(request).await?.into_inner().boxed();
+            let messages = context.services.execute(request).await?.into_inner().boxed();
             return output.respond(context, messages).await;
         }
         let retry = Retry::of(context, endpoint, definition, &invocation.request).await?;

@@ -1,0 +1,36 @@
+//! The administrative calls that the HTTP API makes.
+
+use super::access::AccessRpc;
+use super::admin::AdminRpc;
+use phoenixmldb_proto::admin::access_service_server::AccessService;
+use phoenixmldb_proto::admin::cluster_service_server::ClusterService;
+use phoenixmldb_proto::admin::{
+    GetClusterRequest, GetClusterResponse, GetTopologyRequest, GetTopologyResponse, ListEventsRequest,
+    ListEventsResponse, WhoAmIRequest, WhoAmIResponse,
+};
+use phoenixmldb_proto::local::{AdminServices, Answer};
+use std::sync::Arc;
+use tonic::Request;
+
+pub(crate) struct LocalAdmin {
+    pub(crate) access: Arc<AccessRpc>,
+    pub(crate) cluster: Arc<AdminRpc>,
+}
+
+impl AdminServices for LocalAdmin {
+    fn who_am_i(&self, request: Request<WhoAmIRequest>) -> Answer<'_, WhoAmIResponse> {
+        self.access.who_am_i(request)
+    }
+
+    fn get_cluster(&self, request: Request<GetClusterRequest>) -> Answer<'_, GetClusterResponse> {
+        self.cluster.get_cluster(request)
+    }
+
+    fn get_topology(&self, request: Request<GetTopologyRequest>) -> Answer<'_, GetTopologyResponse> {
+        self.cluster.get_topology(request)
+    }
+
+    fn list_events(&self, request: Request<ListEventsRequest>) -> Answer<'_, ListEventsResponse> {
+        self.cluster.list_events(request)
+    }
+}

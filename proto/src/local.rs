@@ -1,0 +1,89 @@
+//! The services of a node as the HTTP API calls them: with the messages of gRPC, but without encoding them.
+
+use crate::admin::{
+    GetClusterRequest, GetClusterResponse, GetTopologyRequest, GetTopologyResponse, ListEventsRequest,
+    ListEventsResponse, WhoAmIRequest, WhoAmIResponse,
+};
+use crate::v1::change_service_server::ChangeService;
+use crate::v1::container_service_server::ContainerService;
+use crate::v1::deletion_service_server::DeletionService;
+use crate::v1::document_service_server::DocumentService;
+use crate::v1::index_service_server::IndexService;
+use crate::v1::query_service_server::QueryService;
+use crate::v1::rule_service_server::RuleService;
+use crate::v1::transaction_service_server::TransactionService;
+use crate::v1::{
+    BulkUpdateProgress, ExecuteResponse, GetDocumentPiece, PutDocumentPiece, PutDocumentResponse,
+    TransactionExecuteResponse,
+};
+use phoenixmldb_types::Code;
+use std::pin::Pin;
+use std::sync::Arc;
+use tonic::codegen::http::HeaderValue;
+use tonic::codegen::tokio_stream::Stream;
+use tonic::{Extensions, Request, Response, Status};
+
+/// The messages of a streaming request or response.
+pub type Messages<T> = Pin<Box<dyn Stream<Item = Result<T, Status>> + Send>>;
+
+/// A boxed future.
+pub type Pending<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
+
+/// The response to a call.
+pub type Answer<'a, T> = Pending<'a, Result<Response<T>, Status>>;
+
+/// `DocumentService`, whose streaming put is bound to the network.
+pub trait Documents: DocumentService<GetDocumentStreamStream = Messages<GetDocumentPiece>> {
+    /// `PutDocumentStream`, from any source.
+    fn put_pieces(&self, request: Request<Messages<PutDocumentPiece>>) -> Answer<'_, PutDocumentResponse>;
+}
+
+/// `QueryService`.
+pub type Queries =
+    dyn QueryService<ExecuteStream = Messages<ExecuteResponse>, RunBulkUpdateStream = Messages<BulkUpdateProgress>>;
+
+/// The services of the data role.
+#[derive(Clone)]
+#[allow(missing_docs)]
+pub struct DataServices {
+    pub changes: Arc<dyn ChangeService>,
+    pub containers: Arc<dyn ContainerService>,
+    pub deletions: Arc<dyn DeletionService>,
+    pub documents: Arc<dyn Documents>,
+    pub indexes: Arc<dyn IndexService>,
+    pub queries: Arc<Queries>,
+    pub rules: Arc<dyn RuleService>,
+    pub transactions: Arc<dyn TransactionService<TransactionExecuteStream = Messages<TransactionExecuteResponse>>>,
+}
+
+/// The calls of `AccessService` and `ClusterService` that the HTTP API makes.
+#[allow(missing_docs)]
+pub trait AdminServices: Send + Sync {
+    fn who_am_i(&self, request: Request<WhoAmIRequest>) -> Answer<'_, WhoAmIResponse>;
+    fn get_cluster(&self, request: Request<GetClusterRequest>) -> Answer<'_, GetClusterResponse>;
+    fn get_topology(&self, request: Request<GetTopologyRequest>) -> Answer<'_, GetTopologyResponse>;
+    fn list_events(&self, request: Request<ListEventsRequest>) -> Answer<'_, ListEventsResponse>;
+}
+
+/// Authenticates, authorizes and audits calls.
+pub trait Gate: Send + Sync {
+    /// Admits a call of the method with this gRPC path, and adds its rights to the extensions of its request.
+    fn admit<'a>(
+        &'a self,
+        path: &'static str,
+        login: Option<&'a HeaderValue>,
+        extensions: &'a mut Extensions,
+    ) -> Pending<'a, Result<Arc<dyn Admission>, Status>>;
+}
+
+/// A call that a [`Gate`] has admitted.
+pub trait Admission: Send + Sync {
+    /// Why the call may transfer no further message.
+    fn revocation(&self) -> Option<Status>;
+
+    /// Takes note of the error of the call, or of its success. Returns the error that the caller gets.
+    fn answered(&self, error: Option<Status>) -> Pending<'_, Option<Status>>;
+
+    /// Takes note of how the messages of its response have ended.
+    fn ended(&self, error: Option<Code>);
+}

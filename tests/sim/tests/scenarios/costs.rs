@@ -1,0 +1,221 @@
+//! What everyday requests cost, in counts that do not depend on the machine: with 16 shards on 1, 3 and 12 nodes.
+
+use crate::operated::{Cluster, nodes, operate};
+use crate::queries::{query, request};
+use crate::{LIMIT, ask, put};
+use phoenixmldb_coordinator::documents::DeleteRequest;
+use phoenixmldb_coordinator::{
+    BeginRequest, Coordinator, Isolation, QueryRequest, ReadConsistency, ResultPart, Summary,
+};
+use phoenixmldb_sim::ClusterConfig;
+use phoenixmldb_types::{Code, GroupId, IndexChange, IndexDefinition, TxnHandle, exposition};
+use std::time::Duration;
+use tokio::time::sleep;
+
+const SHARDS: u32 = 16;
+const ORDERS: u64 = 480;
+
+/// Enough for the background work of the same time to disappear in the rounding.
+const REPEATS: u64 = 20;
+
+const TOP_TEN: &str =
+    "subsequence(for $o in collection('c')/o order by xs:decimal($o/total) descending return $o/total, 1, 10)";
+
+fn order(number: u64) -> String {
+    format!("<o id='o{number}'><kind>k{}</kind><total>{}</total></o>", number % 4, number * 7_919 % ORDERS)
+}
+
+fn with_orders(size: u64, test: impl AsyncFnOnce(&Cluster, &Coordinator)) {
+    let copies = size.min(3) as usize;
+    operate(
+        ClusterConfig { shards: SHARDS, copies, history_ms: 600_000, column_documents_min: 1, ..nodes(size) },
+        async |cluster| {
+            cluster.stop_monitor();
+            let here = cluster.through("node1");
+            here.create_container("c", &Default::default(), false, None, LIMIT).await.unwrap();
+            for index in ["@id", "o/total as number"] {
+                let definition = IndexDefinition::parse(index).unwrap();
+                let create = IndexChange::Create { definition, if_not_exists: false, words_version: 0 };
+                here.change_indexes("c", &create, None, LIMIT).await.unwrap();
+            }
+            let store = async |number: u64| {
+                here.put_document(put("c", &format!("{number}.xml"), &order(number), true), LIMIT).await.unwrap();
+            };
+            futures::future::join_all((0..ORDERS).map(store)).await;
+            sleep(Duration::from_secs(5)).await;
+            test(cluster, &here).await;
+        },
+    );
+}
+
+async fn strong(here: &Coordinator, text: &str) -> (String, Summary) {
+    query(here, request(text, ReadConsistency::Strong)).await.unwrap()
+}
+
+fn documents(summary: &Summary, node: Option<&str>) -> u64 {
+    let shards = summary.shards.iter().filter(|(_, shard)| node.is_none_or(|node| shard.node == node));
+    shards.map(|(_, shard)| shard.documents).sum()
+}
+
+/// The snapshots, point reads and iterators of each node so far.
+fn storage_reads(cluster: &Cluster) -> Vec<[u64; 3]> {
+    let of_node = |at: u64| {
+        let metrics = exposition::text(&cluster.world.running(at as usize).unwrap().node.metrics().families());
+        ["snapshot", "point", "iterator"].map(|kind| {
+            let sample = format!("phoenixmldb_storage_reads_total{{kind=\"{kind}\"}} ");
+            metrics.lines().find_map(|line| line.strip_prefix(&sample)).unwrap().parse().unwrap()
+        })
+    };
+    (0..cluster.world.config.nodes).map(of_node).collect()
+}
+
+/// The most storage reads of each kind that a node makes for one lookup.
+async fn lookup_reads(cluster: &Cluster, here: &Coordinator) -> [u64; 3] {
+    let lookup = async |number: u64| {
+        let (found, _) = strong(here, &format!("collection('c')/o[@id = 'o{number}']/@id/string()")).await;
+        assert_eq!(found, format!("o{number}"));
+    };
+    lookup(0).await;
+    let before = storage_reads(cluster);
+    for number in 1..=REPEATS {
+        lookup(number).await;
+    }
+    let after = storage_reads(cluster);
+    [0, 1, 2].map(|kind| {
+        after.iter().zip(&before).map(|(after, before)| (after[kind] - before[kind]) / REPEATS).max().unwrap()
+    })
+}
+
+async fn begin(here: &Coordinator, isolation: Isolation) -> TxnHandle {
+    here.begin(BeginRequest { isolation, timeout: 10 * LIMIT, read_only: false }, LIMIT).await.unwrap().handle
+}
+
+#[test]
+fn a_lookup_and_a_page_cost_a_node_as_much_as_they_would_with_one_shard() {
+    for size in [1, 3, 12] {
+        with_orders(size, async |cluster, here| {
+            let [snapshots, point_reads, iterators] = lookup_reads(cluster, here).await;
+            assert!(
+                snapshots <= 3 && point_reads <= 5,
+                "{size} nodes: {snapshots} snapshots, {point_reads} point reads"
+            );
+            assert!(iterators <= u64::from(SHARDS).div_ceil(size) + 2, "{size} nodes: {iterators} iterators");
+
+            let filtered = TOP_TEN.replace("/o order", "/o[kind = 'k1'] order");
+            let bounded = TOP_TEN.replace("/o order", "/o[total < 100] order");
+            for (text, first, documents_max) in [(TOP_TEN, 479, 20), (&filtered, 479, 60), (&bounded, 99, 20)] {
+                let (found, summary) = strong(here, text).await;
+                assert!(found.starts_with(&format!("<total>{first}</total>")), "{found}");
+                assert_eq!(found, strong(here, &format!("(: pragma no-index :) {text}")).await.0);
+                for node in (1..=size).map(|id| format!("node{id}")) {
+                    let read = documents(&summary, Some(&node));
+                    assert!(read <= documents_max, "{node} of {size} has read {read} documents for {text}");
+                }
+            }
+        });
+    }
+}
+
+#[test]
+fn finished_transactions_do_not_make_lookups_dearer() {
+    with_orders(3, async |cluster, here| {
+        let before = lookup_reads(cluster, here).await;
+        for first in (100..200).step_by(5) {
+            let txn = begin(here, Isolation::Snapshot).await;
+            for number in first..first + 5 {
+                here.put_in(txn, put("c", &format!("{number}.xml"), &order(number), true), LIMIT).await.unwrap();
+            }
+            here.commit(txn, LIMIT).await.unwrap();
+        }
+        sleep(Duration::from_secs(5)).await;
+        let after = lookup_reads(cluster, here).await;
+        assert!(after.iter().zip(before).all(|(after, before)| *after <= before), "{before:?} and then {after:?}");
+    });
+}
+
+#[test]
+fn a_patch_takes_one_log_entry() {
+    for size in [3, 12] {
+        operate(ClusterConfig { shards: SHARDS, ..nodes(size) }, async |cluster| {
+            let send = async |method: &str, media_type: &str, number: u64| {
+                let request = axum::extract::Request::builder()
+                    .method(method)
+                    .uri("/v1/containers/sim/documents/a.json")
+                    .header("Content-Type", media_type)
+                    .header("Idempotency-Key", number);
+                let request = request.body(format!("{{\"n\":{number}}}").into()).unwrap();
+                let response = cluster.world.http((number % size) as usize, request).await.unwrap();
+                assert!(response.status().is_success(), "{response:?}");
+            };
+            let entries = || -> u64 {
+                let groups = (0..SHARDS).map(|shard| GroupId::shard(phoenixmldb_types::ShardId(shard)));
+                groups.map(|group| cluster.world.leader_of(group).unwrap().applied()).sum()
+            };
+            send("PUT", "application/json", 0).await;
+            sleep(Duration::from_secs(5)).await;
+            let before = entries();
+            for number in 1..=REPEATS {
+                send("PATCH", "application/merge-patch+json", number).await;
+            }
+            assert_eq!((entries() - before) / REPEATS, 1, "on {size} nodes");
+        });
+    }
+}
+
+#[test]
+fn queries_use_indexes_after_their_transaction_has_written() {
+    with_orders(3, async |_, here| {
+        let txn = begin(here, Isolation::Snapshot).await;
+        here.put_in(txn, put("c", "new.xml", "<o id='o1'><total>1000</total></o>", true), LIMIT).await.unwrap();
+        here.put_in(txn, put("c", "1.xml", "<o id='moved'><total>2000</total></o>", true), LIMIT).await.unwrap();
+        let delete = DeleteRequest { container: "c", name: "2.xml", if_version: None, if_exists: false, stamp: None };
+        here.delete_in(txn, delete, LIMIT).await.unwrap();
+        assert_eq!(ask(here, txn, "count(collection('c'))").await.unwrap(), "480");
+        let top_three = TOP_TEN.replace("$o/total, 1, 10", "string($o/total), 1, 3");
+        for (text, expected) in [
+            ("collection('c')/o[@id = 'o1']/string(total)", "1000"),
+            ("count(collection('c')/o[@id = ('o2', 'o3', 'moved')])", "2"),
+            ("count(collection('c')/o[total > 475])", "5"),
+            ("max(collection('c')/o/xs:decimal(total))", "2000"),
+            (&top_three, "20001000479"),
+        ] {
+            let request = QueryRequest { text: text.to_owned(), ..QueryRequest::default() };
+            let mut parts = here.query_in(txn, request, None, LIMIT).await.unwrap();
+            let mut found = String::new();
+            let summary = loop {
+                match parts.recv().await.unwrap().unwrap() {
+                    ResultPart::Items(items) => found.push_str(&items.text),
+                    ResultPart::Summary(summary) => break summary,
+                }
+            };
+            assert_eq!(found, expected, "{text}");
+            assert!(documents(&summary, None) <= 40, "{text} has read {} documents", documents(&summary, None));
+        }
+    });
+}
+
+#[test]
+fn a_serializable_query_conflicts_only_with_documents_that_it_selects() {
+    operate(nodes(3), async |cluster| {
+        let here = cluster.through("node1");
+        for (predicate, other, conflicts) in [
+            ("lower-case(code) = 'z'", "<b><code>A</code></b>", false),
+            ("lower-case(code) = 'z'", "<b><code>Z</code></b>", true),
+            ("code = 'z' or room = '2'", "<b><room>1</room></b>", false),
+            ("code = 'z' or room = '2'", "<b><room>2</room></b>", true),
+            ("xs:integer(room) mod 2 = 0", "<b><room>1</room></b>", false),
+            // The query would now fail.
+            ("xs:integer(room) mod 2 = 0", "<b><room>x</room></b>", true),
+        ] {
+            for function in ["exists", "count"] {
+                here.put_document(put("sim", "other.xml", "<b/>", true), LIMIT).await.unwrap();
+                let txn = begin(&here, Isolation::Serializable).await;
+                ask(&here, txn, &format!("{function}(collection('sim')/b[{predicate}])")).await.unwrap();
+                here.put_document(put("sim", "other.xml", other, true), LIMIT).await.unwrap();
+                here.put_in(txn, put("sim", "own.xml", "<b/>", true), LIMIT).await.unwrap();
+                let failure = here.commit(txn, LIMIT).await.err().map(|error| error.code());
+                assert_eq!(failure, conflicts.then_some(Code::TxnConflict), "{function}, {predicate}: {other}");
+            }
+        }
+    });
+}
