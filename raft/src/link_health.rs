@@ -91,21 +91,33 @@ impl Link {
         self.outcomes.iter().filter(is_slower).count()
     }
 
-    /// The round trip that distance alone cannot explain.
-    fn jitter_limit(&self) -> Duration {
+    fn fastest(&self) -> Duration {
         let round_trips = self.outcomes.iter().filter_map(|outcome| match outcome {
             Outcome::Answered(round_trip) => Some(*round_trip),
             Outcome::OnlySmall | Outcome::TimedOut | Outcome::Failed => None,
         });
-        2 * round_trips.min().unwrap_or_default() + Duration::from_millis(PROBE_JITTER_MS_MAX)
+        round_trips.min().unwrap_or_default()
+    }
+
+    /// The round trip that distance alone cannot explain.
+    fn jitter_limit(&self) -> Duration {
+        2 * self.fastest() + Duration::from_millis(PROBE_JITTER_MS_MAX)
     }
 
     fn late_probes(&self, election_timeout: Duration) -> usize {
         self.slower_than(self.prompt_limit(election_timeout))
     }
 
+    /// It is stricter than the limits of a slow link, so that of two equally bad links, neither counts as good.
     fn prompt_limit(&self, election_timeout: Duration) -> Duration {
-        election_timeout.min(self.jitter_limit())
+        election_timeout.min(self.fastest() + Duration::from_millis(PROBE_JITTER_MS_MAX))
+    }
+
+    /// Random loss spares some probes, so this takes the last one and nearly all others.
+    fn has_recovered(&self, election_timeout: Duration) -> bool {
+        let limit = self.prompt_limit(election_timeout);
+        matches!(self.outcomes.front(), Some(Outcome::Answered(round_trip)) if *round_trip <= limit)
+            && !self.is_doubtful(election_timeout)
     }
 
     fn record(&mut self, outcome: Outcome) {
@@ -201,7 +213,7 @@ impl LinkHealth {
         let link = self.links.get(&peer)?;
         // A peer that is down is no reason.
         let has_late = |link: &Link| link.broken().is_none() && link.late_probes(self.election_timeout) > 0;
-        self.links.values().any(has_late).then(|| link.prompt_limit(self.election_timeout))
+        (self.is_at_fault() || self.links.values().any(has_late)).then(|| link.prompt_limit(self.election_timeout))
     }
 
     pub(crate) fn receive(&mut self, peer: u64, view: View) {
@@ -230,18 +242,20 @@ impl LinkHealth {
     fn fault(&self, peer: u64) -> Option<LinkFault> {
         let link = self.links.get(&peer)?;
         let incoming = link.view.as_ref().and_then(|view| view.faults.get(&self.own).copied());
-        // Random loss spares some probes, so the blame lasts until nearly all are prompt again.
-        let lingers = self.blamed.contains_key(&peer) && link.late_probes(self.election_timeout) >= DOUBTFUL_PROBES_MIN;
+        let lingers = self.blamed.contains_key(&peer) && !link.has_recovered(self.election_timeout);
         link.fault(self.election_timeout).max(incoming).or(lingers.then_some(LinkFault::Slow))
+    }
+
+    /// The nodes that vouch for a peer.
+    fn witnesses(&self, peer: u64) -> impl Iterator<Item = u64> {
+        let vouches = move |view: &View| view.members == self.members && !view.doubts.contains(&peer);
+        let others = self.links.iter().filter(move |(witness, _)| **witness != peer);
+        others.filter(move |(_, link)| link.view.as_ref().is_some_and(vouches)).map(|(witness, _)| *witness)
     }
 
     fn is_reached_by_another(&self, peer: u64) -> bool {
         let its_view = self.links.get(&peer).and_then(|link| link.view.as_ref());
-        self.links.iter().any(|(witness, link)| {
-            *witness != peer
-                && link.view.as_ref().is_some_and(|view| view.members == self.members && !view.doubts.contains(&peer))
-                && its_view.is_none_or(|view| !view.doubts.contains(witness))
-        })
+        self.witnesses(peer).any(|witness| its_view.is_none_or(|view| !view.doubts.contains(&witness)))
     }
 
     /// How many nodes other than this one report a fault on their link to the peer.
@@ -254,7 +268,14 @@ impl LinkHealth {
         let mut blamed: BTreeMap<u64, LinkFault> =
             self.links.keys().filter_map(|peer| Some((*peer, self.fault(*peer)?))).collect();
         let own_faults = blamed.len();
-        blamed.retain(|peer, _| self.is_reached_by_another(*peer) && self.other_complaints(*peer) < own_faults);
+        // The fault itself can keep the views of the witnesses away.
+        let is_undisputed = |peer: &u64| {
+            let mut views = self.links.values().flat_map(|link| &link.view);
+            self.blamed.contains_key(peer) && views.all(|view| view.doubts.iter().all(|doubted| *doubted == self.own))
+        };
+        blamed.retain(|peer, _| {
+            is_undisputed(peer) || self.is_reached_by_another(*peer) && self.other_complaints(*peer) < own_faults
+        });
         self.suspected_links = blamed.len();
         let agrees = blamed.is_empty() == self.blamed.is_empty();
         self.dissenting_rounds = if agrees { 0 } else { self.dissenting_rounds + 1 };
@@ -335,7 +356,7 @@ impl LinkHealth {
             Outcome::TimedOut | Outcome::Failed => Some(LinkFault::Unreachable),
         };
         let failed = self.links.iter().filter_map(|(peer, link)| Some((*peer, fault(link)?)));
-        failed.filter(|(peer, _)| self.is_reached_by_another(*peer)).collect()
+        failed.filter(|(peer, _)| self.witnesses(*peer).next().is_some()).collect()
     }
 
     /// The faults that operators should know. A peer that loses large packets may be unable to report that itself.
@@ -429,7 +450,8 @@ mod tests {
             cluster.nodes[1].is_at_fault()
         };
         assert!(run(8, LATE));
-        for (rounds, outcome) in [(3, Outcome::OnlySmall), (5, PROMPT), (2, LATE), (9, PROMPT), (1, LATE)] {
+        let lost = [(3, Outcome::OnlySmall), (5, PROMPT), (2, LATE), (9, PROMPT), (12, Outcome::TimedOut), (3, LATE)];
+        for (rounds, outcome) in lost {
             assert!(run(rounds, outcome), "after {rounds} times {outcome:?}");
         }
         assert!(!run(PROBES_KEPT_MAX + 4, PROMPT));

@@ -153,10 +153,10 @@ impl Admission for Passage {
     fn answered(&self, error: Option<Status>) -> Pending<'_, Option<Status>> {
         Box::pin(async move {
             // The service knows only that its request broke off.
-            let error = self.revocation().or(error);
+            let error = error.map(|error| self.revocation().unwrap_or(error));
             let error = error.map(|status| self.redirection(&PublicError::from(&status)).map_or(status, Status::from));
             self.audit(error.as_ref().map(|status| PublicError::from(status).code)).await;
-            error
+            error.or_else(|| self.revocation())
         })
     }
 

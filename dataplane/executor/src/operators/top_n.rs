@@ -77,7 +77,8 @@ pub(crate) fn top_n(scan: Scan<'_>, runner: &mut Runner, wanted: TopN<'_>) -> Re
         Ok(true)
     })?;
     held.drop_losers()?;
-    if run.request().output == Output::Keys {
+    // A fragment that needs only the URIs has run over empty trees.
+    if run.request().output == Output::Keys && !run.ignores_content() {
         writer.attach(held.documents(run)?);
     }
     held.send(&mut writer)?;

@@ -110,6 +110,7 @@ const QUERIES: &[(&str, &str)] = &[
     ("for $o in collection('odds')/odd stable order by () return string($o/@n)", "0"),
     ("for $o in collection('odds')/odd order by number($o/s) return string($o/@n)", "0"),
     ("for $d in collection('odds') order by document-uri($d) descending return $d", "<odd"),
+    ("subsequence(for $d in collection('odds') order by document-uri($d) descending return $d, 1, 3)", "<odd"),
     ("for $o in collection('odds')/odd order by (if ($o/x) then 1 else 'a') return 1", "XPTY0004"),
     ("for $o in collection('odds')/odd order by ($o/s, $o/time) return 1", "XPTY0004"),
     ("for $o in collection('odds')/odd order by node-name($o) return 1", "XPTY0004"),

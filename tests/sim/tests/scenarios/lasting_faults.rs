@@ -2,12 +2,15 @@
 
 use crate::operated::{Cluster, SHARDS, node, nodes, operate, operate_with_seed};
 use crate::{put, text};
+use phoenixmldb_coordinator::documents::PutRequest;
 use phoenixmldb_raft::RaftGroup;
 use phoenixmldb_raft::testing::Dice;
 use phoenixmldb_scale::{drill_size, is_ci_run, is_long_run};
+use phoenixmldb_shard::SessionStamp;
 use phoenixmldb_sim::world::CONTAINER;
 use phoenixmldb_sim::{ClusterConfig, cores, run_in_order};
 use phoenixmldb_status::{healthy, render};
+use phoenixmldb_types::SessionId;
 use std::panic::catch_unwind;
 use std::time::Duration;
 use tokio::time::{sleep, timeout};
@@ -153,8 +156,12 @@ fn survive(seed: u64) {
             let content = document(&mut dice);
             let case = &case;
             async move {
-                for name in (0..2 * SHARDS).map(|number| format!("{id}-{number}.xml")) {
-                    let stored = coordinator.put_document(put(CONTAINER, &name, &content, true), REQUEST_LIMIT).await;
+                for sequence in 1..=u64::from(2 * SHARDS) {
+                    let name = format!("{id}-{sequence}.xml");
+                    // As in the client libraries. Without it, a write that meets a late handover can be in doubt.
+                    let stamp = Some(SessionStamp::new(SessionId(u128::from(*id)), sequence, sequence));
+                    let request = PutRequest { stamp, ..put(CONTAINER, &name, &content, true) };
+                    let stored = coordinator.put_document(request, REQUEST_LIMIT).await;
                     assert!(stored.is_ok(), "{case}: through node{id}: {:?}", stored.err());
                     let found = text(&coordinator, CONTAINER, &name).await;
                     assert!(found.as_ref().is_ok_and(Option::is_some), "{case}: through node{id}: {found:?}");
