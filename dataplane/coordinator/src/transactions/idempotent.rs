@@ -27,6 +27,9 @@ use phoenixmldb_types::{ContainerName, DocumentName, Feature, ShardId, Timestamp
 use std::time::Duration;
 use tokio::time::Instant;
 
+/// The time of a delegation that follows from the request, and so never expires.
+const UNRECORDED: Timestamp = Timestamp::MAX;
+
 /// The result of beginning a transaction with a write id.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Begun {
@@ -99,12 +102,12 @@ impl Coordinator {
         Ok(Begun::Open(open))
     }
 
-    /// A delegation that is not recorded, and so never expires. `None` if a shard key decides where the document is.
+    /// `None` if a shard key decides where the document is.
     fn delegation_to(&self, document: &OnlyDocument) -> Option<Delegation> {
         self.require(Feature::DelegatedWriteIds).ok()?;
         let container = self.router().container(&ContainerName::parse(&document.container).ok()?).ok()?;
         let hash = document_hash(container.placement_name(), &DocumentName::parse(&document.name).ok()?);
-        (!container.is_keyed()).then_some(Delegation { hash, at: Timestamp::MAX })
+        (!container.is_keyed()).then_some(Delegation { hash, at: UNRECORDED })
     }
 
     /// Makes the commit of a transaction with a write id store `result`, provided that every replica can decode it.
@@ -212,6 +215,25 @@ impl Coordinator {
     async fn recall_from(
         &self,
         delegation: &mut Option<Delegation>,
+        stamp: SessionStamp,
+        deadline: Instant,
+    ) -> Result<Option<Committed>, CoordinatorError> {
+        if delegation.is_none_or(|known| known.at != UNRECORDED) {
+            return self.recall_along(delegation, stamp, deadline).await;
+        }
+        // An attempt from before an upgrade may have committed on the home shard.
+        let mut at_home = None;
+        let (delegated, earlier) = futures::join!(
+            self.recall_along(delegation, stamp, deadline),
+            self.recall_along(&mut at_home, stamp, deadline)
+        );
+        Ok(delegated?.or(earlier?))
+    }
+
+    #[boxed]
+    async fn recall_along<'a>(
+        &'a self,
+        delegation: &'a mut Option<Delegation>,
         stamp: SessionStamp,
         deadline: Instant,
     ) -> Result<Option<Committed>, CoordinatorError> {

@@ -19,7 +19,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
-const PURGED: &str = "purged";
+pub(crate) const PURGED: &str = "purged";
 const SWAPPED: [&str; 2] = ["front", "back"];
 const SPARE: &str = "spare";
 const DOCUMENT: &str = "d.xml";

@@ -21,7 +21,7 @@
 
 pub mod accounts;
 mod contenders;
-mod custodian;
+pub(crate) mod custodian;
 pub mod documents;
 mod expiring;
 mod feed;

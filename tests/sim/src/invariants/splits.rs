@@ -2,16 +2,18 @@
 //!
 //! 1. At most one shard serves a hash: a sealed parent no longer changes, and a canceled one can no longer be sealed.
 //! 2. At every readable timestamp, an open child has exactly its part of the sealed parent, also after garbage collection.
+//!    Only a purge removes more.
 //! 3. A child commits nothing at or below a timestamp that its parent has resolved, and resolves none before it is open.
 //!
 //! The final checks add that every split and every transaction ends.
 
+use crate::clients::custodian::PURGED;
 use crate::world::{Running, World};
 use phoenixmldb_shard::split::SplitState;
 use phoenixmldb_shard::{containers, meta, safe_point};
 use phoenixmldb_store::keyspace::{self, MetaTag};
 use phoenixmldb_store::mvcc::{self, Record, VersionInfo};
-use phoenixmldb_store::{Cf, KvError, Snapshot};
+use phoenixmldb_store::{Cf, KvError, Snapshot, version_gc};
 use phoenixmldb_types::shard_map::document_hash;
 use phoenixmldb_types::{ClusterMap, ContainerId, DocumentName, Epoch, GroupId, Shard, ShardId, Split, Timestamp};
 use std::collections::BTreeMap;
@@ -129,7 +131,9 @@ impl Watched {
                 let identity = |info: VersionInfo| (info.commit_ts, info.created_ts, info.content_hash);
                 let expected = visible(inherited.get(key), at).filter(belongs_here).map(identity);
                 let found = visible(own.get(key), at).map(identity);
-                if found != expected {
+                let is_purged = known.name.as_str() == PURGED
+                    && version_gc::is_erased(view, &keyspace::document(child.id, *container, name), at)?;
+                if found != expected && !is_purged {
                     return Ok(Some(format!("has {found:?} of {name} at {at}, and its parent had {expected:?}")));
                 }
             }
