@@ -207,13 +207,12 @@ impl LinkHealth {
         }
     }
 
-    /// The round trip above which a probe is late, if any link of this node has lately had such a probe. A fault of the node shows
-    /// on all its links.
+    /// The round trip above which a probe is late, if more probes of this link could change the verdict on this node. They cannot
+    /// while the peer is slow for everyone, and would only add to an overload.
     pub(crate) fn suspicion(&self, peer: u64) -> Option<Duration> {
         let link = self.links.get(&peer)?;
-        // A peer that is down is no reason.
-        let has_late = |link: &Link| link.broken().is_none() && link.late_probes(self.election_timeout) > 0;
-        (self.is_at_fault() || self.links.values().any(has_late)).then(|| link.prompt_limit(self.election_timeout))
+        let is_suspect = link.late_probes(self.election_timeout) > 0 && self.is_reached_by_another(peer);
+        (is_suspect || self.blamed.contains_key(&peer)).then(|| link.prompt_limit(self.election_timeout))
     }
 
     pub(crate) fn receive(&mut self, peer: u64, view: View) {
