@@ -12,6 +12,7 @@ use phoenixmldb_controller::peers::{Dialer, PeerChannel};
 use phoenixmldb_proto::PublicError;
 use phoenixmldb_raft::testing::SimNetwork;
 use std::io::{Error, ErrorKind};
+use std::pin::pin;
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
@@ -184,7 +185,13 @@ impl SimDialer {
         let response = serve(&running, running.peer_services.clone(), request).await;
         let response = response.map(|response| response.map(|body| deliver(body, route.clone(), server_ended)));
         if let Some(Route { network, client, .. }) = &route {
-            network.travel(server, *client).await;
+            let mut travel = pin!(network.travel(server, *client));
+            // The server gives up a connection that is silent, and with it whatever the response holds.
+            if timeout(2 * KEEP_ALIVE, &mut travel).await.is_err() {
+                drop(response);
+                travel.await;
+                return Err(reset());
+            }
         }
         response
     }
