@@ -99,6 +99,9 @@ impl Eraser {
             });
             ready.extend((!self.engine.is_pinned_before(pending.write)).then_some(*shard));
         }
+        let map = self.replicas.map();
+        let is_retired = |shard: &ShardId| map.as_ref().is_some_and(|map| map.shards.placed(*shard).is_none());
+        let keeps_retired_data = hosted.iter().any(|shard| self.unfinished.contains(shard) && is_retired(shard));
         for shard in hosted {
             let Ok(group) = self.replicas.group(shard) else { continue };
             if let Some(pending) = self.pending.get_mut(&shard) {
@@ -125,6 +128,10 @@ impl Eraser {
                 };
                 self.pending.insert(shard, pending);
             }
+        }
+        // The children of a split report for their parent, whose data must therefore go first.
+        if keeps_retired_data {
+            ready.clear();
         }
         ready
     }

@@ -77,11 +77,17 @@ impl Erasure {
         Self::load(view, shard).map_or(Timestamp::MAX, |erasure| erasure.requested)
     }
 
-    fn store(&self, overlay: &mut Overlay<'_>, shard: ShardId) {
+    /// The encoded record with which the children of a split begin, unless nothing was ever purged. They may have copied
+    /// stored results before the parent removed them, so they settle every request again.
+    pub(crate) fn for_children(self) -> Option<Vec<u8>> {
+        (self.requested > Timestamp::ZERO).then(|| Self { settled: Timestamp::ZERO, ..self }.encode())
+    }
+
+    fn encode(&self) -> Vec<u8> {
         let writer = Writer::new().u8(FORMAT).u64(self.requested.0).u64(self.settled.0).u64(self.forgotten.0);
         let writer = writer.varint(self.containers.len() as u64);
         let writer = self.containers.iter().fold(writer, |writer, (container, at)| writer.u64(container.0).u64(at.0));
-        overlay.put(Cf::Meta, keyspace::meta(shard, MetaTag::Erasure), writer.finish());
+        writer.finish()
     }
 
     /// What the requests after `done` are about.
@@ -135,7 +141,7 @@ impl ErasureCommand {
             }
             Self::Settle(request) => erasure.settled = erasure.settled.max(*request),
         }
-        erasure.store(overlay, shard);
+        overlay.put(Cf::Meta, keyspace::meta(shard, MetaTag::Erasure), erasure.encode());
         Ok(())
     }
 }

@@ -332,7 +332,11 @@ impl Replicas {
         let Leading { shard, group, token, .. } = leading;
         match map.shards.split.as_ref().filter(|split| split.involves(shard)) {
             Some(split) if split.parent == shard => self.drive_split(leading, split).await,
-            Some(_) => drop(self.build_derived_data(shard, group, token).await),
+            // A child must not settle an erasure yet, because later pages can still bring copies of the purged data.
+            Some(_) => {
+                self.build_columns(shard, group, token).await;
+                self.build_indexes(shard, group, token).await;
+            }
             // The operator has accepted the loss of the other replicas, so nobody will complete the split. The seal may
             // also belong to a split that this node's map does not have yet.
             None => {

@@ -184,6 +184,9 @@ impl Driver<'_> {
         let begun = Instant::now();
         let mut recorded_at = begun;
         let mut shared = self.read(split::shared_items)?;
+        if self.is_sealed {
+            shared.extend(self.read(split::erasure_item)?);
+        }
         let mut pages = 0;
         while !pass.is_done() || pages == 0 {
             let page_begun = Instant::now();

@@ -6,6 +6,7 @@
 //! | a put whose predecessor is in another child | also that child, as a deletion |
 //! | a deletion | the child of the put before it |
 //! | sessions, transactions, index states, retention, schema fences, the list of containers | every child |
+//! | requests for erasure | every child, once the parent is sealed |
 //!
 //! Keys are visited in descending order, which yields the versions of a document from the oldest to the newest. Each page
 //! may be read from a newer view, because a frozen parent only adds versions.
@@ -13,6 +14,7 @@
 use super::command::{Inheritance, Item};
 use super::dirty_keys::KeySet;
 use crate::containers::ContainerList;
+use crate::erasure::Erasure;
 use crate::limits::{SPLIT_CHUNK_BYTES, SPLIT_PAGE_KEYS_MAX};
 use crate::meta::timestamp;
 use phoenixmldb_store::codec::Writer;
@@ -304,6 +306,12 @@ pub fn shared_items(view: &dyn Snapshot, parent: ShardId) -> Result<Vec<Item>, K
         items.push(Item::Pair { cf: Cf::Meta, key: key[SHARD_BYTES..].to_vec(), value: Some(value.to_vec()) });
     }
     Ok(items)
+}
+
+/// Passes the requests for erasure of a sealed parent on to a child.
+pub fn erasure_item(view: &dyn Snapshot, parent: ShardId) -> Result<Option<Item>, KvError> {
+    let key = keyspace::meta(parent, MetaTag::Erasure)[SHARD_BYTES..].to_vec();
+    Ok(Erasure::load(view, parent)?.for_children().map(|record| Item::Pair { cf: Cf::Meta, key, value: Some(record) }))
 }
 
 /// The timestamps with which the children of a sealed parent are opened.

@@ -24,7 +24,7 @@ mod steps;
 
 pub use command::{Import, Inheritance, Item, SplitCommand};
 pub use dirty_keys::{DirtyKeys, KeySet};
-pub use export::{ExportError, Page, Pass, inheritance, shared_items};
+pub use export::{ExportError, Page, Pass, erasure_item, inheritance, shared_items};
 pub use state::{Fence, Progress, SplitState};
 pub use steps::is_drained;
 pub(crate) use steps::{apply, thaw};

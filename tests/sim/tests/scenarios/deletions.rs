@@ -5,6 +5,7 @@ use crate::{LIMIT, eventually, put, text};
 use phoenixmldb_coordinator::{Coordinator, FeedRequest, FeedStart, Purged, ReadConsistency, VersionsRequest};
 use phoenixmldb_proto::admin::SplitShardRequest;
 use phoenixmldb_protocol::transport::Version;
+use phoenixmldb_shard::erasure::Erasure;
 use phoenixmldb_sim::monitor::check_postings;
 use phoenixmldb_sim::world::CONTAINER;
 use phoenixmldb_types::{Code, ContainerId, ContainerOptions, RetentionChange, ShardId, Timestamp};
@@ -121,6 +122,31 @@ fn a_purge_erases_every_version_on_every_shard_and_no_other() {
         }
         cluster.settled().await;
         check_postings(&cluster.world).unwrap();
+    });
+}
+
+#[test]
+fn the_children_of_a_split_finish_the_erasure_of_their_parent() {
+    operate(nodes(3), async |cluster| {
+        let through = cluster.through("node1");
+        keep_history(&through, CONTAINER).await;
+        through.put_document(put(CONTAINER, "a", "<d/>", true), LIMIT).await.unwrap();
+        through.delete_document(CONTAINER, "a", None, false, None, LIMIT).await.unwrap();
+        through.purge_history(CONTAINER, Purged::Prefix("a"), LIMIT).await.unwrap();
+        let erasure = async |shard| {
+            let leader = crate::leader(&cluster.world, shard).await;
+            Erasure::load(&*leader.replicas.kv().snapshot(), shard).unwrap()
+        };
+        let requested = erasure(ShardId(0)).await.requested;
+        assert!(requested > Timestamp::ZERO);
+        let before = cluster.view().await.shards;
+        split(cluster).await;
+        let mut children = cluster.view().await.shards;
+        children.retain(|child| before.iter().all(|shard| shard.id != child.id));
+        assert_eq!(children.len(), 2);
+        for child in children {
+            eventually(|| async { (erasure(ShardId(child.id)).await.settled == requested).then_some(()) }).await;
+        }
     });
 }
 
