@@ -30,8 +30,9 @@ pub(crate) async fn events(context: Context, _: RequestBody) -> Result<Response,
 }
 
 pub(crate) async fn topology(context: Context, _: RequestBody) -> Result<Response, Problem> {
-    let topology = context.services.get_topology(GetTopologyRequest {}).await?.into_inner().topology;
-    let mut topology = json!(topology.unwrap_or_default());
+    let response = context.services.get_topology(GetTopologyRequest {}).await?.into_inner();
+    let mut topology = json!(response.topology.unwrap_or_default());
+    topology["originalNames"] = json!(response.original_names);
     for shard in topology["shards"].as_array_mut().into_iter().flatten() {
         for hash in ["hashFirst", "hashLast"] {
             shard[hash] = json!(shard[hash].to_string());
