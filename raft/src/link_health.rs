@@ -2,7 +2,7 @@
 //!
 //! Nodes exchange what they have measured. One rule covers every cause: **a node is at fault if it has a bad link to a peer
 //! that a third node reaches well,** and the peer does not have more bad links than the node. Nothing follows from that unless
-//! some other node is not at fault.
+//! some other node is not at fault. Slow links count only if they outnumber the doubtful links between all other nodes.
 //!
 //! | fault | at fault |
 //! |---|---|
@@ -211,7 +211,10 @@ impl LinkHealth {
     /// while the peer is slow for everyone, and would only add to an overload.
     pub(crate) fn suspicion(&self, peer: u64) -> Option<Duration> {
         let link = self.links.get(&peer)?;
-        let is_suspect = link.late_probes(self.election_timeout) > 0 && self.is_reached_by_another(peer);
+        let is_late = |link: &&Link| link.late_probes(self.election_timeout) > 0;
+        let is_suspect = is_late(&link)
+            && self.is_reached_by_another(peer)
+            && self.links.values().filter(is_late).count() > self.other_doubts();
         (is_suspect || self.blamed.contains_key(&peer)).then(|| link.prompt_limit(self.election_timeout))
     }
 
@@ -257,6 +260,15 @@ impl LinkHealth {
         self.witnesses(peer).any(|witness| its_view.is_none_or(|view| !view.doubts.contains(&witness)))
     }
 
+    /// How many links between other nodes are late without being faulty. Overload makes some links slow and leaves others prompt
+    /// by chance, so in a large cluster a witness alone proves little.
+    fn other_doubts(&self) -> usize {
+        let unexplained = |view: &View| {
+            view.doubts.iter().filter(|doubted| **doubted != self.own && !view.faults.contains_key(doubted)).count()
+        };
+        self.links.values().flat_map(|link| &link.view).map(unexplained).sum()
+    }
+
     /// How many nodes other than this one report a fault on their link to the peer.
     fn other_complaints(&self, peer: u64) -> usize {
         self.links.values().flat_map(|link| &link.view).filter(|view| view.faults.contains_key(&peer)).count()
@@ -272,8 +284,10 @@ impl LinkHealth {
             let mut views = self.links.values().flat_map(|link| &link.view);
             self.blamed.contains_key(peer) && views.all(|view| view.doubts.iter().all(|doubted| *doubted == self.own))
         };
-        blamed.retain(|peer, _| {
-            is_undisputed(peer) || self.is_reached_by_another(*peer) && self.other_complaints(*peer) < own_faults
+        let exceeds_chance = own_faults > self.other_doubts();
+        blamed.retain(|peer, fault| {
+            let stands_out = (fault.is_broken() || exceeds_chance) && self.is_reached_by_another(*peer);
+            is_undisputed(peer) || stands_out && self.other_complaints(*peer) < own_faults
         });
         self.suspected_links = blamed.len();
         let agrees = blamed.is_empty() == self.blamed.is_empty();
@@ -454,6 +468,20 @@ mod tests {
             assert!(run(rounds, outcome), "after {rounds} times {outcome:?}");
         }
         assert!(!run(PROBES_KEPT_MAX + 4, PROMPT));
+    }
+
+    #[test]
+    fn random_delays_everywhere_demote_nobody_and_rare_ones_hide_no_slow_node() {
+        let draws = std::cell::Cell::new(0_u64);
+        let late_in = |percent: u64| {
+            draws.set(draws.get() + 1);
+            if xxh3_64(&draws.get().to_be_bytes()) % 100 < percent { LATE } else { PROMPT }
+        };
+        for percent in [2, 5, 15, 40, 90] {
+            assert_eq!(Cluster::new(18).run(40, |_, _| late_in(percent)), [0; 0], "{percent}% are late");
+        }
+        let is_slow = |from: usize, to: usize| from == 1 || to == 1;
+        assert_eq!(Cluster::new(18).run(9, |from, to| if is_slow(from, to) { LATE } else { late_in(2) }), [1]);
     }
 
     #[test]
