@@ -8,12 +8,17 @@ use parking_lot::Mutex;
 use phoenixmldb_protocol::threads;
 use std::sync::Arc;
 
+enum Progress {
+    /// The shard has not chosen an access path yet.
+    Undecided,
+    /// What the walk of another shard has chosen for it. `None`: that walk has given up.
+    Walked(Option<Chosen>),
+}
+
 #[derive(Default)]
 pub(crate) struct OrderedShards {
-    /// They have not chosen an access path yet.
-    undecided: Mutex<Vec<Arc<ShardReader>>>,
-    /// What a walk has chosen for shards that have not asked yet. `None`: it has given up.
-    chosen: Mutex<Vec<(Arc<ShardReader>, Option<Chosen>)>>,
+    /// A shard that is asked again has a new reader, so readers are compared by address.
+    shards: Mutex<Vec<(Arc<ShardReader>, Progress)>>,
     /// For shards that become ready late. It is locked during a walk.
     ranked_items: Mutex<RankedItems>,
 }
@@ -21,34 +26,38 @@ pub(crate) struct OrderedShards {
 impl OrderedShards {
     /// The documents of this shard compete with those of the others for the same places.
     pub(crate) fn add(&self, reader: Arc<ShardReader>) {
-        self.undecided.lock().push(reader);
+        self.shards.lock().push((reader, Progress::Undecided));
     }
 
     /// Call it when a shard has taken another access path, or has failed.
     pub(crate) fn withdraw(&self, reader: &ShardReader) {
-        self.undecided.lock().retain(|other| !std::ptr::eq(&**other, reader));
         self.take(reader);
     }
 
-    fn take(&self, reader: &ShardReader) -> Option<Option<Chosen>> {
-        let mut chosen = self.chosen.lock();
-        let position = chosen.iter().position(|(other, _)| std::ptr::eq(&**other, reader))?;
-        Some(chosen.swap_remove(position).1)
+    fn take(&self, reader: &ShardReader) -> Option<Progress> {
+        let mut shards = self.shards.lock();
+        let position = shards.iter().position(|(other, _)| std::ptr::eq(&**other, reader))?;
+        Some(shards.remove(position).1)
+    }
+
+    fn take_undecided(&self) -> Vec<Arc<ShardReader>> {
+        let mut shards = self.shards.lock();
+        let undecided = shards.extract_if(.., |(_, progress)| matches!(progress, Progress::Undecided));
+        undecided.map(|(reader, _)| reader).collect()
     }
 
     /// The documents that the ordering index leaves on the run's shard. `None` if the index does not help.
     pub(crate) fn choose(&self, run: &ShardRun<'_>, patience: Patience) -> Result<Option<Chosen>> {
         let mut ranked_items =
             self.ranked_items.try_lock().unwrap_or_else(|| threads::waiting(|| self.ranked_items.lock()));
-        if let Some(chosen) = self.take(run.reader) {
-            return Ok(chosen);
-        }
-        if !self.undecided.lock().iter().any(|other| std::ptr::eq(&**other, run.reader)) {
-            drop(ranked_items);
-            return Ok(walk(run, &[run.reader], patience, &mut RankedItems::new())?.and_then(|mut all| all.pop()));
-        }
-        self.withdraw(run.reader);
-        let mut others = std::mem::take(&mut *self.undecided.lock());
+        let mut others = match self.take(run.reader) {
+            Some(Progress::Walked(chosen)) => return Ok(chosen),
+            Some(Progress::Undecided) => self.take_undecided(),
+            None => {
+                drop(ranked_items);
+                return Ok(walk(run, &[run.reader], patience, &mut RankedItems::new())?.and_then(|mut all| all.pop()));
+            }
+        };
         // A shard that cannot be read reports that itself.
         others.retain(|reader| reader.view().is_ok());
         let readers = Vec::from_iter(std::iter::once(run.reader).chain(others.iter().map(Arc::as_ref)));
@@ -59,7 +68,7 @@ impl OrderedShards {
         .into_iter()
         .flatten();
         let own = chosen.next();
-        self.chosen.lock().extend(others.into_iter().map(|reader| (reader, chosen.next())));
+        self.shards.lock().extend(others.into_iter().map(|reader| (reader, Progress::Walked(chosen.next()))));
         Ok(own)
     }
 }
