@@ -80,6 +80,11 @@ impl Command {
             Self::SetControllers { .. } | Self::Drain { .. } | Self::ReplaceDisk { .. } => In(2),
             Self::SetMaintenance { .. } | Self::RecordBackup { .. } => In(3),
             Self::AcceptDataLoss { .. } => In(4),
+            Self::ChangeIndexes { change: IndexChange::Create { definition, .. }, .. }
+                if !definition.leading().is_empty() =>
+            {
+                With(Feature::CompoundIndexes)
+            }
             Self::ChangeIndexes { change: IndexChange::Create { definition, .. }, .. } => In(of_definition(definition)),
             Self::ChangeIndexes { change: IndexChange::Observe { .. } | IndexChange::Age, .. } => In(11),
             Self::ChangeIndexes { .. } => In(5),

@@ -119,6 +119,15 @@ fn survey<'a>(run: &ShardRun<'a>, declined: &[AccessPath]) -> Result<Survey<'a>>
         }
     }
     situation.has_ordering_index = run.fragment.ordering_index.is_some() && !declined.contains(&AccessPath::IndexOrder);
+    let is_page = run.fragment.value_order().is_some_and(is_shallow) && !run.is_estimate();
+    if situation.has_ordering_index && is_page && run.fragment.ordered_group.is_some() {
+        // The walk reads no document outside its group, so only the conditions on other indexes can do better.
+        let ordering = run.fragment.ordering_index.as_ref().map(|index| index.key);
+        conditions.retain(|condition| Some(condition.index.key) != ordering);
+        index_lookup::narrow(run, &view, &conditions, scaled(SELECTED_DOCUMENTS_MIN), candidates)?;
+        situation.candidates = candidates.count().map(|count| count as u64);
+        return Ok(survey);
+    }
     let wants_columns = run.fragment.plan.columnar.is_some()
         && !run.fragment.plan.selects_all
         && !situation.has_positions

@@ -4,12 +4,13 @@ use crate::cache::value_keys::{ValueSource, accepted_keys};
 use crate::error::{Result, query_error};
 use crate::key_ranges::KeyRanges;
 use phoenixmldb_protocol::cluster_access::ClusterAccess;
+use phoenixmldb_protocol::indexing::compound::CompoundLookup;
 use phoenixmldb_protocol::indexing::indexer::compared_name;
 use phoenixmldb_protocol::indexing::marks::has_marks;
 use phoenixmldb_protocol::indexing::order::ordering_index;
 use phoenixmldb_protocol::indexing::values::indexed_conditions;
 use phoenixmldb_protocol::transport::{FragmentRequest, Output};
-use phoenixmldb_store::posting::{self, Mark, Posting};
+use phoenixmldb_store::posting::{self, Group, Mark, Posting};
 use phoenixmldb_store::projector::KeptName;
 use phoenixmldb_types::{ContainerId, DeclaredIndex, IndexKey, ShardId};
 use phoenixmldb_xdm::{Atomic, Item, QName, Sequence, ValueRange};
@@ -62,6 +63,8 @@ pub(crate) struct IndexCondition {
     is_of_whole_nodes: bool,
     /// Without the shard and the container, with which every key begins.
     pub(crate) postings: KeyRanges,
+    /// For a compound index: the postings within each group that the other conditions select.
+    grouped_postings: Option<KeyRanges>,
     /// For a segmented index, which has no postings.
     pub(crate) terms: Vec<ValueRange>,
     /// The conditions that this one stands for, if it is made of several.
@@ -72,7 +75,10 @@ pub(crate) struct IndexCondition {
 ///
 /// `[total >= 1 and total < 2]` is two conditions, because different `total` elements may satisfy them. A document with a
 /// single value has to be within both, though, and an index that marks all others reads only that range and the marks.
-fn index_conditions(indexes: &[DeclaredIndex], conditions: &[Condition]) -> Vec<IndexCondition> {
+fn index_conditions<'a>(
+    indexes: &[DeclaredIndex],
+    conditions: impl Iterator<Item = &'a Condition>,
+) -> Vec<IndexCondition> {
     // Each with whether its values are all texts or all numbers. One value has a posting of either kind.
     let mut all: Vec<(IndexCondition, Option<bool>)> = Vec::new();
     for condition in conditions {
@@ -88,6 +94,7 @@ fn index_conditions(indexes: &[DeclaredIndex], conditions: &[Condition]) -> Vec<
             is_in_columns: condition.is_of_node_values(),
             is_of_whole_nodes: !condition.is_text_node && !condition.any_namespace,
             postings,
+            grouped_postings: None,
             terms,
             bounds: Vec::new(),
         };
@@ -102,7 +109,42 @@ fn index_conditions(indexes: &[DeclaredIndex], conditions: &[Condition]) -> Vec<
     all.into_iter().map(|(condition, _)| condition).collect()
 }
 
+/// The conditions that a compound index checks, and then those for the other indexes.
+fn compound_conditions(lookup: &CompoundLookup, indexes: &[DeclaredIndex], all: &[Condition]) -> Vec<IndexCondition> {
+    let answered = || lookup.answered.iter().map(|position| &all[*position]);
+    let mut conditions = index_conditions(from_ref(&lookup.index), answered());
+    if conditions.is_empty() {
+        conditions.push(IndexCondition {
+            index: lookup.index.clone(),
+            is_in_columns: answered().all(Condition::is_of_node_values),
+            is_of_whole_nodes: false,
+            postings: [Posting::any, Posting::member]
+                .map(|posting| posting(lookup.index.key).range(&[]))
+                .into_iter()
+                .collect(),
+            grouped_postings: None,
+            terms: Vec::new(),
+            bounds: Vec::new(),
+        });
+    }
+    conditions.iter_mut().for_each(|condition| condition.confine_to(&lookup.groups));
+    let others = (0..all.len()).filter(|position| !lookup.answered.contains(position));
+    conditions.extend(index_conditions(indexes, others.map(|position| &all[position])));
+    conditions
+}
+
 impl IndexCondition {
+    fn confine_to(&mut self, groups: &[Group]) {
+        let ranges = groups.iter().flat_map(|group| self.postings.all().iter().map(|range| group.range(range)));
+        self.grouped_postings = Some(ranges.collect());
+        self.bounds.iter_mut().for_each(|bound| bound.confine_to(groups));
+    }
+
+    /// The keys to read, without the shard and the container.
+    pub(crate) fn stored_postings(&self) -> &KeyRanges {
+        self.grouped_postings.as_ref().unwrap_or(&self.postings)
+    }
+
     fn merge(&mut self, other: Self) {
         let several = Posting::mark(self.index.key, Mark::Several).range(&[]);
         let both = self.postings.intersection(&other.postings).all().iter().cloned().chain([several]).collect();
@@ -111,6 +153,7 @@ impl IndexCondition {
             self.bounds.push(Self {
                 index: self.index.clone(),
                 postings,
+                grouped_postings: None,
                 terms: Vec::new(),
                 bounds: Vec::new(),
                 ..*self
@@ -168,6 +211,8 @@ pub(crate) struct BoundFragment {
     pub(crate) bound_search: OnceLock<Option<BoundSearch>>,
     pub(crate) word_queries: OnceLock<Vec<Option<WordQuery>>>,
     pub(crate) ordering_index: Option<DeclaredIndex>,
+    /// If the ordering index is compound: the group that has all documents of the result.
+    pub(crate) ordered_group: Option<Group>,
     /// The request asks for whole documents, so no access path may leave out one that matches.
     pub(crate) selects_documents: bool,
     may_follow_order: bool,
@@ -186,18 +231,24 @@ impl BoundFragment {
         // Dates without a time zone are ranked as in UTC.
         let may_follow_order =
             !selects_documents && request.current.zone.unwrap_or(0) == 0 && request.joined.is_empty();
-        let order = plan.value_order.as_ref().filter(|_| may_follow_order);
+        // An index may list most of the container before the first document of a folder.
+        let order = plan.value_order.as_ref().filter(|_| may_follow_order && request.folder.is_empty());
+        let compound = CompoundLookup::best(indexes, &conditions, order);
+        let ordered_group = compound.as_ref().and_then(|lookup| lookup.ordered_group);
         Ok(Self {
             variables: request.variables.iter().map(|(name, values)| (name.clone(), sequence(values))).collect(),
-            index_conditions: index_conditions(indexes, &conditions),
+            index_conditions: match &compound {
+                Some(lookup) => compound_conditions(lookup, indexes, &conditions),
+                None => index_conditions(indexes, conditions.iter()),
+            },
             value_conditions: OnceLock::new(),
             bound_search: OnceLock::new(),
             word_queries: OnceLock::new(),
-            // An index may list most of the container before the first document of a folder.
-            ordering_index: order
-                .filter(|_| request.folder.is_empty())
-                .and_then(|order| ordering_index(indexes, order))
-                .cloned(),
+            ordering_index: match compound {
+                Some(lookup) if ordered_group.is_some() => Some(lookup.index),
+                Some(_) | None => order.and_then(|order| ordering_index(indexes, order)).cloned(),
+            },
+            ordered_group,
             // Both sides of a join within the shard have to be the same nodes.
             may_project: reads_content && !selects_documents && !request.joined.contains(&request.container_name),
             conditions,

@@ -48,6 +48,8 @@ mod tuples;
 #[cfg(test)]
 mod columns_test;
 #[cfg(test)]
+mod compound_index_test;
+#[cfg(test)]
 mod dead_ranges_test;
 #[cfg(test)]
 mod execute_test;

@@ -20,6 +20,10 @@ pub const POSITIONED_TEXT_BYTES_MAX: usize = 4 << 20;
 /// index.
 pub const INDEXED_VALUES_MAX: usize = 1_000;
 
+/// Combinations of values that a query looks up in a compound index. Each takes a seek on every shard, so a query with more
+/// is served by other indexes or by columns.
+pub const COMPOUND_GROUPS_MAX: usize = 10_000;
+
 /// Different words of a document in one index of texts, in words, as above: a novel has as many.
 pub const INDEXED_WORDS_MAX: usize = 10_000;
 

@@ -8,6 +8,8 @@
 //! | 3 | the beginning of a text | conditions on text |
 //! | 4 to 6 | none: a [`Mark`] | ranges with two bounds, and sorting |
 //! | 7 | none: as 1, in a text child or in another namespace | conditions on numbers, through `text()` or `*:name` |
+//! | 8 | a [`Group`] of a compound index, and then another kind with its value | conditions on all leading paths |
+//! | 9 | none; it occurs only within a group, for each of its documents | conditions on the leading paths alone |
 //!
 //! An index has one set of entries for all versions of a document that are still stored. A search at a timestamp
 //! therefore finds every document that had the value then, but also some that had it at another time: the caller has to
@@ -24,6 +26,7 @@ use phoenixmldb_types::{DocumentName, IndexKey, Timestamp};
 use phoenixmldb_xdm::ValueRange;
 use std::collections::BTreeSet;
 use std::ops::{Range, RangeInclusive};
+use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 /// Label of this block. Blocks of content are numbered from 0.
 pub const LABEL: u32 = u32::MAX - 1;
@@ -35,6 +38,43 @@ pub struct Posting(Vec<u8>);
 impl Posting {
     pub(crate) fn bytes(&self) -> usize {
         self.0.len()
+    }
+}
+
+/// The documents that have the same values at the leading paths of a compound index. Their entries for the last path are
+/// stored together. It is a hash, so a collision only adds candidates.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Default)]
+pub struct Group(u64);
+
+const GROUP_KIND: u8 = 8;
+
+impl Group {
+    /// The part of this group that has `value` at the next leading path. The first path divides the default group.
+    #[must_use]
+    pub fn with(self, value: &Posting) -> Self {
+        Self(xxh3_64_with_seed(&value.0[size_of::<u32>()..], self.0))
+    }
+
+    /// The entry as it is stored within this group.
+    #[must_use]
+    pub fn posting(self, posting: &Posting) -> Posting {
+        Posting(self.key(&posting.0))
+    }
+
+    /// Where this group has the entries of one of the [`ranges`] that were made without a container.
+    #[must_use]
+    pub fn range(self, range: &Range<Vec<u8>>) -> Range<Vec<u8>> {
+        self.key(&range.start)..self.key(&range.end)
+    }
+
+    fn key(self, key: &[u8]) -> Vec<u8> {
+        match key.split_at(size_of::<u32>()) {
+            // A document that matches every condition belongs to every group.
+            (_, [0, ..]) => key.to_vec(),
+            (index, rest) => {
+                Writer::with_capacity(key.len() + 9).raw(index).u8(GROUP_KIND).u64(self.0).raw(rest).finish()
+            }
+        }
     }
 }
 
@@ -183,6 +223,18 @@ impl Posting {
         Self(begin(index, mark as u8).finish())
     }
 
+    /// Within a [`Group`], lists a document whether or not it has a value at the last path.
+    #[must_use]
+    pub fn member(index: IndexKey) -> Self {
+        Self(begin(index, 9).finish())
+    }
+
+    /// Whether it describes something unusual about a document instead of a value.
+    #[must_use]
+    pub fn is_exceptional(&self) -> bool {
+        self.0.get(size_of::<u32>()).is_some_and(|kind| is_exceptional_kind(*kind))
+    }
+
     /// Whether it matches every condition of its index.
     #[must_use]
     pub fn is_any(&self) -> bool {
@@ -299,7 +351,12 @@ pub fn behind_value(key: &[u8]) -> Result<Vec<u8>, KvError> {
 /// Reads a key up to the name of its document.
 fn read_value(reader: &mut Reader<'_>) -> Result<Option<Rank>, KvError> {
     let _shard_container_index = (reader.u32()?, reader.u64()?, reader.u32()?);
-    Ok(match reader.u8()? {
+    let mut kind = reader.u8()?;
+    if kind == GROUP_KIND {
+        let _group = reader.u64()?;
+        kind = reader.u8()?;
+    }
+    Ok(match kind {
         2 => Some(Rank::Number(reader.u64()?)),
         3 => Some(Rank::text(&reader.key_text()?)),
         _ => None,

@@ -5,6 +5,7 @@
 //!  prices: total, @price     one index over several names, with a name of its own
 //!  date as dateTime          only values of this type
 //!  note as text in en        words, for full-text searches
+//!  (customer, date as date)  a compound index: the dates, separately for each customer
 //! ```
 //!
 //! [`IndexPath`] has the forms of paths.
@@ -15,7 +16,7 @@
 use crate::index::{Index, IndexKey};
 use crate::index_path::IndexPath;
 use crate::index_prefixes;
-use crate::limits::{INDEX_DEFINITION_BYTES_MAX, INDEX_PATHS_MAX};
+use crate::limits::{COMPOUND_PATHS_MAX, INDEX_DEFINITION_BYTES_MAX, INDEX_PATHS_MAX};
 use crate::name::NameError;
 use crate::rules::Namespaces;
 use serde::{Deserialize, Serialize};
@@ -31,6 +32,8 @@ pub struct IndexDefinition {
     name: String,
     paths: Vec<IndexPath>,
     value_type: IndexType,
+    /// The paths of a compound index before its last one, each as an index of its own.
+    leading: Vec<Self>,
 }
 
 /// What the values of an index are compared as.
@@ -106,6 +109,9 @@ fn is_name(text: &str) -> bool {
     text.starts_with(|c: char| c.is_ascii_alphanumeric()) && text.chars().all(is_part)
 }
 
+const INVALID_NAME: &str =
+    "the name before the colon must consist of letters, digits, '-', '_' and '.', and start with a letter or digit";
+
 impl IndexDefinition {
     /// Reads a definition. Error: [`NameError::IndexDefinition`], or [`NameError::Index`] or
     /// [`NameError::IndexPrefix`] for one of the paths. The same text is never valid.
@@ -131,6 +137,55 @@ impl IndexDefinition {
         if text.len() > INDEX_DEFINITION_BYTES_MAX {
             return refuse("it is longer than 1024 bytes");
         }
+        let Some((before, list)) = text.split_once('(') else { return Self::read_simple(text, spelling) };
+        let name = match before.trim() {
+            "" => None,
+            before => match before.strip_suffix(':') {
+                Some(name) if !name.contains('{') => Some(name.trim()),
+                Some(_) | None => return Self::read_simple(text, spelling),
+            },
+        };
+        if name.is_some_and(|name| !is_name(name)) {
+            return refuse(INVALID_NAME);
+        }
+        let Some(list) = list.trim_end().strip_suffix(')') else {
+            return refuse("a compound index ends with a parenthesis, as in (customer, placed as dateTime)");
+        };
+        let parts = list.split(',').map(|part| Self::read_simple(part.trim(), spelling));
+        Self::compound(name, parts.collect::<Result<_, _>>()?).or_else(refuse)
+    }
+
+    /// Error: the rule that the parts break.
+    fn compound(name: Option<&str>, mut parts: Vec<Self>) -> Result<Self, &'static str> {
+        if parts.iter().any(|part| part.name != part.default_name()) {
+            return Err("the name of a compound index stands before the parentheses");
+        }
+        if parts.iter().any(|part| part.is_of_metadata() || matches!(part.value_type, IndexType::Text { .. })) {
+            return Err("a compound index cannot have metadata or text; create a separate index");
+        }
+        let last = parts.pop().filter(|_| (1..COMPOUND_PATHS_MAX).contains(&parts.len()));
+        let last = last.ok_or("a compound index has two to four paths")?;
+        for part in &mut parts {
+            part.value_type = match part.value_type {
+                IndexType::Any => IndexType::String,
+                // Dates with different time zones can be equal.
+                IndexType::Date | IndexType::DateTime => {
+                    return Err("only the last path of a compound index can be a date or dateTime");
+                }
+                other => other,
+            };
+        }
+        let definition = Self { leading: parts, ..last };
+        Ok(Self { name: name.map_or_else(|| definition.default_name(), str::to_owned), ..definition })
+    }
+
+    fn default_name(&self) -> String {
+        let leading = self.leading.iter().map(|part| format!("{}+", part.name));
+        leading.chain([self.paths[0].to_string()]).collect()
+    }
+
+    fn read_simple(text: &str, spelling: Spelling<'_>) -> Result<Self, NameError> {
+        let refuse = |rule| Err(NameError::IndexDefinition { text: text.to_owned(), rule });
         // Names have no blanks, but those of namespaces may, in braces.
         let (text_before, value_type) = match text.rsplit_once(" as ") {
             Some((before, wanted)) if !wanted.contains('}') => match IndexType::parse(wanted) {
@@ -156,10 +211,7 @@ impl IndexDefinition {
             Some(_) | None => (None, text_before),
         };
         if name.is_some_and(|name| !is_name(name)) {
-            return refuse(
-                "the name before the colon must consist of letters, digits, '-', '_' and '.', and start with a \
-                 letter or digit",
-            );
+            return refuse(INVALID_NAME);
         }
         let mut paths = Vec::new();
         for path in list.split(',') {
@@ -179,7 +231,7 @@ impl IndexDefinition {
             return refuse("it mixes metadata and document paths; create two indexes");
         }
         let name = name.map_or_else(|| paths[0].to_string(), str::to_owned);
-        Ok(Self { name, paths, value_type })
+        Ok(Self { name, paths, value_type, leading: Vec::new() })
     }
 
     /// What the index is called in its container.
@@ -188,7 +240,19 @@ impl IndexDefinition {
         &self.name
     }
 
-    /// Where the values are. There is at least one path.
+    /// The paths of a compound index before its last one. Empty for any other index.
+    #[must_use]
+    pub fn leading(&self) -> &[Self] {
+        &self.leading
+    }
+
+    /// What a compound index is among the documents with the same leading values. It keeps the name.
+    #[must_use]
+    pub fn without_leading(&self) -> Self {
+        Self { name: self.name.clone(), paths: self.paths.clone(), value_type: self.value_type, leading: Vec::new() }
+    }
+
+    /// Where the values are. There is at least one path. A compound index returns its last one.
     #[must_use]
     pub fn paths(&self) -> &[IndexPath] {
         &self.paths
@@ -222,7 +286,7 @@ impl IndexDefinition {
     /// Whether both have the same entries, whatever they are called.
     #[must_use]
     pub fn has_same_entries(&self, other: &Self) -> bool {
-        self.paths == other.paths && self.value_type == other.value_type
+        self.paths == other.paths && self.value_type == other.value_type && self.leading == other.leading
     }
 
     /// Whether this index answers every condition that the other one answers.
@@ -233,13 +297,16 @@ impl IndexDefinition {
             | (IndexType::Text { without_stop_words: false, .. }, IndexType::Text { stems_of: None, .. }) => true,
             (own, wanted) => own == wanted,
         };
-        has_type && other.paths.iter().all(|wanted| self.paths.iter().any(|path| path.covers(wanted)))
+        has_type
+            && self.leading == other.leading
+            && other.paths.iter().all(|wanted| self.paths.iter().any(|path| path.covers(wanted)))
     }
 
     /// The path of an index that has one path and no other name, as those that a container is created with.
     #[must_use]
     pub fn only_path(&self) -> Option<&Index> {
         match self.paths.as_slice() {
+            _ if !self.leading.is_empty() => None,
             [path] if path.to_string() == self.name && self.value_type == IndexType::Any => path.only_name(),
             _ => None,
         }
@@ -248,16 +315,33 @@ impl IndexDefinition {
 
 impl From<Index> for IndexDefinition {
     fn from(index: Index) -> Self {
-        Self { name: index.to_string(), paths: vec![index.into()], value_type: IndexType::Any }
+        Self { name: index.to_string(), paths: vec![index.into()], value_type: IndexType::Any, leading: Vec::new() }
     }
 }
 
 impl fmt::Display for IndexDefinition {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let paths: Vec<String> = self.paths.iter().map(ToString::to_string).collect();
-        if self.name != paths[0] {
+        if self.name != self.default_name() {
             write!(f, "{}: ", self.name)?;
         }
+        if self.leading.is_empty() {
+            return self.write_values(f);
+        }
+        f.write_str("(")?;
+        for part in &self.leading {
+            match part.value_type {
+                IndexType::String => write!(f, "{}, ", part.name)?,
+                _ => write!(f, "{part}, ")?,
+            }
+        }
+        self.write_values(f)?;
+        f.write_str(")")
+    }
+}
+
+impl IndexDefinition {
+    fn write_values(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let paths: Vec<String> = self.paths.iter().map(ToString::to_string).collect();
         f.write_str(&paths.join(", "))?;
         if let IndexType::Text { stems_of, without_stop_words } = self.value_type {
             f.write_str(" as text")?;
@@ -519,6 +603,11 @@ mod tests {
             ("metadata(billing:status) as string", "metadata(billing:status)", "metadata(billing:status) as string"),
             ("Q{one as two}a", "Q{one as two}a", "Q{one as two}a"),
             ("note as text", "note", "note as text"),
+            ("(customer,placed)", "customer+placed", "(customer, placed)"),
+            (" recent : ( o/@c as string, d as date ) ", "recent", "recent: (o/@c, d as date)"),
+            ("(a as integer, b as boolean, c as string)", "a+b+c", "(a as number, b as boolean, c as string)"),
+            ("(Q{urn:(x)}a, Q{urn:y}b)", "Q{urn:(x)}a+Q{urn:y}b", "(Q{urn:(x)}a, Q{urn:y}b)"),
+            ("Q{urn:(x)}a", "Q{urn:(x)}a", "Q{urn:(x)}a"),
             ("notes: note, @title as text in EN", "notes", "notes: note, @title as text in en"),
             ("note as text in de without stop words", "note", "note as text in de without stop words"),
         ] {
@@ -538,6 +627,15 @@ mod tests {
             ("o: total[1]", "expected an element name"),
             (&many.join(","), "16 paths"),
             ("total as money", "must be string, number"),
+            ("(a)", "two to four paths"),
+            ("(a, b, c, d, e)", "two to four paths"),
+            ("(a, b) as date", "ends with a parenthesis"),
+            ("(a, (b, c))", "expected an element name"),
+            ("(n: a, b)", "before the parentheses"),
+            ("two words: (a, b)", "before the colon"),
+            ("(a as date, b)", "only the last path"),
+            ("(a, b as text)", "separate index"),
+            ("(metadata(m), b)", "separate index"),
             ("total, metadata(total)", "create two indexes"),
             ("note as text in tlh", "in a language"),
             ("note as text without stop words", "text in en without stop words"),

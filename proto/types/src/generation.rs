@@ -120,4 +120,6 @@ features! {
     SealedSessions: 14, "encrypting sessions";
     /// DTDs, ignored checks, large code lists, and relative names that a catalog maps.
     PublishingSchemas: 14, "a schema with a DTD, ignored checks, large code lists or a mapped relative name";
+    /// Indexes with [leading paths](crate::IndexDefinition::leading).
+    CompoundIndexes: 14, "a compound index";
 }

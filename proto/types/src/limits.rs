@@ -27,6 +27,9 @@ pub const DECLINED_INDEXES_MAX: usize = 4 * AUTOMATIC_INDEXES_MAX;
 /// Most elements and attributes whose values are in one index, in paths: more are rather several indexes.
 pub const INDEX_PATHS_MAX: usize = 16;
 
+/// Paths of a compound index. A query must name a value for all but the last, so an index with more would serve few queries.
+pub const COMPOUND_PATHS_MAX: usize = 4;
+
 /// Longest definition of an index, in bytes: every node holds all definitions, in the cluster map.
 pub const INDEX_DEFINITION_BYTES_MAX: usize = 1024;
 

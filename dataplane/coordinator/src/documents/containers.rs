@@ -134,6 +134,9 @@ impl Coordinator {
         let name = ContainerName::parse(name)?;
         self.check_container(&name)?;
         self.check_majority_side().await?;
+        if matches!(change, IndexChange::Create { definition, .. } if !definition.leading().is_empty()) {
+            self.require(Feature::CompoundIndexes)?;
+        }
         let change = ContainerChange::Indexes(change.clone());
         let changed = tokio::time::timeout(limit, self.control().change_container(&name, change, call_id)).await;
         changed.map_err(|_| CoordinatorError::Deadline { limit })?

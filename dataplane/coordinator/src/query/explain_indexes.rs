@@ -7,6 +7,7 @@
 //!  order by @placed: uses index @placed
 //! ```
 
+use phoenixmldb_protocol::indexing::compound::CompoundLookup;
 use phoenixmldb_protocol::indexing::order::{has_values, ordering_index, why_no_index, why_not};
 use phoenixmldb_protocol::indexing::values::indexed_conditions;
 use phoenixmldb_types::{DeclaredIndex, IndexDefinition, MapContainer};
@@ -23,8 +24,18 @@ pub(crate) fn describe_indexes(container: &MapContainer, plan: &FragmentPlan, co
     if plan.without_indexes {
         return vec!["no index used: indexes are disabled by a pragma comment in the query".to_owned()];
     }
-    let mut lines: BTreeSet<String> = conditions.iter().map(|condition| describe(container, condition)).collect();
-    lines.extend(plan.value_order.iter().map(|order| describe_order(container, order)));
+    let compound = CompoundLookup::best(&container.complete_indexes(), conditions, plan.value_order.as_ref());
+    let uses = |lookup: &CompoundLookup, nodes: &Condition| {
+        format!("{}: uses index {}", definition(nodes), lookup.index.definition.name())
+    };
+    let mut lines = BTreeSet::from_iter(conditions.iter().enumerate().map(|(position, condition)| match &compound {
+        Some(lookup) if lookup.answered.contains(&position) => uses(lookup, condition),
+        Some(_) | None => describe(container, condition),
+    }));
+    lines.extend(plan.value_order.iter().map(|order| match &compound {
+        Some(lookup) if lookup.ordered_group.is_some() => format!("order by {}", uses(lookup, &order.nodes)),
+        Some(_) | None => describe_order(container, order),
+    }));
     if lines.is_empty() && !container.all_indexes().is_empty() {
         return vec!["no index used: the query has no indexable predicate; see docs/develop/indexes.md".to_owned()];
     }

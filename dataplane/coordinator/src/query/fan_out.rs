@@ -10,6 +10,7 @@ use futures::future::join_all;
 use parking_lot::Mutex;
 use phoenixmldb_memory::Meter;
 use phoenixmldb_protocol::error::CoordinatorError;
+use phoenixmldb_protocol::indexing::compound::CompoundLookup;
 use phoenixmldb_protocol::indexing::values::indexed_conditions;
 use phoenixmldb_protocol::transport::{FragmentRequest, FragmentStart, FragmentStream, Read};
 use phoenixmldb_types::{MapNode, NodeName, ShardId};
@@ -112,7 +113,10 @@ impl Coordinator {
         let conditions = plan.conditions(&request.variables, request.current);
         let container = map.containers.iter().find(|known| known.id == request.container);
         request.joined.is_empty()
-            && container.is_some_and(|known| !indexed_conditions(&known.usable_indexes(false), &conditions).is_empty())
+            && container.map(|known| known.usable_indexes(false)).is_some_and(|indexes| {
+                !indexed_conditions(&indexes, &conditions).is_empty()
+                    || CompoundLookup::best(&indexes, &conditions, None).is_some()
+            })
     }
 
     /// Groups shards by the node that [`Self::ask_reader`] asks first.

@@ -84,13 +84,20 @@ fn narrow_by(
                 return Ok(());
             }
             let most = round_max.min(candidates.entries_max());
-            let IndexCondition { index, postings, terms, .. } = condition;
+            let IndexCondition { index, terms, .. } = condition;
             let found = match text_indexes.get(&index.key) {
                 Some(Some(text)) => text.documents(terms, most),
                 Some(None) => Ok(None),
                 None => {
                     let mut dead = run.reader.dead_keys(view, KeySpace::of(index));
-                    documents(&*view.snapshot, &prefix, postings, dead.ranges.get_mut(), read_ts, most)
+                    documents(
+                        &*view.snapshot,
+                        &prefix,
+                        condition.stored_postings(),
+                        dead.ranges.get_mut(),
+                        read_ts,
+                        most,
+                    )
                 }
             };
             match found.map_err(failed)? {

@@ -9,7 +9,7 @@
 //!
 //! The order comes from an index, which never decides a result: only what the fragment itself finds in a document
 //! counts. Documents in which the key may fail, or come first without a value, are always chosen. The postings of several shards
-//! are merged, so that a page reads no more documents than it would on one.
+//! are merged, so that a page reads no more documents than it would on one. In a compound index, the walk stays in one group.
 
 use super::json_order::{escaped_before, is_one_value, is_ranked, may_have_numbers, ranked};
 use super::{columns, projection};
@@ -28,7 +28,7 @@ use itertools::Itertools;
 use phoenixmldb_protocol::indexing::order::exceptional_marks;
 use phoenixmldb_store::dead_ranges::CurrentPostings;
 use phoenixmldb_store::posting::{self, Mark, Posting, Rank};
-use phoenixmldb_store::{index_state, keyspace};
+use phoenixmldb_store::{Cf, index_state, keyspace};
 use phoenixmldb_types::limits::DOCUMENT_BYTES_MAX;
 use phoenixmldb_types::{DeclaredIndex, DocumentName};
 use phoenixmldb_xdm::{Sequence, ValueRange};
@@ -81,12 +81,23 @@ struct ShardIndex<'a> {
 }
 
 impl ShardIndex<'_> {
-    fn keys(&self, range: &Range<Vec<u8>>) -> Range<Vec<u8>> {
+    fn in_container(&self, range: &Range<Vec<u8>>) -> Range<Vec<u8>> {
         [&self.container[..], &range.start].concat()..[&self.container[..], &range.end].concat()
     }
 
+    fn keys(&self, range: &Range<Vec<u8>>) -> Range<Vec<u8>> {
+        match self.run.fragment.ordered_group {
+            Some(group) => self.in_container(&group.range(range)),
+            None => self.in_container(range),
+        }
+    }
+
     fn documents(&self, range: &Range<Vec<u8>>) -> impl Iterator<Item = Result<DocumentName>> + use<'_> {
-        let postings = self.postings.scan(self.keys(range), false);
+        // The exceptions of the whole index are in memory, unlike those of a group.
+        let is_empty = self.run.fragment.ordered_group.is_some()
+            && posting::kind_of_values(range).is_none()
+            && self.postings.snapshot.scan(Cf::Index, self.in_container(range)).next().is_none();
+        let postings = (!is_empty).then(|| self.postings.scan(self.keys(range), false)).into_iter().flatten();
         postings.map(|pair| pair.and_then(|(key, _)| posting::document_of(&key)).map_err(failed))
     }
 }
@@ -299,6 +310,17 @@ impl Walk<'_> {
         is_narrowed
     }
 
+    /// Takes all documents of the group in a compound index. It usually has fewer than the page wants.
+    fn add_group(&mut self, index: &DeclaredIndex) -> Result<bool> {
+        let members = [Posting::any(index.key).range(&[]), Posting::member(index.key).range(&[])];
+        for shard in 0..self.shards.len() {
+            if !self.add_all(shard, &members)? {
+                return Ok(false);
+            }
+        }
+        Ok(true)
+    }
+
     fn run(&mut self, index: &DeclaredIndex) -> Result<bool> {
         let (order, shards) = (self.order, self.shards);
         let ranges = |values: &ValueRange| posting::ranges(values, &[], index.key);
@@ -313,8 +335,8 @@ impl Walk<'_> {
                 exceptions.extend(ranges(&ValueRange::Texts(Some(String::new()), Some(String::new()))));
             } else if !order.is_converted {
                 for shard in shards {
-                    let ranges = |values: &ValueRange| posting::ranges(values, &shard.container, index.key);
-                    if may_have_numbers(shard.postings.snapshot, &ranges)? {
+                    let keys = |values: &ValueRange| ranges(values).iter().map(|range| shard.keys(range)).collect();
+                    if may_have_numbers(shard.postings.snapshot, &keys)? {
                         return Ok(false);
                     }
                 }
@@ -457,7 +479,7 @@ pub(crate) fn walk(
         expected_max,
         opened_bytes: 0,
     };
-    if !walk.run(index)? {
+    if !(walk.run(index)? || run.fragment.ordered_group.is_some() && walk.add_group(index)?) {
         return Ok(None);
     }
     let counted = walk.chosen.into_iter().zip(&runs).map(|(chosen, run)| {

@@ -6,7 +6,7 @@ use phoenixmldb_store::posting::{Posting, Postings};
 use phoenixmldb_store::projector::{Kept, Projector};
 use phoenixmldb_store::projector::{KeptName, kept_in};
 use phoenixmldb_store::{DecodeError, EncodedDocument};
-use phoenixmldb_types::{DeclaredIndex, IndexPath, MapContainer, Metadata};
+use phoenixmldb_types::{DeclaredIndex, IndexDefinition, IndexPath, MapContainer, Metadata};
 use phoenixmldb_xquery::distribute::index_predicates::Condition;
 
 /// Adds the postings for the indexes of the container.
@@ -36,7 +36,9 @@ pub fn inherit_metadata(container: Option<&MapContainer>, document: &mut Encoded
 /// The nodes that indexes read, and their parents.
 fn indexed_names<'a>(indexes: impl IntoIterator<Item = &'a DeclaredIndex>) -> Vec<KeptName> {
     let mut names: Vec<KeptName> = Vec::new();
-    for path in indexes.into_iter().flat_map(|index| index.definition.paths()) {
+    let definitions =
+        indexes.into_iter().flat_map(|index| index.definition.leading().iter().chain([&index.definition]));
+    for path in definitions.flat_map(IndexDefinition::paths) {
         let IndexPath::Nodes { parents, node, .. } = path else { continue };
         let parent = parents.last().map(|parent| (parent, Kept::PLACE));
         for (name, kept) in parent.into_iter().chain([(&node.name, Kept::value(node.is_attribute))]) {

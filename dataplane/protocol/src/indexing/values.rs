@@ -13,6 +13,7 @@
 //! of nodes with the same local name outside the namespace that its path specifies. They serve `a/text()` and `*:a`.
 
 use crate::error::CoordinatorError;
+use crate::indexing::compound;
 use crate::indexing::marks::{Marks, OwnedNode, has_marks};
 use crate::limits::{INDEXED_VALUES_MAX, INDEXED_WORDS_MAX};
 use phoenixmldb_store::DecodeError;
@@ -38,14 +39,15 @@ pub fn unreadable(error: DecodeError) -> CoordinatorError {
     CoordinatorError::Internal { what: "looking up index values", reason: error.to_string() }
 }
 
-/// The conditions that one of these indexes can answer, each with the values that it accepts.
+/// The conditions that one of these indexes can answer, each with the values that it accepts. A compound index answers no
+/// condition alone; see [`compound::CompoundLookup`].
 #[must_use]
 pub fn indexed_conditions(
     indexes: &[DeclaredIndex],
     conditions: &[Condition],
 ) -> Vec<(DeclaredIndex, Vec<ValueRange>)> {
     let with_index = |condition: &Condition| {
-        indexes.iter().find_map(|index| {
+        indexes.iter().filter(|index| index.definition.leading().is_empty()).find_map(|index| {
             let ranges = condition.values.iter().map(|range| searched(index, condition, range));
             let mut ranges: Vec<ValueRange> = ranges.collect::<Option<_>>()?;
             if condition.is_untyped_node() {
@@ -227,7 +229,7 @@ struct IndexedElement {
 /// Collects the values of indexed elements and attributes from the events of a document.
 pub struct ValueCollector {
     index_version: u64,
-    /// The indexes of the container, with the postings found so far.
+    /// The indexes of the container, with the postings found so far. A compound index is followed by its leading paths.
     found: Vec<(DeclaredIndex, BTreeSet<Posting>)>,
     /// One entry for each of them.
     marks: Vec<Marks>,
@@ -251,6 +253,8 @@ impl ValueCollector {
     }
 
     pub fn of_indexes(indexes: Vec<DeclaredIndex>, index_version: u64) -> Self {
+        let with_leading = |index| std::iter::once(DeclaredIndex::clone(index)).chain(compound::leading_indexes(index));
+        let indexes = Vec::from_iter(indexes.iter().flat_map(with_leading));
         Self {
             index_version,
             marks: indexes.iter().map(|_| Marks::default()).collect(),
@@ -285,10 +289,17 @@ impl ValueCollector {
     /// Returns the postings of the document, and is then ready for the next one.
     pub fn take(&mut self) -> Postings {
         let mut entries = BTreeSet::new();
-        for ((index, found), marks) in self.found.iter_mut().zip(&mut self.marks) {
+        let mut all = self.found.iter_mut().zip(&mut self.marks);
+        while let Some(((index, found), marks)) = all.next() {
+            let mut found = std::mem::take(found);
             let marks = std::mem::take(marks).all();
-            entries.extend(marks.filter(|_| has_marks(index)).map(|mark| Posting::mark(index.key, mark)));
-            entries.extend(std::mem::take(found));
+            found.extend(marks.filter(|_| has_marks(index)).map(|mark| Posting::mark(index.key, mark)));
+            let leading =
+                Vec::from_iter(all.by_ref().take(index.definition.leading().len()).map(|((_, values), marks)| {
+                    *marks = Marks::default();
+                    std::mem::take(values)
+                }));
+            entries.extend(if leading.is_empty() { found } else { compound::postings(index.key, &leading, found) });
         }
         self.unescaper = Unescaper::default();
         Postings { entries, index_version: self.index_version, cover: None }

@@ -19,6 +19,8 @@ const INDEXES: &[&str] = &[
     "/o/t as text",
     "stems: t as text in en without stop words",
     "metadata(m)",
+    "(@k, v)",
+    "(v, d as date)",
 ];
 
 /// Some are of several types, and some of none.

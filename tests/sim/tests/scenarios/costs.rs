@@ -22,7 +22,8 @@ const TOP_TEN: &str =
     "subsequence(for $o in collection('c')/o order by xs:decimal($o/total) descending return $o/total, 1, 10)";
 
 fn order(number: u64) -> String {
-    format!("<o id='o{number}'><kind>k{}</kind><total>{}</total></o>", number % 4, number * 7_919 % ORDERS)
+    let total = number * 7_919 % ORDERS;
+    format!("<o id='o{number}' customer='c{}'><kind>k{}</kind><total>{total}</total></o>", total % 6, number % 4)
 }
 
 fn with_orders(size: u64, test: impl AsyncFnOnce(&Cluster, &Coordinator)) {
@@ -33,7 +34,7 @@ fn with_orders(size: u64, test: impl AsyncFnOnce(&Cluster, &Coordinator)) {
             cluster.stop_monitor();
             let here = cluster.through("node1");
             here.create_container("c", &Default::default(), false, None, LIMIT).await.unwrap();
-            for index in ["@id", "o/total as number"] {
+            for index in ["@id", "o/total as number", "(@customer, o/total as number)"] {
                 let definition = IndexDefinition::parse(index).unwrap();
                 let create = IndexChange::Create { definition, if_not_exists: false, words_version: 0 };
                 here.change_indexes("c", &create, None, LIMIT).await.unwrap();
@@ -103,7 +104,10 @@ fn a_lookup_and_a_page_cost_a_node_as_much_as_they_would_with_one_shard() {
 
             let filtered = TOP_TEN.replace("/o order", "/o[kind = 'k1'] order");
             let bounded = TOP_TEN.replace("/o order", "/o[total < 100] order");
-            for (text, first, documents_max) in [(TOP_TEN, 479, 20), (&filtered, 479, 60), (&bounded, 99, 20)] {
+            let of_customer = TOP_TEN.replace("/o order", "/o[@customer = 'c1'] order");
+            for (text, first, documents_max) in
+                [(TOP_TEN, 479, 20), (&filtered, 479, 60), (&bounded, 99, 20), (&of_customer, 475, 20)]
+            {
                 let (found, summary) = strong(here, text).await;
                 assert!(found.starts_with(&format!("<total>{first}</total>")), "{found}");
                 assert_eq!(found, strong(here, &format!("(: pragma no-index :) {text}")).await.0);

@@ -1,0 +1,118 @@
+//! Compound indexes. Each combination of leading values is a [`Group`], which has an ordinary index on the last path.
+//!
+//! ```text
+//!  index (customer, total)    <order><customer>ada</customer><total>11.5</total></order>
+//!  ─► postings                group of "ada": a member, "11.5" and 11.5
+//! ```
+//!
+//! Like all conditions, those on the leading paths are about a whole document. A document with two customers is therefore in
+//! both groups with all its totals.
+
+use crate::indexing::order::ordering_index;
+use crate::indexing::values::indexed_conditions;
+use crate::limits::{COMPOUND_GROUPS_MAX, INDEXED_VALUES_MAX};
+use phoenixmldb_store::posting::{Group, Posting};
+use phoenixmldb_types::{DeclaredIndex, IndexKey};
+use phoenixmldb_xdm::ValueRange;
+use phoenixmldb_xquery::distribute::index_predicates::Condition;
+use phoenixmldb_xquery::distribute::value_order::ValueOrder;
+use std::collections::BTreeSet;
+use std::slice::from_ref;
+
+/// Equality with a number also accepts the double on either side of it.
+const EQUAL_DOUBLES_MAX: usize = 3;
+
+/// An ordinary index for each leading path. They are never stored.
+pub(super) fn leading_indexes(index: &DeclaredIndex) -> impl Iterator<Item = DeclaredIndex> {
+    index.definition.leading().iter().map(|part| DeclaredIndex { definition: part.clone(), ..index.clone() })
+}
+
+/// Every combination of one value from each path. `None`: there are more than `most`.
+fn groups(paths: &[BTreeSet<Posting>], most: usize) -> Option<Vec<Group>> {
+    let count = paths.iter().fold(1, |count: usize, values| count.saturating_mul(values.len()));
+    let divide = |groups: Vec<Group>, values: &BTreeSet<Posting>| {
+        Vec::from_iter(groups.iter().flat_map(|group| values.iter().map(|value| group.with(value))))
+    };
+    match count {
+        0 => Some(Vec::new()),
+        _ => (count <= most).then(|| paths.iter().fold(vec![Group::default()], divide)),
+    }
+}
+
+/// The entries of a document, given those that ordinary indexes on the leading paths and on the last one would have.
+pub(super) fn postings(key: IndexKey, leading: &[BTreeSet<Posting>], mut last: BTreeSet<Posting>) -> BTreeSet<Posting> {
+    // A leading value of the wrong type must fail a comparison with any value.
+    let is_regular = !leading.iter().flatten().any(Posting::is_exceptional) && !last.iter().any(Posting::is_any);
+    last.insert(Posting::member(key));
+    let Some(groups) = groups(leading, INDEXED_VALUES_MAX / last.len()).filter(|_| is_regular) else {
+        return BTreeSet::from([Posting::any(key)]);
+    };
+    let grouped = groups.iter().flat_map(|group| last.iter().map(|posting| group.posting(posting)));
+    // Nodes keep the exceptions of an index in memory. While it has none, a query need not look for those of its group.
+    let exceptions = last.iter().filter(|posting| posting.is_exceptional() && !groups.is_empty());
+    grouped.chain(exceptions.cloned()).collect()
+}
+
+/// The entries of the values that a condition accepts. `None` unless the index answers it, and it is a test for equality.
+fn equal_values(index: &DeclaredIndex, condition: &Condition) -> Option<BTreeSet<Posting>> {
+    let (_, ranges) = indexed_conditions(from_ref(index), from_ref(condition)).pop()?;
+    let mut values = BTreeSet::new();
+    for range in ranges {
+        match range {
+            ValueRange::Texts(Some(from), Some(to)) if from == to => values.extend([Posting::text(index.key, &from)]),
+            ValueRange::Texts(..) => return None,
+            ValueRange::Numbers(from, to) => {
+                let doubles = std::iter::successors(Some(from), |number| (*number < to).then(|| number.next_up()));
+                let doubles = Vec::from_iter(doubles.take(EQUAL_DOUBLES_MAX + 1));
+                if doubles.len() > EQUAL_DOUBLES_MAX {
+                    return None;
+                }
+                values.extend(doubles.into_iter().map(|number| Posting::number(index.key, number)));
+            }
+        }
+    }
+    Some(values)
+}
+
+/// The groups of a compound index to which the conditions of a fragment confine it.
+pub struct CompoundLookup {
+    /// The index as it is within a group.
+    pub index: DeclaredIndex,
+    pub groups: Vec<Group>,
+    /// The positions of the conditions that it answers.
+    pub answered: BTreeSet<usize>,
+    /// The only group, if it has the values in the order that the fragment wants.
+    pub ordered_group: Option<Group>,
+}
+
+impl CompoundLookup {
+    /// Prefers the index that gives the order, and then the one that answers the most conditions.
+    #[must_use]
+    pub fn best(indexes: &[DeclaredIndex], conditions: &[Condition], order: Option<&ValueOrder>) -> Option<Self> {
+        let compound = indexes.iter().filter(|index| !index.definition.leading().is_empty());
+        let usable = compound.filter_map(|index| Self::new(index, conditions, order));
+        usable.max_by_key(|lookup| (lookup.ordered_group.is_some(), lookup.answered.len()))
+    }
+
+    fn new(compound: &DeclaredIndex, conditions: &[Condition], order: Option<&ValueOrder>) -> Option<Self> {
+        let mut answered = BTreeSet::new();
+        let mut leading = Vec::new();
+        for index in leading_indexes(compound) {
+            let equalities = conditions.iter().map(|condition| equal_values(&index, condition)).enumerate();
+            let equalities = equalities.filter_map(|(position, values)| Some((position, values?)));
+            let (position, values) = equalities.min_by_key(|(_, values)| values.len())?;
+            answered.insert(position);
+            leading.push(values);
+        }
+        let groups = groups(&leading, COMPOUND_GROUPS_MAX)?;
+        let index = DeclaredIndex { definition: compound.definition.without_leading(), ..compound.clone() };
+        let is_searched = |condition: &Condition| {
+            groups.len().saturating_mul(condition.values.len()) <= COMPOUND_GROUPS_MAX
+                && !indexed_conditions(from_ref(&index), from_ref(condition)).is_empty()
+        };
+        answered.extend((0..conditions.len()).filter(|position| is_searched(&conditions[*position])));
+        let has_order = order.is_some_and(|order| ordering_index(from_ref(&index), order).is_some());
+        let ordered_group = groups.first().copied().filter(|_| has_order && groups.len() == 1);
+        Some(Self { index, groups, answered, ordered_group })
+    }
+}
