@@ -65,7 +65,8 @@ class Server:
                 self.send_response_only(response.status)
                 for name, value in response.headers.items():
                     self.send_header(name, value)
-                self.send_header("Content-Length", str(len(response.body) + response.missing_bytes))
+                if response.status != 204:
+                    self.send_header("Content-Length", str(len(response.body) + response.missing_bytes))
                 self.end_headers()
                 body = b"" if self.command == "HEAD" else response.body
                 for part in [bytes([byte]) for byte in body] if response.pause_s else [body]:

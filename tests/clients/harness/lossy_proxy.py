@@ -23,6 +23,9 @@ class Loss:
 class LossyProxy:
     def __init__(self, node_address: str) -> None:
         self.node_address = node_address
+        self.requests: list[Request] = []
+        self.aliases: dict[str, str] = {}
+        """Addresses to replace in JSON responses, so that a topology names the proxies instead of their nodes."""
         self._losses: list[Loss] = []
         self._server = Server(self._answer)
         self.address = self._server.address
@@ -45,6 +48,7 @@ class LossyProxy:
         return self._losses[-1]
 
     def _answer(self, request: Request) -> Response | None:
+        self.requests.append(request)
         pending = (loss for loss in self._losses if not loss.has_happened)
         loss = next((loss for loss in pending if re.search(loss.pattern, str(request))), None)
         if loss is None:
@@ -62,6 +66,9 @@ class LossyProxy:
                 connection.request(request.method, request.target, request.body or None, headers)
                 response = connection.getresponse()
                 kept = {name: value for name, value in response.getheaders() if name.lower() not in HOP_BY_HOP_HEADERS}
-                return Response(response.status, kept, response.read())
+                body = response.read()
+                for address, alias in self.aliases.items():
+                    body = body.replace(f'"{address}"'.encode(), f'"{alias}"'.encode())
+                return Response(response.status, kept, body)
         except (OSError, http.client.HTTPException):
             return Response(502)

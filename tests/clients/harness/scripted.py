@@ -38,6 +38,7 @@ PROBLEMS = {
     "QUERY_LIMIT": (422, "never"),
     "SHARD_UNAVAILABLE": (503, "after"),
     "SHUTTING_DOWN": (503, "elsewhere"),
+    "TOO_LARGE": (413, "never"),
     "TXN_ABORTED": (409, "transaction"),
     "TXN_CONFLICT": (409, "transaction"),
     "TXN_NOT_FOUND": (404, "never"),
@@ -116,6 +117,8 @@ def _success(route: str, request: Request, state: str) -> Response:
             return Response(200, headers, b"<a/>")
         case "put":
             return _json(200, {"container": "c", "name": "a.xml", **DOCUMENT})
+        case "patch":
+            return Response(204, {"ETag": '"7"'})
         case "delete":
             return _json(200, {"deleted": True})
         case "query" if "text/csv" in request.headers.get("accept", ""):
@@ -153,10 +156,14 @@ class ScriptedNodes:
         """Every request."""
         self.advertised = list(self.addresses)
         """The data nodes in the topology."""
+        self.shards: list[tuple[int, int, int]] = []
+        """The first hash, the last hash and the leader of each shard in the topology."""
+        self.original_names: dict[str, str] = {}
         self.incarnations = ["ours"] * 3
         self.versions = ["current"] * 3
         """A node of "0.3.0" neither sends nor checks the header Phoenixml-Cluster."""
         self.requires_login = False
+        self.keeps_connections = True
         self.frozen: set[int] = set()
 
     def __enter__(self) -> Self:
@@ -188,7 +195,8 @@ class ScriptedNodes:
         response = self._perform(answer, node, route, request)
         if response is None or self.versions[node] == "0.3.0" or answer.startswith(("status", "empty-grpc")):
             return response
-        return replace(response, headers={**response.headers, "Phoenixml-Cluster": self.incarnations[node]})
+        closing = {} if self.keeps_connections else {"Connection": "close"}
+        return replace(response, headers={**response.headers, **closing, "Phoenixml-Cluster": self.incarnations[node]})
 
     def _next_answer(self, received: Received) -> str:
         self.seen.append(received)
@@ -209,9 +217,7 @@ class ScriptedNodes:
     def _perform(self, answer: str, node: int, route: str, request: Request) -> Response | None:
         match answer.split():
             case ["ok"] if route == "topology":
-                nodes = [{"name": address, "clientAddress": address, "data": True} for address in self.advertised]
-                cluster = {"clusterId": "c", "incarnation": self.incarnations[node], "epoch": 1, "formed": True}
-                return _json(200, {**cluster, "nodes": nodes, "shards": []})
+                return _json(200, self._topology(node))
             case ["ok"]:
                 return _success(route, request, "committed")
             case ["id", transaction_id]:
@@ -219,6 +225,9 @@ class ScriptedNodes:
             case ["only", *members]:
                 has_others = json.loads(request.body).keys() - set(members)
                 return self._perform("INVALID_ARGUMENT" if has_others else "ok", node, route, request)
+            case ["omitted", changed]:
+                response = _result(request, {"summary": {**SUMMARY, "documentsChanged": int(changed)}})
+                return replace(response, headers={**response.headers, "Phoenixml-Result-Omitted": "true"})
             case ["state", state]:
                 return _success(route, request, state)
             case ["slow"]:
@@ -247,6 +256,17 @@ class ScriptedNodes:
                 headers = {"Content-Type": "application/problem+json"}
                 return Response(problem["status"], headers, json.dumps(problem).encode())
         raise ValueError(answer)
+
+    def _topology(self, node: int) -> dict[str, Any]:
+        nodes = [{"name": address, "clientAddress": address, "data": True} for address in self.advertised]
+        shards = [
+            {"hashFirst": str(first), "hashLast": str(last), "replicas": self.addresses, "leader": self.addresses[at]}
+            for first, last, at in self.shards
+        ]
+        cluster = {"clusterId": "c", "incarnation": self.incarnations[node], "epoch": 1, "formed": True}
+        # Servers before version 0.6.0 omit the member.
+        names = {"originalNames": self.original_names} if self.original_names else {}
+        return {**cluster, "nodes": nodes, "shards": shards, **names}
 
     def _problem(self, node: int, code: str, details: Sequence[str]) -> dict[str, Any]:
         status, retry = PROBLEMS[code]

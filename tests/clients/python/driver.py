@@ -28,6 +28,8 @@ def if_version(request: Message) -> int | None:
 
 
 def read_options(request: Message) -> phoenixmldb.ReadOptions:
+    if request.get("stale"):
+        return {"consistency": "stale"}
     return {"consistency": "strong"} if request.get("strong") else {}
 
 
@@ -59,7 +61,10 @@ class BlockingDriver:
             case {"op": "query", "query": query}:
                 return {"items": self.client.query(query, **read_options(request)).texts()}
             case {"op": "update", "query": query}:
-                self.client.update(query)
+                return {"items": self.client.update(query).texts()}
+            case {"op": "patch", "container": container, "name": name, "content": content}:
+                patched = self.client.container(container).patch(name, content, if_version=if_version(request))
+                return {"version": str(patched.version)}
             case {"op": "transaction", "steps": steps}:
                 self.client.run_transaction(lambda transaction: self.run_steps(transaction, steps))
             case _:
@@ -73,6 +78,8 @@ class BlockingDriver:
                     transaction.put(container, name, added(transaction.get(container, name), amount))
                 case {"op": "put", "container": container, "name": name, "content": content}:
                     transaction.put(container, name, content)
+                case {"op": "patch", "container": container, "name": name, "content": content}:
+                    transaction.patch(container, name, content)
                 case _:
                     transaction.update(step["query"])
 
@@ -98,7 +105,10 @@ class AsyncioDriver:
             case {"op": "query", "query": query}:
                 return {"items": (await self.client.query(query, **read_options(request))).texts()}
             case {"op": "update", "query": query}:
-                await self.client.update(query)
+                return {"items": (await self.client.update(query)).texts()}
+            case {"op": "patch", "container": container, "name": name, "content": content}:
+                patched = await self.client.container(container).patch(name, content, if_version=if_version(request))
+                return {"version": str(patched.version)}
             case {"op": "transaction", "steps": steps}:
                 await self.client.run_transaction(lambda transaction: self.run_steps(transaction, steps))
             case _:
@@ -112,6 +122,8 @@ class AsyncioDriver:
                     await transaction.put(container, name, added(await transaction.get(container, name), amount))
                 case {"op": "put", "container": container, "name": name, "content": content}:
                     await transaction.put(container, name, content)
+                case {"op": "patch", "container": container, "name": name, "content": content}:
+                    await transaction.patch(container, name, content)
                 case _:
                     await transaction.update(step["query"])
 

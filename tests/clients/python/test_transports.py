@@ -132,7 +132,7 @@ def test_a_transaction_with_a_cancelled_write_cannot_commit() -> None:
 def test_a_cancelled_task_rolls_back_and_leaves_the_client_usable() -> None:
     async def run(nodes: ScriptedNodes) -> None:
         async with AsyncClient(nodes.addresses[0], discovery=False) as db:
-            update = asyncio.create_task(db.update("()"))
+            update = asyncio.create_task(db.run_transaction(lambda transaction: transaction.update("()")))
             await asyncio.to_thread(wait_until, lambda: len(nodes.received) == 2, "the update")
             update.cancel()
             with pytest.raises(asyncio.CancelledError):
@@ -143,6 +143,14 @@ def test_a_cancelled_task_rolls_back_and_leaves_the_client_usable() -> None:
     with ScriptedNodes({"update": ["hang"]}) as nodes:
         asyncio.run(run(nodes))
     assert [received.route for received in nodes.received] == ["begin", "update", "rollback", "put"]
+
+
+def test_an_update_passes_its_isolation_and_timeout_to_the_server() -> None:
+    with ScriptedNodes({}) as nodes, Client(nodes.addresses) as db:
+        db.update("()", isolation="serializable", timeout=5)
+    (update,) = nodes.received
+    assert update.request.target == "/v1/update?timeout=5000ms"
+    assert b'"isolation": "serializable"' in update.request.body
 
 
 def test_an_asyncio_client_serves_many_tasks_on_successive_loops(shared_cluster: Cluster, container_name: str) -> None:

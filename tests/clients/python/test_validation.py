@@ -30,3 +30,16 @@ def test_violations_and_warnings_reach_the_writer(shared_cluster: Cluster, conta
 
         info = db.update_container(container_name, xml_schema=None, namespaces=None)
         assert (info.xml_schema, info.validation_mode, info.namespaces) == (None, None, {})
+
+
+def test_a_patch_takes_a_dict_and_reports_warnings(shared_cluster: Cluster, container_name: str) -> None:
+    with Client(shared_cluster.endpoints) as db:
+        db.create_container(f"{container_name}-s").put("n.json", {"required": ["n"]})
+        numbers = db.create_container(container_name, json_schema=f"{container_name}-s/n.json", validation_mode="warn")
+        numbers.put("a.json", {"n": 1})
+        assert numbers.patch("a.json", {"m": [2]}).warnings == ()
+        patched = numbers.patch("a.json", {"n": None})
+        document = numbers.get("a.json")
+        assert (document.json(), document.version, len(patched.warnings)) == ({"m": [2]}, patched.version, 1)
+        with pytest.raises(TypeError, match="dict or JSON text"):
+            numbers.patch("a.json", [1])  # type: ignore[arg-type]

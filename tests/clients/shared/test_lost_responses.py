@@ -4,7 +4,7 @@ from collections.abc import Iterator
 
 import pytest
 
-from harness import Cluster, Driver, LossyProxy
+from harness import Cluster, Driver, DriverError, LossyProxy
 
 
 @pytest.fixture
@@ -51,11 +51,51 @@ def test_a_retried_delete_reports_its_own_success(driver: Driver, proxy: LossyPr
 
 
 @pytest.mark.parametrize("request_line", [r"^POST /v1/transactions(\?|$)", "^POST /v1/update", "/commit"])
-def test_an_update_applies_once(driver: Driver, proxy: LossyProxy, container_name: str, request_line: str) -> None:
+def test_a_transaction_applies_once(driver: Driver, proxy: LossyProxy, container_name: str, request_line: str) -> None:
     loss = proxy.lose_response(request_line)
-    driver.call("update", query=increment(container_name))
+    driver.call("transaction", steps=[{"op": "update", "query": increment(container_name)}])
     assert loss.has_happened
     assert counter(driver, container_name) == "<n>1</n>"
+
+
+def test_a_retried_update_applies_once_and_returns_its_result(
+    driver: Driver, proxy: LossyProxy, container_name: str
+) -> None:
+    loss = proxy.lose_response("^POST /v1/update")
+    query = f"string(doc('{container_name}/n.xml')), {increment(container_name)}"
+    assert driver.call("update", query=query)["items"] == ["0"]
+    assert loss.has_happened
+    assert counter(driver, container_name) == "<n>1</n>"
+
+
+LONG_TEXT = "string-join((1 to 7000) ! '0123456789')"
+
+
+def test_an_update_whose_long_result_is_lost_says_that_it_has_committed(
+    driver: Driver, proxy: LossyProxy, container_name: str
+) -> None:
+    proxy.lose_response("^POST /v1/update")
+    with pytest.raises(DriverError, match=r"OUTCOME_UNKNOWN: .*the update was committed"):
+        driver.call("update", query=f"{LONG_TEXT}, {increment(container_name)}")
+    assert counter(driver, container_name) == "<n>1</n>"
+
+
+def test_a_long_result_is_computed_again_if_nothing_was_changed(driver: Driver, proxy: LossyProxy) -> None:
+    loss = proxy.lose_response("^POST /v1/update")
+    assert driver.call("update", query=LONG_TEXT)["items"] == ["0123456789" * 7000]
+    assert loss.has_happened
+
+
+def test_a_retried_patch_does_not_overwrite_a_later_write(
+    driver: Driver, proxy: LossyProxy, container_name: str
+) -> None:
+    document = {"container": container_name, "name": "a.json"}
+    version = driver.call("put", **document, content='{"n":1}')["version"]
+    proxy.lose_response("^PATCH", afterwards=lambda: driver.call("put", **document, content='{"n":3}'))
+    patched = driver.call("patch", **document, content='{"n":2}', ifVersion=version)
+    latest = driver.call("get", **document)
+    assert latest["content"] == '{"n":3}'
+    assert int(version) < int(patched["version"]) < int(latest["version"])
 
 
 @pytest.mark.parametrize("is_executed", [True, False])
@@ -69,14 +109,16 @@ def test_a_commit_is_settled_when_every_attempt_is_lost(
     assert counter(driver, container_name) == "<n>1</n>"
 
 
+@pytest.mark.parametrize("op", ["transaction", "update"])
 def test_a_commit_survives_the_death_of_its_node_before_the_response(
-    driver: Driver, proxy: LossyProxy, disrupted_cluster: Cluster, container_name: str
+    driver: Driver, proxy: LossyProxy, disrupted_cluster: Cluster, container_name: str, op: str
 ) -> None:
     def kill_the_coordinator() -> None:
         disrupted_cluster.nodes[0].kill()
         proxy.node_address = disrupted_cluster.nodes[1].address
 
-    loss = proxy.lose_response("/commit", afterwards=kill_the_coordinator)
-    driver.call("update", query=increment(container_name))
+    loss = proxy.lose_response("^POST /v1/update" if op == "update" else "/commit", afterwards=kill_the_coordinator)
+    update = {"query": increment(container_name)}
+    driver.call(op, **(update if op == "update" else {"steps": [{"op": "update", **update}]}))
     assert loss.has_happened
     assert counter(driver, container_name) == "<n>1</n>"

@@ -10,6 +10,7 @@ from typing import Any
 import pytest
 
 from harness import Driver, DriverError, ScriptedNodes, free_ports, wait_until
+from harness.http_server import Request
 
 CASES = tomllib.loads(Path(__file__).with_name("retries.toml").read_text())
 
@@ -17,22 +18,25 @@ DOCUMENT = {"container": "c", "name": "a.xml"}
 ARGUMENTS: dict[str, dict[str, Any]] = {
     "get": DOCUMENT,
     "put": {**DOCUMENT, "content": "<a/>"},
+    "patch": {**DOCUMENT, "content": "{}"},
     "query": {"query": "1"},
     "update": {"query": "delete node doc('c/a.xml')"},
     "transaction": {"steps": [{"op": "put", **DOCUMENT, "content": "<a/>"}]},
+    "updating transaction": {"steps": [{"op": "update", "query": "delete node doc('c/a.xml')"}]},
+    "patching transaction": {"steps": [{"op": "patch", **DOCUMENT, "content": "{}"}]},
 }
 
 
 def outcome_of(driver: Driver, op: str) -> str:
     try:
-        driver.call(op, **ARGUMENTS[op])
+        driver.call(op.split()[-1], **ARGUMENTS[op])
     except DriverError as error:
         return error.code
     return "ok"
 
 
-def write_ids(nodes: ScriptedNodes) -> list[list[str]]:
-    headers = [received.request.headers["phoenixml-write-id"] for received in nodes.received]
+def write_ids(requests: list[Request]) -> list[list[str]]:
+    headers = [request.headers["phoenixml-write-id"] for request in requests]
     assert all(re.fullmatch(r"[0-9a-fA-F]{32}(\.\d+){3}", header) for header in headers)
     return [header.split(".") for header in headers]
 
@@ -54,9 +58,11 @@ def test_decision(driver: Driver, name: str) -> None:
     elif "nodes" in case:
         assert visited == case["nodes"]
 
-    if case["op"] == "put":
-        assert len({(session, sequence) for session, sequence, _, _ in write_ids(nodes)}) == 1
-        assert {received.request.body for received in nodes.received} == {b"<a/>"}
+    requests = [received.request for received in nodes.received if received.route in ("put", "patch", "update")]
+    if writes := [request for request in requests if "transaction=" not in request.target]:
+        assert len({(session, sequence) for session, sequence, _, _ in write_ids(writes)}) == 1
+        (body,) = {request.body for request in writes}
+        assert case["op"] == "update" or body.decode() == ARGUMENTS[case["op"]]["content"]
 
 
 @pytest.mark.parametrize("op", ["query", "put"])
@@ -80,6 +86,7 @@ def test_a_transaction_begins_again_no_sooner_than_the_server_asks(driver: Drive
 @pytest.mark.parametrize("op", ["transaction", "update"])
 def test_a_retry_names_its_predecessor_only_after_a_conflict(driver: Driver, op: str) -> None:
     script = {
+        "update": ["TXN_CONFLICT", "ok"],
         "begin": [f"id t{number}@node1" for number in range(1, 5)],
         "commit": ["TXN_CONFLICT", "TXN_CONFLICT", "TXN_ABORTED", "ok"],
     }
@@ -106,7 +113,8 @@ def test_a_write_in_flight_is_not_acknowledged_by_later_ones(driver: Driver) -> 
         pool.submit(outcome_of, driver, "put")
         wait_until(lambda: len(nodes.received) == 2, "the second write")
         driver.call("put", **ARGUMENTS["put"])
-    numbers = [(int(sequence), int(acknowledged_below)) for _, sequence, acknowledged_below, _ in write_ids(nodes)]
+    ids = write_ids([received.request for received in nodes.received])
+    numbers = [(int(sequence), int(acknowledged_below)) for _, sequence, acknowledged_below, _ in ids]
     assert numbers == [(1, 1), (2, 2), (3, 2)]
 
 

@@ -138,6 +138,7 @@ class Container(_Wrapper[AsyncContainer]):
 
     describe = _blocking(AsyncContainer.describe)
     put = _blocking(AsyncContainer.put)
+    patch = _blocking(AsyncContainer.patch)
     put_many = _blocking(AsyncContainer.put_many)
     get = _blocking(AsyncContainer.get)
     info = _blocking(AsyncContainer.info)
@@ -193,6 +194,7 @@ class Transaction(_Wrapper[AsyncTransaction]):
     rollback = _blocking(AsyncTransaction.rollback)
     get = _blocking(AsyncTransaction.get)
     put = _blocking(AsyncTransaction.put)
+    patch = _blocking(AsyncTransaction.patch)
     delete = _blocking(AsyncTransaction.delete)
     get_metadata = _blocking(AsyncTransaction.get_metadata)
     set_metadata = _blocking(AsyncTransaction.set_metadata)

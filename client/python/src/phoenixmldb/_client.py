@@ -32,6 +32,7 @@ from ._retry import Effect, TransactionRetries
 from ._rules import ContainerRules, rule_members
 from ._transaction import AsyncTransaction, TransactionOptions
 from ._transfer import document_uri, transfer_query
+from ._update import try_autocommit
 from .errors import PhoenixmlError, TransactionConflict, warn_of
 from .models import (
     Application,
@@ -217,7 +218,13 @@ class AsyncClient:
         isolation: Isolation = "snapshot",
         **options: Unpack[UpdateOptions],
     ) -> Result:
-        """Runs an updating query in its own transaction, with the retries of `run_transaction`."""
+        """Runs an updating query in its own transaction, with the retries of `run_transaction`.
+
+        It normally takes one request. If the response is lost, the cluster can repeat a result of up to 64 KiB; for a
+        larger one, this raises OutcomeUnknown although the update has committed.
+        """
+        if (result := await try_autocommit(self._connection, query, variables, isolation, options)) is not None:
+            return result
         # The transaction must outlive its query.
         timeout_s = min(2 * (options.get("timeout") or self._connection.settings.timeout_s), limits.TIMEOUT_MAX_S)
         return await self.run_transaction(

@@ -12,9 +12,10 @@ from typing import Any, TypeVar
 from . import _limits as limits
 from ._content import Upload
 from ._http import Exchange, Request, Response, Transport, json_object
+from ._leaders import Leaders
 from ._nodes import Choice, Nodes
 from ._options import Address, Settings
-from ._retry import Attempt, CallRetries, ConnectionFailure, Effect, ForeignNode, NodeSkipped
+from ._retry import Attempt, CallRetries, ConnectionFailure, Effect, ForeignNode, NodeSkipped, is_turned_away
 from ._session import Session
 from .errors import PhoenixmlError, Unauthenticated, from_problem
 
@@ -55,7 +56,7 @@ class Connection:
 
     def _new_state(self) -> _ProcessState:
         transport = self._new_transport(self._ssl_context)
-        return _ProcessState(os.getpid(), Session(), Nodes(self.settings.addresses), transport)
+        return _ProcessState(os.getpid(), Session(), Nodes(self.settings.addresses, self.settings.discovery), transport)
 
     @property
     def _state(self) -> _ProcessState:
@@ -96,6 +97,10 @@ class Connection:
         retries = CallRetries(request.effect, self.settings.max_retries, timeout_s, in_transaction=in_transaction)
         is_numbered = request.effect not in (Effect.READ, Effect.COMMIT)
         deadline = time.monotonic() + timeout_s
+        leader = None
+        # A transaction stays on its node, and any replica serves a stale read.
+        if request.document and not in_transaction and request.parameters.get("consistency") != "stale":
+            preferred = leader = state.nodes.route(*request.document, time.monotonic())
 
         with (session or state.session).write() if is_numbered else contextlib.nullcontext() as write_id:
             while True:
@@ -123,12 +128,16 @@ class Connection:
                         error.help = f"{advice}; otherwise, {error.help}" if error.help else advice
                     cause = error
                     preferred = self._admit(error.metadata.get("leader_address", ""))
+                if is_misrouted := node == leader and is_turned_away(cause):
+                    state.nodes.forget_leader(node)
+                leader = None
                 attempt = Attempt(
                     str(node),
                     cause,
                     remaining_s=deadline - time.monotonic(),
                     has_leader=preferred is not None,
                     can_resend=not isinstance(request.body, Upload) or request.body.rewind(),
+                    is_misrouted=is_misrouted,
                 )
                 await state.transport.sleep(retries.delay_after(attempt))
 
@@ -168,7 +177,7 @@ class Connection:
         if named and nodes.identified(exchange.node, named, time.monotonic()):
             self._has_seen_cluster_header = True
         try:
-            await _raise_for_status(response)
+            await _raise_for_status(exchange.request, response)
         except PhoenixmlError as error:
             # A node of the client's cluster can pass on the same code from a peer.
             if error.code != "WRONG_CLUSTER" or exchange.headers.get(_CLUSTER_HEADER, named) == named:
@@ -236,7 +245,7 @@ class Connection:
     async def _discover(self, node: Address, deadline: float) -> None:
         nodes = self._state.nodes
         now = time.monotonic()
-        if not self.settings.discovery or now >= deadline or not nodes.claim_discovery(now):
+        if now >= deadline or not nodes.claim_discovery(now):
             return
         deadline = min(deadline, now + limits.BEST_EFFORT_TIMEOUT_S)
         with contextlib.suppress(ConnectionFailure, PhoenixmlError):
@@ -246,7 +255,7 @@ class Connection:
             if incarnation and members and nodes.identified(node, incarnation, time.monotonic()):
                 for member in members:
                     self._admit(member)
-                nodes.discovered()
+                nodes.discovered(Leaders.parse(topology), time.monotonic())
 
     def _admit(self, advertised: str) -> Address | None:
         """Returns an address that a node has named, and adds it to the pool, if the client may call it."""
@@ -269,13 +278,13 @@ def _incarnation(named: object) -> str:
     return named if isinstance(named, str) and re.fullmatch(r"[!-~]+", named) else ""
 
 
-async def _raise_for_status(response: Response) -> None:
+async def _raise_for_status(request: Request, response: Response) -> None:
     # While it starts, a node of a release without the HTTP API answers any path with an empty gRPC response.
     if (response.status == 404 and response.media_type != "application/problem+json") or (
         response.media_type == "application/grpc" and "phoenixml-document" not in response.headers
     ):
         raise ConnectionFailure("the HTTP API is not served here; it requires version 0.3.0", may_have_arrived=False)
-    if response.status in (200, 201, 202):
+    if response.status in (200, 201, 202) or (response.status == 204 and request.method == "PATCH"):
         return
     body = await response.read(limits.ERROR_BODY_BYTES_MAX)
     if response.media_type == "application/problem+json" and "code" in (problem := json_object(body)):

@@ -13,7 +13,7 @@ from ._bulk import BulkLoad, Entry
 from ._changes import AsyncChangeFeed, WatchOptions, open_feed
 from ._connection import Connection
 from ._content import Content
-from ._documents import AsyncDocumentReader, ReadOptions
+from ._documents import AsyncDocumentReader, MergePatch, ReadOptions
 from ._history import revert
 from ._http import Request, Response
 from ._retry import Effect
@@ -25,6 +25,7 @@ from .models import (
     DocumentInfo,
     DocumentVersion,
     Index,
+    PatchResult,
     RejectedDocument,
     ValidationReport,
     parse_container_info,
@@ -72,6 +73,17 @@ class AsyncContainer:
         """
         body = await documents.load_body(self._connection.transport, name, content)
         return await documents.put(self._connection, self.name, name, body, metadata, if_version, media_type)
+
+    async def patch(self, name: str, changes: MergePatch, *, if_version: int | None = None) -> PatchResult:
+        """Changes a JSON document atomically with a merge patch (RFC 7396), given as a ``dict`` or as JSON text.
+
+        Objects are merged, None removes a member, and any other value replaces it.
+
+        Raises:
+            DocumentNotFound: The document does not exist.
+            VersionConflict: The document's version is not ``if_version``.
+        """
+        return await documents.patch(self._connection, self.name, name, changes, if_version, Effect.PATCH)
 
     async def put_many(self, entries: Mapping[str, Content] | Iterable[Entry]) -> builtins.list[RejectedDocument]:
         """Stores documents in concurrent batches, and returns those that were rejected. The load is not atomic.

@@ -4,8 +4,9 @@ import dataclasses
 import functools
 import json
 import mimetypes
+import re
 from collections.abc import Awaitable, Callable, Mapping
-from typing import Any, Protocol, Self, TypedDict, TypeVar
+from typing import Any, Protocol, Self, TypeAlias, TypedDict, TypeVar
 from urllib.parse import quote
 
 from . import _charsets
@@ -13,10 +14,13 @@ from . import _limits as limits
 from ._content import Body, Content, from_file, from_memory
 from ._http import Request, Response, Transport, json_object
 from ._retry import ConnectionFailure, Effect, unreachable
-from .errors import InvalidArgument, PhoenixmlError, TooLarge
-from .models import Consistency, Document, DocumentInfo, parse_document_info
+from ._values import named_json_text
+from .errors import InvalidArgument, PhoenixmlError, TooLarge, parse_violations
+from .models import Consistency, Document, DocumentInfo, PatchResult, parse_document_info
 
 T = TypeVar("T")
+
+MergePatch: TypeAlias = Mapping[str, Any] | str
 
 
 class ReadOptions(TypedDict, total=False):
@@ -58,13 +62,17 @@ def read_request(container: str, resource: str, name: str, options: Mapping[str,
     if unknown := sorted(options.keys() - ReadOptions.__optional_keys__):
         raise TypeError(f"unknown option {unknown[0]!r}; valid options: {', '.join(ReadOptions.__annotations__)}")
     parameters = {"shardKey" if option == "shard_key" else option: value for option, value in options.items()}
-    return Request("GET", _path(container, resource, name), parameters=parameters)
+    return Request("GET", _path(container, resource, name), parameters=parameters, document=(container, name))
 
 
 def _condition(if_version: int | None) -> dict[str, str]:
     if if_version is None:
         return {}
     return {"If-Match": f'"{version}"'} if (version := int(if_version)) else {"If-None-Match": "*"}
+
+
+def _if_match(if_version: int | None) -> dict[str, str]:
+    return {} if if_version is None else {"If-Match": f'"{int(if_version)}"'}
 
 
 def _metadata_header(metadata: Mapping[str, str]) -> str:
@@ -167,18 +175,39 @@ async def put(
             body=data,
             is_upload=body.is_large,
             advise=functools.partial(_advise_media_type, name),
+            document=(container, name),
         )
         return parse_document_info(await scope.call(request, Response.json))
     finally:
         body.close()
 
 
+async def patch(
+    scope: Scope, container: str, name: str, changes: MergePatch, if_version: int | None, effect: Effect
+) -> PatchResult:
+    async def receive(response: Response) -> PatchResult:
+        body = await response.read()
+        warnings = () if response.status == 204 else parse_violations(json_object(body), "warnings")
+        # A proxy may weaken the tag. An uncommitted write has none.
+        version = re.search(r"[0-9]+", response.headers.get("etag", ""))
+        return PatchResult(int(version[0]) if version else 0, warnings)
+
+    if not isinstance(changes, Mapping | str):
+        raise TypeError(f"a merge patch must be a dict or JSON text, not {type(changes).__name__}")
+    text = changes if isinstance(changes, str) else named_json_text(f"the patch of {name!r}", changes)
+    # As application/merge-patch+json, a JSON Patch would replace the document instead of being rejected.
+    headers = {"Content-Type": "application/json", **_if_match(if_version)}
+    path = _path(container, "documents", name)
+    request = Request("PATCH", path, effect, headers=headers, body=text.encode(), document=(container, name))
+    return await scope.call(request, receive)
+
+
 async def delete(
     scope: Scope, container: str, name: str, if_exists: bool, if_version: int | None, purge: bool = False
 ) -> bool:
     parameters = {"ifExists": if_exists, "purge": purge}
-    headers = {} if if_version is None else {"If-Match": f'"{int(if_version)}"'}
-    request = Request("DELETE", _path(container, "documents", name), Effect.WRITE, parameters, headers)
+    path = _path(container, "documents", name)
+    request = Request("DELETE", path, Effect.WRITE, parameters, _if_match(if_version), document=(container, name))
     return bool((await scope.call(request, Response.json))["deleted"])
 
 
@@ -192,6 +221,7 @@ async def set_metadata(
         Effect.WRITE,
         headers={"Content-Type": "application/json" if replace else "application/merge-patch+json"},
         body=json.dumps(members).encode(),
+        document=(container, name),
     )
     return await scope.call(request, Response.json)
 

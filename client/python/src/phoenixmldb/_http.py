@@ -41,6 +41,8 @@ class Request:
     """The body is a large document."""
     advise: Callable[[PhoenixmlError], str | None] | None = None
     """Returns advice for an error in terms of the caller's arguments, which the server does not know."""
+    document: tuple[str, str] | None = None
+    """The container and name of the only document that the request concerns."""
 
     def target(self) -> str:
         given = {

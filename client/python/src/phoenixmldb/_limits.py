@@ -23,6 +23,10 @@ BEST_EFFORT_TIMEOUT_S = 1.0
 # A failed discovery is repeated with later calls, at intervals that double up to this.
 DISCOVERY_DELAY_MAX_S = 10.0
 
+# An outdated leader costs only a hop, so refreshing the leaders waits for both this many requests and this long.
+LEADER_REFRESH_REQUESTS = 100
+LEADER_REFRESH_S = 2.0
+
 # Verifying an address may queue behind other requests, but must leave time to try another node.
 VERIFICATION_TIMEOUT_S = 5.0
 

@@ -7,6 +7,7 @@ from collections.abc import Collection, Iterable
 from dataclasses import dataclass
 
 from . import _limits as limits
+from ._leaders import Leaders
 from ._options import Address
 
 
@@ -33,8 +34,9 @@ class Choice:
 
 
 class Nodes:
-    def __init__(self, seeds: Iterable[Address]) -> None:
+    def __init__(self, seeds: Iterable[Address], discovers: bool) -> None:
         self._seeds = tuple(seeds)
+        self._needs_topology = discovers
         # Short-lived processes would otherwise all call the first node.
         self._turn = random.SystemRandom().randrange(len(self._seeds))
         self._lock = threading.Lock()
@@ -46,6 +48,9 @@ class Nodes:
         self._is_outdated = True
         self._discover_at = -math.inf
         self._discovery_delay_s = limits.RETRY_DELAY_S
+        self._leaders = Leaders()
+        self._leaders_learned_at = -math.inf
+        self._routed_requests = 0
 
     def addresses(self) -> list[Address]:
         with self._lock:
@@ -71,6 +76,25 @@ class Nodes:
                 confirmed = [address for address, health in self._nodes.items() if health.is_confirmed]
                 node = min(confirmed, key=lambda address: self._nodes[address].failed_at)
             return Choice(node, self._nodes[node].is_trusted, self.incarnation)
+
+    def route(self, container: str, name: str, now: float) -> Address | None:
+        """Returns the leader of a document's shard, if it is in the pool and has not failed since it last answered."""
+        with self._lock:
+            if len(self._nodes) == 1:
+                return None
+            self._needs_topology = True
+            self._routed_requests += 1
+            if self._routed_requests >= limits.LEADER_REFRESH_REQUESTS:
+                self._is_outdated |= now - self._leaders_learned_at >= limits.LEADER_REFRESH_S
+            leader = self._leaders.of(container, name)
+            for address, health in self._nodes.items():
+                if str(address) == leader and health.is_confirmed and health.is_trusted and not health.failures:
+                    return address
+            return None
+
+    def forget_leader(self, address: Address) -> None:
+        with self._lock:
+            self._leaders = self._leaders.without(str(address))
 
     def identified(self, address: Address, incarnation: str, now: float) -> bool:
         """Records the cluster that a node has named as its own, and returns whether that is now the client's.
@@ -108,16 +132,19 @@ class Nodes:
                 self._is_outdated = True
 
     def claim_discovery(self, now: float) -> bool:
-        """Returns True at the start and after each failure of a node, and then at intervals until `discovered`."""
+        """Returns True at the start, after a node has failed and when the leaders are old, until `discovered`."""
         with self._lock:
-            if not self._is_outdated or now < self._discover_at:
+            if not (self._needs_topology and self._is_outdated) or now < self._discover_at:
                 return False
             self._discover_at = now + self._discovery_delay_s
             self._discovery_delay_s = min(self._discovery_delay_s * 2, limits.DISCOVERY_DELAY_MAX_S)
             return True
 
-    def discovered(self) -> None:
+    def discovered(self, leaders: Leaders, now: float) -> None:
         with self._lock:
+            self._leaders = leaders
+            self._leaders_learned_at = now
+            self._routed_requests = 0
             self._is_outdated = False
             self._discover_at = -math.inf
             self._discovery_delay_s = limits.RETRY_DELAY_S

@@ -63,7 +63,12 @@ def _advise_tuple(variables: Variables, error: PhoenixmlError) -> str | None:
 
 
 def query_request(
-    route: str, query: str, variables: Variables | None, options: Mapping[str, Any], accept: str = JSON
+    route: str,
+    query: str,
+    variables: Variables | None,
+    options: Mapping[str, Any],
+    accept: str = JSON,
+    defaults: Mapping[str, object] | None = None,
 ) -> Request:
     if unknown := sorted(options.keys() - QueryOptions.__optional_keys__):
         raise TypeError(f"unknown option {unknown[0]!r}; pass the values of external variables as a dict")
@@ -81,7 +86,7 @@ def query_request(
         f"/v1/{route}",
         Effect.UNREPEATABLE if route == "update" else Effect.READ,
         headers={"Content-Type": JSON, "Accept": accept},
-        body=json.dumps({"query": query, **members}).encode(),
+        body=json.dumps({"query": query, **(defaults or {}), **members}).encode(),
         timeout_s=None if timeout_s is None else checked_timeout("timeout", timeout_s),
         advise=functools.partial(_advise_tuple, variables or {}),
     )

@@ -22,6 +22,10 @@ class Effect(enum.Enum):
     """The transaction's ID identifies a repetition."""
     UNREPEATABLE = enum.auto()
     """Sent again only if it certainly had no effect."""
+    PATCH = enum.auto()
+    """A write in a transaction that the node runs. Its write ID identifies a commit, but a failure is not recorded."""
+    AUTOCOMMIT = enum.auto()
+    """Like PATCH, for an update. It is sent again only if it may have committed; otherwise, the caller takes over."""
 
 
 class ConnectionFailure(Exception):
@@ -65,6 +69,9 @@ _LEAVES_OPEN = {
     "SHARD_UNAVAILABLE",
 }
 
+# For an update in its own transaction, a node reports every commit that may have succeeded as OUTCOME_UNKNOWN.
+_LEAVES_AUTOCOMMIT_OPEN = {"CANCELLED", "INTERNAL", "OUTCOME_UNKNOWN"}
+
 # These hold for all attempts: the shard has recorded them as the write's outcome, or no node accepts such a write.
 _SETTLES_WRITE = {
     "CONTAINER_EXISTS",
@@ -84,6 +91,9 @@ _SETTLES = {
     Effect.CONTAINER_WRITE: _SETTLES_WRITE | {"CONTAINER_NOT_FOUND"},
     Effect.COMMIT: {"TXN_ABORTED", "TXN_CONFLICT", "TXN_TIMEOUT"},
     Effect.UNREPEATABLE: set[str](),
+    # A version never returns. After any other failure, a slower attempt can still commit.
+    Effect.PATCH: {"VERSION_CONFLICT"},
+    Effect.AUTOCOMMIT: set[str](),
 }
 
 # FORMING is among them because a load balancer can send several attempts in a row to a node that is restarting.
@@ -101,6 +111,13 @@ _random = random.SystemRandom()
 
 def is_retryable(error: PhoenixmlError) -> bool:
     return error.retry in ("after", "elsewhere")
+
+
+def is_turned_away(cause: PhoenixmlError | ConnectionFailure) -> bool:
+    """Whether an attempt had no effect, for a reason that may concern only its node."""
+    if isinstance(cause, ConnectionFailure):
+        return not cause.may_have_arrived
+    return cause.code in ("FORMING", "NOT_LEADER", "NO_QUORUM", "SHUTTING_DOWN")
 
 
 def overload_delay(error: PhoenixmlError) -> float:
@@ -152,6 +169,8 @@ class Attempt:
     """The error names a leader that the client can call."""
     can_resend: bool = True
     """False once a stream that cannot be rewound has been read."""
+    is_misrouted: bool = False
+    """The node was chosen as the leader of the document's shard, and has turned the request away."""
 
 
 class CallRetries:
@@ -201,7 +220,8 @@ class CallRetries:
                 self.connect_timeout_factor = min(2 * self.connect_timeout_factor, limits.CONNECT_TIMEOUT_FACTOR_MAX)
         else:
             self._reasons[attempt.node] = f"{cause.code}: {cause.message}"
-            self._may_be_applied |= cause.code in _LEAVES_OPEN
+            leaves_open = _LEAVES_AUTOCOMMIT_OPEN if self._effect is Effect.AUTOCOMMIT else _LEAVES_OPEN
+            self._may_be_applied |= cause.code in leaves_open
             self._answers[attempt.node] = cause
             self._skipped.discard(attempt.node)
             self._has_silent_peers |= cause.code == "NO_QUORUM" and bool(cause.metadata.get("silent"))
@@ -218,6 +238,10 @@ class CallRetries:
         cause = attempt.cause
         if not attempt.can_resend or (self._effect is Effect.UNREPEATABLE and self._may_be_applied):
             return None
+        if self._effect is Effect.AUTOCOMMIT and not self._may_be_applied:
+            return None
+        if attempt.is_misrouted:
+            return 0
         if isinstance(cause, NodeSkipped) and attempt.node not in self._skipped:
             self._skipped.add(attempt.node)
             return 0
@@ -232,7 +256,7 @@ class CallRetries:
         # Each node may redirect once, or two nodes that name each other would be called without a pause.
         if cause.code == "NOT_LEADER" and attempt.has_leader and is_new_node:
             return 0
-        if not is_retryable(cause) or not self._allows_retries:
+        if not self._may_succeed_after(cause) or not self._allows_retries:
             return None
         if self._in_transaction and cause.code in TRANSACTION_LOST:
             return None
@@ -244,6 +268,11 @@ class CallRetries:
         if delay_s is None or cause.code == "READ_ONLY":
             return delay_s
         return max(delay_s, min(cause.retry_after, delay_s * 4), overload_delay(cause))
+
+    def _may_succeed_after(self, error: PhoenixmlError) -> bool:
+        # A repetition either replays the commit that is in doubt, or runs in a new transaction.
+        is_in_doubt = self._may_be_applied and self._effect in (Effect.PATCH, Effect.AUTOCOMMIT)
+        return is_retryable(error) or (is_in_doubt and (error.retry == "transaction" or error.code in _LEAVES_OPEN))
 
     def _final_error(self, cause: PhoenixmlError | ConnectionFailure, is_late: bool) -> PhoenixmlError:
         reasons = "; ".join(f"{node}: {reason}" for node, reason in self._reasons.items())

@@ -11,6 +11,7 @@ from urllib.parse import quote
 from . import _documents as documents
 from ._connection import Connection
 from ._content import Content
+from ._documents import MergePatch
 from ._http import Request, Response
 from ._options import Address, checked_timeout
 from ._queries import UpdateOptions, Variables, query_request, receive_result
@@ -249,6 +250,11 @@ class AsyncTransaction:
         """Stores a document when the transaction commits. The arguments are those of a container's ``put``."""
         body = await documents.load_body(self._open.transport, name, content)
         await documents.put(self._open, container, name, body, metadata, if_version, media_type)
+
+    async def patch(self, container: str, name: str, changes: MergePatch, *, if_version: int | None = None) -> None:
+        """Changes a JSON document when the transaction commits. The arguments are those of a container's ``patch``."""
+        # A repetition would check its condition against the first attempt's write.
+        await documents.patch(self._open, container, name, changes, if_version, Effect.UNREPEATABLE)
 
     async def delete(
         self, container: str, name: str, *, if_exists: bool = False, if_version: int | None = None

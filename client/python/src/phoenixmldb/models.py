@@ -31,6 +31,16 @@ class DocumentInfo:
 
 
 @dataclass(frozen=True)
+class PatchResult:
+    """The outcome of a patch."""
+
+    version: int
+    """The new version of the document."""
+    warnings: tuple[Violation, ...] = ()
+    """What the schemas of the container found without rejecting the document."""
+
+
+@dataclass(frozen=True)
 class Document(DocumentInfo):
     """A document with its content, which is in UTF-8 unless the document is binary."""
 

@@ -1,0 +1,50 @@
+"""Which node leads which shard. An outdated entry costs one hop, because any node forwards a request."""
+
+import bisect
+import dataclasses
+from collections.abc import Mapping
+from typing import Any, Self
+
+from ._hash import document_hash
+
+
+@dataclasses.dataclass(frozen=True, order=True)
+class _Shard:
+    hash_first: int
+    hash_last: int
+    leader: str
+
+
+@dataclasses.dataclass(frozen=True)
+class Leaders:
+    """Addresses have the form ``host:port``."""
+
+    shards: tuple[_Shard, ...] = ()
+    original_names: Mapping[str, str] = dataclasses.field(default_factory=dict)
+    """The names by which the documents of renamed containers are hashed."""
+
+    @classmethod
+    def parse(cls, topology: Mapping[str, Any]) -> Self:
+        """A malformed topology has no leaders."""
+        try:
+            addresses = {node["name"]: node["clientAddress"].lower() for node in topology["nodes"]}
+            shards = []
+            for shard in topology["shards"]:
+                # A node may not know the leaders yet. The first replica is the preferred one.
+                leader = shard.get("leader") or next(iter(shard["replicas"]), "")
+                if leader in addresses:
+                    shards.append(_Shard(int(shard["hashFirst"]), int(shard["hashLast"]), addresses[leader]))
+            original_names = dict(topology.get("originalNames") or {})
+        except (AttributeError, KeyError, OverflowError, TypeError, ValueError):
+            return cls()
+        return cls(tuple(sorted(shards)), original_names)
+
+    def of(self, container: str, name: str) -> str | None:
+        """Returns the address of the leader of a document's shard, if it is known."""
+        if not self.shards or (hashed := document_hash(self.original_names.get(container, container), name)) is None:
+            return None
+        index = bisect.bisect_right(self.shards, hashed, key=lambda shard: shard.hash_first) - 1
+        return self.shards[index].leader if index >= 0 and hashed <= self.shards[index].hash_last else None
+
+    def without(self, address: str) -> Self:
+        return dataclasses.replace(self, shards=tuple(shard for shard in self.shards if shard.leader != address))

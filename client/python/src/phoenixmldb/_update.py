@@ -1,0 +1,53 @@
+"""Runs an updating query in a transaction that the server begins and commits, which takes one request."""
+
+import dataclasses
+from collections.abc import Mapping
+from typing import Any
+
+from ._connection import Connection
+from ._http import Response
+from ._queries import Variables, query_request, receive_result
+from ._result import Result
+from ._retry import TRANSACTION_LOST, Effect, is_retryable, overload_delay
+from .errors import OutcomeUnknown, PhoenixmlError
+from .models import Isolation
+
+# An explicit transaction is retried after a timeout, runs on any server, and has no limit on the size of a result.
+_NEEDS_TRANSACTION = {"DEADLINE_EXCEEDED", "INVALID_ARGUMENT", "TOO_LARGE", *TRANSACTION_LOST}
+
+
+async def try_autocommit(
+    connection: Connection, query: str, variables: Variables | None, isolation: Isolation, options: Mapping[str, Any]
+) -> Result | None:
+    """Returns None if the update has changed nothing and never will, and an explicit transaction may succeed."""
+    # Without retries, only a transaction ID can reveal the outcome after a lost response.
+    if connection.settings.max_retries == 0:
+        return None
+    # Version 0.3.0 would replay an update without its result. It rejects jsonNodes, even if that is false.
+    request = query_request("update", query, variables, options, defaults={"isolation": isolation, "jsonNodes": False})
+    query_timeout_s = request.timeout_s or connection.settings.timeout_s
+    request = dataclasses.replace(
+        request,
+        effect=Effect.AUTOCOMMIT,
+        parameters={"timeout": f"{round(query_timeout_s * 1000)}ms"},
+        # The client outwaits the server, whose timeout proves that nothing was committed.
+        timeout_s=query_timeout_s + connection.settings.timeout_s,
+    )
+    try:
+        result, is_omitted = await connection.call(request, _receive)
+    except PhoenixmlError as error:
+        if not (error.code in _NEEDS_TRANSACTION or error.retry == "transaction" or is_retryable(error)):
+            raise
+        await connection.transport.sleep(overload_delay(error))
+        return None
+    if not is_omitted:
+        return result
+    if result.summary.documents_changed == 0:
+        return None
+    message = "the update was committed, but its response was lost, and its result was not stored"
+    advice = "do not repeat it; run an update that returns more than 64 KiB with run_transaction()"
+    raise OutcomeUnknown("OUTCOME_UNKNOWN", message, advice, {"committed": "true"}, "ask")
+
+
+async def _receive(response: Response) -> tuple[Result, bool]:
+    return await receive_result(response), "phoenixml-result-omitted" in response.headers
