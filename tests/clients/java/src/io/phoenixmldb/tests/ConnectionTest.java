@@ -61,6 +61,23 @@ final class ConnectionTest {
     }
 
     @Test
+    void aPatchIsAnsweredWithoutContentOrWithWarnings() throws IOException {
+        List<Socket> used = new CopyOnWriteArrayList<>();
+        RawNode.Answer noContent = socket -> {
+            used.add(socket);
+            RawNode.raw("HTTP/1.1 204 No Content\r\nETag: W/\"7\"\r\n\r\n").send(socket);
+        };
+        String warned = "{\"warnings\":[{\"document\":\"c/a\",\"path\":\"\",\"code\":\"c\",\"reason\":\"r\"}]}";
+        try (var node = new RawNode(noContent, noContent, RawNode.ok(warned));
+                var db = node.client().maxRetries(0).build()) {
+            assertEquals(7, db.patch("c", "a", "{}").version());
+            assertEquals(List.of(), db.patch("c", "a", "{}").warnings());
+            assertSame(used.get(0), used.get(1));
+            assertEquals("r", db.patch("c", "a", "{}").warnings().get(0).reason());
+        }
+    }
+
+    @Test
     void aConnectionIsReusedUntilTheNodeClosesIt() throws IOException {
         List<Socket> used = new CopyOnWriteArrayList<>();
         RawNode.Answer answer = socket -> {

@@ -140,6 +140,15 @@ final class DocumentTest extends ClusterFixture {
     }
 
     @Test
+    void aPatchTakesAMapInWhichNullRemovesAMember() {
+        long first = db.put(container, "a.json", "{\"n\":1}").version();
+        long second = db.patch(container, "a.json", Map.of("m", List.of(2)), first).version();
+        assertCode("VERSION_CONFLICT", () -> db.patch(container, "a.json", Map.of("m", 3), first));
+        assertTrue(db.patch(container, "a.json", Collections.singletonMap("n", null)).version() > second);
+        assertEquals("{\"m\":[2]}", text("a.json"));
+    }
+
+    @Test
     void saxonReadsStoredDocumentsThroughTheResolver() throws TransformerException {
         db.put(container, "é d.xml", "<a>found</a>");
         db.put(container, "my styles/main.xsl", """

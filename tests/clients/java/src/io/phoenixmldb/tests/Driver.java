@@ -7,6 +7,7 @@ import io.phoenixmldb.client.Content;
 import io.phoenixmldb.client.DocumentInfo;
 import io.phoenixmldb.client.DocumentOperations;
 import io.phoenixmldb.client.Item;
+import io.phoenixmldb.client.PatchResult;
 import io.phoenixmldb.client.PhoenixmlClient;
 import io.phoenixmldb.client.PhoenixmlException;
 import io.phoenixmldb.client.PutOptions;
@@ -51,13 +52,21 @@ final class Driver {
     private void execute(DocumentOperations scope, Json request, Map<String, Object> reply) {
         String container = request.optionalText("container").orElse(null);
         String name = request.optionalText("name").orElse(null);
-        ReadOptions read = request.flag("strong") ? ReadOptions.strong() : ReadOptions.defaults();
+        ReadOptions read = request.flag("strong") ? ReadOptions.strong()
+                : request.flag("stale") ? ReadOptions.stale()
+                : ReadOptions.defaults();
         switch (request.text("op")) {
             case "connect" -> connect(request);
             case "createContainer" -> client.createContainer(container);
             case "put" -> {
                 DocumentInfo info = scope.put(container, name, Content.of(request.text("content")), options(request));
                 reply.put("version", Long.toString(info.version()));
+            }
+            case "patch" -> {
+                PatchResult patched = request.has("ifVersion")
+                        ? scope.patch(container, name, request.text("content"), request.integer("ifVersion"))
+                        : scope.patch(container, name, request.text("content"));
+                reply.put("version", Long.toString(patched.version()));
             }
             case "get" -> {
                 StoredDocument document = scope.get(container, name, read);
@@ -73,7 +82,8 @@ final class Driver {
                 QueryResult result = scope.query(Query.of(request.text("query")).read(read));
                 reply.put("items", result.items().stream().map(Item::text).toList());
             }
-            case "update" -> scope.update(request.text("query"));
+            case "update" ->
+                    reply.put("items", scope.update(request.text("query")).items().stream().map(Item::text).toList());
             case "transaction" -> client.runInTransaction(
                     txn -> request.list("steps", step -> step).forEach(step -> execute(txn, step, new HashMap<>())));
             default -> throw new IllegalArgumentException("unknown operation " + request.text("op"));

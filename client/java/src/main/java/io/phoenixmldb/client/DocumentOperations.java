@@ -6,7 +6,10 @@ import io.phoenixmldb.client.internal.cluster.Request;
 import io.phoenixmldb.client.internal.cluster.ResponseReader;
 import io.phoenixmldb.client.internal.cluster.Transport;
 import io.phoenixmldb.client.internal.cluster.WriteSession;
+import io.phoenixmldb.client.internal.http.Body;
 import io.phoenixmldb.client.internal.text.Json;
+import io.phoenixmldb.client.internal.text.JsonWriter;
+import io.phoenixmldb.client.internal.text.Utf8;
 import java.io.IOException;
 import java.io.InputStream;
 import java.io.UncheckedIOException;
@@ -46,10 +49,38 @@ public abstract sealed class DocumentOperations permits PhoenixmlClient, Transac
      * @throws UncheckedIOException if the content cannot be read; nothing is stored
      */
     public DocumentInfo put(String container, String name, Content content, PutOptions options) {
-        Request request = write("PUT", Routes.document(container, name));
+        Request request = writeDocument("PUT", container, name);
         options.headers.forEach(request::header);
         content.addTo(request);
         return sendJson(request, json -> DocumentInfo.from(json, name));
+    }
+
+    /**
+     * Changes a JSON document atomically with a merge patch (RFC 7396): objects are merged, null removes a member, and
+     * any other value replaces it.
+     */
+    public PatchResult patch(String container, String name, String json) {
+        return send(patchRequest(container, name, json), PatchResult::read);
+    }
+
+    /**
+     * Applies a merge patch unless the document has changed; see {@link #patch(String, String, String)}.
+     *
+     * @throws ConditionFailedException if it has another version
+     */
+    public PatchResult patch(String container, String name, String json, long ifVersion) {
+        Request request = patchRequest(container, name, json);
+        return send(request.header("If-Match", PutOptions.entityTag(ifVersion)), PatchResult::read);
+    }
+
+    /** Applies a merge patch made of maps, collections, strings, numbers, booleans and null. */
+    public PatchResult patch(String container, String name, Map<String, ?> changes) {
+        return patch(container, name, JsonWriter.write(Objects.requireNonNull(changes, "changes")));
+    }
+
+    /** Applies a merge patch unless the document has changed; see {@link #patch(String, String, Map)}. */
+    public PatchResult patch(String container, String name, Map<String, ?> changes, long ifVersion) {
+        return patch(container, name, JsonWriter.write(Objects.requireNonNull(changes, "changes")), ifVersion);
     }
 
     /** Reads a document into memory. */
@@ -59,7 +90,7 @@ public abstract sealed class DocumentOperations permits PhoenixmlClient, Transac
 
     /** Reads a document into memory from the chosen snapshot. */
     public StoredDocument get(String container, String name, ReadOptions options) {
-        Request request = new Request("GET", Routes.document(container, name)).parameters(options.parameters);
+        Request request = readDocument(container, name, options);
         return send(request, response -> new StoredDocument(response, container, name));
     }
 
@@ -73,7 +104,7 @@ public abstract sealed class DocumentOperations permits PhoenixmlClient, Transac
 
     /** Streams a document from the chosen snapshot, as {@link #open(String, String)} describes. */
     public InputStream open(String container, String name, ReadOptions options) {
-        Request request = new Request("GET", Routes.document(container, name)).parameters(options.parameters);
+        Request request = readDocument(container, name, options);
         return send(request.serverTimeout(Arguments.TIMEOUT_MAX), response -> {
             // Rejects a response that is not a document, such as a page from a proxy.
             DocumentInfo.from(response, name);
@@ -94,7 +125,7 @@ public abstract sealed class DocumentOperations permits PhoenixmlClient, Transac
 
     /** Deletes a document, which must exist. */
     public void delete(String container, String name) {
-        sendDelete(write("DELETE", Routes.document(container, name)));
+        sendDelete(writeDocument("DELETE", container, name));
     }
 
     /**
@@ -103,24 +134,24 @@ public abstract sealed class DocumentOperations permits PhoenixmlClient, Transac
      * @throws ConditionFailedException if it has another version
      */
     public void delete(String container, String name, long ifVersion) {
-        Request request = write("DELETE", Routes.document(container, name));
+        Request request = writeDocument("DELETE", container, name);
         sendDelete(request.header("If-Match", PutOptions.entityTag(ifVersion)));
     }
 
     /** Deletes a document, and returns whether it existed. */
     public boolean deleteIfExists(String container, String name) {
-        return sendDelete(write("DELETE", Routes.document(container, name)).parameter("ifExists", true));
+        return sendDelete(writeDocument("DELETE", container, name).parameter("ifExists", true));
     }
 
     /** Reads the metadata of a document. */
     public Map<String, String> metadata(String container, String name) {
-        return sendJson(new Request("GET", Routes.metadata(container, name)), Json::strings);
+        return sendJson(new Request("GET", Routes.metadata(container, name)).document(container, name), Json::strings);
     }
 
     /** Sets metadata keys, removes those whose value is null, and returns the resulting metadata. */
     public Map<String, String> setMetadata(String container, String name, Map<String, String> changes) {
         Request request = write("PATCH", Routes.metadata(container, name)).json(Objects.requireNonNull(changes));
-        return sendJson(request, Json::strings);
+        return sendJson(request.document(container, name), Json::strings);
     }
 
     /** Runs a read-only query without variables; see {@link #query(Query)}. */
@@ -154,7 +185,8 @@ public abstract sealed class DocumentOperations permits PhoenixmlClient, Transac
 
     /**
      * Runs a query that may update documents. On a client, it gets its own transaction, which is retried after
-     * conflicts.
+     * conflicts, and normally takes one request. If that response is lost, the cluster can repeat a result of up to
+     * 64 KiB; for a larger one, this throws {@link OutcomeUnknownException} although the update has committed.
      *
      * @throws QueryException if the query is invalid or fails
      */
@@ -186,5 +218,23 @@ public abstract sealed class DocumentOperations permits PhoenixmlClient, Transac
 
     Request write(String method, String path) {
         return new Request(method, path).writes(Effect.WRITE, session);
+    }
+
+    abstract Effect patchEffect();
+
+    private Request writeDocument(String method, String container, String name) {
+        return write(method, Routes.document(container, name)).document(container, name);
+    }
+
+    private Request patchRequest(String container, String name, String json) {
+        // As application/merge-patch+json, a JSON Patch would replace the document instead of being rejected.
+        return writeDocument("PATCH", container, name)
+                .writes(patchEffect(), session)
+                .body(Body.of(Utf8.encode(Objects.requireNonNull(json, "json"))), "application/json");
+    }
+
+    private static Request readDocument(String container, String name, ReadOptions options) {
+        Request request = new Request("GET", Routes.document(container, name));
+        return request.parameters(options.parameters).document(container, name);
     }
 }

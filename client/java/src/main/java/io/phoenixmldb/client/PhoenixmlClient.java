@@ -92,6 +92,10 @@ public final class PhoenixmlClient extends DocumentOperations implements AutoClo
 
     @Override
     public QueryResult update(Query query) {
+        Optional<QueryResult> committed = Autocommit.attempt(this, query);
+        if (committed.isPresent()) {
+            return committed.get();
+        }
         // The transaction has to outlast its query.
         Settings settings = transport.settings();
         Duration timeout = Arguments.capped(query.timeoutIn(settings).plus(settings.requestTimeout()));
@@ -151,5 +155,10 @@ public final class PhoenixmlClient extends DocumentOperations implements AutoClo
     @Override
     public void close() {
         transport.close();
+    }
+
+    @Override
+    Effect patchEffect() {
+        return Effect.PATCH;
     }
 }

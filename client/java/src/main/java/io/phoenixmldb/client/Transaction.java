@@ -111,6 +111,12 @@ public final class Transaction extends DocumentOperations implements AutoCloseab
         return state == State.OPEN || state == State.ROLLED_BACK;
     }
 
+    /** A repetition would check its condition against the first attempt's write. */
+    @Override
+    Effect patchEffect() {
+        return Effect.UPDATE;
+    }
+
     @Override
     <T> T send(Request request, ResponseReader<T> reader) {
         checkOpen();

@@ -12,7 +12,7 @@ import java.util.Optional;
 import java.util.concurrent.CountDownLatch;
 import java.util.stream.Stream;
 
-/** Finds the other nodes, and verifies that their addresses lead to the client's cluster. */
+/** Finds the other nodes and the leaders, and verifies that addresses lead to the client's cluster. */
 final class Discovery {
     /** How long a call waits for discovery, which then continues in the background. */
     private static final Duration WAIT = Duration.ofMillis(500);
@@ -23,7 +23,7 @@ final class Discovery {
     /** Far above the topology of any cluster. An unverified address may lead to any server. */
     private static final int TOPOLOGY_BYTES_MAX = 16 << 20;
 
-    private record Topology(String incarnation, List<String> dataNodes) {
+    private record Topology(String incarnation, List<String> dataNodes, Leaders leaders) {
         static Request request() {
             return new Request("GET", "/v1/topology");
         }
@@ -34,7 +34,8 @@ final class Discovery {
                 throw new ProtocolException("the node does not name its cluster");
             }
             Stream<Json> data = json.list("nodes", node -> node).stream().filter(node -> node.bool("data"));
-            return new Topology(json.text("incarnation"), data.map(node -> node.text("clientAddress")).toList());
+            List<String> addresses = data.map(node -> node.text("clientAddress")).toList();
+            return new Topology(json.text("incarnation"), addresses, Leaders.from(json));
         }
     }
 
@@ -115,7 +116,7 @@ final class Discovery {
             Topology topology = attempts.run(source, request, Topology::read, timeout, Deadline.after(timeout));
             if (!topology.dataNodes().isEmpty() && nodes.identified(source, topology.incarnation())) {
                 topology.dataNodes().forEach(address -> nodes.learn(address, source));
-                nodes.discovered();
+                nodes.discovered(topology.leaders());
             }
         } catch (Failure e) {
             // The known nodes remain usable, and a later call tries again.

@@ -6,7 +6,11 @@ public enum Effect {
     WRITE,
     /** Here {@code CONTAINER_NOT_FOUND} comes from the controllers, not from a node that lags. */
     CONTAINER_WRITE,
-    /** An updating query. Its result is not stored, so it cannot be repeated once it may have run. */
+    /** An updating query or a patch in a transaction, which cannot be repeated once it may have run. */
     UPDATE,
+    /** A write in a transaction that the node runs. Its write ID identifies a commit, but a failure is not recorded. */
+    PATCH,
+    /** Like a patch, for an update. It is repeated only if it may have committed; otherwise, the caller takes over. */
+    AUTOCOMMIT,
     COMMIT
 }

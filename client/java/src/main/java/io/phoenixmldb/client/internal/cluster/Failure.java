@@ -49,6 +49,11 @@ final class Failure extends Exception {
         return problem != null && problem.is(code);
     }
 
+    /** Whether the attempt had no effect, for a reason that may concern only its node. */
+    boolean isTurnedAway() {
+        return problem == null ? !mayHaveRun : problem.is("FORMING", "NOT_LEADER", "NO_QUORUM", "SHUTTING_DOWN");
+    }
+
     /** Whether the node accepted the request and then stopped responding. */
     boolean isAbandoned() {
         return kind == Kind.SILENT && mayHaveRun;

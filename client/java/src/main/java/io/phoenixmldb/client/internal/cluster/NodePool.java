@@ -22,6 +22,10 @@ final class NodePool {
     private static final long DISCOVERY_DELAY_MS_MIN = 100;
     private static final long DISCOVERY_DELAY_MS_MAX = 10_000;
 
+    // An outdated leader costs only a hop, so refreshing the leaders waits for both this many requests and this long.
+    private static final int LEADER_REFRESH_REQUESTS = 100;
+    private static final Duration LEADER_REFRESH = Duration.ofSeconds(2);
+
     /** The node for an attempt, whether it needs no verification, and the client's cluster if that is known. */
     record Choice(Node node, boolean trusted, String incarnation) {}
 
@@ -32,9 +36,14 @@ final class NodePool {
     private Deadline nextDiscovery;
     private long discoveryDelayMs;
     private long picks;
+    private boolean needsTopology;
+    private Leaders leaders;
+    private Deadline nextLeaderRefresh = Deadline.after(Duration.ZERO);
+    private long routedRequests;
 
     NodePool(Settings settings) {
         this.settings = settings;
+        needsTopology = settings.discovery();
         startOver(null);
     }
 
@@ -42,9 +51,9 @@ final class NodePool {
         return incarnation;
     }
 
-    /** Whether the caller must refresh the list of nodes, which is due at the start and after a node has failed. */
+    /** Whether the caller must refresh the topology: at the start, after a failure, and if the leaders are old. */
     synchronized boolean claimDiscovery() {
-        if (!settings.discovery() || !outdated || (discoveryDelayMs > 0 && !nextDiscovery.hasPassed())) {
+        if (!needsTopology || !outdated || (discoveryDelayMs > 0 && !nextDiscovery.hasPassed())) {
             return false;
         }
         discoveryDelayMs = Math.min(Math.max(discoveryDelayMs * 2, DISCOVERY_DELAY_MS_MIN), DISCOVERY_DELAY_MS_MAX);
@@ -52,9 +61,31 @@ final class NodePool {
         return true;
     }
 
-    synchronized void discovered() {
+    synchronized void discovered(Leaders current) {
         outdated = false;
         discoveryDelayMs = 0;
+        leaders = current;
+        nextLeaderRefresh = Deadline.after(LEADER_REFRESH);
+        routedRequests = 0;
+    }
+
+    /** Returns the leader of a document's shard, if it is in the pool and has not failed since it last answered. */
+    synchronized Optional<Node> route(Request.Document document) {
+        if (entries.size() == 1) {
+            return Optional.empty();
+        }
+        needsTopology = true;
+        routedRequests++;
+        outdated |= routedRequests >= LEADER_REFRESH_REQUESTS && nextLeaderRefresh.hasPassed();
+        return leaders.of(document.container(), document.name()).flatMap(address -> entries.values().stream()
+                .filter(entry -> entry.trusted && entry.hasAnswered && entry.failures == 0)
+                .map(entry -> entry.node)
+                .filter(node -> node.address().equals(address))
+                .findFirst());
+    }
+
+    synchronized void forgetLeader(Node node) {
+        leaders.forget(node.address());
     }
 
     /** Returns the node at an address that another node has named, or null if it must not be used. */
@@ -133,6 +164,7 @@ final class NodePool {
 
     private void startOver(String named) {
         incarnation = named;
+        leaders = new Leaders();
         entries.clear();
         settings.seeds().forEach(seed -> entries.put(seed, new Entry(seed, true)));
         outdated = true;

@@ -35,6 +35,12 @@ public record Problem(
         return new Problem(code, detail, help, retry, 0, Map.of(), List.of());
     }
 
+    public static Problem resultLost() {
+        String detail = "the update was committed, but its response was lost, and its result was not stored";
+        String help = "do not repeat it; run an update that returns more than 64 KiB with callInTransaction()";
+        return new Problem("OUTCOME_UNKNOWN", detail, help, "ask", 0, Map.of("committed", "true"), List.of());
+    }
+
     public boolean is(String... codes) {
         return Arrays.asList(codes).contains(code);
     }

@@ -9,10 +9,13 @@ import io.phoenixmldb.client.internal.text.Utf8;
 import java.time.Duration;
 import java.util.LinkedHashMap;
 import java.util.Map;
+import java.util.Optional;
 import java.util.stream.Collectors;
 
 /** One call of the HTTP API, independent of the node that receives it. */
 public final class Request {
+    record Document(String container, String name) {}
+
     final String method;
     final Map<String, String> headers = new LinkedHashMap<>();
     Body body = Body.EMPTY;
@@ -24,6 +27,7 @@ public final class Request {
     boolean inTransaction;
     boolean anonymous;
 
+    private Document document;
     private final String path;
     private final Map<String, Object> parameters = new LinkedHashMap<>();
 
@@ -85,6 +89,12 @@ public final class Request {
         return this;
     }
 
+    /** Names the only document that the request concerns. */
+    public Request document(String container, String name) {
+        document = new Document(container, name);
+        return this;
+    }
+
     public Request inTransaction() {
         inTransaction = true;
         return this;
@@ -97,6 +107,12 @@ public final class Request {
     Request anonymous() {
         anonymous = true;
         return this;
+    }
+
+    /** The document whose leader gets the first attempt. A transaction has its node, and a stale read needs none. */
+    Optional<Document> routedBy() {
+        boolean isRouted = !inTransaction && !"stale".equals(parameters.get("consistency"));
+        return Optional.ofNullable(isRouted ? document : null);
     }
 
     String target() {

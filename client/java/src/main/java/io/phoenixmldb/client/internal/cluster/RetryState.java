@@ -67,7 +67,7 @@ final class RetryState {
     }
 
     /** Records a failure. Returns the milliseconds until the next attempt, or nothing if the call ends. */
-    OptionalLong next(Node node, Failure failure, boolean canFollowLeader, Duration remaining) {
+    OptionalLong next(Node node, Failure failure, boolean canFollowLeader, boolean misrouted, Duration remaining) {
         boolean firstOnNode = !wasTried(node);
         record(node, failure);
         expired = remaining.isZero();
@@ -76,7 +76,7 @@ final class RetryState {
         }
         // Once per node, because two nodes that name each other would otherwise be asked without a pause.
         boolean wasSkipped = failure.kind == Failure.Kind.SKIPPED || failure.kind == Failure.Kind.FOREIGN;
-        if ((firstOnNode && canFollowLeader) || (wasSkipped && skipped.add(node))) {
+        if (misrouted || (firstOnNode && canFollowLeader) || (wasSkipped && skipped.add(node))) {
             return OptionalLong.of(0);
         } else if (!backoff.allowsRetries()) {
             return OptionalLong.empty();
@@ -116,7 +116,7 @@ final class RetryState {
     private void record(Node node, Failure failure) {
         last = failure;
         reasons.put(node, failure.getMessage());
-        inDoubt |= failure.mayHaveRun && request.effect != Effect.NONE;
+        inDoubt |= leavesInDoubt(failure);
         silences += failure.kind == Failure.Kind.SILENT ? 1 : 0;
         if (failure.problem == null) {
             answers.remove(node);
@@ -128,11 +128,25 @@ final class RetryState {
         }
     }
 
+    private boolean leavesInDoubt(Failure failure) {
+        // For an update in its own transaction, a node reports every commit that may have succeeded as OUTCOME_UNKNOWN.
+        return request.effect == Effect.AUTOCOMMIT && failure.problem != null
+                ? failure.problem.is("CANCELLED", "INTERNAL", "OUTCOME_UNKNOWN")
+                : failure.mayHaveRun && request.effect != Effect.NONE;
+    }
+
+    private boolean maySucceedAfter(Problem problem) {
+        // A repetition either replays the commit that is in doubt, or runs in a new transaction.
+        boolean replays = inDoubt && (request.effect == Effect.PATCH || request.effect == Effect.AUTOCOMMIT);
+        return problem.isRetryable() || (replays && (problem.endsTransaction() || problem.leavesInDoubt()));
+    }
+
     private boolean isFinal(Failure failure) {
         // Any node forwards a transaction's requests, so NOT_LEADER means that its coordinator is gone.
         return (request.inTransaction && failure.is("NOT_LEADER"))
-                || (failure.problem != null && !failure.problem.isRetryable())
+                || (failure.problem != null && !maySucceedAfter(failure.problem))
                 || (inDoubt && request.effect == Effect.UPDATE)
+                || (!inDoubt && request.effect == Effect.AUTOCOMMIT)
                 || !request.body.canRepeat();
     }
 
@@ -156,6 +170,10 @@ final class RetryState {
     }
 
     private boolean isSettled() {
+        if (request.effect == Effect.PATCH || request.effect == Effect.AUTOCOMMIT) {
+            // A version never returns. After any other failure, a slower attempt can still commit.
+            return request.effect == Effect.PATCH && last.is("VERSION_CONFLICT");
+        }
         return last.kind == Failure.Kind.ANSWERED && (last.problem.settles() || switch (request.effect) {
             case CONTAINER_WRITE -> last.is("CONTAINER_NOT_FOUND");
             case COMMIT -> last.problem.endsTransaction();

@@ -34,6 +34,10 @@ public final class Transport {
         request.parameter("timeout", Objects.requireNonNullElse(request.serverTimeout, timeout).toMillis() + "ms");
         var state = new RetryState(request, Backoff.afterFailures(settings.maxRetries()), timeout);
         Deadline deadline = Deadline.after(timeout);
+        Node routed = request.routedBy().flatMap(nodes::route).orElse(null);
+        if (routed != null) {
+            request.prefer(routed);
+        }
         try (WriteSession.Ticket ticket = request.session == null ? null : request.session.begin()) {
             while (!isCancelled()) {
                 NodePool.Choice choice = nodes.pick(request.preferred, state);
@@ -45,9 +49,14 @@ public final class Transport {
                     discovery.refreshIfDue(choice.node(), deadline);
                     return value;
                 } catch (Failure failure) {
-                    Node leader = learnFrom(choice.node(), failure, deadline);
+                    Node node = choice.node();
+                    Node leader = learnFrom(node, failure, deadline);
                     request.prefer(leader);
-                    OptionalLong delayMs = state.next(choice.node(), failure, leader != null, deadline.remaining());
+                    boolean misrouted = node.equals(routed) && !state.wasTried(node) && failure.isTurnedAway();
+                    if (misrouted) {
+                        nodes.forgetLeader(node);
+                    }
+                    OptionalLong delayMs = state.next(node, failure, leader != null, misrouted, deadline.remaining());
                     if (!isCancelled()) {
                         pause(delayMs.orElseThrow(state::error));
                     }

@@ -22,8 +22,9 @@ final class ResponseStream extends InputStream {
     ResponseStream(Exchange exchange, Connection connection, ResponseHead head, boolean reusable) throws IOException {
         this.exchange = exchange;
         this.connection = connection;
-        String length = head.headers().get("content-length");
-        chunked = "chunked".equalsIgnoreCase(head.headers().get("transfer-encoding"));
+        boolean hasBody = head.status() != 204;
+        String length = hasBody ? head.headers().get("content-length") : "0";
+        chunked = hasBody && "chunked".equalsIgnoreCase(head.headers().get("transfer-encoding"));
         this.reusable = reusable && head.keepsAlive() && (chunked || length != null);
         if (!chunked && length != null) {
             remaining = size(length, 10);

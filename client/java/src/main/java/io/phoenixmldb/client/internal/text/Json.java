@@ -65,6 +65,11 @@ public final class Json {
         return items.stream().map(item -> read.apply(cast(item, Json.class, name))).toList();
     }
 
+    public List<String> texts(String name) {
+        List<?> items = cast(members.get(name), List.class, name);
+        return items.stream().map(item -> cast(item, String.class, name)).toList();
+    }
+
     public Map<String, String> strings() {
         return members.keySet().stream().collect(Collectors.toUnmodifiableMap(name -> name, this::text));
     }
