@@ -34,7 +34,10 @@ public sealed record ClusterClientOptions
     /// </summary>
     public IReadOnlyList<string> Nodes { get; init; } = [];
 
-    /// <summary>How requests are spread over the nodes. The default is round robin.</summary>
+    /// <summary>
+    /// How requests are spread over the nodes. The default is round robin. Regardless of this, a request for one
+    /// document prefers the leader of its shard.
+    /// </summary>
     public LoadBalanceStrategy LoadBalancing { get; init; }
 
     /// <summary>How often failed requests are retried.</summary>

@@ -37,6 +37,9 @@ public sealed class DistributedTransaction : DocumentOperations, IAsyncDisposabl
     /// <summary>The ID, which <c>phoenixmldb-cluster txn show</c> accepts.</summary>
     public string Id { get; }
 
+    /// <summary>A repetition would check its condition against the first attempt's write.</summary>
+    private protected override Effect PatchEffect => Effect.Update;
+
     /// <summary>
     /// Reads a document as text and reserves it, even if it does not exist. Other writers wait or retry, and the commit
     /// fails if one has changed it nevertheless. This requires the put permission, and is rejected in a read-only

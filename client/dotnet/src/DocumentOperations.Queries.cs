@@ -93,8 +93,9 @@ public abstract partial class DocumentOperations
             ["maxResults"] = options?.MaxResults,
             ["limit"] = options?.Limit,
             ["offset"] = options?.Offset,
-            // Servers before version 0.4.0 reject the member, even if it is false.
-            ["jsonNodes"] = options is { JsonNodes: true } ? JsonValue.Create(true) : null,
+            // Version 0.3.0 rejects the member even if it is false, which keeps it from running an autocommit update
+            // whose result it could not replay.
+            ["jsonNodes"] = options is { JsonNodes: true } ? true : request.Effect == Effect.Autocommit ? false : null,
         };
         return request.With(options).WithHeader("Accept", accept) with
         {

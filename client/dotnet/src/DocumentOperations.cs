@@ -103,7 +103,7 @@ public abstract partial class DocumentOperations
     public Task<bool> DeleteDocumentAsync(
         string container, string name, DeleteOptions? options = null, CancellationToken cancellationToken = default)
     {
-        Request request = Write(HttpMethod.Delete, PathOf(container, "documents", name)).IfVersion(options?.IfVersion);
+        Request request = Write(HttpMethod.Delete, container, "documents", name).IfVersion(options?.IfVersion);
         return DeleteAsync(request, options is { IfExists: true }, cancellationToken);
     }
 
@@ -122,7 +122,7 @@ public abstract partial class DocumentOperations
         CancellationToken cancellationToken = default)
     {
         ArgumentNullException.ThrowIfNull(changes);
-        Request request = Write(HttpMethod.Patch, PathOf(container, "metadata", name)) with
+        Request request = Write(HttpMethod.Patch, container, "metadata", name) with
         {
             Body = Body.Of(Json.Object(changes), "application/merge-patch+json"),
         };
@@ -144,6 +144,9 @@ public abstract partial class DocumentOperations
 
     private protected Request Write(HttpMethod method, string path) =>
         new(method, path) { Effect = Effect.Write, Session = _session };
+
+    private protected Request Write(HttpMethod method, string container, string collection, string name) =>
+        Write(method, PathOf(container, collection, name)) with { Document = (container, name) };
 
     private protected Task<bool> DeleteAsync(Request request, bool ifExists, CancellationToken cancellationToken) =>
         SendJsonAsync(
@@ -174,7 +177,11 @@ public abstract partial class DocumentOperations
     }
 
     private protected static Request Read(string container, string collection, string name, ReadOptions? options) =>
-        new Request(HttpMethod.Get, PathOf(container, collection, name)).With(options);
+        new Request(HttpMethod.Get, PathOf(container, collection, name)).With(options) with
+        {
+            // Any replica serves a stale read.
+            Document = options is { Consistency: ReadConsistency.Stale } ? null : (container, name),
+        };
 
     private Task<DocumentInfo> PutAsync(
         string container, string name, Body body, PutOptions? options, CancellationToken cancellationToken) =>
@@ -198,7 +205,7 @@ public abstract partial class DocumentOperations
                 nameof(options));
         }
 
-        Request request = Write(HttpMethod.Put, PathOf(container, "documents", name))
+        Request request = Write(HttpMethod.Put, container, "documents", name)
             .With("binary", isBinary ? "true" : null)
             .IfVersion(options?.IfVersion)
             .WithHeader("If-None-Match", options is { Overwrite: false } ? "*" : null)

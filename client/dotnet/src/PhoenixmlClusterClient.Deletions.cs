@@ -47,7 +47,7 @@ public sealed partial class PhoenixmlClusterClient
     public Task<bool> DeleteAndPurgeDocumentAsync(
         string container, string name, DeleteOptions? options = null, CancellationToken cancellationToken = default)
     {
-        Request request = Write(HttpMethod.Delete, PathOf(container, "documents", name)).IfVersion(options?.IfVersion);
+        Request request = Write(HttpMethod.Delete, container, "documents", name).IfVersion(options?.IfVersion);
         return DeleteAsync(request.With("purge", "true"), options is { IfExists: true }, cancellationToken);
     }
 }

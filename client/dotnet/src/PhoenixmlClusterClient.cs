@@ -168,19 +168,6 @@ public sealed partial class PhoenixmlClusterClient : DocumentOperations, IDispos
         return new BulkLoadResult(stored, rejected) { Warnings = warnings };
     }
 
-    /// <summary>Runs a query that may update documents in its own transaction, retrying after conflicts.</summary>
-    /// <exception cref="XQueryException">The query is invalid or failed.</exception>
-    public override Task<QueryResult> ExecuteAsync(
-        string query, QueryOptions? options = null, CancellationToken cancellationToken = default)
-    {
-        // The transaction has to outlast its query.
-        TimeSpan timeout = options?.Timeout ?? Options.RequestTimeout;
-        return RunTransactionAsync(
-            transaction => transaction.ExecuteAsync(query, options, cancellationToken),
-            new TransactionOptions { Timeout = Backoff.Min(timeout + Options.RequestTimeout, Limits.TimeoutMax) },
-            cancellationToken);
-    }
-
     /// <summary>Begins a transaction over any documents and shards.</summary>
     public Task<DistributedTransaction> BeginDistributedTransactionAsync(
         TransactionOptions? options = null, CancellationToken cancellationToken = default) =>

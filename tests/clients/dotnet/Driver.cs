@@ -20,7 +20,22 @@ internal sealed class Driver
     private static string Text(JsonNode request, string name) => (string)request[name]!;
 
     private static ReadConsistency ConsistencyOf(JsonNode request) =>
-        (bool?)request["strong"] == true ? ReadConsistency.Strong : ReadConsistency.Default;
+        (bool?)request["strong"] == true ? ReadConsistency.Strong
+        : (bool?)request["stale"] == true ? ReadConsistency.Stale
+        : ReadConsistency.Default;
+
+    private static ulong? IfVersionOf(JsonNode request) =>
+        request["ifVersion"] is { } version ? ulong.Parse((string)version!) : null;
+
+    private static JsonNode? TextsOf(QueryResult items) =>
+        JsonSerializer.SerializeToNode(items.Select(item => item.Text));
+
+    private static Task<PatchResult> PatchAsync(DocumentOperations scope, JsonNode request) =>
+        scope.PatchDocumentAsync(
+            Text(request, "container"),
+            Text(request, "name"),
+            Text(request, "content"),
+            new PatchOptions { IfVersion = IfVersionOf(request) });
 
     private static Task<DocumentInfo> PutAsync(DocumentOperations scope, JsonNode request) =>
         scope.PutDocumentAsync(
@@ -29,7 +44,7 @@ internal sealed class Driver
             Text(request, "content"),
             new PutOptions
             {
-                IfVersion = request["ifVersion"] is { } version ? ulong.Parse((string)version!) : null,
+                IfVersion = IfVersionOf(request),
                 Overwrite = (bool?)request["createOnly"] != true,
             });
 
@@ -47,6 +62,7 @@ internal sealed class Driver
             await (Text(step, "op") switch
             {
                 "put" => PutAsync(txn, step),
+                "patch" => PatchAsync(txn, step),
                 "update" => txn.ExecuteAsync(Text(step, "query")),
                 "add" => AddAsync(txn, step),
                 string op => throw new ArgumentException($"unknown step {op}"),
@@ -84,6 +100,9 @@ internal sealed class Driver
             case "put":
                 reply["version"] = (await PutAsync(Client, request)).Version.ToString();
                 break;
+            case "patch":
+                reply["version"] = (await PatchAsync(Client, request)).Version.ToString();
+                break;
             case "get":
                 Document document = await Client.GetDocumentAsync(
                     Text(request, "container"),
@@ -98,10 +117,10 @@ internal sealed class Driver
             case "query":
                 QueryResult items = await Client.QueryAsync(
                     Text(request, "query"), new QueryOptions { Consistency = ConsistencyOf(request) });
-                reply["items"] = JsonSerializer.SerializeToNode(items.Select(item => item.Text));
+                reply["items"] = TextsOf(items);
                 break;
             case "update":
-                await Client.ExecuteAsync(Text(request, "query"));
+                reply["items"] = TextsOf(await Client.ExecuteAsync(Text(request, "query")));
                 break;
             case "transaction":
                 await Client.RunTransactionAsync(txn => RunStepsAsync(txn, request["steps"]!.AsArray()));

@@ -1,3 +1,5 @@
+using System.Text.Json.Nodes;
+
 /// <summary>The schemas and default namespaces of containers.</summary>
 internal static class ValidationTests
 {
@@ -5,6 +7,19 @@ internal static class ValidationTests
         "<schema xmlns='http://www.w3.org/2001/XMLSchema'><element name='n' type='int'/></schema>";
 
     private static readonly PhoenixmlClusterClient Client = new(Variable("PHOENIXMLDB_CONNECTION"));
+
+    public static async Task APatchTakesAJsonObjectAndReportsWarnings()
+    {
+        await Client.CreateContainerAsync("json-schemas");
+        await Client.PutDocumentAsync("json-schemas", "n.json", """{"required":["n"]}""");
+        await Client.CreateContainerAsync(
+            "patched", new() { JsonSchema = "json-schemas/n.json", ValidationMode = ValidationMode.Warn });
+        await Client.PutDocumentAsync("patched", "a.json", """{"n":1}""");
+        Check(await Client.PatchDocumentAsync("patched", "a.json", new JsonObject { ["m"] = 2 }) is { Warnings: [] });
+        PatchResult patched = await Client.PatchDocumentAsync("patched", "a.json", new JsonObject { ["n"] = null });
+        Document document = await Client.GetDocumentAsync("patched", "a.json");
+        Equal(("""{"m":2}""", patched.Version, 1), (document.Content, document.Version, patched.Warnings.Count));
+    }
 
     public static async Task ViolationsAndWarningsReachTheWriter()
     {

@@ -24,6 +24,9 @@ internal sealed record Request(HttpMethod Method, string Target)
     /// <summary>The node to try first.</summary>
     public Node? Preferred { get; init; }
 
+    /// <summary>The document whose leader gets the first attempt, unless the request is in a transaction.</summary>
+    public (string Container, string Name)? Document { get; init; }
+
     /// <summary>Whether the request belongs to an open transaction.</summary>
     public bool IsInTransaction { get; init; }
 

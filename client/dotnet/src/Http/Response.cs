@@ -1,3 +1,4 @@
+using System.Net;
 using System.Text;
 using System.Text.Json;
 
@@ -11,6 +12,8 @@ internal sealed class Response(HttpResponseMessage message, Node node) : IDispos
     private bool _isDetached;
 
     public Node Node => node;
+
+    public HttpStatusCode Status => message.StatusCode;
 
     public HttpContent Content => message.Content;
 

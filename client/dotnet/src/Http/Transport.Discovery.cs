@@ -2,7 +2,7 @@ using System.Text.Json;
 
 namespace PhoenixmlDb.Cluster;
 
-// Finds the other nodes, and verifies that their addresses lead to the client's cluster.
+// Finds the other nodes and the leaders, and verifies that addresses lead to the client's cluster.
 internal sealed partial class Transport
 {
     private const string ClusterHeader = "Phoenixml-Cluster";
@@ -123,7 +123,7 @@ internal sealed partial class Transport
                     Pool.Learn(address, node);
                 }
 
-                Pool.Discovered();
+                Pool.Discovered(topology.Leaders);
             }
         }
         catch (Exception error) when (IsLost(error) || error is PhoenixmlDbException or ObjectDisposedException)
@@ -132,7 +132,7 @@ internal sealed partial class Transport
         }
     }
 
-    private sealed record Topology(string? Incarnation, IReadOnlyList<string> DataNodes)
+    private sealed record Topology(string? Incarnation, IReadOnlyList<string> DataNodes, Leaders Leaders)
     {
         public static Topology From(JsonElement json) => new(
             Transport.Incarnation(json.Text("incarnation")),
@@ -140,6 +140,7 @@ internal sealed partial class Transport
                 .. json.GetProperty("nodes").EnumerateArray()
                     .Where(member => member.GetProperty("data").GetBoolean())
                     .Select(member => member.Text("clientAddress")),
-            ]);
+            ],
+            Leaders.From(json));
     }
 }

@@ -71,7 +71,10 @@ internal sealed partial class Transport : IDisposable
         using var deadline = CancellationTokenSource.CreateLinkedTokenSource(cancellationToken);
         deadline.CancelAfter(timeout);
         long begun = Stopwatch.GetTimestamp();
-        Node? preferred = request.Preferred;
+        Node? routed = request is { IsInTransaction: false, Document: var (container, name) }
+            ? Pool.Route(container, name)
+            : null;
+        Node? preferred = request.Preferred ?? routed;
         while (true)
         {
             cancellationToken.ThrowIfCancellationRequested();
@@ -114,8 +117,15 @@ internal sealed partial class Transport : IDisposable
             preferred = failure.Problem is { IsRetryable: true, LeaderAddress: { } leader }
                 ? Pool.Learn(leader, node)
                 : null;
+            bool isMisrouted = node == routed && !state.WasTried(node) && failure.IsTurnedAway;
+            if (isMisrouted)
+            {
+                Pool.ForgetLeader(node);
+            }
+
             TimeSpan elapsed = deadline.IsCancellationRequested ? timeout : Stopwatch.GetElapsedTime(begun);
-            if (state.Next(failure, preferred is not null, elapsed) is not { } delay || !request.Body.CanRepeat)
+            if (state.Next(failure, preferred is not null, isMisrouted, elapsed) is not { } delay
+                || !request.Body.CanRepeat)
             {
                 throw state.Error();
             }

@@ -163,3 +163,15 @@ public sealed record BulkLoadResult(long Stored, IReadOnlyList<RejectedDocument>
         Warnings = SchemaViolation.ListOf(json, "warnings"),
     };
 }
+
+/// <summary>The condition of a patch.</summary>
+public sealed record PatchOptions
+{
+    /// <summary>Changes the document only if it has this version.</summary>
+    public ulong? IfVersion { get; init; }
+}
+
+/// <summary>The outcome of a patch.</summary>
+/// <param name="Version">The new version of the document, or 0 in a transaction.</param>
+/// <param name="Warnings">The violations that the container's schemas tolerate.</param>
+public sealed record PatchResult(ulong Version, IReadOnlyList<SchemaViolation> Warnings);

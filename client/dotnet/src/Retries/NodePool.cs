@@ -22,6 +22,10 @@ internal sealed class NodePool
     private static readonly TimeSpan DiscoveryDelayMin = TimeSpan.FromMilliseconds(100);
     private static readonly TimeSpan DiscoveryDelayMax = TimeSpan.FromSeconds(10);
 
+    /// <summary>An outdated leader costs only a hop, so a refresh waits for both of these.</summary>
+    private const int LeaderRefreshRequests = 100;
+    private static readonly TimeSpan LeaderRefresh = TimeSpan.FromSeconds(2);
+
     private readonly List<Entry> _entries = [];
     private readonly Node[] _seeds;
     private readonly ClusterClientOptions _options;
@@ -33,6 +37,10 @@ internal sealed class NodePool
     private long _discoveryClaimedAt;
     private TimeSpan _discoveryDelay;
     private long _picks;
+    private bool _needsTopology;
+    private Leaders _leaders = Leaders.None;
+    private long _leadersLearnedAt;
+    private long _routedRequests;
 
     public NodePool(ClusterClientOptions options, TimeProvider time, Random random)
     {
@@ -40,6 +48,7 @@ internal sealed class NodePool
         _time = time;
         _random = random;
         _discovers = options.Discovery ?? !options.Nodes.Any(node => node is not null && Node.IsUrl(node));
+        _needsTopology = _discovers;
         _seeds = [.. options.Nodes.Select(node => Node.Parse(node, options.IsEncrypted)).Distinct()];
         StartOver(null);
     }
@@ -59,14 +68,14 @@ internal sealed class NodePool
     }
 
     /// <summary>
-    /// Whether the caller must refresh the list of nodes: at the start and after each failure of a node, and then at
-    /// intervals until <see cref="Discovered"/>.
+    /// Whether the caller must refresh the topology: at the start, after each failure of a node and when the leaders
+    /// are old, and then at intervals until <see cref="Discovered"/>.
     /// </summary>
     public bool ClaimDiscovery()
     {
         lock (_entries)
         {
-            if (!_discovers || !_isOutdated || _time.GetElapsedTime(_discoveryClaimedAt) < _discoveryDelay)
+            if (!_needsTopology || !_isOutdated || _time.GetElapsedTime(_discoveryClaimedAt) < _discoveryDelay)
             {
                 return false;
             }
@@ -77,12 +86,45 @@ internal sealed class NodePool
         }
     }
 
-    public void Discovered()
+    public void Discovered(Leaders leaders)
     {
         lock (_entries)
         {
             _isOutdated = false;
             _discoveryDelay = TimeSpan.Zero;
+            _leaders = leaders;
+            _leadersLearnedAt = _time.GetTimestamp();
+            _routedRequests = 0;
+        }
+    }
+
+    /// <summary>
+    /// Returns the leader of a document's shard, if it is in the pool and has not failed since it last answered.
+    /// </summary>
+    public Node? Route(string container, string name)
+    {
+        lock (_entries)
+        {
+            if (_entries.Count == 1)
+            {
+                return null;
+            }
+
+            _needsTopology = true;
+            _routedRequests++;
+            _isOutdated |= _routedRequests >= LeaderRefreshRequests
+                && _time.GetElapsedTime(_leadersLearnedAt) >= LeaderRefresh;
+            string? leader = _leaders.Of(container, name);
+            Entry? entry = _entries.Find(entry => entry.Node.Address == leader);
+            return entry is { IsTrusted: true, HasAnswered: true, FailedAt: null } ? entry.Node : null;
+        }
+    }
+
+    public void ForgetLeader(Node node)
+    {
+        lock (_entries)
+        {
+            _leaders = _leaders.Without(node.Address);
         }
     }
 
@@ -198,6 +240,7 @@ internal sealed class NodePool
     private void StartOver(string? incarnation)
     {
         _incarnation = incarnation;
+        _leaders = Leaders.None;
         _entries.Clear();
         _entries.AddRange(_seeds.Select(seed => new Entry(seed, isSeed: true)));
         _isOutdated = true;

@@ -6,6 +6,14 @@ namespace PhoenixmlDb.Cluster;
 /// <summary>An error from a node's problem document, or one that the client raises itself.</summary>
 internal sealed record Problem(string Code, string Detail, string? Help = null)
 {
+    public static readonly Problem ResultLost = new(
+        "OUTCOME_UNKNOWN",
+        "the update was committed, but its response was lost, and its result was not stored",
+        "do not repeat it; run an update that returns more than 64 KiB with RunTransactionAsync")
+    {
+        Metadata = new Dictionary<string, string> { ["committed"] = "true" }.AsReadOnly(),
+    };
+
     public string Retry { get; init; } = "never";
 
     public TimeSpan RetryAfter { get; init; }

@@ -9,8 +9,14 @@ internal enum Effect
     /// <summary>Here <c>CONTAINER_NOT_FOUND</c> comes from the controllers, not from a node that lags.</summary>
     ContainerWrite,
 
-    /// <summary>An updating query. Its result is not stored, so it cannot be repeated once it may have run.</summary>
+    /// <summary>An updating query or a patch in a transaction, which is not repeated once it may have run.</summary>
     Update,
+
+    /// <summary>A write in a transaction that the node runs. Only a commit is recorded under its write ID.</summary>
+    Patch,
+
+    /// <summary>Like a patch, for an update. Unless it may have committed, the caller takes over.</summary>
+    Autocommit,
     Commit,
 }
 
@@ -31,6 +37,11 @@ internal sealed record Failure(Node Node, string Reason)
     public bool IsSkipped { get; init; }
 
     public bool IsForeign { get; init; }
+
+    /// <summary>The attempt had no effect, for a reason that may concern only its node.</summary>
+    public bool IsTurnedAway => Problem is null
+        ? !MayHaveBeenApplied
+        : Problem.Code is "FORMING" or "NOT_LEADER" or "NO_QUORUM" or "SHUTTING_DOWN";
 
     public static Failure Skipped(Node node, string reason) => new(node, reason) { IsSkipped = true };
 
@@ -76,13 +87,13 @@ internal sealed class RetryState(Effect effect, bool isInTransaction, Backoff ba
     public bool Suspects(Node node) => _hasSilentPeers && !_answers.ContainsKey(node);
 
     /// <summary>Records a failure. Returns the delay before the next attempt, or null if the call ends.</summary>
-    public TimeSpan? Next(Failure failure, bool canFollowLeader, TimeSpan elapsed)
+    public TimeSpan? Next(Failure failure, bool canFollowLeader, bool isMisrouted, TimeSpan elapsed)
     {
         bool isFirstOnNode = !WasTried(failure.Node);
         Problem? problem = failure.Problem;
         _reasons[failure.Node] = failure.Reason;
         _last = failure;
-        _isOpen |= failure.MayHaveBeenApplied && effect != Effect.None;
+        _isOpen |= LeavesOpen(failure);
         _outage = problem is { IsOutage: true } ? problem : _outage;
         Silences += failure.IsSilent ? 1 : 0;
         _isExpired = problem is null && elapsed >= timeout;
@@ -99,13 +110,14 @@ internal sealed class RetryState(Effect effect, bool isInTransaction, Backoff ba
 
         // Any node forwards a transaction's requests, so NOT_LEADER means that its coordinator is gone.
         bool endsTransaction = isInTransaction && problem?.Code == "NOT_LEADER";
-        if (_isExpired || endsTransaction || problem is { IsRetryable: false } || (_isOpen && effect == Effect.Update))
+        bool mayRepeat = _isOpen ? effect != Effect.Update : effect != Effect.Autocommit;
+        if (_isExpired || endsTransaction || !mayRepeat || (problem is not null && !MaySucceedAfter(problem)))
         {
             return null;
         }
 
         // Once per node, because two nodes that name each other would otherwise be asked without a pause.
-        if ((isFirstOnNode && canFollowLeader) || (failure.IsSkipped && _skipped.Add(failure.Node)))
+        if (isMisrouted || (isFirstOnNode && canFollowLeader) || (failure.IsSkipped && _skipped.Add(failure.Node)))
         {
             return TimeSpan.Zero;
         }
@@ -160,8 +172,23 @@ internal sealed class RetryState(Effect effect, bool isInTransaction, Backoff ba
         return PhoenixmlDbException.From(problem, _last.Cause);
     }
 
-    private bool Settles(Problem problem) => problem.Settles || effect switch
+    // For an update in its own transaction, a node reports every commit that may have succeeded as OUTCOME_UNKNOWN.
+    private bool LeavesOpen(Failure failure) => effect == Effect.Autocommit && failure.Problem is { } problem
+        ? problem.Code is "CANCELLED" or "INTERNAL" or "OUTCOME_UNKNOWN"
+        : failure.MayHaveBeenApplied && effect != Effect.None;
+
+    // A repetition either replays the commit that is in doubt, or runs in a new transaction.
+    private bool MaySucceedAfter(Problem problem) => problem.IsRetryable
+        || (_isOpen
+            && effect is Effect.Patch or Effect.Autocommit
+            && (problem.Retry == "transaction" || problem.LeavesOpen));
+
+    private bool Settles(Problem problem) => effect switch
     {
+        // A version never returns. After any other failure, a slower attempt can still commit.
+        Effect.Patch => problem.Code == "VERSION_CONFLICT",
+        Effect.Autocommit => false,
+        _ when problem.Settles => true,
         Effect.ContainerWrite => problem.Code == "CONTAINER_NOT_FOUND",
         Effect.Commit => problem.Retry == "transaction",
         _ => isInTransaction && problem.Retry == "transaction",
