@@ -12,7 +12,7 @@ use phoenixmldb_state::ClusterState;
 use phoenixmldb_types::limits::IDENTIFIER_BYTES_MAX;
 use phoenixmldb_types::shard_map::Replica;
 use phoenixmldb_types::{Epoch, GroupId, NodeName, RaftId, Settings};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 #[derive(Clone, Debug, Default)]
@@ -174,6 +174,8 @@ impl Health {
 #[derive(Clone, Debug, Default)]
 pub struct Heartbeats {
     nodes: BTreeMap<NodeName, Heartbeat>,
+    /// For each group, the nodes whose last heartbeat says that they lead it.
+    claimants: BTreeMap<u32, BTreeSet<NodeName>>,
     /// For each node, how its replicas keep up with applying their logs.
     backlogs: BTreeMap<NodeName, BTreeMap<u32, Backlog>>,
     /// When this leader began to collect them, on the monotonic clock.
@@ -215,7 +217,21 @@ impl Heartbeats {
         }
         self.record_backlogs(&node, &heartbeat);
         self.newcomers.remove(&node);
+        self.forget(&node);
+        for (group, _) in heartbeat.groups.iter().filter(|(_, report)| report.role == "leader") {
+            self.claimants.entry(*group).or_default().insert(node.clone());
+        }
         self.nodes.insert(node, heartbeat);
+    }
+
+    /// Removes the last heartbeat of a node, with its claims to lead.
+    fn forget(&mut self, node: &NodeName) {
+        let reports = self.nodes.remove(node).into_iter().flat_map(|last| last.groups);
+        for (group, _) in reports.filter(|(_, report)| report.role == "leader") {
+            if self.claimants.get_mut(&group).is_some_and(|nodes| nodes.remove(node) && nodes.is_empty()) {
+                self.claimants.remove(&group);
+            }
+        }
     }
 
     fn record_backlogs(&mut self, node: &NodeName, heartbeat: &Heartbeat) {
@@ -267,7 +283,7 @@ impl Heartbeats {
     /// of that name is void.
     pub fn expect_newcomer(&mut self, node: NodeName, now: Duration) {
         self.newcomers.retain(|_, since| now.saturating_sub(*since) < Duration::from_millis(DOWN_AFTER_MS));
-        self.nodes.remove(&node);
+        self.forget(&node);
         self.newcomers.insert(node, now);
     }
 
@@ -351,11 +367,9 @@ impl Heartbeats {
     /// highest term does. One that no majority follows any more does not lead.
     #[must_use]
     pub fn leader(&self, group: GroupId, now: Duration) -> Option<(&NodeName, &GroupReport)> {
-        let leads = |report: &&GroupReport| {
-            report.role == "leader" && report.quorum_age_ms.is_none_or(|age_ms| age_ms < DOWN_AFTER_MS)
-        };
-        let claims = self.nodes.iter().filter_map(|(name, heartbeat)| {
-            let report = heartbeat.groups.get(&group.0).filter(leads)?;
+        let has_quorum = |report: &&GroupReport| report.quorum_age_ms.is_none_or(|age_ms| age_ms < DOWN_AFTER_MS);
+        let claims = self.claimants.get(&group.0)?.iter().filter_map(|name| {
+            let report = self.nodes.get(name)?.groups.get(&group.0).filter(has_quorum)?;
             (!self.is_gone(name, now)).then_some((name, report))
         });
         claims.max_by_key(|(_, report)| report.term)

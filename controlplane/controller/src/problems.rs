@@ -301,10 +301,11 @@ impl Observations<'_> {
     fn behind(&self, name: &NodeName) -> (Vec<GroupId>, u64) {
         let Some(disk) = self.state.nodes.get(name).map(|record| record.node.raft_id) else { return (Vec::new(), 0) };
         let backlog_ms = |group: GroupId| {
+            let behind = self.heartbeats.backlog(group, name)?.behind(self.now)?;
             let is_voter = self.heartbeats.leader(group, self.now).is_some_and(|(_, leader)| has_vote(leader, disk));
-            let behind =
-                self.heartbeats.backlog(group, name)?.behind(self.now).filter(|_| is_voter && self.is_there(name))?;
-            u64::try_from(behind.as_millis()).ok().filter(|ms| *ms >= BEHIND_AFTER_MS)
+            u64::try_from(behind.as_millis())
+                .ok()
+                .filter(|ms| *ms >= BEHIND_AFTER_MS && is_voter && self.is_there(name))
         };
         let behind_ms = |group: GroupId| self.trends.behind_ms(group, disk).max(backlog_ms(group).unwrap_or(0));
         let all = self.state.shards.groups().map(|(group, _)| group).chain([GroupId::CONTROL]);
