@@ -93,9 +93,7 @@ public abstract partial class DocumentOperations
             ["maxResults"] = options?.MaxResults,
             ["limit"] = options?.Limit,
             ["offset"] = options?.Offset,
-            // Version 0.3.0 rejects the member even if it is false, which keeps it from running an autocommit update
-            // whose result it could not replay.
-            ["jsonNodes"] = options is { JsonNodes: true } ? true : request.Effect == Effect.Autocommit ? false : null,
+            ["jsonNodes"] = options is { JsonNodes: true } ? true : null,
         };
         return request.With(options).WithHeader("Accept", accept) with
         {

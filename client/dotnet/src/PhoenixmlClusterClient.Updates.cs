@@ -9,9 +9,7 @@ public sealed partial class PhoenixmlClusterClient
     /// request.
     /// </summary>
     /// <exception cref="XQueryException">The query is invalid or failed.</exception>
-    /// <exception cref="OutcomeUnknownException">
-    /// No node could report whether the update has committed. Or it has, but a result of more than 64 KiB was lost.
-    /// </exception>
+    /// <exception cref="OutcomeUnknownException">No node could report the outcome of the update.</exception>
     public override async Task<QueryResult> ExecuteAsync(
         string query, QueryOptions? options = null, CancellationToken cancellationToken = default)
     {
@@ -43,7 +41,11 @@ public sealed partial class PhoenixmlClusterClient
     private async Task<QueryResult?> TryAutocommitAsync(
         string query, QueryOptions? options, TimeSpan timeout, CancellationToken cancellationToken)
     {
-        Request update = Write(HttpMethod.Post, "/v1/update") with { Effect = Effect.Autocommit };
+        // A node skips an update whose result it could not replay. Versions before 0.6.0 reject the parameter.
+        Request update = Write(HttpMethod.Post, "/v1/update").With("replayable", "true") with
+        {
+            Effect = Effect.Autocommit,
+        };
         // The client outwaits the server, whose timeout proves that nothing was committed.
         Request request = WithQuery(update, query, options) with
         {

@@ -216,11 +216,14 @@ pub(crate) struct AutoCommit {
     pub(crate) isolation: Isolation,
     /// Errors name the index of the statement that failed.
     pub(crate) is_batch: bool,
+    /// If the result is too long to be stored for retries, commit an empty transaction instead. That uses up the write id, so no
+    /// other attempt can apply the statements either.
+    pub(crate) needs_replay: bool,
 }
 
 impl AutoCommit {
     pub(crate) fn single(statement: Statement, isolation: Isolation) -> Self {
-        Self { statements: vec![statement], isolation, is_batch: false }
+        Self { statements: vec![statement], isolation, is_batch: false, needs_replay: false }
     }
 
     pub(crate) async fn run(self, context: &Context) -> Result<Committed, Problem> {
@@ -242,8 +245,14 @@ impl AutoCommit {
             at_leader: self.has_result() && services.may_forward(),
         };
         let mut wait_ms = CONFLICT_WAIT_MS_MIN;
+        let mut statements = &self.statements[..];
         loop {
-            let problem = match Box::pin(self.attempt(services, &mut begin, deadline)).await {
+            let may_skip = self.needs_replay && begin.write_id.is_some() && !statements.is_empty();
+            let problem = match Box::pin(self.attempt(services, statements, &mut begin, deadline)).await {
+                Err(problem) if may_skip && problem.error.code == Code::TooLarge => {
+                    statements = &[];
+                    continue;
+                }
                 Err(problem) if is_retryable(&problem) => problem,
                 outcome => return outcome,
             };
@@ -325,6 +334,7 @@ impl AutoCommit {
     async fn attempt(
         &self,
         services: &Services,
+        statements: &[Statement],
         begin: &mut BeginTransactionRequest,
         deadline: Instant,
     ) -> Result<Committed, Problem> {
@@ -345,9 +355,9 @@ impl AutoCommit {
         let transaction_id = begun.transaction.unwrap_or_default().transaction_id;
         begin.retry_of.clone_from(&transaction_id);
         let mut guard = RollbackGuard { services: services.clone(), transaction_id: Some(transaction_id.clone()) };
-        let mut output = Output::None;
+        let mut output = if self.has_result() { Output::Omitted } else { Output::None };
         let mut warnings = Vec::new();
-        for (index, statement) in self.statements.iter().enumerate() {
+        for (index, statement) in statements.iter().enumerate() {
             output = match statement.run(&in_time(), transaction_id.clone(), may_be_remote).await {
                 Ok(output) => output,
                 Err(problem) => {
@@ -360,6 +370,9 @@ impl AutoCommit {
         let mut request = tonic::Request::new(CommitTransactionRequest { transaction_id: transaction_id.clone() });
         if stores_result && let Some(result) = output.to_stored() {
             request.extensions_mut().insert(result);
+        } else if stores_result && self.needs_replay && !statements.is_empty() {
+            let problem = Problem::new(Code::TooLarge, "the result is too long to be stored for retries");
+            return self.abandon(guard, problem, may_be_remote).await;
         }
         match in_time().commit_transaction(request).await.map_err(Problem::from) {
             Ok(commit) => {

@@ -4,7 +4,7 @@ from collections.abc import Iterator
 
 import pytest
 
-from harness import Cluster, Driver, DriverError, LossyProxy
+from harness import Cluster, Driver, LossyProxy
 
 
 @pytest.fixture
@@ -71,12 +71,12 @@ def test_a_retried_update_applies_once_and_returns_its_result(
 LONG_TEXT = "string-join((1 to 7000) ! '0123456789')"
 
 
-def test_an_update_whose_long_result_is_lost_says_that_it_has_committed(
+def test_an_update_whose_long_result_is_lost_applies_once(
     driver: Driver, proxy: LossyProxy, container_name: str
 ) -> None:
-    proxy.lose_response("^POST /v1/update")
-    with pytest.raises(DriverError, match=r"OUTCOME_UNKNOWN: .*the update was committed"):
-        driver.call("update", query=f"{LONG_TEXT}, {increment(container_name)}")
+    loss = proxy.lose_response("^POST /v1/update")
+    assert driver.call("update", query=f"{LONG_TEXT}, {increment(container_name)}")["items"] == ["0123456789" * 7000]
+    assert loss.has_happened
     assert counter(driver, container_name) == "<n>1</n>"
 
 

@@ -8,8 +8,8 @@ internal sealed record Problem(string Code, string Detail, string? Help = null)
 {
     public static readonly Problem ResultLost = new(
         "OUTCOME_UNKNOWN",
-        "the update was committed, but its response was lost, and its result was not stored",
-        "do not repeat it; run an update that returns more than 64 KiB with RunTransactionAsync")
+        "the update was committed, but its response was lost, and its result is no longer stored",
+        "do not repeat it; read the documents instead")
     {
         Metadata = new Dictionary<string, string> { ["committed"] = "true" }.AsReadOnly(),
     };

@@ -220,8 +220,7 @@ class AsyncClient:
     ) -> Result:
         """Runs an updating query in its own transaction, with the retries of `run_transaction`.
 
-        It normally takes one request. If the response is lost, the cluster can repeat a result of up to 64 KiB; for a
-        larger one, this raises OutcomeUnknown although the update has committed.
+        It takes one request if the result has at most 64 KiB.
         """
         if (result := await try_autocommit(self._connection, query, variables, isolation, options)) is not None:
             return result

@@ -23,13 +23,13 @@ async def try_autocommit(
     # Without retries, only a transaction ID can reveal the outcome after a lost response.
     if connection.settings.max_retries == 0:
         return None
-    # Version 0.3.0 would replay an update without its result. It rejects jsonNodes, even if that is false.
-    request = query_request("update", query, variables, options, defaults={"isolation": isolation, "jsonNodes": False})
+    request = query_request("update", query, variables, options, defaults={"isolation": isolation})
     query_timeout_s = request.timeout_s or connection.settings.timeout_s
     request = dataclasses.replace(
         request,
         effect=Effect.AUTOCOMMIT,
-        parameters={"timeout": f"{round(query_timeout_s * 1000)}ms"},
+        # A node skips an update whose result it could not replay. Versions before 0.6.0 reject the parameter.
+        parameters={"timeout": f"{round(query_timeout_s * 1000)}ms", "replayable": "true"},
         # The client outwaits the server, whose timeout proves that nothing was committed.
         timeout_s=query_timeout_s + connection.settings.timeout_s,
     )
@@ -44,8 +44,8 @@ async def try_autocommit(
         return result
     if result.summary.documents_changed == 0:
         return None
-    message = "the update was committed, but its response was lost, and its result was not stored"
-    advice = "do not repeat it; run an update that returns more than 64 KiB with run_transaction()"
+    message = "the update was committed, but its response was lost, and its result is no longer stored"
+    advice = "do not repeat it; read the documents instead"
     raise OutcomeUnknown("OUTCOME_UNKNOWN", message, advice, {"committed": "true"}, "ask")
 
 

@@ -323,7 +323,8 @@ impl Author {
             let exists = || async { Ok(self.services.list_indexes(request.clone()).await?) };
             self.creating(container, exists).await?;
         }
-        let transaction = AutoCommit { statements, isolation: Isolation::Snapshot, is_batch: true };
+        let transaction =
+            AutoCommit { statements, isolation: Isolation::Snapshot, is_batch: true, needs_replay: false };
         transaction.run_with(&self.services, None).await.map_err(|mut problem| {
             let statement = problem.error.metadata.remove("operation").and_then(|index| index.parse::<usize>().ok());
             match statement.and_then(|index| files.get(index)) {

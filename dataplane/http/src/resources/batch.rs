@@ -154,7 +154,12 @@ fn parse(text: &str) -> Result<AutoCommit, Problem> {
         }
         statements.push(parsed);
     }
-    Ok(AutoCommit { statements, isolation: isolation(batch.isolation.as_deref())?, is_batch: true })
+    Ok(AutoCommit {
+        statements,
+        isolation: isolation(batch.isolation.as_deref())?,
+        is_batch: true,
+        needs_replay: false,
+    })
 }
 
 pub(crate) async fn apply(context: Context, mut body: RequestBody) -> Result<Response, Problem> {

@@ -222,7 +222,8 @@ pub(crate) async fn update(context: Context, mut body: RequestBody) -> Result<Re
         return writer.respond(query.run_in(&context, transaction_id, write_id).await?).await;
     }
     let isolation = parameters::isolation(query.isolation.as_deref())?;
-    let committed = AutoCommit::single(Statement::Execute(query.into_statement()?), isolation).run(&context).await?;
+    let update = AutoCommit::single(Statement::Execute(query.into_statement()?), isolation);
+    let committed = AutoCommit { needs_replay: context.parameters.flag("replayable")?, ..update }.run(&context).await?;
     writer.commit_timestamp = Some(committed.commit.commit_timestamp);
     committed.respond(writer).await
 }

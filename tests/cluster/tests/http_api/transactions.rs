@@ -101,6 +101,21 @@ async fn a_retry_gets_the_original_result(nodes: &[Api]) {
     assert_eq!((retry.body.as_str(), retry.headers["phoenixml-replayed"].as_str()), ("x5\n", "true"));
     update(&nodes[0], 70_000).await;
     assert_eq!(update(&nodes[1], 70_000).await.headers["phoenixml-result-omitted"], "true");
+
+    // The result is long only for the first attempt. The second one must not apply the update either.
+    let counter = async || nodes[2].send(&format!("GET {DOCUMENTS}/counter")).await.body;
+    let query = format!("(({INCREMENT}), string-join((1 to xs:integer(doc('bank/length'))) ! 'x'))");
+    let before = counter().await;
+    for (node, length) in nodes.iter().zip([70_000, 1]) {
+        let length =
+            node.request(&format!("PUT {DOCUMENTS}/length")).body("application/xml", format!("<n>{length}</n>"));
+        assert!(length.send().await.status < 300);
+        let request = node.request("POST /v1/update?replayable=true").header("Idempotency-Key", "replayable");
+        let skipped = expect(200, request.body(XQUERY, query.clone()).send().await);
+        assert_eq!(skipped.headers["phoenixml-result-omitted"], "true");
+        assert_eq!(counter().await, before);
+    }
+    nodes[0].send(&format!("DELETE {DOCUMENTS}/length")).await;
 }
 
 async fn a_reused_key_is_rejected_whichever_shard_the_content_selects(nodes: &[Api]) {

@@ -21,7 +21,9 @@ final class Autocommit {
             return Optional.empty();
         }
         // The client outwaits the server, whose timeout proves that nothing was committed.
-        Request request = query.withExplicitJsonNodes().request("/v1/update")
+        // A node skips an update whose result it could not replay. Versions before 0.6.0 reject the parameter.
+        Request request = query.request("/v1/update")
+                .parameter("replayable", true)
                 .writes(Effect.AUTOCOMMIT, client.session)
                 .serverTimeout(query.timeoutIn(settings))
                 .timeout(query.timeoutIn(settings).plus(settings.requestTimeout()));

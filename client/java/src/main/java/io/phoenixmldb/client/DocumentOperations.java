@@ -185,8 +185,7 @@ public abstract sealed class DocumentOperations permits PhoenixmlClient, Transac
 
     /**
      * Runs a query that may update documents. On a client, it gets its own transaction, which is retried after
-     * conflicts, and normally takes one request. If that response is lost, the cluster can repeat a result of up to
-     * 64 KiB; for a larger one, this throws {@link OutcomeUnknownException} although the update has committed.
+     * conflicts, and takes one request if the result has at most 64 KiB.
      *
      * @throws QueryException if the query is invalid or fails
      */

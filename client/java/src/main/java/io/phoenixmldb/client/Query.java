@@ -74,11 +74,6 @@ public final class Query {
         return new Query(members, variables, read, Arguments.timeout(limit));
     }
 
-    /** Version 0.3.0, which would replay an update without its result, rejects the member even if it is false. */
-    Query withExplicitJsonNodes() {
-        return with("jsonNodes", members.containsKey("jsonNodes"));
-    }
-
     Duration timeoutIn(Settings settings) {
         return Objects.requireNonNullElse(timeout, settings.requestTimeout());
     }

@@ -36,8 +36,8 @@ public record Problem(
     }
 
     public static Problem resultLost() {
-        String detail = "the update was committed, but its response was lost, and its result was not stored";
-        String help = "do not repeat it; run an update that returns more than 64 KiB with callInTransaction()";
+        String detail = "the update was committed, but its response was lost, and its result is no longer stored";
+        String help = "do not repeat it; read the documents instead";
         return new Problem("OUTCOME_UNKNOWN", detail, help, "ask", 0, Map.of("committed", "true"), List.of());
     }
 
