@@ -351,6 +351,15 @@ impl LinkHealth {
         (is_peer_at_fault || self.blamed.contains_key(&peer)) && self.fault(peer).is_some_and(LinkFault::is_broken)
     }
 
+    pub(crate) fn answers(&self, peer: u64) -> bool {
+        self.links.get(&peer).is_none_or(|link| link.broken().is_none())
+    }
+
+    pub(crate) fn demoted_peers(&self) -> BTreeSet<u64> {
+        let is_demoted = |link: &Link| link.view.as_ref().is_some_and(|view| view.is_at_fault && !view.leads);
+        self.links.iter().filter(|(_, link)| is_demoted(link)).map(|(peer, _)| *peer).collect()
+    }
+
     /// Whether a peer has lately said that it is not at fault.
     pub(crate) fn is_sound(&self, peer: u64) -> bool {
         self.links.get(&peer).and_then(|link| link.view.as_ref()).is_some_and(|view| !view.is_at_fault)

@@ -206,6 +206,18 @@ impl Groups {
         self.links().is_broken(peer)
     }
 
+    /// Whether a peer has answered one of the last probes. So has this node itself.
+    #[must_use]
+    pub fn answers_probes(&self, peer: u64) -> bool {
+        self.links().answers(peer)
+    }
+
+    /// The peers that blame their own links, and have handed over all their shards.
+    #[must_use]
+    pub fn demoted_peers(&self) -> BTreeSet<u64> {
+        self.links().demoted_peers()
+    }
+
     /// Why clients should use another node, although this one has a quorum in some of its groups.
     #[must_use]
     pub fn reason_not_to_serve(&self) -> Option<&'static str> {

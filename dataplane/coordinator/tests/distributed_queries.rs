@@ -67,6 +67,10 @@ struct Shards(Arc<Script>);
 
 #[phoenixmldb_types::boxed]
 impl ShardTransport for Shards {
+    fn is_alive(&self, _: &NodeName) -> bool {
+        true
+    }
+
     fn hears(&self, _: &NodeName) -> bool {
         true
     }

@@ -119,6 +119,16 @@ impl OracleSearch {
         if doublings > 0 && is_alive() { limit * (1 << doublings) } else { limit }
     }
 
+    /// How long a node without a replica of the oracle bears its silence: as long as a replica would, unless the node seems to be
+    /// cut off itself.
+    fn silence_limit_ms(&self) -> u64 {
+        let election_ms = self.replicas.map().map_or(0, |map| map.settings.election_timeout_min_ms);
+        match election_ms > CLOCK_WAIT_MS && !self.replicas.misses_heartbeats() {
+            true => election_ms.min(CLOCK_ELECTIONS_MS_MAX),
+            false => CLOCK_WAIT_MS,
+        }
+    }
+
     /// Gives the next search at least twice the time that this one has taken.
     fn note_duration(&self, took: Duration) {
         let is_enough = |doublings: &u32| ANSWER_LIMIT * (1 << doublings) >= took * 2;
@@ -186,7 +196,7 @@ impl ClockSource for OracleSearch {
             true => CLOCK_ELECTIONS_MS_MAX,
             // The replica here lost touch long ago; waiting would not help.
             false if is_cut_off => 0,
-            false => CLOCK_WAIT_MS,
+            false => self.silence_limit_ms(),
         })
     }
 

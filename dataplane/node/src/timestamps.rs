@@ -173,7 +173,7 @@ async fn ask(source: &dyn ClockSource, callers: &mut VecDeque<Caller>) {
     // The attempt gets a full round, however little time its callers have left. Otherwise, under steady arrivals,
     // the oldest caller would always be about to expire, and no attempt would ever finish.
     let mut attempt = std::pin::pin!(tokio::time::timeout(source.wait_limit().max(round), source.grant(count)));
-    let silence = || format!("no response within {CLOCK_WAIT_MS} ms");
+    let silence = || format!("no response within {} ms", source.wait_limit().max(round).as_millis());
     let granted = loop {
         let patience = source.wait_limit().max(round);
         let expiry = callers.front().map(|oldest| oldest.since + patience);

@@ -756,6 +756,9 @@ pub trait ShardTransport: Send + Sync + 'static {
     /// Whether the heartbeats of another node arrive here, for any group. Sends nothing.
     fn hears(&self, node: &NodeName) -> bool;
 
+    /// Whether another node has answered one of the last probes of its link. Sends nothing.
+    fn is_alive(&self, node: &NodeName) -> bool;
+
     /// Whether another node responds within `limit`, however busy it is with requests.
     async fn ping(&self, node: &MapNode, limit: Duration) -> bool;
 

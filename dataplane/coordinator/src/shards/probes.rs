@@ -20,6 +20,8 @@ pub(crate) trait Prober: Sync {
 
     fn hears(&self, node: &NodeName) -> bool;
 
+    fn is_alive(&self, node: &NodeName) -> bool;
+
     async fn ping(&self, node: &MapNode, limit: Duration) -> bool;
 
     /// Whether the node's replica confirms that it leads the shard.
@@ -34,6 +36,10 @@ impl Prober for Arc<dyn ShardTransport> {
 
     fn hears(&self, node: &NodeName) -> bool {
         ShardTransport::hears(&**self, node)
+    }
+
+    fn is_alive(&self, node: &NodeName) -> bool {
+        ShardTransport::is_alive(&**self, node)
     }
 
     async fn ping(&self, node: &MapNode, limit: Duration) -> bool {

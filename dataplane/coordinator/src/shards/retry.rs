@@ -330,10 +330,16 @@ async fn reason_to_leave(
     prober: &dyn Prober,
 ) -> Departure {
     let mut pause = Duration::from_millis(SILENT_LEADER_MS);
-    let mut was_silent = false;
+    let mut silent_since = None;
+    let begun = Instant::now();
+    let election = Duration::from_millis(router.map().map_or(0, |map| map.settings.election_timeout_min_ms));
     loop {
         tokio::time::sleep(pause).await;
         pause = Duration::from_millis(LEADER_POLL_MS_MAX);
+        // A node that was alive a moment ago cannot have been replaced yet. Asking anyway would multiply the load that delays it.
+        if begun.elapsed() < election && prober.is_alive(asked) && prober.lost_contact(shard).is_none() {
+            continue;
+        }
         let replaced = async { find_leader(router, shard, prober).await.filter(|leader| leader != asked) };
         let cut_off = async {
             // A busy node can be late for a ping, so heartbeats have to confirm the partition.
@@ -343,9 +349,11 @@ async fn reason_to_leave(
                 return None;
             }
             let silent = silent_majority(router, shard, prober, false).await.filter(|silent| silent.contains(asked));
-            // If this node gets heartbeats neither for the shard nor from its leader, a second round of pings has to do.
-            let is_repeated = std::mem::replace(&mut was_silent, silent.is_some());
-            silent.filter(|_| is_repeated || !is_in_contact)
+            // If this node gets heartbeats neither for the shard nor from its leader, the pings have to do. It then waits for
+            // as long as a replica would.
+            let has_lasted = silent_since.is_some_and(|since: Instant| since.elapsed() >= election);
+            silent_since = silent.as_ref().map(|_| silent_since.unwrap_or_else(Instant::now));
+            silent.filter(|_| has_lasted || !is_in_contact)
         };
         tokio::select! {
             biased;
@@ -496,6 +504,10 @@ mod tests {
     impl Prober for Nodes<'_> {
         fn lost_contact(&self, _: ShardId) -> Option<LostContact> {
             self.lost_contact.filter(|_| self.in_contact_until.is_none_or(|until| Instant::now() >= until))
+        }
+
+        fn is_alive(&self, node: &NodeName) -> bool {
+            self.hears(node)
         }
 
         fn hears(&self, node: &NodeName) -> bool {

@@ -230,8 +230,8 @@ impl Router {
         nodes
     }
 
-    /// Remembers that a node has kept a request waiting, so that no shard is first looked for there.
-    pub(crate) fn record_silence(&self, node: &NodeName) {
+    /// Remembers that a node has kept a request waiting, or would, so that no shard is first looked for there.
+    pub fn record_silence(&self, node: &NodeName) {
         if *node != self.own {
             self.leaders.lock().retain(|_, leader| leader.name != *node);
             self.silences.lock().insert(node.clone(), Instant::now());

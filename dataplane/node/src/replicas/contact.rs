@@ -5,7 +5,7 @@ use crate::limits::{CUT_OFF_POLL_MS, STALE_WAIT_MS};
 use phoenixmldb_protocol::transport::{LostContact, TransportError};
 use phoenixmldb_raft::status::DiskState;
 use phoenixmldb_raft::{Peer, RaftGroup};
-use phoenixmldb_types::{GroupId, MapNode, NodeName, ShardId};
+use phoenixmldb_types::{ClusterMap, GroupId, MapNode, NodeName, ShardId};
 use std::time::Duration;
 
 /// Fails with [`TransportError::ReadOnly`] if this leader has no majority without the voters whose disks are in this state.
@@ -44,12 +44,30 @@ impl Replicas {
         Some(LostContact { since_ms, is_cut_off: group.is_cut_off() })
     }
 
+    /// Whether any local replica misses the heartbeats of its group.
+    pub(crate) fn misses_heartbeats(&self) -> bool {
+        self.groups.all().iter().any(|group| group.misses_heartbeats() && self.is_placed(group.id()))
+    }
+
     /// Whether a local replica follows this node, and gets its heartbeats.
     #[must_use]
     pub fn hears(&self, node: &NodeName) -> bool {
         let is_led_there =
             |group: &RaftGroup| group.leader().is_some_and(|leader| leader.name.as_str() == node.as_str());
         self.groups.all().iter().any(|group| is_led_there(group) && !group.misses_heartbeats())
+    }
+
+    pub(crate) fn is_alive(&self, node: &NodeName) -> bool {
+        self.map().is_some_and(|map| map.node(node).is_some_and(|node| self.groups.answers_probes(node.raft_id.0)))
+    }
+
+    /// Otherwise the first request for each shard would wait for a slow node, only to learn that it no longer leads.
+    pub(super) fn route_around_demoted_nodes(&self, map: &ClusterMap) {
+        let Ok(coordinator) = self.coordinator() else { return };
+        let demoted = self.groups.demoted_peers();
+        for node in map.nodes.iter().filter(|node| demoted.contains(&node.raft_id.0)) {
+            coordinator.router().record_silence(&node.name);
+        }
     }
 
     pub(crate) fn is_link_broken(&self, node: &MapNode) -> bool {

@@ -114,6 +114,7 @@ impl Replicas {
                 if is_new_second {
                     next_second = self.ticker().next(RESOLVED_INTERVAL_MS);
                     self.feed_windows.evict_idle();
+                    self.route_around_demoted_nodes(&known);
                 }
                 let announces = !led.is_empty() && self.is_distributed(&known);
                 if announces && (is_new_second || has_new_shard) {

@@ -725,6 +725,10 @@ impl ShardTransport for NodeTransport {
         self.replicas.hears(node)
     }
 
+    fn is_alive(&self, node: &NodeName) -> bool {
+        self.replicas.is_alive(node)
+    }
+
     fn lost_contact(&self, shard: ShardId) -> Option<LostContact> {
         self.replicas.lost_contact(shard)
     }

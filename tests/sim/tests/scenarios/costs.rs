@@ -7,6 +7,7 @@ use phoenixmldb_coordinator::documents::DeleteRequest;
 use phoenixmldb_coordinator::{
     BeginRequest, Coordinator, Isolation, QueryRequest, ReadConsistency, ResultPart, Summary,
 };
+use phoenixmldb_proto::admin::SplitShardRequest;
 use phoenixmldb_sim::ClusterConfig;
 use phoenixmldb_types::{Code, GroupId, IndexChange, IndexDefinition, TxnHandle, exposition};
 use std::time::Duration;
@@ -118,6 +119,24 @@ fn a_lookup_and_a_page_cost_a_node_as_much_as_they_would_with_one_shard() {
             }
         });
     }
+}
+
+#[test]
+fn a_compound_index_survives_a_split() {
+    with_orders(3, async |cluster, here| {
+        let request = SplitShardRequest { shard: Some(0), ..SplitShardRequest::default() };
+        cluster.world.operator.split_shard(&request).await.unwrap();
+        for number in 0..ORDERS / 4 {
+            here.put_document(put("c", &format!("{number}.xml"), &order(number + 1), true), LIMIT).await.unwrap();
+        }
+        cluster.until("the shard is split", |seen| seen.shards.iter().all(|shard| shard.id != 0)).await;
+        for customer in 0..6 {
+            let text = format!("collection('c')/o[@customer = 'c{customer}' and total < 60]/string(@id)");
+            let (found, summary) = strong(here, &text).await;
+            assert_eq!(found, strong(here, &format!("(: pragma no-index :) {text}")).await.0);
+            assert!(summary.shards.iter().all(|(_, shard)| shard.found_by == "the index @customer+o/total"));
+        }
+    });
 }
 
 #[test]

@@ -2,6 +2,7 @@
 
 use crate::operated::{Cluster, SHARDS, node, nodes, operate, operate_with_seed};
 use crate::{put, text};
+use phoenixmldb_coordinator::ReadConsistency;
 use phoenixmldb_coordinator::documents::PutRequest;
 use phoenixmldb_raft::RaftGroup;
 use phoenixmldb_raft::testing::Dice;
@@ -221,5 +222,49 @@ fn nobody_is_demoted_when_all_nodes_are_slow() {
         (1..=3).for_each(|id| cluster.world.network.slow_down(id, 200));
         sleep(Duration::from_secs(40)).await;
         assert_eq!(terms().await, before);
+    });
+}
+
+#[test]
+fn a_node_without_a_replica_is_as_patient_as_the_election_timeout() {
+    let patient = |settings: &mut phoenixmldb_types::Settings| {
+        settings.election_timeout_min_ms = 5_000;
+        settings.election_timeout_max_ms = 7_000;
+        settings.heartbeat_ms = 1_000;
+    };
+    operate(ClusterConfig { settings: patient, ..nodes(9) }, async |cluster| {
+        cluster.stop_monitor();
+        (1..=9).for_each(|id| cluster.world.network.slow_down(id, 400));
+        let read = async |id: u64, number: u64| {
+            let through = cluster.through(&format!("node{id}"));
+            let name = format!("{number}.xml");
+            let read = through.get_document(CONTAINER, &name, ReadConsistency::Strong, None, false, 6 * REQUEST_LIMIT);
+            let now = through.now(6 * REQUEST_LIMIT);
+            let (read, now) = futures::join!(read, now);
+            [read.err(), now.err()].into_iter().flatten().map(move |error| format!("node{id}: {error}"))
+        };
+        let reads = (1..=9).flat_map(|id| (0..8).map(move |number| (id, number))).map(|(id, number)| read(id, number));
+        assert_eq!(Vec::from_iter(futures::future::join_all(reads).await.into_iter().flatten()), [""; 0]);
+    });
+}
+
+#[test]
+fn no_request_waits_to_learn_that_a_slow_node_has_handed_over() {
+    operate(nodes(7), async |cluster| {
+        let slowest_read = async || {
+            let mut slowest = Duration::ZERO;
+            for (id, number) in (1..=6).flat_map(|id| (0..32).map(move |number| (id, number))) {
+                let begun = tokio::time::Instant::now();
+                text(&cluster.through(&format!("node{id}")), CONTAINER, &format!("{number}.xml")).await.unwrap();
+                slowest = slowest.max(begun.elapsed());
+            }
+            slowest
+        };
+        assert!(cluster.view().await.shards.iter().any(|shard| shard.leader == "node7"));
+        slowest_read().await;
+        cluster.world.network.slow_down(7, 200);
+        sleep(2 * RECOVERY).await;
+        let slowest = slowest_read().await;
+        assert!(slowest < Duration::from_millis(200), "a read took {slowest:?}");
     });
 }
