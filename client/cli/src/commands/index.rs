@@ -30,7 +30,6 @@ Examples:
   phoenixmldb-cluster index create orders total
   phoenixmldb-cluster index create orders @status --no-wait
   phoenixmldb-cluster index create orders 'prices: total, @price'
-  phoenixmldb-cluster index create orders 'date as dateTime'
   phoenixmldb-cluster index create orders 'recent: (customer, date as dateTime)'")]
     Create {
         /// Container name

@@ -2,6 +2,7 @@
 //! entries of new documents, and shards those of existing ones, so both must agree.
 
 pub mod compound;
+mod groups;
 pub mod indexer;
 pub mod marks;
 pub mod order;

@@ -13,7 +13,7 @@
 //! of nodes with the same local name outside the namespace that its path specifies. They serve `a/text()` and `*:a`.
 
 use crate::error::CoordinatorError;
-use crate::indexing::compound;
+use crate::indexing::groups;
 use crate::indexing::marks::{Marks, OwnedNode, has_marks};
 use crate::limits::{INDEXED_VALUES_MAX, INDEXED_WORDS_MAX};
 use phoenixmldb_store::DecodeError;
@@ -40,7 +40,7 @@ pub fn unreadable(error: DecodeError) -> CoordinatorError {
 }
 
 /// The conditions that one of these indexes can answer, each with the values that it accepts. A compound index answers no
-/// condition alone; see [`compound::CompoundLookup`].
+/// condition alone; see `compound.rs`.
 #[must_use]
 pub fn indexed_conditions(
     indexes: &[DeclaredIndex],
@@ -253,7 +253,7 @@ impl ValueCollector {
     }
 
     pub fn of_indexes(indexes: Vec<DeclaredIndex>, index_version: u64) -> Self {
-        let with_leading = |index| std::iter::once(DeclaredIndex::clone(index)).chain(compound::leading_indexes(index));
+        let with_leading = |index| std::iter::once(DeclaredIndex::clone(index)).chain(groups::leading_indexes(index));
         let indexes = Vec::from_iter(indexes.iter().flat_map(with_leading));
         Self {
             index_version,
@@ -299,7 +299,7 @@ impl ValueCollector {
                     *marks = Marks::default();
                     std::mem::take(values)
                 }));
-            entries.extend(if leading.is_empty() { found } else { compound::postings(index.key, &leading, found) });
+            entries.extend(if leading.is_empty() { found } else { groups::postings(index.key, &leading, found) });
         }
         self.unescaper = Unescaper::default();
         Postings { entries, index_version: self.index_version, cover: None }
