@@ -122,4 +122,6 @@ features! {
     PublishingSchemas: 14, "a schema with a DTD, ignored checks, large code lists or a mapped relative name";
     /// Indexes with [leading paths](crate::IndexDefinition::leading).
     CompoundIndexes: 14, "a compound index";
+    /// Write ids that are stored on the shard of a request's only document, with no record on their home shard.
+    ImplicitDelegations: 14, "storing a write id with its document";
 }

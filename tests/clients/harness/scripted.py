@@ -222,6 +222,9 @@ class ScriptedNodes:
                 return _success(route, request, "committed")
             case ["id", transaction_id]:
                 return _json(201, {**TRANSACTION, "id": transaction_id, "state": "open"})
+            case ["only", *members]:
+                has_others = json.loads(request.body).keys() - set(members)
+                return self._perform("INVALID_ARGUMENT" if has_others else "ok", node, route, request)
             case ["omitted", changed]:
                 response = _result(request, {"summary": {**SUMMARY, "documentsChanged": int(changed)}})
                 return replace(response, headers={**response.headers, "Phoenixml-Result-Omitted": "true"})

@@ -149,7 +149,7 @@ def test_an_update_passes_its_isolation_and_timeout_to_the_server() -> None:
     with ScriptedNodes({}) as nodes, Client(nodes.addresses) as db:
         db.update("()", isolation="serializable", timeout=5)
     (update,) = nodes.received
-    assert update.request.target == "/v1/update?timeout=5000ms"
+    assert update.request.target == "/v1/update?timeout=5000ms&replayable=true"
     assert b'"isolation": "serializable"' in update.request.body
 
 

@@ -102,9 +102,9 @@ impl Coordinator {
         Ok(Begun::Open(open))
     }
 
-    /// `None` if a shard key decides where the document is.
+    /// `None` if a shard key decides where the document is. It does not depend on the generation, because another node may have
+    /// learned of a newer one, and have committed there.
     fn delegation_to(&self, document: &OnlyDocument) -> Option<Delegation> {
-        self.require(Feature::DelegatedWriteIds).ok()?;
         let container = self.router().container(&ContainerName::parse(&document.container).ok()?).ok()?;
         let hash = document_hash(container.placement_name(), &DocumentName::parse(&document.name).ok()?);
         (!container.is_keyed()).then_some(Delegation { hash, at: UNRECORDED })
@@ -167,7 +167,15 @@ impl Coordinator {
     ) -> Result<u64, CoordinatorError> {
         let home = session_hash(stamp.session, stamp.sequence);
         let map = self.router().map()?;
-        let known = *transaction.delegation.lock();
+        let mut known = *transaction.delegation.lock();
+        // Nodes of an earlier release look for the outcome only on the home shard.
+        if let Some(implicit) =
+            known.take_if(|known| known.at == UNRECORDED && !map.supports(Feature::ImplicitDelegations))
+            && let Outcome::Committed(_) = self.stored_answer(implicit.hash, stamp, deadline).await?
+        {
+            let reason = "another attempt with its write id has committed".to_owned();
+            return Err(CoordinatorError::TransactionAborted { txn: transaction.handle, reason });
+        }
         let range = wanted.and_then(|shard| map.shards.shard(shard)).map(|shard| shard.range);
         let hash = match (known, range) {
             (Some(known), _) if now.ms_since(known.at) < DELEGATION_AGE_MS_MAX => return Ok(known.hash),

@@ -5,6 +5,7 @@ use phoenixmldb_coordinator::{BeginRequest, Begun, Coordinator, Isolation, Reque
 use phoenixmldb_shard::SessionStamp;
 use phoenixmldb_sim::world::CONTAINER;
 use phoenixmldb_types::{GroupId, SessionId, Timestamp};
+use std::sync::Arc;
 use std::time::Duration;
 
 const ROUNDS: u64 = 30;
@@ -68,5 +69,30 @@ fn a_commit_with_a_write_id_takes_one_entry_on_the_shard_of_its_document() {
             entries += leader.applied() - before;
         }
         assert!(entries < ROUNDS * 3 / 2, "{entries} entries, including maintenance");
+    });
+}
+
+#[test]
+fn a_patch_is_applied_once_while_nodes_know_different_generations() {
+    with_cluster(|world| async move {
+        let send = async |at: usize, method: &str, media_type: &str, key: &str| {
+            let request = axum::extract::Request::builder()
+                .method(method)
+                .uri(format!("/v1/containers/{CONTAINER}/documents/a.json"))
+                .header("Content-Type", media_type)
+                .header("Idempotency-Key", key);
+            let response = world.http(at, request.body(r#"{"n":1}"#.into()).unwrap()).await.unwrap();
+            assert!(response.status().is_success(), "{response:?}");
+            response.headers()["etag"].clone()
+        };
+        send(0, "PUT", "application/json", "put").await;
+        for generation in [11, 13] {
+            world.nodes[1].map.send_modify(|map| Arc::make_mut(map.as_mut().unwrap()).generation = generation);
+            for round in 0..12 {
+                let key = format!("{generation} {round}");
+                let patch = async |at: usize| send(at % 2, "PATCH", "application/merge-patch+json", &key).await;
+                assert_eq!(patch(round).await, patch(round + 1).await, "generation {generation}, round {round}");
+            }
+        }
     });
 }
