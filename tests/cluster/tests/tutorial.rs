@@ -1,4 +1,4 @@
-//! Runs the commands of the tutorial, the README and the pages on HTTP, and compares their output with the page.
+//! Runs the commands of the tutorial, the README and the guides, and compares their output with the page.
 //!
 //! Only ports and directories differ from what a reader types. `PHOENIXMLDB_GOLDEN=write` rewrites the outputs that differ.
 
@@ -36,6 +36,13 @@ struct Step {
     output: String,
 }
 
+impl Step {
+    /// Whether the command continues on the next line, after a backslash or inside single quotes.
+    fn is_unfinished(&self) -> bool {
+        self.command.ends_with("\\\n") || !self.command.matches('\'').count().is_multiple_of(2)
+    }
+}
+
 /// Splits the page into its steps and the text after the last one.
 fn parse(page: &str) -> (Vec<Step>, String) {
     let (mut steps, mut text, mut in_console) = (Vec::<Step>::new(), String::new(), false);
@@ -47,11 +54,16 @@ fn parse(page: &str) -> (Vec<Step>, String) {
             steps.push(Step { before: std::mem::take(&mut text), command: command.to_owned(), ..Step::default() });
         } else {
             let step = steps.last_mut().unwrap();
-            let part = if step.command.ends_with("\\\n") { &mut step.command } else { &mut step.output };
+            let part = if step.is_unfinished() { &mut step.command } else { &mut step.output };
             part.push_str(line);
         }
     }
     (steps, text)
+}
+
+/// Whether the page shows an error, in which case the command has to fail.
+fn shows_error(output: &str) -> bool {
+    output.starts_with("error: ") || output.starts_with("  x ")
 }
 
 /// Hides what varies between runs.
@@ -60,7 +72,7 @@ fn masked(output: &str) -> Vec<String> {
         let mut words: Vec<&str> = line.split_whitespace().collect();
         let at = |word: &str| words.iter().position(|found| *found == word);
         let varying = match words[..] {
-            // The duration of an import.
+            // The duration of an import or export.
             [_, "documents", ..] => at("ms;").map(|unit| vec![unit - 1]).unwrap_or_default(),
             ["committed", "at", _] => vec![2],
             // Which node leads the control group.
@@ -164,8 +176,66 @@ async fn the_xslt_page_shows_the_real_output_of_its_commands() {
     follow("docs/develop/xslt.md", 10).await;
 }
 
-/// Runs the `console` blocks of a page in one shell.
+#[tokio::test]
+async fn the_samples_page_shows_the_real_output_of_its_commands() {
+    follow("docs/samples/README.md", 6).await;
+}
+
+#[tokio::test]
+async fn the_recipes_page_shows_the_real_output_of_its_commands() {
+    follow_with_samples("docs/develop/recipes.md", 25).await;
+}
+
+#[tokio::test]
+async fn the_json_guide_shows_the_real_output_of_its_commands() {
+    follow_with_samples("docs/develop/json.md", 20).await;
+}
+
+#[tokio::test]
+async fn the_documents_guide_shows_the_real_output_of_its_commands() {
+    follow_with_samples("docs/develop/documents.md", 10).await;
+}
+
+#[tokio::test]
+async fn the_queries_guide_shows_the_real_output_of_its_commands() {
+    follow_with_samples("docs/develop/queries.md", 10).await;
+}
+
+#[tokio::test]
+async fn the_import_guide_shows_the_real_output_of_its_commands() {
+    follow_with_samples("docs/develop/import-export.md", 6).await;
+}
+
+#[tokio::test]
+async fn the_csv_guide_shows_the_real_output_of_its_commands() {
+    follow_with_samples("docs/develop/csv.md", 5).await;
+}
+
+#[tokio::test]
+async fn the_full_text_guide_shows_the_real_output_of_its_commands() {
+    follow_with_samples("docs/develop/full-text-search.md", 6).await;
+}
+
+#[tokio::test]
+async fn the_shard_keys_guide_shows_the_real_output_of_its_commands() {
+    follow_with_samples("docs/develop/shard-keys.md", 3).await;
+}
+
+#[tokio::test]
+async fn the_validation_guide_shows_the_real_output_of_its_commands() {
+    follow_with_samples("docs/develop/validation.md", 4).await;
+}
+
 async fn follow(page: &str, steps_min: usize) {
+    follow_after("", page, steps_min).await;
+}
+
+async fn follow_with_samples(page: &str, steps_min: usize) {
+    follow_after(include_str!("../../../docs/samples/README.md"), page, steps_min).await;
+}
+
+/// Runs the `console` blocks of the text `setup`, whose output is ignored, and then those of a page, in one shell.
+async fn follow_after(setup: &str, page: &str, steps_min: usize) {
     let _turn = turn().await;
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
     let path = root.join(page);
@@ -175,6 +245,10 @@ async fn follow(page: &str, steps_min: usize) {
 
     let home = tempfile::tempdir().unwrap();
     let mut shell = Shell::start(&root, home.path());
+    for Step { command, .. } in parse(setup).0 {
+        let (succeeded, text) = shell.run(&command);
+        assert!(succeeded, "$ {command}{text}");
+    }
     let mut page = String::new();
     for Step { before, command, output } in steps {
         let awaited: Vec<_> = OBSERVATIONS.iter().filter(|(end, ..)| command.trim_end().ends_with(end)).collect();
@@ -185,7 +259,7 @@ async fn follow(page: &str, steps_min: usize) {
                 eprint!("$ {command}{text}");
             }
             seen = text;
-            let is_accepted = succeeded && (is_writing || masked(&seen) == masked(&output));
+            let is_accepted = succeeded != shows_error(&output) && (is_writing || masked(&seen) == masked(&output));
             assert!(is_accepted || !awaited.is_empty(), "$ {command}--- page\n{output}--- seen\n{seen}");
             let is_settled = awaited.iter().all(|(_, text, count)| seen.matches(*text).count() == *count);
             std::future::ready(is_accepted && is_settled)

@@ -1,0 +1,5 @@
+<book id="b3">
+  <title>Emma</title>
+  <author>Jane Austen</author>
+  <price/>
+</book>

@@ -1,0 +1,3 @@
+<book id="b4">
+  <title>Beowulf</title>
+</book>
