@@ -16,6 +16,7 @@ use std::task::{Context, Poll};
 use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::TcpStream;
+use tokio::sync::watch;
 use tokio::time::{Sleep, sleep};
 use tokio_util::either::Either;
 use tonic::transport::{Channel, Endpoint, Error, Uri};
@@ -78,6 +79,16 @@ pub async fn encrypt_the_rest(members: &BTreeSet<String>) {
     let changed: Vec<String> =
         known.into_iter().zip(found).filter(|(_, is_plain)| !is_plain).map(|(address, _)| address).collect();
     encryption::forget(&changed);
+}
+
+/// An extension of each request to the peer port, by which a lasting stream learns that its connection is closing.
+#[derive(Clone)]
+pub struct Closing(pub watch::Receiver<bool>);
+
+impl Closing {
+    pub async fn begun(mut self) {
+        drop(self.0.wait_for(|is_closing| *is_closing).await);
+    }
 }
 
 /// A connection to or from another node, or a client.

@@ -80,9 +80,7 @@ impl Command {
             Self::SetControllers { .. } | Self::Drain { .. } | Self::ReplaceDisk { .. } => In(2),
             Self::SetMaintenance { .. } | Self::RecordBackup { .. } => In(3),
             Self::AcceptDataLoss { .. } => In(4),
-            Self::ChangeIndexes { change: IndexChange::Create { definition, .. }, .. }
-                if !definition.leading().is_empty() =>
-            {
+            Self::ChangeIndexes { change: IndexChange::Create { definition, .. }, .. } if definition.is_compound() => {
                 With(Feature::CompoundIndexes)
             }
             Self::ChangeIndexes { change: IndexChange::Create { definition, .. }, .. } => In(of_definition(definition)),

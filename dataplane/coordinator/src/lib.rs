@@ -17,6 +17,7 @@
 //! | `feed/` | the change feed of a container |
 //! | `coordinator.rs` | the type [`Coordinator`]: what it holds, how it finds containers and asks shards |
 //! | `change.rs` | what a write changes, and on which shards |
+//! | `backoff.rs` | the pauses between attempts after conflicts |
 //! | `shards/` | the way to a shard: which one, who leads, how often it is asked |
 //! | `admission/`, `crash_point.rs` | admission of queries; steps at which tests kill a node |
 //! | `control_plane.rs`, `query_cache.rs` | what is asked of the control plane; compiled queries |
@@ -39,6 +40,7 @@
 #![allow(missing_docs)]
 
 mod admission;
+mod backoff;
 mod change;
 mod control_plane;
 mod coordinator;
@@ -65,6 +67,7 @@ mod transactions;
 mod validator_threads;
 
 pub use admission::{AdmissionStatus, QueryAdmission};
+pub use backoff::ConflictBackoff;
 pub use control_plane::ControlPlane;
 pub use coordinator::Coordinator;
 pub use documents::deletions::Purged;

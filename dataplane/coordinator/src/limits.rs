@@ -184,11 +184,11 @@ pub const CONFLICT_MS_MAX: u64 = 10_000;
 /// the write was given up, which takes an entry of the shard's log, and for sending that answer.
 pub const CONFLICT_TIME_PERCENT: u32 = 75;
 
-/// Mean pause after the first conflict of a single write, in milliseconds: about the time of one commit. It doubles
+/// Mean pause after the first conflict of a write, in milliseconds: about the time of one commit. It doubles
 /// with each conflict.
 pub const CONFLICT_PAUSE_MS_MIN: u64 = 4;
 
-/// Longest mean pause between two attempts of a single write, in milliseconds: a document is free soon after its lock
+/// Longest mean pause between two attempts of a write, in milliseconds: a document is free soon after its lock
 /// is gone.
 pub const CONFLICT_PAUSE_MS_MAX: u64 = 250;
 

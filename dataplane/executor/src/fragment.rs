@@ -118,10 +118,7 @@ fn compound_conditions(lookup: &CompoundLookup, indexes: &[DeclaredIndex], all: 
             index: lookup.index.clone(),
             is_in_columns: answered().all(Condition::is_of_node_values),
             is_of_whole_nodes: false,
-            postings: [Posting::any, Posting::member]
-                .map(|posting| posting(lookup.index.key).range(&[]))
-                .into_iter()
-                .collect(),
+            postings: posting::members(lookup.index.key).into_iter().collect(),
             grouped_postings: None,
             terms: Vec::new(),
             bounds: Vec::new(),

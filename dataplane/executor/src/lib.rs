@@ -9,7 +9,7 @@
 //! |---|---|
 //! | `executor` | the entry points: fragments and scans |
 //! | `execute` | runs a fragment on one shard |
-//! | `plan` | chooses the access path; a pure function |
+//! | `survey`, `plan` | ask the access paths for their costs, and choose the lowest |
 //! | `phantoms` | finds the changes that invalidate the queries of a serializable transaction |
 //! | `operators/` | aggregates, top-N, distinct values, joins, and writing results |
 //! | `access/` | the access paths: scan, index lookup, index order, columns, cached values, projection, word positions, text index |
@@ -43,6 +43,7 @@ mod replica;
 pub mod scale;
 mod schedule;
 mod shard_run;
+mod survey;
 mod tuples;
 
 #[cfg(test)]

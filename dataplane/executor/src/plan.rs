@@ -1,60 +1,140 @@
-//! Chooses how a shard finds the documents of a fragment.
+//! Chooses how a shard finds the documents of a fragment: each access path bids its cost or stays out, and the lowest bid wins.
 //!
 //! Every access path gives the same result, so a wrong choice only costs time. A path may also decline once it has
-//! looked at the data; the choice is then made again without it.
+//! looked at the data; the others then bid again. `survey.rs` collects the bids.
 //!
-//! | source | paths | cost grows with | exact |
-//! |---|---|---|---|
-//! | names | `KeysOnly` | the documents; nothing for a count | yes |
-//! | postings | `Lookup`, `IndexOrder` | the candidates | no: the fragment runs over them |
-//! | columns | `Columns` | the nodes on the paths that the fragment reads | yes, apart from undecided documents |
-//! | word positions | `TextIndex`, `WordPositions` | the occurrences of the terms | yes |
-//! | blocks | `Projection`, `FullScan` | the bytes of the documents that are not cached | yes |
+//! | path | cost grows with | exact |
+//! |---|---|---|
+//! | `Names` | the documents; nothing for a count | yes |
+//! | `Words` | the occurrences of the terms | yes |
+//! | `Postings` | the candidates | no: the fragment runs over them |
+//! | `Columns` | the nodes on the paths that the fragment reads | yes, apart from undecided documents |
+//! | `Blocks` | the bytes of the documents that are not cached | yes |
 
 use crate::limits::{PROJECTED_PART_MIN, SELECTED_DOCUMENTS_MIN, SELECTED_PART_MAX};
 use crate::scale::scaled;
+use phoenixmldb_xquery::distribute::value_order::WantedValues;
 
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+/// Of two equal bids, that of the earlier path wins.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub(crate) enum AccessPath {
     /// Reads the names of the documents, or only their number.
-    KeysOnly,
+    Names,
+    /// Answers a full-text search from the positions of its words.
+    Words(Words),
+    /// Reads the documents that indexes or cached values name.
+    Postings(Postings),
     /// Evaluates the fragment on columns, and reads the documents that they select or cannot decide.
     Columns,
-    /// Runs over the parts of all documents: the cached ones, and then those that it reads.
-    Projection,
-    /// Reads the documents that indexes or cached values name.
-    Lookup,
-    /// Follows an index in order until the first results are certain.
-    IndexOrder,
-    FullScan,
-    /// Answers a full-text search from the cached positions of words, and builds them first if necessary.
-    WordPositions,
-    /// Answers a full-text search from the positions in a text index.
-    TextIndex,
+    /// Reads all documents of the container or folder.
+    Blocks(Blocks),
 }
 
-/// What is known about a fragment and a shard before any document is read.
-#[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct Situation {
-    /// The fragment needs no more than the names of documents.
-    pub(crate) ignores_content: bool,
-    /// The positions of words can answer the search, and are cached or worth building.
-    pub(crate) has_positions: bool,
-    /// A text index has all fields and terms of the search.
-    pub(crate) has_text_index: bool,
-    /// The columns are complete. There are then candidates only if an index names few.
-    pub(crate) has_columns: bool,
-    pub(crate) projection: ProjectionState,
-    /// How many documents may satisfy the conditions of the fragment.
-    pub(crate) candidates: Option<u64>,
-    /// An index has the values in the order that the fragment wants.
-    pub(crate) has_ordering_index: bool,
-    /// The number of documents in the shard. It is not counted just for the first run of a query.
-    pub(crate) documents: Option<u64>,
-    /// The container's trees do not fit into memory. Like the next one, it is known only if there are many candidates.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub(crate) enum Words {
+    /// They are built first if necessary.
+    Cached,
+    Indexed,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub(crate) enum Postings {
+    All,
+    /// Until the first results are certain.
+    InOrder,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub(crate) enum Blocks {
+    /// Only the parts that the fragment needs, as far as they are not cached.
+    Projected,
+    Whole,
+}
+
+/// The work of reading so many documents one by one, and evaluating the fragment on each.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub(crate) struct Cost(pub(crate) u64);
+
+impl Cost {
+    pub(crate) const NOTHING: Self = Self(0);
+
+    /// That of all documents, which need not be counted to know that any other path costs less.
+    pub(crate) const EVERYTHING: Self = Self(u64::MAX);
+
+    /// What it costs a path to start, so that reading a few candidates is always preferred.
+    pub(crate) fn least() -> Self {
+        Self(scaled(SELECTED_DOCUMENTS_MIN) as u64)
+    }
+
+    /// How many candidates an index may name and still win against this cost.
+    pub(crate) fn candidates_max(self) -> usize {
+        usize::try_from(self.0).unwrap_or(usize::MAX)
+    }
+
+    /// Of a walk along an ordered index. `None` if a filter may make it pass most documents.
+    pub(crate) fn of_walk(wanted: WantedValues, is_filtered: bool) -> Option<Self> {
+        match wanted {
+            WantedValues::First(items) if items > SELECTED_DOCUMENTS_MIN as u64 => Some(Self(items)),
+            WantedValues::Distinct if is_filtered => None,
+            WantedValues::First(_) | WantedValues::Distinct | WantedValues::Extreme => Some(Self::least()),
+        }
+    }
+
+    pub(crate) const fn of_cached_projection(documents: u64) -> Self {
+        Self(documents.saturating_sub(1) / PROJECTED_PART_MIN)
+    }
+
+    /// Of a projection that has to be read, in comparison with many candidates.
+    pub(crate) fn of_new_projection(shard: ShardSize, documents_read: u64) -> Self {
+        let cost = if shard.may_build && documents_read * SELECTED_PART_MAX >= shard.documents {
+            // A repeated query soon reads more candidates than it takes to read all documents once.
+            Self::of_cached_projection(shard.documents)
+        } else if shard.is_large {
+            Self(shard.documents.saturating_sub(1) / SELECTED_PART_MAX)
+        } else {
+            Self::EVERYTHING
+        };
+        cost.max(Self::least())
+    }
+}
+
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct ShardSize {
+    pub(crate) documents: u64,
+    /// The container's trees do not fit into memory.
     pub(crate) is_large: bool,
     /// The run can afford to read all documents for the sake of later ones.
     pub(crate) may_build: bool,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub(crate) struct Bid {
+    pub(crate) cost: Cost,
+    pub(crate) path: AccessPath,
+}
+
+/// Reading whole documents is always possible.
+const LAST_RESORT: Bid = Bid { cost: Cost::EVERYTHING, path: AccessPath::Blocks(Blocks::Whole) };
+
+#[derive(Default, Debug)]
+pub(crate) struct Bids(Vec<Bid>);
+
+impl Bids {
+    pub(crate) fn place(&mut self, path: AccessPath, cost: Cost) {
+        self.0.push(Bid { cost, path });
+    }
+
+    pub(crate) fn all(&self) -> impl Iterator<Item = Bid> {
+        self.0.iter().copied().chain([LAST_RESORT])
+    }
+
+    pub(crate) fn cost_of(&self, path: AccessPath) -> Option<Cost> {
+        self.all().find(|bid| bid.path == path).map(|bid| bid.cost)
+    }
+
+    pub(crate) fn lowest(&self) -> Bid {
+        self.0.iter().copied().fold(LAST_RESORT, Bid::min)
+    }
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
@@ -69,122 +149,52 @@ pub(crate) enum ProjectionState {
     Cached,
 }
 
-pub(crate) fn choose(situation: &Situation) -> AccessPath {
-    let Situation {
-        ignores_content,
-        has_positions,
-        has_columns,
-        projection,
-        candidates,
-        has_ordering_index,
-        documents,
-        has_text_index,
-        is_large,
-        may_build,
-    } = *situation;
-    if ignores_content {
-        return AccessPath::KeysOnly;
-    }
-    if has_positions {
-        return AccessPath::WordPositions;
-    }
-    if has_text_index && candidates.is_none_or(|named| named > scaled(SELECTED_DOCUMENTS_MIN) as u64) {
-        return AccessPath::TextIndex;
-    }
-    if has_columns && candidates.is_none() {
-        return if has_ordering_index { AccessPath::IndexOrder } else { AccessPath::Columns };
-    }
-    let Some(named) = candidates else {
-        return match projection {
-            ProjectionState::Cached => AccessPath::Projection,
-            _ if has_ordering_index => AccessPath::IndexOrder,
-            ProjectionState::Missing { .. } => AccessPath::Projection,
-            ProjectionState::Unusable => AccessPath::FullScan,
-        };
-    };
-    let projection_is_faster = documents.is_some_and(|all| named * PROJECTED_PART_MIN >= all);
-    match projection {
-        ProjectionState::Cached if projection_is_faster => AccessPath::Projection,
-        ProjectionState::Cached => AccessPath::Lookup,
-        _ if named <= scaled(SELECTED_DOCUMENTS_MIN) as u64 => AccessPath::Lookup,
-        _ if has_ordering_index => AccessPath::IndexOrder,
-        ProjectionState::Missing { .. }
-            if is_large && documents.is_some_and(|all| named * SELECTED_PART_MAX >= all) =>
-        {
-            AccessPath::Projection
-        }
-        // A repeated query soon reads more candidates than it takes to read all documents once.
-        ProjectionState::Missing { documents_read }
-            if may_build
-                && projection_is_faster
-                && documents.is_some_and(|all| documents_read * SELECTED_PART_MAX >= all) =>
-        {
-            AccessPath::Projection
-        }
-        ProjectionState::Missing { .. } | ProjectionState::Unusable => AccessPath::Lookup,
-    }
-}
-
 #[cfg(test)]
 mod tests {
-    use super::AccessPath::*;
-    use super::ProjectionState::{Cached, Missing, Unusable};
     use super::*;
 
+    const LOOKUP: AccessPath = AccessPath::Postings(Postings::All);
+    const WALK: AccessPath = AccessPath::Postings(Postings::InOrder);
+    const PROJECTION: AccessPath = AccessPath::Blocks(Blocks::Projected);
+    const SMALL: ShardSize = ShardSize { documents: 10_000, is_large: false, may_build: true };
+    const LARGE: ShardSize = ShardSize { documents: 10_000, is_large: true, may_build: false };
+
+    fn winner(all: &[(AccessPath, Cost)]) -> AccessPath {
+        let mut bids = Bids::default();
+        all.iter().for_each(|(path, cost)| bids.place(*path, *cost));
+        bids.lowest().path
+    }
+
     #[test]
-    fn the_cheapest_access_path_is_chosen() {
-        let new = Missing { documents_read: 0 };
-        // The shard has 10,000 documents.
-        for (projection, candidates, has_ordering_index, expected) in [
-            (Unusable, None, false, FullScan),
-            (Unusable, None, true, IndexOrder),
-            (Unusable, Some(1), true, Lookup),
-            (Unusable, Some(0), false, Lookup),
-            (Unusable, Some(5_000), false, Lookup),
-            (Unusable, Some(5_000), true, IndexOrder),
-            (new, None, false, Projection),
-            (new, None, true, IndexOrder),
-            (new, Some(1_000), false, Lookup),
-            (Missing { documents_read: 2_000 }, Some(1_000), false, Lookup),
-            (Missing { documents_read: 3_000 }, Some(1_000), false, Projection),
-            (Missing { documents_read: 9_000 }, Some(99), false, Lookup),
-            (Cached, None, true, Projection),
-            (Cached, Some(99), false, Lookup),
-            (Cached, Some(100), false, Projection),
+    fn a_projection_wins_against_many_candidates_once_it_has_paid_off() {
+        for (projection, candidates, expected) in [
+            (Cost::of_cached_projection(10_000), 99, LOOKUP),
+            (Cost::of_cached_projection(10_000), 100, PROJECTION),
+            (Cost::of_new_projection(SMALL, 0), 9_000, LOOKUP),
+            (Cost::of_new_projection(SMALL, 2_000), 1_000, LOOKUP),
+            (Cost::of_new_projection(SMALL, 3_000), 1_000, PROJECTION),
+            (Cost::of_new_projection(SMALL, 9_000), 99, LOOKUP),
+            (Cost::of_new_projection(LARGE, 9_000), 1_000, LOOKUP),
+            (Cost::of_new_projection(LARGE, 0), 3_000, PROJECTION),
         ] {
-            let documents = Some(10_000);
-            let situation = Situation {
-                projection,
-                candidates,
-                has_ordering_index,
-                documents,
-                may_build: true,
-                ..Situation::default()
-            };
-            assert_eq!(choose(&situation), expected, "{situation:?}");
-            let with_columns = choose(&Situation { has_columns: true, ..situation });
-            assert_eq!(with_columns == Columns, candidates.is_none() && !has_ordering_index);
-            assert_eq!(choose(&Situation { has_positions: true, ..situation }), WordPositions);
-            let is_few = candidates.is_some_and(|named| named < 2);
-            assert_eq!(
-                choose(&Situation { has_text_index: true, ..situation }),
-                if is_few { expected } else { TextIndex }
-            );
-            assert_eq!(choose(&Situation { ignores_content: true, ..situation }), KeysOnly);
+            let bids = [(PROJECTION, projection), (LOOKUP, Cost(candidates))];
+            assert_eq!(winner(&bids), expected, "{bids:?}");
         }
     }
 
     #[test]
-    fn a_large_container_is_scanned_only_if_that_is_faster_at_once() {
-        for (named, expected) in [(1_000, Lookup), (3_000, Projection)] {
-            let situation = Situation {
-                projection: Missing { documents_read: 9_000 },
-                candidates: Some(named),
-                documents: Some(10_000),
-                is_large: true,
-                ..Situation::default()
-            };
-            assert_eq!(choose(&situation), expected, "{situation:?}");
-        }
+    fn a_walk_wins_unless_its_page_is_deeper_than_another_path_is_dear() {
+        let page = |items| (WALK, Cost::of_walk(WantedValues::First(items), true).unwrap());
+        assert_eq!(winner(&[page(10), (LOOKUP, Cost(64))]), LOOKUP);
+        assert_eq!(winner(&[page(10), (LOOKUP, Cost(65)), (AccessPath::Columns, Cost::least())]), WALK);
+        assert_eq!(winner(&[page(1_000), (LOOKUP, Cost(200))]), LOOKUP);
+        assert_eq!(winner(&[page(1_000), (AccessPath::Columns, Cost(200))]), AccessPath::Columns);
+        assert_eq!(winner(&[page(1_000), (PROJECTION, Cost::EVERYTHING)]), WALK);
+    }
+
+    #[test]
+    fn whole_documents_are_read_only_if_nothing_else_bids() {
+        assert_eq!(winner(&[]), AccessPath::Blocks(Blocks::Whole));
+        assert_eq!(winner(&[(PROJECTION, Cost::EVERYTHING)]), PROJECTION);
     }
 }

@@ -7,7 +7,9 @@ use crate::services::Services;
 use crate::write_id;
 use bytes::Bytes;
 use phoenixmldb_proto::problem::Problem;
-use phoenixmldb_proto::v1::{DocumentFormat, SchemaViolation, TransactionGetRequest, TransactionPutRequest, WriteId};
+use phoenixmldb_proto::v1::{
+    DocumentFormat, SchemaViolation, TransactionGetRequest, TransactionGetResponse, TransactionPutRequest, WriteId,
+};
 
 /// A read and a put in one transaction, whose commit fails if the document has changed between them.
 pub(crate) struct DocumentPatch {
@@ -22,7 +24,18 @@ impl DocumentPatch {
         write_id::digest([&self.container, &self.name, self.patch.as_str(), &format!("{:?}", self.condition)])
     }
 
-    /// Returns the schema warnings.
+    pub(crate) fn apply(&self, found: &TransactionGetResponse) -> Result<Bytes, Problem> {
+        if found.format() != DocumentFormat::Json {
+            let problem = unsupported("a merge patch applies only to a JSON document".to_owned());
+            return Err(problem.help("replace the document with PUT, or change XML with POST /v1/update"));
+        }
+        if let Some(condition) = &self.condition {
+            condition.require(found.document.as_ref().map(|document| document.version))?;
+        }
+        Ok(self.patch.apply(&String::from_utf8_lossy(&found.content))?.into())
+    }
+
+    /// Patches the document in a transaction of the client. Returns the schema warnings.
     pub(crate) async fn run(
         &self,
         services: &Services,
@@ -35,16 +48,7 @@ impl DocumentPatch {
             name: self.name.clone(),
             ..TransactionGetRequest::default()
         };
-        let found = services.transaction_get(read).await?.into_inner();
-        if found.format() != DocumentFormat::Json {
-            let problem = unsupported("a merge patch applies only to a JSON document".to_owned());
-            return Err(problem.help("replace the document with PUT, or change XML with POST /v1/update"));
-        }
-        if let Some(condition) = &self.condition {
-            condition.require(found.document.as_ref().map(|document| document.version))?;
-        }
-        let content = self.patch.apply(&String::from_utf8_lossy(&found.content))?.into();
-        drop(found);
+        let content = self.apply(services.transaction_get(read).await?.get_ref())?;
         let put = TransactionPutRequest {
             transaction_id,
             container: self.container.clone(),

@@ -19,12 +19,11 @@
 //! | `document_patch` | a merge patch as a statement of a transaction |
 //! | `prefix` | the path prefix of a proxy |
 //! | `binary` | which uploads are binary documents; ranges |
-//! | `services`, `admitted_messages`, `auto_commit` | calls of the services; transactions that last for one request |
+//! | `services`, `auto_commit` | calls of the services; transactions that last for one request |
 //! | `views`, `results`, `item_joiner`, `delivery`, `gzip`, `spool` | responses |
 
 #![allow(missing_docs)] // only our own server imports this crate
 
-mod admitted_messages;
 mod applications;
 mod auto_commit;
 mod binary;

@@ -67,20 +67,8 @@ pub const INLINE_DOCUMENT_BYTES_MAX: usize = 32 << 10;
 /// Beginning of a response that is held back, in bytes, so that most failures get a proper status.
 pub const HELD_BACK_BYTES: usize = 256 << 10;
 
-/// Largest result of an update in its own transaction, in bytes. It stays in memory until the commit.
-pub const UPDATE_RESULT_BYTES_MAX: usize = 16 << 20;
-
-/// Largest result that is stored with a commit for retries, in bytes. It passes through the log, and is kept for an hour.
-pub const STORED_RESULT_BYTES_MAX: usize = 64 << 10;
-
 /// Part of a temporary file that is written or read in one step, in bytes: enough to outweigh the switch of threads.
 pub const SPOOL_STEP_BYTES: usize = 256 << 10;
-
-/// First wait after a transaction conflict, in milliseconds: about the duration of a commit.
-pub const CONFLICT_WAIT_MS_MIN: u64 = 5;
-
-/// Longest wait after a transaction conflict, in milliseconds. The wait doubles up to this value.
-pub const CONFLICT_WAIT_MS_MAX: u64 = 250;
 
 /// Largest `Phoenixml-Metadata` response header, in bytes. Clients and proxies reject much larger headers.
 pub const METADATA_HEADER_BYTES_MAX: usize = 8 << 10;

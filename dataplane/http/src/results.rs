@@ -4,7 +4,6 @@
 //! the error, and text is aborted before its last chunk, which clients report as an incomplete response. HTTP/1.0 has no
 //! chunks; see [`crate::spool`].
 
-use crate::admitted_messages::AdmittedMessages;
 use crate::item_joiner::{ItemJoiner, Joined};
 use crate::limits::HELD_BACK_BYTES;
 use crate::media::{self, CSV, CSV_LINES, JSON, NDJSON, TEXT, XML};
@@ -15,6 +14,7 @@ use axum::http::{HeaderMap, HeaderValue, header};
 use axum::response::Response;
 use futures::StreamExt;
 use futures::stream::BoxStream;
+use phoenixmldb_proto::local::AdmittedMessages;
 use phoenixmldb_proto::problem::Problem;
 use phoenixmldb_proto::v1::{
     ExecuteResponse, OutputForm, PackedItems, QuerySummary, ReadInfo, TransactionExecuteResponse,
@@ -38,9 +38,12 @@ pub(crate) fn of_transaction(messages: AdmittedMessages<TransactionExecuteRespon
 }
 
 /// Replaces advice that names the flags of the command line.
-pub(crate) fn query_problem(status: Status) -> Problem {
-    let problem = Problem::from(status);
+pub(crate) fn with_http_advice(problem: Problem) -> Problem {
     if problem.error.code == Code::TooManyResults { problem.help("raise maxResults, or set limit") } else { problem }
+}
+
+pub(crate) fn query_problem(status: Status) -> Problem {
+    with_http_advice(status.into())
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

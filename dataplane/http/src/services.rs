@@ -1,12 +1,14 @@
 //! Calls the services of this node for one HTTP request. Each call passes the gate, as that of a gRPC client does.
 
-use crate::admitted_messages::AdmittedMessages;
 use crate::json_doubles;
 use axum::http::request::Parts;
 use axum::http::{HeaderValue, header};
 use futures::{Stream, StreamExt};
 use phoenixmldb_access::{Call, EndpointCall};
-use phoenixmldb_proto::local::{AdminServices, Admission, DataServices, Gate, Messages, Pending};
+use phoenixmldb_proto::local::{
+    AdminServices, Admission, AdmittedMessages, Caller, Committed, DataServices, Gate, Messages, Pending, Script,
+    answered,
+};
 use phoenixmldb_proto::problem::Problem;
 use phoenixmldb_proto::{admin, v1};
 use phoenixmldb_types::idempotency::IdempotencyKey;
@@ -16,7 +18,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
 use tonic::transport::server::TcpConnectInfo;
-use tonic::{IntoRequest, Request, Response, Status};
+use tonic::{Extensions, IntoRequest, Request, Response, Status};
 
 /// What the HTTP API is built on.
 pub struct Backend {
@@ -94,11 +96,6 @@ impl Services {
         Self { endpoint: Some(endpoint.clone()), ..self.clone() }
     }
 
-    /// Whether another node can serve the calls. The rights and the request of an endpoint are not forwarded.
-    pub(crate) const fn may_forward(&self) -> bool {
-        self.endpoint.is_none() && self.invocation.is_none()
-    }
-
     pub(crate) fn with_invocation(self, invocation: Arc<Invocation>) -> Self {
         Self { invocation: Some(invocation), ..self }
     }
@@ -143,27 +140,11 @@ impl Services {
             let value = format!("{}m", timeout.as_millis().max(1)).parse();
             request.metadata_mut().insert("grpc-timeout", value.expect("digits are a valid header value"));
         }
-        let extensions = request.extensions_mut();
-        if let Some(connection) = &self.connection {
-            extensions.insert(TcpConnectInfo { local_addr: None, remote_addr: Some(connection.client()) });
-            extensions.insert(connection.clone());
-        }
-        if let Some(key) = self.idempotency_key {
-            extensions.insert(key);
-        }
-        if let Some(endpoint) = &self.endpoint {
-            extensions.insert(endpoint.clone());
-        }
-        if let Some(invocation) = &self.invocation {
-            extensions.insert(invocation.clone());
-        }
-        match self.backend.gate.as_ref().filter(|_| !self.is_internal) {
-            Some(gate) => gate.admit(path, self.authorization.as_ref(), extensions).await,
-            None => {
-                extensions.insert(Call::unrestricted());
-                Ok(Arc::new(Unguarded))
-            }
-        }
+        Caller::admit(self, path, request.extensions_mut()).await
+    }
+
+    pub(crate) fn run(&self, script: Script) -> Pending<'static, Result<Committed, Problem>> {
+        self.backend.data.transactions.clone().run(script)
     }
 
     async fn unary<'a, T, U>(
@@ -213,10 +194,37 @@ impl Services {
     }
 }
 
-async fn answered<T>(admission: &dyn Admission, answer: Result<T, Status>) -> Result<T, Status> {
-    match answer {
-        Ok(response) => admission.answered(None).await.map_or(Ok(response), Err),
-        Err(error) => Err(admission.answered(Some(error.clone())).await.unwrap_or(error)),
+impl Caller for Services {
+    fn admit<'a>(
+        &'a self,
+        path: &'static str,
+        extensions: &'a mut Extensions,
+    ) -> Pending<'a, Result<Arc<dyn Admission>, Status>> {
+        if let Some(connection) = &self.connection {
+            extensions.insert(TcpConnectInfo { local_addr: None, remote_addr: Some(connection.client()) });
+            extensions.insert(connection.clone());
+        }
+        if let Some(key) = self.idempotency_key {
+            extensions.insert(key);
+        }
+        if let Some(endpoint) = &self.endpoint {
+            extensions.insert(endpoint.clone());
+        }
+        if let Some(invocation) = &self.invocation {
+            extensions.insert(invocation.clone());
+        }
+        match self.backend.gate.as_ref().filter(|_| !self.is_internal) {
+            Some(gate) => gate.admit(path, self.authorization.as_ref(), extensions),
+            None => {
+                extensions.insert(Call::unrestricted());
+                Box::pin(std::future::ready(Ok(Arc::new(Unguarded) as _)))
+            }
+        }
+    }
+
+    /// The rights and the request of an endpoint are not forwarded.
+    fn may_forward(&self) -> bool {
+        self.endpoint.is_none() && self.invocation.is_none()
     }
 }
 

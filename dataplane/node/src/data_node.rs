@@ -158,7 +158,7 @@ impl DataNode {
             })
         });
         supervise("cache sweep", Box::new(|replicas| sweep_caches(replicas).boxed()));
-        let peers = Arc::new(environment.peers);
+        let peers = Arc::new(environment.peers.following(map.clone()));
         let comparer = {
             let peers = peers.clone();
             let log = config.comparisons.clone();

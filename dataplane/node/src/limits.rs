@@ -63,9 +63,31 @@ pub const KEEP_ALIVE_TIMEOUT_MS: u64 = phoenixmldb_raft::limits::KEEP_ALIVE_TIME
 /// milliseconds: far longer than a loaded node needs, and short enough to retry the transaction within a client's deadline.
 pub const FORWARD_PING_MS: u64 = 1_000;
 
-/// Connections to another node for fragments and scans, in connections. Older releases accept 200 calls on each
-/// connection, and some hundred may be open there.
-pub const QUERY_CONNECTIONS_MAX: usize = 4;
+/// Connections to another node for scans and other long calls of their own, in connections. Older releases accept 200 calls on
+/// each connection, and some hundred may be open there.
+pub const BULK_CONNECTIONS_MAX: usize = 3;
+
+/// Largest request or piece of a reply on a lasting stream, in bytes: half a millisecond at a gigabit, for which it delays others.
+pub const STREAM_PIECE_BYTES_MAX: usize = 64 << 10;
+
+/// Pieces of replies that wait for a lasting stream, in pieces: enough to fill its packets. A new reply queues behind them.
+pub const STREAM_PIECES_QUEUED_MAX: usize = 16;
+
+/// Frames that wait for a lasting stream, in frames. Further calls are made on their own, where a caller that gives up leaves
+/// nothing behind.
+pub const STREAM_FRAMES_QUEUED_MAX: usize = 1_024;
+
+/// Bytes that may be on their way to a node on a lasting stream: a gigabit for 60 ms, as on Raft's streams.
+pub const LANE_WINDOW_BYTES: u32 = 8 << 20;
+
+/// Time without a new call after which a lasting stream is closed, in milliseconds: its connection is pinged while it is open.
+pub const STREAM_IDLE_MS_MAX: u64 = 10_000;
+
+/// Pause after a lasting stream could not be opened, in milliseconds. Calls are made on their own meanwhile.
+pub const STREAM_REOPEN_MS: u64 = 1_000;
+
+/// Time for which a closing stream still serves new calls, in milliseconds: several round trips, after which its caller knows.
+pub const STREAM_CLOSE_MS_MAX: u64 = 1_000;
 
 /// Unread bytes that another node may send of one answer, in bytes: a few parts of a fragment's result.
 pub const STREAM_WINDOW_BYTES: u32 = 256 << 10;
@@ -622,3 +644,9 @@ pub const ERASURE_GATHERING_MS: u64 = 10_000;
 /// Largest column family that an erasure compacts as a whole, in bytes. Its few files span many shards, and would otherwise
 /// be rewritten once for each.
 pub const ERASED_AT_ONCE_BYTES_MAX: u64 = 256 << 20;
+
+/// Largest result of an update in its own transaction, in bytes. It stays in memory until the commit.
+pub const UPDATE_RESULT_BYTES_MAX: usize = 16 << 20;
+
+/// Largest result that is stored with a commit for retries, in bytes. It passes through the log, and is kept for an hour.
+pub const STORED_RESULT_BYTES_MAX: usize = 64 << 10;

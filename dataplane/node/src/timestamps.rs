@@ -163,7 +163,7 @@ async fn overlap(
 
 /// Makes one attempt for at least one caller, and removes those that are answered.
 async fn ask(source: &dyn ClockSource, callers: &mut VecDeque<Caller>) {
-    let round = Duration::from_millis(CLOCK_WAIT_MS);
+    let patience = || source.wait_limit().max(Duration::from_millis(CLOCK_WAIT_MS));
     let totals = callers.iter().scan(0, |total, caller| {
         *total += caller.count;
         Some(*total)
@@ -172,16 +172,15 @@ async fn ask(source: &dyn ClockSource, callers: &mut VecDeque<Caller>) {
     let (mut served, count) = fitting.map_or((1, callers[0].count), |(last, total)| (last + 1, total));
     // The attempt gets a full round, however little time its callers have left. Otherwise, under steady arrivals,
     // the oldest caller would always be about to expire, and no attempt would ever finish.
-    let mut attempt = std::pin::pin!(tokio::time::timeout(source.wait_limit().max(round), source.grant(count)));
-    let silence = || format!("no response within {} ms", source.wait_limit().max(round).as_millis());
+    let mut attempt = std::pin::pin!(tokio::time::timeout(patience(), source.grant(count)));
+    let silence = || format!("no response within {} ms", patience().as_millis());
     let granted = loop {
-        let patience = source.wait_limit().max(round);
-        let expiry = callers.front().map(|oldest| oldest.since + patience);
+        let expiry = callers.front().map(|oldest| oldest.since + patience());
         tokio::select! {
             biased;
             granted = &mut attempt => break granted.unwrap_or_else(|_| Err(silence())),
             () = tokio::time::sleep_until(expiry.unwrap_or_else(Instant::now)), if expiry.is_some() => {
-                let expired = expire(callers, source.wait_limit().max(round), &silence());
+                let expired = expire(callers, patience(), &silence());
                 served = served.saturating_sub(expired);
             }
         }

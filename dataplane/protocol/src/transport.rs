@@ -321,6 +321,17 @@ pub struct FragmentSummary {
     pub found_by: String,
     /// How many documents an index or known values have named before any was read.
     pub expected_documents: Option<u64>,
+    /// For an estimate: the access paths that the shard has compared.
+    pub costs: Vec<PathCost>,
+}
+
+/// What an access path would cost a shard.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct PathCost {
+    /// In the words of [`FragmentSummary::found_by`].
+    pub path: String,
+    /// It takes about as long as reading so many.
+    pub documents: u64,
 }
 
 /// The beginning of a tuple: a group of items that is sorted among the other tuples by its keys.

@@ -135,6 +135,12 @@ pub fn kind_of_values(range: &Range<Vec<u8>>) -> Option<u8> {
     range.start.get(size_of::<u32>()).copied().filter(|kind| !is_exceptional_kind(*kind))
 }
 
+/// The entries that list all documents of a [`Group`], as ranges without a container.
+#[must_use]
+pub fn members(index: IndexKey) -> [Range<Vec<u8>>; 2] {
+    [Posting::any(index), Posting::member(index)].map(|posting| posting.range(&[]))
+}
+
 fn begin(index: IndexKey, kind: u8) -> Writer {
     Writer::with_capacity(24).u32(index.0).u8(kind)
 }

@@ -246,6 +246,12 @@ impl IndexDefinition {
         &self.leading
     }
 
+    /// Whether it has [leading paths](Self::leading).
+    #[must_use]
+    pub fn is_compound(&self) -> bool {
+        !self.leading.is_empty()
+    }
+
     /// What a compound index is among the documents with the same leading values. It keeps the name.
     #[must_use]
     pub fn without_leading(&self) -> Self {

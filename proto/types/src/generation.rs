@@ -124,4 +124,6 @@ features! {
     CompoundIndexes: 14, "a compound index";
     /// Write ids that are stored on the shard of a request's only document, with no record on their home shard.
     ImplicitDelegations: 14, "storing a write id with its document";
+    /// The calls `Call` and `Multiplex` between data nodes.
+    PeerStreams: 14, "a lasting stream between nodes";
 }

@@ -1,4 +1,4 @@
-//! Extensions of the in-process calls that the HTTP API makes for idempotent requests. Clients cannot set them.
+//! Extensions of the in-process calls that a node makes for idempotent requests. Clients cannot set them.
 
 use std::time::Instant;
 
@@ -16,10 +16,6 @@ pub struct IdempotencyKey {
 #[derive(Clone, Debug, Default)]
 pub struct CommitResult(pub Vec<u8>);
 
-/// The containers and names of the documents whose existence or version a new transaction is about to check.
-#[derive(Clone, Debug, Default)]
-pub struct ExpectedLookups(pub Vec<(String, String)>);
-
 /// The only document that every attempt of a transaction changes. Its shard can then keep the write id, as it does for a put.
 #[derive(Clone, Debug)]
 pub struct OnlyDocument {
@@ -28,8 +24,3 @@ pub struct OnlyDocument {
     /// Its name in that container.
     pub name: String,
 }
-
-/// Says that the commit follows a query, so that a coordinator on another node need not wait for it. If either call fails, the
-/// transaction may therefore have committed.
-#[derive(Clone, Copy, Debug)]
-pub struct LastStatement;

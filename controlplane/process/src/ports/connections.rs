@@ -23,7 +23,7 @@ use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 use hyper_util::server::conn::auto;
 use phoenixmldb_memory::Account;
 use phoenixmldb_raft::drill_faults::Direction;
-use phoenixmldb_raft::peer_connection::PeerStream;
+use phoenixmldb_raft::peer_connection::{Closing, PeerStream};
 use phoenixmldb_types::Connection;
 use std::convert::Infallible;
 use std::net::SocketAddr;
@@ -310,6 +310,8 @@ impl Server {
             has_seen_http2.store(request.version() == Version::HTTP_2, Ordering::Relaxed);
             if request.uri().path() == phoenixmldb_proto::multiplex::PATH {
                 request.extensions_mut().insert(multiplexing.clone());
+            } else if server.users == Users::Nodes {
+                request.extensions_mut().insert(Closing(multiplexing.closing.clone()));
             }
             server.answer(request, &came_by, &hang_up)
         });

@@ -134,7 +134,7 @@ impl Coordinator {
         let name = ContainerName::parse(name)?;
         self.check_container(&name)?;
         self.check_majority_side().await?;
-        if matches!(change, IndexChange::Create { definition, .. } if !definition.leading().is_empty()) {
+        if matches!(change, IndexChange::Create { definition, .. } if definition.is_compound()) {
             self.require(Feature::CompoundIndexes)?;
         }
         let change = ContainerChange::Indexes(change.clone());

@@ -13,10 +13,11 @@
 //! from the request alone: for a put the shard of its key, for a batch the shard of its first document's key, for a
 //! deletion the shard of its name.
 
+use crate::backoff::ConflictBackoff;
 use crate::change::{DocumentKey, Write, Writes};
 use crate::coordinator::Coordinator;
 use crate::documents::request::{DocumentInfo, DocumentRef};
-use crate::documents::write::{AnswerPlace, ConflictBackoff, SingleWrite, conflict_refusal};
+use crate::documents::write::{AnswerPlace, SingleWrite, conflict_refusal};
 use crate::limits::FAN_OUT_MAX;
 use futures::{StreamExt, TryStreamExt};
 use phoenixmldb_protocol::error::CoordinatorError;

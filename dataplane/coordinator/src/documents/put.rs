@@ -1,10 +1,11 @@
 //! Stores a document that has been encoded, under the conditions of its put.
 
+use crate::backoff::ConflictBackoff;
 use crate::coordinator::Coordinator;
 use crate::documents::encode::bounded_metadata;
 use crate::documents::request::{DocumentInfo, DocumentRef, PutRequest};
 use crate::documents::validation::{Admitted, Validation};
-use crate::documents::write::{ConflictBackoff, SingleWrite};
+use crate::documents::write::SingleWrite;
 use phoenixmldb_protocol::blocking::run_blocking;
 use phoenixmldb_protocol::error::CoordinatorError;
 use phoenixmldb_protocol::indexing::indexer::with_postings;

@@ -13,16 +13,15 @@
 //!
 //! Documents that a shard key places are written in [`keyed`](crate::documents::keyed), with the same pauses.
 
+use crate::backoff::ConflictBackoff;
 use crate::coordinator::Coordinator;
 use crate::documents::request::DocumentRef;
-use crate::limits::{CONFLICT_MS_MAX, CONFLICT_PAUSE_MS_MAX, CONFLICT_PAUSE_MS_MIN, CONFLICT_TIME_PERCENT};
 use crate::shards::retry::RequestKind;
 use crate::shards::splits::Doubt;
 use phoenixmldb_protocol::error::CoordinatorError;
 use phoenixmldb_shard::{Change, Outcome, Precondition, Refusal, SessionStamp, ShardCommand, WriteOp, Written};
 use phoenixmldb_types::planted::{self, Bug};
 use phoenixmldb_types::{ContainerId, Timestamp, TxnHandle};
-use std::time::Duration;
 use tokio::time::Instant;
 
 /// A write of one document without a transaction, apart from the change itself.
@@ -146,43 +145,6 @@ pub(crate) fn conflict_refusal(outcome: &Outcome) -> Option<Refusal> {
     }
 }
 
-/// The pauses between the attempts of a write that meets conflicts.
-pub(crate) struct ConflictBackoff {
-    give_up_at: Instant,
-    pauses: u32,
-}
-
-impl ConflictBackoff {
-    /// For a write whose caller waits until `deadline`. The last part of the time is left for storing the answer "given
-    /// up".
-    pub(crate) fn new(deadline: Instant) -> Self {
-        let now = Instant::now();
-        let left = deadline.saturating_duration_since(now);
-        let for_attempts = (left * CONFLICT_TIME_PERCENT / 100).min(Duration::from_millis(CONFLICT_MS_MAX));
-        Self { give_up_at: now + for_attempts, pauses: 0 }
-    }
-
-    /// Pauses before the next attempt. Returns false at once when it is time to give up. Cancel safe.
-    pub(crate) async fn pause(&mut self) -> bool {
-        let left = self.give_up_at.saturating_duration_since(Instant::now());
-        let pause = pause(self.pauses, left.subsec_nanos());
-        if pause >= left {
-            return false;
-        }
-        self.pauses += 1;
-        tokio::time::sleep(pause).await;
-        true
-    }
-}
-
-/// The pause after a conflict. `seed` differs between writers, so that they do not meet again.
-fn pause(attempt: u32, seed: u32) -> Duration {
-    let ms = (CONFLICT_PAUSE_MS_MIN << attempt.min(16)).min(CONFLICT_PAUSE_MS_MAX);
-    // Knuth, TAOCP vol. 3, 6.4: the golden ratio spreads neighbouring seeds over the whole range.
-    let spread = (u64::from(seed).wrapping_mul(0x9E37_79B9_7F4A_7C15) >> 32) % (ms * 1_000);
-    Duration::from_micros(ms * 500 + spread)
-}
-
 impl Coordinator {
     /// Writes a document on the shard that its name decides. Waits while a transaction holds the document.
     ///
@@ -271,7 +233,7 @@ impl Coordinator {
         error: CoordinatorError,
     ) -> CoordinatorError {
         // Without a stamp no copies are sent, so each attempt has ended before the next one begins.
-        if backoff.pauses == 0 || write.stamp.is_none() { error } else { self.may_still_happen(hash, error) }
+        if !backoff.has_paused() || write.stamp.is_none() { error } else { self.may_still_happen(hash, error) }
     }
 
     /// Turns an error into one that says that the write may still be carried out.
@@ -321,38 +283,6 @@ impl Coordinator {
                 Ok(()) | Err(CoordinatorError::ShardSplit { .. }) => {}
                 Err(error) => return Err(open(error)),
             }
-        }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn pauses_grow_within_their_bounds_and_differ() {
-        for attempt in [0, 3, 40] {
-            let mean = f64::from(1 << attempt.min(16)) * CONFLICT_PAUSE_MS_MIN as f64;
-            let mean = mean.min(CONFLICT_PAUSE_MS_MAX as f64);
-            let pauses: Vec<f64> = (0..100).map(|seed| pause(attempt, seed * 1_000).as_secs_f64() * 1_000.0).collect();
-            assert!(pauses.iter().all(|pause| (mean / 2.0..=mean * 1.5).contains(pause)), "{attempt}: {pauses:?}");
-            assert!(pauses.windows(2).all(|pair| pair[0] != pair[1]), "{attempt}: {pauses:?}");
-        }
-    }
-
-    /// How long a write with so much time is attempted again, in milliseconds.
-    async fn attempts_ms(limit_ms: u64) -> u128 {
-        let started = Instant::now();
-        let mut backoff = ConflictBackoff::new(started + Duration::from_millis(limit_ms));
-        while backoff.pause().await {}
-        started.elapsed().as_millis()
-    }
-
-    #[tokio::test(start_paused = true)]
-    async fn attempts_end_in_time_for_the_answer() {
-        for (limit_ms, least, most) in [(0, 0, 0), (20, 0, 16), (1_000, 375, 751), (60_000, 9_625, 10_001)] {
-            let attempts_ms = attempts_ms(limit_ms).await;
-            assert!((least..=most).contains(&attempts_ms), "{attempts_ms} ms of {limit_ms}");
         }
     }
 }

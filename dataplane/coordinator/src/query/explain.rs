@@ -20,7 +20,7 @@ use phoenixmldb_xquery::distribute::columnar::{ColumnPlan, Goal};
 use phoenixmldb_xquery::distribute::projection::Parts;
 use phoenixmldb_xquery::shards::ShardRequest;
 use phoenixmldb_xquery::{NoResolver, PlanLine};
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
@@ -49,6 +49,18 @@ fn counted(count: u64, noun: &str) -> String {
 fn access_paths<'s>(summaries: impl Iterator<Item = &'s FragmentSummary>) -> String {
     let paths: BTreeSet<&str> = summaries.filter_map(|summary| summary.found_by.split(';').next()).collect();
     Vec::from_iter(paths).join(", ")
+}
+
+/// What each access path would cost the shards together; `None` if they had no choice.
+fn compared_costs<'s>(summaries: impl Iterator<Item = &'s FragmentSummary>) -> Option<String> {
+    let mut totals: BTreeMap<&str, u64> = BTreeMap::new();
+    for cost in summaries.flat_map(|summary| &summary.costs) {
+        *totals.entry(&cost.path).or_default() += cost.documents;
+    }
+    let mut totals = Vec::from_iter(totals);
+    totals.sort_by_key(|(_, documents)| *documents);
+    let all = Vec::from_iter(totals.iter().map(|(path, documents)| format!("{path} {documents}")));
+    (all.len() > 1).then(|| format!("costs, in documents read: {}", all.join(", ")))
 }
 
 fn list_parts(parts: &Parts) -> String {
@@ -167,7 +179,8 @@ async fn estimate(reader: &ClusterReader, target: &Target, plan: Option<&ColumnP
     let documents = documents
         .map_or_else(|| "an unknown number of documents".to_owned(), |documents| counted(documents, "document"));
     let estimate = format!("estimate: {documents} on {}, by {paths}", counted(shards.len() as u64, "shard"));
-    Ok([estimate].into_iter().chain(reason).collect())
+    let costs = compared_costs(shards.iter().map(|(_, summary)| summary));
+    Ok([estimate].into_iter().chain(reason).chain(costs).collect())
 }
 
 fn actual(statistics: &OperatorStatistics) -> String {

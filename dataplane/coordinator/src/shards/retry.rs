@@ -332,10 +332,10 @@ async fn reason_to_leave(
     let mut pause = Duration::from_millis(SILENT_LEADER_MS);
     let mut silent_since = None;
     let begun = Instant::now();
-    let election = Duration::from_millis(router.map().map_or(0, |map| map.settings.election_timeout_min_ms));
     loop {
         tokio::time::sleep(pause).await;
         pause = Duration::from_millis(LEADER_POLL_MS_MAX);
+        let election = Duration::from_millis(router.map().map_or(0, |map| map.settings.election_timeout_min_ms));
         // A node that was alive a moment ago cannot have been replaced yet. Asking anyway would multiply the load that delays it.
         if begun.elapsed() < election && prober.is_alive(asked) && prober.lost_contact(shard).is_none() {
             continue;

@@ -18,7 +18,6 @@ use phoenixmldb_protocol::transport::{ContentWanted, OpenTransaction, Read, Serv
 use phoenixmldb_shard::{Change, SessionStamp};
 use phoenixmldb_store::EncodedDocument;
 use phoenixmldb_types::DocumentName;
-use phoenixmldb_types::idempotency::ExpectedLookups;
 use phoenixmldb_types::limits::DOCUMENT_BYTES_MAX;
 use phoenixmldb_types::{ContainerName, Feature, MapContainer, Metadata, ShardId, Timestamp, TxnHandle, boxed};
 use std::sync::Arc;
@@ -113,9 +112,9 @@ impl Coordinator {
         Ok(transaction.describe(self.router().own()))
     }
 
-    /// Looks up, in the background, whether documents exist that the next calls of a transaction will ask about. Invalid names are
-    /// left to those calls.
-    pub fn look_ahead(&self, handle: TxnHandle, ExpectedLookups(documents): ExpectedLookups) {
+    /// Looks up, in the background, whether documents exist that the next calls of a transaction will ask about. Each is given by
+    /// its container and name. Invalid names are left to those calls.
+    pub fn look_ahead(&self, handle: TxnHandle, documents: Vec<(String, String)>) {
         let Ok(transaction) = self.active_transaction(handle) else { return };
         // Nearby followers serve them as fast.
         let has_all =

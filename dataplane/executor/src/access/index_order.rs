@@ -310,11 +310,9 @@ impl Walk<'_> {
         is_narrowed
     }
 
-    /// Takes all documents of the group in a compound index. It usually has fewer than the page wants.
-    fn add_group(&mut self, index: &DeclaredIndex) -> Result<bool> {
-        let members = [Posting::any(index.key).range(&[]), Posting::member(index.key).range(&[])];
+    fn add_from_all_shards(&mut self, ranges: &[Range<Vec<u8>>]) -> Result<bool> {
         for shard in 0..self.shards.len() {
-            if !self.add_all(shard, &members)? {
+            if !self.add_all(shard, ranges)? {
                 return Ok(false);
             }
         }
@@ -368,13 +366,7 @@ impl Walk<'_> {
             return Ok(false);
         }
         let Some(escaped) = escaped_before(order, last) else { return Ok(false) };
-        let escaped = Vec::from_iter(escaped.iter().flat_map(ranges));
-        for shard in 0..shards.len() {
-            if !self.add_all(shard, &escaped)? {
-                return Ok(false);
-            }
-        }
-        Ok(true)
+        self.add_from_all_shards(&Vec::from_iter(escaped.iter().flat_map(ranges)))
     }
 }
 
@@ -479,7 +471,9 @@ pub(crate) fn walk(
         expected_max,
         opened_bytes: 0,
     };
-    if !(walk.run(index)? || run.fragment.ordered_group.is_some() && walk.add_group(index)?) {
+    // The group of a compound index usually has fewer documents than the page wants, and is then taken whole.
+    let is_grouped = run.fragment.ordered_group.is_some();
+    if !(walk.run(index)? || is_grouped && walk.add_from_all_shards(&posting::members(index.key))?) {
         return Ok(None);
     }
     let counted = walk.chosen.into_iter().zip(&runs).map(|(chosen, run)| {

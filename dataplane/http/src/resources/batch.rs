@@ -1,6 +1,6 @@
 //! `POST /v1/batch`: puts, deletes and updates in one transaction.
 
-use crate::auto_commit::{AutoCommit, Statement};
+use crate::auto_commit::{self, AutoCommit, Statement};
 use crate::binary::checked_media_type;
 use crate::body::RequestBody;
 use crate::context::Context;
@@ -168,6 +168,6 @@ pub(crate) async fn apply(context: Context, mut body: RequestBody) -> Result<Res
     let batch = parse(&body.read_text_up_to(BATCH_BODY_BYTES_MAX, &kind).await?)?;
     let committed = batch.run(&context).await?;
     let mut response = json::ok(&with_list(views::commit(&committed.commit), "warnings", &committed.warnings));
-    committed.describe(&mut response);
+    auto_commit::describe(&committed, &mut response);
     Ok(response)
 }

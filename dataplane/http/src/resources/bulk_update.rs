@@ -3,7 +3,6 @@
 //! The status is sent before the first batch, so only the last line tells whether the update is complete. It has the member
 //! `summary` or `error`, as that of a query result does.
 
-use crate::admitted_messages::AdmittedMessages;
 use crate::body::RequestBody;
 use crate::context::Context;
 use crate::json;
@@ -15,6 +14,7 @@ use axum::body::Body;
 use axum::http::{HeaderValue, header};
 use axum::response::Response;
 use futures::StreamExt;
+use phoenixmldb_proto::local::AdmittedMessages;
 use phoenixmldb_proto::problem::Problem;
 use phoenixmldb_proto::v1::{
     BulkUpdate, BulkUpdateProgress, BulkUpdateState, PrepareBulkUpdateRequest, PrepareBulkUpdateResponse,

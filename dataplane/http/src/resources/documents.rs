@@ -1,7 +1,6 @@
 //! `/v1/containers/{container}/documents`: lists, reads, writes and deletes documents.
 
 use super::{bulk, with_header};
-use crate::admitted_messages::AdmittedMessages;
 use crate::body::RequestBody;
 use crate::conditions::{EntityTags, check_read, exists_as_precondition, only_creates, required_version, set_etag};
 use crate::context::Context;
@@ -20,6 +19,7 @@ use bytes::Bytes;
 use futures::{FutureExt, StreamExt};
 use parking_lot::Mutex;
 use phoenixmldb_proto::InlineUpTo;
+use phoenixmldb_proto::local::AdmittedMessages;
 use phoenixmldb_proto::problem::Problem;
 use phoenixmldb_proto::v1::{
     ByteRange, DeleteDocumentRequest, DocumentFormat, DocumentInfo, GetDocumentPiece, GetDocumentRequest,

@@ -1,13 +1,14 @@
 //! `/v1/containers/{container}/metadata/{name}`.
 
 use super::documents::Download;
-use crate::auto_commit::{AutoCommit, Output, Statement};
+use crate::auto_commit::{self, AutoCommit, Statement};
 use crate::body::RequestBody;
 use crate::conditions::{EntityTags, check_read, current_version, set_etag};
 use crate::context::Context;
 use crate::media::{ContentType, JSON, MERGE_PATCH};
 use crate::{json, write_id};
 use axum::response::Response;
+use phoenixmldb_proto::local::Output;
 use phoenixmldb_proto::problem::Problem;
 use phoenixmldb_proto::v1::{DocumentFormat, GetDocumentRequest, Isolation, Metadata, TransactionSetMetadataRequest};
 use serde::de::DeserializeOwned;
@@ -76,7 +77,7 @@ async fn change(context: &Context, request: TransactionSetMetadataRequest) -> Re
         }
     };
     let mut response = respond(metadata.as_ref());
-    committed.describe(&mut response);
+    auto_commit::describe(&committed, &mut response);
     // A commit that wrote nothing did not create a version.
     if committed.commit.documents > 0 {
         set_etag(&mut response, version, "");

@@ -1,6 +1,6 @@
 //! `PATCH /v1/containers/{container}/documents/{name}`: changes a JSON document with a merge patch.
 
-use crate::auto_commit::{AutoCommit, Statement};
+use crate::auto_commit::{self, AutoCommit, Statement};
 use crate::body::RequestBody;
 use crate::conditions::{EntityTags, set_etag};
 use crate::context::Context;
@@ -47,7 +47,7 @@ pub(crate) async fn document(context: Context, mut body: RequestBody) -> Result<
     }
     let committed = AutoCommit::single(Statement::Patch(patch), Isolation::Snapshot).run(&context).await?;
     let mut response = patched(&committed.warnings);
-    committed.describe(&mut response);
+    auto_commit::describe(&committed, &mut response);
     set_etag(&mut response, committed.commit.commit_timestamp, "");
     Ok(response)
 }

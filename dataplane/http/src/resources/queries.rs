@@ -1,6 +1,6 @@
 //! `/v1/query`, `/v1/update`, `/v1/explain` and `/v1/queries`.
 
-use crate::auto_commit::{AutoCommit, Statement};
+use crate::auto_commit::{self, AutoCommit, Statement};
 use crate::body::RequestBody;
 use crate::context::{Context, not_in_transaction};
 use crate::json::{self, without_nulls};
@@ -225,7 +225,7 @@ pub(crate) async fn update(context: Context, mut body: RequestBody) -> Result<Re
     let update = AutoCommit::single(Statement::Execute(query.into_statement()?), isolation);
     let committed = AutoCommit { needs_replay: context.parameters.flag("replayable")?, ..update }.run(&context).await?;
     writer.commit_timestamp = Some(committed.commit.commit_timestamp);
-    committed.respond(writer).await
+    auto_commit::respond(committed, writer).await
 }
 
 pub(crate) async fn explain(context: Context, mut body: RequestBody) -> Result<Response, Problem> {

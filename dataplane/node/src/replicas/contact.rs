@@ -38,7 +38,7 @@ impl Replicas {
             Some(group) => vec![group],
             None => self.groups.all(),
         };
-        let lost = witnesses.into_iter().filter(|group| group.misses_heartbeats() && self.is_placed(group.id()));
+        let lost = witnesses.into_iter().filter(|group| self.is_out_of_contact(group));
         let group = lost.max_by_key(RaftGroup::silent_ms)?;
         let since_ms = self.clock.wall_ms().saturating_sub(group.silent_ms());
         Some(LostContact { since_ms, is_cut_off: group.is_cut_off() })
@@ -46,7 +46,12 @@ impl Replicas {
 
     /// Whether any local replica misses the heartbeats of its group.
     pub(crate) fn misses_heartbeats(&self) -> bool {
-        self.groups.all().iter().any(|group| group.misses_heartbeats() && self.is_placed(group.id()))
+        self.groups.all().iter().any(|group| self.is_out_of_contact(group))
+    }
+
+    /// A replica that has been moved away gets no heartbeats either.
+    fn is_out_of_contact(&self, group: &RaftGroup) -> bool {
+        group.misses_heartbeats() && self.is_placed(group.id())
     }
 
     /// Whether a local replica follows this node, and gets its heartbeats.

@@ -17,7 +17,7 @@ use crate::metrics::counters::Method;
 use crate::transport::{ForwardFailure, Forwarder};
 use futures::StreamExt;
 use phoenixmldb_access::Call;
-use phoenixmldb_coordinator::CoordinatorError;
+use phoenixmldb_coordinator::{Coordinator, CoordinatorError};
 use phoenixmldb_proto::PublicError;
 use phoenixmldb_proto::internal::{ForwardedRequest, ForwardedResponse, RetryTransfer};
 use phoenixmldb_proto::v1::transaction_service_server::TransactionService;
@@ -28,7 +28,7 @@ use phoenixmldb_proto::v1::{
     TransactionExecuteRequest, TransactionGetRequest, TransactionGetResponse, TransactionPutRequest,
     TransactionPutResponse, TransactionSetMetadataRequest, TransactionSetMetadataResponse,
 };
-use phoenixmldb_types::idempotency::{CommitResult, LastStatement};
+use phoenixmldb_types::idempotency::CommitResult;
 use phoenixmldb_types::planted::{self, Bug};
 use phoenixmldb_types::{Code, Feature, MapNode, TxnHandle};
 use prost::Message;
@@ -39,6 +39,14 @@ type Answer<T> = Result<Response<T>, Status>;
 pub(crate) struct ForwardingRpc {
     local: TransactionRpc,
     forwarder: Forwarder,
+}
+
+/// Which call follows a query.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum AfterQuery {
+    Anything,
+    /// A coordinator on another node need not wait for it. If either call fails, the transaction may therefore have committed.
+    Commit,
 }
 
 /// A transaction that another member of the cluster coordinates.
@@ -57,7 +65,7 @@ fn envelope<T: Message>(method: &str, request: &Request<T>, call: &Call) -> Forw
         timeout: timeout.unwrap_or_default().to_owned(),
         client_address: peer_address(request),
         retry: request.extensions().get().cloned(),
-        is_last_statement: request.extensions().get::<LastStatement>().is_some(),
+        is_last_statement: false,
         commit_result: request.extensions().get().map(|CommitResult(result)| result.clone().into()),
     }
 }
@@ -81,6 +89,10 @@ fn aborted(remote: &Remote) -> Status {
 impl ForwardingRpc {
     pub(crate) fn new(local: TransactionRpc, forwarder: Forwarder) -> Self {
         Self { local, forwarder }
+    }
+
+    pub(super) const fn coordinator(&self) -> &Coordinator {
+        &self.local.coordinator
     }
 
     /// `None` if this node has to answer, which includes malformed ids and those of removed nodes.
@@ -164,7 +176,16 @@ impl ForwardingRpc {
         self.local.begin(request).await
     }
 
-    async fn execute(&self, request: Request<TransactionExecuteRequest>) -> Answer<ExecuteStream> {
+    pub(super) async fn execute_before(
+        &self,
+        request: Request<TransactionExecuteRequest>,
+        after: AfterQuery,
+    ) -> Answer<ExecuteStream> {
+        // Counts the time until the stream starts. The rest depends on how fast the client reads.
+        self.local.counters.observe(Method::Query, self.execute(request, after)).await
+    }
+
+    async fn execute(&self, request: Request<TransactionExecuteRequest>, after: AfterQuery) -> Answer<ExecuteStream> {
         let Some(remote) = self.remote(&request.get_ref().transaction_id) else {
             return self.local.execute(request).await.map(Response::new);
         };
@@ -179,7 +200,8 @@ impl ForwardingRpc {
             }
             ForwardFailure::Lost(_) | ForwardFailure::Unreachable => redirect.clone(),
         };
-        let envelope = envelope("TransactionExecute", &request, &call);
+        let is_last_statement = after == AfterQuery::Commit;
+        let envelope = ForwardedRequest { is_last_statement, ..envelope("TransactionExecute", &request, &call) };
         let mut responses = self.forwarder.execute(&remote.node, envelope).await.map_err(&failed)?;
         // The first message says whether the query has started, so that a rejection is not reported in the stream.
         let started = responses.next().await.unwrap_or_else(|| Err(ForwardFailure::Lost("no response".to_owned())));
@@ -295,8 +317,7 @@ impl TransactionService for ForwardingRpc {
     }
 
     async fn transaction_execute(&self, request: Request<TransactionExecuteRequest>) -> Answer<ExecuteStream> {
-        // Counts the time until the stream starts. The rest depends on how fast the client reads.
-        self.local.counters.observe(Method::Query, self.execute(request)).await
+        self.execute_before(request, AfterQuery::Anything).await
     }
 
     async fn commit_transaction(

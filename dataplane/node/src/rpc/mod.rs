@@ -19,12 +19,15 @@
 //! | `forwarding` | `TransactionService`: serves each call here or forwards it | client |
 //! | `forwarded` | `ForwardService`: its calls from other nodes | peer |
 //! | `transactions` | the calls themselves | |
+//! | `runner`, `attempt` | whole transactions for the HTTP API, with their retries | |
 //! | `transaction_id` | its ids, and whom a transaction belongs to | |
 //! | `restore` | `RestoreService` | client |
 //! | `seed` | `SeedService` | peer |
 //! | `shard` | `ShardService`, for other nodes; they call it with `transport/` | peer |
+//! | `shard_calls`, `shard_stream` | its calls, and the lasting streams that carry them | |
 
 mod admission;
+mod attempt;
 mod changes;
 mod containers;
 mod deletions;
@@ -40,8 +43,11 @@ mod query_limits;
 mod query_statistics;
 mod restore;
 mod rules;
+mod runner;
 mod seed;
 mod shard;
+mod shard_calls;
+pub(crate) mod shard_stream;
 mod transaction_id;
 mod transactions;
 mod wire;

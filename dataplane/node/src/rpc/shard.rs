@@ -1,60 +1,46 @@
 //! `ShardService` on the peer port: coordinators of other nodes call the replicas of this node.
 
+use super::shard_calls::{ShardCalls, name};
+use super::shard_stream::{self, CallServer};
 use crate::error::failed;
 use crate::limits::MESSAGE_BYTES_MAX;
 use crate::metrics::counters::{NodeCounters, increment};
 use crate::replicas::{Reader, Replicas};
-use crate::statistics::statistics_to_wire;
 use crate::timestamps::Timestamps;
-use crate::transport::changes_wire::{position_from_wire, position_to_wire, version_to_wire};
-use crate::transport::{
-    error_to_wire, open_to_wire, read_from_wire, running_query_to_wire, served_to_wire, stored_to_wire,
-    unfinished_to_wire,
-};
-use crate::transport::{fragment_wire, multiplex, wanted_from_wire};
+use crate::transport::calls::with_calls;
+use crate::transport::{error_to_wire, fragment_wire, multiplex, read_from_wire, stored_to_wire};
 use bytes::Bytes;
-use futures::{FutureExt, Stream, StreamExt};
+use futures::future::BoxFuture;
+use futures::stream::BoxStream;
+use futures::{FutureExt, StreamExt, future, stream};
 use phoenixmldb_coordinator::{Coordinator, TransportError};
 use phoenixmldb_proto::PublicError;
 use phoenixmldb_proto::internal::fragments_request::Kind;
+use phoenixmldb_proto::internal::shard_request::Call;
+use phoenixmldb_proto::internal::shard_response::Answer;
 use phoenixmldb_proto::internal::shard_service_server::{ShardService, ShardServiceServer};
 use phoenixmldb_proto::internal::{
-    ChangeMembersRequest, ChangeMembersResponse, FragmentRequest, FragmentResponse, FragmentsRequest,
-    FragmentsResponse, GrantRequest, GrantResponse, IndexCounts, KillQueryRequest, KillQueryResponse, QueriesRequest,
-    QueriesResponse, QueryTotalsResponse, ReadIndexesRequest, ReadIndexesResponse, RequestContext, ScanRequest,
-    ScanResponse, ScrubRequest, ScrubResponse, ShardBlocksRequest, ShardBlocksResponse, ShardChangesRequest,
-    ShardChangesResponse, ShardCountRequest, ShardCountResponse, ShardDigestRequest, ShardDigestResponse,
-    ShardGetManyRequest, ShardGetManyResponse, ShardGetRequest, ShardGetResponse, ShardHashRequest, ShardHashResponse,
-    ShardIndexCountsRequest, ShardIndexCountsResponse, ShardListRequest, ShardListResponse, ShardRefreshRequest,
-    ShardRefreshResponse, ShardResolvedRequest, ShardResolvedResponse, ShardStatisticsResponse,
-    ShardTransactionRequest, ShardTransactionResponse, ShardVersionsRequest, ShardVersionsResponse, ShardWriteRequest,
-    ShardWriteResponse, TransactionsRequest, TransactionsResponse, Voter,
+    self, CallFrame, ChangeMembersRequest, ChangeMembersResponse, FragmentRequest, FragmentResponse, FragmentsRequest,
+    FragmentsResponse, FragmentsStart, InventoryRequest, InventoryResponse, ReplyFrame, RequestContext, ScanRequest,
+    ScanResponse, ShardHashRequest, ShardHashResponse, ShardRequest, ShardResponse, Voter,
 };
-use phoenixmldb_proto::internal::{InventoryRequest, InventoryResponse};
 use phoenixmldb_protocol::blocking::catch_panic_async;
-use phoenixmldb_protocol::transport::RefreshRequest;
-use phoenixmldb_protocol::transport::{
-    self, BatchReadRequest, BlocksRequest, ContentWanted, FragmentStart, PageRequest,
-};
+use phoenixmldb_protocol::transport::FragmentStart;
 use phoenixmldb_raft::Peer;
-use phoenixmldb_shard::txn::ReadSet;
-use phoenixmldb_shard::{Outcome, ShardCommand};
-use phoenixmldb_types::{
-    Code, Connection, ContainerId, DocumentName, Epoch, GroupId, IndexKey, ShardId, Timestamp, TxnId,
-};
+use phoenixmldb_raft::peer_connection::Closing;
+use phoenixmldb_types::{Code, Connection, ContainerId, Epoch, GroupId, ShardId};
 use std::future::Future;
-use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
 use tonic::service::RoutesBuilder;
 use tonic::{Request, Response, Status, Streaming};
 
-pub struct ShardRpc {
+pub struct ShardRpc(Arc<Server>);
+
+struct Server {
     cluster_id: String,
-    replicas: Arc<Replicas>,
-    timestamps: Timestamps,
     counters: Arc<NodeCounters>,
-    coordinator: Coordinator,
+    calls: ShardCalls,
 }
 
 impl ShardRpc {
@@ -66,22 +52,24 @@ impl ShardRpc {
         counters: Arc<NodeCounters>,
         coordinator: Coordinator,
     ) -> Self {
-        Self { cluster_id, replicas, timestamps, counters, coordinator }
+        Self(Arc::new(Server { cluster_id, counters, calls: ShardCalls { replicas, timestamps, coordinator } }))
     }
 
     pub fn add_to(self, routes: &mut RoutesBuilder) {
         let service = ShardServiceServer::new(self).max_decoding_message_size(MESSAGE_BYTES_MAX);
         routes.add_service(service.max_encoding_message_size(MESSAGE_BYTES_MAX));
     }
+}
 
+impl Server {
     /// Serves a request within the time that its caller has left. Refuses requests of other clusters.
     async fn serve<T>(
         &self,
         context: Option<RequestContext>,
         work: impl Future<Output = Result<T, TransportError>>,
-    ) -> Result<Response<T>, Status> {
+    ) -> Result<T, Status> {
         let context = context.unwrap_or_default();
-        if let Some(message) = wrong_cluster(&context, &self.cluster_id, &self.replicas.incarnation()) {
+        if let Some(message) = wrong_cluster(&context, &self.cluster_id, &self.calls.replicas.incarnation()) {
             increment(&self.counters.rejected_shard_requests);
             return Err(PublicError::new(Code::WrongCluster, message).into());
         }
@@ -89,11 +77,17 @@ impl ShardRpc {
             let done = catch_panic_async("serving another node", work).await;
             done.unwrap_or_else(|fault| Err(failed(&fault)))
         };
-        match tokio::time::timeout(Duration::from_millis(context.remaining_ms), work).await {
-            Ok(Ok(answer)) => Ok(Response::new(answer)),
-            Ok(Err(error)) => Err(error_to_wire(error).into()),
-            Err(_) => Err(error_to_wire(TransportError::Lost("the deadline was exceeded".to_owned())).into()),
-        }
+        let late = |_| Err(TransportError::Lost("the deadline was exceeded".to_owned()));
+        let answer = tokio::time::timeout(Duration::from_millis(context.remaining_ms), work).await;
+        answer.unwrap_or_else(late).map_err(|error| error_to_wire(error).into())
+    }
+
+    async fn respond<T>(
+        &self,
+        context: Option<RequestContext>,
+        work: impl Future<Output = Result<T, TransportError>>,
+    ) -> Result<Response<T>, Status> {
+        self.serve(context, work).await.map(Response::new)
     }
 }
 
@@ -108,21 +102,90 @@ pub(super) fn wrong_cluster(context: &RequestContext, cluster_id: &str, incarnat
     is_other.then(|| format!("incarnation mismatch: this node belongs to {incarnation}, the request to {life}"))
 }
 
-fn txn_id(anchor: u32, start_ts: u64) -> TxnId {
-    TxnId { anchor: ShardId(anchor), start_ts: Timestamp(start_ts) }
+type Answers<T> = BoxStream<'static, Result<T, Status>>;
+
+impl CallServer for Server {
+    fn call(&self, request: ShardRequest) -> BoxFuture<'_, Result<ShardResponse, Status>> {
+        macro_rules! dispatch {
+            ($($method:ident $variant:ident $lane:ident $request:ident $response:ident;)*) => {
+                match request.call {
+                    $(Some(Call::$variant(request)) => {
+                        (request.context.clone(), self.calls.$method(request).map(|done| done.map(Answer::$variant)).boxed())
+                    })*
+                    None => {
+                        let unknown = TransportError::Unreachable("the call is unknown".to_owned());
+                        return future::err(error_to_wire(unknown).into()).boxed();
+                    }
+                }
+            };
+        }
+        let (context, work) = with_calls!(dispatch);
+        self.serve(context, work).map(|answer| Ok(ShardResponse { answer: Some(answer?) })).boxed()
+    }
+
+    fn fragments(
+        &self,
+        start: FragmentsStart,
+        controls: BoxStream<'static, FragmentsRequest>,
+    ) -> BoxFuture<'_, Result<BoxStream<'static, FragmentsResponse>, Status>> {
+        let context = start.fragment.as_ref().and_then(|fragment| fragment.context.clone());
+        let limit = Duration::from_millis(context.as_ref().map_or(0, |context| context.remaining_ms));
+        Box::pin(self.serve(context, async move {
+            let asked = Arc::new(fragment_wire::start_from_wire(&start)?);
+            let shards: Vec<ShardId> = start.shards.iter().copied().map(ShardId).collect();
+            // The coordinator cancels a shard that does not start in time.
+            let guarded = |start: FragmentStart| {
+                let started = catch_panic_async("serving another node", start);
+                started.map(|started| started.unwrap_or_else(|fault| Err(failed(&fault)))).boxed()
+            };
+            let account = phoenixmldb_memory::Account::default();
+            let starts = account.enter(|| self.calls.replicas.fragments(&shards, asked, limit, Reader::Remote));
+            let starts = start.shards.iter().copied().zip(starts.into_iter().map(guarded));
+            Ok(multiplex::respond(starts, controls, account))
+        }))
+    }
 }
 
-type Answers<T> = Pin<Box<dyn Stream<Item = Result<T, Status>> + Send>>;
-
-fn name(text: &str) -> Result<DocumentName, TransportError> {
-    DocumentName::parse(text).map_err(|error| failed(&error))
+/// The RPCs with the names of the calls, in the form that `#[async_trait]` gives them.
+macro_rules! named_rpcs {
+    ($($method:ident $variant:ident $lane:ident $request:ident $response:ident;)*) => {$(
+        fn $method<'a, 'future>(
+            &'a self,
+            request: Request<internal::$request>,
+        ) -> BoxFuture<'future, Result<Response<internal::$response>, Status>>
+        where
+            'a: 'future,
+        {
+            let call = self.0.call(ShardRequest { call: Some(Call::$variant(request.into_inner())) });
+            Box::pin(call.map(|response| match response?.answer {
+                Some(Answer::$variant(answer)) => Ok(Response::new(answer)),
+                _ => Err(Status::internal("the response belongs to another kind of request")),
+            }))
+        }
+    )*};
 }
 
 #[phoenixmldb_types::boxed]
 impl ShardService for ShardRpc {
     type FragmentStream = Answers<FragmentResponse>;
     type FragmentsStream = Answers<FragmentsResponse>;
+    type MultiplexStream = Answers<ReplyFrame>;
     type ScanStream = Answers<ScanResponse>;
+
+    with_calls!(named_rpcs);
+
+    async fn call(&self, request: Request<ShardRequest>) -> Result<Response<ShardResponse>, Status> {
+        self.0.call(request.into_inner()).await.map(Response::new)
+    }
+
+    async fn multiplex(
+        &self,
+        request: Request<Streaming<CallFrame>>,
+    ) -> Result<Response<Self::MultiplexStream>, Status> {
+        let (_, mut extensions, frames) = request.into_parts();
+        let closing = extensions.remove().map_or_else(|| future::pending().boxed(), |it: Closing| it.begun().boxed());
+        Ok(Response::new(shard_stream::serve(self.0.clone(), frames.boxed(), closing).boxed()))
+    }
 
     async fn fragments(
         &self,
@@ -132,350 +195,77 @@ impl ShardService for ShardRpc {
         let Some(Kind::Start(start)) = requests.message().await?.and_then(|first| first.kind) else {
             return Err(error_to_wire(failed(&"the request does not begin with a fragment")).into());
         };
-        let context = start.fragment.as_ref().and_then(|fragment| fragment.context.clone());
-        let limit = Duration::from_millis(context.as_ref().map_or(0, |context| context.remaining_ms));
-        self.serve(context, async {
-            let asked = Arc::new(fragment_wire::start_from_wire(&start)?);
-            let shards: Vec<ShardId> = start.shards.iter().copied().map(ShardId).collect();
-            // The coordinator cancels a shard that does not start in time.
-            let guarded = |start: FragmentStart| {
-                let started = catch_panic_async("serving another node", start);
-                started.map(|started| started.unwrap_or_else(|fault| Err(failed(&fault)))).boxed()
-            };
-            let account = phoenixmldb_memory::Account::default();
-            let starts = account.enter(|| self.replicas.fragments(&shards, asked, limit, Reader::Remote));
-            let starts = start.shards.iter().copied().zip(starts.into_iter().map(guarded));
-            let responses = multiplex::respond(starts, requests, account);
-            Ok(Box::pin(responses.map(Ok)) as Answers<FragmentsResponse>)
-        })
-        .await
+        let (sender, controls) = futures::channel::mpsc::unbounded();
+        let responses = self.0.fragments(start, controls.boxed()).await?;
+        // The call ends only after its caller has ended it, because a connection tolerates only a limited number of resets.
+        let reading = async move {
+            while let Ok(Some(request)) = requests.message().await {
+                drop(sender.unbounded_send(request));
+            }
+        };
+        Ok(Response::new(responses.chain(stream::pending()).take_until(reading).map(Ok).boxed()))
     }
 
     async fn fragment(&self, request: Request<FragmentRequest>) -> Result<Response<Self::FragmentStream>, Status> {
         let request = request.into_inner();
         let limit = Duration::from_millis(request.context.as_ref().map_or(0, |context| context.remaining_ms));
-        self.serve(request.context.clone(), async {
-            let asked = Arc::new(fragment_wire::request_from_wire(&request)?);
-            let parts =
-                self.replicas.fragments(&[ShardId(request.shard)], asked, limit, Reader::Remote).remove(0).await?;
-            let parts =
-                parts.map(|part| part.map(fragment_wire::part_to_wire).map_err(|error| error_to_wire(error).into()));
-            Ok(Box::pin(parts) as Answers<FragmentResponse>)
-        })
-        .await
+        self.0
+            .respond(request.context.clone(), async {
+                let asked = Arc::new(fragment_wire::request_from_wire(&request)?);
+                let parts = self
+                    .0
+                    .calls
+                    .replicas
+                    .fragments(&[ShardId(request.shard)], asked, limit, Reader::Remote)
+                    .remove(0)
+                    .await?;
+                let parts = parts
+                    .map(|part| part.map(fragment_wire::part_to_wire).map_err(|error| error_to_wire(error).into()));
+                Ok(Box::pin(parts) as Answers<FragmentResponse>)
+            })
+            .await
     }
 
     async fn scan(&self, request: Request<ScanRequest>) -> Result<Response<Self::ScanStream>, Status> {
         let request = request.into_inner();
-        self.serve(request.context, async {
-            let (shard, container) = (ShardId(request.shard), ContainerId(request.container));
-            let read = read_from_wire(request.read_timestamp, request.stale, request.is_snapshot);
-            let names = request.names.iter().map(|text| name(text)).collect::<Result<Vec<_>, _>>()?;
-            let documents =
-                self.replicas.scan(shard, container, Some(names).filter(|names| !names.is_empty()), read).await?;
-            let documents = documents.map(|document| match document {
-                Ok(Some((stored, content))) => {
-                    let (info, encoded) = (Some(stored_to_wire(&stored)), Bytes::from(content.to_bytes()));
-                    Ok(ScanResponse { info, encoded, end: false })
-                }
-                Ok(None) => Ok(ScanResponse { end: true, ..ScanResponse::default() }),
-                Err(error) => Err(error_to_wire(error).into()),
-            });
-            Ok(Box::pin(documents) as Answers<ScanResponse>)
-        })
-        .await
-    }
-
-    async fn write(&self, request: Request<ShardWriteRequest>) -> Result<Response<ShardWriteResponse>, Status> {
-        let request = request.into_inner();
-        self.serve(request.context, async {
-            let command = ShardCommand::from_bytes(&request.command);
-            let command = command.map_err(|error| failed(&error))?;
-            let outcome = self.replicas.write(ShardId(request.shard), command, &self.timestamps).await?;
-            Ok(ShardWriteResponse { outcome: Bytes::from(outcome.to_bytes()) })
-        })
-        .await
-    }
-
-    async fn get(&self, request: Request<ShardGetRequest>) -> Result<Response<ShardGetResponse>, Status> {
-        let request = request.into_inner();
-        self.serve(request.context, async {
-            let (shard, container) = (ShardId(request.shard), ContainerId(request.container));
-            let how = read_from_wire(request.read_timestamp, request.stale, request.is_snapshot);
-            let name = name(&request.name)?;
-            let content = match request.beginning_is_enough {
-                true => ContentWanted::Beginning,
-                false => ContentWanted::whole_if(request.with_content),
-            };
-            let (found, served) = self.replicas.get(shard, container, &name, how, content).await?;
-            let read = Some(served_to_wire(served));
-            let Some((stored, content)) = found else {
-                return Ok(ShardGetResponse { info: None, encoded: Bytes::new(), read });
-            };
-            let encoded = content.map(|content| Bytes::from(content.to_bytes())).unwrap_or_default();
-            Ok(ShardGetResponse { info: Some(stored_to_wire(&stored)), encoded, read })
-        })
-        .await
-    }
-
-    async fn get_many(&self, request: Request<ShardGetManyRequest>) -> Result<Response<ShardGetManyResponse>, Status> {
-        let ShardGetManyRequest { context, shard, container, names, read_timestamp, stale, is_snapshot, bytes_max } =
-            request.into_inner();
-        self.serve(context, async {
-            let request = BatchReadRequest {
-                container: ContainerId(container),
-                names: names.iter().map(|text| name(text)).collect::<Result<_, _>>()?,
-                read: read_from_wire(read_timestamp, stale, is_snapshot),
-                bytes_max,
-            };
-            let found = self.replicas.get_many(ShardId(shard), &request).await?;
-            let documents = found.into_iter().map(|(stored, content)| ShardGetResponse {
-                info: Some(stored_to_wire(&stored)),
-                encoded: content.map(|content| Bytes::from(content.to_bytes())).unwrap_or_default(),
-                read: None,
-            });
-            Ok(ShardGetManyResponse { documents: documents.collect() })
-        })
-        .await
-    }
-
-    async fn changes(&self, request: Request<ShardChangesRequest>) -> Result<Response<ShardChangesResponse>, Status> {
-        let ShardChangesRequest { context, shard, container, prefix, after, until, limit } = request.into_inner();
-        self.serve(context, async {
-            let request = transport::ShardChangesRequest {
-                container: ContainerId(container),
-                prefix,
-                after: position_from_wire(after)?,
-                until: Timestamp(until),
-                count: limit,
-            };
-            let found = self.replicas.changes(ShardId(shard), &request).await?;
-            Ok(ShardChangesResponse {
-                versions: found.versions.iter().map(version_to_wire).collect(),
-                complete: Some(position_to_wire(&found.complete)),
-                resolved: found.resolved.0,
+        self.0
+            .respond(request.context, async {
+                let (shard, container) = (ShardId(request.shard), ContainerId(request.container));
+                let read = read_from_wire(request.read_timestamp, request.stale, request.is_snapshot);
+                let names = request.names.iter().map(|text| name(text)).collect::<Result<Vec<_>, _>>()?;
+                let documents = self
+                    .0
+                    .calls
+                    .replicas
+                    .scan(shard, container, Some(names).filter(|names| !names.is_empty()), read)
+                    .await?;
+                let documents = documents.map(|document| match document {
+                    Ok(Some((stored, content))) => {
+                        let (info, encoded) = (Some(stored_to_wire(&stored)), Bytes::from(content.to_bytes()));
+                        Ok(ScanResponse { info, encoded, end: false })
+                    }
+                    Ok(None) => Ok(ScanResponse { end: true, ..ScanResponse::default() }),
+                    Err(error) => Err(error_to_wire(error).into()),
+                });
+                Ok(Box::pin(documents) as Answers<ScanResponse>)
             })
-        })
-        .await
-    }
-
-    async fn versions(
-        &self,
-        request: Request<ShardVersionsRequest>,
-    ) -> Result<Response<ShardVersionsResponse>, Status> {
-        let ShardVersionsRequest { context, shard, container, name: text, read_timestamp, limit } =
-            request.into_inner();
-        self.serve(context, async {
-            let request = transport::ShardVersionsRequest {
-                container: ContainerId(container),
-                name: name(&text)?,
-                at: Timestamp(read_timestamp),
-                count: limit,
-            };
-            let found = self.replicas.versions(ShardId(shard), &request).await?;
-            Ok(ShardVersionsResponse {
-                versions: found.versions.iter().map(version_to_wire).collect(),
-                floor: found.floor.0,
-            })
-        })
-        .await
-    }
-
-    async fn blocks(&self, request: Request<ShardBlocksRequest>) -> Result<Response<ShardBlocksResponse>, Status> {
-        let ShardBlocksRequest { context, shard, container, name: text, version, places, is_repair, wanted } =
-            request.into_inner();
-        self.serve(context, async {
-            let (container, version) = (ContainerId(container), Timestamp(version));
-            let wanted = wanted.map(wanted_from_wire);
-            let request = BlocksRequest { container, name: name(&text)?, version, places, is_repair, wanted };
-            let blocks = self.replicas.blocks(ShardId(shard), &request).await?;
-            Ok(ShardBlocksResponse { blocks: blocks.into_iter().map(Bytes::from).collect() })
-        })
-        .await
-    }
-
-    async fn list(&self, request: Request<ShardListRequest>) -> Result<Response<ShardListResponse>, Status> {
-        let request = request.into_inner();
-        self.serve(request.context, async {
-            let (shard, container) = (ShardId(request.shard), ContainerId(request.container));
-            let how = read_from_wire(request.read_timestamp, request.stale, request.is_snapshot);
-            let after = Some(request.after.as_str()).filter(|after| !after.is_empty());
-            let wanted = PageRequest {
-                container,
-                prefix: &request.prefix,
-                delimiter: &request.delimiter,
-                after,
-                count: request.limit,
-                read: how,
-            };
-            let page = self.replicas.list(shard, wanted).await?;
-            Ok(ShardListResponse {
-                documents: page.documents.iter().map(stored_to_wire).collect(),
-                more: page.more,
-                read: Some(served_to_wire(page.served)),
-            })
-        })
-        .await
-    }
-
-    async fn resolved(
-        &self,
-        request: Request<ShardResolvedRequest>,
-    ) -> Result<Response<ShardResolvedResponse>, Status> {
-        let request = request.into_inner();
-        self.serve(request.context, async {
-            let served = self.replicas.resolved(ShardId(request.shard))?;
-            Ok(ShardResolvedResponse { read: Some(served_to_wire(served)) })
-        })
-        .await
-    }
-
-    async fn read_indexes(
-        &self,
-        request: Request<ReadIndexesRequest>,
-    ) -> Result<Response<ReadIndexesResponse>, Status> {
-        let ReadIndexesRequest { context, shards, read_timestamp } = request.into_inner();
-        self.serve(context, async {
-            Ok(ReadIndexesResponse { indexes: self.replicas.read_indexes(&shards, Timestamp(read_timestamp)).await })
-        })
-        .await
+            .await
     }
 
     async fn hash(&self, request: Request<ShardHashRequest>) -> Result<Response<ShardHashResponse>, Status> {
         let request = request.into_inner();
         let limit = Duration::from_millis(request.context.as_ref().map_or(0, |context| context.remaining_ms));
-        self.serve(request.context, async {
-            let hashed = self.replicas.hash(ShardId(request.shard), request.applied_index, limit).await?;
-            let (hash, keys, applied_index) = hashed;
-            Ok(ShardHashResponse { applied_index, hash, keys })
-        })
-        .await
-    }
-
-    async fn scrub(&self, request: Request<ScrubRequest>) -> Result<Response<ScrubResponse>, Status> {
-        let mut request = request.into_inner();
-        self.serve(request.context.take(), self.replicas.scrub_step(&request)).await
-    }
-
-    async fn count(&self, request: Request<ShardCountRequest>) -> Result<Response<ShardCountResponse>, Status> {
-        let request = request.into_inner();
-        self.serve(request.context, async {
-            let (shard, container) = (ShardId(request.shard), ContainerId(request.container));
-            let (documents, bytes) = match request.is_deleted {
-                true => self.replicas.count_deleted(shard, container).await?,
-                false => self.replicas.count(shard, container).await?,
-            };
-            Ok(ShardCountResponse { documents, bytes })
-        })
-        .await
-    }
-
-    async fn digest(&self, request: Request<ShardDigestRequest>) -> Result<Response<ShardDigestResponse>, Status> {
-        let ShardDigestRequest { context, shard, container, read_timestamp } = request.into_inner();
-        self.serve(context, async {
-            let digest =
-                self.replicas.digest(ShardId(shard), ContainerId(container), Timestamp(read_timestamp)).await?;
-            Ok(ShardDigestResponse { digest: digest.0 })
-        })
-        .await
-    }
-
-    async fn statistics(
-        &self,
-        request: Request<ShardCountRequest>,
-    ) -> Result<Response<ShardStatisticsResponse>, Status> {
-        let ShardCountRequest { context, shard, container, .. } = request.into_inner();
-        let limit = Duration::from_millis(context.as_ref().map_or(0, |context| context.remaining_ms));
-        self.serve(context, async {
-            self.replicas.statistics(ShardId(shard), ContainerId(container), limit).await.map(statistics_to_wire)
-        })
-        .await
-    }
-
-    async fn index_counts(
-        &self,
-        request: Request<ShardIndexCountsRequest>,
-    ) -> Result<Response<ShardIndexCountsResponse>, Status> {
-        let request = request.into_inner();
-        self.serve(request.context, async {
-            let indexes: Vec<IndexKey> = request.indexes.into_iter().map(IndexKey).collect();
-            let counts = self.replicas.index_counts(ShardId(request.shard), ContainerId(request.container), &indexes);
-            let counts = counts.await?.into_iter().map(|(unfit, unspecific)| IndexCounts { unfit, unspecific });
-            Ok(ShardIndexCountsResponse { counts: counts.collect() })
-        })
-        .await
-    }
-
-    async fn transaction(
-        &self,
-        request: Request<ShardTransactionRequest>,
-    ) -> Result<Response<ShardTransactionResponse>, Status> {
-        let request = request.into_inner();
-        self.serve(request.context, async {
-            let txn = txn_id(request.anchor, request.start_timestamp);
-            let (status, participants) = self.replicas.transaction(ShardId(request.shard), txn).await?;
-            Ok(ShardTransactionResponse {
-                outcome: Bytes::from(Outcome::Transaction(status).to_bytes()),
-                participants: participants.into_iter().map(|shard| shard.0).collect(),
+        self.0
+            .respond(request.context, async {
+                let hashed = self.0.calls.replicas.hash(ShardId(request.shard), request.applied_index, limit).await?;
+                let (hash, keys, applied_index) = hashed;
+                Ok(ShardHashResponse { applied_index, hash, keys })
             })
-        })
-        .await
-    }
-
-    async fn refresh(&self, request: Request<ShardRefreshRequest>) -> Result<Response<ShardRefreshResponse>, Status> {
-        let request = request.into_inner();
-        self.serve(request.context, async {
-            let txn = txn_id(request.anchor, request.start_timestamp);
-            let reads = ReadSet::from_bytes(&request.reads);
-            let reads = reads.map_err(|error| failed(&error))?;
-            let (shard, commit_ts) = (ShardId(request.shard), Timestamp(request.commit_timestamp));
-            let selections =
-                request.selections.iter().map(|selection| fragment_wire::request_from_wire(selection).map(Arc::new));
-            let selections: Vec<_> = selections.collect::<Result<_, _>>()?;
-            let asked = RefreshRequest { txn, reads: &reads, selections: &selections, commit_ts };
-            let refused = self.replicas.refresh(shard, asked, &self.timestamps).await?;
-            let outcome = refused.map_or(Outcome::Done, Outcome::Refused);
-            Ok(ShardRefreshResponse { outcome: Bytes::from(outcome.to_bytes()) })
-        })
-        .await
-    }
-
-    async fn transactions(
-        &self,
-        request: Request<TransactionsRequest>,
-    ) -> Result<Response<TransactionsResponse>, Status> {
-        self.serve(request.into_inner().context, async {
-            Ok(TransactionsResponse {
-                open: self.coordinator.open_transactions().iter().map(open_to_wire).collect(),
-                unfinished: self.replicas.unfinished()?.iter().map(unfinished_to_wire).collect(),
-            })
-        })
-        .await
-    }
-
-    async fn queries(&self, request: Request<QueriesRequest>) -> Result<Response<QueriesResponse>, Status> {
-        self.serve(request.into_inner().context, async {
-            let queries = self.coordinator.own_queries();
-            Ok(QueriesResponse { queries: queries.into_iter().map(running_query_to_wire).collect() })
-        })
-        .await
-    }
-
-    async fn query_totals(&self, request: Request<QueriesRequest>) -> Result<Response<QueryTotalsResponse>, Status> {
-        let totals = async { Ok(crate::transport::totals_wire::to_wire(self.coordinator.own_query_totals())) };
-        self.serve(request.into_inner().context, totals).await
-    }
-
-    async fn kill_query(&self, request: Request<KillQueryRequest>) -> Result<Response<KillQueryResponse>, Status> {
-        let request = request.into_inner();
-        self.serve(request.context, async {
-            Ok(KillQueryResponse { killed: self.coordinator.kill_own_query(request.number) })
-        })
-        .await
+            .await
     }
 
     async fn get_inventory(&self, request: Request<InventoryRequest>) -> Result<Response<InventoryResponse>, Status> {
-        self.serve(request.into_inner().context, self.replicas.inventory()).await
+        self.0.respond(request.into_inner().context, self.0.calls.replicas.inventory()).await
     }
 
     async fn change_members(
@@ -484,30 +274,22 @@ impl ShardService for ShardRpc {
     ) -> Result<Response<ChangeMembersResponse>, Status> {
         // Where certificates say who calls.
         let caller = request.extensions().get::<Connection>().and_then(|by| by.identity.as_ref()?.disk());
-        if let Some(caller) = caller.filter(|caller| !self.replicas.is_controller(*caller)) {
+        if let Some(caller) = caller.filter(|caller| !self.0.calls.replicas.is_controller(*caller)) {
             let message = format!("only controllers may move replicas, and {caller} is not a controller");
             return Err(PublicError::new(Code::PermissionDenied, message).into());
         }
         let request = request.into_inner();
-        self.serve(request.context, async {
-            let peer = |voter: Voter| {
-                let Voter { raft_id, node: name, peer_address: address } = voter;
-                Peer { raft_id, name, address }
-            };
-            let voters: Vec<Peer> = request.voters.into_iter().map(peer).collect();
-            let (group, epoch) = (GroupId(request.group), Epoch(request.epoch));
-            Ok(ChangeMembersResponse { agreed: self.replicas.change_members(group, &voters, epoch).await? })
-        })
-        .await
-    }
-
-    async fn grant(&self, request: Request<GrantRequest>) -> Result<Response<GrantResponse>, Status> {
-        let request = request.into_inner();
-        self.serve(request.context, async {
-            let first = self.replicas.grant(request.count).await?;
-            Ok(GrantResponse { first: first.0 })
-        })
-        .await
+        self.0
+            .respond(request.context, async {
+                let peer = |voter: Voter| {
+                    let Voter { raft_id, node: name, peer_address: address } = voter;
+                    Peer { raft_id, name, address }
+                };
+                let voters: Vec<Peer> = request.voters.into_iter().map(peer).collect();
+                let (group, epoch) = (GroupId(request.group), Epoch(request.epoch));
+                Ok(ChangeMembersResponse { agreed: self.0.calls.replicas.change_members(group, &voters, epoch).await? })
+            })
+            .await
     }
 }
 

@@ -180,9 +180,6 @@ impl TransactionRpc {
             }
             None => coordinator.begin_attempt(begin, retry, limit).await.map(Begun::Open),
         };
-        if let (Ok(Begun::Open(open)), Some(lookups)) = (&begun, extensions.remove()) {
-            coordinator.look_ahead(open.handle, lookups);
-        }
         Ok(match begun.map_err(status)? {
             Begun::Open(open) => Response::new(BeginTransactionResponse {
                 transaction: Some(self.open_info(&open, &coordinator)),

@@ -1,7 +1,6 @@
 //! Asks one member of the clock group for timestamps, on this node or another. `oracle_search.rs` decides which.
 
 use super::peers::Peers;
-use super::wire::error_from_wire;
 use crate::limits::CLOCK_ELECTIONS_MS_MAX;
 use crate::oracle_search::OracleMembers;
 use crate::replicas::Replicas;
@@ -39,9 +38,7 @@ impl OracleMembers for ClockGroup {
             from: self.own.to_string(),
             remaining_ms: CLOCK_ELECTIONS_MS_MAX,
         };
-        let mut client = self.peers.urgent_client(&member.peer_address)?;
         let request = GrantRequest { context: Some(context), count };
-        let answer = client.grant(request).await.map_err(|status| error_from_wire(&status))?;
-        Ok(Timestamp(answer.into_inner().first))
+        Ok(Timestamp(self.peers.at(&member.peer_address)?.grant(request).await?.first))
     }
 }

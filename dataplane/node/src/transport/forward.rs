@@ -44,7 +44,7 @@ impl Forwarder {
         to: &MapNode,
         request: ForwardedRequest,
     ) -> Result<ForwardedResponse, ForwardFailure> {
-        let mut client = self.peers.forward_client(&to.peer_address).map_err(|_| ForwardFailure::Unreachable)?;
+        let mut client = self.peers.at(&to.peer_address).map_err(|_| ForwardFailure::Unreachable)?.forward_client();
         Ok(self.while_responsive(to, client.call(self.with_context(request))).await?.into_inner())
     }
 
@@ -54,7 +54,7 @@ impl Forwarder {
         to: &MapNode,
         request: ForwardedRequest,
     ) -> Result<BoxStream<'static, Result<ForwardedResponse, ForwardFailure>>, ForwardFailure> {
-        let mut client = self.peers.forward_client(&to.peer_address).map_err(|_| ForwardFailure::Unreachable)?;
+        let mut client = self.peers.at(&to.peer_address).map_err(|_| ForwardFailure::Unreachable)?.forward_client();
         let request = self.with_context(request);
         let opened = self.while_responsive(to, open_stream(async move { client.execute(request).await })).await?;
         Ok(opened.into_inner().map_err(|status| ForwardFailure::Lost(PublicError::from(&status).message)).boxed())
@@ -82,7 +82,7 @@ impl Forwarder {
         let unresponsive = async {
             loop {
                 tokio::time::sleep(interval).await;
-                let Ok(mut client) = self.peers.ping_client(&node.peer_address) else { return };
+                let Ok(mut client) = self.peers.at(&node.peer_address).map(|peer| peer.ping_client()) else { return };
                 if !matches!(tokio::time::timeout(interval, client.ping(PingRequest {})).await, Ok(Ok(_))) {
                     return;
                 }

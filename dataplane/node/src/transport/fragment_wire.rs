@@ -8,7 +8,8 @@ use phoenixmldb_proto::internal::{
 };
 use phoenixmldb_protocol::items::{JSON_NUMBER, ResultItem, Style, value_from_wire, value_to_wire};
 use phoenixmldb_protocol::transport::{
-    DocumentContent, FragmentPart, FragmentRequest, FragmentSummary, Output, SelectedDocument, TransportError, Tuple,
+    DocumentContent, FragmentPart, FragmentRequest, FragmentSummary, Output, PathCost, SelectedDocument,
+    TransportError, Tuple,
 };
 use phoenixmldb_store::EncodedDocument;
 use phoenixmldb_types::{ContainerId, DocumentName, ShardId};
@@ -139,6 +140,11 @@ pub(crate) fn part_to_wire(part: FragmentPart) -> FragmentResponse {
         node: summary.node,
         bytes: summary.bytes,
         found_by: summary.found_by,
+        costs: summary
+            .costs
+            .into_iter()
+            .map(|cost| wire::PathCost { path: cost.path, documents: cost.documents })
+            .collect(),
         expected_documents: summary.expected_documents,
     };
     let key = |values: &Vec<Atomic>| SortKey { values: values_to_wire(values) };
@@ -185,6 +191,7 @@ pub(crate) fn part_from_wire(part: FragmentResponse) -> Result<FragmentPart, Tra
         node: summary.node,
         bytes: summary.bytes,
         found_by: summary.found_by,
+        costs: summary.costs.into_iter().map(|cost| PathCost { path: cost.path, documents: cost.documents }).collect(),
         expected_documents: summary.expected_documents,
     };
     let tuple = |tuple: &SortedTuple| {

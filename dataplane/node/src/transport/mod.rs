@@ -2,7 +2,8 @@
 //!
 //! | file | what |
 //! |---|---|
-//! | `peers` | connections to other nodes |
+//! | `calls` | the calls that have one request and one response |
+//! | `peers`, `stream` | connections to other nodes, and the lasting streams on them |
 //! | `forward` | forwards the calls of a transaction to its coordinator |
 //! | `wire`, `fragment_wire`, `changes_wire`, `totals_wire` | turn requests, answers and errors into messages and back |
 //! | `multiplex` | carries the fragments of several shards over one call |
@@ -10,6 +11,7 @@
 //!
 //! `rpc/shard.rs` is the other end. The coordinator decides which replica is called, and how often.
 
+pub(crate) mod calls;
 pub(crate) mod changes_wire;
 mod clock_group;
 mod forward;
@@ -17,18 +19,21 @@ pub(crate) mod fragment_wire;
 pub(crate) mod multiplex;
 mod peers;
 mod scrub;
+mod stream;
+#[cfg(test)]
+mod stream_test;
 pub(crate) mod totals_wire;
 mod wire;
 
 pub use clock_group::ClockGroup;
 pub(crate) use forward::{ForwardFailure, Forwarder};
 pub use peers::Peers;
-use peers::{open_stream, with_limit};
+use peers::{Peer, open_stream, with_limit};
 use phoenixmldb_protocol::transport::RefreshRequest;
 pub(crate) use scrub::ScrubPeers;
 pub(crate) use wire::{
-    error_to_wire, open_to_wire, read_from_wire, running_query_to_wire, served_to_wire, stored_to_wire,
-    unfinished_to_wire, wanted_from_wire,
+    error_to_wire, failure_to_wire, open_to_wire, read_from_wire, running_query_to_wire, served_to_wire,
+    stored_to_wire, unfinished_to_wire, wanted_from_wire,
 };
 
 use crate::error::failed;
@@ -87,14 +92,14 @@ impl NodeTransport {
 
     /// Fails at once behind a link that is known to be broken, so that the client can turn to another node with a definite
     /// outcome.
-    fn peers_for(&self, node: &MapNode) -> Result<&Peers, TransportError> {
+    fn peer(&self, node: &MapNode) -> Result<Arc<Peer>, TransportError> {
         if self.replicas.is_link_broken(node) {
             return Err(TransportError::Unreachable(format!(
                 "the network between {} and {} is broken",
                 self.own, node.name
             )));
         }
-        Ok(&self.peers)
+        self.peers.at(&node.peer_address)
     }
 
     fn context(&self, limit: Duration) -> Option<RequestContext> {
@@ -109,9 +114,9 @@ impl NodeTransport {
         request: ShardCountRequest,
         limit: Duration,
     ) -> Result<(u64, u64), TransportError> {
-        let mut client = self.peers_for(node)?.client(&node.peer_address)?;
+        let peer = self.peer(node)?;
         self.call_remote(ShardId(request.shard), limit, async move {
-            let answer = client.count(request).await.map_err(|status| error_from_wire(&status))?.into_inner();
+            let answer = peer.count(request).await?;
             Ok((answer.documents, answer.bytes))
         })
         .await
@@ -171,10 +176,10 @@ impl ShardTransport for NodeTransport {
         }
         let request =
             ShardWriteRequest { context: self.context(limit), shard: shard.0, command: command.to_bytes().into() };
-        let mut client = self.peers_for(node)?.client(&node.peer_address)?;
+        let peer = self.peer(node)?;
         // The coordinator decides when to abandon a write. It first checks that the node is unreachable and not just slow.
         with_limit(limit, async move {
-            let answer = client.write(request).await.map_err(|status| error_from_wire(&status))?.into_inner();
+            let answer = peer.write(request).await?;
             Outcome::from_bytes(&answer.outcome).map_err(|error| failed(&error))
         })
         .await
@@ -204,9 +209,9 @@ impl ShardTransport for NodeTransport {
             with_content,
             beginning_is_enough: content == ContentWanted::Beginning,
         };
-        let mut client = self.peers_for(node)?.client(&node.peer_address)?;
+        let peer = self.peer(node)?;
         self.read_remote(node, shard, read, limit, async move {
-            let answer = client.get(request).await.map_err(|status| error_from_wire(&status))?.into_inner();
+            let answer = peer.get(request).await?;
             let served = served_from_wire(answer.read);
             let Some(info) = answer.info else { return Ok((None, served)) };
             let content = if with_content {
@@ -247,13 +252,9 @@ impl ShardTransport for NodeTransport {
             let content = content.transpose().map_err(|error| failed(&error))?;
             Ok((stored_from_wire(found.info.unwrap_or_default())?, content))
         };
-        // On the connections of queries, so that no write waits behind megabytes of documents.
-        let mut client = self.peers_for(node)?.query_client(&node.peer_address)?;
+        let peer = self.peer(node)?;
         self.read_remote(node, shard, read, limit, async move {
-            match client.get_many(request).await {
-                Ok(answer) => answer.into_inner().documents.into_iter().map(document).collect(),
-                Err(status) => Err(error_from_wire(&status)),
-            }
+            peer.get_many(request).await?.documents.into_iter().map(document).collect()
         })
         .await
     }
@@ -277,9 +278,9 @@ impl ShardTransport for NodeTransport {
             until: request.until.0,
             limit: request.count,
         };
-        let mut client = self.peers_for(node)?.query_client(&node.peer_address)?;
+        let peer = self.peer(node)?;
         self.read_remote(node, shard, Read::Stale, limit, async move {
-            let answer = client.changes(request).await.map_err(|status| error_from_wire(&status))?.into_inner();
+            let answer = peer.changes(request).await?;
             Ok(ShardChanges {
                 versions: changes_wire::versions_from_wire(answer.versions)?,
                 complete: changes_wire::position_from_wire(answer.complete)?,
@@ -307,9 +308,9 @@ impl ShardTransport for NodeTransport {
             read_timestamp: request.at.0,
             limit: request.count,
         };
-        let mut client = self.peers_for(node)?.client(&node.peer_address)?;
+        let peer = self.peer(node)?;
         self.call_remote(shard, limit, async move {
-            let answer = client.versions(request).await.map_err(|status| error_from_wire(&status))?.into_inner();
+            let answer = peer.versions(request).await?;
             Ok(ShardVersions {
                 versions: changes_wire::versions_from_wire(answer.versions)?,
                 floor: Timestamp(answer.floor),
@@ -338,15 +339,9 @@ impl ShardTransport for NodeTransport {
             is_repair: request.is_repair,
             wanted: request.wanted.clone().map(wanted_to_wire),
         };
-        // On the connections of queries, so that no write waits behind megabytes of blocks.
-        let mut client = self.peers_for(node)?.query_client(&node.peer_address)?;
-        with_limit(limit, async move {
-            match client.blocks(request).await {
-                Ok(answer) => Ok(answer.into_inner().blocks.into_iter().map(Vec::from).collect()),
-                Err(status) => Err(error_from_wire(&status)),
-            }
-        })
-        .await
+        let peer = self.peer(node)?;
+        with_limit(limit, async move { Ok(peer.blocks(request).await?.blocks.into_iter().map(Vec::from).collect()) })
+            .await
     }
 
     async fn list(
@@ -373,9 +368,9 @@ impl ShardTransport for NodeTransport {
             stale,
             is_snapshot,
         };
-        let mut client = self.peers_for(node)?.client(&node.peer_address)?;
+        let peer = self.peer(node)?;
         self.read_remote(node, shard, read, limit, async move {
-            let answer = client.list(request).await.map_err(|status| error_from_wire(&status))?.into_inner();
+            let answer = peer.list(request).await?;
             let documents = answer.documents.into_iter().map(stored_from_wire).collect::<Result<_, _>>()?;
             Ok(ShardPage { documents, more: answer.more, served: served_from_wire(answer.read) })
         })
@@ -393,19 +388,18 @@ impl ShardTransport for NodeTransport {
             let starts = self.replicas.fragments(shards, request.clone(), limit, Reader::Local);
             return starts.into_iter().map(|start| with_limit(limit, start).boxed()).collect();
         }
-        let mut client = match self.peers_for(node).and_then(|peers| peers.query_client(&node.peer_address)) {
-            Ok(client) => client,
+        let peer = match self.peer(node) {
+            Ok(peer) => peer,
             Err(error) => return shards.iter().map(|_| futures::future::err(error.clone()).boxed()).collect(),
         };
         let start = fragment_wire::start_to_wire(self.context(limit), shards, request);
-        let call = |requests| async move { client.fragments(requests).await.map(tonic::Response::into_inner) };
         let read = request.read;
         let limited = |(start, &shard): (FragmentStart, &ShardId)| {
             let transport = self.clone();
             let node = node.clone();
             async move { transport.read_remote(&node, shard, read, limit, start).await }.boxed()
         };
-        multiplex::request(start, call).into_iter().zip(shards).map(limited).collect()
+        peer.fragments(start).into_iter().zip(shards).map(limited).collect()
     }
 
     fn fragment_over(
@@ -433,7 +427,7 @@ impl ShardTransport for NodeTransport {
         let (context, names) = (self.context(limit), names.into_iter().flatten().map(ToString::to_string).collect());
         let request =
             ScanRequest { context, shard: shard.0, container: container.0, read_timestamp, stale, is_snapshot, names };
-        let mut client = self.peers_for(node)?.query_client(&node.peer_address)?;
+        let mut client = self.peer(node)?.bulk_client();
         self.read_remote(node, shard, read, limit, async move {
             let stream = open_stream(async move { client.scan(request).await })
                 .await
@@ -508,14 +502,8 @@ impl ShardTransport for NodeTransport {
             container: container.0,
             read_timestamp: at.0,
         };
-        let mut client = self.peers_for(node)?.client(&node.peer_address)?;
-        self.call_remote(shard, limit, async move {
-            match client.digest(request).await {
-                Ok(answer) => Ok(Digest(answer.into_inner().digest)),
-                Err(status) => Err(error_from_wire(&status)),
-            }
-        })
-        .await
+        let peer = self.peer(node)?;
+        self.call_remote(shard, limit, async move { Ok(Digest(peer.digest(request).await?.digest)) }).await
     }
 
     async fn statistics(
@@ -534,14 +522,8 @@ impl ShardTransport for NodeTransport {
             container: container.0,
             is_deleted: false,
         };
-        let mut client = self.peers_for(node)?.client(&node.peer_address)?;
-        self.call_remote(shard, limit, async move {
-            match client.statistics(request).await {
-                Ok(answer) => Ok(statistics_from_wire(answer.into_inner())),
-                Err(status) => Err(error_from_wire(&status)),
-            }
-        })
-        .await
+        let peer = self.peer(node)?;
+        self.call_remote(shard, limit, async move { peer.statistics(request).await.map(statistics_from_wire) }).await
     }
 
     async fn index_counts(
@@ -557,9 +539,9 @@ impl ShardTransport for NodeTransport {
         }
         let (context, indexes) = (self.context(limit), indexes.iter().map(|index| index.0).collect());
         let request = ShardIndexCountsRequest { context, shard: shard.0, container: container.0, indexes };
-        let mut client = self.peers_for(node)?.client(&node.peer_address)?;
+        let peer = self.peer(node)?;
         self.call_remote(shard, limit, async move {
-            let answer = client.index_counts(request).await.map_err(|status| error_from_wire(&status))?.into_inner();
+            let answer = peer.index_counts(request).await?;
             Ok(answer.counts.iter().map(|counts| (counts.unfit, counts.unspecific)).collect())
         })
         .await
@@ -570,9 +552,9 @@ impl ShardTransport for NodeTransport {
             return self.replicas.resolved(shard);
         }
         let request = ShardResolvedRequest { context: self.context(limit), shard: shard.0 };
-        let mut client = self.peers_for(node)?.client(&node.peer_address)?;
+        let peer = self.peer(node)?;
         self.read_remote(node, shard, Read::Stale, limit, async move {
-            let answer = client.resolved(request).await.map_err(|status| error_from_wire(&status))?.into_inner();
+            let answer = peer.resolved(request).await?;
             Ok(served_from_wire(answer.read))
         })
         .await
@@ -587,14 +569,9 @@ impl ShardTransport for NodeTransport {
     ) -> Result<(), TransportError> {
         let shards = shards.iter().map(|shard| shard.0).collect();
         let request = ReadIndexesRequest { context: self.context(limit), shards, read_timestamp: at.0 };
-        let mut client = self.peers_for(node)?.client(&node.peer_address)?;
-        let answer =
-            with_limit(limit, async { client.read_indexes(request).await.map_err(|status| error_from_wire(&status)) })
-                .await?;
-        futures::future::join_all(
-            answer.into_inner().indexes.into_iter().map(|read| self.replicas.catch_up_with(read, at)),
-        )
-        .await;
+        let peer = self.peer(node)?;
+        let answer = with_limit(limit, peer.read_indexes(request)).await?;
+        futures::future::join_all(answer.indexes.into_iter().map(|read| self.replicas.catch_up_with(read, at))).await;
         Ok(())
     }
 
@@ -622,9 +599,9 @@ impl ShardTransport for NodeTransport {
             anchor: txn.anchor.0,
             start_timestamp: txn.start_ts.0,
         };
-        let mut client = self.peers_for(node)?.urgent_client(&node.peer_address)?;
+        let peer = self.peer(node)?;
         self.call_remote(shard, limit, async move {
-            let answer = client.transaction(request).await.map_err(|status| error_from_wire(&status))?.into_inner();
+            let answer = peer.transaction(request).await?;
             match Outcome::from_bytes(&answer.outcome) {
                 Ok(Outcome::Transaction(status)) => {
                     Ok((status, answer.participants.into_iter().map(ShardId).collect()))
@@ -660,9 +637,9 @@ impl ShardTransport for NodeTransport {
                 .collect(),
             commit_timestamp: commit_ts.0,
         };
-        let mut client = self.peers_for(node)?.client(&node.peer_address)?;
+        let peer = self.peer(node)?;
         self.call_remote(shard, limit, async move {
-            let answer = client.refresh(request).await.map_err(|status| error_from_wire(&status))?.into_inner();
+            let answer = peer.refresh(request).await?;
             match Outcome::from_bytes(&answer.outcome) {
                 Ok(Outcome::Done) => Ok(None),
                 Ok(Outcome::Refused(refusal)) => Ok(Some(refusal)),
@@ -682,9 +659,9 @@ impl ShardTransport for NodeTransport {
             return Ok((open, self.replicas.unfinished()?));
         }
         let request = TransactionsRequest { context: self.context(limit) };
-        let mut client = self.peers.client(&node.peer_address)?;
+        let peer = self.peers.at(&node.peer_address)?;
         with_limit(limit, async move {
-            let answer = client.transactions(request).await.map_err(|status| error_from_wire(&status))?.into_inner();
+            let answer = peer.transactions(request).await?;
             let open = answer.open.into_iter().map(open_from_wire).collect::<Result<_, _>>()?;
             Ok((open, answer.unfinished.into_iter().map(unfinished_from_wire).collect::<Result<_, _>>()?))
         })
@@ -693,9 +670,9 @@ impl ShardTransport for NodeTransport {
 
     async fn queries(&self, node: &MapNode, limit: Duration) -> Result<Vec<QueryInfo>, TransportError> {
         let request = QueriesRequest { context: self.context(limit) };
-        let mut client = self.peers.client(&node.peer_address)?;
+        let peer = self.peers.at(&node.peer_address)?;
         with_limit(limit, async move {
-            let answer = client.queries(request).await.map_err(|status| error_from_wire(&status))?.into_inner();
+            let answer = peer.queries(request).await?;
             Ok(answer.queries.into_iter().map(|query| running_query_from_wire(query, &node.name)).collect())
         })
         .await
@@ -703,20 +680,20 @@ impl ShardTransport for NodeTransport {
 
     async fn query_totals(&self, node: &MapNode, limit: Duration) -> Result<QueryTotals, TransportError> {
         let request = QueriesRequest { context: self.context(limit) };
-        let mut client = self.peers.client(&node.peer_address)?;
+        let peer = self.peers.at(&node.peer_address)?;
         with_limit(limit, async move {
-            let answer = client.query_totals(request).await.map_err(|status| error_from_wire(&status))?;
-            Ok(totals_wire::from_wire(answer.into_inner()))
+            let answer = peer.query_totals(request).await?;
+            Ok(totals_wire::from_wire(answer))
         })
         .await
     }
 
     async fn kill_query(&self, node: &MapNode, number: u64, limit: Duration) -> Result<bool, TransportError> {
         let request = KillQueryRequest { context: self.context(limit), number };
-        let mut client = self.peers.client(&node.peer_address)?;
+        let peer = self.peers.at(&node.peer_address)?;
         with_limit(limit, async move {
-            let answer = client.kill_query(request).await.map_err(|status| error_from_wire(&status))?;
-            Ok(answer.into_inner().killed)
+            let answer = peer.kill_query(request).await?;
+            Ok(answer.killed)
         })
         .await
     }

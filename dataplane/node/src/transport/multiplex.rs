@@ -1,17 +1,16 @@
 //! Carries the fragments of several shards over one call, with flow control for each shard.
 //!
 //! ```text
-//!  coordinator ── start(shards) ──────────────────────── consumed(shard 3) ── cancel(shard 7) ── end ─►
-//!  node        ◄─ started(3) ─ started(7) ─ part(3) ─ part(7) ─ part(3) ─ … ─ ended(3) ────────── end ─
+//!  coordinator ── start(shards) ──────────────────────── consumed(shard 3) ── cancel(shard 7) ─►
+//!  node        ◄─ started(3) ─ started(7) ─ part(3) ─ part(7) ─ part(3) ─ … ─ ended(3) ───────────
 //! ```
 //!
 //! The coordinator merges shards by document name, so it may leave one unread while it waits for another. The node
 //! therefore sends only [`SHARD_WINDOW_BYTES`] of a shard ahead of its reader, and the coordinator can always accept
-//! whatever arrives. The node ends the call only after the coordinator has, so neither side resets an HTTP/2 stream; a
-//! connection tolerates only a limited number of resets.
+//! whatever arrives.
 
 use super::fragment_wire::{part_from_wire, part_to_wire};
-use super::wire::{error_from_wire, error_to_wire};
+use super::wire::{error_from_wire, error_to_wire, failure_from_wire, failure_to_wire};
 use crate::limits::{PART_OVERHEAD_BYTES, SHARD_WINDOW_BYTES};
 use futures::stream::{self, BoxStream};
 use futures::{FutureExt, Stream, StreamExt, future};
@@ -19,7 +18,7 @@ use phoenixmldb_memory::Account;
 use phoenixmldb_proto::internal::fragments_request::Kind;
 use phoenixmldb_proto::internal::fragments_response::Event;
 use phoenixmldb_proto::internal::{
-    FragmentResponse, FragmentsRequest, FragmentsResponse, FragmentsStart, ShardConsumed, ShardFailure,
+    FragmentResponse, FragmentsRequest, FragmentsResponse, FragmentsStart, ShardConsumed,
 };
 use phoenixmldb_protocol::transport::{FragmentStart, FragmentStream, TransportError};
 use prost::Message;
@@ -34,17 +33,16 @@ fn window_bytes(part: &FragmentResponse) -> u64 {
 }
 
 fn failure(error: TransportError) -> Event {
-    let status = Status::from(error_to_wire(error));
-    let details = status.details().to_vec().into();
-    Event::Failure(ShardFailure { code: status.code().into(), message: status.message().to_owned(), details })
+    Event::Failure(failure_to_wire(&error_to_wire(error).into()))
 }
 
-/// The node's side: the responses for these shards, governed by the coordinator's further `requests`.
+/// The node's side: the responses for these shards, governed by the coordinator's further `requests`. They end when all
+/// shards or the requests have.
 ///
 /// Unread results stay on `account`. If it is canceled, they are dropped and every shard fails, even if nobody is reading.
 pub(crate) fn respond(
     shards: impl Iterator<Item = (u32, FragmentStart)>,
-    requests: impl Stream<Item = Result<FragmentsRequest, Status>> + Send + 'static,
+    requests: impl Stream<Item = FragmentsRequest> + Send + 'static,
     account: Account,
 ) -> BoxStream<'static, FragmentsResponse> {
     let mut controls = BTreeMap::new();
@@ -57,11 +55,14 @@ pub(crate) fn respond(
     }
     let shards: Vec<u32> = controls.keys().copied().collect();
     let canceled = async move { account.canceled().await }.shared();
-    let failures = canceled.clone().map(|shortage| {
-        stream::iter(shards).map(move |shard| FragmentsResponse { shard, event: Some(failure(shortage.into())) })
+    let outcome = canceled.clone();
+    let failures = future::lazy(move |_| {
+        let shortage = outcome.now_or_never();
+        let fail = move |shard| Some(FragmentsResponse { shard, event: Some(failure(shortage?.into())) });
+        stream::iter(shards.into_iter().filter_map(fail))
     });
-    let control = requests.take_while(|request| future::ready(request.is_ok())).for_each(move |request| {
-        match request.ok().and_then(|request| request.kind) {
+    let control = requests.for_each(move |request| {
+        match request.kind {
             Some(Kind::Consumed(ShardConsumed { shard, bytes })) => {
                 controls.get(&shard).into_iter().for_each(|(consumed, _)| _ = consumed.send(bytes));
             }
@@ -70,7 +71,7 @@ pub(crate) fn respond(
         }
         future::ready(())
     });
-    responses.take_until(canceled).chain(failures.flatten_stream()).chain(stream::pending()).take_until(control).boxed()
+    responses.take_until(canceled).chain(failures.flatten_stream()).take_until(control).boxed()
 }
 
 fn events(start: FragmentStart, consumed: watch::Receiver<u64>) -> BoxStream<'static, Event> {
@@ -78,6 +79,8 @@ fn events(start: FragmentStart, consumed: watch::Receiver<u64>) -> BoxStream<'st
         stream::unfold((parts, consumed, 0), move |(mut parts, mut consumed, sent)| async move {
             consumed.wait_for(|consumed| sent < consumed.saturating_add(SHARD_WINDOW_BYTES)).await.map(drop).ok()?;
             Some(match parts.next().await?.map(part_to_wire) {
+                // Nothing follows the summary, so the end can share its packet.
+                Ok(part) if part.summary.is_some() => (Event::Part(part), (stream::empty().boxed(), consumed, 0)),
                 Ok(part) => {
                     let sent = sent + window_bytes(&part);
                     (Event::Part(part), (parts, consumed, sent))
@@ -150,9 +153,7 @@ impl ShardReceiver {
         let lost = || TransportError::Lost("the response ended prematurely".to_owned());
         let event = self.events.recv().await.unwrap_or_else(|| Err(lost()));
         match event? {
-            Event::Failure(ShardFailure { code, message, details }) => {
-                Err(error_from_wire(&Status::with_details(code.into(), message, details)))
-            }
+            Event::Failure(failure) => Err(error_from_wire(&failure_from_wire(failure))),
             event => Ok(event),
         }
     }
@@ -197,7 +198,7 @@ mod tests {
     /// Connects both sides without a network.
     fn connected(node: Vec<FragmentStart>, account: Account) -> Vec<FragmentStart> {
         let start = FragmentsStart { shards: (0..).take(node.len()).collect(), ..FragmentsStart::default() };
-        request(start, |requests| future::ok(respond((0..).zip(node), requests.map(Ok), account).map(Ok)))
+        request(start, |requests| future::ok(respond((0..).zip(node), requests, account).map(Ok)))
     }
 
     fn part() -> FragmentPart {

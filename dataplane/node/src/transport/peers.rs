@@ -1,111 +1,227 @@
-//! Connections to the peer ports of other nodes. Each node has one connection for calls that carry documents (writes and
-//! reads), one for calls that must not queue behind them (timestamps, transaction records and leader probes), and several
-//! for fragments and scans.
+//! Connections to the peer ports of other nodes. Each [`Lane`] has a connection with a lasting stream.
 //!
 //! A connection takes a limited number of calls at the same time, and it breaks, with all its calls, if too many are
-//! cancelled at once. Fragments and scans stay open as long as their readers want, and are cancelled with them. On
+//! canceled at once. Scans and forwarded calls stay open as long as their readers want, and are canceled with them. On
 //! connections of their own they can disturb only each other.
 
+use super::calls::with_calls;
+use super::multiplex;
+use super::stream::{CallStream, StreamedCall};
+use super::wire::error_from_wire;
+use crate::error::failed;
 use crate::limits::{
-    CONNECT_TIMEOUT_MS, CONNECTION_WINDOW_BYTES, KEEP_ALIVE_MS, KEEP_ALIVE_TIMEOUT_MS, MESSAGE_BYTES_MAX,
-    QUERY_CONNECTIONS_MAX, STREAM_WINDOW_BYTES,
+    BULK_CONNECTIONS_MAX, CONNECT_TIMEOUT_MS, CONNECTION_WINDOW_BYTES, KEEP_ALIVE_MS, KEEP_ALIVE_TIMEOUT_MS,
+    LANE_WINDOW_BYTES, MESSAGE_BYTES_MAX, STREAM_PIECE_BYTES_MAX, STREAM_WINDOW_BYTES,
 };
+use futures::{StreamExt, TryFutureExt};
 use parking_lot::Mutex;
+use phoenixmldb_proto::internal::call_frame::Kind;
 use phoenixmldb_proto::internal::forward_service_client::ForwardServiceClient;
+use phoenixmldb_proto::internal::shard_request::Call;
+use phoenixmldb_proto::internal::shard_response::Answer;
 use phoenixmldb_proto::internal::shard_service_client::ShardServiceClient;
-use phoenixmldb_protocol::transport::TransportError;
+use phoenixmldb_proto::internal::{self, FragmentsStart, ShardRequest};
+use phoenixmldb_protocol::transport::{FragmentStart, TransportError};
 use phoenixmldb_raft::encryption;
 use phoenixmldb_raft::peer_channel::PeerChannel;
 use phoenixmldb_raft::peer_connection::connect_lazily;
-use std::collections::HashMap;
+use phoenixmldb_types::{ClusterMap, Feature};
+use prost::Message;
+use std::collections::BTreeMap;
 use std::future::Future;
 use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
-use tonic::Status;
+use tokio::sync::watch;
 use tonic::transport::Endpoint;
+use tonic::{Response, Status};
 
-type Dial = Box<dyn Fn(&str) -> PeerChannel + Send + Sync>;
+type Dial = Arc<dyn Fn(&str) -> PeerChannel + Send + Sync>;
+
+/// Calls that may queue behind each other.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Lane {
+    /// Writes, and reads of single documents.
+    Documents,
+    /// Small calls with short time limits: timestamps, transaction records and pings.
+    Urgent,
+    /// Fragments, and other reads that may return megabytes.
+    Queries,
+}
+
+const LANES: usize = Lane::Queries as usize + 1;
 
 /// Opens a connection when it is first used, and again after it has broken.
 #[derive(Default)]
 pub struct Peers {
-    /// With the generation of encryption that they were opened in, by address and number. Number 0 is for writes and
-    /// reads, number 1 for urgent calls, and the others are for fragments and scans.
-    channels: Mutex<HashMap<(String, usize), (PeerChannel, u64)>>,
-    next_query: AtomicUsize,
+    by_address: Mutex<BTreeMap<String, Arc<Peer>>>,
+    /// Tells whether all nodes know lasting streams.
+    map: Option<watch::Receiver<Option<Arc<ClusterMap>>>>,
     /// Takes the place of TCP.
     dial: Option<Dial>,
+}
+
+/// The connections to one node.
+pub(super) struct Peer {
+    /// The generation of encryption that they are opened in.
+    encryption: u64,
+    knows_streams: bool,
+    address: String,
+    endpoint: Endpoint,
+    dial: Option<Dial>,
+    /// Each is made by its first caller, on whose runtime its tasks then run.
+    lanes: [OnceLock<PeerChannel>; LANES],
+    bulk: [OnceLock<PeerChannel>; BULK_CONNECTIONS_MAX],
+    streams: [CallStream; LANES],
+    next_bulk: AtomicUsize,
 }
 
 impl Peers {
     /// Reaches addresses over another network than TCP, such as that of the simulation.
     #[must_use]
     pub fn over(dial: impl Fn(&str) -> PeerChannel + Send + Sync + 'static) -> Self {
-        Self { dial: Some(Box::new(dial)), ..Self::default() }
+        Self { dial: Some(Arc::new(dial)), ..Self::default() }
     }
 
-    pub(super) fn client(&self, address: &str) -> Result<ShardServiceClient<PeerChannel>, TransportError> {
-        self.connection(address, 0)
+    pub(crate) fn following(self, map: watch::Receiver<Option<Arc<ClusterMap>>>) -> Self {
+        Self { map: Some(map), ..self }
     }
 
-    /// For small calls with short time limits.
-    pub(super) fn urgent_client(&self, address: &str) -> Result<ShardServiceClient<PeerChannel>, TransportError> {
-        self.connection(address, 1)
+    pub(super) fn at(&self, address: &str) -> Result<Arc<Peer>, TransportError> {
+        let has_streams = |map: &Arc<ClusterMap>| map.supports(Feature::PeerStreams);
+        let knows_streams = self.map.as_ref().is_some_and(|map| map.borrow().as_ref().is_some_and(has_streams));
+        let encryption = *encryption::generation().borrow();
+        let mut peers = self.by_address.lock();
+        // Older connections end with the calls that are under way on them.
+        let is_current = |peer: &&Arc<Peer>| peer.encryption == encryption && peer.knows_streams == knows_streams;
+        if let Some(peer) = peers.get(address).filter(is_current) {
+            return Ok(peer.clone());
+        }
+        let endpoint = Endpoint::from_shared(format!("http://{address}"))
+            .map_err(|error| TransportError::Unreachable(format!("{address}: {error}")))?
+            .connect_timeout(Duration::from_millis(CONNECT_TIMEOUT_MS))
+            .tcp_nodelay(true)
+            .http2_keep_alive_interval(Duration::from_millis(KEEP_ALIVE_MS))
+            .keep_alive_timeout(Duration::from_millis(KEEP_ALIVE_TIMEOUT_MS))
+            .initial_connection_window_size(CONNECTION_WINDOW_BYTES);
+        let peer = Arc::new(Peer {
+            encryption,
+            knows_streams,
+            address: address.to_owned(),
+            endpoint,
+            dial: self.dial.clone(),
+            lanes: Default::default(),
+            bulk: Default::default(),
+            streams: Default::default(),
+            next_bulk: AtomicUsize::new(0),
+        });
+        peers.insert(address.to_owned(), peer.clone());
+        Ok(peer)
+    }
+}
+
+fn client(channel: &PeerChannel) -> ShardServiceClient<PeerChannel> {
+    ShardServiceClient::new(channel.clone())
+        .max_decoding_message_size(MESSAGE_BYTES_MAX)
+        .max_encoding_message_size(MESSAGE_BYTES_MAX)
+}
+
+macro_rules! methods {
+    ($($method:ident $variant:ident $lane:ident $request:ident $response:ident;)*) => {
+        impl Peer {$(
+            pub(super) async fn $method(&self, request: internal::$request) -> Result<internal::$response, TransportError> {
+                if !self.knows_streams {
+                    let mut client = client(self.channel_for(Lane::$lane));
+                    let answer = Box::pin(client.$method(request)).await;
+                    return answer.map(Response::into_inner).map_err(|status| error_from_wire(&status));
+                }
+                match self.call(Lane::$lane, Call::$variant(request)).await {
+                    Ok(Some(Answer::$variant(response))) => Ok(response),
+                    Ok(_) => Err(failed(&"the response belongs to another kind of request")),
+                    Err(status) => Err(error_from_wire(&status)),
+                }
+            }
+        )*}
+    };
+}
+
+with_calls!(methods);
+
+impl Peer {
+    fn connect(&self, window_bytes: u32) -> PeerChannel {
+        match &self.dial {
+            Some(dial) => dial(&self.address),
+            None => connect_lazily(&self.endpoint.clone().initial_stream_window_size(window_bytes)).into(),
+        }
     }
 
-    /// For fragments and scans, which are spread over their connections in turn.
-    pub(super) fn query_client(&self, address: &str) -> Result<ShardServiceClient<PeerChannel>, TransportError> {
-        self.connection(address, self.next_query_connection())
+    fn lane_channel(&self, lane: Lane) -> &PeerChannel {
+        self.lanes[lane as usize].get_or_init(|| self.connect(LANE_WINDOW_BYTES))
     }
 
-    /// For forwarded calls of clients. Like fragments, they are cancelled whenever their clients go away.
-    pub(super) fn forward_client(&self, address: &str) -> Result<ForwardServiceClient<PeerChannel>, TransportError> {
-        Ok(ForwardServiceClient::new(self.channel(address, self.next_query_connection())?)
+    /// They are used in turn.
+    fn bulk_channel(&self) -> &PeerChannel {
+        let next = self.next_bulk.fetch_add(1, Ordering::Relaxed) % BULK_CONNECTIONS_MAX;
+        self.bulk[next].get_or_init(|| self.connect(STREAM_WINDOW_BYTES))
+    }
+
+    /// For a call that does not use the stream of its lane.
+    fn channel_for(&self, lane: Lane) -> &PeerChannel {
+        if lane == Lane::Queries { self.bulk_channel() } else { self.lane_channel(lane) }
+    }
+
+    /// `None` if the request has to be a call of its own.
+    fn streamed_call(&self, lane: Lane, request: &impl Message) -> Option<StreamedCall> {
+        (request.encoded_len() <= STREAM_PIECE_BYTES_MAX).then(|| self.streams[lane as usize].call())?
+    }
+
+    /// Call it when the node has answered. Connecting to a silent node would delay the calls behind it.
+    fn open_stream_of(&self, lane: Lane) {
+        if self.knows_streams {
+            self.streams[lane as usize].open(|frames| {
+                let mut client = client(self.lane_channel(lane));
+                async move { client.multiplex(frames).await.map(Response::into_inner) }
+            });
+        }
+    }
+
+    async fn call(&self, lane: Lane, call: Call) -> Result<Option<Answer>, Status> {
+        let request = ShardRequest { call: Some(call) };
+        if let Some(mut call) = self.streamed_call(lane, &request) {
+            call.send(Kind::Request(request));
+            return Ok(call.reply().await?.and_then(|reply| reply.response?.answer));
+        }
+        let response = Box::pin(client(self.channel_for(lane)).call(request)).await?;
+        self.open_stream_of(lane);
+        Ok(response.into_inner().answer)
+    }
+
+    /// Returns one future for each shard of `start`.
+    pub(super) fn fragments(self: Arc<Self>, start: FragmentsStart) -> Vec<FragmentStart> {
+        if let Some(call) = self.streamed_call(Lane::Queries, &start) {
+            return multiplex::request(start, |requests| futures::future::ok(call.fragments(requests).boxed()));
+        }
+        multiplex::request(start, |requests| {
+            let mut client = self.bulk_client();
+            async move { client.fragments(requests).await.map(Response::into_inner) }
+                .inspect_ok(move |_| self.open_stream_of(Lane::Queries))
+        })
+    }
+
+    pub(super) fn bulk_client(&self) -> ShardServiceClient<PeerChannel> {
+        client(self.bulk_channel())
+    }
+
+    /// For forwarded calls of clients.
+    pub(super) fn forward_client(&self) -> ForwardServiceClient<PeerChannel> {
+        ForwardServiceClient::new(self.bulk_channel().clone())
             .max_decoding_message_size(MESSAGE_BYTES_MAX)
-            .max_encoding_message_size(MESSAGE_BYTES_MAX))
+            .max_encoding_message_size(MESSAGE_BYTES_MAX)
     }
 
     /// For pings, which must not queue behind the calls that they watch.
-    pub(super) fn ping_client(&self, address: &str) -> Result<ForwardServiceClient<PeerChannel>, TransportError> {
-        self.channel(address, 1).map(ForwardServiceClient::new)
-    }
-
-    fn next_query_connection(&self) -> usize {
-        2 + self.next_query.fetch_add(1, Ordering::Relaxed) % QUERY_CONNECTIONS_MAX
-    }
-
-    fn connection(&self, address: &str, number: usize) -> Result<ShardServiceClient<PeerChannel>, TransportError> {
-        Ok(ShardServiceClient::new(self.channel(address, number)?)
-            .max_decoding_message_size(MESSAGE_BYTES_MAX)
-            .max_encoding_message_size(MESSAGE_BYTES_MAX))
-    }
-
-    fn channel(&self, address: &str, number: usize) -> Result<PeerChannel, TransportError> {
-        if let Some(dial) = &self.dial {
-            return Ok(dial(address));
-        }
-        let mut channels = self.channels.lock();
-        let key = (address.to_owned(), number);
-        let encryption = *encryption::generation().borrow();
-        let channel = match channels.get(&key) {
-            // An older connection ends with the calls that are under way on it.
-            Some((channel, made_at)) if *made_at == encryption => channel.clone(),
-            _ => {
-                let endpoint = Endpoint::from_shared(format!("http://{address}"))
-                    .map_err(|error| TransportError::Unreachable(format!("{address}: {error}")))?;
-                let endpoint = endpoint
-                    .connect_timeout(Duration::from_millis(CONNECT_TIMEOUT_MS))
-                    .tcp_nodelay(true)
-                    .http2_keep_alive_interval(Duration::from_millis(KEEP_ALIVE_MS))
-                    .keep_alive_timeout(Duration::from_millis(KEEP_ALIVE_TIMEOUT_MS))
-                    .initial_stream_window_size(STREAM_WINDOW_BYTES)
-                    .initial_connection_window_size(CONNECTION_WINDOW_BYTES);
-                let channel = PeerChannel::from(connect_lazily(&endpoint));
-                channels.insert(key, (channel.clone(), encryption));
-                channel
-            }
-        };
-        Ok(channel)
+    pub(super) fn ping_client(&self) -> ForwardServiceClient<PeerChannel> {
+        ForwardServiceClient::new(self.channel_for(Lane::Urgent).clone())
     }
 }
 

@@ -1,7 +1,6 @@
 //! Sends the steps of the scrub to a replica, on this node or another.
 
 use super::peers::{Peers, with_limit};
-use super::wire::error_from_wire;
 use crate::limits::{SCRUB_CALL_MS_MAX, SCRUB_DIGEST_MS_MAX};
 use crate::replicas::Replicas;
 use phoenixmldb_proto::internal::{RequestContext, ScrubRequest, ScrubResponse, ScrubStep};
@@ -39,9 +38,7 @@ impl ScrubPeers {
                 from: own.to_string(),
                 remaining_ms,
             });
-            // Like scans, these calls last long and may be canceled.
-            let answer = self.peers.query_client(address)?.scrub(request).await;
-            answer.map(tonic::Response::into_inner).map_err(|status| error_from_wire(&status))
+            self.peers.at(address)?.scrub(request).await
         };
         with_limit(Duration::from_millis(remaining_ms), call).await.map_err(|error| error.to_string())
     }

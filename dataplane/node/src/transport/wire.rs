@@ -9,7 +9,7 @@ use phoenixmldb_coordinator::{Isolation, OpenTransaction};
 use phoenixmldb_proto::PublicError;
 use phoenixmldb_proto::call_outcome::never_sent;
 use phoenixmldb_proto::internal::{
-    self, OpenTransactionInfo, RunningQueryInfo, ShardReadInfo, StoredInfo, UnfinishedInfo,
+    self, OpenTransactionInfo, RunningQueryInfo, ShardFailure, ShardReadInfo, StoredInfo, UnfinishedInfo,
 };
 use phoenixmldb_protocol::query_info::{QueryId, QueryInfo};
 use phoenixmldb_protocol::transport::{Read, Served, Stored, TransportError, Unfinished};
@@ -51,6 +51,15 @@ pub(crate) fn error_to_wire(error: TransportError) -> PublicError {
             offset.into_iter().fold(error, |error, offset| error.with("offset", offset))
         }
     }
+}
+
+pub(crate) fn failure_to_wire(status: &Status) -> ShardFailure {
+    let details = status.details().to_vec().into();
+    ShardFailure { code: status.code().into(), message: status.message().to_owned(), details }
+}
+
+pub(super) fn failure_from_wire(ShardFailure { code, message, details }: ShardFailure) -> Status {
+    Status::with_details(code.into(), message, details)
 }
 
 pub(super) fn error_from_wire(status: &Status) -> TransportError {
@@ -285,8 +294,7 @@ mod tests {
     /// Sends a write to this address and returns the error.
     async fn write_to(address: &str) -> TransportError {
         let request = ShardWriteRequest { context: None, shard: 0, command: Bytes::from_static(COMMAND) };
-        let answer = Peers::default().client(address).unwrap().write(request).await;
-        error_from_wire(&answer.expect_err("nobody answers"))
+        Peers::default().at(address).unwrap().write(request).await.expect_err("nobody answers")
     }
 
     #[tokio::test]

@@ -51,7 +51,7 @@ impl CompoundLookup {
     /// Prefers the index that gives the order, and then the one that answers the most conditions.
     #[must_use]
     pub fn best(indexes: &[DeclaredIndex], conditions: &[Condition], order: Option<&ValueOrder>) -> Option<Self> {
-        let compound = indexes.iter().filter(|index| !index.definition.leading().is_empty());
+        let compound = indexes.iter().filter(|index| index.definition.is_compound());
         let usable = compound.filter_map(|index| Self::new(index, conditions, order));
         usable.max_by_key(|lookup| (lookup.ordered_group.is_some(), lookup.answered.len()))
     }

@@ -47,7 +47,7 @@ pub fn indexed_conditions(
     conditions: &[Condition],
 ) -> Vec<(DeclaredIndex, Vec<ValueRange>)> {
     let with_index = |condition: &Condition| {
-        indexes.iter().filter(|index| index.definition.leading().is_empty()).find_map(|index| {
+        indexes.iter().filter(|index| !index.definition.is_compound()).find_map(|index| {
             let ranges = condition.values.iter().map(|range| searched(index, condition, range));
             let mut ranges: Vec<ValueRange> = ranges.collect::<Option<_>>()?;
             if condition.is_untyped_node() {
@@ -253,8 +253,11 @@ impl ValueCollector {
     }
 
     pub fn of_indexes(indexes: Vec<DeclaredIndex>, index_version: u64) -> Self {
-        let with_leading = |index| std::iter::once(DeclaredIndex::clone(index)).chain(groups::leading_indexes(index));
-        let indexes = Vec::from_iter(indexes.iter().flat_map(with_leading));
+        let with_leading = |index: DeclaredIndex| {
+            let leading = Vec::from_iter(groups::leading_indexes(&index));
+            std::iter::once(index).chain(leading)
+        };
+        let indexes = Vec::from_iter(indexes.into_iter().flat_map(with_leading));
         Self {
             index_version,
             marks: indexes.iter().map(|_| Marks::default()).collect(),

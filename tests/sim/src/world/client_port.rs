@@ -2,7 +2,8 @@
 //!
 //! The network spares the calls of clients. They fail only if their node is down, or dies before it responds.
 
-use super::peer_port::{deliver, refused, reset, serve, until_ended};
+use super::connection::{refused, reset, until_ended};
+use super::peer_port::{deliver, serve};
 use super::{Running, World};
 use axum::Extension;
 use futures::FutureExt;

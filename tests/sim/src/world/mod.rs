@@ -27,6 +27,7 @@ mod checked_clock;
 mod client_port;
 pub mod clock;
 mod config;
+mod connection;
 mod control_plane;
 pub mod controllers;
 mod disks;
@@ -36,6 +37,7 @@ mod lost_disks;
 mod lost_logs;
 mod map;
 mod peer_port;
+mod peer_stream;
 mod process;
 
 pub use config::{CONTAINER, ClusterConfig};
@@ -164,6 +166,8 @@ pub struct World {
     pub grants: Grants,
     /// When the last delayed request arrives that nobody waits for.
     late_requests_until: Mutex<Instant>,
+    /// The gRPC calls of `ShardService` that nodes have opened. A lasting stream counts once.
+    pub shard_rpcs: AtomicU64,
     /// Snapshots that were installed by processes which have ended.
     installed: AtomicU64,
     /// Held while an old disk catches up, and without a control plane while replicas move. A node that has lost its vote and does not know it yet
@@ -250,6 +254,7 @@ impl World {
             history,
             grants: Grants::default(),
             late_requests_until: Mutex::new(Instant::now()),
+            shard_rpcs: AtomicU64::new(0),
             installed: AtomicU64::new(0),
             moving: Arc::default(),
             is_log_lost: AtomicBool::new(false),

@@ -3,6 +3,8 @@
 //! Requests are delayed, lost, repeated and delivered seconds late. A stream breaks when its server dies or
 //! its keep-alive pings go unanswered.
 
+use super::connection::{refused, reset, until_ended};
+use super::peer_stream::{self, Requests};
 use super::{Running, World};
 use bytes::Bytes;
 use futures::{FutureExt, StreamExt, stream};
@@ -11,7 +13,6 @@ use phoenixmldb_controller::limits::{CALL_TIMEOUT_MS, CONNECT_TIMEOUT_MS};
 use phoenixmldb_controller::peers::{Dialer, PeerChannel};
 use phoenixmldb_proto::PublicError;
 use phoenixmldb_raft::testing::SimNetwork;
-use std::io::{Error, ErrorKind};
 use std::pin::pin;
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, Weak};
@@ -52,16 +53,8 @@ impl Dialer for SimDialer {
     }
 }
 
-pub(super) fn refused() -> Status {
-    Status::from_error(Box::new(tonic::ConnectError(Box::new(Error::from(ErrorKind::ConnectionRefused)))))
-}
-
-pub(super) fn reset() -> Status {
-    Status::from_error(Box::new(Error::from(ErrorKind::ConnectionReset)))
-}
-
-pub(super) async fn until_ended(mut has_ended: watch::Receiver<bool>) {
-    drop(has_ended.wait_for(|has_ended| *has_ended).await);
+fn is_stream(request: &Request<Body>) -> bool {
+    request.uri().path().ends_with("ShardService/Multiplex")
 }
 
 /// The handler stops when its process dies, or when its caller stops waiting.
@@ -70,12 +63,22 @@ pub(super) async fn serve(
     services: Routes,
     request: Request<Body>,
 ) -> Result<Response<Body>, Status> {
-    let served = services.oneshot(request);
+    let is_stream = is_stream(&request);
+    let served = async {
+        let Ok(response) = services.oneshot(request).await;
+        if !is_stream {
+            return response;
+        }
+        // The head of a stream's response has arrived long before, so it is the first reply that makes the trip.
+        let (head, mut body) = response.into_parts();
+        let first = body.frame().await;
+        Response::from_parts(head, Body::new(StreamBody::new(stream::iter(first).chain(BodyStream::new(body)))))
+    };
     let has_ended = server.has_ended.subscribe();
     tokio::select! {
         biased;
         () = until_ended(has_ended) => Err(reset()),
-        Ok(response) = served => Ok(response),
+        response = served => Ok(response),
     }
 }
 
@@ -139,10 +142,40 @@ impl SimDialer {
     pub(super) fn connect(&self, address: &str, timeout_ms: u64) -> PeerChannel {
         let dialer = self.clone();
         let address = address.to_owned();
-        PeerChannel::new(move |request| dialer.clone().call(address.clone(), timeout_ms, request).boxed())
+        PeerChannel::new(move |request| {
+            if let (Some(world), Caller::Process { .. }) = (dialer.world.upgrade(), &dialer.caller)
+                && request.uri().path().contains("ShardService")
+            {
+                world.shard_rpcs.fetch_add(1, Ordering::Relaxed);
+            }
+            if is_stream(&request) {
+                return futures::future::ready(dialer.open_stream(&address, timeout_ms, request)).boxed();
+            }
+            // This request stays open for as long as its response.
+            let requests = if request.uri().path().ends_with("/Fragments") { Requests::Several } else { Requests::One };
+            dialer.clone().call(address.clone(), timeout_ms, request, requests).boxed()
+        })
     }
 
-    async fn call(self, address: String, connect_ms: u64, request: Request<Body>) -> Result<Response<Body>, Status> {
+    fn open_stream(&self, address: &str, connect_ms: u64, request: Request<Body>) -> Result<Response<Body>, Status> {
+        let world = self.world.upgrade().ok_or_else(refused)?;
+        let server = world.place_of_address(address).and_then(|at| world.running(at)).ok_or_else(refused)?;
+        let (head, frames) = request.into_parts();
+        let dialer = self.clone();
+        let address = address.to_owned();
+        let carrier = move |body, requests| {
+            dialer.clone().call(address.clone(), connect_ms, Request::from_parts(head.clone(), body), requests).boxed()
+        };
+        Ok(peer_stream::split(frames, Box::new(carrier), server.has_ended.subscribe()))
+    }
+
+    async fn call(
+        self,
+        address: String,
+        connect_ms: u64,
+        request: Request<Body>,
+        requests: Requests,
+    ) -> Result<Response<Body>, Status> {
         let world = self.world.upgrade().ok_or_else(refused)?;
         let at = world.place_of_address(&address).ok_or_else(refused)?;
         let server = world.nodes[at].id;
@@ -156,8 +189,8 @@ impl SimDialer {
         let (head, body) = request.into_parts();
         // A duplicate stands for a retry, and forwarded calls are sent only once.
         let may_be_retried = !head.uri.path().contains("ForwardService");
-        // This request stays open for as long as its response, so it cannot be recorded and repeated.
-        let (request, recorded) = if head.uri.path().ends_with("/Fragments") {
+        // Only a request that has ended can be recorded and repeated.
+        let (request, recorded) = if requests == Requests::Several {
             (Request::from_parts(head, body), None)
         } else {
             let recorded = Request::from_parts(head, body.collect().await?.to_bytes());

@@ -10,6 +10,7 @@ use phoenixmldb_coordinator::{
 use phoenixmldb_proto::admin::SplitShardRequest;
 use phoenixmldb_sim::ClusterConfig;
 use phoenixmldb_types::{Code, GroupId, IndexChange, IndexDefinition, TxnHandle, exposition};
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 use tokio::time::sleep;
 
@@ -117,6 +118,24 @@ fn a_lookup_and_a_page_cost_a_node_as_much_as_they_would_with_one_shard() {
                     assert!(read <= documents_max, "{node} of {size} has read {read} documents for {text}");
                 }
             }
+        });
+    }
+}
+
+#[test]
+fn requests_open_no_calls_between_nodes() {
+    for size in [3, 12] {
+        with_orders(size, async |cluster, here| {
+            let requests = async || {
+                for number in 0..5 * u64::from(SHARDS) {
+                    here.put_document(put("c", &format!("{number}.xml"), &order(number), true), LIMIT).await.unwrap();
+                }
+                lookup_reads(cluster, here).await;
+                strong(here, TOP_TEN).await;
+                cluster.world.shard_rpcs.load(Ordering::Relaxed)
+            };
+            let first = requests().await;
+            assert_eq!(requests().await - first, 0, "on {size} nodes");
         });
     }
 }

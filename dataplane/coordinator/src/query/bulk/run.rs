@@ -3,9 +3,9 @@
 //! After any failure, the run first asks the shards for the latest batch. That settles a commit whose outcome was unknown,
 //! and follows another run with the same token.
 
+use crate::backoff::ConflictBackoff;
 use crate::coordinator::Coordinator;
 use crate::documents::validation::add_warnings;
-use crate::limits::{CONFLICT_PAUSE_MS_MAX, CONFLICT_PAUSE_MS_MIN};
 use crate::query::bulk::batch_size::BatchSize;
 use crate::query::bulk::candidates::Candidates;
 use crate::query::bulk::job::Job;
@@ -57,24 +57,20 @@ pub struct BulkLimits {
 /// Decides whether a failure is retried, and waits before that.
 struct Retries {
     limit: Duration,
-    first_failure: Option<Instant>,
-    pause_ms: u64,
+    /// Begins with the first failure.
+    backoff: Option<ConflictBackoff>,
 }
 
 impl Retries {
     const fn new(limit: Duration) -> Self {
-        Self { limit, first_failure: None, pause_ms: CONFLICT_PAUSE_MS_MIN }
+        Self { limit, backoff: None }
     }
 
     /// Returns the error if it is final. A node that shuts down leaves the update to another one.
     async fn wait(&mut self, error: CoordinatorError) -> Result<(), CoordinatorError> {
         let is_transient = error.code().retry() != Retry::Never && error.code() != Code::ShuttingDown;
-        if !is_transient || self.first_failure.get_or_insert_with(Instant::now).elapsed() >= self.limit {
-            return Err(error);
-        }
-        tokio::time::sleep(Duration::from_millis(self.pause_ms)).await;
-        self.pause_ms = CONFLICT_PAUSE_MS_MAX.min(2 * self.pause_ms);
-        Ok(())
+        let backoff = self.backoff.get_or_insert_with(|| ConflictBackoff::until(Instant::now() + self.limit));
+        if is_transient && backoff.pause().await { Ok(()) } else { Err(error) }
     }
 }
 

@@ -5,7 +5,7 @@ use super::{Failure, Visit, errors};
 use phoenixmldb_types::Code;
 
 use crate::applications::folder::media_type_of;
-use crate::auto_commit::{AutoCommit, Statement};
+use crate::auto_commit::{self, AutoCommit, Statement};
 use crate::endpoints::arguments::{Arguments, as_xml_text};
 use crate::endpoints::definition::{Definition, Origin};
 use crate::endpoints::input::{Field, Input, cookies};
@@ -278,7 +278,7 @@ impl Visit {
         if let Some(retry) = retry.filter(|_| committed.commit.replayed) {
             retry.check_replay(&response)?;
         }
-        committed.describe(&mut response);
+        auto_commit::describe(&committed, &mut response);
         Ok(response)
     }
 }

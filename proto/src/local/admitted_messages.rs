@@ -1,31 +1,39 @@
 //! The messages of a streaming call, which end when its caller loses the right to them.
 
-use futures::{Stream, StreamExt};
-use phoenixmldb_proto::PublicError;
-use phoenixmldb_proto::local::{Admission, Messages};
+use super::{Admission, Messages};
+use crate::PublicError;
 use phoenixmldb_types::Code;
 use std::pin::Pin;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, PoisonError};
 use std::task::{Context, Poll, ready};
 use tonic::Status;
+use tonic::codegen::tokio_stream::{Stream, StreamExt};
 
-pub(crate) struct AdmittedMessages<T> {
+/// Tells the [`Admission`] of its call how the messages have ended.
+pub struct AdmittedMessages<T> {
     /// `None` after the last message or the first error. The mutex is never locked: it makes references to this `Send`.
-    messages: parking_lot::Mutex<Option<Messages<T>>>,
+    messages: Mutex<Option<Messages<T>>>,
     admission: Arc<dyn Admission>,
 }
 
 impl<T> AdmittedMessages<T> {
-    pub(crate) fn new(messages: Messages<T>, admission: Arc<dyn Admission>) -> Self {
+    /// For the response to an admitted call.
+    #[must_use]
+    pub fn new(messages: Messages<T>, admission: Arc<dyn Admission>) -> Self {
         Self { messages: Some(messages).into(), admission }
     }
 
-    pub(crate) async fn message(&mut self) -> Result<Option<T>, Status> {
+    /// The next message; `None` after the last.
+    pub async fn message(&mut self) -> Result<Option<T>, Status> {
         self.next().await.transpose()
     }
 
+    fn remaining(&mut self) -> &mut Option<Messages<T>> {
+        self.messages.get_mut().unwrap_or_else(PoisonError::into_inner)
+    }
+
     fn end(&mut self, error: Option<Code>) {
-        if self.messages.get_mut().take().is_some() {
+        if self.remaining().take().is_some() {
             self.admission.ended(error);
         }
     }
@@ -35,8 +43,8 @@ impl<T> Stream for AdmittedMessages<T> {
     type Item = Result<T, Status>;
 
     fn poll_next(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Option<Self::Item>> {
-        let Some(messages) = self.messages.get_mut() else { return Poll::Ready(None) };
-        let next = ready!(messages.poll_next_unpin(context));
+        let Some(messages) = self.remaining() else { return Poll::Ready(None) };
+        let next = ready!(messages.as_mut().poll_next(context));
         let next = next.map(|next| next.and_then(|message| self.admission.revocation().map_or(Ok(message), Err)));
         match &next {
             Some(Ok(_)) => {}

@@ -1,9 +1,16 @@
 //! The services of a node as the HTTP API calls them: with the messages of gRPC, but without encoding them.
 
+mod admitted_messages;
+mod script;
+
+pub use admitted_messages::AdmittedMessages;
+pub use script::{Caller, Committed, Output, Precondition, Rewrite, Script, Step};
+
 use crate::admin::{
     GetClusterRequest, GetClusterResponse, GetTopologyRequest, GetTopologyResponse, ListEventsRequest,
     ListEventsResponse, WhoAmIRequest, WhoAmIResponse,
 };
+use crate::problem::Problem;
 use crate::v1::change_service_server::ChangeService;
 use crate::v1::container_service_server::ContainerService;
 use crate::v1::deletion_service_server::DeletionService;
@@ -42,6 +49,12 @@ pub trait Documents: DocumentService<GetDocumentStreamStream = Messages<GetDocum
 pub type Queries =
     dyn QueryService<ExecuteStream = Messages<ExecuteResponse>, RunBulkUpdateStream = Messages<BulkUpdateProgress>>;
 
+/// `TransactionService`, and whole transactions.
+pub trait Transactions: TransactionService<TransactionExecuteStream = Messages<TransactionExecuteResponse>> {
+    /// Runs a script in a transaction of its own, and again after conflicts. Dropping the future rolls it back.
+    fn run(self: Arc<Self>, script: Script) -> Pending<'static, Result<Committed, Problem>>;
+}
+
 /// The services of the data role.
 #[derive(Clone)]
 #[allow(missing_docs)]
@@ -53,7 +66,7 @@ pub struct DataServices {
     pub indexes: Arc<dyn IndexService>,
     pub queries: Arc<Queries>,
     pub rules: Arc<dyn RuleService>,
-    pub transactions: Arc<dyn TransactionService<TransactionExecuteStream = Messages<TransactionExecuteResponse>>>,
+    pub transactions: Arc<dyn Transactions>,
 }
 
 /// The calls of `AccessService` and `ClusterService` that the HTTP API makes.
@@ -86,4 +99,12 @@ pub trait Admission: Send + Sync {
 
     /// Takes note of how the messages of its response have ended.
     fn ended(&self, error: Option<Code>);
+}
+
+/// The answer to an admitted call, as its caller gets it.
+pub async fn answered<T>(admission: &dyn Admission, answer: Result<T, Status>) -> Result<T, Status> {
+    match answer {
+        Ok(response) => admission.answered(None).await.map_or(Ok(response), Err),
+        Err(error) => Err(admission.answered(Some(error.clone())).await.unwrap_or(error)),
+    }
 }
