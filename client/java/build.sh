@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Builds the jar with only a JDK, and prints its path: build.sh [DIRECTORY]
-# The default directory is `target`, next to this script.
+# The default directory is `target`, next to this script. SOURCE_DATE_EPOCH sets the time of the entries, for a reproducible jar.
 set -euo pipefail
 here=$(cd "$(dirname "$0")" && pwd)
 if ! command -v javac >/dev/null; then
@@ -19,5 +19,10 @@ find src/main/java -name '*.java' -exec \
 mkdir -p "$classes/META-INF/maven/io.phoenixmldb/phoenixmldb-client"
 cp pom.xml "$classes/META-INF/maven/io.phoenixmldb/phoenixmldb-client/"
 cp ../../LICENSE "$classes/META-INF/"
-jar --create --file "$out/phoenixmldb-client-$version.jar" --module-version "$version" -C "$classes" .
+options=(--module-version "$version")
+if [ -n "${SOURCE_DATE_EPOCH:-}" ]; then
+    # The ZIP format has no times before 1980-01-01T00:00:02Z.
+    options+=(--date "$(date -u -d "@$((SOURCE_DATE_EPOCH > 315532802 ? SOURCE_DATE_EPOCH : 315532802))" +%FT%TZ)")
+fi
+jar --create --file "$out/phoenixmldb-client-$version.jar" "${options[@]}" -C "$classes" .
 echo "$out/phoenixmldb-client-$version.jar"

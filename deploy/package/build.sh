@@ -6,6 +6,7 @@
 #   image      the container image, both in the local Docker engine and as an archive
 #   chart      the Helm chart
 #   python     the wheel of the Python client
+#   java       the jar of the Java client
 #   dotnet     the NuGet package of the C# client
 #   all        all of the above
 #
@@ -32,8 +33,8 @@ fail() {
 artifacts=()
 for argument in "$@"; do
     case $argument in
-    tarball | deb | image | chart | python | dotnet) artifacts+=("$argument") ;;
-    all) artifacts+=(tarball deb image chart python dotnet) ;;
+    tarball | deb | image | chart | python | java | dotnet) artifacts+=("$argument") ;;
+    all) artifacts+=(tarball deb image chart python java dotnet) ;;
     -h | --help) usage && exit ;;
     *) bad_usage "unknown artifact $argument" ;;
     esac
@@ -46,6 +47,10 @@ best) gzip_level=-9 deb_compression=(-Zxz) ;;
 fast) gzip_level=-1 deb_compression=(-Zgzip -z1) ;;
 *) bad_usage "PHOENIXMLDB_COMPRESSION must be best or fast" ;;
 esac
+
+if wants 'tarball|deb|image' && [ -n "${PHOENIXMLDB_PROGRAMS:-}" ] && [ "${PHOENIXMLDB_PGO:-off}" != off ]; then
+    bad_usage "PHOENIXMLDB_PGO cannot optimize the finished binaries in PHOENIXMLDB_PROGRAMS; unset one of them"
+fi
 
 # Paths are relative to the caller's directory.
 caller=$PWD
@@ -65,6 +70,7 @@ export LC_ALL=C.UTF-8
 ! wants deb || need_debian dpkg-shlibdeps=dpkg-dev
 ! wants image || docker info >/dev/null || fail "the image needs a running Docker engine; start one, or leave out \`image\`"
 ! wants chart || need_conda helm kubernetes-helm
+! wants java || need_debian javac=default-jdk-headless
 ! wants dotnet || need_conda dotnet dotnet-sdk=10 lib/dotnet
 
 if wants 'tarball|deb|image'; then
@@ -117,6 +123,10 @@ build_chart() {
 
 build_python() {
     python3 -m pip wheel --quiet --disable-pip-version-check --no-deps --wheel-dir "$out" ./client/python >&2
+}
+
+build_java() {
+    client/java/build.sh "$out" >/dev/null
 }
 
 build_dotnet() {

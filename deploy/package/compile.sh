@@ -2,7 +2,8 @@
 # Compiles the binaries of the packages, and prints the directory that holds them.
 #
 # All use Cargo's profile `dist`. The server also gets profile-guided optimization: an instrumented server runs the workload in
-# deploy/package/training on the loopback interface, and is then compiled again with the recorded profile.
+# deploy/package/training on the loopback interface, and is then compiled again with the recorded profile. If that is
+# not possible, the script fails rather than produce a slower server.
 #
 #   PHOENIXMLDB_PGO    `on` (the default), `off`, or the profile of an earlier build of this commit, to repeat that build
 set -euo pipefail
@@ -18,12 +19,17 @@ cd "$(dirname "$0")/../.."
 . deploy/build/common.sh
 . deploy/package/tools.sh
 
-prepare_build dist
+need_tools
 host=$(rustc --print host-tuple)
 llvm_version=$(rustc -vV | sed -n 's/^LLVM version: \([0-9]*\).*/\1/p')
 work=$(realpath -m "$CARGO_TARGET_DIR/pgo")
 out=$(realpath -m "$CARGO_TARGET_DIR/packaged")
 server=$CARGO_TARGET_DIR/$host/dist/phoenixmldb-server
+
+fail_pgo() {
+    echo "error: $1; to build a slower server without profile-guided optimization, set PHOENIXMLDB_PGO=off" >&2
+    exit 1
+}
 
 # The format of raw profiles changes between major versions of LLVM.
 find_profdata() {
@@ -51,16 +57,24 @@ train() {
     rm -rf "$work"
     install -D -t "$work/bin" "$server" "$(binaries_dir dist)/phoenixmldb-cluster"
     say pgo "running the training workload"
-    LLVM_PROFILE_FILE=$work/%p.profraw deploy/package/training/run "$work/bin" >&2 ||
-        { echo "error: the training workload failed; to build without it, set PHOENIXMLDB_PGO=off" >&2 && exit 1; }
+    LLVM_PROFILE_FILE=$work/%p.profraw deploy/package/training/run "$work/bin" >&2 || fail_pgo "the training workload failed"
+    compgen -G "$work/*.profraw" >/dev/null ||
+        fail_pgo "the server recorded no profile; check that Cargo's configuration sets no rustflags for the target"
     "$profdata" merge --output "$work/partial" "$work"/*.profraw
     mv "$work/partial" "$profile"
     rm -r "${work:?}/bin" "$work"/*.profraw
 }
 
-if [ "$pgo" = on ] && ! { find_profdata && deploy/package/training/run --help >/dev/null; }; then
-    say warning "building a slower server: profile-guided optimization needs Python 3.11, pip and rustup's llvm-tools"
-    pgo=off
+# Checks the prerequisites first, so that a missing one does not surface after a long compilation.
+if [ "$pgo" != off ]; then
+    [ -z "${CARGO_ENCODED_RUSTFLAGS+set}" ] || fail_pgo "CARGO_ENCODED_RUSTFLAGS would override the compiler flags; use RUSTFLAGS"
+    find_profdata || fail_pgo "llvm-profdata $llvm_version is missing; run \`rustup component add llvm-tools\`, or install micromamba"
+    if [ "$pgo" = on ]; then
+        deploy/package/training/run --help >/dev/null || fail_pgo "the training workload needs Python 3.11 or later, with venv and pip"
+    else
+        # The compiler only warns about a profile that it cannot read.
+        "$profdata" show "$pgo" >/dev/null || fail_pgo "$pgo is not a profile that LLVM $llvm_version can read"
+    fi
 fi
 
 build_binaries dist

@@ -22,6 +22,7 @@ def checksums(dist):
         (["deb"], {"PHOENIXMLDB_COMPRESSION": "zip"}, "must be best or fast"),
         (["deb"], {"SOURCE_DATE_EPOCH": "yesterday"}, "must be a number"),
         (["tarball"], {"PHOENIXMLDB_PROGRAMS": "", "PHOENIXMLDB_PGO": "lost.profdata"}, "must be on, off or an"),
+        (["tarball"], {"PHOENIXMLDB_PGO": "on"}, "cannot optimize the finished binaries"),
     ],
 )
 def test_bad_usage_builds_nothing(tmp_path, arguments, variables, message):
@@ -48,6 +49,16 @@ def test_the_wheel_is_importable_and_listed(tmp_path):
     assert run(sys.executable, "-c", script, env={"PYTHONPATH": str(wheel)}).startswith(str(wheel))
 
 
+def test_the_jar_is_a_module_listed_and_reproducible(tmp_path):
+    first, second = tmp_path / "first", tmp_path / "second"
+    # This time precedes the earliest that a jar can record.
+    [jar] = build(first, "java", SOURCE_DATE_EPOCH="0")
+    assert list(checksums(first)) == [f"phoenixmldb-client-{VERSION}.jar"]
+    assert f"io.phoenixmldb.client@{VERSION}" in run("jar", "--describe-module", "--file", jar)
+    build(second, "java", umask=0o077, SOURCE_DATE_EPOCH="0", TZ="Asia/Tokyo")
+    assert checksums(second) == checksums(first)
+
+
 @pytest.mark.slow
 def test_the_training_workload_runs_every_phase():
     result = attempt(BUILD.parent / "training/run", PROGRAMS, "--scale", "0.01")
@@ -65,10 +76,11 @@ def test_all_artifacts_are_listed_and_reproducible(tmp_path):
     finally:
         untagged = attempt("docker", "rmi", tag)
     assert untagged.returncode == 0
-    assert len(files) == 7
+    assert len(files) == 8
     assert set(checksums(first)) == {file.name for file in files}
     with zipfile.ZipFile(first / f"PhoenixmlDb.Cluster.{VERSION}.nupkg") as package:
         assert "lib/net10.0/PhoenixmlDb.Cluster.dll" in package.namelist()
 
-    build(second, "tarball", "deb", "chart", "python", "dotnet", umask=0o077, SOURCE_DATE_EPOCH=epoch, TZ="Asia/Tokyo")
+    reproducible = ["tarball", "deb", "chart", "python", "java", "dotnet"]
+    build(second, *reproducible, umask=0o077, SOURCE_DATE_EPOCH=epoch, TZ="Asia/Tokyo")
     assert checksums(second) == {name: value for name, value in checksums(first).items() if "image" not in name}
