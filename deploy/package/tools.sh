@@ -35,3 +35,5 @@ need_conda() {
     fi
     export PATH=$PATH:$directory
 }
+
+need_cargo_deny() { need_conda cargo-deny cargo-deny=0.19; }
