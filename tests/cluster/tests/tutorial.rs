@@ -75,6 +75,9 @@ fn masked(output: &str) -> Vec<String> {
             // The duration of an import or export.
             [_, "documents", ..] => at("ms;").map(|unit| vec![unit - 1]).unwrap_or_default(),
             ["committed", "at", _] => vec![2],
+            // The transaction IDs in a conflict.
+            ["error:", "cannot", "commit", _] => vec![3],
+            ["why:", _, "was", "modified", "by", "transaction", _, ..] => vec![6],
             // Which node leads the control group.
             ["Leader:", "node1" | "node2" | "node3"] => vec![1],
             [_, "healthy", "(leader)" | "(follower)"] => vec![2],
@@ -224,6 +227,16 @@ async fn the_shard_keys_guide_shows_the_real_output_of_its_commands() {
 #[tokio::test]
 async fn the_validation_guide_shows_the_real_output_of_its_commands() {
     follow_with_samples("docs/develop/validation.md", 4).await;
+}
+
+#[tokio::test]
+async fn the_transactions_guide_shows_the_real_output_of_its_commands() {
+    follow_with_samples("docs/develop/transactions.md", 12).await;
+}
+
+#[tokio::test]
+async fn the_indexes_guide_shows_the_real_output_of_its_commands() {
+    follow_with_samples("docs/develop/indexes.md", 5).await;
 }
 
 async fn follow(page: &str, steps_min: usize) {
