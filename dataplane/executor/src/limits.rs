@@ -171,10 +171,13 @@ pub const UNDECIDED_BYTES_MIN: u64 = 4 << 20;
 
 /// Documents outside the segments of a shard up to which queries cache their trees, in documents: a second of some thousand writes
 /// on 16 shards. More would displace the rest of the cache.
-pub const RECENT_TREES_MAX: usize = 256;
+pub const TAIL_DOCUMENTS_MAX: usize = 256;
 
 /// Largest of these documents, in bytes of text. Of a larger one, each query reads only the parts that it needs.
-pub const RECENT_TREE_BYTES_MAX: u64 = 32 << 10;
+pub const TAIL_DOCUMENT_BYTES_MAX: u64 = 32 << 10;
+
+/// Memory for the versions of such documents, in bytes: the longest tails of some dozen shards.
+pub const TAILS_BYTES: u64 = 2 << 20;
 
 /// Longest journal that waits while values are erased from segments, in entries: some seconds of steady writes.
 pub const COMPACTION_JOURNAL_ENTRIES_MAX: u64 = 4_096;

@@ -83,6 +83,7 @@ use services::Services;
 use std::sync::Arc;
 use tokio::sync::watch;
 
+pub use applications::folder::media_type_of;
 pub use services::Backend;
 pub use spool::{CreateFile, TemporaryFile};
 

@@ -285,11 +285,14 @@ impl ResultWriter {
     }
 
     /// Ends a structured format with `summary` or `error`.
-    fn close(&mut self, name: &str, value: &Value) {
+    fn close(&mut self, name: &str, value: &impl serde::Serialize) {
+        let json = || serde_json::to_string(value).unwrap_or_default();
         let ending = match self.format {
-            Format::Json => format!("],\"{name}\":{value}}}\n"),
-            Format::Ndjson | Format::CsvLines => format!("{{\"{name}\":{value}}}\n"),
-            Format::Xml => format!("{}\n</results>\n", xml_element(name, value)),
+            Format::Json => format!("],\"{name}\":{}}}\n", json()),
+            Format::Ndjson | Format::CsvLines => format!("{{\"{name}\":{}}}\n", json()),
+            Format::Xml => {
+                format!("{}\n</results>\n", xml_element(name, &serde_json::to_value(value).unwrap_or_default()))
+            }
             Format::Text | Format::Csv => return,
         };
         self.push(&ending);

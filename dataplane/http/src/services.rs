@@ -221,11 +221,6 @@ impl Caller for Services {
             }
         }
     }
-
-    /// The rights and the request of an endpoint are not forwarded.
-    fn may_forward(&self) -> bool {
-        self.endpoint.is_none() && self.invocation.is_none()
-    }
 }
 
 /// Defines a method for each row: its name, its name in gRPC, and its messages.

@@ -5,6 +5,7 @@ use axum::http::HeaderValue;
 use axum::response::Response;
 use phoenixmldb_proto::v1::{CommitTransactionResponse, Consistency, DocumentInfo, QuerySummary, ReadInfo, ShardStats};
 use phoenixmldb_proto::violations::with_list;
+use serde::Serialize;
 use serde_json::{Value, json};
 
 pub(crate) fn non_empty(text: &str) -> Option<&str> {
@@ -49,21 +50,47 @@ pub(crate) fn set_read_headers(response: &mut Response, read: Option<&ReadInfo>)
     }
 }
 
-fn shard(stats: &ShardStats) -> Value {
-    without_nulls(json!({
-        "shard": stats.shard,
-        "node": stats.node,
-        "documents": stats.documents,
-        "items": stats.items,
-        "bytes": stats.bytes,
-        "elapsedUs": stats.elapsed_us,
-        "foundBy": stats.found_by,
-        "expectedDocuments": stats.expected_documents,
-    }))
+#[derive(Serialize)]
+#[serde(rename_all = "camelCase")]
+struct Shard<'a> {
+    shard: u32,
+    node: &'a str,
+    documents: u64,
+    items: u64,
+    bytes: u64,
+    elapsed_us: u64,
+    found_by: &'a str,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    expected_documents: Option<u64>,
 }
 
-pub(crate) fn summary(summary: &QuerySummary, commit_timestamp: Option<u64>) -> Value {
-    let view = without_nulls(json!({
+/// Every query has one, with an entry for each shard, so those are written without building a [`Value`].
+#[derive(Serialize)]
+#[serde(rename_all = "camelCase")]
+struct Summary<'a> {
+    #[serde(flatten)]
+    before_shards: Value,
+    shards: Vec<Shard<'a>>,
+    #[serde(flatten)]
+    after_shards: Value,
+}
+
+fn shard(stats: &ShardStats) -> Shard<'_> {
+    let ShardStats { shard, documents, items, bytes, elapsed_us, expected_documents, .. } = *stats;
+    Shard {
+        shard,
+        node: &stats.node,
+        documents,
+        items,
+        bytes,
+        elapsed_us,
+        found_by: &stats.found_by,
+        expected_documents,
+    }
+}
+
+pub(crate) fn summary(summary: &QuerySummary, commit_timestamp: Option<u64>) -> impl Serialize {
+    let before_shards = without_nulls(json!({
         "items": summary.items,
         "truncated": summary.truncated,
         "elapsedUs": summary.elapsed_us,
@@ -72,11 +99,13 @@ pub(crate) fn summary(summary: &QuerySummary, commit_timestamp: Option<u64>) -> 
         "restrictedBy": non_empty(&summary.restricted_by),
         "missingShards": summary.missing_shards,
         "read": summary.read.as_ref().map(read),
-        "shards": summary.shards.iter().map(shard).collect::<Value>(),
+    }));
+    let after_shards = without_nulls(json!({
         "documentsChanged": summary.documents_changed,
         "commitTimestamp": commit_timestamp.map(|timestamp| timestamp.to_string()),
     }));
-    with_list(view, "warnings", &summary.warnings)
+    let after_shards = with_list(after_shards, "warnings", &summary.warnings);
+    Summary { before_shards, shards: summary.shards.iter().map(shard).collect(), after_shards }
 }
 
 pub(crate) fn commit(commit: &CommitTransactionResponse) -> Value {

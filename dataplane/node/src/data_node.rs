@@ -69,6 +69,8 @@ pub struct DataNodeConfig {
     pub auto_index: bool,
     /// The query timeout and result limit of the configuration file.
     pub query_limits: crate::rpc::QueryLimits,
+    /// For the endpoints that other nodes forward here.
+    pub media_type_of: crate::rpc::MediaTypeOf,
     /// Called once, when a replica has failed for good. The process has to end.
     pub on_fatal: Arc<dyn Fn(String) + Send + Sync>,
 }
@@ -89,6 +91,7 @@ pub struct DataNode {
     counters: Arc<NodeCounters>,
     metrics: Arc<NodeMetrics>,
     query_limits: crate::rpc::QueryLimits,
+    media_type_of: crate::rpc::MediaTypeOf,
     client_services: OnceLock<ClientServices>,
     background_tasks: Vec<tokio::task::JoinHandle<()>>,
 }
@@ -235,6 +238,7 @@ impl DataNode {
             counters,
             metrics,
             query_limits: config.query_limits,
+            media_type_of: config.media_type_of,
             client_services: OnceLock::new(),
             background_tasks,
         }
@@ -354,9 +358,13 @@ impl DataNode {
     /// Adds the services of the peer port, except Raft's.
     pub fn add_peer_services(&self, routes: &mut RoutesBuilder) {
         routes.add_service(
-            ForwardServiceServer::new(ForwardedRpc::new(self.cluster_id.to_string(), self.transaction_rpc()))
-                .max_decoding_message_size(MESSAGE_BYTES_MAX)
-                .max_encoding_message_size(MESSAGE_BYTES_MAX),
+            ForwardServiceServer::new(ForwardedRpc::new(
+                self.cluster_id.to_string(),
+                self.transaction_rpc(),
+                self.media_type_of,
+            ))
+            .max_decoding_message_size(MESSAGE_BYTES_MAX)
+            .max_encoding_message_size(MESSAGE_BYTES_MAX),
         );
         routes.add_service(SeedServiceServer::new(SeedRpc::new(self.cluster_id.to_string(), self.replicas.clone())));
         ShardRpc::new(

@@ -650,3 +650,7 @@ pub const UPDATE_RESULT_BYTES_MAX: usize = 16 << 20;
 
 /// Largest result that is stored with a commit for retries, in bytes. It passes through the log, and is kept for an hour.
 pub const STORED_RESULT_BYTES_MAX: usize = 64 << 10;
+
+/// Modules of an endpoint whose retry moves to another node, in bytes of text: two milliseconds at a gigabit, which is what moving
+/// saves.
+pub const FORWARDED_CODE_BYTES_MAX: usize = 256 << 10;

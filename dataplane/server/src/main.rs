@@ -125,6 +125,7 @@ async fn run(config: Configured, mut signals: Signals) -> Result<(), StartError>
         slow_query: config.slow_query,
         auto_index: config.auto_index,
         query_limits: config.query_limits,
+        media_type_of: phoenixmldb_http::media_type_of,
         on_fatal,
     };
     let node = DataNode::start(node_config, environment);

@@ -192,7 +192,13 @@ impl Regions {
     }
 
     fn change(&mut self, cf: Cf, key: &[u8], value: Option<&[u8]>) {
-        if let Some(prefix) = prefix(cf, key).filter(|_| cf != Cf::Lock || !planted::on(Bug::ResidentMissesLocks)) {
+        let is_missed = match cf {
+            Cf::Lock => planted::on(Bug::ResidentMissesLocks),
+            Cf::Meta => planted::on(Bug::ResidentMissesMetadata),
+            Cf::Session => planted::on(Bug::ResidentMissesSessions),
+            Cf::Index | Cf::Write | Cf::Block | Cf::Txn => false,
+        };
+        if let Some(prefix) = prefix(cf, key).filter(|_| !is_missed) {
             self.update(cf, prefix, |region| region.change(key, value));
         }
     }

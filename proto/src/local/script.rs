@@ -20,9 +20,6 @@ pub trait Caller: Send + Sync {
         path: &'static str,
         extensions: &'a mut Extensions,
     ) -> Pending<'a, Result<Arc<dyn Admission>, Status>>;
-
-    /// Whether another node can serve its calls.
-    fn may_forward(&self) -> bool;
 }
 
 /// Checked in each attempt, after its snapshot has been taken.

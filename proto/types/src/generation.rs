@@ -126,4 +126,6 @@ features! {
     ImplicitDelegations: 14, "storing a write id with its document";
     /// The calls `Call` and `Multiplex` between data nodes.
     PeerStreams: 14, "a lasting stream between nodes";
+    /// Forwarded calls of a transaction that have the rights and the code of an endpoint.
+    ForwardedEndpoints: 14, "running an endpoint on another node";
 }

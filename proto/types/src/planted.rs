@@ -99,6 +99,10 @@ bugs! {
     ForgetLocks = "forget-locks",
     /// The locks in memory do not follow the writes of the shard.
     ResidentMissesLocks = "resident-misses-locks",
+    /// The metadata in memory, such as the safe point and the seal, does not follow the writes of the shard.
+    ResidentMissesMetadata = "resident-misses-metadata",
+    /// The sessions in memory do not follow the writes of the shard.
+    ResidentMissesSessions = "resident-misses-sessions",
     /// A node whose disk was lost is admitted under its name, as if it still had its replicas.
     AdmitOtherDisk = "admit-other-disk",
     /// The old replica of a move leaves the map before its group has agreed to do without it.

@@ -1,10 +1,10 @@
-//! Rebuilds the index of the lists, over and over, while clients write lists and find them by it. Nodes learn of the new index at
-//! different times, and write without knowing it.
+//! Adds a compound index to the lists and rebuilds their indexes, over and over, while clients write lists and find them by these.
+//! Nodes learn of a new index at different times, and write without knowing it.
 
 use crate::clients::Clients;
 use crate::world::LISTS_CONTAINER;
 use phoenixmldb_raft::testing::Dice;
-use phoenixmldb_types::{ClusterMap, ContainerName, IndexChange};
+use phoenixmldb_types::{ClusterMap, ContainerName, IndexChange, IndexDefinition};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
@@ -30,9 +30,14 @@ impl Clients {
         while !self.stopped() {
             sleep(Duration::from_millis(dice.between(PAUSE_MS.0, PAUSE_MS.1))).await;
             self.history.note("the index of lists is to be built again");
-            self.world
-                .change_indexes(&name, &IndexChange::Rebuild { name: None, words_version: 0, converts: None })
-                .await;
+            let has_compound = self.world.map().container(&name).is_some_and(|lists| lists.all_indexes().len() > 1);
+            let change = if has_compound {
+                IndexChange::Rebuild { name: None, words_version: 0, converts: None }
+            } else {
+                let definition = IndexDefinition::parse("(@kind, v)").expect("a checked definition");
+                IndexChange::Create { definition, if_not_exists: true, words_version: 0 }
+            };
+            self.world.change_indexes(&name, &change).await;
             let deadline = Instant::now() + Duration::from_millis(FOLLOWED_MS);
             while is_building(&self.world.map(), &name) && Instant::now() < deadline && !self.stopped() {
                 sleep(Duration::from_millis(POLL_MS)).await;

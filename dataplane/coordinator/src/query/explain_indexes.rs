@@ -24,17 +24,22 @@ pub(crate) fn describe_indexes(container: &MapContainer, plan: &FragmentPlan, co
     if plan.without_indexes {
         return vec!["no index used: indexes are disabled by a pragma comment in the query".to_owned()];
     }
-    let compound = CompoundLookup::best(&container.complete_indexes(), conditions, plan.value_order.as_ref());
+    let best = |indexes: &[DeclaredIndex]| CompoundLookup::best(indexes, conditions, plan.value_order.as_ref());
+    let compound = best(&container.complete_indexes());
+    // It differs while an index is being built.
+    let future = best(&container.all_indexes());
     let uses = |lookup: &CompoundLookup, nodes: &Condition| {
         format!("{}: uses index {}", definition(nodes), lookup.index.definition.name())
     };
     let mut lines = BTreeSet::from_iter(conditions.iter().enumerate().map(|(position, condition)| match &compound {
         Some(lookup) if lookup.answered.contains(&position) => uses(lookup, condition),
-        Some(_) | None => describe(container, condition),
+        Some(_) | None => {
+            describe(container, condition, future.as_ref().filter(|lookup| lookup.answered.contains(&position)))
+        }
     }));
     lines.extend(plan.value_order.iter().map(|order| match &compound {
         Some(lookup) if lookup.ordered_group.is_some() => format!("order by {}", uses(lookup, &order.nodes)),
-        Some(_) | None => describe_order(container, order),
+        Some(_) | None => describe_order(container, order, future.as_ref().filter(|it| it.ordered_group.is_some())),
     }));
     if lines.is_empty() && !container.all_indexes().is_empty() {
         return vec!["no index used: the query has no indexable predicate; see docs/develop/indexes.md".to_owned()];
@@ -48,11 +53,12 @@ fn repaired_indexes(container: &MapContainer) -> Vec<DeclaredIndex> {
     container.all_indexes().into_iter().map(repaired).collect()
 }
 
-fn describe_order(container: &MapContainer, order: &ValueOrder) -> String {
+fn describe_order(container: &MapContainer, order: &ValueOrder, future: Option<&CompoundLookup>) -> String {
     let definition = definition(&order.nodes);
     let how = match (ordering_index(&container.complete_indexes(), order), why_no_index(order)) {
         (Some(index), _) => format!("uses index {}", index.definition.name()),
         (None, Some(why)) => format!("cannot use an index: {why}"),
+        (None, None) if let Some(future) = future => why_unfinished(container, &future.index),
         (None, None) if ordering_index(&repaired_indexes(container), order).is_some() => {
             "cannot use its index, which is incomplete".to_owned()
         }
@@ -90,7 +96,19 @@ fn without_index(container: &MapContainer, definition: &str) -> String {
     format!("no index; create one with phoenixmldb-cluster index create {} {quoted}", container.name)
 }
 
-fn describe(container: &MapContainer, condition: &Condition) -> String {
+fn why_unfinished(container: &MapContainer, index: &DeclaredIndex) -> String {
+    let name = index.definition.name();
+    if container.index_changes.is_cancelled {
+        let rebuild = format!("phoenixmldb-cluster index rebuild {}", container.name);
+        format!("cannot use index {name}, whose build was canceled; {rebuild}")
+    } else if index.since <= container.index_changes.built {
+        format!("cannot use index {name}, which will be rebuilt once the upgrade is finalized")
+    } else {
+        format!("cannot use index {name}, which is being built")
+    }
+}
+
+fn describe(container: &MapContainer, condition: &Condition, future: Option<&CompoundLookup>) -> String {
     let answers = |index: &&DeclaredIndex| !indexed_conditions(from_ref(*index), from_ref(condition)).is_empty();
     let definition = definition(condition);
     if !condition.is_indexable() {
@@ -100,15 +118,8 @@ fn describe(container: &MapContainer, condition: &Condition) -> String {
         return format!("{definition}: uses index {}", index.definition.name());
     }
     let unfinished = repaired_indexes(container);
-    let why = match unfinished.iter().find(answers) {
-        Some(index) if container.index_changes.is_cancelled => {
-            let (name, container) = (index.definition.name(), &container.name);
-            format!("cannot use index {name}, whose build was canceled; phoenixmldb-cluster index rebuild {container}")
-        }
-        Some(index) if index.since <= container.index_changes.built => {
-            format!("cannot use index {}, which will be rebuilt once the upgrade is finalized", index.definition.name())
-        }
-        Some(index) => format!("cannot use index {}, which is being built", index.definition.name()),
+    let why = match unfinished.iter().find(answers).or(future.map(|lookup| &lookup.index)) {
+        Some(index) => why_unfinished(container, index),
         None => without_index(container, &definition),
     };
     let learned = if condition.is_untyped_node() { "; uses values cached by earlier queries" } else { "" };

@@ -3,7 +3,7 @@
 use super::attempt::{NextAttempt, PlacedDocument, Priority};
 use crate::change::DocumentKey;
 use crate::coordinator::Coordinator;
-use crate::limits::{FIRM_ATTEMPTS_MIN, SPARE_TIMESTAMP_AGE_MS_MAX};
+use crate::limits::SPARE_TIMESTAMP_AGE_MS_MAX;
 use phoenixmldb_shard::ShardCommand;
 use phoenixmldb_shard::txn::reservation::ReservationCommand;
 use phoenixmldb_types::{Feature, MapNode, ShardId, Timestamp, TxnHandle};
@@ -49,10 +49,10 @@ impl Coordinator {
 
     /// A snapshot that costs no round trip, for a retry that has just got its reservations. It follows every commit that was
     /// acknowledged before the retry `arrived`, and those for which this node has asked the oracle since. A commit of another
-    /// coordinator may be later and cause one more conflict, so the attempts that have to succeed take a new timestamp.
+    /// coordinator may be later and cause one more conflict, so late attempts and reads for update take a new timestamp.
     pub(super) fn spare_snapshot(&self, next: &NextAttempt, arrived: Instant) -> Option<Timestamp> {
         let is_leader = self.router().leader(next.shard?)? == *self.router().own();
-        if !is_leader || next.priority.reservation.claim.attempt >= FIRM_ATTEMPTS_MIN {
+        if !is_leader || next.priority.reservation.is_firm {
             return None;
         }
         let excess = arrived.elapsed().saturating_sub(Duration::from_millis(SPARE_TIMESTAMP_AGE_MS_MAX));

@@ -100,9 +100,18 @@ impl StoredSegment<'_> {
         }
         let mut numbers = Vec::with_capacity(documents.count_ones(..));
         numbers.extend(documents.ones().map(|number| number as u32));
-        if !numbers.is_empty() && (self.listed.removed > 0 || !self.set.stale.is_empty()) {
-            let removed = self.set.reader().removed(self.listed, &self.set.stale).map_err(failed)?;
+        let stale = &self.set.stale;
+        // Either lookup reads a page for each document, so the shorter list is looked up.
+        let by_name = numbers.len() < stale.len();
+        if !numbers.is_empty() && (self.listed.removed > 0 || !stale.is_empty() && !by_name) {
+            let none = BTreeSet::new();
+            let removed =
+                self.set.reader().removed(self.listed, if by_name { &none } else { stale }).map_err(failed)?;
             numbers.retain(|number| !removed.contains(*number));
+        }
+        if by_name {
+            let mut names = self.names(&numbers)?.into_iter();
+            numbers.retain(|_| names.next().is_some_and(|name| !stale.contains(&name)));
         }
         Ok(numbers)
     }

@@ -11,6 +11,7 @@
 //! | `projection` | streams the parts of documents in segments, and caches those that fit |
 //! | `segments` | corrects the segments of a text index or of columns to the timestamp of a reader |
 //! | `columns` | opens the columns of a container, and reads their parts through the cache |
+//! | `tail` | the documents that have changed since the last segment of columns |
 //! | `text_index`, `text_matches` | the documents that a text index names, and the searches that it answers alone |
 //! | `column_searches` | gives the matches of a text index the document numbers of columns |
 //! | `word_positions` | builds and updates the cached positions of words |
@@ -28,6 +29,7 @@ pub(crate) mod parts;
 pub(crate) mod projection;
 pub(crate) mod scan;
 pub(crate) mod segments;
+pub(crate) mod tail;
 pub(crate) mod text_index;
 pub(crate) mod text_matches;
 pub(crate) mod word_positions;

@@ -8,6 +8,7 @@
 //! | `dead_ranges` | where there are only deleted documents or retired postings | see `container` |
 //! | `values`, `value_keys` | which documents have a value | see `container` |
 //! | `columns` | decoded parts of segments | always: a segment never changes |
+//! | `tail` | the versions of the documents that are not in a segment yet | see `container` |
 //! | `selections` | what a condition or search has found in a segment | always; a search at one timestamp |
 //! | `projection` | the parts of all documents that a query reads | see `container` |
 //! | `word_positions` | where each word occurs in the searched nodes | see `container` |
@@ -23,6 +24,7 @@ pub(crate) mod outlines;
 pub(crate) mod projection;
 pub(crate) mod selections;
 mod shared_names;
+pub(crate) mod tail;
 pub(crate) mod value_keys;
 pub(crate) mod values;
 pub(crate) mod word_positions;
@@ -31,6 +33,7 @@ use crate::limits::{
     DEAD_RANGES_BYTES, DECODED_PER_COLUMN_BYTES, DECODED_PER_OUTLINE_BYTES, DECODED_PER_POSITION_BYTES,
     DECODED_PER_PROJECTION_BYTES, DECODED_PER_SELECTION_BYTES, DECODED_PER_SMALL_CONTAINER_BYTES,
     DECODED_PER_VALUE_BYTES, PROJECTION_SEGMENT_BYTES_MAX, PROJECTION_SEGMENTS_MIN, SMALL_CONTAINER_BYTES_MAX,
+    TAILS_BYTES,
 };
 use crate::metrics::Counters;
 use columns::ColumnCache;
@@ -46,6 +49,7 @@ use phoenixmldb_xquery::distribute::projection::Parts;
 use projection::ProjectionEntry;
 use selections::Selections;
 use shared_names::SharedNames;
+use tail::TailVersions;
 use value_keys::ValueSource;
 use values::CachedValues;
 use word_positions::{PositionsEntry, PositionsKey};
@@ -61,6 +65,7 @@ pub struct Caches {
     pub(crate) values: ContainerCache<ValueSource, CachedValues>,
     pub columns: ColumnCache,
     pub(crate) selections: Selections,
+    pub(crate) tails: ContainerCache<(), TailVersions>,
     pub(crate) dead_ranges: ContainerCache<DeadRangesKey, DeadRanges>,
     pub(crate) projections: ContainerCache<Parts, ProjectionEntry>,
     pub(crate) positions: ContainerCache<PositionsKey, PositionsEntry>,
@@ -84,6 +89,7 @@ impl Caches {
             outlines: Outlines::new(if auto_index { decoded_bytes / DECODED_PER_OUTLINE_BYTES } else { 0 }),
             counts: Counts::default(),
             dead_ranges: ContainerCache::new("dead_ranges", DEAD_RANGES_BYTES),
+            tails: ContainerCache::new("tails", TAILS_BYTES),
             values: ContainerCache::new("values", decoded_bytes / DECODED_PER_VALUE_BYTES),
             columns: ColumnCache::new(decoded_bytes / DECODED_PER_COLUMN_BYTES),
             selections: Selections::new(decoded_bytes / DECODED_PER_SELECTION_BYTES),
@@ -99,6 +105,7 @@ impl Caches {
         self.values.evict_containers(is_deleted);
         self.dead_ranges.evict_containers(is_deleted);
         self.columns.evict_containers(is_deleted);
+        self.tails.evict_containers(is_deleted);
         self.selections.evict_containers(is_deleted);
         self.projections.evict_containers(is_deleted);
         self.positions.evict_containers(is_deleted);

@@ -11,7 +11,7 @@ use super::projected::{Outcome, Reducer};
 use crate::access::candidates::Candidates;
 use crate::access::column_searches::{ColumnSearches, SegmentSearches};
 use crate::access::columns::{self, StoredSegment};
-use crate::access::{index_lookup, projection};
+use crate::access::{index_lookup, projection, tail};
 use crate::error::Result;
 use crate::fragment::IndexCondition;
 use crate::limits::{
@@ -21,6 +21,7 @@ use crate::limits::{
 use crate::replica::reader::{Selection, View};
 use crate::scale::scaled;
 use crate::shard_run::ShardRun;
+use crate::tuples::run_over;
 use fixedbitset::FixedBitSet;
 use phoenixmldb_columns::{Batch, ColumnCondition, Evaluation, Reassembly, Segment};
 use phoenixmldb_protocol::transport::TransportError;
@@ -144,6 +145,24 @@ pub(crate) fn over_columns(run: &ShardRun<'_>, joined: &JoinedContainers) -> Res
     run.summary.borrow_mut().found_by =
         names.fold("columns".to_owned(), |all, index| format!("{all} and the index {}", index.definition.name()));
     scan.finish(&set.stale)
+}
+
+/// Those documents of the tail in which the fragment may find something, or fails.
+fn with_results(run: &ShardRun<'_>, tail: Vec<DocumentName>) -> Result<Vec<DocumentName>> {
+    let mut runner = None;
+    let mut found = Vec::new();
+    let unread = tail::each_tree(run, tail, |document, tree| {
+        let runner = runner.get_or_insert_with(|| run.fragment.plan.query.runner(&run.context(&[])));
+        if !run_over(runner, tree).is_ok_and(|results| results.is_empty()) {
+            // It is counted when the fragment runs over it.
+            found.push(document.name.clone());
+        } else {
+            run.examine(document)?;
+        }
+        Ok(true)
+    })?;
+    found.extend(unread);
+    Ok(found)
 }
 
 // The methods that add something return false if the scan declines.
@@ -282,11 +301,16 @@ impl ColumnScan<'_> {
 
     fn finish(mut self, stale: &BTreeSet<DocumentName>) -> Result<Outcome> {
         self.unread.sort_unstable();
-        let Some(mut reducer) = self.reducer else {
+        if self.run.is_estimate() {
             return Ok(Outcome::Selected(self.unread));
+        }
+        let (tail, mut others): (Vec<_>, Vec<_>) = self.unread.into_iter().partition(|name| stale.contains(name));
+        let Some(mut reducer) = self.reducer else {
+            others.extend(with_results(self.run, tail)?);
+            others.sort_unstable();
+            return Ok(Outcome::Selected(others));
         };
-        let (recent, mut others): (Vec<_>, Vec<_>) = self.unread.into_iter().partition(|name| stale.contains(name));
-        others.extend(reducer.add_recent(recent)?);
+        others.extend(reducer.add_tail(tail)?);
         if !reducer.has_declined() {
             reducer.add_documents(others)?;
         }

@@ -10,12 +10,11 @@ use super::aggregate::accumulate;
 use super::top_n::TopN;
 use super::writer::{Writer, truncated};
 use crate::access::projection::{documents_of, of_named};
+use crate::access::tail;
 use crate::cache::projection::{Projection, Segment};
 use crate::error::{Result, failed};
-use crate::limits::{
-    DISTINCT_REMEMBERED_MAX, FIRST_TUPLES_KEPT_MIN, PROJECTED_ROWS_HELD_MAX, RECENT_TREE_BYTES_MAX, RECENT_TREES_MAX,
-};
-use crate::replica::reader::Selection;
+use crate::limits::{DISTINCT_REMEMBERED_MAX, FIRST_TUPLES_KEPT_MIN, PROJECTED_ROWS_HELD_MAX};
+use crate::replica::reader::{Document, Selection};
 use crate::scale::scaled;
 use crate::shard_run::ShardRun;
 use crate::tuples::{last_member, run_over, tuple};
@@ -24,7 +23,7 @@ use phoenixmldb_protocol::transport::{Output, TransportError};
 use phoenixmldb_types::DocumentName;
 use phoenixmldb_xdm::item::atomize_node;
 use phoenixmldb_xdm::json_values::JsonValue;
-use phoenixmldb_xdm::{Atomic, Item, Node, Sequence};
+use phoenixmldb_xdm::{Atomic, Item, Node, Sequence, Tree};
 use phoenixmldb_xquery::distribute::projection::Run;
 use phoenixmldb_xquery::distribute::{Kinds, Reduction, Runner, SortKeys};
 use std::collections::HashSet;
@@ -122,16 +121,17 @@ impl<'a> Reducer<'a> {
         if let Some(projected) = run.fragment.projected().filter(|_| !names.is_empty()) {
             return of_named(run, &projected.parts, &names, &mut |piece| self.add(piece));
         }
-        self.add_trees(&names, u64::MAX).map(drop)
+        let mut runner = None;
+        let added = run.reader.for_each(Selection::Named(&names), |document| {
+            self.add_tree(&mut runner, document, &document.tree(&run.request().container_name, document.open()?)?)
+        });
+        added.map(drop)
     }
 
-    /// Takes the small ones of the documents that are not in a segment yet, and returns the others. Every query reads them until the
-    /// next segment is built, so they share the cached trees. The names are sorted.
-    pub(crate) fn add_recent(&mut self, names: Vec<DocumentName>) -> Result<Vec<DocumentName>> {
-        if names.len() > scaled(RECENT_TREES_MAX) || !self.joined.is_empty() {
-            return Ok(names);
-        }
-        match self.add_trees(&names, RECENT_TREE_BYTES_MAX) {
+    /// Takes the sorted documents of the [tail](crate::access::tail), and returns those that have to be read from their blocks.
+    pub(crate) fn add_tail(&mut self, names: Vec<DocumentName>) -> Result<Vec<DocumentName>> {
+        let mut runner = None;
+        match tail::each_tree(self.run, names, |document, tree| self.add_tree(&mut runner, document, tree)) {
             // An earlier document may fail too, and the error has to be that of the first.
             Err(TransportError::Query { .. }) if !self.has_sent => {
                 self.has_declined = true;
@@ -141,35 +141,26 @@ impl<'a> Reducer<'a> {
         }
     }
 
-    /// Runs the fragment over each whole document, except for those with more text than `bytes_max`, which it returns.
-    fn add_trees(&mut self, names: &[DocumentName], bytes_max: u64) -> Result<Vec<DocumentName>> {
+    /// Runs the fragment over a whole document, with a runner that it creates on first use. Returns false if it has declined.
+    fn add_tree(&mut self, runner: &mut Option<Runner>, document: &Document<'_>, tree: &Arc<Tree>) -> Result<bool> {
         let run = self.run;
-        let mut runner = None;
-        let mut larger = Vec::new();
-        run.reader.for_each(Selection::Named(names), |document| {
-            if document.info.text_bytes > bytes_max {
-                larger.push(document.name.clone());
-                return Ok(true);
+        run.examine(document)?;
+        let runner = runner.get_or_insert_with(|| run.fragment.plan.query.runner(&run.context(&self.joined)));
+        let results = run_over(runner, tree)?;
+        if run.request().aggregate {
+            return accumulate(run, &mut self.partial, &results).map(|()| true);
+        }
+        for result in results.iter() {
+            let (mut keys, last) = tuple(&result, run.request().sort_keys)?;
+            let mut items = 1;
+            if matches!(run.fragment.plan.reduction, Reduction::First(..)) {
+                self.kinds.add(&keys);
+                keys = truncated(keys);
+                items = last.len() as u64;
             }
-            run.examine(document)?;
-            let runner = runner.get_or_insert_with(|| run.fragment.plan.query.runner(&run.context(&self.joined)));
-            let results = run_over(runner, &document.tree(&run.request().container_name, document.open()?)?)?;
-            if run.request().aggregate {
-                return accumulate(run, &mut self.partial, &results).map(|()| true);
-            }
-            for result in results.iter() {
-                let (mut keys, last) = tuple(&result, run.request().sort_keys)?;
-                let mut items = 1;
-                if matches!(run.fragment.plan.reduction, Reduction::First(..)) {
-                    self.kinds.add(&keys);
-                    keys = truncated(keys);
-                    items = last.len() as u64;
-                }
-                self.rows.extend((items > 0).then(|| Row { document: document.name.as_str().to_owned(), keys, items }));
-            }
-            self.bound_rows().map(|()| !self.has_declined)
-        })?;
-        Ok(larger)
+            self.rows.extend((items > 0).then(|| Row { document: document.name.as_str().to_owned(), keys, items }));
+        }
+        self.bound_rows().map(|()| !self.has_declined)
     }
 
     /// Sends the rows, or drops those that cannot be among the first, once they are many.

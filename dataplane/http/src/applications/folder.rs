@@ -119,7 +119,8 @@ pub(crate) struct Folder {
 }
 
 /// The media type for the extension of a file.
-pub(crate) fn media_type_of(path: &str) -> Option<&'static str> {
+#[must_use]
+pub fn media_type_of(path: &str) -> Option<&'static str> {
     mime_guess::from_path(path).first_raw()
 }
 

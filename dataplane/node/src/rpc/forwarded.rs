@@ -3,6 +3,7 @@
 //! The forwarding node has authenticated the client, and keeps the audit log and the request metrics. It is trusted to
 //! name the user, as it is trusted to write to shards. Permissions are checked here. A call is never forwarded twice.
 
+use super::endpoint_wire::{MediaTypeOf, call_from_wire, invocation_from_wire};
 use super::shard::wrong_cluster;
 use super::transactions::{ExecuteStream, TransactionRpc};
 use super::wire::{ForwardedFor, for_caller, invalid};
@@ -10,7 +11,7 @@ use crate::error::status;
 use crate::limits::EARLY_COMMIT_SUMMARY_BYTES_MAX;
 use futures::stream::BoxStream;
 use futures::{StreamExt, TryStreamExt};
-use phoenixmldb_access::{Call, Caller, Need, Permissions, need};
+use phoenixmldb_access::{Call, Caller, EndpointCall, Need, Permissions, need};
 use phoenixmldb_coordinator::RetryTransfer;
 use phoenixmldb_proto::PublicError;
 use phoenixmldb_proto::deadline::limit;
@@ -28,6 +29,7 @@ use tonic::{Request, Response, Status};
 pub(crate) struct ForwardedRpc {
     cluster_id: String,
     local: TransactionRpc,
+    media_type_of: MediaTypeOf,
 }
 
 /// The client's request, as if it had passed this node's gate.
@@ -77,8 +79,8 @@ fn pack_unary<T: Message>(mut result: Result<Response<T>, Status>, call: &Call) 
 }
 
 impl ForwardedRpc {
-    pub(crate) fn new(cluster_id: String, local: TransactionRpc) -> Self {
-        Self { cluster_id, local }
+    pub(crate) fn new(cluster_id: String, local: TransactionRpc, media_type_of: MediaTypeOf) -> Self {
+        Self { cluster_id, local, media_type_of }
     }
 
     /// Runs a query, and begins the commit if its result is empty. The sender's own call then gets the outcome, like any repeated
@@ -117,11 +119,21 @@ impl ForwardedRpc {
         if map.access.is_open() {
             return Ok(Call { needed, ..Call::unrestricted() });
         }
+        let endpoint = forwarded.endpoint.clone().map(call_from_wire);
         // The forwarding node can be a moment behind this one.
-        if forwarded.user.is_none() && map.access.requires_login {
-            return Err(PublicError::new(Code::Unauthenticated, "the cluster requires authentication").into());
+        let mut caller = if forwarded.user.is_none() && map.access.requires_login {
+            let visitor = endpoint.as_ref().and_then(EndpointCall::visitor);
+            visitor.ok_or_else(|| PublicError::new(Code::Unauthenticated, "the cluster requires authentication"))?
+        } else {
+            Arc::new(Caller::of(&map.access, forwarded.user.clone()))
+        };
+        if let Some(endpoint) = endpoint {
+            let denied = || {
+                PublicError::new(Code::PermissionDenied, format!("the grant {} has been revoked", endpoint.grant()))
+                    .help("ask an administrator for it")
+            };
+            caller = endpoint.run_as(&map.access, caller).ok_or_else(denied)?;
         }
-        let caller = Arc::new(Caller::of(&map.access, forwarded.user.clone()));
         Ok(Call { caller, needed, about: Some(Arc::default()) })
     }
 }
@@ -152,9 +164,13 @@ impl ForwardService for ForwardedRpc {
     }
 
     async fn execute(&self, request: Request<ForwardedRequest>) -> Result<Response<Self::ExecuteStream>, Status> {
-        let forwarded = ForwardedRequest { method: "TransactionExecute".to_owned(), ..request.into_inner() };
+        let mut forwarded = ForwardedRequest { method: "TransactionExecute".to_owned(), ..request.into_inner() };
         let call = self.admit(&forwarded)?;
-        let request = client_request(&forwarded, &call)?;
+        let mut request = client_request(&forwarded, &call)?;
+        if let Some((endpoint, invocation)) = forwarded.endpoint.take().zip(forwarded.invocation.take()) {
+            request.extensions_mut().insert(Arc::new(call_from_wire(endpoint)));
+            request.extensions_mut().insert(Arc::new(invocation_from_wire(invocation, self.media_type_of)?));
+        }
         let executed = if forwarded.is_last_statement {
             Box::pin(self.execute_last(request)).await
         } else {

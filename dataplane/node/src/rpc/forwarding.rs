@@ -9,6 +9,7 @@
 //! | `TransactionExecute` without a write id | `OUTCOME_UNKNOWN` if the call may have arrived |
 //! | all others | `NOT_LEADER` with that node's address, which the client may be able to reach |
 
+use super::endpoint_wire::{self, call_to_wire, invocation_to_wire};
 use super::transaction_id::TransactionId;
 use super::transactions::{ExecuteStream, TransactionRpc, with_result};
 use super::wire::{for_caller, peer_address};
@@ -16,7 +17,7 @@ use crate::error::status;
 use crate::metrics::counters::Method;
 use crate::transport::{ForwardFailure, Forwarder};
 use futures::StreamExt;
-use phoenixmldb_access::Call;
+use phoenixmldb_access::{Call, EndpointCall};
 use phoenixmldb_coordinator::{Coordinator, CoordinatorError};
 use phoenixmldb_proto::PublicError;
 use phoenixmldb_proto::internal::{ForwardedRequest, ForwardedResponse, RetryTransfer};
@@ -31,7 +32,9 @@ use phoenixmldb_proto::v1::{
 use phoenixmldb_types::idempotency::CommitResult;
 use phoenixmldb_types::planted::{self, Bug};
 use phoenixmldb_types::{Code, Feature, MapNode, TxnHandle};
+use phoenixmldb_xquery::web::Invocation;
 use prost::Message;
+use std::sync::Arc;
 use tonic::{Request, Response, Status};
 
 type Answer<T> = Result<Response<T>, Status>;
@@ -67,6 +70,8 @@ fn envelope<T: Message>(method: &str, request: &Request<T>, call: &Call) -> Forw
         retry: request.extensions().get().cloned(),
         is_last_statement: false,
         commit_result: request.extensions().get().map(|CommitResult(result)| result.clone().into()),
+        endpoint: request.extensions().get().map(|endpoint: &Arc<EndpointCall>| call_to_wire(endpoint)),
+        invocation: None,
     }
 }
 
@@ -150,7 +155,11 @@ impl ForwardingRpc {
     /// The leader to which a retry moves from this node, with what it has to know.
     fn transfer(&self, request: &Request<BeginTransactionRequest>) -> Option<(Remote, RetryTransfer)> {
         let BeginTransactionRequest { at_leader, retry_of, .. } = request.get_ref();
-        if !at_leader || retry_of.is_empty() {
+        let invocation = request.extensions().get::<Arc<Invocation>>();
+        let has_to_stay = |invocation: &Arc<Invocation>| {
+            !endpoint_wire::may_forward(invocation) || self.coordinator().require(Feature::ForwardedEndpoints).is_err()
+        };
+        if !at_leader || retry_of.is_empty() || invocation.is_some_and(has_to_stay) {
             return None;
         }
         let handle = TransactionId::parse(retry_of).ok()?.handle;
@@ -201,7 +210,9 @@ impl ForwardingRpc {
             ForwardFailure::Lost(_) | ForwardFailure::Unreachable => redirect.clone(),
         };
         let is_last_statement = after == AfterQuery::Commit;
-        let envelope = ForwardedRequest { is_last_statement, ..envelope("TransactionExecute", &request, &call) };
+        let invocation = request.extensions().get().map(|invocation: &Arc<Invocation>| invocation_to_wire(invocation));
+        let envelope =
+            ForwardedRequest { is_last_statement, invocation, ..envelope("TransactionExecute", &request, &call) };
         let mut responses = self.forwarder.execute(&remote.node, envelope).await.map_err(&failed)?;
         // The first message says whether the query has started, so that a rejection is not reported in the stream.
         let started = responses.next().await.unwrap_or_else(|| Err(ForwardFailure::Lost("no response".to_owned())));

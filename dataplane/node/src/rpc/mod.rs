@@ -18,6 +18,7 @@
 //! | `query_statistics` | its ranking of query shapes | |
 //! | `forwarding` | `TransactionService`: serves each call here or forwards it | client |
 //! | `forwarded` | `ForwardService`: its calls from other nodes | peer |
+//! | `endpoint_wire` | the endpoint that such a call belongs to | |
 //! | `transactions` | the calls themselves | |
 //! | `runner`, `attempt` | whole transactions for the HTTP API, with their retries | |
 //! | `transaction_id` | its ids, and whom a transaction belongs to | |
@@ -34,6 +35,7 @@ mod deletions;
 mod document_batches;
 mod document_streams;
 mod documents;
+mod endpoint_wire;
 mod forwarded;
 mod forwarding;
 mod indexes;
@@ -57,6 +59,7 @@ pub(crate) use changes::ChangeRpc;
 pub use containers::ContainerRpc;
 pub(crate) use deletions::DeletionRpc;
 pub use documents::DocumentRpc;
+pub use endpoint_wire::MediaTypeOf;
 pub(crate) use forwarded::ForwardedRpc;
 pub(crate) use forwarding::ForwardingRpc;
 pub use indexes::IndexRpc;

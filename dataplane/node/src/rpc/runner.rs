@@ -28,7 +28,7 @@ impl Transactions for ForwardingRpc {
                 will_retry: true,
                 retry_of: String::new(),
                 // Any other script makes several calls, each of which would be forwarded.
-                at_leader: attempt.has_result() && script.caller.may_forward(),
+                at_leader: attempt.has_result(),
             };
             // An attempt that runs into the deadline would turn a clear conflict into an unknown outcome.
             let mut backoff = ConflictBackoff::until(deadline - script.timeout / 10);

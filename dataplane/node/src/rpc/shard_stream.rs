@@ -113,8 +113,10 @@ impl Session {
         let call = match kind {
             Some(Kind::Cancel(_)) => return self.running.remove(&id).into_iter().for_each(|call| call.task.abort()),
             Some(Kind::Fragments(control)) if !matches!(control.kind, Some(fragments_request::Kind::Start(_))) => {
-                let controls = self.running.get(&id).and_then(|call| call.controls.as_ref());
-                return drop(controls.map(|controls| controls.send(control)));
+                if let Some(controls) = self.running.get(&id).and_then(|call| call.controls.as_ref()) {
+                    drop(controls.send(control));
+                }
+                return;
             }
             Some(Kind::Request(request)) if !self.is_closed() => async move {
                 match server.call(request).await {

@@ -133,7 +133,9 @@ async fn run<Replies>(
             frame = replies.next() => match frame {
                 Some(Ok(ReplyFrame { is_closing: true, .. })) => close(),
                 // A call that has no inbox was canceled.
-                Some(Ok(frame)) => drop(inboxes.lock().of_calls.get(&frame.id).map(|inbox| inbox.send(frame))),
+                Some(Ok(frame)) => if let Some(inbox) = inboxes.lock().of_calls.get(&frame.id) {
+                    drop(inbox.send(frame));
+                },
                 Some(Err(_)) | None => break,
             },
             _ = idle_checks.tick() => {

@@ -136,6 +136,16 @@ async fn each_visitor_gets_an_intact_response_of_their_own() {
 }
 
 #[tokio::test]
+async fn a_contended_public_endpoint_keeps_its_role_and_its_request() {
+    let _turn = turn().await;
+    let folder = tempfile::tempdir().unwrap();
+    let mut cluster = LocalCluster::combined(folder.path(), 3, &[LONG_TIMEOUTS, FEW_SHARDS].concat()).unwrap();
+    let open = formed(&mut cluster).await;
+    let nodes: Vec<Api> = cluster.endpoints().into_iter().map(Api).collect();
+    Box::pin(visitors::check_contention(&nodes, &open)).await;
+}
+
+#[tokio::test]
 async fn transactions_retries_and_applications_work_through_any_node() {
     let _turn = turn().await;
     let folder = tempfile::tempdir().unwrap();

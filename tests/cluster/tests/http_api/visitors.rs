@@ -4,7 +4,7 @@ use super::{Api, expect, problem};
 use phoenixmldb_client::{Client, ClusterClientOptions, Credentials};
 use phoenixmldb_cluster_tests::secrets::PASSWORD;
 
-pub(super) async fn check(api: &Api, open: &Client) {
+async fn secure<'a>(api: &'a Api, open: &Client) -> Site<'a> {
     api.container("shop").await;
     open.add_user("root", Some(PASSWORD), vec!["admin".into()]).await.unwrap();
     let credentials = Some(Credentials::Password { user: "root".into(), password: PASSWORD.into() });
@@ -12,11 +12,37 @@ pub(super) async fn check(api: &Api, open: &Client) {
         Client::new(ClusterClientOptions { nodes: vec![api.0.clone()], credentials, ..Default::default() }).unwrap();
     admin.require_login(true).await.unwrap();
     admin.set_role("site", vec!["query,put:shop".to_owned()]).await.unwrap();
-    let site = Site { api, login: format!("Bearer {}", admin.create_key("root", None).await.unwrap().key) };
+    Site { api, login: format!("Bearer {}", admin.create_key("root", None).await.unwrap().key) }
+}
+
+pub(super) async fn check(api: &Api, open: &Client) {
+    let site = secure(api, open).await;
     Box::pin(a_late_error_is_hidden_and_gets_the_error_page(&site)).await;
     Box::pin(a_key_replays_only_for_the_visitor_who_used_it(&site)).await;
     Box::pin(the_items_of_a_result_form_one_body(&site)).await;
     Box::pin(an_endpoint_keeps_its_own_entity_tag(&site)).await;
+}
+
+/// The retries run at the leader, which has not seen their requests.
+pub(super) async fn check_contention(nodes: &[Api], open: &Client) {
+    const VISITORS: usize = 24;
+    expect(201, nodes[0].put(&format!("{}/n.xml", nodes[0].container("hidden").await), "<n/>").await);
+    let site = secure(&nodes[0], open).await;
+    let next = "declare %updating %rest:POST %rest:path('/next') function m:next() {
+        let $n := doc('shop/n.xml')/n return (replace value of node $n with $n + 1,
+        string-join(($n + 1, request:header('X-Visitor'), doc-available('hidden/n.xml')), ' ')) };";
+    site.publish("next", next).await;
+    let counter = site.api.request("PUT /v1/containers/shop/documents/n.xml").header("Authorization", &site.login);
+    expect(201, counter.body("", "<n>0</n>").send().await);
+    let visit = async |visitor: usize| {
+        let request = nodes[visitor % nodes.len()].request("POST /app/next").header("X-Visitor", &visitor.to_string());
+        let body = expect(200, request.send().await).body;
+        let number = body.trim().strip_suffix(&format!(" {visitor} false")).unwrap_or_else(|| panic!("{body}"));
+        number.parse::<usize>().unwrap()
+    };
+    let mut numbers = futures::future::join_all((0..VISITORS).map(visit)).await;
+    numbers.sort_unstable();
+    assert_eq!(numbers, Vec::from_iter(1..=VISITORS));
 }
 
 /// Stores code as an administrator.

@@ -146,8 +146,8 @@ impl Clients {
 
     /// Reads all lists with one query.
     async fn read_all_lists(&self, dice: &mut Dice, txn: &ClientTransaction, ops: &mut Vec<Op>) -> Option<()> {
-        // Half of these queries use the index, and half read all documents.
-        let which = if dice.chance(500) { "[. >= '']" } else { "" };
+        // These read all documents, use the plain index, and use the compound one.
+        let which = ["", "[. >= '']", "[@kind = 'list'][. >= '']"][dice.between(0, 2) as usize];
         let mut found = BTreeMap::new();
         for item in txn.query(&format!("collection('{LISTS_CONTAINER}')/v{which}")).await? {
             let key = item.document.strip_prefix(LISTS_CONTAINER)?.strip_prefix('/')?.strip_suffix(".xml")?;

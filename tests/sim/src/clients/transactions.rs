@@ -83,7 +83,7 @@ impl ClientTransaction {
 
     /// Parses the numbers in a document's text.
     pub(crate) fn numbers(xml: &str) -> Option<Vec<i64>> {
-        let text = xml.strip_prefix("<v>")?.strip_suffix("</v>")?;
+        let text = xml.split_once('>')?.1.strip_suffix("</v>")?;
         text.split(' ').map(|number| number.parse().ok()).collect()
     }
 
@@ -104,7 +104,8 @@ impl ClientTransaction {
 
     pub(crate) async fn put(&self, container: &str, name: &str, numbers: &[i64]) -> Option<()> {
         let text: Vec<String> = numbers.iter().map(i64::to_string).collect();
-        self.api.put_in(&self.id, container, name, &format!("<v>{}</v>", text.join(" "))).await.ok()
+        let kind = if container == crate::world::LISTS_CONTAINER { " kind=\"list\"" } else { "" };
+        self.api.put_in(&self.id, container, name, &format!("<v{kind}>{}</v>", text.join(" "))).await.ok()
     }
 }
 

@@ -95,3 +95,14 @@ pub(super) async fn a_replica_with_an_older_disk_equals_the_others(world: Arc<Wo
     assert!(world.restore_older_disks(2, &older).await);
     copies::check(&world).await.unwrap();
 }
+
+pub(super) async fn a_repeated_write_is_applied_once(world: Arc<World>) {
+    let name = store_on(&world, ShardId(0)).await;
+    let through = coordinator(&world, 1);
+    let stamp = Some(SessionStamp::new(SessionId(7), 1, 1));
+    let send = || through.put_document(PutRequest { stamp, ..put(CONTAINER, &name, "<first/>", true) }, LIMIT);
+    send().await.unwrap();
+    write(&world, &name, "<second/>").await;
+    send().await.unwrap();
+    assert_eq!(read(&world, &name).await.as_deref(), Some("<second/>"));
+}

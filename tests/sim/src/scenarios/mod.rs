@@ -120,13 +120,16 @@ pub fn run(bug: Bug) -> Vec<String> {
         Bug::CollectAcrossTombstone => play(PLAIN_SEED, splits::metadata_survives_a_return_to_the_first_key),
         Bug::BatchFollowsFirstDocument => play(PLAIN_SEED, splits::a_batch_is_divided_among_the_children),
         Bug::NoSessions | Bug::SplitWithoutSessions => play(PLAIN_SEED, splits::a_retry_is_recognized_by_the_child),
+        Bug::ResidentMissesSessions => play(PLAIN_SEED, durability::a_repeated_write_is_applied_once),
         Bug::ImportFromOldTerm => play(PLAIN_SEED, splits::a_closed_child_refuses_a_late_import),
         Bug::ImportAfterOpen => play(PLAIN_SEED, splits::an_open_child_ignores_a_late_import),
         Bug::ResolveRetiredParticipant => {
             play(PLAIN_SEED, splits::a_transaction_with_a_retired_participant_is_finished)
         }
         Bug::FeedPastLocks => play(PLAIN_SEED, changes::a_feed_waits_for_a_transaction_that_commits_late),
-        Bug::FeedAtSafePoint => play(PLAIN_SEED, changes::a_cursor_inside_a_collected_commit_is_too_old),
+        Bug::FeedAtSafePoint | Bug::ResidentMissesMetadata => {
+            play(PLAIN_SEED, changes::a_cursor_inside_a_collected_commit_is_too_old)
+        }
         Bug::FeedPastFullPage | Bug::FeedCursorWithoutName => {
             play(PLAIN_SEED, changes::pages_of_any_size_divide_a_large_commit)
         }

@@ -166,8 +166,8 @@ pub struct World {
     pub grants: Grants,
     /// When the last delayed request arrives that nobody waits for.
     late_requests_until: Mutex<Instant>,
-    /// The gRPC calls of `ShardService` that nodes have opened. A lasting stream counts once.
-    pub shard_rpcs: AtomicU64,
+    /// The gRPC calls that nodes have opened, by path.
+    opened_calls: Mutex<std::collections::BTreeMap<String, u64>>,
     /// Snapshots that were installed by processes which have ended.
     installed: AtomicU64,
     /// Held while an old disk catches up, and without a control plane while replicas move. A node that has lost its vote and does not know it yet
@@ -254,7 +254,7 @@ impl World {
             history,
             grants: Grants::default(),
             late_requests_until: Mutex::new(Instant::now()),
-            shard_rpcs: AtomicU64::new(0),
+            opened_calls: Mutex::default(),
             installed: AtomicU64::new(0),
             moving: Arc::default(),
             is_log_lost: AtomicBool::new(false),

@@ -143,10 +143,8 @@ impl SimDialer {
         let dialer = self.clone();
         let address = address.to_owned();
         PeerChannel::new(move |request| {
-            if let (Some(world), Caller::Process { .. }) = (dialer.world.upgrade(), &dialer.caller)
-                && request.uri().path().contains("ShardService")
-            {
-                world.shard_rpcs.fetch_add(1, Ordering::Relaxed);
+            if let (Some(world), Caller::Process { .. }) = (dialer.world.upgrade(), &dialer.caller) {
+                *world.opened_calls.lock().entry(request.uri().path().to_owned()).or_default() += 1;
             }
             if is_stream(&request) {
                 return futures::future::ready(dialer.open_stream(&address, timeout_ms, request)).boxed();
@@ -227,6 +225,14 @@ impl SimDialer {
             }
         }
         response
+    }
+}
+
+impl World {
+    /// How many gRPC calls with this text in their path the nodes have opened. A lasting stream counts once.
+    #[must_use]
+    pub fn opened_calls(&self, path: &str) -> u64 {
+        self.opened_calls.lock().iter().filter(|(known, _)| known.contains(path)).map(|(_, calls)| calls).sum()
     }
 }
 

@@ -84,7 +84,10 @@ impl Splitter {
                 (self.carrier)(body_of(stream::iter([Ok(encoded(&frame))]).chain(later)), Requests::Several)
             }
             Some(Kind::Fragments(_)) => {
-                return drop(self.calls.get(&id).map(|call| call.controls.unbounded_send(Ok(encoded(&frame)))));
+                if let Some(call) = self.calls.get(&id) {
+                    drop(call.controls.unbounded_send(Ok(encoded(&frame))));
+                }
+                return;
             }
             Some(Kind::Cancel(_)) | None => {
                 return self.calls.remove(&id).into_iter().for_each(|call| call.replies.abort());

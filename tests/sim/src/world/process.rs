@@ -136,6 +136,7 @@ impl World {
             slow_query: None,
             auto_index: true,
             query_limits: Default::default(),
+            media_type_of: phoenixmldb_http::media_type_of,
             on_fatal: Arc::new(on_fault),
         };
         let data_node = DataNode::start(config, self.environment(at, has_ended.subscribe()));

@@ -10,7 +10,6 @@ use phoenixmldb_coordinator::{
 use phoenixmldb_proto::admin::SplitShardRequest;
 use phoenixmldb_sim::ClusterConfig;
 use phoenixmldb_types::{Code, GroupId, IndexChange, IndexDefinition, TxnHandle, exposition};
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 use tokio::time::sleep;
 
@@ -132,12 +131,90 @@ fn requests_open_no_calls_between_nodes() {
                 }
                 lookup_reads(cluster, here).await;
                 strong(here, TOP_TEN).await;
-                cluster.world.shard_rpcs.load(Ordering::Relaxed)
+                cluster.world.opened_calls("ShardService")
             };
             let first = requests().await;
             assert_eq!(requests().await - first, 0, "on {size} nodes");
         });
     }
+}
+
+#[test]
+fn a_query_on_columns_finds_each_recent_write_only_once() {
+    with_orders(1, async |cluster, here| {
+        let queries = ["count(collection('c')/o[kind = 'new'])", "collection('c')/o[kind = 'new']/string(total)"];
+        for text in queries {
+            strong(here, text).await;
+        }
+        let store = async |number: u64| {
+            let text = if number == 0 { "<o><kind>new</kind><total>1</total></o>".to_owned() } else { order(number) };
+            here.put_document(put("c", &format!("{number}.xml"), &text, true), LIMIT).await.unwrap();
+        };
+        futures::future::join_all((0..ORDERS / 2).map(store)).await;
+        let mut iterators = Vec::new();
+        for text in [queries[0], queries[0], queries[1]] {
+            let before = storage_reads(cluster)[0][2];
+            let (found, summary) = strong(here, text).await;
+            assert_eq!((&*found, documents(&summary, None)), ("1", ORDERS / 2), "{text}");
+            iterators.push(storage_reads(cluster)[0][2] - before);
+        }
+        // Two for the segments and the journal of each shard, and one for the document of the result.
+        assert!(iterators[0] > ORDERS / 2, "{iterators:?}");
+        assert!(iterators[1..].iter().all(|later| *later <= 2 * u64::from(SHARDS) + 1), "{iterators:?}");
+    });
+}
+
+#[test]
+fn a_contended_endpoint_moves_to_its_leader_and_outlives_it() {
+    const CALLS: u64 = 90;
+    operate(nodes(3), async |cluster| {
+        let send = async |at: u64, method: &str, uri: &str, key: Option<u64>, body: &'static str| {
+            let request = axum::extract::Request::builder().method(method).uri(uri);
+            let request = key.into_iter().fold(request, |request, key| request.header("Idempotency-Key", key));
+            let response = cluster.world.http((at % 3) as usize, request.body(body.into()).unwrap()).await;
+            response.is_ok_and(|response| response.status().is_success())
+        };
+        let module =
+            "module namespace m = 'urn:m'; declare %updating %rest:POST %rest:path('/next') function m:next() {
+            let $n := doc('sim/n.xml')/n return replace value of node $n with $n + 1 };";
+        assert!(send(0, "PUT", "/v1/modules/urn:m", None, module).await);
+        assert!(send(0, "PUT", "/v1/containers/sim/documents/n.xml", None, "<n>0</n>").await);
+        let here = cluster.through("node1");
+        let shard = strong(&here, "collection('sim')/n").await.1.shards.into_iter().find(|(_, done)| done.items > 0);
+        let leader: usize = shard.unwrap().1.node.trim_start_matches("node").parse().unwrap();
+        let client = async |first: u64| {
+            for key in (first..CALLS).step_by(9) {
+                let mut nodes = key..key + 100;
+                while !send(nodes.next().expect("some node serves it"), "POST", "/app/next", Some(key), "").await {
+                    sleep(Duration::from_millis(200)).await;
+                }
+            }
+        };
+        let kill = async {
+            let moved = async {
+                while cluster.world.opened_calls("ForwardService/Execute") < 10 {
+                    sleep(Duration::from_millis(1)).await;
+                }
+            };
+            tokio::time::timeout(LIMIT, moved).await.expect("retries move to the leader");
+            cluster.world.crash(leader - 1).await;
+        };
+        futures::join!(futures::future::join_all((0..9).map(client)), kill);
+        let survivor = cluster.through(&format!("node{}", leader % 3 + 1));
+        assert_eq!(strong(&survivor, "string(doc('sim/n.xml'))").await.0, CALLS.to_string());
+    });
+}
+
+#[test]
+fn a_plan_names_the_compound_index_that_is_being_built() {
+    with_orders(1, async |_, here| {
+        let definition = IndexDefinition::parse("later: (kind, o/day as date)").unwrap();
+        let create = IndexChange::Create { definition, if_not_exists: false, words_version: 0 };
+        here.change_indexes("c", &create, None, LIMIT).await.unwrap();
+        let text = "head(for $o in collection('c')/o[kind = 'k1'] order by xs:date($o/day) descending return $o)";
+        let plan = here.explain(request(text, ReadConsistency::Strong)).await.unwrap();
+        assert_eq!(plan.matches("cannot use index later, which is being built").count(), 2, "{plan}");
+    });
 }
 
 #[test]
