@@ -4,6 +4,8 @@ import static java.nio.charset.StandardCharsets.UTF_8;
 
 import io.phoenixmldb.client.ClientBuilder;
 import io.phoenixmldb.client.Content;
+import io.phoenixmldb.client.DeployOptions;
+import io.phoenixmldb.client.Deployment;
 import io.phoenixmldb.client.DocumentInfo;
 import io.phoenixmldb.client.DocumentOperations;
 import io.phoenixmldb.client.Item;
@@ -19,6 +21,7 @@ import io.phoenixmldb.client.internal.text.Json;
 import io.phoenixmldb.client.internal.text.JsonWriter;
 import java.io.BufferedReader;
 import java.io.InputStreamReader;
+import java.nio.file.Path;
 import java.time.Duration;
 import java.util.HashMap;
 import java.util.Map;
@@ -86,6 +89,12 @@ final class Driver {
                     reply.put("items", scope.update(request.text("query")).items().stream().map(Item::text).toList());
             case "transaction" -> client.runInTransaction(
                     txn -> request.list("steps", step -> step).forEach(step -> execute(txn, step, new HashMap<>())));
+            case "deploy" -> {
+                DeployOptions options = name == null ? DeployOptions.defaults() : DeployOptions.defaults().name(name);
+                Deployment deployment = client.applications().deploy(Path.of(request.text("folder")), options);
+                reply.put("application", deployment.application());
+                reply.put("skipped", deployment.skipped().keySet());
+            }
             default -> throw new IllegalArgumentException("unknown operation " + request.text("op"));
         }
     }

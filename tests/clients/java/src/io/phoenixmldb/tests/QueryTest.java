@@ -5,6 +5,7 @@ import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
+import io.phoenixmldb.client.CsvOptions;
 import io.phoenixmldb.client.Item;
 import io.phoenixmldb.client.PhoenixmlException;
 import io.phoenixmldb.client.Query;
@@ -56,6 +57,17 @@ final class QueryTest extends ClusterFixture {
         }
         assertEquals(0, db.stream(Query.of("()")).count());
         assertCode("TOO_MANY_RESULTS", () -> db.stream(Query.of("1 to 12000")).count());
+    }
+
+    @Test
+    void csvIsCompleteOrFails() {
+        Query row = Query.of("<row a='=1' b='é&amp;,'/>");
+        assertEquals("a,b\n'=1,\"é&,\"\n", db.queryCsv(row));
+        CsvOptions tabs = CsvOptions.defaults().delimiter('\t').escapeFormulas(false);
+        assertEquals("a\tb\n=1\t\"é&,\"\n", db.queryCsv(row, tabs));
+        // The response has begun when this query fails.
+        Query tooLong = Query.of("(1 to 1000) ! string-join((1 to 100) ! 'abcdefghij')").maxResults(999);
+        assertCode("TOO_MANY_RESULTS", () -> db.queryCsv(tooLong));
     }
 
     @Test

@@ -4,11 +4,9 @@ import java.util.List;
 import java.util.Map;
 
 /** The settings of a new container. Each method returns a changed copy. */
-public final class ContainerOptions {
-    final Map<String, Object> members;
-
+public final class ContainerOptions extends ContainerRules<ContainerOptions> {
     private ContainerOptions(Map<String, Object> members) {
-        this.members = members;
+        super(members);
     }
 
     /** Shards documents by name, and declares no indexes or schemas. */
@@ -31,12 +29,14 @@ public final class ContainerOptions {
         return with("indexes", List.of(definitions));
     }
 
-    /** Validates writes against a stored XML Schema, named as {@code container/name}. */
+    // Compiled programs link to this return type.
+    @Override
     public ContainerOptions xmlSchema(String document) {
-        return with("xmlSchema", document);
+        return super.xmlSchema(document);
     }
 
-    private ContainerOptions with(String name, Object value) {
+    @Override
+    ContainerOptions with(String name, Object value) {
         return new ContainerOptions(Arguments.with(members, name, value));
     }
 }

@@ -14,6 +14,7 @@ import java.io.IOException;
 import java.io.InputStream;
 import java.io.UncheckedIOException;
 import java.time.Duration;
+import java.util.List;
 import java.util.Map;
 import java.util.Objects;
 import java.util.function.Function;
@@ -123,6 +124,40 @@ public abstract sealed class DocumentOperations permits PhoenixmlClient, Transac
         }
     }
 
+    /** Reads the version, size and times of a document, without its content. */
+    public DocumentInfo info(String container, String name) {
+        return info(container, name, ReadOptions.defaults());
+    }
+
+    /** Describes a document in the chosen snapshot. */
+    public DocumentInfo info(String container, String name, ReadOptions options) {
+        return send(readMetadata(container, name, options), response -> {
+            // Only a finished response leaves its connection reusable.
+            response.json();
+            return DocumentInfo.from(response, name);
+        });
+    }
+
+    /** Copies a document with its metadata to a new name in its container, and returns the schema warnings. */
+    public List<SchemaViolation> copy(String container, String name, String newName) {
+        return copy(container, name, newName, TransferOptions.defaults());
+    }
+
+    /** Copies a document with its metadata to the chosen destination, and returns the schema warnings. */
+    public List<SchemaViolation> copy(String container, String name, String newName, TransferOptions options) {
+        return update(options.query("copy", container, name, newName)).warnings();
+    }
+
+    /** Renames a document atomically, and returns the schema warnings. */
+    public List<SchemaViolation> move(String container, String name, String newName) {
+        return move(container, name, newName, TransferOptions.defaults());
+    }
+
+    /** Moves a document atomically to the chosen destination, and returns the schema warnings. */
+    public List<SchemaViolation> move(String container, String name, String newName, TransferOptions options) {
+        return update(options.query("move", container, name, newName)).warnings();
+    }
+
     /** Deletes a document, which must exist. */
     public void delete(String container, String name) {
         sendDelete(writeDocument("DELETE", container, name));
@@ -145,7 +180,18 @@ public abstract sealed class DocumentOperations permits PhoenixmlClient, Transac
 
     /** Reads the metadata of a document. */
     public Map<String, String> metadata(String container, String name) {
-        return sendJson(new Request("GET", Routes.metadata(container, name)).document(container, name), Json::strings);
+        return metadata(container, name, ReadOptions.defaults());
+    }
+
+    /** Reads the metadata of a document from the chosen snapshot. */
+    public Map<String, String> metadata(String container, String name, ReadOptions options) {
+        return sendJson(readMetadata(container, name, options), Json::strings);
+    }
+
+    /** Replaces all metadata of a document. */
+    public void replaceMetadata(String container, String name, Map<String, String> metadata) {
+        Request request = write("PUT", Routes.metadata(container, name)).json(Map.copyOf(metadata));
+        sendJson(request.document(container, name), Json::strings);
     }
 
     /** Sets metadata keys, removes those whose value is null, and returns the resulting metadata. */
@@ -176,6 +222,17 @@ public abstract sealed class DocumentOperations permits PhoenixmlClient, Transac
     public Stream<Item> stream(Query query) {
         Duration idleTimeout = query.timeoutIn(transport.settings());
         return send(query.request("/v1/query"), response -> ResultReader.stream(response, idleTimeout, transport));
+    }
+
+    /** Runs a read-only query, and returns its result as CSV, with one row per item. */
+    public String queryCsv(Query query) {
+        return queryCsv(query, CsvOptions.defaults());
+    }
+
+    /** Returns CSV in the chosen form; see {@link #queryCsv(Query)}. */
+    public String queryCsv(Query query, CsvOptions options) {
+        Request request = query.request("/v1/query").parameters(options.parameters);
+        return send(request.header("Accept", ResultReader.FRAMED_CSV + ", text/csv"), ResultReader::readCsv);
     }
 
     /** Runs an updating query without variables; see {@link #update(Query)}. */
@@ -221,7 +278,7 @@ public abstract sealed class DocumentOperations permits PhoenixmlClient, Transac
 
     abstract Effect patchEffect();
 
-    private Request writeDocument(String method, String container, String name) {
+    Request writeDocument(String method, String container, String name) {
         return write(method, Routes.document(container, name)).document(container, name);
     }
 
@@ -230,6 +287,11 @@ public abstract sealed class DocumentOperations permits PhoenixmlClient, Transac
         return writeDocument("PATCH", container, name)
                 .writes(patchEffect(), session)
                 .body(Body.of(Utf8.encode(Objects.requireNonNull(json, "json"))), "application/json");
+    }
+
+    private static Request readMetadata(String container, String name, ReadOptions options) {
+        Request request = new Request("GET", Routes.metadata(container, name));
+        return request.parameters(options.parameters).document(container, name);
     }
 
     private static Request readDocument(String container, String name, ReadOptions options) {

@@ -6,6 +6,7 @@ import io.phoenixmldb.client.internal.cluster.Settings;
 import io.phoenixmldb.client.internal.cluster.Transport;
 import java.time.Duration;
 import java.util.List;
+import java.util.Map;
 import java.util.Objects;
 import java.util.Optional;
 import java.util.function.Consumer;
@@ -46,13 +47,58 @@ public final class PhoenixmlClient extends DocumentOperations implements AutoClo
 
     /** Creates a container unless it exists. If it has other options, this fails with {@code CONTAINER_EXISTS}. */
     public void createContainer(String name, ContainerOptions options) {
-        Request request = new Request("PUT", Routes.container(name)).writes(Effect.CONTAINER_WRITE, session);
-        sendJson(request.json(options.members), json -> json.text("name"));
+        sendJson(writeCatalog("PUT", Routes.container(name)).json(options.members), json -> json.text("name"));
+    }
+
+    /** Reads the settings of a container, and counts its documents. */
+    public ContainerInfo containerInfo(String name) {
+        return sendJson(new Request("GET", Routes.container(name)), ContainerInfo::from);
+    }
+
+    /** Changes the given settings of a container, and keeps the others. */
+    public ContainerInfo updateContainer(String name, ContainerSettings settings) {
+        return sendJson(writeCatalog("PATCH", Routes.container(name)).json(settings.members), ContainerInfo::from);
+    }
+
+    /** Renames a container without moving its documents. A name that is in use fails with {@code CONTAINER_EXISTS}. */
+    public void renameContainer(String name, String newName) {
+        Request request = writeCatalog("POST", Routes.container(name) + "/rename");
+        sendJson(request.json(Map.of("newName", newName)), json -> json.text("name"));
     }
 
     /** Deletes a container, which must exist, with all of its documents. */
     public void deleteContainer(String name) {
-        sendDelete(new Request("DELETE", Routes.container(name)).writes(Effect.CONTAINER_WRITE, session));
+        sendDelete(writeCatalog("DELETE", Routes.container(name)));
+    }
+
+    /** Deletes a container with all of its documents, and returns whether it existed. */
+    public boolean deleteContainerIfExists(String name) {
+        return sendDelete(writeCatalog("DELETE", Routes.container(name)).parameter("ifExists", true));
+    }
+
+    /**
+     * Deletes a container unless it is already deleted, and permanently erases all deleted containers of its name.
+     * Returns whether this call deleted it. If there is nothing to erase, it fails with {@code CONTAINER_NOT_FOUND}.
+     */
+    public boolean deleteAndPurgeContainer(String name) {
+        return sendDelete(writeCatalog("DELETE", Routes.container(name)).parameter("purge", true));
+    }
+
+    /** Lists the deleted containers that can still be undeleted, oldest deletion first. */
+    public List<DeletedContainer> deletedContainers() {
+        var request = new Request("GET", "/v1/deleted-containers");
+        return sendJson(request, json -> json.list("containers", DeletedContainer::from));
+    }
+
+    /** Brings back a deleted container under its former name. */
+    public void undeleteContainer(DeletedContainer deleted) {
+        undeleteContainer(deleted, deleted.name());
+    }
+
+    /** Brings back a deleted container. A name that is in use fails with {@code CONTAINER_EXISTS}. */
+    public void undeleteContainer(DeletedContainer deleted, String newName) {
+        Request request = writeCatalog("POST", "/v1/deleted-containers/" + deleted.id() + "/undelete");
+        sendJson(request.json(Map.of("name", newName)), json -> json.text("name"));
     }
 
     /** Lists the names of the containers that the caller may see. The list can lag briefly behind a change. */
@@ -66,18 +112,113 @@ public final class PhoenixmlClient extends DocumentOperations implements AutoClo
      * stream fetches a page at a time, and need not be closed.
      */
     public Stream<DocumentInfo> list(String container, String prefix) {
-        record Page(List<DocumentInfo> documents, Optional<String> next) {}
+        return list(container, prefix, ReadOptions.defaults());
+    }
 
+    /** Lists documents from the chosen snapshot; see {@link #list(String, String)}. A shard key is not allowed. */
+    public Stream<DocumentInfo> list(String container, String prefix, ReadOptions options) {
         Objects.requireNonNull(prefix, "prefix");
-        Function<String, Page> fetch = token -> sendJson(
+        return Page.stream(token -> sendJson(
                 new Request("GET", Routes.documents(container))
+                        .parameters(options.parameters)
                         .parameter("prefix", prefix)
                         .parameter("pageToken", token),
-                json -> new Page(
+                json -> new Page<>(
                         json.list("documents", document -> DocumentInfo.from(document, document.text("name"))),
-                        json.optionalText("nextPageToken")));
-        return Stream.iterate(fetch.apply(null), Objects::nonNull, page -> page.next().map(fetch).orElse(null))
-                .flatMap(page -> page.documents().stream());
+                        json.optionalText("nextPageToken"))));
+    }
+
+    /**
+     * Checks the documents whose names start with a prefix, which may be empty, against the container's schemas, and
+     * returns those with findings. The stream fetches a page at a time, and need not be closed.
+     */
+    public Stream<ValidationReport> validate(String container, String prefix) {
+        Objects.requireNonNull(prefix, "prefix");
+        String path = Routes.container(container) + "/validation";
+        return Page.stream(after -> sendJson(
+                new Request("GET", path).parameter("prefix", prefix).parameter("after", after),
+                json -> new Page<>(json.list("reports", ValidationReport::from), json.nonEmptyText("nextAfter"))));
+    }
+
+    /**
+     * Lists the retained versions of a document, including deletions, newest first. The stream fetches a page at a
+     * time, and need not be closed.
+     */
+    public Stream<DocumentVersion> versions(String container, String name) {
+        return History.versions(this, container, name);
+    }
+
+    /**
+     * Stores an earlier version again, with its metadata and media type, and returns the new version. The content
+     * passes through memory.
+     *
+     * @throws DocumentNotFoundException if the document did not exist at that version
+     * @throws ConditionFailedException if the document changes during the call
+     */
+    public long revert(String container, String name, long version) {
+        return revert(container, name, version, History.currentVersion(this, container, name));
+    }
+
+    /**
+     * Restores a version unless the document has changed; see {@link #revert(String, String, long)}.
+     *
+     * @param ifVersion the version to replace, or zero for a deleted document
+     */
+    public long revert(String container, String name, long version, long ifVersion) {
+        return History.revert(this, container, name, version, ifVersion);
+    }
+
+    /**
+     * Deletes a document unless it is already deleted, and permanently erases its earlier versions. Returns whether
+     * this call deleted it.
+     *
+     * @throws DocumentNotFoundException if it has no versions
+     */
+    public boolean deleteAndPurge(String container, String name) {
+        return sendDelete(writeDocument("DELETE", container, name).parameter("purge", true));
+    }
+
+    /** Starts to build an index that is named after its path, such as {@code line/price}. */
+    public IndexInfo createIndex(String container, String path) {
+        return createIndex(container, path, path);
+    }
+
+    /**
+     * Starts to build an index, unless it already exists with the same definition.
+     *
+     * @param definition what to index, such as {@code total as number} or {@code (customer, date as date)}
+     */
+    public IndexInfo createIndex(String container, String name, String definition) {
+        Request request = writeCatalog("PUT", Routes.index(container, name));
+        return sendJson(request.json(Map.of("definition", definition)), IndexInfo::from);
+    }
+
+    /**
+     * Waits until an index is complete. After the timeout, this fails with {@code DEADLINE_EXCEEDED}, and the build
+     * continues. It also fails if the build is cancelled, or the index is dropped.
+     */
+    public IndexInfo awaitIndex(String container, IndexInfo index, Duration timeout) {
+        return IndexBuild.await(this, container, Objects.requireNonNull(index, "index"), timeout);
+    }
+
+    /** Lists the indexes of a container. The list can lag briefly behind a change. */
+    public List<IndexInfo> indexes(String container) {
+        return sendJson(new Request("GET", Routes.indexes(container)), json -> json.list("indexes", IndexInfo::from));
+    }
+
+    /** Drops an index, which must exist. */
+    public void dropIndex(String container, String name) {
+        sendDelete(writeCatalog("DELETE", Routes.index(container, name)));
+    }
+
+    /** Drops an index, and returns whether it existed. */
+    public boolean dropIndexIfExists(String container, String name) {
+        return sendDelete(writeCatalog("DELETE", Routes.index(container, name)).parameter("ifExists", true));
+    }
+
+    /** Returns the plan of a query without running it. */
+    public String explain(Query query) {
+        return sendJson(query.request("/v1/explain").header("Accept", "application/json"), json -> json.text("plan"));
     }
 
     /**
@@ -151,6 +292,11 @@ public final class PhoenixmlClient extends DocumentOperations implements AutoClo
         return new ChangeFeed(this, container, options);
     }
 
+    /** Returns the calls that manage applications, stored endpoints and library modules. */
+    public Applications applications() {
+        return new Applications(this);
+    }
+
     /** Closes all connections and stops the client's threads. Calls in progress end as if they were interrupted. */
     @Override
     public void close() {
@@ -160,5 +306,10 @@ public final class PhoenixmlClient extends DocumentOperations implements AutoClo
     @Override
     Effect patchEffect() {
         return Effect.PATCH;
+    }
+
+    /** A change of a container or an index, which the controllers decide. */
+    private Request writeCatalog(String method, String path) {
+        return new Request(method, path).writes(Effect.CONTAINER_WRITE, session);
     }
 }

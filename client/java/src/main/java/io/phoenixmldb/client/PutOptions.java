@@ -37,6 +37,10 @@ public final class PutOptions {
         return new PutOptions(Arguments.with(headers, "Phoenixml-Metadata", json));
     }
 
+    static boolean canCarry(Map<String, String> metadata) {
+        return JsonWriter.writeAscii(metadata).length() <= METADATA_BYTES_MAX;
+    }
+
     static String entityTag(long version) {
         Arguments.atLeast(0, version, "version");
         return "\"" + version + "\"";

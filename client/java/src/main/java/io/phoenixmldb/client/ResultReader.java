@@ -22,6 +22,9 @@ import java.util.stream.Stream;
 
 /** Reads a query result in NDJSON: one line per item, then a summary or an error. */
 final class ResultReader {
+    /** Fragments of CSV in NDJSON, which unlike plain CSV can end with an error. */
+    static final String FRAMED_CSV = "application/vnd.phoenixmldb.csv+ndjson";
+
     private final InputStream body;
     private final BufferedReader lines;
     private Json summary;
@@ -40,6 +43,19 @@ final class ResultReader {
         return QueryResult.from(items, reader.summary);
     }
 
+    static String readCsv(Response response) throws IOException, ProblemException {
+        if (!response.header("Content-Type").orElse("").startsWith(FRAMED_CSV)) {
+            // Version 0.3.0 sends plain CSV.
+            return StoredDocument.textOf(response);
+        }
+        var reader = new ResultReader(response);
+        var csv = new StringBuilder();
+        for (Json line = reader.nextLine(); line != null; line = reader.nextLine()) {
+            line.optionalText("text").ifPresent(csv::append);
+        }
+        return csv.toString();
+    }
+
     /** Reads the first item while the query can still be retried, and the others on demand. */
     static Stream<Item> stream(Response response, Duration idleTimeout, Transport transport)
             throws IOException, ProblemException {
@@ -49,15 +65,20 @@ final class ResultReader {
         return Stream.iterate(first, Objects::nonNull, previous -> reader.nextOrFail(transport)).onClose(reader::close);
     }
 
-    /** Returns null after the summary. */
     private Item next() throws IOException, ProblemException {
+        Json line = nextLine();
+        return line == null ? null : new Item(line.text("kind"), line.text("text"), line.optionalText("document"));
+    }
+
+    /** Returns null after the summary. */
+    private Json nextLine() throws IOException, ProblemException {
         // Reading continues past the summary, because only a finished response leaves its connection reusable.
         for (String line = lines.readLine(); line != null; line = lines.readLine()) {
             Json json = Json.parse(line);
             if (json.has("error")) {
                 throw new ProblemException(Problem.from(json.object("error")), null);
             } else if (!json.has("summary")) {
-                return new Item(json.text("kind"), json.text("text"), json.optionalText("document"));
+                return json;
             }
             summary = json.object("summary");
         }

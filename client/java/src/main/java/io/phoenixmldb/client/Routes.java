@@ -24,6 +24,30 @@ final class Routes {
         return container(container) + "/metadata/" + segment(name, "document name");
     }
 
+    static String history(String container, String name) {
+        return container(container) + "/history/" + segment(name, "document name");
+    }
+
+    static String indexes(String container) {
+        return container(container) + "/indexes";
+    }
+
+    static String index(String container, String name) {
+        return indexes(container) + "/" + segment(name, "name of an index");
+    }
+
+    static String application(String name) {
+        return "/v1/applications/" + segment(name, "name of an application");
+    }
+
+    static String endpoint(String name) {
+        return "/v1/endpoints/" + segment(name, "name of an endpoint");
+    }
+
+    static String module(String namespace) {
+        return "/v1/modules/" + segment(namespace, "module namespace");
+    }
+
     static String transaction(String id) {
         return "/v1/transactions/" + segment(id, "transaction ID");
     }

@@ -79,6 +79,10 @@ public final class StoredDocument {
         return Xml.source(input());
     }
 
+    static String textOf(Response response) throws IOException {
+        return new String(response.body().readAllBytes(), charsetOf(response.header("Content-Type").orElse("")));
+    }
+
     static Charset charsetOf(String mediaType) {
         Matcher charset = CHARSET.matcher(mediaType);
         return charset.find() ? Charset.forName(charset.group(1)) : UTF_8;

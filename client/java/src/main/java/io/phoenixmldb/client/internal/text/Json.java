@@ -1,6 +1,7 @@
 package io.phoenixmldb.client.internal.text;
 
 import java.math.BigDecimal;
+import java.time.Instant;
 import java.util.List;
 import java.util.Map;
 import java.util.Optional;
@@ -32,6 +33,11 @@ public final class Json {
         return has(name) ? Optional.of(text(name)) : Optional.empty();
     }
 
+    /** For a member that the API leaves empty if it has no value. */
+    public Optional<String> nonEmptyText(String name) {
+        return optionalText(name).filter(text -> !text.isEmpty());
+    }
+
     /** Also accepts a string, which is how the API writes versions and timestamps. */
     public long integer(String name) {
         try {
@@ -45,6 +51,11 @@ public final class Json {
 
     public OptionalLong optionalInteger(String name) {
         return has(name) ? OptionalLong.of(integer(name)) : OptionalLong.empty();
+    }
+
+    /** Reads milliseconds since the epoch. */
+    public Instant instant(String name) {
+        return Instant.ofEpochMilli(integer(name));
     }
 
     public boolean bool(String name) {

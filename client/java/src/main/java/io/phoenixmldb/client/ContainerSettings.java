@@ -1,0 +1,39 @@
+package io.phoenixmldb.client;
+
+import java.time.Duration;
+import java.util.Map;
+
+/** Changes to an existing container. Each method returns a changed copy. */
+public final class ContainerSettings extends ContainerRules<ContainerSettings> {
+    private static final Duration PERIOD_MIN = Duration.ofSeconds(1);
+
+    private ContainerSettings(Map<String, Object> members) {
+        super(members);
+    }
+
+    /** Keeps every setting. */
+    public static ContainerSettings unchanged() {
+        return new ContainerSettings(Map.of());
+    }
+
+    /** Sets how long replaced and deleted versions stay readable. Zero turns history off. */
+    public ContainerSettings history(Duration period) {
+        return with("historyMs", periodMs(period, "history"));
+    }
+
+    /** Deletes documents that have not changed for this long, including existing ones. Zero turns expiry off. */
+    public ContainerSettings expireAfter(Duration period) {
+        return with("expireAfterMs", periodMs(period, "expireAfter"));
+    }
+
+    @Override
+    ContainerSettings with(String name, Object value) {
+        return new ContainerSettings(Arguments.with(members, name, value));
+    }
+
+    private static long periodMs(Duration period, String name) {
+        Arguments.require(period.isZero() || period.compareTo(PERIOD_MIN) >= 0,
+                name + " must be zero or at least one second, but is " + period);
+        return period.toMillis();
+    }
+}
