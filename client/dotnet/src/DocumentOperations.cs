@@ -98,6 +98,15 @@ public abstract partial class DocumentOperations
         }
     }
 
+    /// <summary>Reads the version, size and times of a document, without its content.</summary>
+    /// <exception cref="DocumentNotFoundException">The document does not exist.</exception>
+    public Task<DocumentInfo> GetDocumentInfoAsync(
+        string container, string name, ReadOptions? options = null, CancellationToken cancellationToken = default) =>
+        SendAsync(
+            Read(container, "metadata", name, options),
+            (response, token) => response.ReadJsonAsync(_ => InfoOf(response, container, name), token),
+            cancellationToken);
+
     /// <summary>Deletes a document, and returns whether it existed.</summary>
     /// <exception cref="DocumentNotFoundException">It does not exist, and <c>IfExists</c> is not set.</exception>
     public Task<bool> DeleteDocumentAsync(
@@ -127,6 +136,19 @@ public abstract partial class DocumentOperations
             Body = Body.Of(Json.Object(changes), "application/merge-patch+json"),
         };
         return SendJsonAsync(request, Json.Strings, cancellationToken);
+    }
+
+    /// <summary>Replaces all metadata of a document.</summary>
+    /// <exception cref="DocumentNotFoundException">The document does not exist.</exception>
+    public Task ReplaceMetadataAsync(
+        string container,
+        string name,
+        IReadOnlyDictionary<string, string> metadata,
+        CancellationToken cancellationToken = default)
+    {
+        ArgumentNullException.ThrowIfNull(metadata);
+        Request request = Write(HttpMethod.Put, container, "metadata", name);
+        return SendJsonAsync(request with { Body = Body.Of(Json.Object(metadata!)) }, Json.Strings, cancellationToken);
     }
 
     private protected static string PathOf(string container) => $"/v1/containers/{Request.Segment(container)}";

@@ -113,6 +113,9 @@ public sealed class XQueryException : PhoenixmlDbException
         + base.Message
         + (Line is null ? "" : $" (line {Line}, column {Column})");
 
+    /// <summary>In a deployment, the file with the error, relative to the folder.</summary>
+    public string? File => Metadata.GetValueOrDefault("file");
+
     /// <summary>The W3C error code, such as <c>XPST0003</c>, if there is one.</summary>
     public string? ErrorCode => Metadata.GetValueOrDefault("xquery_code");
 

@@ -32,6 +32,30 @@ internal static class Limits
     /// <summary>Nodes store documents that are nested this deeply.</summary>
     public const int JsonDepthMax = 10_000;
 
+    /// <summary>The file content in one request of a deployment is small enough to repeat.</summary>
+    public const int DeployUploadBytes = 16 << 20;
+
+    /// <summary>The largest static file that nodes accept.</summary>
+    public const int StaticFileBytesMax = 32 << 20;
+
+    /// <summary>The most initial documents that nodes accept in an application.</summary>
+    public const int DataBytesMax = 16 << 20;
+
+    /// <summary>The code has to fit into one request with the data and the largest static file.</summary>
+    public const int CodeBytesMax = 16 << 20;
+
+    /// <summary>Files and subfolders of an application, so that a mistyped path does not read a whole disk.</summary>
+    public const int ApplicationEntriesMax = 100_000;
+
+    /// <summary>As on Linux, a path with more links counts as a loop.</summary>
+    public const int SymbolicLinksMax = 40;
+
+    /// <summary>The index of a small container is complete at the first or second look.</summary>
+    public static readonly TimeSpan IndexPollMin = TimeSpan.FromMilliseconds(50);
+
+    /// <summary>A long index build is checked this often.</summary>
+    public static readonly TimeSpan IndexPollMax = TimeSpan.FromSeconds(1);
+
     public static TimeSpan CheckTimeout(TimeSpan timeout, string name) =>
         timeout >= TimeSpan.FromMilliseconds(1) && timeout <= TimeoutMax
             ? timeout

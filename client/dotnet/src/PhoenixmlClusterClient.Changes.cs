@@ -91,10 +91,9 @@ public sealed partial class PhoenixmlClusterClient
     {
         try
         {
-            return await SendAsync(
-                Read(container, "metadata", name, new ReadOptions { Consistency = ReadConsistency.Strong }),
-                (response, token) => response.ReadJsonAsync(_ => InfoOf(response, container, name).Version, token),
-                cancellationToken).ConfigureAwait(false);
+            var strong = new ReadOptions { Consistency = ReadConsistency.Strong };
+            return (await GetDocumentInfoAsync(container, name, strong, cancellationToken).ConfigureAwait(false))
+                .Version;
         }
         catch (DocumentNotFoundException)
         {

@@ -92,39 +92,31 @@ public sealed partial class PhoenixmlClusterClient : DocumentOperations, IDispos
             ifExists,
             cancellationToken);
 
-    /// <summary>
-    /// Starts to build an index, unless it already exists with the same definition. The definition, such as
-    /// <c>line/price</c> or <c>date as dateTime</c>, defaults to the name.
-    /// </summary>
-    public Task<IndexInfo> CreateIndexAsync(
-        string container, string name, string? definition = null, CancellationToken cancellationToken = default)
-    {
-        Request request = Write(HttpMethod.Put, PathOf(container, "indexes", name)) with
-        {
-            Body = Body.Of(new JsonObject { ["definition"] = Json.String(definition) }.WithoutNulls()),
-        };
-        return SendJsonAsync(request, IndexInfo.From, cancellationToken);
-    }
-
-    /// <summary>Lists the indexes of a container. The list can lag briefly behind a change.</summary>
-    public Task<IReadOnlyList<IndexInfo>> ListIndexesAsync(
-        string container, CancellationToken cancellationToken = default) =>
+    /// <summary>Returns the plan of a query without running it.</summary>
+    /// <exception cref="XQueryException">The query is invalid.</exception>
+    public Task<string> ExplainAsync(
+        string query, QueryOptions? options = null, CancellationToken cancellationToken = default) =>
         SendJsonAsync(
-            new Request(HttpMethod.Get, $"{PathOf(container)}/indexes"),
-            json => json.List("indexes", IndexInfo.From),
+            WithQuery(new Request(HttpMethod.Post, "/v1/explain"), query, options, "application/json"),
+            json => json.Text("plan"),
             cancellationToken);
-
-    /// <summary>Drops an index, and returns whether it existed. A missing one is an error by default.</summary>
-    public Task<bool> DropIndexAsync(
-        string container, string name, bool ifExists = false, CancellationToken cancellationToken = default) =>
-        DeleteAsync(Write(HttpMethod.Delete, PathOf(container, "indexes", name)), ifExists, cancellationToken);
 
     /// <summary>Lists the documents whose names start with a prefix, in name order and from one snapshot.</summary>
     /// <exception cref="ContainerNotFoundException">The container does not exist.</exception>
+    public IAsyncEnumerable<DocumentInfo> ListDocumentsAsync(
+        string container, string? prefix = null, CancellationToken cancellationToken = default) =>
+        ListDocumentsAsync(container, prefix, options: null, cancellationToken);
+
+    /// <summary>Lists documents from the chosen snapshot, in name order. A shard key is not allowed.</summary>
+    /// <exception cref="ContainerNotFoundException">The container does not exist.</exception>
     public async IAsyncEnumerable<DocumentInfo> ListDocumentsAsync(
-        string container, string? prefix = null, [EnumeratorCancellation] CancellationToken cancellationToken = default)
+        string container,
+        string? prefix,
+        ReadOptions? options,
+        [EnumeratorCancellation] CancellationToken cancellationToken = default)
     {
-        Request request = new Request(HttpMethod.Get, $"{PathOf(container)}/documents").With("prefix", prefix);
+        Request request =
+            new Request(HttpMethod.Get, $"{PathOf(container)}/documents").With("prefix", prefix).With(options);
         string? pageToken = null;
         do
         {

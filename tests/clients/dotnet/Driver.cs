@@ -125,6 +125,12 @@ internal sealed class Driver
             case "transaction":
                 await Client.RunTransactionAsync(txn => RunStepsAsync(txn, request["steps"]!.AsArray()));
                 break;
+            case "deploy":
+                DeploymentResult deployment = await Client.DeployAsync(
+                    Text(request, "folder"), new DeployOptions { Name = (string?)request["name"] });
+                reply["application"] = deployment.Application;
+                reply["skipped"] = JsonSerializer.SerializeToNode(deployment.Skipped.Keys);
+                break;
             case string op:
                 throw new ArgumentException($"unknown operation {op}");
         }

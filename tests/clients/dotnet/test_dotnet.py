@@ -58,9 +58,11 @@ def test_every_kind_of_source_stores_everything_that_it_holds(
 @pytest.mark.parametrize(
     "tests",
     [
+        "ApplicationTests",
         "ClusterModeTests",
         "ClientTests",
         "ChangeTests",
+        "ContainerTests",
         "ContentionTests",
         "DeletionTests",
         "SourceTests",

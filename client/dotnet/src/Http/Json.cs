@@ -26,6 +26,13 @@ internal static class Json
     public static string Text(this JsonElement json, string name) =>
         json.GetProperty(name).GetString() ?? throw new JsonException($"{name} is null");
 
+    /// <summary>For a member that the API leaves empty if it has no value.</summary>
+    public static string? NonEmptyText(this JsonElement json, string name) =>
+        json.Optional(name)?.GetString() is [_, ..] text ? text : null;
+
+    public static IReadOnlyList<string> Texts(this JsonElement json, string name) =>
+        json.List(name, item => item.GetString() ?? throw new JsonException($"{name} contains null"));
+
     public static ulong Timestamp(this JsonElement json, string name) =>
         ulong.Parse(json.Text(name), CultureInfo.InvariantCulture);
 

@@ -120,14 +120,26 @@ public sealed record BinaryDocument(ReadOnlyMemory<byte> Content, DocumentInfo I
 
 /// <summary>A document for a bulk load.</summary>
 /// <param name="Name">The name of the document.</param>
-/// <param name="Content">The XML or JSON text.</param>
+/// <param name="Content">The XML or JSON text, or the Base64 of a <see cref="Binary"/> document.</param>
 /// <param name="Metadata">The metadata to store with it.</param>
 public sealed record NewDocument(string Name, string Content, IReadOnlyDictionary<string, string>? Metadata = null)
 {
+    /// <summary>The media type of a document from <see cref="Binary"/>, whose content is in Base64.</summary>
+    private string? MediaType { get; init; }
+
+    /// <summary>Creates a binary document, with a media type such as <c>image/png</c>.</summary>
+    public static NewDocument Binary(
+        string name, ReadOnlySpan<byte> content, string mediaType, IReadOnlyDictionary<string, string>? metadata = null)
+    {
+        ArgumentException.ThrowIfNullOrEmpty(mediaType);
+        return new NewDocument(name, Convert.ToBase64String(content), metadata) { MediaType = mediaType };
+    }
+
     internal JsonObject ToJson() => new JsonObject
     {
         ["name"] = Json.String(Name),
-        ["content"] = Json.String(Content),
+        [MediaType is null ? "content" : "contentBase64"] = Json.String(Content),
+        ["mediaType"] = Json.String(MediaType),
         ["metadata"] = Metadata is null ? null : Json.Object(Metadata!),
     }.WithoutNulls();
 }

@@ -28,6 +28,9 @@ public sealed record QueryOptions : ReadOptions
     /// <summary>Returns stored JSON as items of the kind <c>json</c> with JSON text, instead of as XML.</summary>
     public bool JsonNodes { get; init; }
 
+    /// <summary>Skips unreachable shards, and lists them in <see cref="QuerySummary.MissingShards"/>.</summary>
+    public bool AllowPartial { get; init; }
+
     /// <summary>The time limit, instead of <see cref="ClusterClientOptions.RequestTimeout"/>.</summary>
     public TimeSpan? Timeout { get; init; }
 
@@ -61,6 +64,9 @@ public sealed record QuerySummary(
     /// <summary>The first 20 schema warnings about the changed documents.</summary>
     public IReadOnlyList<SchemaViolation> Warnings { get; init; } = [];
 
+    /// <summary>The shards that <see cref="QueryOptions.AllowPartial"/> has skipped.</summary>
+    public IReadOnlyList<int> MissingShards { get; init; } = [];
+
     internal static QuerySummary From(JsonElement json)
     {
         JsonElement? read = json.Optional("read");
@@ -74,6 +80,10 @@ public sealed record QuerySummary(
             read?.Optional("staleMs") is { } staleMs ? TimeSpan.FromMilliseconds(staleMs.GetInt64()) : null)
         {
             Warnings = SchemaViolation.ListOf(json, "warnings"),
+            // The shared empty array keeps the summaries of complete results equal.
+            MissingShards = json.Optional("missingShards")?.GetArrayLength() > 0
+                ? json.List("missingShards", shard => shard.GetInt32())
+                : [],
         };
     }
 }
