@@ -67,6 +67,9 @@ class BlockingDriver:
                 return {"version": str(patched.version)}
             case {"op": "transaction", "steps": steps}:
                 self.client.run_transaction(lambda transaction: self.run_steps(transaction, steps))
+            case {"op": "deploy", "folder": folder}:
+                deployment = self.client.deploy(folder, name=request.get("name"))
+                return {"application": deployment.application, "skipped": list(deployment.skipped)}
             case _:
                 raise ValueError(request)
         return {}
@@ -111,6 +114,9 @@ class AsyncioDriver:
                 return {"version": str(patched.version)}
             case {"op": "transaction", "steps": steps}:
                 await self.client.run_transaction(lambda transaction: self.run_steps(transaction, steps))
+            case {"op": "deploy", "folder": folder}:
+                deployment = await self.client.deploy(folder, name=request.get("name"))
+                return {"application": deployment.application, "skipped": list(deployment.skipped)}
             case _:
                 raise ValueError(request)
         return {}

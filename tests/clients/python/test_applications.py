@@ -1,18 +1,14 @@
-"""Applications, endpoints and modules against a real cluster, and the upload rounds against an imitation."""
+"""Applications, endpoints and modules against a real cluster. The shared tests cover the upload rounds."""
 
 import asyncio
-import base64
-import contextlib
 import json
 import urllib.request
-from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
 
 import phoenixmldb
 from harness import Cluster
-from harness.http_server import Request, Response, Server
 from phoenixmldb import AsyncClient, Client, _limits
 
 MODULE = """module namespace shop = 'urn:python-shop';
@@ -90,58 +86,8 @@ def test_endpoints_and_modules_are_managed_one_by_one(shared_cluster: Cluster, t
     asyncio.run(run())
 
 
-@contextlib.contextmanager
-def imitation(responses: list[list[str]]) -> Iterator[tuple[Client, list[dict[str, bytes | None]]]]:
-    """Yields a client of a node that asks for these files in turn, and the files of each request."""
-    requests: list[dict[str, bytes | None]] = []
-
-    def answer(request: Request) -> Response:
-        files = json.loads(request.body)["files"]
-        requests.append({it["path"]: base64.b64decode(it["base64"]) if "base64" in it else None for it in files})
-        members = {"application": request.target.partition("?")[0].rpartition("/")[2], "missingFiles": responses.pop(0)}
-        return Response(200, {"Content-Type": "application/json"}, json.dumps(members).encode())
-
-    with contextlib.closing(Server(answer)) as server, Client(server.address, discovery=False) as db:
-        yield db, requests
-
-
-def test_missing_files_are_uploaded_in_rounds(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(_limits, "DEPLOY_UPLOAD_BYTES", 4)
-    sizes = {"a.xq": 1, "data/c/1": 3, "data/c/2": 3, "static/a": 5, "static/b": 2, "static/c": 2, "static/d": 1}
-    write(tmp_path, {path: "x" * size for path, size in sizes.items()})
-    missing = [["static/a", "static/b", "static/c", "data/c/1", "data/c/2"], ["static/b", "static/c"], []]
-    with imitation(missing) as (db, requests):
-        db.deploy(tmp_path)
-    assert all(request.keys() == sizes.keys() for request in requests)
-    assert [[path for path, content in request.items() if content] for request in requests] == [
-        ["a.xq"],
-        ["a.xq", "data/c/1", "data/c/2", "static/a"],
-        ["a.xq", "static/b", "static/c"],
-    ]
-
-
-@pytest.mark.parametrize("missing", ["a a", "a b a b", "../outside"])
-def test_a_deployment_without_progress_stops(tmp_path: Path, missing: str) -> None:
-    write(tmp_path, {"static/a": "a", "static/b": "b"})
-    responses = [[f"static/{name}"] for name in missing.split()]
-    with imitation(responses) as (db, _), pytest.raises(phoenixmldb.PhoenixmlError, match="INTERNAL"):
-        db.deploy(tmp_path)
-    assert responses == []
-
-
-def test_links_are_followed_only_to_visible_files_in_the_folder(tmp_path: Path) -> None:
-    write(tmp_path, {"outside": "no", "app/.env": "no", "app/README.md": "no", "app/static/a": "yes"})
-    for link, target in {"in": "a", "out": "../../outside", "secret": "../.env", "self": "self", "up": ".."}.items():
-        (tmp_path / "app/static" / link).symlink_to(target)
-    with imitation([["static/in"], []]) as (db, requests):
-        deployment = db.deploy(tmp_path / "app/static/..")
-    assert deployment.application == "app"
-    assert requests[1] == {"static/a": None, "static/in": b"yes"}
-    assert list(deployment.skipped) == [".env", "README.md", "static/out", "static/secret", "static/self", "static/up"]
-
-
-def test_a_wrong_folder_or_name_is_rejected_before_any_request(tmp_path: Path) -> None:
-    with imitation([]) as (db, requests):
+def test_a_wrong_folder_or_name_raises_an_error_of_the_client(shared_cluster: Cluster, tmp_path: Path) -> None:
+    with Client(shared_cluster.endpoints) as db:
         with pytest.raises(phoenixmldb.InvalidArgument, match="has no application"):
             db.deploy(tmp_path)
         with pytest.raises(phoenixmldb.InvalidArgument, match="has the name 'shop'"):
@@ -150,7 +96,6 @@ def test_a_wrong_folder_or_name_is_rejected_before_any_request(tmp_path: Path) -
             film.truncate(_limits.STATIC_FILE_BYTES_MAX + 1)
         with pytest.raises(phoenixmldb.TooLarge, match="static/film exceeds"):
             db.deploy(tmp_path)
-    assert requests == []
 
 
 def test_a_restored_application_asks_to_be_deployed_again(tmp_path: Path) -> None:
