@@ -36,6 +36,13 @@ def test_the_page_of_the_manual(secured_cluster: Cluster, tmp_path: Path) -> Non
     assert_examples_work("docs/develop/python-client.md", secured_cluster, tmp_path)
 
 
+def test_the_recipes_for_parquet_and_duckdb(single_node: Cluster, tmp_path: Path) -> None:
+    with Client(single_node.endpoints) as db:
+        for name in ("orders", "customers", "products"):
+            db.create_container(name).put_many((path.name, path) for path in (ROOT / "docs/samples" / name).iterdir())
+    assert_examples_work("docs/develop/arrow.md", single_node, tmp_path)
+
+
 def test_the_readme_of_the_repository(shared_cluster: Cluster, tmp_path: Path) -> None:
     shared_cluster.cli("container", "create", "orders")
     shared_cluster.cli("import", "orders", str(ROOT / "docs/samples/orders"))

@@ -19,7 +19,10 @@ from ._transaction import AsyncTransaction, TransactionOptions
 from .models import ChangeEvent, ChangePage, Consistency, DocumentInfo, DocumentVersion, Summary, ValidationReport
 
 if TYPE_CHECKING:
+    import pyarrow  # type: ignore[import-untyped]
     from _typeshed import WriteableBuffer
+
+    from ._arrow import ColumnTypes
 
 Inner = TypeVar("Inner")
 P = ParamSpec("P")
@@ -93,6 +96,18 @@ class ResultStream(_Wrapper[AsyncResultStream]):
             return run_blocking(self._inner.__anext__())
         except StopAsyncIteration:
             raise StopIteration from None
+
+    def arrow_batches(
+        self, types: "ColumnTypes | None" = None, *, batch_rows: int = limits.ARROW_BATCH_ROWS_DEFAULT
+    ) -> "pyarrow.RecordBatchReader":
+        """Returns the remaining items as typed rows, like `Result.to_arrow`, but holds only one batch in memory.
+
+        A batch ends after ``batch_rows`` rows or about 4 MiB. This call reads the first one, which fixes the schema.
+        Read the others inside the with block; a row that does not fit raises ValueError.
+        """
+        from . import _arrow
+
+        return _arrow.reader(_iterate(self._inner.arrow_batches(types, batch_rows=batch_rows)))
 
     @property
     def summary(self) -> Summary | None:

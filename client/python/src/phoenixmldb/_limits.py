@@ -97,3 +97,16 @@ APPLICATION_ENTRIES_MAX = 100_000
 # The index of a small container is complete at the first look, and a long build is checked once a second.
 INDEX_POLL_MIN_S = 0.05
 INDEX_POLL_MAX_S = 1.0
+
+# A record batch ends at either limit. Its rows take some 20 times the size of their text until they are converted.
+ARROW_BATCH_ROWS_DEFAULT = 65_536
+ARROW_BATCH_CHARACTERS_MAX = 4 << 20
+
+# Every inferred column or field takes memory in every row, so maps whose keys are data would take quadratic memory.
+ARROW_FIELDS_MAX = 1000
+
+# Arrow's file formats and C interface allow 64 levels, and Parquet needs two for each list.
+ARROW_DEPTH_MAX = 30
+
+# Enough of a value to recognize it in an error message.
+QUOTED_CHARACTERS_MAX = 60

@@ -4,17 +4,23 @@ import dataclasses
 import functools
 import json
 from collections import deque
-from collections.abc import Awaitable, Callable, Mapping
-from typing import Any, Self, TypeAlias, TypedDict
+from collections.abc import AsyncGenerator, Awaitable, Callable, Mapping
+from typing import TYPE_CHECKING, Any, Self, TypeAlias, TypedDict
 
 from . import _charsets
+from . import _limits as limits
 from ._http import Request, Response, json_object
 from ._options import checked_timeout
 from ._result import Result
 from ._retry import ConnectionFailure, Effect, unreachable
 from ._values import encode_variables
 from .errors import PhoenixmlError, from_problem
-from .models import Consistency, Summary, parse_item, parse_summary
+from .models import Consistency, Item, Summary, parse_item, parse_summary
+
+if TYPE_CHECKING:
+    import pyarrow  # type: ignore[import-untyped]
+
+    from ._arrow import ColumnTypes
 
 Variables: TypeAlias = Mapping[str, object]
 
@@ -191,17 +197,40 @@ class AsyncResultStream:
         return self
 
     async def __anext__(self) -> Any:
-        if self.summary is not None:
+        if (item := await self._next_item()) is None:
             raise StopAsyncIteration
+        return item.value
+
+    async def arrow_batches(
+        self, types: "ColumnTypes | None" = None, *, batch_rows: int = limits.ARROW_BATCH_ROWS_DEFAULT
+    ) -> AsyncGenerator["pyarrow.RecordBatch", None]:
+        """Yields the remaining items as typed rows, like `Result.to_arrow`, but holds only one batch in memory.
+
+        A batch ends after ``batch_rows`` rows or about 4 MiB. The first one fixes the schema, and a later row that does
+        not fit raises ValueError. An empty result has one empty batch.
+        """
+        from . import _arrow
+
+        builder = _arrow.BatchBuilder(types, batch_rows)
+        while (item := await self._next_item()) is not None:
+            builder.add(item)
+            if builder.is_full:
+                yield builder.take()
+        if builder.has_batch:
+            yield builder.take()
+
+    async def _next_item(self) -> Item | None:
+        if self.summary is not None:
+            return None
         if self._lines is None:
             raise RuntimeError("a result stream must be read inside its with block")
         try:
             line = await self._lines.take()
             if "summary" not in line:
-                return parse_item(line).value
+                return parse_item(line)
             # Reaching the end of the body lets the connection be reused.
             await self._lines.response.read()
         except ConnectionFailure as failure:
             raise unreachable(f"the result from {self._lines.response.node} is incomplete: {failure}") from failure
         self.summary = parse_summary(line["summary"])
-        raise StopAsyncIteration
+        return None

@@ -10,6 +10,9 @@ from .models import Item, Summary
 
 if TYPE_CHECKING:
     import pandas
+    import pyarrow  # type: ignore[import-untyped]
+
+    from ._arrow import ColumnTypes
 
 Markup: TypeAlias = Literal["text", "xml", "omit"]
 
@@ -88,6 +91,19 @@ class Result(Sequence[Any]):
             if frame[name].dtype.kind == "f":
                 frame[name] = pandas.Series([row.get(name) for row in rows], dtype=object)
         return frame
+
+    def to_arrow(self, types: "ColumnTypes | None" = None) -> "pyarrow.Table":
+        """Returns one typed row per item, which must be a map or a JSON object. A missing value is null.
+
+        Numbers, strings, Booleans, lists and maps are inferred from all rows, and decimals stay exact. ``types``
+        declares other columns by name, each with a pyarrow type or a name such as ``"xs:date"``.
+
+        Raises:
+            ValueError: An item is not a row, a column has mixed types, or a value does not fit its declared type.
+        """
+        from . import _arrow
+
+        return _arrow.table(self.items, types)
 
 
 def _exceeds_float(value: object) -> bool:
