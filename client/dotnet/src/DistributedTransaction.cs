@@ -83,7 +83,8 @@ public sealed class DistributedTransaction : DocumentOperations, IAsyncDisposabl
             _state = State.Committed;
             return timestamp;
         }
-        catch (PhoenixmlDbException error) when (error.Problem.Retry == "transaction")
+        catch (PhoenixmlDbException error)
+            when (error.Problem.Retry == "transaction" || error is SchemaViolationException or UniqueViolationException)
         {
             _state = State.RolledBack;
             throw;

@@ -31,6 +31,7 @@ public class PhoenixmlDbException : Exception
         "VERSION_CONFLICT" => new VersionConflictException(problem),
         "MALFORMED_DOCUMENT" => new MalformedDocumentException(problem),
         "SCHEMA_VIOLATION" => new SchemaViolationException(problem),
+        "UNIQUE_VIOLATION" => new UniqueViolationException(problem),
         "QUERY_STATIC" or "QUERY_DYNAMIC" or "QUERY_LIMIT" or "QUERY_KILLED" or "TOO_MANY_RESULTS" =>
             new XQueryException(problem),
         "TXN_CONFLICT" => new TransactionConflictException(problem),
@@ -95,6 +96,12 @@ public sealed class SchemaViolationException : PhoenixmlDbException
 
     /// <summary>Up to 20 places.</summary>
     public IReadOnlyList<SchemaViolation> Violations => Problem.Violations;
+}
+
+/// <summary>Another document has the same value in a unique index. Nothing was stored.</summary>
+public sealed class UniqueViolationException : PhoenixmlDbException
+{
+    internal UniqueViolationException(Problem problem) : base(problem) { }
 }
 
 /// <summary>A query is invalid, failed at run time, exceeded a limit or was killed.</summary>

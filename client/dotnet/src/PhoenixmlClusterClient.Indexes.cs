@@ -19,6 +19,30 @@ public sealed partial class PhoenixmlClusterClient
         return SendJsonAsync(request, IndexInfo.From, cancellationToken);
     }
 
+    /// <summary>Starts to build an index that may be global or unique. A null definition stands for the name.</summary>
+    public Task<IndexInfo> CreateIndexAsync(
+        string container,
+        string name,
+        string? definition,
+        IndexScope scope,
+        CancellationToken cancellationToken = default)
+    {
+        ArgumentNullException.ThrowIfNull(name);
+        definition ??= name;
+        string scoped = scope switch
+        {
+            IndexScope.Local => definition,
+            // The server would read the scope as one more path.
+            _ when definition.Trim() is "" or [.., ',' or ':'] =>
+                throw new ArgumentException($"the index definition \"{definition}\" is incomplete", nameof(definition)),
+            IndexScope.Global => $"{definition} global",
+            IndexScope.Unique => $"{definition} unique",
+            _ => throw new ArgumentOutOfRangeException(nameof(scope), scope, "unknown index scope"),
+        };
+        // The server names an index after its path, which need not be valid as an explicit name.
+        return CreateIndexAsync(container, definition == name ? scoped : name, scoped, cancellationToken);
+    }
+
     /// <summary>Lists the indexes of a container. The list can lag briefly behind a change.</summary>
     public Task<IReadOnlyList<IndexInfo>> ListIndexesAsync(
         string container, CancellationToken cancellationToken = default) =>
@@ -33,6 +57,8 @@ public sealed partial class PhoenixmlClusterClient
         DeleteAsync(Write(HttpMethod.Delete, PathOf(container, "indexes", name)), ifExists, cancellationToken);
 
     /// <summary>Waits until an index is complete. Canceling the wait does not stop the build.</summary>
+    /// <exception cref="UniqueViolationException">Existing documents have failed a unique index.</exception>
+    /// <exception cref="SchemaViolationException">Existing documents have failed a global index.</exception>
     /// <exception cref="PhoenixmlDbException">The build was cancelled, or the index was dropped.</exception>
     public async Task<IndexInfo> WaitForIndexAsync(
         string container, IndexInfo index, CancellationToken cancellationToken = default)
@@ -47,6 +73,8 @@ public sealed partial class PhoenixmlClusterClient
             {
                 case "complete":
                     return listed;
+                case "failed":
+                    throw BuildFailure(container, listed);
                 case "cancelled":
                     throw Failure(
                         "CANCELLED", "cancelled", $"resume it with: phoenixmldb-cluster index rebuild {container}");
@@ -64,4 +92,11 @@ public sealed partial class PhoenixmlClusterClient
         PhoenixmlDbException Failure(string code, string fate, string help) =>
             PhoenixmlDbException.From(new Problem(code, $"index \"{index.Name}\" was {fate} during its build", help));
     }
+
+    /// <summary>Has the code with which the index rejects a write.</summary>
+    private static PhoenixmlDbException BuildFailure(string container, IndexInfo index) =>
+        PhoenixmlDbException.From(new Problem(
+            index.Definition.EndsWith(" unique", StringComparison.Ordinal) ? "UNIQUE_VIOLATION" : "SCHEMA_VIOLATION",
+            $"index \"{index.Name}\" could not be built: {index.Failure}",
+            $"correct the documents, and run: phoenixmldb-cluster index rebuild {container} {index.Name}"));
 }

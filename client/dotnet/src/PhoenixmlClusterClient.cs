@@ -270,11 +270,18 @@ public sealed partial class PhoenixmlClusterClient : DocumentOperations, IDispos
 
     private Request PutContainer(string name, ContainerOptions? options)
     {
+        if (options?.ColocateWith is "")
+        {
+            throw new ArgumentException("ColocateWith must name a container", nameof(options));
+        }
+
         var body = new JsonObject
         {
             ["shardKeyPath"] = Json.String(options?.ShardKeyPath),
             ["preserveWhitespace"] = options?.PreserveWhitespace,
             ["indexes"] = options is null ? null : new JsonArray([.. options.Indexes.Select(Json.String)]),
+            ["compact"] = options is { Compact: true } ? true : null,
+            ["colocateWith"] = Json.String(options?.ColocateWith),
         };
         options?.AddRulesTo(body);
         return Write(HttpMethod.Put, PathOf(name)) with

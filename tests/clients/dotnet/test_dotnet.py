@@ -65,6 +65,7 @@ def test_every_kind_of_source_stores_everything_that_it_holds(
         "ContainerTests",
         "ContentionTests",
         "DeletionTests",
+        "PlacementTests",
         "SourceTests",
         "ValidationTests",
     ],

@@ -43,6 +43,7 @@ PROBLEMS = {
     "TXN_CONFLICT": (409, "transaction"),
     "TXN_NOT_FOUND": (404, "never"),
     "UNAUTHENTICATED": (401, "never"),
+    "UNIQUE_VIOLATION": (409, "never"),
     "VERSION_CONFLICT": (412, "never"),
     "WRONG_CLUSTER": (503, "never"),
 }
@@ -159,6 +160,7 @@ class ScriptedNodes:
         self.shards: list[tuple[int, int, int]] = []
         """The first hash, the last hash and the leader of each shard in the topology."""
         self.original_names: dict[str, str] = {}
+        self.compact_containers: list[str] = []
         self.incarnations = ["ours"] * 3
         self.versions = ["current"] * 3
         """A node of "0.3.0" neither sends nor checks the header Phoenixml-Cluster."""
@@ -264,8 +266,9 @@ class ScriptedNodes:
             for first, last, at in self.shards
         ]
         cluster = {"clusterId": "c", "incarnation": self.incarnations[node], "epoch": 1, "formed": True}
-        # Servers before version 0.6.0 omit the member.
-        names = {"originalNames": self.original_names} if self.original_names else {}
+        # Servers before version 0.6.0 omit these members.
+        placement = {"originalNames": self.original_names, "compactContainers": self.compact_containers}
+        names = {member: value for member, value in placement.items() if value}
         return {**cluster, "nodes": nodes, "shards": shards, **names}
 
     def _problem(self, node: int, code: str, details: Sequence[str]) -> dict[str, Any]:

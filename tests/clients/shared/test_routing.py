@@ -35,6 +35,10 @@ HASHES = {
     240: 0x361828D060F54993,
 }
 
+# The hash of the container "c" and the empty name, from the same package.
+EMPTY_NAME_HASH = 0x4ED00DCF6D58E981
+COMPACT_KEY_MASK = 2**40 - 1
+
 
 def name_for(length: int) -> str:
     """A name for which this many bytes are hashed."""
@@ -94,6 +98,18 @@ def test_a_name_is_hashed_as_by_the_server(driver: Driver, nodes: ScriptedNodes)
     assert callees(driver, nodes, name=name_for(241)) == {0, 1, 2}
 
 
+def test_a_name_in_a_compact_container_is_hashed_as_by_the_server(driver: Driver, nodes: ScriptedNodes) -> None:
+    compact = [EMPTY_NAME_HASH & ~COMPACT_KEY_MASK | hashed & COMPACT_KEY_MASK for hashed in HASHES.values()]
+    nodes.shards = [(hashed, hashed, 1) for hashed in compact] + [(HASHES[3], HASHES[3], 2)]
+    nodes.original_names = {"colocated": "c", "spread": "c"}
+    nodes.compact_containers = ["c", "colocated"]
+    connect(driver, nodes)
+    assert [length for length in HASHES if callees(driver, nodes, name=name_for(length)) != {1}] == []
+    assert callees(driver, nodes, container="colocated") == {1}
+    assert callees(driver, nodes, container="spread") == {2}
+    assert callees(driver, nodes, name=name_for(241)) == {0, 1, 2}
+
+
 def test_a_discovered_leader_is_used(driver: Driver, nodes: ScriptedNodes) -> None:
     driver.call("connect", connection=f"Host={nodes.addresses[0]}")
     wait_for_callees(driver, nodes, {1})
@@ -148,13 +164,18 @@ def test_a_leader_that_turns_a_request_away_costs_no_retry_and_is_forgotten(driv
         assert callees(driver, nodes) == {0, 1, 2}
 
 
+@pytest.mark.parametrize("placement", ["spread", "compact", "colocated"])
 def test_the_documents_of_a_renamed_container_are_read_at_their_real_leaders(
-    driver: Driver, shared_cluster: Cluster, container_name: str
+    driver: Driver, shared_cluster: Cluster, container_name: str, placement: str
 ) -> None:
     names = [f"o{number}.xml" for number in range(12)]
     renamed = f"{container_name}-renamed"
     driver.call("connect", connection=shared_cluster.connection_string)
-    driver.call("createContainer", container=container_name)
+    options = ["--compact"] if placement == "compact" else []
+    if placement == "colocated":
+        driver.call("createContainer", container=f"{container_name}-first")
+        options = ["--colocate-with", f"{container_name}-first"]
+    shared_cluster.cli("container", "create", container_name, *options)
     for name in names:
         driver.call("put", container=container_name, name=name, content="<a/>")
     shared_cluster.cli("container", "rename", container_name, renamed)

@@ -17,6 +17,15 @@ public sealed record ContainerOptions : ContainerRules
 
     /// <summary>Index definitions, such as <c>total</c> or <c>@status</c>.</summary>
     public IReadOnlyList<string> Indexes { get; init; } = [];
+
+    /// <summary>Whether the container starts on one shard, and spreads only as it grows.</summary>
+    public bool Compact { get; init; }
+
+    /// <summary>
+    /// An existing container. Equal shard keys of the two are always on one shard, and the new container is compact
+    /// if that one is.
+    /// </summary>
+    public string? ColocateWith { get; init; }
 }
 
 /// <summary>Changes to a container. Null keeps a setting, and <see cref="TimeSpan.Zero"/> turns it off.</summary>
@@ -58,6 +67,15 @@ public sealed record ContainerInfo(
     /// <summary>The schemas and default namespaces.</summary>
     public ContainerRules Rules { get; init; } = new();
 
+    /// <summary>Whether the container starts on one shard, and spreads only as it grows.</summary>
+    public bool Compact { get; init; }
+
+    /// <summary>The name that co-located containers have in common, or null.</summary>
+    public string? PlacementGroup { get; init; }
+
+    /// <summary>The other containers of that group that the caller may see.</summary>
+    public IReadOnlyList<string> Colocated { get; init; } = [];
+
     internal static ContainerInfo From(JsonElement json) => new(
         json.Text("name"),
         json.Optional("shardKeyPath")?.GetString(),
@@ -68,6 +86,9 @@ public sealed record ContainerInfo(
         History = json.Duration("historyMs"),
         ExpireAfter = json.Duration("expireAfterMs"),
         Rules = ContainerRules.From(json),
+        Compact = json.Optional("compact")?.GetBoolean() ?? false,
+        PlacementGroup = json.Optional("placementGroup")?.GetString(),
+        Colocated = json.Optional("colocated") is null ? [] : json.Texts("colocated"),
     };
 }
 
@@ -88,12 +109,28 @@ public sealed record DeletedContainer(
         json.Time("retainedUntilMs"));
 }
 
+/// <summary>Where the entries of an index are, and whether its values must differ.</summary>
+public enum IndexScope
+{
+    /// <summary>Each shard indexes its own documents, so a lookup without a shard key asks every shard.</summary>
+    Local,
+
+    /// <summary>A lookup asks only the shards that have the value.</summary>
+    Global,
+
+    /// <summary>As <see cref="Global"/>, and a duplicate value throws <see cref="UniqueViolationException"/>.</summary>
+    Unique,
+}
+
 /// <summary>Describes an index.</summary>
 /// <param name="Name">The name of the index.</param>
 /// <param name="Definition">What the index covers.</param>
-/// <param name="State"><c>building</c>, <c>complete</c> or <c>cancelled</c>.</param>
+/// <param name="State"><c>building</c>, <c>complete</c>, <c>cancelled</c> or <c>failed</c>.</param>
 public sealed record IndexInfo(string Name, string Definition, string State)
 {
+    /// <summary>In the state <c>failed</c>, the existing documents that the index rejects.</summary>
+    public string? Failure { get; init; }
+
     internal static IndexInfo From(JsonElement json) =>
-        new(json.Text("name"), json.Text("definition"), json.Text("state"));
+        new(json.Text("name"), json.Text("definition"), json.Text("state")) { Failure = json.NonEmptyText("failure") };
 }

@@ -12,6 +12,9 @@ internal static class DocumentHash
     /// <summary>Longer inputs need another algorithm, which would save a hop only for unusually long names.</summary>
     private const int InputBytesMax = 240;
 
+    /// <summary>The bits of a compact container's hashes that depend on the document.</summary>
+    private const ulong CompactKeyMask = (1UL << 40) - 1;
+
     private const ulong Prime1 = 0x9E3779B185EBCA87;
     private const ulong Prime2 = 0xC2B2AE3D27D4EB4F;
     private const ulong Prime3 = 0x165667B19E3779F9;
@@ -40,6 +43,10 @@ internal static class DocumentHash
             _ => null,
         };
     }
+
+    /// <summary>Like <see cref="Of"/>, for a compact container, whose hashes are adjacent.</summary>
+    public static ulong? OfCompact(string container, string name) =>
+        (Of(container, "") & ~CompactKeyMask) | (Of(container, name) & CompactKeyMask);
 
     private static ulong Hash1To3(byte[] data)
     {

@@ -7,19 +7,23 @@ namespace PhoenixmlDb.Cluster;
 /// <summary>Which node leads which shard. An outdated entry costs one hop, because any node forwards.</summary>
 internal sealed class Leaders
 {
-    public static readonly Leaders None = new([], ReadOnlyDictionary<string, string>.Empty);
+    public static readonly Leaders None = new([], ReadOnlyDictionary<string, string>.Empty, []);
 
     private readonly Shard[] _shards;
     private readonly ulong[] _firstHashes;
 
-    /// <summary>The names by which the documents of renamed containers are hashed.</summary>
+    /// <summary>The names by which the documents of renamed and co-located containers are hashed.</summary>
     private readonly IReadOnlyDictionary<string, string> _originalNames;
 
-    private Leaders(IEnumerable<Shard> shards, IReadOnlyDictionary<string, string> originalNames)
+    private readonly HashSet<string> _compactContainers;
+
+    private Leaders(
+        IEnumerable<Shard> shards, IReadOnlyDictionary<string, string> originalNames, HashSet<string> compactContainers)
     {
         _shards = [.. shards.OrderBy(shard => shard.HashFirst)];
         _firstHashes = [.. _shards.Select(shard => shard.HashFirst)];
         _originalNames = originalNames;
+        _compactContainers = compactContainers;
     }
 
     /// <summary>A malformed topology has no leaders.</summary>
@@ -31,7 +35,8 @@ internal sealed class Leaders
                 .ToDictionary(node => node.Text("name"), node => node.Text("clientAddress").ToLowerInvariant());
             return new Leaders(
                 topology.List("shards", shard => Shard.From(shard, addresses)),
-                topology.Optional("originalNames")?.Strings() ?? None._originalNames);
+                topology.Optional("originalNames")?.Strings() ?? None._originalNames,
+                topology.Optional("compactContainers") is null ? [] : [.. topology.Texts("compactContainers")]);
         }
         catch (Exception error) when (Json.IsMalformed(error) || error is ArgumentException)
         {
@@ -42,7 +47,11 @@ internal sealed class Leaders
     /// <summary>Returns the address of the leader of a document's shard, if it is known.</summary>
     public string? Of(string container, string name)
     {
-        if (DocumentHash.Of(_originalNames.GetValueOrDefault(container, container), name) is not { } hash)
+        string placementName = _originalNames.GetValueOrDefault(container, container);
+        ulong? hashed = _compactContainers.Contains(container)
+            ? DocumentHash.OfCompact(placementName, name)
+            : DocumentHash.Of(placementName, name);
+        if (hashed is not { } hash)
         {
             return null;
         }
@@ -52,7 +61,8 @@ internal sealed class Leaders
         return index >= 0 && hash <= _shards[index].HashLast ? _shards[index].Leader : null;
     }
 
-    public Leaders Without(string address) => new(_shards.Where(shard => shard.Leader != address), _originalNames);
+    public Leaders Without(string address) =>
+        new(_shards.Where(shard => shard.Leader != address), _originalNames, _compactContainers);
 
     private sealed record Shard(ulong HashFirst, ulong HashLast, string? Leader)
     {

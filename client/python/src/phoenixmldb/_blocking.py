@@ -303,15 +303,23 @@ class Client(_Wrapper[AsyncClient]):
         shard_key_path: str | None = None,
         preserve_whitespace: bool = True,
         indexes: Sequence[str] = (),
+        compact: bool = False,
+        colocate_with: str | None = None,
         if_not_exists: bool = False,
         **rules: Unpack[ContainerRules],
     ) -> Container:
-        """Creates a container. Raises AlreadyExists unless ``if_not_exists`` is set and the options are equal."""
+        """Creates a container. Raises AlreadyExists unless ``if_not_exists`` is set and the options are equal.
+
+        A ``compact`` container starts on one shard, and spreads as it grows. ``colocate_with`` names an existing
+        container; equal shard keys of the two are always on one shard. Neither option can be changed later.
+        """
         creation = self._inner.create_container(
             name,
             shard_key_path=shard_key_path,
             preserve_whitespace=preserve_whitespace,
             indexes=indexes,
+            compact=compact,
+            colocate_with=colocate_with,
             if_not_exists=if_not_exists,
             **rules,
         )

@@ -14,7 +14,16 @@ from ._connection import Connection
 from ._content import Body, Content
 from ._http import Job, Request
 from ._retry import Effect
-from .errors import InvalidArgument, InvalidDocument, PhoenixmlError, TooLarge, from_problem, parse_violations, warn_of
+from .errors import (
+    InvalidArgument,
+    InvalidDocument,
+    PhoenixmlError,
+    TooLarge,
+    UniqueViolation,
+    from_problem,
+    parse_violations,
+    warn_of,
+)
 from .models import RejectedDocument
 
 Entry: TypeAlias = (
@@ -87,7 +96,7 @@ class BulkLoad:
             try:
                 info = await documents.put(self._connection, self._container, name, body, metadata, None, media_type)
                 warn_of(info.warnings)
-            except (InvalidArgument, InvalidDocument, TooLarge) as error:
+            except (InvalidArgument, InvalidDocument, TooLarge, UniqueViolation) as error:
                 self._rejected.append(_rejected(name, error))
             return
         line = _line(name, body, metadata, media_type)

@@ -109,15 +109,27 @@ class AsyncClient:
         shard_key_path: str | None = None,
         preserve_whitespace: bool = True,
         indexes: Sequence[str] = (),
+        compact: bool = False,
+        colocate_with: str | None = None,
         if_not_exists: bool = False,
         **rules: Unpack[ContainerRules],
     ) -> AsyncContainer:
-        """Creates a container. Raises AlreadyExists unless ``if_not_exists`` is set and the options are equal."""
+        """Creates a container. Raises AlreadyExists unless ``if_not_exists`` is set and the options are equal.
+
+        A ``compact`` container starts on one shard, and spreads as it grows. ``colocate_with`` names an existing
+        container; equal shard keys of the two are always on one shard. Neither option can be changed later.
+        """
         members: dict[str, object] = {"preserveWhitespace": preserve_whitespace, **rule_members(rules)}
         if indexes:
             members["indexes"] = [indexes] if isinstance(indexes, str) else list(indexes)
         if shard_key_path is not None:
             members["shardKeyPath"] = shard_key_path
+        if compact:
+            members["compact"] = True
+        if colocate_with == "":
+            raise ValueError("colocate_with must name a container")
+        if colocate_with is not None:
+            members["colocateWith"] = colocate_with
         headers = {"Content-Type": "application/json"} | ({} if if_not_exists else {"If-None-Match": "*"})
         body = json.dumps(members).encode()
         await self._connection.json(Request("PUT", container_path(name), Effect.CONTAINER_WRITE, {}, headers, body))

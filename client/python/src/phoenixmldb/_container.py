@@ -5,7 +5,7 @@ import dataclasses
 import json
 import time
 from collections.abc import AsyncGenerator, Iterable, Mapping
-from typing import Unpack
+from typing import Unpack, get_args
 
 from . import _documents as documents
 from . import _limits as limits
@@ -17,7 +17,7 @@ from ._documents import AsyncDocumentReader, MergePatch, ReadOptions
 from ._history import revert
 from ._http import Request, Response
 from ._retry import Effect
-from .errors import DeadlineExceeded, DocumentNotFound, NotFound, PhoenixmlError
+from .errors import DeadlineExceeded, DocumentNotFound, NotFound, PhoenixmlError, SchemaViolation, UniqueViolation
 from .models import (
     Consistency,
     ContainerInfo,
@@ -25,6 +25,7 @@ from .models import (
     DocumentInfo,
     DocumentVersion,
     Index,
+    IndexScope,
     PatchResult,
     RejectedDocument,
     ValidationReport,
@@ -34,6 +35,26 @@ from .models import (
     parse_index,
     parse_validation_report,
 )
+
+
+def _with_scope(definition: str, scope: IndexScope) -> str:
+    if scope not in get_args(IndexScope):
+        raise ValueError(f"scope must be 'local', 'global' or 'unique', not {scope!r}")
+    if scope == "local":
+        return definition
+    # The server would read the scope as one more path.
+    if not definition.strip() or definition.rstrip().endswith((",", ":")):
+        raise ValueError(f"the index definition {definition!r} is incomplete")
+    return f"{definition} {scope}"
+
+
+def _build_failure(container: str, index: Index) -> PhoenixmlError:
+    """Has the code with which the index rejects a write."""
+    message = f"the build of index {index.name!r} failed: {index.failure}"
+    advice = f"correct the documents, and run: phoenixmldb-cluster index rebuild {container} {index.name}"
+    if index.definition.endswith(" unique"):
+        return UniqueViolation("UNIQUE_VIOLATION", message, advice)
+    return SchemaViolation("SCHEMA_VIOLATION", message, advice)
 
 
 class AsyncContainer:
@@ -70,6 +91,7 @@ class AsyncContainer:
             VersionConflict: The document's version is not ``if_version``.
             AlreadyExists: ``if_version`` is 0, which only creates, and the document exists.
             InvalidDocument: The content is not well-formed, or lacks the container's shard key.
+            UniqueViolation: Another document has the same value in a unique index.
         """
         body = await documents.load_body(self._connection.transport, name, content)
         return await documents.put(self._connection, self.name, name, body, metadata, if_version, media_type)
@@ -205,14 +227,24 @@ class AsyncContainer:
         name: str,
         definition: str | None = None,
         *,
+        scope: IndexScope = "local",
         wait: bool = False,
         timeout: float | None = None,  # noqa: ASYNC109 (the blocking client has no asyncio.timeout)
     ) -> Index:
         """Starts to build an index, unless an equal one exists. The definition defaults to the name.
 
+        A lookup in a ``"global"`` index asks only the shards that have the value. A ``"unique"`` index is global, and
+        rejects a document that has the same value as another.
+
         With ``wait``, returns when the index is complete, or raises DeadlineExceeded after ``timeout`` seconds, if
-        given; the build then continues. A build that is cancelled or dropped raises PhoenixmlError.
+        given; the build then continues. A build that is cancelled or dropped raises PhoenixmlError. If existing
+        documents fail the build, it raises UniqueViolation for a unique index, and SchemaViolation for a global one.
         """
+        if definition is None or definition == name:
+            # The server names the index after its path, which need not be valid as an explicit name.
+            name, definition = _with_scope(name, scope), None
+        else:
+            definition = _with_scope(definition, scope)
         body = json.dumps({} if definition is None else {"definition": definition}).encode()
         headers = {"Content-Type": "application/json"}
         request = Request("PUT", self._index_path(name), Effect.CONTAINER_WRITE, headers=headers, body=body)
@@ -223,6 +255,8 @@ class AsyncContainer:
         started = last_seen = time.monotonic()
         pause_s = limits.INDEX_POLL_MIN_S
         while index.state != "complete":
+            if index.state == "failed":
+                raise _build_failure(self.name, index)
             if index.state == "cancelled":
                 advice = f"resume it with: phoenixmldb-cluster index rebuild {self.name}"
                 raise PhoenixmlError("CANCELLED", f"the build of index {index.name!r} was cancelled", advice)

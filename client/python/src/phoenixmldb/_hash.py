@@ -19,6 +19,17 @@ _SECRET = bytes.fromhex(
     "eac5ac8334d3ebc3"
 )
 
+# The bits of a compact container's hashes that depend on the document.
+_COMPACT_KEY_MASK = (1 << 40) - 1
+
+
+def compact_hash(container: str, name: str) -> int | None:
+    """Like `document_hash`, for a compact container, whose hashes are adjacent."""
+    prefix, hashed = document_hash(container, ""), document_hash(container, name)
+    if prefix is None or hashed is None:
+        return None
+    return prefix & ~_COMPACT_KEY_MASK | hashed & _COMPACT_KEY_MASK
+
 
 def document_hash(container: str, name: str) -> int | None:
     """Returns None if the names are too long."""

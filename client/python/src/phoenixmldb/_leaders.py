@@ -5,7 +5,7 @@ import dataclasses
 from collections.abc import Mapping
 from typing import Any, Self
 
-from ._hash import document_hash
+from ._hash import compact_hash, document_hash
 
 
 @dataclasses.dataclass(frozen=True, order=True)
@@ -21,7 +21,8 @@ class Leaders:
 
     shards: tuple[_Shard, ...] = ()
     original_names: Mapping[str, str] = dataclasses.field(default_factory=dict)
-    """The names by which the documents of renamed containers are hashed."""
+    """The names by which the documents of renamed and co-located containers are hashed."""
+    compact_containers: frozenset[str] = frozenset()
 
     @classmethod
     def parse(cls, topology: Mapping[str, Any]) -> Self:
@@ -35,13 +36,15 @@ class Leaders:
                 if leader in addresses:
                     shards.append(_Shard(int(shard["hashFirst"]), int(shard["hashLast"]), addresses[leader]))
             original_names = dict(topology.get("originalNames") or {})
+            compact_containers = frozenset(topology.get("compactContainers") or ())
         except (AttributeError, KeyError, OverflowError, TypeError, ValueError):
             return cls()
-        return cls(tuple(sorted(shards)), original_names)
+        return cls(tuple(sorted(shards)), original_names, compact_containers)
 
     def of(self, container: str, name: str) -> str | None:
         """Returns the address of the leader of a document's shard, if it is known."""
-        if not self.shards or (hashed := document_hash(self.original_names.get(container, container), name)) is None:
+        hash_of = compact_hash if container in self.compact_containers else document_hash
+        if not self.shards or (hashed := hash_of(self.original_names.get(container, container), name)) is None:
             return None
         index = bisect.bisect_right(self.shards, hashed, key=lambda shard: shard.hash_first) - 1
         return self.shards[index].leader if index >= 0 and hashed <= self.shards[index].hash_last else None

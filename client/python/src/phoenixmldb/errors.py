@@ -69,6 +69,10 @@ class SchemaViolation(InvalidDocument):
     violations: tuple[Violation, ...] = ()
 
 
+class UniqueViolation(PhoenixmlError):
+    """Another document has the same value in a unique index. Nothing was stored, and a retry would fail again."""
+
+
 class SchemaWarning(UserWarning):
     """A schema warning from a call whose result has no ``warnings``. Its argument is the `Violation`."""
 
@@ -180,6 +184,7 @@ _CLASSES: dict[str, type[PhoenixmlError]] = {
     "TXN_NOT_FOUND": NotFound,
     "TXN_TIMEOUT": TransactionAborted,
     "UNAUTHENTICATED": Unauthenticated,
+    "UNIQUE_VIOLATION": UniqueViolation,
     "VERSION_CONFLICT": VersionConflict,
 }
 

@@ -168,6 +168,11 @@ class ContainerInfo:
     validation_mode: Literal["strict", "warn"] | None = None
     namespaces: dict[str, str] = field(default_factory=dict)
     ignored_checks: tuple[str, ...] = ()
+    compact: bool = False
+    placement_group: str | None = None
+    """The name that co-located containers have in common."""
+    colocated: tuple[str, ...] = ()
+    """The other containers of that group that the user may see."""
 
 
 @dataclass(frozen=True)
@@ -193,13 +198,18 @@ class ValidationReport:
     warnings: tuple[Violation, ...]
 
 
+IndexScope: TypeAlias = Literal["local", "global", "unique"]
+
+
 @dataclass(frozen=True)
 class Index:
-    """An index, whose state is ``building``, ``complete`` or ``cancelled``."""
+    """An index, whose state is ``building``, ``complete``, ``cancelled`` or ``failed``."""
 
     name: str
     definition: str
     state: str
+    failure: str | None = None
+    """In the state ``failed``: the existing documents that the index rejects."""
 
 
 @dataclass(frozen=True)
@@ -413,6 +423,9 @@ def parse_container_info(members: Mapping[str, Any]) -> ContainerInfo:
         validation_mode=members.get("validationMode"),
         namespaces=members.get("namespaces", {}),
         ignored_checks=tuple(members.get("ignoredChecks", ())),
+        compact=members.get("compact", False),
+        placement_group=members.get("placementGroup"),
+        colocated=tuple(members.get("colocated", ())),
     )
 
 
@@ -464,7 +477,7 @@ def parse_change_page(members: Mapping[str, Any]) -> ChangePage:
 
 
 def parse_index(members: Mapping[str, Any]) -> Index:
-    return Index(members["name"], members["definition"], members["state"])
+    return Index(members["name"], members["definition"], members["state"], members.get("failure"))
 
 
 def parse_item(members: Mapping[str, Any]) -> Item:

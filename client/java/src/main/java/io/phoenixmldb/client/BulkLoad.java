@@ -78,7 +78,7 @@ final class BulkLoad {
             stored++;
         } catch (PhoenixmlException e) {
             if (!e.problem().is("INVALID_ARGUMENT", "MALFORMED_DOCUMENT", "SCHEMA_VIOLATION", "SHARD_KEY_MISSING",
-                    "SHARD_KEY_AMBIGUOUS", "TOO_LARGE")) {
+                    "SHARD_KEY_AMBIGUOUS", "TOO_LARGE", "UNIQUE_VIOLATION")) {
                 throw e;
             }
             rejected.add(new BulkLoadResult.Rejected(document.name(), e.code(), e.problem().detail(), e.violations()));

@@ -26,6 +26,9 @@ import java.util.OptionalLong;
  * @param ignoredChecks the checks that validation leaves out
  * @param validationMode the mode, if the container has a schema
  * @param namespaces the default namespaces by prefix
+ * @param compact whether it starts on one shard, and spreads only as it grows
+ * @param placementGroup the name that co-located containers have in common
+ * @param colocated the other containers of that group that the user may see
  */
 public record ContainerInfo(
         String name,
@@ -42,7 +45,32 @@ public record ContainerInfo(
         Optional<String> schematronPhase,
         List<String> ignoredChecks,
         Optional<ValidationMode> validationMode,
-        Map<String, String> namespaces) {
+        Map<String, String> namespaces,
+        boolean compact,
+        Optional<String> placementGroup,
+        List<String> colocated) {
+    /** Describes a container that is neither compact nor co-located. */
+    public ContainerInfo(
+            String name,
+            Instant created,
+            Optional<String> shardKeyPath,
+            boolean preserveWhitespace,
+            OptionalLong documents,
+            OptionalLong bytes,
+            Optional<Duration> history,
+            Optional<Duration> expireAfter,
+            Optional<String> xmlSchema,
+            Optional<String> jsonSchema,
+            Optional<String> schematron,
+            Optional<String> schematronPhase,
+            List<String> ignoredChecks,
+            Optional<ValidationMode> validationMode,
+            Map<String, String> namespaces) {
+        this(name, created, shardKeyPath, preserveWhitespace, documents, bytes, history, expireAfter, xmlSchema,
+                jsonSchema, schematron, schematronPhase, ignoredChecks, validationMode, namespaces, false,
+                Optional.empty(), List.of());
+    }
+
     static ContainerInfo from(Json json) {
         return new ContainerInfo(
                 json.text("name"),
@@ -60,7 +88,10 @@ public record ContainerInfo(
                 json.has("ignoredChecks") ? json.texts("ignoredChecks") : List.of(),
                 json.optionalText("validationMode")
                         .map(mode -> mode.equals("warn") ? ValidationMode.WARN : ValidationMode.STRICT),
-                json.has("namespaces") ? json.object("namespaces").strings() : Map.of());
+                json.has("namespaces") ? json.object("namespaces").strings() : Map.of(),
+                json.flag("compact"),
+                json.optionalText("placementGroup"),
+                json.has("colocated") ? json.texts("colocated") : List.of());
     }
 
     private static Optional<Duration> period(Json json, String name) {

@@ -29,6 +29,17 @@ public final class ContainerOptions extends ContainerRules<ContainerOptions> {
         return with("indexes", List.of(definitions));
     }
 
+    /** Sets whether the container starts on one shard, and spreads only as it grows. It cannot be changed later. */
+    public ContainerOptions compact(boolean compact) {
+        return with("compact", compact);
+    }
+
+    /** Keeps each shard key on the same shard as in an existing container, and is compact if that one is. */
+    public ContainerOptions colocateWith(String container) {
+        Arguments.require(!container.isEmpty(), "colocateWith must name a container");
+        return with("colocateWith", container);
+    }
+
     // Compiled programs link to this return type.
     @Override
     public ContainerOptions xmlSchema(String document) {

@@ -23,6 +23,12 @@ final class IndexBuild {
             String state = listed.map(IndexInfo::state).orElse("");
             if (state.equals("complete")) {
                 return listed.get();
+            } else if (state.equals("failed")) {
+                // The code with which the index rejects a write.
+                String code = index.definition().endsWith(" unique") ? "UNIQUE_VIOLATION" : "SCHEMA_VIOLATION";
+                throw failure(code, index, "could not be built: " + listed.get().failure().orElse(""),
+                        "correct the documents, and run: phoenixmldb-cluster index rebuild " + container + " "
+                                + index.name());
             } else if (state.equals("cancelled")) {
                 throw failure("CANCELLED", index, "was cancelled during its build",
                         "resume it with: phoenixmldb-cluster index rebuild " + container);

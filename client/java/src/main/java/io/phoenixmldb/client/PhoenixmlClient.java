@@ -193,9 +193,17 @@ public final class PhoenixmlClient extends DocumentOperations implements AutoClo
         return sendJson(request.json(Map.of("definition", definition)), IndexInfo::from);
     }
 
+    /** Like {@link #createIndex(String, String, String)}, for an index that may be global or unique. */
+    public IndexInfo createIndex(String container, String name, String definition, IndexScope scope) {
+        String scoped = scope.appendTo(definition);
+        // The server names an index after its path, which need not be valid as an explicit name.
+        return createIndex(container, definition.equals(name) ? scoped : name, scoped);
+    }
+
     /**
      * Waits until an index is complete. After the timeout, this fails with {@code DEADLINE_EXCEEDED}, and the build
-     * continues. It also fails if the build is cancelled, or the index is dropped.
+     * continues. It also fails if the build is cancelled, or the index is dropped. If existing documents fail the
+     * build, the code is {@code UNIQUE_VIOLATION} for a unique index, and {@code SCHEMA_VIOLATION} for a global one.
      */
     public IndexInfo awaitIndex(String container, IndexInfo index, Duration timeout) {
         return IndexBuild.await(this, container, Objects.requireNonNull(index, "index"), timeout);

@@ -60,6 +60,7 @@ public class PhoenixmlException extends RuntimeException {
         return switch (problem.code()) {
             case "DOCUMENT_NOT_FOUND" -> new DocumentNotFoundException(problem, cause);
             case "DOCUMENT_EXISTS", "VERSION_CONFLICT" -> new ConditionFailedException(problem, cause);
+            case "UNIQUE_VIOLATION" -> new UniqueViolationException(problem, cause);
             case "QUERY_STATIC", "QUERY_DYNAMIC", "QUERY_LIMIT", "QUERY_KILLED", "TOO_MANY_RESULTS" ->
                     new QueryException(problem, cause);
             case "TXN_CONFLICT", "TXN_ABORTED", "TXN_TIMEOUT", "TXN_NOT_FOUND" ->

@@ -57,6 +57,7 @@ public final class Transaction extends DocumentOperations implements AutoCloseab
      * Commits, and returns the commit timestamp. If the response is lost, the client asks the cluster for the outcome.
      *
      * @throws TransactionException if the transaction was rolled back
+     * @throws UniqueViolationException if it was rolled back because of a duplicate value
      * @throws OutcomeUnknownException if no node could report the outcome, or the thread was interrupted
      */
     public long commit() {
@@ -67,7 +68,7 @@ public final class Transaction extends DocumentOperations implements AutoCloseab
             state = State.COMMITTED;
             return timestamp;
         } catch (PhoenixmlException e) {
-            if (e.problem().endsTransaction()) {
+            if (e.problem().endsTransaction() || e.problem().is("SCHEMA_VIOLATION", "UNIQUE_VIOLATION")) {
                 state = State.ROLLED_BACK;
             } else if (e.problem().is("CANCELLED")) {
                 // No attempt can have taken effect, or the outcome would be unknown.

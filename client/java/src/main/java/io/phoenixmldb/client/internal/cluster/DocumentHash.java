@@ -26,7 +26,20 @@ final class DocumentHash {
                     + "a8fa763fe39c343ff9dcbbc7c70b4f1d8a51e04bcdb45931c89f7ec9d9787364"
                     + "eac5ac8334d3ebc3"));
 
+    /** The bits of a compact container's hashes that depend on the document. */
+    private static final long COMPACT_KEY_MASK = (1L << 40) - 1;
+
     private DocumentHash() {}
+
+    /** Like {@link #of}, for a compact container, whose hashes are adjacent. */
+    static OptionalLong ofCompact(String container, String name) {
+        OptionalLong hash = of(container, name);
+        if (hash.isEmpty()) {
+            return hash;
+        }
+        long prefix = of(container, "").orElseThrow() & ~COMPACT_KEY_MASK;
+        return OptionalLong.of(prefix | (hash.getAsLong() & COMPACT_KEY_MASK));
+    }
 
     /** Returns nothing if the names are too long. */
     static OptionalLong of(String container, String name) {

@@ -3,11 +3,13 @@ package io.phoenixmldb.client.internal.cluster;
 import io.phoenixmldb.client.internal.text.Json;
 import io.phoenixmldb.client.internal.text.JsonException;
 import java.util.HashMap;
+import java.util.HashSet;
 import java.util.Locale;
 import java.util.Map;
 import java.util.NavigableMap;
 import java.util.Optional;
 import java.util.OptionalLong;
+import java.util.Set;
 import java.util.TreeMap;
 
 /** Which node leads which shard. An outdated entry costs one hop, because any node forwards a request. */
@@ -17,8 +19,10 @@ final class Leaders {
     /** By their first hash. */
     private final NavigableMap<Long, Shard> shards = new TreeMap<>(Long::compareUnsigned);
 
-    /** The names by which the documents of renamed containers are hashed. */
+    /** The names by which the documents of renamed and co-located containers are hashed. */
     private final Map<String, String> originalNames = new HashMap<>();
+
+    private final Set<String> compactContainers = new HashSet<>();
 
     /** A malformed topology has no leaders. */
     static Leaders from(Json topology) {
@@ -39,6 +43,9 @@ final class Leaders {
             if (topology.has("originalNames")) {
                 leaders.originalNames.putAll(topology.object("originalNames").strings());
             }
+            if (topology.has("compactContainers")) {
+                leaders.compactContainers.addAll(topology.texts("compactContainers"));
+            }
             return leaders;
         } catch (JsonException | NumberFormatException e) {
             return new Leaders();
@@ -47,7 +54,10 @@ final class Leaders {
 
     /** Returns the address of the leader of a document's shard, if it is known. */
     Optional<String> of(String container, String name) {
-        OptionalLong hash = DocumentHash.of(originalNames.getOrDefault(container, container), name);
+        String placementName = originalNames.getOrDefault(container, container);
+        OptionalLong hash = compactContainers.contains(container)
+                ? DocumentHash.ofCompact(placementName, name)
+                : DocumentHash.of(placementName, name);
         return Optional.ofNullable(hash.isPresent() ? shards.floorEntry(hash.getAsLong()) : null)
                 .map(Map.Entry::getValue)
                 .filter(shard -> Long.compareUnsigned(hash.getAsLong(), shard.hashLast()) <= 0)
