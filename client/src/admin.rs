@@ -107,8 +107,13 @@ impl Client {
         Ok(topology)
     }
 
+    /// Returns whether a container is compact, which changes the hashes of its documents.
+    pub async fn is_compact_container(&self, name: &str) -> Result<bool, ClientError> {
+        Ok(self.run(None, routes).await?.compact_containers.iter().any(|compact| compact == name))
+    }
+
     /// Returns the name that a container was created with. Its documents are hashed with that name even after a
-    /// rename.
+    /// rename. For a co-located container, it is the name of its group.
     pub async fn original_container_name(&self, name: &str) -> Result<String, ClientError> {
         let mut response = self.run(None, routes).await?;
         Ok(response.original_names.remove(name).unwrap_or_else(|| name.to_owned()))

@@ -137,8 +137,14 @@ impl Client {
         options: ContainerOptions,
         if_not_exists: bool,
     ) -> Result<CreateContainerResponse, ClientError> {
-        let (name, options, call_id) = (name.to_owned(), Some(options), call_id());
-        let message = CreateContainerRequest { name, options, if_not_exists, call_id };
+        self.create_placed_container(name, options, None, Default::default(), if_not_exists).await
+    }
+
+    pub(crate) async fn send_creation(
+        &self,
+        message: CreateContainerRequest,
+    ) -> Result<CreateContainerResponse, ClientError> {
+        let message = CreateContainerRequest { call_id: call_id(), ..message };
         self.run_on_container(|channel| {
             let request = self.request(message.clone());
             async move { Ok(containers(channel).create_container(request).await?.into_inner()) }
@@ -231,6 +237,7 @@ impl Client {
                 if let Ok(response) = client.run(None, routes).await {
                     client.inner.leaders.learn(&response.topology.unwrap_or_default());
                     client.inner.leaders.learn_original_names(response.original_names);
+                    client.inner.leaders.learn_compact_containers(response.compact_containers);
                 }
             });
         }

@@ -9,9 +9,9 @@ use crate::sign_in::Channel;
 use parking_lot::Mutex;
 use phoenixmldb_proto::admin::cluster_service_client::ClusterServiceClient;
 use phoenixmldb_proto::admin::{GetTopologyRequest, GetTopologyResponse, Topology, TopologyShard};
-use phoenixmldb_types::shard_map::document_hash;
+use phoenixmldb_types::Partitioner;
 use phoenixmldb_types::{ContainerName, DocumentName};
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
@@ -32,6 +32,7 @@ struct Known {
     leaders: Vec<Leader>,
     /// By the current names of renamed containers.
     original_names: HashMap<String, String>,
+    compact_containers: HashSet<String>,
     refreshed_at: Option<Instant>,
 }
 
@@ -79,6 +80,10 @@ impl LeaderCache {
         self.0.lock().original_names = original_names;
     }
 
+    pub(crate) fn learn_compact_containers(&self, names: Vec<String>) {
+        self.0.lock().compact_containers = names.into_iter().collect();
+    }
+
     /// A node that was asked as a leader could not serve the call. Until the cache is refreshed, any node is asked instead.
     pub(crate) fn forget(&self, address: &str) {
         self.0.lock().leaders.retain(|leader| *leader.address != *address);
@@ -89,8 +94,9 @@ impl LeaderCache {
     pub(crate) fn leader(&self, container: &str, document: &str) -> Option<Arc<str>> {
         let document = DocumentName::parse(document).ok()?;
         let known = self.0.lock();
-        let container = known.original_names.get(container).map_or(container, String::as_str);
-        let hash = document_hash(&ContainerName::parse(container).ok()?, &document);
+        let name = &ContainerName::parse(known.original_names.get(container).map_or(container, String::as_str)).ok()?;
+        let hash =
+            Partitioner { name, is_compact: known.compact_containers.contains(container) }.hash(document.as_str());
         let leader = known.leaders.iter().find(|leader| (leader.first..=leader.last).contains(&hash))?;
         Some(leader.address.clone())
     }
@@ -100,6 +106,7 @@ impl LeaderCache {
 mod tests {
     use super::*;
     use phoenixmldb_proto::admin::TopologyNode;
+    use phoenixmldb_types::shard_map::document_hash;
     use std::collections::BTreeSet;
 
     fn two_shards() -> Topology {

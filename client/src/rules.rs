@@ -15,11 +15,14 @@ use crate::documents::call_id;
 use crate::limits::MESSAGE_BYTES_MAX;
 use crate::sign_in::Channel;
 use crate::{Client, ClientError};
+use phoenixmldb_proto::PublicError;
 use phoenixmldb_proto::v1::rule_service_client::RuleServiceClient;
 use phoenixmldb_proto::v1::{
     ContainerInfo, ContainerOptions, CreateContainerResponse, GetRulesRequest, GetRulesResponse, RulesChange,
     SetRulesRequest, SetRulesResponse, ValidateDocumentsRequest, ValidateDocumentsResponse,
 };
+use phoenixmldb_proto::v1::{ContainerPlacement, CreateContainerRequest};
+use phoenixmldb_types::Code;
 
 fn rules(channel: Channel) -> RuleServiceClient<Channel> {
     RuleServiceClient::new(channel).max_decoding_message_size(MESSAGE_BYTES_MAX)
@@ -31,7 +34,11 @@ impl Client {
     /// Errors: `CONTAINER_NOT_FOUND`; `INVALID_ARGUMENT` for a missing or invalid schema; `UNSUPPORTED` if the node runs
     /// release 0.3.0 or older.
     pub async fn set_rules(&self, container: &str, change: RulesChange) -> Result<ContainerInfo, ClientError> {
-        Ok(self.send_rules(container, change, None, false).await?.container.unwrap_or_default())
+        Ok(self
+            .send_rules(SetRulesRequest { container: container.to_owned(), change: Some(change), ..Default::default() })
+            .await?
+            .container
+            .unwrap_or_default())
     }
 
     /// Like [`Client::create_container`], followed by [`Client::set_rules`]. With invalid rules, nothing is created.
@@ -42,23 +49,44 @@ impl Client {
         rules: RulesChange,
         if_not_exists: bool,
     ) -> Result<CreateContainerResponse, ClientError> {
-        if rules == RulesChange::default() {
-            return self.create_container(name, options, if_not_exists).await;
-        }
-        let SetRulesResponse { container, created } =
-            self.send_rules(name, rules, Some(options), if_not_exists).await?;
-        Ok(CreateContainerResponse { container, created })
+        self.create_placed_container(name, options, None, rules, if_not_exists).await
     }
 
-    async fn send_rules(
+    /// Like [`Client::create_container_with_rules`], for a container that may be compact or co-located with another. Pass default
+    /// `rules` for none.
+    ///
+    /// Errors: also `UNSUPPORTED` if the node runs release 0.5.0 or older, which has then created a container without the placement.
+    pub async fn create_placed_container(
         &self,
-        container: &str,
-        change: RulesChange,
-        create: Option<ContainerOptions>,
+        name: &str,
+        options: ContainerOptions,
+        placement: Option<ContainerPlacement>,
+        rules: RulesChange,
         if_not_exists: bool,
-    ) -> Result<SetRulesResponse, ClientError> {
-        let container = container.to_owned();
-        let message = SetRulesRequest { container, change: Some(change), call_id: call_id(), create, if_not_exists };
+    ) -> Result<CreateContainerResponse, ClientError> {
+        let placement = placement.filter(|placement| *placement != ContainerPlacement::default());
+        let is_placed = placement.is_some();
+        let response = if rules == RulesChange::default() {
+            let (name, options) = (name.to_owned(), Some(options));
+            self.send_creation(CreateContainerRequest { name, options, if_not_exists, call_id: None, placement })
+                .await?
+        } else {
+            let (container, change, create) = (name.to_owned(), Some(rules), Some(options));
+            let request = SetRulesRequest { container, change, call_id: None, create, if_not_exists, placement };
+            let SetRulesResponse { container, created } = self.send_rules(request).await?;
+            CreateContainerResponse { container, created }
+        };
+        if is_placed && response.container.as_ref().is_none_or(|container| container.placement.is_none()) {
+            let error = PublicError::new(Code::Unsupported, format!("the node has ignored the placement of {name}"));
+            return Err(crate::binary::refusal(
+                error.help("delete the container, and create it again once all nodes are upgraded"),
+            ));
+        }
+        Ok(response)
+    }
+
+    async fn send_rules(&self, message: SetRulesRequest) -> Result<SetRulesResponse, ClientError> {
+        let message = SetRulesRequest { call_id: call_id(), ..message };
         self.run_on_container(|channel| {
             let request = self.request(message.clone());
             async move { Ok(rules(channel).set_rules(request).await?.into_inner()) }

@@ -34,6 +34,7 @@ fn status_of(code: Code) -> StatusCode {
         Code::Cancelled => StatusCode::REQUEST_TIMEOUT,
         Code::ContainerExists
         | Code::DocumentExists
+        | Code::UniqueViolation
         | Code::IndexExists
         | Code::TxnConflict
         | Code::TxnAborted

@@ -154,7 +154,7 @@ const fn grpc(code: Code) -> Grpc {
         | Code::NodeNotFound
         | Code::IndexNotFound
         | Code::QueryNotFound => Grpc::NotFound,
-        Code::ContainerExists | Code::IndexExists | Code::DocumentExists => Grpc::AlreadyExists,
+        Code::ContainerExists | Code::IndexExists | Code::DocumentExists | Code::UniqueViolation => Grpc::AlreadyExists,
         Code::VersionConflict
         | Code::QueryDynamic
         | Code::NotInitialised

@@ -88,6 +88,11 @@ pub struct Container {
     pub strip_whitespace: bool,
     pub shard_key_path: Option<String>,
     pub indexes: Vec<String>,
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub compact: bool,
+    /// Containers with the same group are co-located.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub placement_group: String,
     /// How long replaced versions are retained. The versions themselves are not in the archive.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub history_ms: Option<u64>,

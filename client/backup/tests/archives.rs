@@ -32,6 +32,8 @@ fn container(name: &str, id: u64, documents: &[Document]) -> Container {
         name: ContainerName::parse(name).unwrap(),
         id,
         strip_whitespace: false,
+        compact: false,
+        placement_group: String::new(),
         shard_key_path: Some("/order/@customer".into()),
         indexes: vec!["total".into(), "@status".into()],
         history_ms: None,

@@ -5,7 +5,7 @@ use phoenixmldb_backup::job::{Cause, JobError, reason};
 use phoenixmldb_client::options::OptionsError;
 use phoenixmldb_client::{ClientError, Code};
 use phoenixmldb_local::LocalError;
-use phoenixmldb_types::IndexDefinition;
+use phoenixmldb_types::{IndexDefinition, IndexScope};
 
 /// A failed command. The first of the three lines comes from the command itself: its aim.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
@@ -49,7 +49,8 @@ impl CliError {
 
 /// Converts the error of a call with these index definitions, and adds advice if one of them is invalid.
 pub(crate) fn with_index_advice(error: ClientError, definitions: &[String]) -> CliError {
-    let is_invalid = definitions.iter().any(|definition| IndexDefinition::parse(definition).is_err());
+    let is_invalid =
+        definitions.iter().any(|definition| IndexDefinition::parse(IndexScope::split_off(definition).0).is_err());
     let error = CliError::from(error);
     if !is_invalid || error.exit != Exit::Usage || !error.next.is_empty() {
         return error;
@@ -225,6 +226,7 @@ mod tests {
             Code::QueryNotFound,
             Code::WriteIdReused,
             Code::SchemaViolation,
+            Code::UniqueViolation,
         ];
         assert_eq!(failed, chosen);
     }

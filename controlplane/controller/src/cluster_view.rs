@@ -10,6 +10,7 @@ use phoenixmldb_proto::admin::{
     ClusterSnapshot, ContainerView, Event, FormerExpiry, LastBackup, MoveView, NodeView, ReplicaView, SettingsView,
     ShardView,
 };
+use phoenixmldb_proto::internal::GroupReport;
 use phoenixmldb_proto::states::{ControlRole, NodeStatus, ReplicaRole, ReplicaStatus, ShardStatus};
 use phoenixmldb_raft::GroupStatus;
 use phoenixmldb_state::{Backup, ClusterState, Move, NodeRecord, NodeState};
@@ -289,7 +290,8 @@ fn shard_view(known: &Observations<'_>, shard: &Shard) -> ShardView {
     } else {
         ShardStatus::Ok
     };
-    let report = led.map(|(_, report)| report.clone()).unwrap_or_default();
+    let nothing = GroupReport::default();
+    let report = led.map_or(&nothing, |(_, report)| report);
     ShardView {
         id: shard.id.0,
         range: format!("{:016x}-{:016x}", shard.range.first, shard.range.last),
@@ -347,11 +349,15 @@ fn node_views(
     shards: &[ShardView],
 ) -> Vec<NodeView> {
     let Observations { state, heartbeats, trends, .. } = *known;
+    let mut replicas_of = BTreeMap::<&str, Vec<&ReplicaView>>::new();
+    for replica in shards.iter().flat_map(|shard| &shard.replicas) {
+        replicas_of.entry(&replica.node).or_default().push(replica);
+    }
     let view = |record: &NodeRecord| {
         let node = &record.node;
         let name = node.name.to_string();
         let heartbeat = heartbeats.get(&node.name);
-        let copies = || shards.iter().flat_map(|shard| &shard.replicas).filter(|replica| replica.node == name);
+        let copies = || replicas_of.get(name.as_str()).into_iter().flatten();
         let lag_entries = copies().map(|replica| replica.lag_entries).max().unwrap_or(0);
         let lag_ms = copies().map(|replica| replica.lag_ms).max().unwrap_or(0);
         let disk_full = heartbeat.and_then(|heartbeat| full(&heartbeat.load));
@@ -369,7 +375,7 @@ fn node_views(
         let voter = control.agreed_voters.contains(&node.raft_id.0);
         let leads = control.leader.as_ref().is_some_and(|peer| peer.raft_id == node.raft_id.0);
         let is_maintained = record.maintenance_since_ms.is_some();
-        let shard_leaders = shards.iter().filter(|shard| shard.leader == name).count();
+        let shard_leaders = copies().filter(|replica| replica.role() == ReplicaRole::Leader).count();
         let reason = match health {
             Health::Joining => "not started".to_owned(),
             Health::Down if record.draining => left_on(state, record),

@@ -53,6 +53,7 @@ pub struct Controller {
     /// The term for which this leader collects them. Those of an earlier one are old.
     pub(crate) heartbeats_term: AtomicU64,
     pub(crate) trends: Mutex<Trends>,
+    pub(crate) shared_view: tokio::sync::Mutex<Option<crate::shared_view::SharedView>>,
     pub(crate) failed_moves: Mutex<FailedMoves>,
     pub(crate) stalls: Mutex<Stalls>,
     pub(crate) postponed: Mutex<PostponedRebuilds>,
@@ -101,6 +102,7 @@ impl Controller {
             heartbeats,
             heartbeats_term: AtomicU64::new(0),
             trends,
+            shared_view: Default::default(),
             failed_moves,
             stalls,
             postponed: Mutex::default(),

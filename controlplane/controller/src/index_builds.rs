@@ -3,11 +3,13 @@
 //! The leader of each shard builds, and says in its heartbeats how far it is.
 
 use crate::heartbeats::Heartbeats;
-use phoenixmldb_proto::admin::{OperationStep, OperationView};
+use crate::problems::problem;
+use phoenixmldb_proto::admin::{OperationStep, OperationView, Problem};
 use phoenixmldb_proto::internal::{GroupReport, IndexBuildReport};
 use phoenixmldb_proto::states::OperationKind;
 use phoenixmldb_state::{ClusterState, CompleteIndexes};
 use phoenixmldb_types::declared_index::BUILD_CANCELED;
+use phoenixmldb_types::{DirectoryState, ValueDirectory};
 use phoenixmldb_types::{GroupId, MapContainer};
 use std::time::Duration;
 
@@ -42,8 +44,26 @@ pub(crate) fn views(
     heartbeats: &Heartbeats,
     now: Duration,
 ) -> Vec<(OperationView, Vec<OperationStep>)> {
-    let building = state.containers.values().filter(|container| container.index_changes.is_building_declared());
+    let building = state.containers.values().filter(|container| {
+        container.index_changes.is_building_declared() || building_directories(container).next().is_some()
+    });
     building.map(|container| view(state, heartbeats, now, container)).collect()
+}
+
+/// Somebody may rely on a unique index that enforces nothing.
+pub(crate) fn failed(state: &ClusterState) -> impl Iterator<Item = Problem> {
+    state.containers.values().flat_map(|container| {
+        let directories = container.index_changes.directories.iter();
+        directories.filter(|directory| matches!(directory.state, DirectoryState::Failed(_))).map(|directory| {
+            let name = &container.name;
+            let text = format!("index {} has failed, and is only a local index", directory.definition.name());
+            problem("index", "notice", name, text, format!("phoenixmldb-cluster index ls {name}"))
+        })
+    })
+}
+
+fn building_directories(container: &MapContainer) -> impl Iterator<Item = &ValueDirectory> {
+    container.maintained_directories().filter(|directory| directory.state == DirectoryState::Building)
 }
 
 fn view(
@@ -64,6 +84,7 @@ fn view(
         let documents = counted.map_or(0, |counted| counted.documents);
         all += documents;
         match report_of(report, container) {
+            _ if !container.index_changes.is_building_declared() => done += documents,
             Some(build) if build.complete => done += documents,
             build => {
                 done += build.map_or(0, |build| build.documents.min(documents));
@@ -73,7 +94,11 @@ fn view(
         }
     }
     let changes = &container.index_changes;
-    let new = container.declared_indexes().into_iter().filter(|index| index.since > changes.built);
+    let lacks_directory = |name: &str| building_directories(container).any(|one| one.definition.name() == name);
+    // Both parts of a global index have to pass every document.
+    done = building_directories(container).map(|directory| directory.documents_done).fold(done, u64::min);
+    let new = container.declared_indexes().into_iter();
+    let new = new.filter(|index| index.since > changes.built || lacks_directory(index.definition.name()));
     let names: Vec<String> = new.map(|index| index.definition.name().to_owned()).collect();
     let waits_for = match changes.is_cancelled {
         true => format!("{BUILD_CANCELED}; to resume it: phoenixmldb-cluster index rebuild {}", container.name),
@@ -114,6 +139,7 @@ mod tests {
             strip_whitespace: false,
             shard_key_path: None,
             indexes: [].into(),
+            placement: Default::default(),
             if_not_exists: false,
             call_id: None,
             now_ms: 1,

@@ -94,6 +94,7 @@ mod restores;
 mod security;
 mod security_view;
 pub mod service;
+mod shared_view;
 mod split_requests;
 mod splits;
 mod stalls;

@@ -222,3 +222,16 @@ pub const TIMESTAMP_WAIT_MS_MAX: u64 = CALL_TIMEOUT_MS / 2;
 
 /// Events that a controller adds to a survey, in events: enough to show what led to a loss of quorum.
 pub const SURVEY_EVENTS_MAX: usize = 200;
+
+/// A split cuts by data once compact containers hold more than one part in so many of a shard. Below that, children of equal width
+/// differ little in size.
+pub const COMPACT_SHARE_INVERSE_MAX: u64 = 16;
+
+/// Age up to which the nodes of a large cluster share one view for their background refreshes, in milliseconds: their interval.
+pub const SHARED_VIEW_AGE_MS_MAX: u64 = 2_000;
+
+/// Nodes up to which each background refresh gets a view of its own, in nodes. That costs the leader little, and is more current.
+pub const SMALL_CLUSTER_NODES_MAX: usize = 5;
+
+/// Size of a view up to which it is always sent whole, in bytes: about 100 shards.
+pub const WHOLE_VIEW_BYTES_MAX: usize = 16 << 10;

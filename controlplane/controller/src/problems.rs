@@ -158,6 +158,7 @@ pub(crate) fn problems(known: &Observations<'_>) -> Vec<Problem> {
     found.extend(known.database_time());
     found.extend(known.unrepaired_loss());
     found.extend(known.missing_voters());
+    found.extend(crate::index_builds::failed(known.state));
     found.extend(crate::restores::unfinished(known.state));
     found.sort_by_key(|problem| ["error", "warn"].iter().position(|level| *level == problem.level).unwrap_or(2));
     found
@@ -308,8 +309,12 @@ impl Observations<'_> {
                 .filter(|ms| *ms >= BEHIND_AFTER_MS && is_voter && self.is_there(name))
         };
         let behind_ms = |group: GroupId| self.trends.behind_ms(group, disk).max(backlog_ms(group).unwrap_or(0));
-        let all = self.state.shards.groups().map(|(group, _)| group).chain([GroupId::CONTROL]);
-        let groups: Vec<GroupId> = all.filter(|group| behind_ms(*group) > 0).collect();
+        let reported =
+            self.heartbeats.get(name).into_iter().flat_map(|last| last.groups.keys()).map(|group| GroupId(*group));
+        let mut groups =
+            Vec::from_iter(reported.chain(self.trends.marked_groups(disk)).filter(|group| behind_ms(*group) > 0));
+        groups.sort_by_key(|group| (*group == GroupId::CONTROL, group.as_shard().is_none(), *group));
+        groups.dedup();
         let longest_ms = groups.iter().map(|group| behind_ms(*group)).max().unwrap_or(0);
         (groups, longest_ms)
     }

@@ -200,6 +200,7 @@ mod tests {
             strip_whitespace: false,
             shard_key_path: None,
             indexes: BTreeSet::new(),
+            placement: Default::default(),
             if_not_exists: false,
             call_id: None,
             now_ms: 5,

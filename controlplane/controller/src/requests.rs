@@ -32,12 +32,13 @@ impl Controller {
         let now_ms = self.now_ms();
         let outcome = match change {
             ContainerChange::Create { options, if_not_exists } => {
-                let ContainerOptions { strip_whitespace, shard_key_path, indexes } = options;
+                let ContainerOptions { strip_whitespace, shard_key_path, indexes, placement } = options;
                 let create = Command::CreateContainer {
                     name,
                     strip_whitespace,
                     shard_key_path,
                     indexes,
+                    placement,
                     if_not_exists,
                     call_id,
                     now_ms,

@@ -2,7 +2,7 @@
 
 use crate::capacity::{Capacity, LACKS_SPACE, Purpose, is_full};
 use crate::heartbeats::{Health, Heartbeats, has_vote, retained_bytes};
-use crate::limits::{SPLIT_ASSUMED_BYTES_PER_S, SPLIT_MEASURED_AFTER_MS, SPLIT_OVERHEAD_MS};
+use crate::limits::{COMPACT_SHARE_INVERSE_MAX, SPLIT_ASSUMED_BYTES_PER_S, SPLIT_MEASURED_AFTER_MS, SPLIT_OVERHEAD_MS};
 use crate::operations::{count, with_steps};
 use crate::problems::{problem, size};
 use phoenixmldb_proto::admin::{OperationStep, OperationView, Problem};
@@ -11,7 +11,9 @@ use phoenixmldb_proto::states::OperationKind;
 use phoenixmldb_state::{ClusterState, Command, PlannedSplit, SplitGoal};
 use phoenixmldb_types::generation::COMPLETE_UPGRADE;
 use phoenixmldb_types::limits::SPLIT_CHILDREN_MAX;
-use phoenixmldb_types::{Feature, GroupId, NodeName, ShardId, Split};
+use phoenixmldb_types::placement::Extent;
+use phoenixmldb_types::xquery_module::is_system_container;
+use phoenixmldb_types::{Feature, GroupId, MapContainer, NodeName, ShardId, Split};
 use std::time::Duration;
 
 /// Why a split cannot begin.
@@ -121,6 +123,28 @@ impl Splitter<'_> {
         found
     }
 
+    /// Where to cut a shard so that its children have equal data. Empty if equal widths achieve that.
+    fn cuts(&self, shard: ShardId, into: u32) -> Vec<u64> {
+        let Some((report, placed)) = self.leader_report(shard).zip(self.state.shards.shard(shard)) else {
+            return Vec::new();
+        };
+        let extent = |container: &MapContainer| {
+            let bytes = report.containers.iter().find(|count| count.id == container.id.0)?.bytes;
+            Some(Extent { range: container.partitioner().range().intersection(placed.range)?, bytes })
+        };
+        // Stored code is small, and stays together.
+        let containers = self.state.containers.values().filter(|one| !is_system_container(one.name.as_str()));
+        let extents = Vec::from_iter(containers.filter_map(extent));
+        let all_bytes: u64 = extents.iter().map(|extent| extent.bytes).sum();
+        let compact_bytes: u64 = extents.iter().filter(|one| one.range != placed.range).map(|one| one.bytes).sum();
+        let is_uneven = compact_bytes > all_bytes / COMPACT_SHARE_INVERSE_MAX;
+        if is_uneven && placed.range.width() >= into.into() {
+            placed.range.cuts_by_data(&extents, into)
+        } else {
+            Vec::new()
+        }
+    }
+
     /// The next command of the control leader.
     pub(crate) fn command(&self, now_ms: u64) -> Option<Command> {
         if let Some(split) = &self.state.shards.split {
@@ -132,6 +156,12 @@ impl Splitter<'_> {
             return Some(Command::BeginSplit {
                 shard: next.shard,
                 into: next.children(),
+                // The other goal is reached by dividing the widest shards.
+                cuts: if matches!(goal, SplitGoal::Shard { .. }) {
+                    self.cuts(next.shard, next.children())
+                } else {
+                    Vec::new()
+                },
                 goal: Some(goal),
                 reason,
                 now_ms,
@@ -146,7 +176,14 @@ impl Splitter<'_> {
             let into = u32::try_from(needed).unwrap_or(u32::MAX).clamp(2, SPLIT_CHILDREN_MAX);
             self.state.check_split_goal(SplitGoal::Shard { shard, into }).ok()?;
             let reason = "it exceeds sharding.maxShardBytes".to_owned();
-            self.obstacle(shard).is_none().then_some(Command::BeginSplit { shard, into, goal: None, reason, now_ms })
+            self.obstacle(shard).is_none().then_some(Command::BeginSplit {
+                shard,
+                into,
+                cuts: self.cuts(shard, into),
+                goal: None,
+                reason,
+                now_ms,
+            })
         })
     }
 

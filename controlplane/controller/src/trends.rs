@@ -19,7 +19,7 @@ use std::time::Duration;
 
 #[derive(Clone, Debug, Default)]
 pub struct Trends {
-    marks: BTreeMap<(GroupId, RaftId), Mark>,
+    marks: BTreeMap<(RaftId, GroupId), Mark>,
     /// Groups with an unfinished change of members, and when it was first seen.
     joint: BTreeMap<GroupId, Duration>,
     logs: BTreeMap<GroupId, LogAges>,
@@ -98,7 +98,7 @@ impl Trends {
             self.led.insert(group, now);
             let log = Log { group, last_index: report.last_index, matched: &matched };
             for copy in replicas.iter().filter(|copy| copy.node != *leader && has_vote(report, copy.raft_id)) {
-                followers.insert((group, copy.raft_id));
+                followers.insert((copy.raft_id, group));
                 self.reach(&log, copy.raft_id, heartbeats.health(&copy.node, now), now);
             }
             self.update_joint(group, report.joint, now);
@@ -109,7 +109,7 @@ impl Trends {
         let leader = control.leader.as_ref().map(|peer| peer.raft_id);
         for copy in control.voters.keys().filter(|copy| Some(**copy) != leader).map(|copy| RaftId(*copy)) {
             let health = state.by_raft_id(copy).map_or(Health::Joining, |node| heartbeats.health(&node.name, now));
-            followers.insert((GroupId::CONTROL, copy));
+            followers.insert((copy, GroupId::CONTROL));
             self.reach(&log, copy, health, now);
         }
         self.update_joint(GroupId::CONTROL, control.joint, now);
@@ -120,6 +120,11 @@ impl Trends {
         (self.updated, self.updated_wall_ms) = (now, wall_ms);
     }
 
+    /// The groups in which a disk follows a leader.
+    pub(crate) fn marked_groups(&self, disk: RaftId) -> impl Iterator<Item = GroupId> {
+        self.marks.range((disk, GroupId(0))..=(disk, GroupId(u32::MAX))).map(|((_, group), _)| *group)
+    }
+
     /// Whether new heartbeats can have arrived since the last update.
     #[must_use]
     pub fn is_due(&self, now: Duration) -> bool {
@@ -128,7 +133,7 @@ impl Trends {
 
     fn reach(&mut self, log: &Log<'_>, copy: RaftId, health: Health, now: Duration) {
         let next = Mark { index: log.last_index, since: now };
-        let mark = self.marks.entry((log.group, copy)).or_insert(next);
+        let mark = self.marks.entry((copy, log.group)).or_insert(next);
         // A mark beyond the log of a new leader cannot be reached any more. A node that was away gets new time to catch
         // up.
         if health != Health::Healthy || (log.matched)(copy) >= mark.index.min(log.last_index) {
@@ -179,7 +184,7 @@ impl Trends {
     /// For how long a copy has not reached its mark, in milliseconds; 0 while it keeps up with its leader.
     #[must_use]
     pub fn behind_ms(&self, group: GroupId, copy: RaftId) -> u64 {
-        self.lasting(self.marks.get(&(group, copy)).map(|mark| mark.since), BEHIND_AFTER_MS)
+        self.lasting(self.marks.get(&(copy, group)).map(|mark| mark.since), BEHIND_AFTER_MS)
     }
 
     /// The age of the oldest entry after `applied` when the leader reported at the time `reported`, in milliseconds.

@@ -295,3 +295,6 @@ pub const LOG_FLUSH_MS_MAX: u64 = 1_000;
 
 /// Connections that one node opens to another, in connections: five for Raft, six for requests and one for the control plane.
 pub const CONNECTIONS_PER_PEER_MAX: u64 = 12;
+
+/// Updates in a row that may leave out the shards, in updates. Their figures are then at most a minute old.
+pub const PARTIAL_VIEWS_MAX: u32 = 30;

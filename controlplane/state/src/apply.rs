@@ -16,6 +16,7 @@ use crate::{
     renames, restores, retention, rules, settings, splitting,
 };
 use phoenixmldb_types::generation::{BASELINE_GENERATION, Feature};
+use phoenixmldb_types::xquery_module::is_system_container;
 use phoenixmldb_types::{ContainerId, ContainerOptions, GroupId, IndexChanges, MapContainer, Settings};
 
 /// Applies a command. A repeated call that has created, renamed or deleted a container changes nothing more: it gets
@@ -67,10 +68,27 @@ fn change(state: &mut ClusterState, command: &Command) -> Result<Outcome, Refusa
         }
         Command::Register { node, version, now_ms } => nodes::register(state, node, version, *now_ms),
         Command::Place { shards, clock, now_ms } => placing::place(state, shards, clock, *now_ms),
-        Command::CreateContainer { name, strip_whitespace, shard_key_path, indexes, if_not_exists, now_ms, .. } => {
+        Command::CreateContainer {
+            name,
+            strip_whitespace,
+            shard_key_path,
+            indexes,
+            placement,
+            if_not_exists,
+            now_ms,
+            ..
+        } => {
             let (strip_whitespace, shard_key_path) = (*strip_whitespace, shard_key_path.clone());
-            let options = ContainerOptions { strip_whitespace, shard_key_path, indexes: indexes.clone() };
+            let options = ContainerOptions {
+                strip_whitespace,
+                shard_key_path,
+                indexes: indexes.clone(),
+                placement: placement.clone(),
+            };
             if let Some(known) = state.containers.get(name) {
+                // The placement of a system container depends on the release that has created it.
+                let placement = if is_system_container(name.as_str()) { &known.placement } else { placement };
+                let options = ContainerOptions { placement: placement.clone(), ..options };
                 return if *if_not_exists && known.options() == options {
                     Ok(Outcome::Container(known.clone(), false))
                 } else {
@@ -82,7 +100,7 @@ fn change(state: &mut ClusterState, command: &Command) -> Result<Outcome, Refusa
                 return Err(Refusal::TooMany { what: "containers".to_owned(), max: CONTAINERS_MAX });
             }
             let id = ContainerId(state.next_container);
-            let ContainerOptions { strip_whitespace, shard_key_path, indexes } = options;
+            let ContainerOptions { strip_whitespace, shard_key_path, indexes, placement } = options;
             let (name, created_ms) = (name.clone(), *now_ms);
             let extends_first = !indexes.is_empty() && state.cluster_generation() >= BASELINE_GENERATION;
             let covers_first = extends_first && state.supports(Feature::CoveringIndexes);
@@ -95,6 +113,7 @@ fn change(state: &mut ClusterState, command: &Command) -> Result<Outcome, Refusa
                 created_ms,
                 strip_whitespace,
                 shard_key_path,
+                placement,
                 indexes,
                 index_changes,
                 original_name: None,
@@ -153,8 +172,8 @@ fn change(state: &mut ClusterState, command: &Command) -> Result<Outcome, Refusa
         Command::EndMove { group, from, now_ms } => Ok(moving::end(state, *group, from, *now_ms)),
         Command::SetDraining { node, draining, now_ms } => moving::set_draining(state, node, *draining, *now_ms),
         Command::RequestSplit { goal, now_ms } => splitting::request(state, *goal, *now_ms),
-        Command::BeginSplit { shard, into, goal, reason, now_ms } => {
-            splitting::begin(state, PlannedSplit { shard: *shard, into: *into }, *goal, reason, *now_ms)
+        Command::BeginSplit { shard, into, cuts, goal, reason, now_ms } => {
+            splitting::begin(state, PlannedSplit { shard: *shard, into: *into }, cuts, *goal, reason, *now_ms)
         }
         Command::CancelSplit { by_operator, reason, now_ms } => {
             Ok(splitting::cancel(state, *by_operator, reason, *now_ms))

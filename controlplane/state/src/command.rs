@@ -5,6 +5,7 @@ use crate::balancing_mode::Balancing;
 use crate::encoding::{DecodeError, decode, encode};
 use crate::node_state::{Level, NodeState};
 use crate::split_goal::SplitGoal;
+use phoenixmldb_types::ContainerPlacement;
 use phoenixmldb_types::shard_map::Replica;
 use phoenixmldb_types::{
     CallId, ClusterId, ContainerId, ContainerName, Epoch, GroupId, Index, IndexChange, MapNode, NodeName, RaftId,
@@ -46,6 +47,8 @@ pub enum Command {
         shard_key_path: Option<ShardKeyPath>,
         #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
         indexes: BTreeSet<Index>,
+        #[serde(default, skip_serializing_if = "ContainerPlacement::is_default")]
+        placement: ContainerPlacement,
         /// Accept a container that exists with the same options.
         if_not_exists: bool,
         /// The client's call. A call takes effect once, however often its command is in the log.
@@ -255,6 +258,9 @@ pub enum Command {
     BeginSplit {
         shard: ShardId,
         into: u32,
+        /// The first hashes of all children but the first. Empty: the children have equal widths.
+        #[serde(default, skip_serializing_if = "Vec::is_empty")]
+        cuts: Vec<u64>,
         /// The request that the split belongs to; `None` for an automatic one.
         goal: Option<SplitGoal>,
         /// In words: `it holds 5.2 GiB`.

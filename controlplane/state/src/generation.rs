@@ -2,7 +2,7 @@
 
 use crate::AccessChange;
 use crate::command::Command;
-use phoenixmldb_types::{Feature, IndexChange, IndexDefinition, IndexType};
+use phoenixmldb_types::{Feature, IndexChange, IndexDefinition, IndexScope, IndexType};
 
 enum Introduced {
     With(Feature),
@@ -50,6 +50,14 @@ impl Command {
             | Self::UpdateContainer { at: Some(_), .. }
             | Self::UndeleteContainer { .. }
             | Self::PurgeContainers { .. } => With(Feature::Undeletion),
+            Self::CreateContainer { placement, .. } if !placement.is_default() => With(Feature::Placement),
+            Self::BeginSplit { cuts, .. } if !cuts.is_empty() => With(Feature::Placement),
+            Self::ChangeIndexes { change: IndexChange::Create { definition, .. }, .. }
+                if definition.scope() != IndexScope::Local =>
+            {
+                With(Feature::ValueDirectories)
+            }
+            Self::ChangeIndexes { change: IndexChange::Advance(_), .. } => With(Feature::ValueDirectories),
             Self::GiveUpSplit { .. } => With(Feature::AbandonedSplits),
             Self::RecordLoss { .. } | Self::RecordRepair { .. } => With(Feature::Timelines),
             Self::BeginRestore { restore, .. } | Self::EndRestore { restore, .. } if restore.is_atomic => {

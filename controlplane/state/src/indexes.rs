@@ -10,9 +10,10 @@ use crate::index_list::{add, keep_replaced, release_replaced, remove};
 use crate::node_state::Level;
 use crate::outcome::Outcome;
 use crate::refusal::Refusal;
+use crate::value_directories;
 use phoenixmldb_types::generation::BASELINE_GENERATION;
 use phoenixmldb_types::limits::INDEXES_MAX;
-use phoenixmldb_types::{ContainerName, Feature, IndexChange, MapContainer};
+use phoenixmldb_types::{ContainerName, DirectoryState, Feature, IndexChange, MapContainer};
 
 /// Changes the indexes of a container. The outcome says whether anything was left to change.
 pub(crate) fn change(
@@ -56,9 +57,15 @@ pub(crate) fn change(
     if let Some(text) = &text {
         let is_automatic = matches!(
             change,
-            IndexChange::Observe { .. } | IndexChange::Age | IndexChange::Rebuild { converts: Some(_), .. }
+            IndexChange::Observe { .. }
+                | IndexChange::Age
+                | IndexChange::Advance(_)
+                | IndexChange::Rebuild { converts: Some(_), .. }
         );
-        state.record(now_ms, Level::Info, "control", text, if is_automatic { "control" } else { "operator" });
+        let has_failed =
+            matches!(change, IndexChange::Advance(step) if matches!(step.next, Some(DirectoryState::Failed(_))));
+        let level = if has_failed { Level::Warn } else { Level::Info };
+        state.record(now_ms, level, "control", text, if is_automatic { "control" } else { "operator" });
     }
     Ok(Outcome::Container(changed, text.is_some()))
 }
@@ -92,6 +99,7 @@ pub fn change_container(
                 }
                 None => {}
             }
+            value_directories::create(container, definition, now_ms);
             if automatic_indexes::hand_over(container, definition, *words_version) {
                 format!("index {} of {name} replaces an automatic index", definition.name())
             } else {
@@ -106,6 +114,7 @@ pub fn change_container(
                 Some(index) => {
                     remove(container, &index);
                     automatic_indexes::decline(container, &index, now_ms);
+                    value_directories::retire(container, wanted, now_ms);
                 }
             }
             container.index_changes.version += 1;
@@ -127,6 +136,7 @@ pub fn change_container(
             let built = container.index_changes.built;
             let goes_on = container.index_changes.is_cancelled && chosen.iter().any(|index| index.since > built);
             if !goes_on {
+                value_directories::rebuild(container, wanted.as_deref(), now_ms);
                 for index in &chosen {
                     remove(container, index);
                     add(container, index.definition.clone(), *words_version).idle_hours = index.idle_hours;
@@ -152,6 +162,7 @@ pub fn change_container(
             }
             format!("building automatic indexes of {name}: {}", names.join(", "))
         }
+        IndexChange::Advance(step) => return Ok(value_directories::advance(container, step, now_ms)),
         IndexChange::Age => {
             let names = automatic_indexes::age(container, now_ms);
             if names.is_empty() {
@@ -190,7 +201,11 @@ pub(crate) fn complete(state: &mut ClusterState, all: &[CompleteIndexes], known_
         let Some(container) = state.containers.values_mut().find(is_wanted) else { continue };
         let built = container.index_changes.built;
         let new = container.all_indexes().into_iter().filter(|index| index.since > built);
-        let names: Vec<String> = new.map(|index| index.definition.name().to_owned()).collect();
+        // A value directory reports its own outcome.
+        let part = |name: &str| {
+            if container.directory_of(name).is_some() { format!("the local part of {name}") } else { name.to_owned() }
+        };
+        let names: Vec<String> = new.map(|index| part(index.definition.name())).collect();
         (container.index_changes.built, container.index_changes.is_cancelled) = (*version, false);
         release_replaced(container);
         let text = format!("indexes of {} complete: {}", container.name, names.join(", "));
@@ -215,6 +230,7 @@ mod tests {
             shard_key_path: None,
             indexes: [Index::parse("total").unwrap()].into(),
             index_changes: Default::default(),
+            placement: Default::default(),
             original_name: None,
             restored_at: None,
             name_vacated_at: None,

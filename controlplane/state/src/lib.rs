@@ -75,6 +75,7 @@ pub mod settings;
 mod split_goal;
 mod splitting;
 mod units;
+mod value_directories;
 
 #[cfg(test)]
 mod apply_test;

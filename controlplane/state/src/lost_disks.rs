@@ -118,6 +118,10 @@ pub(crate) fn restart_oracle(state: &mut ClusterState, replica: &Replica, floor:
 pub(crate) fn record_repair(state: &mut ClusterState, timeline: u64, now_ms: u64) -> Outcome {
     if state.shards.timeline() == timeline && state.shards.awaits_repair() {
         state.shards.losses.iter_mut().for_each(|loss| loss.is_repaired = true);
+        let deleted = state.deleted.containers.iter_mut().map(|deleted| &mut deleted.container);
+        for container in state.containers.values_mut().chain(deleted) {
+            crate::value_directories::rebuild(container, None, now_ms);
+        }
         state.version += 1;
         state.record(
             now_ms,

@@ -86,6 +86,7 @@ impl Recovery<'_> {
                 shard_key_path: None,
                 indexes: BTreeSet::new(),
                 index_changes: Default::default(),
+                placement: Default::default(),
                 original_name: None,
                 restored_at: None,
                 name_vacated_at: None,

@@ -40,7 +40,8 @@ pub(crate) fn list_as(state: &mut ClusterState, mut container: MapContainer, nam
     container.name_vacated_at =
         former.and_then(|former| if former.container == container.id { former.since } else { Some(former.until) });
     container.name_held_during = None;
-    container.original_name = Some(container.placement_name().clone()).filter(|original| original != name);
+    let original = container.original_name.take().unwrap_or_else(|| container.name.clone());
+    container.original_name = Some(original).filter(|original| original != name);
     container.name = name.clone();
     state.containers.insert(name.clone(), container.clone());
     state.vacated_names.remove(name);

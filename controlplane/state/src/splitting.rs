@@ -65,6 +65,7 @@ pub(crate) fn request(state: &mut ClusterState, goal: SplitGoal, now_ms: u64) ->
 pub(crate) fn begin(
     state: &mut ClusterState,
     PlannedSplit { shard, into }: PlannedSplit,
+    cuts: &[u64],
     goal: Option<SplitGoal>,
     reason: &str,
     now_ms: u64,
@@ -73,7 +74,7 @@ pub(crate) fn begin(
     if state.moves.contains_key(&GroupId::shard(shard)) {
         return Err(Refusal::BadPlan(format!("a replica of shard {shard} is being moved")));
     }
-    if goal != state.splitting.request.map(|request| request.goal) || !state.shards.begin_split(shard, into) {
+    if goal != state.splitting.request.map(|request| request.goal) || !state.shards.begin_split_at(shard, into, cuts) {
         return Err(Refusal::SplitRunning);
     }
     state.splitting.begun_ms = now_ms;

@@ -2,7 +2,7 @@
 
 use crate::advice::{Advice, after_identity_loss, even_control_group, is_corrupt, is_stalled, out_of_service};
 use crate::facts::{announced, ignored_settings, is_single, missing_data_nodes};
-use crate::format::{plural, span};
+use crate::format::{abridged, plural, span};
 use crate::health::{is_cut_off, shards_state};
 use crate::overload::{MEMORY, QUEUE, notices};
 use phoenixmldb_proto::admin::{ClusterSnapshot, NodeView, Problem};
@@ -121,7 +121,7 @@ fn unavailable(cluster: &ClusterSnapshot) -> impl Iterator<Item = u32> {
 
 fn unavailable_shards(cluster: &ClusterSnapshot) -> Option<Attention<'static>> {
     let ids: Vec<String> = unavailable(cluster).map(|id| id.to_string()).collect();
-    let what = format!("{} without a quorum: {}", plural(ids.len(), "shard"), ids.join(", "));
+    let what = format!("{} without a quorum: {}", plural(ids.len(), "shard"), abridged(&ids, ", "));
     let next = "start the nodes that hold their replicas: phoenixmldb-cluster shards";
     (!ids.is_empty()).then(|| Attention::new(SHARDS, Severity::Critical, what, next))
 }

@@ -109,6 +109,14 @@ pub fn is_obeyed(character: char) -> bool {
     turns || (character.is_control() && !matches!(character, '\t' | '\n'))
 }
 
+/// Joins the first members of a list, and counts the others.
+pub(crate) fn abridged(members: &[String], separator: &str) -> String {
+    match members.split_at_checked(crate::limits::LISTED_NAMES_MAX) {
+        Some((first, rest)) if !rest.is_empty() => format!("{} and {} more", first.join(separator), rest.len()),
+        _ => members.join(separator),
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

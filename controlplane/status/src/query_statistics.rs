@@ -16,8 +16,8 @@ pub const ORDERS: [(&str, QueryOrder); 7] = [
 ];
 
 /// The headings of [`figures`].
-pub const HEADINGS: [&str; 10] =
-    ["CALLS", "TIME", "MEAN", "MAX", "DOCS", "MEMORY", "CONFLICTS", "ERRORS", "OVERLOADED", "IDLE"];
+pub const HEADINGS: [&str; 11] =
+    ["CALLS", "TIME", "MEAN", "MAX", "DOCS", "MEMORY", "CONFLICTS", "ERRORS", "OVERLOADED", "IDLE", "SHARDS"];
 
 #[must_use]
 pub fn order_named(name: &str) -> Option<QueryOrder> {
@@ -32,8 +32,19 @@ fn time(us: u64) -> String {
     }
 }
 
+/// Retried executions have visited shards too.
+fn shards_per_call(shape: &ShapeStatistics) -> u64 {
+    shape.shards_visited.div_ceil(shape.calls.saturating_add(shape.conflicts).max(1))
+}
+
+/// One sentence for a shape whose queries could ask fewer shards.
 #[must_use]
-pub fn figures(shape: &ShapeStatistics) -> [String; 10] {
+pub fn advice(shape: &ShapeStatistics) -> Option<String> {
+    (!shape.advice.is_empty()).then(|| format!("to ask fewer shards: {}", one_line(&shape.advice)))
+}
+
+#[must_use]
+pub fn figures(shape: &ShapeStatistics) -> [String; 11] {
     [
         short(shape.calls),
         time(shape.total_time_us),
@@ -45,6 +56,7 @@ pub fn figures(shape: &ShapeStatistics) -> [String; 10] {
         short(shape.errors),
         short(shape.overloaded),
         span(shape.idle_ms),
+        short(shards_per_call(shape)),
     ]
 }
 
@@ -83,7 +95,7 @@ pub fn incompleteness(statistics: &ListQueryStatisticsResponse) -> Option<String
 #[must_use]
 pub fn to_json(statistics: &ListQueryStatisticsResponse) -> Value {
     let shape = |shape: &ShapeStatistics| {
-        json!({
+        let mut value = json!({
             "id": shape.id,
             "endpoint": shape.endpoint,
             "shape": shape.shape,
@@ -96,7 +108,12 @@ pub fn to_json(statistics: &ListQueryStatisticsResponse) -> Value {
             "errors": shape.errors,
             "overloaded": shape.overloaded,
             "idleMs": shape.idle_ms,
-        })
+            "shardsVisited": shape.shards_visited,
+        });
+        if !shape.advice.is_empty() {
+            value["advice"] = json!(shape.advice);
+        }
+        value
     };
     let document =
         |it: &ContendedDocument| json!({ "container": it.container, "name": it.name, "conflicts": it.conflicts });

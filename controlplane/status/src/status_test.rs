@@ -345,3 +345,20 @@ fn an_unfinished_upgrade_says_whether_it_can_be_rolled_back() {
     assert_eq!(line("upgrading", 11, &["node3"]), "in progress, and final after the last node; waiting for node3");
     assert_eq!([line("finalized", 12, &[]), line("upgrading", 0, &["node3"])], ["", ""]);
 }
+
+#[test]
+fn a_large_cluster_is_summarized_below_its_nodes() {
+    let mut cluster = crate::fixture::cluster(100, 4_096);
+    for node in cluster.nodes.iter_mut().filter(|node| node.zone == "c") {
+        node.state = "down".into();
+        node.cause = "the disk has failed".into();
+    }
+    cluster.shards.iter_mut().take(1_000).for_each(|shard| shard.state = "unavailable".into());
+    let text = render(&cluster);
+    let (_, summary) = text.split_once("Node states: 33 down (zone c), 67 healthy\n").unwrap();
+    assert!(
+        summary.contains("14, 15 and 984 more. Next:") && summary.contains("17 more of the same kinds"),
+        "{summary}"
+    );
+    assert!(summary.lines().count() <= 20 && summary.lines().all(|line| line.len() < 200), "{summary}");
+}

@@ -5,10 +5,12 @@ use super::attention::{Attention, attention};
 use super::health::{is_cut_off, shards_state};
 use super::survival::Survival;
 use crate::facts::{announced, lag_entries, warnings};
-use crate::format::span;
+use crate::format::{abridged, span};
+use crate::limits::{FINDINGS_PER_KIND_MAX, UNCOUNTED_NODES_MAX};
 use crate::operations;
 use phoenixmldb_proto::admin::{ClusterSnapshot, NodeView};
 use phoenixmldb_proto::states::{NodeStatus, OperationKind};
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write;
 
 /// `0.4 s`, `41 s`
@@ -30,6 +32,21 @@ fn node_line(node: &NodeView, taken_ms: u64) -> String {
         _ if reason.is_empty() => format!("{name}: {} {since} ({role})", node.state),
         _ => format!("{name}: {} {since} ({role}, {reason})", node.state),
     }
+}
+
+/// `Node states: 33 down (zone c), 67 healthy`
+fn node_states_line(cluster: &ClusterSnapshot) -> String {
+    let mut zones_by_state = BTreeMap::<&str, Vec<&str>>::new();
+    for node in &cluster.nodes {
+        zones_by_state.entry(&node.state).or_default().push(&node.zone);
+    }
+    let count = |(state, zones): (&&str, &Vec<&str>)| match Vec::from_iter(BTreeSet::from_iter(zones))[..] {
+        [zone] if !zone.is_empty() && zones.len() < cluster.nodes.len() => {
+            format!("{} {state} (zone {zone})", zones.len())
+        }
+        _ => format!("{} {state}", zones.len()),
+    };
+    format!("Node states: {}", Vec::from_iter(zones_by_state.iter().map(count)).join(", "))
 }
 
 fn cluster_line(cluster: &ClusterSnapshot) -> String {
@@ -86,6 +103,9 @@ pub fn render(cluster: &ClusterSnapshot) -> String {
     for node in &cluster.nodes {
         line(format!("  {}", node_line(node, cluster.taken_ms)));
     }
+    if cluster.nodes.len() > UNCOUNTED_NODES_MAX {
+        line(node_states_line(cluster));
+    }
     if cluster.formed && !cluster.shards.is_empty() {
         line(format!("Shards: {} ({})", cluster.shards.len(), shards_state(cluster)));
     }
@@ -94,8 +114,17 @@ pub fn render(cluster: &ClusterSnapshot) -> String {
         line(format!("Splitting: {}", parts.join("; ").trim_end_matches("; ")));
     }
     upgrade_line(cluster).into_iter().for_each(&mut line);
-    for Attention { what, next, .. } in attention(cluster).into_iter().filter(|one| !one.is_in_summary) {
-        line(format!("Attention: {what}. Next: {next}"));
+    let mut counts = BTreeMap::<&str, usize>::new();
+    for Attention { kind, what, next, .. } in attention(cluster).into_iter().filter(|one| !one.is_in_summary) {
+        let count = counts.entry(kind).or_default();
+        *count += 1;
+        if *count <= FINDINGS_PER_KIND_MAX {
+            line(format!("Attention: {what}. Next: {next}"));
+        }
+    }
+    let omitted: usize = counts.values().map(|count| count.saturating_sub(FINDINGS_PER_KIND_MAX)).sum();
+    if omitted > 0 {
+        line(format!("Attention: {omitted} more of the same kinds. Next: phoenixmldb-cluster doctor"));
     }
     text
 }
@@ -125,7 +154,7 @@ fn replication_line(cluster: &ClusterSnapshot, node: &NodeView) -> String {
         (copy.lag_entries > 0).then(|| format!("shard {}: {}, {} ms", shard.id, entries(copy.lag_entries), copy.lag_ms))
     });
     let behind: Vec<String> = behind.collect();
-    let shards = if behind.is_empty() { String::new() } else { format!(" ({})", behind.join("; ")) };
+    let shards = if behind.is_empty() { String::new() } else { format!(" ({})", abridged(&behind, "; ")) };
     let lag = match lag_entries(node) {
         Some(count) => format!("{} behind ({} ms)", entries(count), node.lag_ms),
         None => "lag unknown".to_owned(),

@@ -63,6 +63,8 @@ pub(crate) enum ShardChange {
     MoveOut(DocumentKey),
     /// Sets the directory's entry of the document; `None` removes the entry.
     DirectoryEntry(DocumentKey, Option<Placement>),
+    /// Changes an entry of a value directory, which is given by its place in the commit's list.
+    ValueEntry(usize),
 }
 
 /// The parts of a write by shard, the document itself first. `entry` is what the container's directory says before the
@@ -152,6 +154,7 @@ mod tests {
             shard_key_path: None,
             indexes: Default::default(),
             index_changes: Default::default(),
+            placement: Default::default(),
             original_name: Some(name("staging")),
             restored_at: None,
             name_vacated_at: None,

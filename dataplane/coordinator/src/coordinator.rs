@@ -6,6 +6,7 @@
 use crate::admission::{QueryAdmission, Slot};
 use crate::change::{DocumentKey, Write};
 use crate::control_plane::ControlPlane;
+use crate::documents::stale_attempts::Coverage;
 use crate::limits::{ELECTION_WAIT_MS_MAX, READ_QUORUM_WAIT_MS};
 use crate::query::compiled::CompiledQuery;
 use crate::query::namespaces::mentions::Mentions;
@@ -55,6 +56,8 @@ pub struct Coordinator {
     given_timestamp: Option<Timestamp>,
     /// The shard that has the uploaded blocks of the put. Its children do not.
     upload_shard: Option<ShardId>,
+    /// The shards that a stale read may use.
+    coverage: Option<Arc<Coverage>>,
     idempotency_key: Option<IdempotencyKey>,
     /// The request that is served: who has sent it, and what it needs on the containers that it names.
     call: Call,
@@ -119,6 +122,7 @@ impl Coordinator {
             meant_container: None,
             given_timestamp: None,
             upload_shard: None,
+            coverage: None,
             idempotency_key: None,
             call: Call::unrestricted(),
         }
@@ -466,6 +470,14 @@ impl Coordinator {
         work(container).await
     }
 
+    pub(crate) fn with_coverage(&self, coverage: Option<Arc<Coverage>>) -> Self {
+        Self { coverage, ..self.clone() }
+    }
+
+    pub(crate) fn coverage(&self) -> Option<&Coverage> {
+        self.coverage.as_deref()
+    }
+
     pub(crate) fn with_upload_shard(&self, upload_shard: Option<ShardId>) -> Self {
         Self { upload_shard, ..self.clone() }
     }
@@ -519,6 +531,7 @@ impl Coordinator {
         Fut: Future<Output = Result<T, TransportError>>,
     {
         if read.is_stale() {
+            self.check_coverage(&[shard], read)?;
             ask_any(&self.shared.router, shard, deadline, ask).await
         } else {
             self.ask_leader(shard, deadline, RequestKind::Read, ask).await

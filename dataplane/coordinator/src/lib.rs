@@ -65,6 +65,7 @@ mod spill_space;
 mod stylesheet_cache;
 mod transactions;
 mod validator_threads;
+mod value_directories;
 
 pub use admission::{AdmissionStatus, QueryAdmission};
 pub use backoff::ConflictBackoff;
@@ -97,3 +98,4 @@ pub use transactions::idempotent::{Begun, CommitAnswer, RequestIdentity};
 pub use transactions::outcome::TransactionOutcome;
 pub use transactions::work::MetadataRequest;
 pub use validator_threads::start as start_validator_threads;
+pub use value_directories::DirectoryJob;

@@ -532,3 +532,26 @@ pub const SILENCE_REMEMBERED_MS: u64 = 60_000;
 /// Documents of a container that a transaction may have changed for its queries to still run on the shards, in documents: each
 /// shard looks up all their names.
 pub const HIDDEN_DOCUMENTS_MAX: usize = 1_000;
+
+/// Documents that one transaction enters into a value directory, in documents: enough to share its log entries, and few enough that
+/// a conflict with a client repeats little.
+pub const VALUE_DIRECTORY_PAGE_DOCUMENTS: u32 = 500;
+
+/// Rejected documents that a failed build names, in documents. They are part of the cluster map.
+pub const BUILD_FAILURE_EXAMPLES_MAX: usize = 10;
+
+/// Documents with one value that a lookup reads from a value directory, in entries. More of them are on most shards anyway.
+pub const LOOKUP_ENTRIES_MAX: u32 = 256;
+
+/// Hash ranges on which a serializable transaction is validated, in ranges. With more, it is validated on all shards.
+pub const VALIDATED_RANGES_MAX: usize = 1_024;
+
+/// Attempts of a stale read with the timestamp of only some shards, in attempts: one finds a directory, the next finds the
+/// documents, and the third reads them.
+pub const NARROW_STALE_ATTEMPTS_MAX: usize = 3;
+
+/// Time between the progress reports of a build, in milliseconds. Each sends all nodes a new cluster map.
+pub const BUILD_REPORT_MS: u64 = 5_000;
+
+/// Size up to which a container is advised to be compact, in bytes: one shard then scans it faster than many can be asked.
+pub const COMPACT_ADVICE_BYTES_MAX: u64 = 4 << 20;

@@ -59,6 +59,7 @@ struct Shape {
     endpoint: String,
     text: Arc<str>,
     costs: QueryCosts,
+    advice: String,
     seen: Instant,
 }
 
@@ -84,6 +85,7 @@ impl ShapeStatistics {
             endpoint: endpoint.to_owned(),
             text: shape.text.clone(),
             costs: QueryCosts::default(),
+            advice: String::new(),
             seen: now,
         };
         let mut shapes = self.shapes.lock();
@@ -91,6 +93,18 @@ impl ShapeStatistics {
         row.costs.add(costs);
         row.seen = now;
         id
+    }
+
+    /// Renews the advice of a row whenever its calls have doubled.
+    pub(crate) fn advise(&self, id: u64, advice: impl FnOnce() -> Option<String>) {
+        if self.shapes.lock().rows.get(&id).is_some_and(|row| row.value.costs.calls.is_power_of_two()) {
+            let advice = advice().unwrap_or_default();
+            self.shapes.lock().rows.entry(id).and_modify(|row| row.value.advice = advice);
+        }
+    }
+
+    pub(crate) fn withdraw_advice(&self, id: u64) {
+        self.shapes.lock().rows.entry(id).and_modify(|row| row.value.advice.clear());
     }
 
     /// Turns calls into conflicts, because their transaction has lost. `calls` has their number for each row.
@@ -114,6 +128,7 @@ impl ShapeStatistics {
             endpoint: shape.endpoint.clone(),
             shape: shape.text.to_string(),
             costs: shape.costs,
+            advice: shape.advice.clone(),
             idle_ms: u64::try_from(now.duration_since(shape.seen).as_millis()).unwrap_or(u64::MAX),
         };
         let table = self.shapes.lock();
@@ -154,7 +169,7 @@ mod tests {
         let costs = QueryCosts { calls: 2, total_time_us: 12, ..call(7) };
         assert_eq!(
             totals.shapes[&id],
-            ShapeTotals { endpoint: String::new(), shape: "a[?]".into(), costs, idle_ms: 1_000 }
+            ShapeTotals { endpoint: String::new(), shape: "a[?]".into(), costs, idle_ms: 1_000, advice: String::new() }
         );
         assert_eq!(Vec::from_iter(totals.conflicts.values().copied()), [2, 1]);
         totals.hide_document_names();

@@ -6,7 +6,7 @@ use crate::restores;
 use phoenixmldb_protocol::error::{CoordinatorError, utc_text};
 use phoenixmldb_protocol::transport::Read;
 use phoenixmldb_types::planted::{self, Bug};
-use phoenixmldb_types::shard_map::{DataLoss, ShardMap, document_hash};
+use phoenixmldb_types::shard_map::{DataLoss, ShardMap};
 use phoenixmldb_types::{Code, DocumentName, MapContainer, Timestamp};
 
 fn incomplete(map: &ShardMap, loss: &DataLoss, is_given: bool) -> CoordinatorError {
@@ -43,8 +43,7 @@ impl Coordinator {
             (None, Read::At(at) | Read::Snapshot(at)) => at,
             (None, Read::Newest | Read::Stale | Read::StaleAt(_)) => return Ok(()),
         };
-        let hash =
-            document.filter(|_| !container.is_keyed()).map(|name| document_hash(container.placement_name(), name));
+        let hash = document.filter(|_| !container.is_keyed()).map(|name| container.partitioner().hash(name.as_str()));
         let map = self.router().map()?;
         map.shards
             .loss_at(at, hash)

@@ -387,6 +387,7 @@ fn map() -> ClusterMap {
             shard_key_path: None,
             indexes: Default::default(),
             index_changes: Default::default(),
+            placement: Default::default(),
             original_name: None,
             restored_at: None,
             name_vacated_at: None,

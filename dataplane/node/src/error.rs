@@ -132,6 +132,8 @@ pub(crate) fn public_error(error: &CoordinatorError) -> PublicError {
         | CoordinatorError::OutcomeForgotten
         | CoordinatorError::WriteIdReused
         | CoordinatorError::SchemaChanged
+        | CoordinatorError::UniqueViolation { .. }
+        | CoordinatorError::UnfitForIndex { .. }
         | CoordinatorError::Forming { .. }
         | CoordinatorError::ClockUnavailable { .. }
         | CoordinatorError::Deadline { .. }

@@ -78,6 +78,7 @@ mod tests {
             shard_key_path: None,
             indexes: [].into(),
             index_changes: IndexChanges { version: 1, built: 1, added, ..IndexChanges::default() },
+            placement: Default::default(),
             original_name: None,
             restored_at: None,
             name_vacated_at: None,

@@ -33,10 +33,11 @@ pub(crate) fn deleted_containers(engine: &dyn Engine, shard: ShardId) -> Result<
     Ok(starts.zip(ends).map(|(start, end)| start..end).filter(|run| !run.is_empty()).collect())
 }
 
-/// The keys of these containers and of their name directories.
+/// The keys of these containers and of their directories.
 pub(crate) fn key_ranges(shard: ShardId, runs: &[Range<ContainerId>]) -> Vec<Range<Vec<u8>>> {
     let keys = |start, end| keyspace::container(shard, start)..keyspace::container(shard, end);
-    runs.iter().flat_map(|run| [keys(run.start, run.end), keys(run.start.directory(), run.end.directory())]).collect()
+    let kinds = [std::convert::identity, ContainerId::directory, ContainerId::value_directories];
+    runs.iter().flat_map(|run| kinds.map(|kind| keys(kind(run.start), kind(run.end)))).collect()
 }
 
 fn garbage_in(engine: &dyn Engine, ranges: &[Range<Vec<u8>>]) -> Vec<Garbage> {

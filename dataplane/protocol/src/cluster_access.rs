@@ -18,7 +18,13 @@ pub trait ClusterAccess: Send + Sync {
 
     /// Fetches the documents of a container for a join, in name order. Blocks the thread, which must belong to the runtime
     /// without being one of its workers.
-    fn joined_documents(&self, container: &str, read: Read, deadline: Instant) -> Result<Sequence, CoordinatorError>;
+    fn joined_documents(
+        &self,
+        container: &str,
+        shard: Option<ShardId>,
+        read: Read,
+        deadline: Instant,
+    ) -> Result<Sequence, CoordinatorError>;
 
     /// An intact block from a replica on another node. Error: what each of them has answered.
     async fn intact_block(&self, shard: ShardId, request: &BlocksRequest) -> Result<Vec<u8>, String>;

@@ -40,9 +40,21 @@ pub enum CoordinatorError {
         violations: Vec<Violation>,
         is_truncated: bool,
     },
+    #[error("{container}/{document} has the same value as {} in the unique index {index}",
+        other.as_ref().map_or_else(|| "another document".to_owned(), |other| format!("{container}/{other}")))]
+    UniqueViolation {
+        container: String,
+        document: String,
+        index: String,
+        /// `None` if the caller may not read it.
+        other: Option<String>,
+    },
+    /// A global or unique index cannot hold the values of a document.
+    #[error("{container}/{document} {fault}")]
+    UnfitForIndex { container: String, document: String, fault: String },
     /// A shard knows newer schemas than the write was validated against. Callers validate it again, so clients see this
     /// only after an upload.
-    #[error("the schemas of the container changed during the write, which was not applied")]
+    #[error("the schemas or global indexes of the container changed during the write, which was not applied")]
     SchemaChanged,
     #[error("cannot use the schema {module}{}: {message} [{code}]", line.map(|line| format!(", line {line}")).unwrap_or_default())]
     InvalidSchema { module: String, line: Option<u32>, code: String, message: String },
@@ -394,7 +406,8 @@ impl CoordinatorError {
             Self::Name(_) | Self::KeyPath(_) | Self::Field { .. } => Code::InvalidArgument,
             Self::BinaryDocument { .. } | Self::DistortedTime { .. } => Code::InvalidArgument,
             Self::BulkUpdate { .. } | Self::InvalidSchema { .. } => Code::InvalidArgument,
-            Self::SchemaViolation { .. } => Code::SchemaViolation,
+            Self::SchemaViolation { .. } | Self::UnfitForIndex { .. } => Code::SchemaViolation,
+            Self::UniqueViolation { .. } => Code::UniqueViolation,
             Self::ShardKeyMissing { .. } => Code::ShardKeyMissing,
             Self::ShardKeyAmbiguous { .. } => Code::ShardKeyAmbiguous,
             Self::Malformed { .. } => Code::MalformedDocument,
@@ -494,6 +507,10 @@ impl CoordinatorError {
             }
             Self::SchemaViolation { .. } => {
                 "correct the document, or the update that produces it; container info names the schemas"
+            }
+            Self::UniqueViolation { .. } => "nothing was stored; use another value, or change the other document first",
+            Self::UnfitForIndex { container, .. } => {
+                return format!("correct the document, or declare the index differently: index ls {container}");
             }
             Self::SchemaChanged => "send the request again; if this persists, set the schemas again with container set",
             Self::InvalidSchema { .. } => {

@@ -75,3 +75,6 @@ pub const THREAD_IDLE_MS_MAX: u64 = 10_000;
 
 /// Part of its size to which a cache shrinks at most, in percent: its most useful entries cost little.
 pub const CACHE_SHRUNK_PERCENT_MIN: u64 = 6;
+
+/// Values that one fragment looks up in a value directory, in buckets. Each costs a call, so asking all shards soon costs less.
+pub const DIRECTORY_BUCKETS_MAX: usize = 64;

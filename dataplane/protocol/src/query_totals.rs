@@ -9,6 +9,7 @@ pub struct QueryCosts {
     pub total_time_us: u64,
     pub max_time_us: u64,
     pub documents_read: u64,
+    pub shards_visited: u64,
     pub peak_memory_bytes: u64,
     pub conflicts: u64,
     pub errors: u64,
@@ -22,6 +23,7 @@ impl QueryCosts {
             total_time_us: self.total_time_us.saturating_add(other.total_time_us),
             max_time_us: self.max_time_us.max(other.max_time_us),
             documents_read: self.documents_read.saturating_add(other.documents_read),
+            shards_visited: self.shards_visited.saturating_add(other.shards_visited),
             peak_memory_bytes: self.peak_memory_bytes.max(other.peak_memory_bytes),
             conflicts: self.conflicts.saturating_add(other.conflicts),
             errors: self.errors.saturating_add(other.errors),
@@ -36,6 +38,8 @@ pub struct ShapeTotals {
     pub endpoint: String,
     pub shape: String,
     pub costs: QueryCosts,
+    /// How its queries could ask fewer shards; empty if no way is known.
+    pub advice: String,
     /// The time since the shape was last seen.
     pub idle_ms: u64,
 }
@@ -55,6 +59,9 @@ impl QueryTotals {
         for (id, totals) in other.shapes {
             if let Some(known) = self.shapes.get_mut(&id) {
                 known.costs.add(&totals.costs);
+                if totals.idle_ms < known.idle_ms {
+                    known.advice = totals.advice;
+                }
                 known.idle_ms = known.idle_ms.min(totals.idle_ms);
             } else {
                 self.shapes.insert(id, totals);

@@ -244,6 +244,8 @@ pub struct PageRequest<'a> {
     /// Longest page, in documents.
     pub count: u32,
     pub read: Read,
+    /// For a lookup in a value directory: the sender's schema revision. The shard refuses if it knows a later one.
+    pub schema_revision: Option<u64>,
 }
 
 /// What a shard returns for a fragment.
@@ -290,6 +292,8 @@ pub struct FragmentRequest {
     pub output: Output,
     /// The containers whose documents it gets in the variables `joined1`, `joined2` and so on.
     pub joined: Vec<String>,
+    /// Each shard joins only with its own documents of those containers. Requires `Feature::Placement`.
+    pub is_join_local: bool,
     pub variables: Vec<(QName, Vec<Atomic>)>,
     pub style: Style,
     /// The value of `fn:current-dateTime()`.
@@ -723,6 +727,11 @@ pub trait ShardTransport: Send + Sync + 'static {
     /// The round trip to the farthest node, without the delays that load causes.
     fn distance(&self) -> Duration {
         Duration::ZERO
+    }
+
+    /// The size of a container's documents in this node's replica of a shard, if that is known without a scan.
+    fn local_bytes(&self, _shard: ShardId, _container: ContainerId) -> Option<u64> {
+        None
     }
 
     /// The newest status of a transaction on a shard, and its participants where the shard knows them; answered by the

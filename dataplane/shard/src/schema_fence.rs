@@ -24,6 +24,11 @@ pub fn is_below(view: &dyn Snapshot, shard: ShardId, container: ContainerId, rev
     Ok(revision > 0 && get(view, shard, container)? < revision && !is_dropped(view, shard, container)?)
 }
 
+/// Whether the shard knows a later revision.
+pub fn is_above(view: &dyn Snapshot, shard: ShardId, container: ContainerId, revision: u64) -> Result<bool, KvError> {
+    Ok(get(view, shard, container)? > revision)
+}
+
 pub(crate) fn raise(
     overlay: &mut Overlay<'_>,
     shard: ShardId,

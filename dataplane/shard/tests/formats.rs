@@ -137,7 +137,8 @@ fn commands_keep_their_bytes() {
         last,
     };
     check(&ShardCommand::IndexDocuments(page(None)), "01 0A 0000000000000007 0000000000000002 03 00 00");
-    let postings = Postings { entries: [Posting::any(IndexKey(2))].into(), index_version: 2, cover: None };
+    let postings =
+        Postings { entries: [Posting::any(IndexKey(2))].into(), index_version: 2, cover: None, ..Postings::default() };
     let documents = vec![IndexedDocument { name: name(), commit_ts: Timestamp(4), postings }];
     // A block with one entry and the index version.
     let document = format!("{NAME} 0000000000000004 14 {}", hex(&documents[0].postings.to_bytes()));

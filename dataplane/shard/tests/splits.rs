@@ -65,6 +65,7 @@ impl Splitting {
             shard_key_path: None,
             indexes: [].into(),
             index_changes: Default::default(),
+            placement: Default::default(),
             original_name: None,
             restored_at: None,
             name_vacated_at: None,

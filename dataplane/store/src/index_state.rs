@@ -217,7 +217,12 @@ pub fn replace_postings(
     if mvcc::add_postings_block(&mut info, version) {
         overlay.put(Cf::Write, key, Record::Put(info).encode());
     }
-    let written = Postings { entries: postings.entries.clone(), index_version: postings.index_version, cover: None };
+    let written = Postings {
+        entries: postings.entries.clone(),
+        index_version: postings.index_version,
+        cover: None,
+        ..Postings::default()
+    };
     overlay.put(Cf::Block, keyspace::block(document, version, posting::LABEL), posting::encode(&written));
     mvcc::detach(overlay, document, commit_ts, Attachment::Backfill)?;
     let old: BTreeSet<Posting> = known.entries.difference(&postings.entries).cloned().collect();
@@ -324,7 +329,12 @@ mod tests {
     }
 
     fn of(number: f64) -> Postings {
-        Postings { entries: [Posting::number(INDEX, number)].into(), index_version: 1, cover: None }
+        Postings {
+            entries: [Posting::number(INDEX, number)].into(),
+            index_version: 1,
+            cover: None,
+            ..Postings::default()
+        }
     }
 
     fn declare(kv: &MemoryKv) {

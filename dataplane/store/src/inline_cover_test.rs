@@ -45,7 +45,8 @@ fn a_history_adds_no_candidates_and_leaves_no_postings_behind() {
     let document = keyspace::document(SHARD, CONTAINER, &DocumentName::parse("a").unwrap());
     let posting = |value: u8| Posting::number(IndexKey(1), f64::from(value));
     for (at, value) in (10..).zip([1, 2, 3, 1, 4]) {
-        let postings = Postings { entries: [posting(value)].into(), index_version: 0, cover: None };
+        let postings =
+            Postings { entries: [posting(value)].into(), index_version: 0, cover: None, ..Postings::default() };
         let content = EncodedDocument::from_xml(b"<a/>", &ParseOptions::default()).unwrap();
         let content = EncodedDocument { postings, ..content };
         change(&kv, |overlay| mvcc::put(overlay, &document, &content, Timestamp(at))).unwrap();
@@ -71,7 +72,7 @@ proptest! {
         change(&kv, |overlay| index_state::put(overlay, SHARD, CONTAINER, &state));
         for (now, (step, values, has_cover)) in (10u64..).zip(steps) {
             let entries = values.iter().map(|value| Posting::number(IndexKey(1), f64::from(*value))).collect();
-            let postings = Postings { entries, index_version: now, cover: has_cover.then(|| vec![7]) };
+            let postings = Postings { entries, index_version: now, cover: has_cover.then(|| vec![7]), ..Postings::default() };
             let before = newest();
             change(&kv, |overlay| match (&step, &before) {
                 (Step::Put, _) => {

@@ -19,6 +19,7 @@
 //! Entries that an index build adds later are listed in an [`Attachment`], so that the build rewrites no block.
 
 use crate::block;
+use crate::claim::Claim;
 use crate::codec::{Reader, Writer};
 use crate::kv::{Cf, KvError, Snapshot};
 use crate::limits::POSTED_TEXT_BYTES_MAX;
@@ -53,6 +54,11 @@ impl Group {
     #[must_use]
     pub fn with(self, value: &Posting) -> Self {
         Self(xxh3_64_with_seed(&value.0[size_of::<u32>()..], self.0))
+    }
+
+    #[must_use]
+    pub const fn hash(self) -> u64 {
+        self.0
     }
 
     /// The entry as it is stored within this group.
@@ -377,6 +383,8 @@ pub struct Postings {
     pub index_version: u64,
     /// For covering indexes. Once the version is committed, it is stored as an [`Attachment`] instead.
     pub cover: Option<Vec<u8>>,
+    /// Not part of any encoding.
+    pub claims: BTreeSet<Claim>,
 }
 
 impl Postings {
@@ -417,7 +425,7 @@ pub(crate) fn decode(bytes: &[u8]) -> Result<Postings, KvError> {
         (0..reader.length()?).map(|_| Ok(Posting(reader.bytes()?.to_vec()))).collect::<Result<_, KvError>>()?;
     let index_version = if reader.is_empty() { 0 } else { reader.u64()? };
     let cover = if reader.is_empty() { None } else { Some(reader.bytes()?.to_vec()) };
-    Ok(Postings { entries, index_version, cover })
+    Ok(Postings { entries, index_version, cover, claims: BTreeSet::new() })
 }
 
 #[cfg(test)]
@@ -495,7 +503,7 @@ mod tests {
         fn postings_are_read_back(texts in prop::collection::vec(".{0,9}", 0..5)) {
                 let entries: BTreeSet<Posting> = texts.iter().map(|text| Posting::text(INDEX, text)).collect();
             for (index_version, cover) in [(0, None), (7, None), (0, Some(vec![1])), (7, Some(vec![1]))] {
-                let postings = Postings { entries: entries.clone(), index_version, cover };
+                let postings = Postings { entries: entries.clone(), index_version, cover, ..Postings::default() };
                 prop_assert_eq!(decode(&encode(&postings)).unwrap(), postings);
             }
         }

@@ -382,7 +382,7 @@ impl OperatorTree {
                     let how = if *joined == name {
                         "the documents of the same shard, if it is joined on its shard key"
                     } else {
-                        "broadcast to each node"
+                        "broadcast to each node, unless it is co-located or too large"
                     };
                     details.push(format!("joined{}: {joined}, {how}", index + 1));
                 }

@@ -19,8 +19,20 @@ pub struct ShardRequest {
     pub fragment: Option<Arc<Fragment>>,
     /// Values of the fragment's external variables.
     pub variables: Vec<(QName, Vec<Atomic>)>,
-    /// If the fragment joins its own collection, one of these paths has to be the shard key.
-    pub self_join_paths: Vec<KeyPath>,
+    /// The equalities by which the fragment joins its only other collection. If one compares shard keys, a shard needs only some of
+    /// that collection's documents.
+    pub key_joins: Vec<KeyJoin>,
+}
+
+/// An equality between the documents of a fragment and those of a collection.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct KeyJoin {
+    /// The path in the fragment's documents; `None` if it is a more complex expression.
+    pub own: Option<KeyPath>,
+    /// The argument of `fn:collection`.
+    pub collection: String,
+    /// The path in the documents of that collection.
+    pub other: KeyPath,
 }
 
 /// How the partial results in a column can be reduced to fewer.

@@ -14,11 +14,13 @@ use crate::index::Index;
 use crate::key_path::ShardKeyPath;
 use crate::limits::AUTOMATIC_INDEXES_MAX;
 use crate::name::ContainerName;
+use crate::placement::{ContainerPlacement, Partitioner};
 use crate::retention::Retention;
 use crate::rules::ContainerRules;
 use crate::security::Security;
 use crate::shard_map::ShardMap;
 use crate::timestamp::Timestamp;
+use crate::value_directory::ValueDirectory;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
@@ -148,6 +150,9 @@ pub struct ContainerOptions {
     pub shard_key_path: Option<ShardKeyPath>,
     /// Elements and attributes by whose values queries find documents.
     pub indexes: BTreeSet<Index>,
+    /// Which shards have its documents.
+    #[serde(default, skip_serializing_if = "ContainerPlacement::is_default")]
+    pub placement: ContainerPlacement,
 }
 
 /// A container.
@@ -164,6 +169,9 @@ pub struct MapContainer {
     /// As in [`ContainerOptions`].
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub shard_key_path: Option<ShardKeyPath>,
+    /// As in [`ContainerOptions`].
+    #[serde(default, skip_serializing_if = "ContainerPlacement::is_default")]
+    pub placement: ContainerPlacement,
     /// Of the indexes that the container was created with, those that it still has.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub indexes: BTreeSet<Index>,
@@ -195,7 +203,37 @@ impl MapContainer {
     /// The name that goes into the hashes of its documents. A rename does not change it, so no document moves.
     #[must_use]
     pub fn placement_name(&self) -> &ContainerName {
-        self.original_name.as_ref().unwrap_or(&self.name)
+        self.placement.name.as_ref().or(self.original_name.as_ref()).unwrap_or(&self.name)
+    }
+
+    /// Computes the hashes of its documents.
+    #[must_use]
+    pub fn partitioner(&self) -> Partitioner<'_> {
+        Partitioner { name: self.placement_name(), is_compact: self.placement.is_compact }
+    }
+
+    /// Whether a user has asked for equal keys of the two containers to be on one shard.
+    #[must_use]
+    pub fn is_colocated_with(&self, other: &Self) -> bool {
+        let is_requested = self.placement.name.is_some() || other.placement.name.is_some();
+        is_requested && self.id != other.id && self.partitioner() == other.partitioner()
+    }
+
+    /// The value directories that writes have to maintain.
+    pub fn maintained_directories(&self) -> impl Iterator<Item = &ValueDirectory> {
+        self.index_changes.directories.iter().filter(|directory| directory.is_maintained())
+    }
+
+    /// The value directory of a listed index.
+    #[must_use]
+    pub fn directory_of(&self, index: &str) -> Option<&ValueDirectory> {
+        self.index_changes.directories.iter().find(|known| known.is_listed() && known.definition.name() == index)
+    }
+
+    /// Whether a write of one document may change a directory too, and so may need a transaction.
+    #[must_use]
+    pub fn has_directories(&self) -> bool {
+        self.is_keyed() || self.maintained_directories().next().is_some()
     }
 
     /// When another container last gave up the name, if that one may have had it at this timestamp.
@@ -211,6 +249,7 @@ impl MapContainer {
         ContainerOptions {
             strip_whitespace: self.strip_whitespace,
             shard_key_path: self.shard_key_path.clone(),
+            placement: self.placement.clone(),
             indexes: self.all_indexes().iter().filter_map(|index| index.definition.only_path().cloned()).collect(),
         }
     }

@@ -76,6 +76,7 @@ impl Code {
                 | Self::ShardKeyMissing
                 | Self::ShardKeyAmbiguous
                 | Self::SchemaViolation
+                | Self::UniqueViolation
                 | Self::DocumentExists
                 | Self::VersionConflict
                 | Self::TooLarge
@@ -181,6 +182,8 @@ codes! {
     WriteIdReused = "WRITE_ID_REUSED", Retry::Never;
     /// The document does not satisfy a schema of its container; up to 20 places are given.
     SchemaViolation = "SCHEMA_VIOLATION", Retry::Never;
+    /// Another document has the same value in a unique index.
+    UniqueViolation = "UNIQUE_VIOLATION", Retry::Never;
 }
 
 #[cfg(test)]

@@ -6,6 +6,7 @@
 //!  date as dateTime          only values of this type
 //!  note as text in en        words, for full-text searches
 //!  (customer, date as date)  a compound index: the dates, separately for each customer
+//!  email unique              with a value directory; `global` is the same without the constraint
 //! ```
 //!
 //! [`IndexPath`] has the forms of paths.
@@ -19,6 +20,7 @@ use crate::index_prefixes;
 use crate::limits::{COMPOUND_PATHS_MAX, INDEX_DEFINITION_BYTES_MAX, INDEX_PATHS_MAX};
 use crate::name::NameError;
 use crate::rules::Namespaces;
+use crate::value_directory::{DirectoryStep, IndexScope, ValueDirectory};
 use serde::{Deserialize, Serialize};
 use std::fmt;
 
@@ -34,6 +36,7 @@ pub struct IndexDefinition {
     value_type: IndexType,
     /// The paths of a compound index before its last one, each as an index of its own.
     leading: Vec<Self>,
+    scope: IndexScope,
 }
 
 /// What the values of an index are compared as.
@@ -137,6 +140,17 @@ impl IndexDefinition {
         if text.len() > INDEX_DEFINITION_BYTES_MAX {
             return refuse("it is longer than 1024 bytes");
         }
+        let (values, scope) = IndexScope::split_off(text);
+        let definition = Self { scope, ..Self::read_local(values, spelling)? };
+        let has_whole_values = !definition.is_of_metadata() && !matches!(definition.value_type, IndexType::Text { .. });
+        if scope != IndexScope::Local && !has_whole_values {
+            return refuse("an index on metadata or text cannot be global or unique");
+        }
+        Ok(definition)
+    }
+
+    fn read_local(text: &str, spelling: Spelling<'_>) -> Result<Self, NameError> {
+        let refuse = |rule| Err(NameError::IndexDefinition { text: text.to_owned(), rule });
         let Some((before, list)) = text.split_once('(') else { return Self::read_simple(text, spelling) };
         let name = match before.trim() {
             "" => None,
@@ -231,7 +245,7 @@ impl IndexDefinition {
             return refuse("it mixes metadata and document paths; create two indexes");
         }
         let name = name.map_or_else(|| paths[0].to_string(), str::to_owned);
-        Ok(Self { name, paths, value_type, leading: Vec::new() })
+        Ok(Self { name, paths, value_type, leading: Vec::new(), scope: IndexScope::Local })
     }
 
     /// What the index is called in its container.
@@ -255,7 +269,27 @@ impl IndexDefinition {
     /// What a compound index is among the documents with the same leading values. It keeps the name.
     #[must_use]
     pub fn without_leading(&self) -> Self {
-        Self { name: self.name.clone(), paths: self.paths.clone(), value_type: self.value_type, leading: Vec::new() }
+        let (name, paths) = (self.name.clone(), self.paths.clone());
+        Self { name, paths, value_type: self.value_type, leading: Vec::new(), scope: IndexScope::Local }
+    }
+
+    /// Where its entries are.
+    #[must_use]
+    pub const fn scope(&self) -> IndexScope {
+        self.scope
+    }
+
+    /// The same index without a value directory.
+    #[must_use]
+    pub fn local(&self) -> Self {
+        Self { scope: IndexScope::Local, ..self.clone() }
+    }
+
+    /// The paths whose values make up an entry of its value directory, each as an index of its own. Untyped values are strings.
+    #[must_use]
+    pub fn directory_parts(&self) -> Vec<Self> {
+        let value_type = if self.value_type == IndexType::Any { IndexType::String } else { self.value_type };
+        self.leading.iter().cloned().chain([Self { value_type, ..self.without_leading() }]).collect()
     }
 
     /// Where the values are. There is at least one path. A compound index returns its last one.
@@ -312,7 +346,7 @@ impl IndexDefinition {
     #[must_use]
     pub fn only_path(&self) -> Option<&Index> {
         match self.paths.as_slice() {
-            _ if !self.leading.is_empty() => None,
+            _ if !self.leading.is_empty() || self.scope != IndexScope::Local => None,
             [path] if path.to_string() == self.name && self.value_type == IndexType::Any => path.only_name(),
             _ => None,
         }
@@ -321,7 +355,13 @@ impl IndexDefinition {
 
 impl From<Index> for IndexDefinition {
     fn from(index: Index) -> Self {
-        Self { name: index.to_string(), paths: vec![index.into()], value_type: IndexType::Any, leading: Vec::new() }
+        Self {
+            name: index.to_string(),
+            paths: vec![index.into()],
+            value_type: IndexType::Any,
+            leading: Vec::new(),
+            scope: IndexScope::Local,
+        }
     }
 }
 
@@ -331,7 +371,8 @@ impl fmt::Display for IndexDefinition {
             write!(f, "{}: ", self.name)?;
         }
         if self.leading.is_empty() {
-            return self.write_values(f);
+            self.write_values(f)?;
+            return f.write_str(self.scope.suffix());
         }
         f.write_str("(")?;
         for part in &self.leading {
@@ -341,7 +382,7 @@ impl fmt::Display for IndexDefinition {
             }
         }
         self.write_values(f)?;
-        f.write_str(")")
+        write!(f, "){}", self.scope.suffix())
     }
 }
 
@@ -514,6 +555,8 @@ pub enum IndexChange {
     },
     /// The control leader counts an hour of operation, and drops automatic indexes that are unused or redundant.
     Age,
+    /// A node reports on its work for a value directory.
+    Advance(DirectoryStep),
 }
 
 fn is_zero(number: &u64) -> bool {
@@ -562,6 +605,9 @@ pub struct IndexChanges {
     /// They are [exhaustive](DeclaredIndex::is_exhaustive) as well.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub first_are_exhaustive: bool,
+    /// Those of the global and unique indexes, including dropped ones that still have entries.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub directories: Vec<ValueDirectory>,
 }
 
 impl IndexChanges {
@@ -593,6 +639,25 @@ impl IndexChanges {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_definition_can_end_with_its_scope() {
+        for (text, scope) in [
+            ("email unique", IndexScope::Unique),
+            ("id: /order/@id as number global", IndexScope::Global),
+            ("(tenant, email) unique", IndexScope::Unique),
+            ("unique unique", IndexScope::Unique),
+            ("unique", IndexScope::Local),
+            ("name: unique", IndexScope::Local),
+            ("code, global", IndexScope::Local),
+        ] {
+            let definition = IndexDefinition::parse(text).unwrap();
+            assert_eq!((definition.scope(), definition.to_string().as_str()), (scope, text));
+        }
+        for text in ["note as text unique", "metadata(owner) global", "email global unique"] {
+            assert!(IndexDefinition::parse(text).is_err(), "{text}");
+        }
+    }
 
     #[test]
     fn a_definition_has_a_name_and_paths() {

@@ -128,4 +128,8 @@ features! {
     PeerStreams: 14, "a lasting stream between nodes";
     /// Forwarded calls of a transaction that have the rights and the code of an endpoint.
     ForwardedEndpoints: 14, "running an endpoint on another node";
+    /// Containers with a [placement](crate::ContainerPlacement), splits by data, and joins within the shards of co-located containers.
+    Placement: 14, "a compact or co-located container";
+    /// Indexes with a [value directory](crate::value_directory).
+    ValueDirectories: 14, "a global or unique index";
 }

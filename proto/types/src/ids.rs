@@ -92,6 +92,21 @@ impl ContainerId {
     /// As [`Self::DIRECTORY`], for the schema store.
     const SCHEMA_STORE: u64 = 1 << 62;
 
+    /// Together with [`Self::DIRECTORY`], for the value directories.
+    const VALUES: u64 = 1 << 61;
+
+    /// Holds the entries of all [value directories](crate::value_directory) of this container.
+    #[must_use]
+    pub const fn value_directories(self) -> Self {
+        Self(self.0 | Self::DIRECTORY | Self::VALUES)
+    }
+
+    /// True if this is the result of [`Self::value_directories`].
+    #[must_use]
+    pub const fn holds_values(self) -> bool {
+        self.0 & Self::VALUES != 0
+    }
+
     /// Holds the frozen schemas of this container. It is stored like a container, and is deleted with this one.
     #[must_use]
     pub const fn schema_store(self) -> Self {
@@ -104,16 +119,16 @@ impl ContainerId {
         Self(self.0 | Self::DIRECTORY)
     }
 
-    /// True if this is the number of a name directory.
+    /// True for the number of a name directory, or of value directories.
     #[must_use]
     pub const fn is_directory(self) -> bool {
         self.0 & Self::DIRECTORY != 0
     }
 
-    /// The container to which a name directory or schema store belongs; a container's own number stays as it is.
+    /// The container to which a directory or schema store belongs; a container's own number stays as it is.
     #[must_use]
     pub const fn base(self) -> Self {
-        Self(self.0 & !(Self::DIRECTORY | Self::SCHEMA_STORE))
+        Self(self.0 & !(Self::DIRECTORY | Self::SCHEMA_STORE | Self::VALUES))
     }
 }
 

@@ -42,6 +42,7 @@ pub mod limits;
 pub mod media_type;
 pub mod metadata;
 pub mod name;
+pub mod placement;
 pub mod planted;
 pub mod retention;
 pub mod rules;
@@ -52,6 +53,7 @@ pub mod timeline;
 pub mod timestamp;
 pub mod units;
 pub mod user_reset;
+pub mod value_directory;
 pub mod xquery_module;
 
 #[doc(hidden)]
@@ -76,11 +78,13 @@ pub use key_path::{KeyName, KeyPathError, ShardKeyPath};
 pub use media_type::MediaType;
 pub use metadata::Metadata;
 pub use name::{ContainerName, DocumentName, NameError};
+pub use placement::{ContainerPlacement, Partitioner};
 pub use retention::{Retention, RetentionChange};
 pub use rules::{ContainerRules, Namespaces, RulesUpdate, Schemas, ValidationMode, Violation};
 pub use security::{Security, SecurityLevel};
 pub use shard_map::{Epoch, HashRange, Shard, ShardMap, Split};
 pub use timestamp::Timestamp;
+pub use value_directory::{DirectoryState, IndexScope, ValueDirectory};
 
 /// Version of the public and internal APIs: the `v1` in the names of their packages. Nodes and clients work together
 /// only if they have the same one.

@@ -103,6 +103,16 @@ bugs! {
     ResidentMissesMetadata = "resident-misses-metadata",
     /// The sessions in memory do not follow the writes of the shard.
     ResidentMissesSessions = "resident-misses-sessions",
+    /// A serializable commit validates a query for several shard keys only on the shard of the first.
+    ValidateFirstKey = "validate-first-key",
+    /// A lookup by a global index asks only the shard of the first document that has the value.
+    LookupFirstEntry = "lookup-first-entry",
+    /// Two documents of one commit can take the same unique value.
+    UniqueIgnoresOwnCommit = "unique-ignores-own-commit",
+    /// The build of a value directory begins before all shards reject the puts of nodes that do not know it.
+    DirectoryWithoutFence = "directory-without-fence",
+    /// A shard lists a value directory for a node that has not heard that its index is dropped.
+    LookupPastDrop = "lookup-past-drop",
     /// A node whose disk was lost is admitted under its name, as if it still had its replicas.
     AdmitOtherDisk = "admit-other-disk",
     /// The old replica of a move leaves the map before its group has agreed to do without it.

@@ -36,7 +36,7 @@ impl fmt::Display for Epoch {
 }
 
 /// A range of hashes. It includes both ends, so that the last range can end at `u64::MAX`.
-#[derive(Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, Debug)]
 pub struct HashRange {
     /// Smallest hash in the range.
     pub first: u64,
@@ -45,6 +45,21 @@ pub struct HashRange {
 }
 
 impl HashRange {
+    /// Every hash.
+    pub const ALL: Self = Self { first: 0, last: u64::MAX };
+
+    /// One hash.
+    #[must_use]
+    pub const fn only(hash: u64) -> Self {
+        Self { first: hash, last: hash }
+    }
+
+    /// The hashes that are in both ranges, if there are any.
+    #[must_use]
+    pub fn intersection(self, other: Self) -> Option<Self> {
+        self.overlaps(other).then(|| Self { first: self.first.max(other.first), last: self.last.min(other.last) })
+    }
+
     /// True when the hash is in the range.
     #[must_use]
     pub const fn contains(self, hash: u64) -> bool {
@@ -55,7 +70,7 @@ impl HashRange {
     #[must_use]
     pub fn even(count: u32) -> Vec<Self> {
         assert!(count > 0, "a cluster has at least one shard");
-        Self { first: 0, last: u64::MAX }.divide(count)
+        Self::ALL.divide(count)
     }
 
     /// The number of hashes in the range.
@@ -195,13 +210,21 @@ impl ShardMap {
     /// The shard that holds `hash`; `None` while the cluster is forming.
     #[must_use]
     pub fn locate(&self, hash: u64) -> Option<&Shard> {
-        self.shards.iter().find(|shard| shard.range.contains(hash))
+        let has_hash = |shard: &&Shard| shard.range.contains(hash);
+        // The guess is right as long as all shards have the same width and are in order.
+        let guess = ((u128::from(hash) * self.shards.len() as u128) >> u64::BITS) as usize;
+        self.shards.get(guess).filter(has_hash).or_else(|| self.shards.iter().find(has_hash))
+    }
+
+    /// The shards that have some hashes of a range, in the order of their numbers.
+    pub fn overlapping(&self, range: HashRange) -> impl Iterator<Item = &Shard> {
+        self.shards.iter().filter(move |shard| shard.range.overlaps(range))
     }
 
     /// `None` when there is no such shard.
     #[must_use]
     pub fn shard(&self, id: ShardId) -> Option<&Shard> {
-        self.shards.iter().find(|shard| shard.id == id)
+        self.shards.binary_search_by_key(&id, |shard| shard.id).ok().map(|position| &self.shards[position])
     }
 
     /// The shards, and the children of a running split.
@@ -212,7 +235,7 @@ impl ShardMap {
     /// As [`Self::shard`], but also finds a child of the running split.
     #[must_use]
     pub fn placed(&self, id: ShardId) -> Option<&Shard> {
-        self.all_placed().find(|shard| shard.id == id)
+        self.shard(id).or_else(|| self.split.as_ref()?.children.iter().find(|child| child.id == id))
     }
 
     /// The groups of all placed shards and the clock group, with their replicas. Empty while the cluster is forming.
@@ -295,6 +318,9 @@ impl ShardMap {
         if !ranges.is_empty() && next.is_some() {
             return Err("hash ranges do not reach the end of the hash space".to_owned());
         }
+        if !self.shards.is_sorted_by(|one, next| one.id < next.id) {
+            return Err("the shards are not in the order of their numbers".to_owned());
+        }
         for shard in &self.shards {
             let mut nodes: Vec<_> = shard.replicas.iter().map(|replica| &replica.node).collect();
             nodes.sort();
@@ -321,6 +347,8 @@ pub fn session_hash(session: crate::ids::SessionId, sequence: u64) -> u64 {
 /// name.
 ///
 /// `container` is the [placement name](crate::MapContainer::placement_name), which a rename does not change.
+///
+/// A compact container uses only [a part of it](crate::placement).
 ///
 /// It never changes. Names have no zero bytes, so two different pairs of names always give different input.
 #[must_use]

@@ -41,13 +41,19 @@ impl ShardMap {
     /// Plans to split a shard into `count` children on its own replicas, and starts a new epoch. Returns false if another
     /// split is running, or the shard does not exist or has too few hashes.
     pub fn begin_split(&mut self, parent: ShardId, count: u32) -> bool {
+        self.begin_split_at(parent, count, &[])
+    }
+
+    /// As [`Self::begin_split`]. The children after the first begin at `cuts`, or have equal widths if those do not fit.
+    pub fn begin_split_at(&mut self, parent: ShardId, count: u32, cuts: &[u64]) -> bool {
         let is_possible = |shard: &&Shard| self.split.is_none() && (2..=shard.range.width()).contains(&count.into());
         let Some(Shard { range, replicas, .. }) = self.shard(parent).filter(is_possible).cloned() else { return false };
+        let ranges = range.cut_at(cuts).filter(|ranges| ranges.len() == count as usize);
         let first = self.numbers_used();
         self.place(GroupId::shard(parent), replicas.clone());
         let epoch = self.epoch;
         let child = |(id, range)| Shard { id: ShardId(id), range, replicas: replicas.clone(), epoch };
-        let children = (first..).zip(range.divide(count)).map(child).collect();
+        let children = (first..).zip(ranges.unwrap_or_else(|| range.divide(count))).map(child).collect();
         self.split = Some(Split { parent, children, epoch, is_canceled: false });
         self.next_shard = Some(ShardId(first + count));
         true

@@ -13,6 +13,12 @@ pub const MODULES_CONTAINER: &str = "xquery-modules";
 /// The container with the modules that define HTTP endpoints.
 pub const ENDPOINTS_CONTAINER: &str = "xquery-endpoints";
 
+/// Whether the container of this name holds stored code.
+#[must_use]
+pub fn is_system_container(name: &str) -> bool {
+    [MODULES_CONTAINER, ENDPOINTS_CONTAINER].contains(&name)
+}
+
 /// The container with the files of applications. Their names are `APPLICATION/SHA256`, so a document never changes.
 pub const STATIC_CONTAINER: &str = "xquery-static";
 

@@ -102,6 +102,11 @@ impl Reply {
     }
 
     #[must_use]
+    pub fn restricted_by(&self) -> &str {
+        self.0.as_ref().map_or("", |result| &result.summary.restricted_by)
+    }
+
+    #[must_use]
     pub fn documents_read(&self) -> u64 {
         self.shards().iter().map(|shard| shard.documents).sum()
     }

@@ -63,7 +63,7 @@ async fn the_raft_port_answers_members_and_each_only_for_itself() {
     };
     let [controller, data] = ["control1", "node1"].map(|name| cluster.node(name).unwrap().peer.clone());
     let ask = async |channel: Channel| {
-        let request = GetSnapshotRequest { cluster_id: cluster_id.clone(), incarnation: String::new() };
+        let request = GetSnapshotRequest { cluster_id: cluster_id.clone(), ..Default::default() };
         ControlServiceClient::new(channel).get_snapshot(request).await.map(drop)
     };
     let (node2, node3, node4) = (pair("node2"), pair("node3"), pair("node4"));

@@ -182,7 +182,13 @@ impl Api {
     /// The container may already exist.
     pub async fn create_container(&self, name: &str, call_id: Option<u128>) -> Result<()> {
         let call_id = call_id.map(|id| Bytes::copy_from_slice(&id.to_be_bytes()));
-        let request = v1::CreateContainerRequest { name: name.to_owned(), options: None, if_not_exists: true, call_id };
+        self.create_container_as(v1::CreateContainerRequest { name: name.to_owned(), call_id, ..Default::default() })
+            .await
+    }
+
+    /// The container may already exist.
+    pub async fn create_container_as(&self, request: v1::CreateContainerRequest) -> Result<()> {
+        let request = v1::CreateContainerRequest { if_not_exists: true, ..request };
         self.unary(self.containers().create_container(self.request(request))).await.map(drop)
     }
 
@@ -309,6 +315,17 @@ impl Api {
             responses.map_ok(|response| response.items).try_concat().await
         }))
         .await
+    }
+
+    pub async fn delete_in(&self, transaction_id: &str, container: &str, name: &str) -> Result<()> {
+        let request = v1::TransactionDeleteRequest {
+            transaction_id: transaction_id.to_owned(),
+            container: container.to_owned(),
+            name: name.to_owned(),
+            if_exists: true,
+            ..Default::default()
+        };
+        self.unary(self.transactions().transaction_delete(self.request(request))).await.map(drop)
     }
 
     pub async fn commit(&self, transaction_id: &str) -> Result<v1::CommitTransactionResponse> {

@@ -74,6 +74,8 @@ pub struct Report {
     pub feed_events: u64,
     /// Updating queries that have committed.
     pub updates: u64,
+    /// Writes that a unique index has rejected.
+    pub unique_violations: usize,
     /// Updates of columns on the shards that exist at the end.
     pub column_updates: u64,
     /// The cluster generation at the end.
@@ -147,6 +149,7 @@ async fn history_of(seed: u64, config: RunConfig) -> Report {
         answered: AtomicU64::new(0),
         feed_events: AtomicU64::new(0),
         updates: AtomicU64::new(0),
+        rejected_serials: Default::default(),
         pause_ms_max,
         stop: AtomicBool::new(false),
     });
@@ -201,6 +204,7 @@ async fn history_of(seed: u64, config: RunConfig) -> Report {
         splits: world.map().shards.retired.len(),
         feed_events: clients.feed_events.load(Ordering::Relaxed),
         updates: clients.updates.load(Ordering::Relaxed),
+        unique_violations: clients.rejected_serials.lock().len(),
         column_updates,
         generation,
         violations,
@@ -252,6 +256,9 @@ async fn run_under_faults(clients: &Arc<Clients>, faults: u64) -> u64 {
     running.push(tokio::spawn(clients.clone().contenders()));
     running.push(tokio::spawn(clients.clone().updaters()));
     running.push(tokio::spawn(clients.clone().patchers()));
+    if clients.world.config.controllers {
+        running.push(tokio::spawn(clients.clone().users()));
+    }
     let faults = nemesis::disturb(&clients.world, &clients.history, faults).await;
     let calm = tokio::spawn(clients.clone().record_calm());
     stop_changing.store(true, Ordering::Relaxed);

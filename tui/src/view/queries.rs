@@ -94,7 +94,7 @@ fn remark(model: &Model) -> Option<String> {
 
 fn draw_shapes(model: &Model, area: Rect, buffer: &mut Buffer) {
     let class = Class::of(area.width);
-    let row = |mark: char, figures: [String; 10], text: &str| {
+    let row = |mark: char, figures: [String; HEADINGS.len()], text: &str| {
         let shown = HEADINGS.into_iter().zip(figures).filter(|(heading, _)| is_shown(model, class, heading));
         format!("{mark}{} {text}", columns(shown))
     };

@@ -59,6 +59,17 @@ fn screens(screen: Screen, name: &str) {
 }
 
 #[test]
+fn the_largest_cluster_shows_its_down_node_first_and_pages_its_shards() {
+    let mut cluster = fixture::cluster(100, 4_096);
+    cluster.nodes[86].state = "down".into();
+    let overview = plain::text(&drawn(&model(Screen::Overview, &cluster), 80, 24));
+    let first_node = overview.lines().skip_while(|line| !line.contains("NODE ")).nth(1).unwrap();
+    assert!(first_node.contains("node87") && overview.contains("Nodes (100)"), "{overview}");
+    let shards = plain::text(&drawn(&model(Screen::Shards, &cluster), 160, 48));
+    assert!(shards.contains("of 100") && shards.contains("of 4096"), "{shards}");
+}
+
+#[test]
 fn a_closed_cluster_is_shown_as_such() {
     for (security, shown) in [
         ("open", None),

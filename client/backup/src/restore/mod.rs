@@ -207,8 +207,14 @@ impl Started<'_> {
 }
 
 async fn create(client: &Client, manifest: &Manifest, target: &mut Target) -> Result<(), JobError> {
-    let options = targets::options(&manifest.containers[target.place]);
-    let created = client.create_container(target.name.as_str(), options, true).await?;
+    let container = &manifest.containers[target.place];
+    let placement = phoenixmldb_client::v1::ContainerPlacement {
+        compact: container.compact,
+        group: container.placement_group.clone(),
+        ..Default::default()
+    };
+    let (name, options) = (target.name.as_str(), targets::options(container));
+    let created = client.create_placed_container(name, options, Some(placement), Default::default(), true).await?;
     target.id = created.container.map(|container| container.id);
     Ok(())
 }

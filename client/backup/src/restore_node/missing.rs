@@ -7,7 +7,7 @@ use phoenixmldb_client::admin_v1::ClusterSnapshot;
 use phoenixmldb_client::documents::ListOptions;
 use phoenixmldb_client::v1::{Consistency, ContainerInfo, DocumentInfo};
 use phoenixmldb_status::format::plural;
-use phoenixmldb_types::shard_map::document_hash;
+use phoenixmldb_types::Partitioner;
 use phoenixmldb_types::{ContainerName, DocumentName};
 use std::collections::VecDeque;
 use std::ops::RangeInclusive;
@@ -23,6 +23,7 @@ pub(super) struct Affected {
     pub(super) place: usize,
     pub(super) is_keyed: bool,
     placement_name: ContainerName,
+    is_compact: bool,
     ranges: Vec<RangeInclusive<u64>>,
 }
 
@@ -64,13 +65,14 @@ impl Affected {
             place,
             is_keyed: is_keyed(live),
             placement_name,
+            is_compact: client.is_compact_container(&live.name).await?,
             ranges: ranges.to_vec(),
         }))
     }
 
     /// Whether a document, or its directory entry, is on the shards.
     pub(super) fn has(&self, name: &DocumentName) -> bool {
-        let hash = document_hash(&self.placement_name, name);
+        let hash = Partitioner { name: &self.placement_name, is_compact: self.is_compact }.hash(name.as_str());
         self.ranges.iter().any(|range| range.contains(&hash))
     }
 

@@ -229,12 +229,15 @@ fn source(cluster: &ClusterSnapshot, timestamp: u64) -> Source {
 fn settings(container: ContainerInfo, rules: SavedRules) -> Result<Container, JobError> {
     let options = container.options.unwrap_or_default();
     let settings = container.settings.unwrap_or_default();
+    let placement = container.placement.unwrap_or_default();
     Ok(Container {
         name: ContainerName::parse(&container.name).map_err(|error| JobError::new(Cause::Failed, error.to_string()))?,
         id: container.id,
         strip_whitespace: options.preserve_whitespace == Some(false),
         shard_key_path: Some(options.shard_key_path).filter(|path| !path.is_empty()),
         indexes: options.indexes,
+        compact: placement.compact,
+        placement_group: placement.group,
         history_ms: settings.history_ms,
         expire_after_ms: settings.expire_after_ms,
         rules,

@@ -10,10 +10,11 @@ use crate::table::table;
 use phoenixmldb_client::admin_v1::ShardCheck;
 use phoenixmldb_client::v1::{CheckDirectoryRequest, RepairDirectoryRequest};
 use phoenixmldb_client::{Client, ClientError, Code};
+use phoenixmldb_types::{IndexDefinition, IndexScope};
 
 /// Verify that the replicas of each shard are identical
 ///
-/// Without shard numbers, it also compares the name directories of containers that have a shard key with their documents.
+/// Without shard numbers, it also compares global indexes, and the name directories of containers that have a shard key, with their documents.
 /// --timeout applies to each shard separately.
 #[derive(clap::Parser)]
 #[command(after_help = "\
@@ -28,7 +29,7 @@ pub(crate) struct Check {
     /// Shard numbers [default: all]
     #[arg(value_name = "SHARD")]
     only: Vec<u32>,
-    /// Repair the name directories first
+    /// Repair the name directories and global indexes first
     #[arg(long, conflicts_with = "only")]
     repair: bool,
 }
@@ -75,10 +76,17 @@ async fn check_directories(out: &Out, client: &Client, repair: bool) -> Exit {
         Err(error) => return unchecked(out, "the containers", &error, repair),
     };
     let mut exit = Exit::Ok;
-    for container in
-        containers.iter().filter(|one| one.options.as_ref().is_some_and(|it| !it.shard_key_path.is_empty()))
-    {
-        match check_directory(out, client, &container.name, repair).await {
+    let is_global =
+        |index: &String| IndexDefinition::parse(index).is_ok_and(|index| index.scope() != IndexScope::Local);
+    for container in &containers {
+        let Some(options) = &container.options else { continue };
+        let subject = match (options.shard_key_path.is_empty(), options.indexes.iter().any(is_global)) {
+            (true, false) => continue,
+            (false, false) => "the name directory",
+            (true, true) => "a global index",
+            (false, true) => "the name directory or a global index",
+        };
+        match check_directory(out, client, &container.name, subject, repair).await {
             Ok(true) => {}
             Ok(false) => exit = Exit::Failed,
             Err(error) if exit == Exit::Ok => exit = unchecked(out, &container.name, &error, repair),
@@ -93,7 +101,7 @@ fn unchecked(out: &Out, what: &str, error: &ClientError, repair: bool) -> Exit {
     if error.code() == Some(Code::Unsupported) && !repair {
         return Exit::Ok;
     }
-    out.note(&format!("the name directory of {what} was not checked: {error}"));
+    out.note(&format!("the directories of {what} were not checked: {error}"));
     match error.code() {
         Some(Code::PermissionDenied | Code::ContainerNotFound) if !repair => Exit::Ok,
         _ => Exit::Unhealthy,
@@ -101,7 +109,13 @@ fn unchecked(out: &Out, what: &str, error: &ClientError, repair: bool) -> Exit {
 }
 
 /// Returns whether the directory agrees with the documents.
-async fn check_directory(out: &Out, client: &Client, container: &str, repair: bool) -> Result<bool, ClientError> {
+async fn check_directory(
+    out: &Out,
+    client: &Client,
+    container: &str,
+    subject: &str,
+    repair: bool,
+) -> Result<bool, ClientError> {
     let mut token = repair.then(String::new);
     while let Some(page_token) = token {
         let request = RepairDirectoryRequest { container: container.to_owned(), shards: Vec::new(), page_token };
@@ -120,7 +134,7 @@ async fn check_directory(out: &Out, client: &Client, container: &str, repair: bo
     if let Some(first) = first {
         let names = phoenixmldb_status::format::plural(count, "name");
         out.note(&format!(
-            "the name directory of {container} disagrees with its documents in {names}, such as {first}; next: \
+            "{subject} of {container} disagrees with its documents in {names}, such as {first}; next: \
              phoenixmldb-cluster check --repair"
         ));
     }

@@ -11,6 +11,7 @@ use phoenixmldb_client::admin_v1::{ClusterSnapshot, OperationView};
 use phoenixmldb_client::v1::IndexInfo;
 use phoenixmldb_client::{Client, Code};
 use phoenixmldb_status::operations::line;
+use phoenixmldb_types::IndexScope;
 use phoenixmldb_types::declared_index::BUILD_CANCELED;
 use phoenixmldb_types::{ContainerName, IndexDefinition, IndexPath, KeyName, NameError};
 use serde_json::json;
@@ -30,7 +31,8 @@ Examples:
   phoenixmldb-cluster index create orders total
   phoenixmldb-cluster index create orders @status --no-wait
   phoenixmldb-cluster index create orders 'prices: total, @price'
-  phoenixmldb-cluster index create orders 'recent: (customer, date as dateTime)'")]
+  phoenixmldb-cluster index create orders 'recent: (customer, date as dateTime)'
+  phoenixmldb-cluster index create users email --unique")]
     Create {
         /// Container name
         container: String,
@@ -38,6 +40,12 @@ Examples:
         /// docs/develop/indexes.md for the full syntax
         #[arg(value_parser = printable)]
         definition: String,
+        /// Also keep a directory of the values, so that a lookup asks only the shards that have its value
+        #[arg(long)]
+        global: bool,
+        /// Reject a document that has the same value as another; implies --global
+        #[arg(long)]
+        unique: bool,
         /// Succeed if an index with the same definition already exists
         #[arg(long)]
         if_not_exists: bool,
@@ -104,7 +112,14 @@ impl Command for Index {
     async fn run(self, global: Global) -> Result<Exit, CliError> {
         let (out, client) = (global.out()?, global.client()?);
         match self {
-            Self::Create { container, definition, if_not_exists, no_wait } => {
+            Self::Create { container, definition, global: is_global, unique, if_not_exists, no_wait } => {
+                let scope = match (unique, is_global) {
+                    (true, _) => IndexScope::Unique,
+                    (false, true) => IndexScope::Global,
+                    (false, false) => IndexScope::Local,
+                };
+                let (values, written_scope) = IndexScope::split_off(&definition);
+                let definition = format!("{values}{}", scope.max(written_scope).suffix());
                 let named = Box::pin(as_named_index(&client, &container, &definition)).await;
                 let definition = named.unwrap_or(definition);
                 let answer = client.create_index(&container, &definition, if_not_exists).await;
@@ -173,10 +188,13 @@ async fn as_named_index(client: &Client, container: &str, text: &str) -> Option<
 }
 
 fn value(index: &IndexInfo) -> serde_json::Value {
-    let IndexInfo { name, definition, state, version, unfit, unspecific, automatic } = index;
+    let IndexInfo { name, definition, state, version, unfit, unspecific, automatic, failure } = index;
     let mut value = json!({ "name": name, "definition": definition, "state": state, "version": version });
     if *automatic {
         value["automatic"] = json!(true);
+    }
+    if !failure.is_empty() {
+        value["failure"] = json!(failure);
     }
     for (key, count) in [("unfit", unfit), ("unspecific", unspecific)] {
         if let (Some(count), Some(fields)) = (count, value.as_object_mut()) {
@@ -200,6 +218,9 @@ fn list(out: &Out, indexes: &[IndexInfo]) -> Result<Exit, CliError> {
             vec![index.name.clone(), index.state.clone(), count(index.unfit), format!("{paths}{mark}")]
         };
         out.text(&table(&[head].into_iter().chain(indexes.iter().map(row)).collect::<Vec<_>>()))?;
+        for IndexInfo { name, failure, .. } in indexes.iter().filter(|index| !index.failure.is_empty()) {
+            out.note(&format!("note: {name} has failed, and is only a local index: {failure}"));
+        }
     }
     Ok(Exit::Ok)
 }
@@ -229,7 +250,7 @@ async fn finish(
     Ok(Exit::Ok)
 }
 
-/// Returns when all these indexes are complete. Error: one was dropped or cancelled, or nothing has changed for as long as
+/// Returns when all these indexes are complete. Error: one was dropped or cancelled or has failed, or nothing has changed for as long as
 /// `limit`.
 async fn wait(
     out: &Out,
@@ -257,6 +278,13 @@ async fn wait(
             Some(known) if known.state == "cancelled" && !is_resumed => {
                 let next = format!("phoenixmldb-cluster index rebuild {container}");
                 return Err(CliError::new(Exit::Failed, "the index build was canceled").next(next));
+            }
+            Some(known) if known.state == "failed" => {
+                let next = format!(
+                    "the index remains as a local one; correct the documents, and run: phoenixmldb-cluster index rebuild {container} {}",
+                    known.name
+                );
+                return Err(CliError::new(Exit::Failed, known.failure).next(next));
             }
             Some(known) => open.clone_from(&known),
             None => {}

@@ -4,7 +4,7 @@ use crate::error::CliError;
 use crate::output::Out;
 use crate::table::table;
 use phoenixmldb_client::v1::{ListQueryStatisticsResponse, ShapeStatistics};
-use phoenixmldb_status::query_statistics::{HEADINGS, document_label, figures, incompleteness, label, to_json};
+use phoenixmldb_status::query_statistics::{HEADINGS, advice, document_label, figures, incompleteness, label, to_json};
 use phoenixmldb_tui::format::cut;
 
 /// Columns of a shape, unless all of it is asked for.
@@ -15,6 +15,11 @@ pub(super) fn show(out: &Out, statistics: &ListQueryStatisticsResponse) -> Resul
         out.value("QueryStatistics", &to_json(statistics))?;
     } else {
         out.text(&(shapes(out, &statistics.shapes) + &contended_documents(statistics)))?;
+        for shape in &statistics.shapes {
+            advice(shape)
+                .iter()
+                .for_each(|advice| out.note(&format!("{}\n  {advice}", cut(&label(shape), SHAPE_COLUMNS))));
+        }
         if (statistics.shapes.len() as u64) < statistics.total_shapes {
             out.note(&format!(
                 "{} of {} shapes; see --limit and --sort",

@@ -26,11 +26,42 @@ fn decode<T: Message + Default>(what: &str, bytes: Bytes) -> Result<T, PublicErr
     T::decode(bytes).map_err(|error| PublicError::new(Code::Internal, format!("reading {what}: {error}")))
 }
 
+/// The answer to a background refresh.
+pub struct BackgroundView {
+    pub cluster: ClusterSnapshot,
+    pub shards_digest: u64,
+    /// The shards are in the states that the caller knows.
+    pub omits_shards: bool,
+}
+
 impl ControlClient {
     /// The cluster as the leader sees it.
     #[boxed]
     pub async fn snapshot(&self, limit: Duration) -> Result<ClusterSnapshot, PublicError> {
-        decode("a snapshot", ask!(self, get_snapshot(GetSnapshotRequest {}), Timeouts::within(limit))?.snapshot)
+        decode(
+            "a snapshot",
+            ask!(
+                self,
+                get_snapshot(GetSnapshotRequest { is_background: false, known_shards_digest: 0 }),
+                Timeouts::within(limit)
+            )?
+            .snapshot,
+        )
+    }
+
+    /// As [`Self::snapshot`], but perhaps some seconds old.
+    pub async fn background_snapshot(
+        &self,
+        known_shards_digest: u64,
+        limit: Duration,
+    ) -> Result<BackgroundView, PublicError> {
+        let response = ask!(
+            self,
+            get_snapshot(GetSnapshotRequest { is_background: true, known_shards_digest: known_shards_digest }),
+            Timeouts::within(limit)
+        )?;
+        let cluster = decode("a snapshot", response.snapshot)?;
+        Ok(BackgroundView { cluster, shards_digest: response.shards_digest, omits_shards: response.omits_shards })
     }
 
     #[boxed]

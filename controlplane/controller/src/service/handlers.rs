@@ -253,9 +253,7 @@ impl ControlService for ControlRpc {
     ) -> Result<Response<GetSnapshotResponse>, Status> {
         let request = request.into_inner();
         let controller = self.controller(&request.cluster_id, &request.incarnation)?;
-        controller.confirm_leader().await?;
-        controller.wait_for_heartbeats().await;
-        Ok(Response::new(GetSnapshotResponse { snapshot: controller.snapshot().encode_to_vec().into() }))
+        Ok(Response::new(controller.shared_view(request.is_background).await?.response(request.known_shards_digest)))
     }
 
     async fn read_events(&self, request: Request<ReadEventsRequest>) -> Result<Response<ReadEventsResponse>, Status> {

@@ -37,6 +37,7 @@ impl LegacyCall {
         let indexes: Result<_, _> = request.indexes.iter().map(|index| Index::parse(index)).collect();
         let options = ContainerOptions {
             strip_whitespace: request.strip_whitespace,
+            placement: Default::default(),
             shard_key_path: (path.map(ShardKeyPath::parse).transpose())
                 .map_err(|error| PublicError::new(Code::InvalidArgument, error.to_string()).help(error.help()))?,
             indexes: indexes.map_err(invalid)?,

@@ -32,7 +32,7 @@ use phoenixmldb_proto::admin::{
 };
 use phoenixmldb_proto::admin::{SplitShardRequest, SplitShardResponse};
 use phoenixmldb_proto::internal::{RemoveResponse, ReplaceDiskResponse, TransferControlResponse};
-use phoenixmldb_types::shard_map::key_hash;
+use phoenixmldb_types::Partitioner;
 use phoenixmldb_types::{ClusterMap, Code, ContainerName, DocumentName, ShardId};
 use std::pin::Pin;
 use std::sync::Arc;
@@ -122,14 +122,18 @@ impl ClusterService for AdminRpc {
         let map = self.view.known_map()?;
         let call = request.extensions().get::<Call>();
         let is_visible = |name: &str| call.is_some_and(|call| !call.caller.rights.on(name).is_empty());
-        let original_names = map
-            .containers
-            .iter()
-            .filter_map(|container| Some((container.name.as_str(), container.original_name.as_ref()?)))
-            .filter(|(name, _)| is_visible(name))
-            .map(|(name, original)| (name.to_owned(), original.to_string()))
+        let visible = || map.containers.iter().filter(|container| is_visible(container.name.as_str()));
+        let original_names = visible()
+            .filter(|container| *container.placement_name() != container.name)
+            .map(|container| (container.name.to_string(), container.placement_name().to_string()))
             .collect();
-        Ok(Response::new(GetTopologyResponse { topology: Some(self.view.topology(&map)), original_names }))
+        let compact = visible().filter(|container| container.placement.is_compact);
+        let compact_containers = compact.map(|container| container.name.to_string()).collect();
+        Ok(Response::new(GetTopologyResponse {
+            topology: Some(self.view.topology(&map)),
+            original_names,
+            compact_containers,
+        }))
     }
 
     async fn watch_topology(
@@ -157,11 +161,12 @@ impl ClusterService for AdminRpc {
         // Any name has a place, whether there is such a container or not.
         let known = map.container(&container).filter(|_| sees);
         let path = known.and_then(|known| known.shard_key_path.as_ref());
-        let placement_name = known.map_or(&container, |known| known.placement_name());
+        let partitioner =
+            known.map_or(Partitioner { name: &container, is_compact: false }, |known| known.partitioner());
         let hash = match request.hash {
             Some(hash) => hash,
-            None if path.is_some() => key_hash(placement_name, &request.key),
-            None => key_hash(placement_name, DocumentName::parse(&request.key).map_err(invalid)?.as_str()),
+            None if path.is_some() => partitioner.hash(&request.key),
+            None => partitioner.hash(DocumentName::parse(&request.key).map_err(invalid)?.as_str()),
         };
         let shard = map.shards.locate(hash).ok_or_else(|| {
             PublicError::new(Code::Forming, "shards are not placed yet").help("phoenixmldb-cluster status")

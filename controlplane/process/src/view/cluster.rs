@@ -3,7 +3,9 @@
 use super::cluster_log::{ClusterLog, Line};
 use super::without_leader::mark_silent_nodes;
 use crate::greet::hello;
-use crate::limits::{GREETED_NODES_MAX, GREETING_TIMEOUT_MS, VIEW_REFRESH_MS, WATCH_INTERVAL_MS_MIN};
+use crate::limits::{
+    GREETED_NODES_MAX, GREETING_TIMEOUT_MS, PARTIAL_VIEWS_MAX, VIEW_REFRESH_MS, WATCH_INTERVAL_MS_MIN,
+};
 use parking_lot::Mutex;
 use phoenixmldb_controller::cluster_view::settings_view;
 use phoenixmldb_controller::limits::CALL_TIMEOUT_MS;
@@ -17,7 +19,7 @@ use phoenixmldb_types::clock::Clock;
 use phoenixmldb_types::shard_map::Shard;
 use phoenixmldb_types::{ClusterMap, Code, MapNode, NodeName, RaftId};
 use prost::Message;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::{OwnedMutexGuard, watch};
@@ -104,17 +106,42 @@ impl View {
     async fn view_of_leader(&self) -> Result<ClusterSnapshot, PublicError> {
         let mut snapshot = self.client.snapshot(Duration::from_millis(CALL_TIMEOUT_MS)).await?;
         self.own.as_str().clone_into(&mut snapshot.view_from);
-        *self.last.lock() = Some((self.clock.monotonic(), snapshot.clone()));
+        self.remember(snapshot.clone(), false);
         Ok(snapshot)
+    }
+
+    fn remember(&self, mut cluster: ClusterSnapshot, omits_shards: bool) {
+        let mut last = self.last.lock();
+        match last.take() {
+            // A shared view can be older than the last one that a client has asked for.
+            Some((at, known))
+                if known.control_term == cluster.control_term && known.control_applied > cluster.control_applied =>
+            {
+                *last = Some((at, known));
+                return;
+            }
+            Some((_, known)) if omits_shards => cluster.shards = known.shards,
+            Some(_) | None => {}
+        }
+        *last = Some((self.clock.monotonic(), cluster));
     }
 
     /// Updates the last known view at intervals, and logs what happens to other nodes. Never returns.
     pub async fn keep_fresh(self, ticker: phoenixmldb_raft::Ticker) {
         let mut log = ClusterLog::default();
+        let mut shards_digest = 0;
+        let mut partial_views = 0;
         loop {
             ticker.tick(VIEW_REFRESH_MS).await;
-            let lines = match self.view_of_leader().await {
-                Ok(cluster) => log.update(&cluster),
+            let known = if partial_views < PARTIAL_VIEWS_MAX { shards_digest } else { 0 };
+            let lines = match self.client.background_snapshot(known, Duration::from_millis(CALL_TIMEOUT_MS)).await {
+                Ok(view) => {
+                    shards_digest = view.shards_digest;
+                    partial_views = if view.omits_shards { partial_views + 1 } else { 0 };
+                    let lines = log.update(&view.cluster);
+                    self.remember(view.cluster, view.omits_shards);
+                    lines
+                }
                 Err(error) => log.without_leader(self.client.silent_ms(), &error.message).into_iter().collect(),
             };
             for line in lines {
@@ -232,17 +259,15 @@ impl View {
     }
 
     pub(crate) fn topology(&self, map: &ClusterMap) -> Topology {
-        let leaders = self.last.lock().clone().map(|(_, snapshot)| snapshot.shards).unwrap_or_default();
+        let last = self.last.lock();
+        let known = last.iter().flat_map(|(_, snapshot)| &snapshot.shards);
+        let leaders = BTreeMap::from_iter(known.map(|view| (view.id, &view.leader)));
         let shard = |shard: &Shard| TopologyShard {
             id: shard.id.0,
             hash_first: shard.range.first,
             hash_last: shard.range.last,
             replicas: shard.replicas.iter().map(|replica| replica.node.to_string()).collect(),
-            leader: leaders
-                .iter()
-                .find(|view| view.id == shard.id.0)
-                .map(|view| view.leader.clone())
-                .unwrap_or_default(),
+            leader: leaders.get(&shard.id.0).copied().cloned().unwrap_or_default(),
         };
         Topology {
             cluster_id: map.cluster_id.to_string(),

@@ -11,6 +11,7 @@ fn create_keyed(text: &str, path: Option<&str>, if_not_exists: bool) -> Command 
         strip_whitespace: false,
         shard_key_path,
         indexes,
+        placement: Default::default(),
         if_not_exists,
         call_id: None,
         now_ms: 3,

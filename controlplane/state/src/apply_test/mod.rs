@@ -64,6 +64,7 @@ fn create(text: &str, strip_whitespace: bool, if_not_exists: bool) -> Command {
         strip_whitespace,
         shard_key_path: None,
         indexes: BTreeSet::new(),
+        placement: Default::default(),
         if_not_exists,
         call_id: None,
         now_ms: 3,

@@ -4,7 +4,14 @@ use super::*;
 use crate::SplitGoal;
 
 pub(super) fn begin(shard: u32, into: u32) -> Command {
-    Command::BeginSplit { shard: ShardId(shard), into, goal: None, reason: "it is large".into(), now_ms: 30 }
+    Command::BeginSplit {
+        shard: ShardId(shard),
+        into,
+        cuts: Vec::new(),
+        goal: None,
+        reason: "it is large".into(),
+        now_ms: 30,
+    }
 }
 
 fn request(goal: SplitGoal) -> Command {

@@ -1,8 +1,9 @@
 //! Puts many documents in one call. Each shard gets all of its documents in one log entry. In a container with a shard
-//! key, the batch is one transaction, which also changes the name directory.
+//! key or a global index, the batch is one transaction, which also changes the directories.
 
 use crate::coordinator::Coordinator;
 use crate::documents::encode::{encode_binary, encode_document_with, needs_dtd};
+use crate::documents::keyed::Violations;
 use crate::documents::request::{DocumentInfo, DocumentRef};
 use crate::documents::validation::Admitted;
 use crate::documents::write::SingleWrite;
@@ -68,7 +69,7 @@ fn encode_batch<'a>(
     documents: impl Iterator<Item = (&'a DocumentName, &'a NewDocument<'a>)>,
     options: &ParseOptions,
 ) -> Result<Vec<Result<EncodedDocument, CoordinatorError>>, CoordinatorError> {
-    let max = if container.is_keyed() { TRANSACTION_BYTES_MAX as usize } else { BATCH_ENCODED_BYTES_MAX };
+    let max = if container.has_directories() { TRANSACTION_BYTES_MAX as usize } else { BATCH_ENCODED_BYTES_MAX };
     let max = (phoenixmldb_memory::request_bytes_max() / BATCH_COPIES_MAX).min(max as u64) as usize;
     let mut all = Vec::new();
     let mut bytes = 0;
@@ -230,7 +231,7 @@ impl Coordinator {
         Ok(results.into_iter().map(|result| result.unwrap_or_else(|| Err(missing()))).collect())
     }
 
-    /// Groups the documents that commit together: those of one shard, or all of them if shard keys place them.
+    /// Groups the documents that commit together: those of one shard, or all of them if the container has directories.
     #[boxed]
     async fn put_groups(
         &self,
@@ -244,10 +245,7 @@ impl Coordinator {
         let mut groups = BTreeMap::<Option<ShardId>, Vec<Prepared>>::new();
         for one in all {
             let shard = map.shards.locate(DocumentRef { container, name: &one.name }.name_hash());
-            groups
-                .entry(shard.filter(|_| one.encoded.placement.is_none()).map(|shard| shard.id))
-                .or_default()
-                .push(one);
+            groups.entry(shard.filter(|_| !container.has_directories()).map(|shard| shard.id)).or_default().push(one);
         }
         let put = groups.into_values().map(|all| self.put_group(container, all, stamp, deadline));
         Ok(try_join_all(put).await?.into_iter().flatten().collect())
@@ -315,9 +313,17 @@ impl Coordinator {
         let stamp = self.current_stamp(stamp, first_placement.map_or(name_hash, |to| to.hash), deadline).await?;
         let write = |name| SingleWrite { document: DocumentRef { container, name }, precondition, stamp };
         let first = write(&first.stored.name);
-        let outcome = match first_placement {
-            Some(to) => Box::pin(self.put_keyed_batch(first, to, documents, deadline)).await?,
-            None => {
+        let mut results = Vec::with_capacity(infos.len());
+        let mut violations = Violations::new();
+        let outcome = match container.has_directories() {
+            true => {
+                let hash = first_placement.map_or(name_hash, |to| to.hash);
+                let (outcome, found) =
+                    Box::pin(self.put_batch_with_directories(first, hash, documents, deadline)).await?;
+                violations = found;
+                outcome
+            }
+            false => {
                 let put = |(name, encoded)| WriteOp { name, precondition, change: Change::Put(encoded) };
                 let mut command = ShardCommand::Write {
                     epoch: Default::default(),
@@ -347,6 +353,9 @@ impl Coordinator {
                 }
             }
         };
+        let key = |info: &DocumentInfo| DocumentRef { container, name: &info.stored.name }.key();
+        results
+            .extend(infos.iter().filter_map(|(place, info)| Some((*place, Err(violations.get(&key(info))?.clone())))));
         let Outcome::Written { commit_ts, mut changes } = outcome else {
             // The reason holds for all of them, and each says it of itself.
             return infos
@@ -358,10 +367,10 @@ impl Coordinator {
                 })
                 .collect();
         };
+        infos.retain(|(_, info)| !violations.contains_key(&key(info)));
         if changes.len() > infos.len() {
             changes = Box::pin(self.written_at(&infos, container, commit_ts, deadline)).await?;
         }
-        let mut results = Vec::with_capacity(infos.len());
         for ((place, mut info), written) in infos.into_iter().zip(changes) {
             info.stored.version = commit_ts;
             info.stored.created = written.created_ts;

@@ -10,6 +10,7 @@ use phoenixmldb_protocol::error::CoordinatorError;
 use phoenixmldb_protocol::indexing::values::{ValueCollector, unreadable};
 use phoenixmldb_protocol::transport::{BlocksRequest, TransportError};
 use phoenixmldb_store::encode::decode_block;
+use phoenixmldb_store::posting::Postings;
 use phoenixmldb_store::references::BlockSource;
 use phoenixmldb_store::{EncodedDocument, content};
 use phoenixmldb_types::{MapContainer, ShardId, Timestamp, boxed};
@@ -98,18 +99,31 @@ impl Coordinator {
         document: EncodedDocument,
         deadline: Instant,
     ) -> Result<EncodedDocument, CoordinatorError> {
-        let (mut values, mut from) = (ValueCollector::new(container, document.metadata.as_ref()), 0);
+        let values = ValueCollector::new(container, document.metadata.as_ref());
+        let postings = self.fetched_postings(values, info, &document, deadline).await?;
+        // Stored content is not validated again. Uncommitted content keeps the revision that it was validated under.
+        let is_stored = info.stored.version != Timestamp::ZERO;
+        let schema_revision = if is_stored { container.rules.schema_revision } else { document.schema_revision };
+        Ok(EncodedDocument { postings, schema_revision, ..document })
+    }
+
+    /// Passes a document through a collector, some blocks at a time.
+    pub(crate) async fn fetched_postings(
+        &self,
+        mut values: ValueCollector,
+        info: &DocumentInfo,
+        document: &EncodedDocument,
+        deadline: Instant,
+    ) -> Result<Postings, CoordinatorError> {
+        let mut from = 0;
         while values.has_indexes() && document.media_type.is_none() && from < document.blocks.len() {
-            let blocks = self.blocks_from(info, &document, from, deadline).await?;
+            let blocks = self.blocks_from(info, document, from, deadline).await?;
             from += blocks.len();
             let bytes = blocks.iter().map(Vec::len).sum();
             run_blocking(bytes, || blocks.iter().try_for_each(|block| decode_block(block, &mut values)))
                 .map_err(unreadable)?;
         }
-        // Stored content is not validated again. Uncommitted content keeps the revision that it was validated under.
-        let is_stored = info.stored.version != Timestamp::ZERO;
-        let schema_revision = if is_stored { container.rules.schema_revision } else { document.schema_revision };
-        Ok(EncodedDocument { postings: values.finish(), schema_revision, ..document })
+        Ok(values.finish())
     }
 
     /// An intact block from a replica on another node. Error: what each of them has answered.

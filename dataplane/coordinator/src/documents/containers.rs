@@ -5,6 +5,7 @@ use crate::coordinator::Coordinator;
 use crate::limits::{CONTAINERS_COUNTED_MAX, FAN_OUT_MAX};
 use crate::shards::retry::{RequestKind, lost_quorum};
 use crate::shards::splits::ask_successors;
+use crate::value_directories::DirectoryJob;
 use futures::{StreamExt, TryStreamExt};
 use phoenixmldb_protocol::error::CoordinatorError;
 use phoenixmldb_protocol::transport::{Read, ReadConsistency};
@@ -12,10 +13,10 @@ use phoenixmldb_shard::columns::ColumnCommand;
 use phoenixmldb_shard::containers::ContainerList;
 use phoenixmldb_shard::{Outcome, ShardCommand};
 use phoenixmldb_store::statistics::ContainerStatistics;
-use phoenixmldb_types::xquery_module::{ENDPOINTS_CONTAINER, MODULES_CONTAINER};
+use phoenixmldb_types::xquery_module::{MODULES_CONTAINER, is_system_container};
 use phoenixmldb_types::{
-    CallId, ContainerChange, ContainerName, ContainerOptions, ControlRequest, ControlResponse, Digest, Feature,
-    IndexChange, IndexKey, MapContainer, ShardId, Timestamp, boxed,
+    CallId, ContainerChange, ContainerName, ContainerOptions, ContainerPlacement, ControlRequest, ControlResponse,
+    Digest, Feature, IndexChange, IndexKey, IndexScope, MapContainer, ShardId, Timestamp, boxed,
 };
 use std::time::Duration;
 use tokio::time::Instant;
@@ -24,7 +25,7 @@ use tokio::time::Instant;
 const STATISTICS_SCANS_MAX: usize = 4;
 
 pub(super) fn check_renamable(field: &'static str, name: &ContainerName) -> Result<(), CoordinatorError> {
-    if [MODULES_CONTAINER, ENDPOINTS_CONTAINER].contains(&name.as_str()) {
+    if is_system_container(name.as_str()) {
         let rule = format!("{name} is a system container, whose name is fixed; copy the documents instead");
         return Err(CoordinatorError::Field { field, rule });
     }
@@ -52,12 +53,27 @@ impl Coordinator {
         self.call().caller.check_container_right(name.as_str(), self.call().needed)?;
         let create = async {
             self.check_majority_side().await?;
-            let change = ContainerChange::Create { options: options.clone(), if_not_exists };
+            let mut options = options.clone();
+            if !options.placement.is_default() {
+                self.require(Feature::Placement)?;
+            } else if is_system_container(name.as_str()) && self.require(Feature::Placement).is_ok() {
+                // Every node that serves endpoints lists both containers, and verifies the code of each call.
+                options.placement =
+                    ContainerPlacement { name: ContainerName::parse(MODULES_CONTAINER).ok(), is_compact: true };
+            }
+            let change = ContainerChange::Create { options, if_not_exists };
             let (container, created) = self.control().change_container(&name, change, call_id).await?;
             self.router().wait_for_container(container.id).await;
             self.tell_shards_which_containers_exist(deadline).await.map(|()| (container, created))
         };
         tokio::time::timeout(limit, create).await.map_err(|_| CoordinatorError::Deadline { limit })?
+    }
+
+    /// The placement for a container that is to be co-located with this one.
+    #[boxed]
+    pub async fn placement_beside(&self, other: &str) -> Result<ContainerPlacement, CoordinatorError> {
+        let other = self.described_container(other).await?;
+        Ok(ContainerPlacement { name: Some(other.placement_name().clone()), is_compact: other.placement.is_compact })
     }
 
     /// Deletes a container, which is retained for an undelete; false if there was none. When this returns, no shard serves the documents
@@ -137,9 +153,24 @@ impl Coordinator {
         if matches!(change, IndexChange::Create { definition, .. } if definition.is_compound()) {
             self.require(Feature::CompoundIndexes)?;
         }
-        let change = ContainerChange::Indexes(change.clone());
-        let changed = tokio::time::timeout(limit, self.control().change_container(&name, change, call_id)).await;
-        changed.map_err(|_| CoordinatorError::Deadline { limit })?
+        let is_global =
+            matches!(change, IndexChange::Create { definition, .. } if definition.scope() != IndexScope::Local);
+        if is_global {
+            self.require(Feature::ValueDirectories)?;
+        }
+        let change = async {
+            let change = ContainerChange::Indexes(change.clone());
+            let (container, is_changed) = self.control().change_container(&name, change, call_id).await?;
+            // The background job would do this too, but the caller's next write must see the change on any node.
+            if is_global {
+                self.fence_shards(&container, limit).await?;
+            }
+            for directory in container.maintained_directories().filter(|directory| !directory.is_listed()) {
+                self.advance_directory(&container, directory, &mut DirectoryJob::default(), limit).await?;
+            }
+            Ok((container, is_changed))
+        };
+        tokio::time::timeout(limit, change).await.map_err(|_| CoordinatorError::Deadline { limit })?
     }
 
     /// Has every shard discard the columns of a container, and build them again in the background.
@@ -175,7 +206,7 @@ impl Coordinator {
                 transport.index_counts(&node, shard, id, indexes, left).await
             })
         };
-        let counts = self.ask_every_shard(FAN_OUT_MAX, count).await?;
+        let counts = self.ask_shards(self.router().shards_of(id)?, FAN_OUT_MAX, count).await?;
         let of_index = |at: usize| {
             let shards = counts.iter().filter_map(|(_, shard)| shard.get(at));
             shards.fold((0, 0), |(unfit, unspecific), (more, others)| (unfit + more, unspecific + others))
@@ -216,7 +247,7 @@ impl Coordinator {
                 transport.digest(&node, shard, id, at, left).await
             })
         };
-        let digests = self.ask_every_shard(STATISTICS_SCANS_MAX, scan).await?;
+        let digests = self.ask_shards(self.router().shards_of(id)?, STATISTICS_SCANS_MAX, scan).await?;
         Ok(digests.into_iter().fold(Digest::default(), |all, (_, one)| all.with(one)))
     }
 
@@ -266,7 +297,7 @@ impl Coordinator {
                     transport.count(&node, shard, id, left).await
                 })
             };
-            let counts = self.ask_every_shard(FAN_OUT_MAX, count).await?;
+            let counts = self.ask_shards(self.router().shards_of(id)?, FAN_OUT_MAX, count).await?;
             let total = counts.iter().fold((0, 0), |(documents, bytes), (_, (d, b))| (documents + d, bytes + b));
             Ok((container, total))
         };

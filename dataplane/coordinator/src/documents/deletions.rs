@@ -194,6 +194,7 @@ impl Coordinator {
                 after: None,
                 count: 1,
                 read: Read::At(purge.until),
+                schema_revision: None,
             };
             let mut found = self.pages(first, deadline).await?.into_iter().flat_map(|(_, page)| page.documents);
             if found.any(|stored| purge.prefix.is_some() || stored.name.as_str() == prefix) {

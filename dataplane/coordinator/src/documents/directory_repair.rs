@@ -7,6 +7,8 @@
 //! | an entry without a document | the entry is removed |
 //! | a document without a correct entry | the document is written again, which enters it |
 //! | documents of one name on several shards | the newest is written again, and the others are removed |
+//!
+//! A last pass does the same for the complete [value directories](crate::value_directories).
 
 use crate::change::{Write, Writes};
 use crate::coordinator::Coordinator;
@@ -18,7 +20,9 @@ use phoenixmldb_protocol::error::CoordinatorError;
 use phoenixmldb_protocol::transport::{ContentWanted, PageRequest, Read};
 use phoenixmldb_shard::Change;
 use phoenixmldb_store::EncodedDocument;
-use phoenixmldb_types::{ContainerId, ContainerName, DocumentName, MapContainer, ShardId, Timestamp, boxed};
+use phoenixmldb_types::{
+    ContainerId, ContainerName, DirectoryState, DocumentName, MapContainer, ShardId, Timestamp, ValueDirectory, boxed,
+};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
@@ -27,6 +31,17 @@ use tokio::time::Instant;
 /// A page token is one of these passes, a slash, and the last name that the pass has seen.
 const DOCUMENTS: &str = "documents";
 const ENTRIES: &str = "entries";
+const VALUES: &str = "values";
+
+fn is_complete(directory: &ValueDirectory) -> bool {
+    matches!(directory.state, DirectoryState::Complete(_))
+}
+
+/// The token after a page of the name directory.
+fn or_values(container: &MapContainer, next: String) -> String {
+    let has_values = container.maintained_directories().any(is_complete);
+    if next.is_empty() && has_values { format!("{VALUES}/") } else { next }
+}
 
 #[derive(Debug, Default)]
 pub struct DirectoryPage {
@@ -50,7 +65,7 @@ struct Faults {
 
 fn parse_token(token: &str) -> Result<(&str, &str), CoordinatorError> {
     match token.split_once('/') {
-        Some((pass @ (DOCUMENTS | ENTRIES), after)) => Ok((pass, after)),
+        Some((pass @ (DOCUMENTS | ENTRIES | VALUES), after)) => Ok((pass, after)),
         None if token.is_empty() => Ok((DOCUMENTS, "")),
         Some(_) | None => {
             let rule = format!("{token:?} is not a valid page token; omit it to start from the first page");
@@ -69,8 +84,33 @@ impl Coordinator {
         limit: Duration,
     ) -> Result<DirectoryPage, CoordinatorError> {
         let container = &self.seeing_restores().find_container(&ContainerName::parse(container)?).await?;
-        let Faults { names, next } = self.faults(container, parse_token(token)?.1, Instant::now() + limit).await?;
-        Ok(DirectoryPage { names: names.into_keys().collect(), next })
+        let deadline = Instant::now() + limit;
+        let (pass, after) = parse_token(token)?;
+        if pass == VALUES {
+            return self.check_values(container, after, false, deadline).await;
+        }
+        let Faults { names, next } = self.faults(container, after, deadline).await?;
+        Ok(DirectoryPage { names: names.into_keys().collect(), next: or_values(container, next) })
+    }
+
+    /// Returns the documents of one page that lack an entry in a value directory or violate its index, or else adds the entries.
+    async fn check_values(
+        &self,
+        container: &MapContainer,
+        after: &str,
+        repairs: bool,
+        deadline: Instant,
+    ) -> Result<DirectoryPage, CoordinatorError> {
+        let after = (!after.is_empty()).then(|| DocumentName::parse(after)).transpose()?;
+        let now = self.now(deadline.saturating_duration_since(Instant::now())).await?;
+        let survey = self.survey_values(container, &is_complete, after.as_ref(), now, deadline).await?;
+        let next = survey.end.map(|end| format!("{VALUES}/{end}")).unwrap_or_default();
+        if repairs {
+            self.commit_entries(now, survey.missing, deadline).await?;
+            return Ok(DirectoryPage { names: Vec::new(), next });
+        }
+        let names = BTreeSet::from_iter(survey.unentered.into_iter().chain(survey.rejected.into_keys()));
+        Ok(DirectoryPage { names: names.into_iter().collect(), next })
     }
 
     /// Repairs one page, and changes nothing where the directory is intact. If shards have restarted empty, the pages also
@@ -86,6 +126,9 @@ impl Coordinator {
         let deadline = Instant::now() + limit;
         let container = &self.seeing_restores().find_container(&ContainerName::parse(container)?).await?;
         let (pass, after) = parse_token(token)?;
+        if pass == VALUES {
+            return self.check_values(container, after, true, deadline).await;
+        }
         if container.is_keyed() && (pass == ENTRIES || token.is_empty() && !emptied.is_empty()) {
             return self.lost_names(container, emptied, after, deadline).await;
         }
@@ -94,7 +137,7 @@ impl Coordinator {
             self.repair_name(DocumentRef { container, name: &name }, &hashes.documents, deadline).await
         };
         futures::stream::iter(names).map(repair).buffered(FAN_OUT_MAX).try_collect::<()>().await?;
-        Ok(DirectoryPage { names: Vec::new(), next })
+        Ok(DirectoryPage { names: Vec::new(), next: or_values(container, next) })
     }
 
     /// One page of all shards, and its last name if more follow. Documents of one name are never divided.
@@ -114,6 +157,7 @@ impl Coordinator {
             after,
             count: DIRECTORY_REPAIR_PAGE_ENTRIES,
             read: Read::At(at),
+            schema_revision: None,
         };
         let (listed, more) =
             merge_pages(&container.name, container.id, self.pages(request, deadline).await?, usize::MAX);
@@ -224,6 +268,6 @@ impl Coordinator {
         let former = [(document.key(), found.pop().and_then(|(_, older)| older.placement))];
         let writes =
             Arc::new(Writes::from([(document.key(), Write { container: document.container.name.clone(), change })]));
-        self.commit_keyed_write(start_ts, &writes, &former, None, deadline).await.map(|_| false)
+        self.commit_with_directories(start_ts, &writes, &former, Vec::new(), None, deadline).await.map(|_| false)
     }
 }

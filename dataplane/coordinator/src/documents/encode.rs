@@ -124,6 +124,7 @@ mod tests {
             shard_key_path: None,
             indexes: Default::default(),
             index_changes: Default::default(),
+            placement: Default::default(),
             original_name: None,
             restored_at: None,
             name_vacated_at: None,

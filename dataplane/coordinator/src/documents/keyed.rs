@@ -1,4 +1,5 @@
-//! Writes documents that their shard keys place. A change of the key moves the document to another shard.
+//! Writes the documents of containers that have a name directory or value directories. A change of the shard key moves a document
+//! to another shard.
 //!
 //! ```text
 //!  put     the directory has the same key ─► a write on the document's shard alone; refused if the document has moved
@@ -6,6 +7,8 @@
 //!  delete  one transaction: the entry and the document
 //!  batch   one transaction: all entries, documents and removals
 //! ```
+//!
+//! With [value directories](crate::value_directories), every write is a transaction, which stays on one shard if no entry changes.
 //!
 //! Invariant at every timestamp: a name has a directory entry exactly if it has a document, and the document is where
 //! the entry says and nowhere else. A write that changes the entry also changes the document on its old shard, so it
@@ -20,14 +23,19 @@ use crate::documents::request::{DocumentInfo, DocumentRef};
 use crate::documents::write::{AnswerPlace, SingleWrite, conflict_refusal};
 use crate::limits::FAN_OUT_MAX;
 use futures::{StreamExt, TryStreamExt};
+use parking_lot::Mutex;
 use phoenixmldb_protocol::error::CoordinatorError;
 use phoenixmldb_protocol::transport::{ContentWanted, Read, ReadRequest, Stored};
 use phoenixmldb_shard::{Change, Outcome, Precondition, Refusal, Written};
 use phoenixmldb_store::{EncodedDocument, Placement};
 use phoenixmldb_types::{DocumentName, MapContainer, Timestamp};
+use std::collections::BTreeMap;
 use std::future::Future;
 use std::sync::Arc;
 use tokio::time::Instant;
+
+/// The documents of a batch that an index rejects, each with its error.
+pub(crate) type Violations = BTreeMap<DocumentKey, CoordinatorError>;
 
 impl Coordinator {
     /// Attempts a write again, each time with a new start timestamp, until it meets no conflict. When time is up, the
@@ -92,57 +100,99 @@ impl Coordinator {
         })
     }
 
-    /// Puts a document on the shard of its key. `to` is the placement of the encoded document.
-    pub(crate) async fn put_keyed(
+    /// Where a document is at a timestamp; `None` if it does not exist. Without a shard key, also its version.
+    async fn placement_at(
+        &self,
+        document: DocumentRef<'_>,
+        at: Timestamp,
+        deadline: Instant,
+    ) -> Result<(Option<Placement>, Option<Timestamp>), CoordinatorError> {
+        if document.container.is_keyed() {
+            return Ok((self.directory_entry(document, Read::At(at), deadline).await?.0, None));
+        }
+        let hash = document.name_hash();
+        let found = self.read_at_hash(hash, document, Read::At(at), ContentWanted::Nothing, deadline).await?.document;
+        Ok(found
+            .map(|(DocumentInfo { stored, .. }, _)| (Placement { hash, created_ts: stored.created }, stored.version))
+            .unzip())
+    }
+
+    /// Commits a write of one document, which has this placement at `start_ts`. `hash` is where its answer is stored.
+    async fn commit_single(
+        &self,
+        write: SingleWrite<'_>,
+        writes: &Arc<Writes>,
+        entry: Option<Placement>,
+        hash: u64,
+        start_ts: Timestamp,
+        deadline: Instant,
+    ) -> Result<Outcome, CoordinatorError> {
+        let values = Box::pin(self.value_changes(writes.iter().collect(), start_ts, deadline)).await?;
+        let violation = match values.unless_violated() {
+            Ok(values) => {
+                let entries = [(write.document.key(), entry)];
+                return self.commit_with_directories(start_ts, writes, &entries, values, write.stamp, deadline).await;
+            }
+            Err(violation) => violation,
+        };
+        // An earlier attempt may have stored the document before another one took its value.
+        let Some(stamp) = write.stamp else { return Err(violation) };
+        let answer = Box::pin(self.stored_answer(hash, stamp, deadline)).await?;
+        if matches!(answer, Outcome::Written { .. }) { Ok(answer) } else { Err(violation) }
+    }
+
+    /// Puts a document, and changes the directories of its container.
+    pub(crate) async fn put_with_directories(
         &self,
         write: SingleWrite<'_>,
         encoded: EncodedDocument,
-        to: Placement,
         deadline: Instant,
     ) -> Result<DocumentInfo, CoordinatorError> {
+        let placed_by = encoded.placement.map(|to| to.hash);
+        let hash = placed_by.unwrap_or_else(|| write.document.name_hash());
+        let has_values = write.document.container.maintained_directories().next().is_some();
         let (bytes, nodes, content_hash) = (encoded.text_bytes, encoded.nodes, encoded.content_hash);
         let media_type = encoded.media_type.clone();
         let document = write.document;
         let container = &document.container.name;
         let change = Write { container: container.clone(), change: Change::Put(encoded) };
         let (key, writes) = (&document.key(), Arc::new(Writes::from([(document.key(), change)])));
-        let place = AnswerPlace { hash: to.hash, container: document.container.id };
+        let place = AnswerPlace { hash, container: document.container.id };
         let attempt = |start_ts| {
             let writes = writes.clone();
             async move {
-                let (entry, _) = self.directory_entry(document, Read::At(start_ts), deadline).await?;
-                if entry.is_some_and(|entry| entry.hash == to.hash) {
+                let (entry, _) = self.placement_at(document, start_ts, deadline).await?;
+                if entry.is_some_and(|entry| entry.hash == hash) && !has_values {
                     let mut command = write.command(writes[key].change.clone());
-                    return self.attempt_write(write, &mut command, to.hash, deadline).await;
+                    return self.attempt_write(write, &mut command, hash, deadline).await;
                 }
                 if let Some(refusal) = self.check_precondition(write, entry, start_ts, deadline).await? {
                     return self.store_answer(write, place, Outcome::Refused(refusal), deadline).await;
                 }
-                let entries = [(document.key(), entry)];
-                self.commit_keyed_write(start_ts, &writes, &entries, write.stamp, deadline).await
+                self.commit_single(write, &writes, entry, hash, start_ts, deadline).await
             }
         };
         let (version, written) = write.answer(self.retry_conflicts(write, place, deadline, attempt).await?)?;
-        let (name, created, placed_by) = (document.name.clone(), written.created_ts, Some(to.hash));
+        let (name, created) = (document.name.clone(), written.created_ts);
         let stored = Stored { name, version, created, bytes, nodes, content_hash, placed_by, media_type };
         Ok(DocumentInfo {
             container: container.clone(),
             container_id: document.container.id,
             stored,
-            shard: self.router().locate_hash(to.hash)?.id,
+            shard: self.router().locate_hash(hash)?.id,
             warnings: Vec::new(),
         })
     }
 
-    /// Puts documents of one container in one transaction. `first` describes the first of them, and `to` is its
-    /// placement. A successful outcome has one change for each document, in their order.
-    pub(crate) async fn put_keyed_batch(
+    /// Puts documents of one container in one transaction, except for those that an index rejects. `first` describes the first of
+    /// them, and `hash` places it. A successful outcome has one change for each of the others, in their order.
+    pub(crate) async fn put_batch_with_directories(
         &self,
         first: SingleWrite<'_>,
-        to: Placement,
+        hash: u64,
         documents: Vec<(DocumentName, EncodedDocument)>,
         deadline: Instant,
-    ) -> Result<Outcome, CoordinatorError> {
+    ) -> Result<(Outcome, Violations), CoordinatorError> {
         let container = first.document.container;
         let mut keys = Vec::with_capacity(documents.len());
         let mut writes = Writes::new();
@@ -151,47 +201,78 @@ impl Coordinator {
             writes.insert(key.clone(), Write { container: container.name.clone(), change: Change::Put(encoded) });
             keys.push(key);
         }
-        let keys = &keys;
         let writes = &Arc::new(writes);
+        let violations = &Mutex::new(Violations::new());
+        let accepted = || Vec::from_iter(keys.iter().filter(|key| !violations.lock().contains_key(key)).cloned());
+        let place = AnswerPlace { hash, container: container.id };
         let attempt = |start_ts| async move {
-            let entries = self.entries_in_order(container, keys.clone(), start_ts, deadline).await?;
-            self.commit_keyed_write(start_ts, writes, &entries, first.stamp, deadline).await
+            violations.lock().clear();
+            // A rejected write keeps the old values of its document, which can reject further writes.
+            let values = loop {
+                let remaining = accepted();
+                let remaining = remaining.iter().map(|key| (key, &writes[key])).collect();
+                let mut values = Box::pin(self.value_changes(remaining, start_ts, deadline)).await?;
+                if values.violations.is_empty() {
+                    break values.entries;
+                }
+                violations.lock().append(&mut values.violations);
+            };
+            let (entries, _) = self.placements_in_order(container, accepted(), start_ts, deadline).await?;
+            let mut writes = writes.clone();
+            if entries.is_empty() {
+                return Ok(Outcome::Written { commit_ts: start_ts, changes: Vec::new() });
+            } else if entries.len() < writes.len() {
+                Arc::make_mut(&mut writes).retain(|key, _| !violations.lock().contains_key(key));
+            }
+            let existing =
+                entries.iter().find(|(_, entry)| entry.is_some() && first.precondition == Precondition::Absent);
+            if let Some((key, _)) = existing {
+                return self
+                    .store_answer(first, place, Outcome::Refused(Refusal::Exists(key.name.clone())), deadline)
+                    .await;
+            }
+            self.commit_with_directories(start_ts, &writes, &entries, values, first.stamp, deadline).await
         };
-        let place = AnswerPlace { hash: to.hash, container: container.id };
-        let commit_ts = match self.retry_conflicts(first, place, deadline, attempt).await? {
-            Outcome::Written { commit_ts, changes } if changes.len() < keys.len() => commit_ts,
-            outcome => return Ok(outcome),
+        let outcome = self.retry_conflicts(first, place, deadline, attempt).await?;
+        let accepted = accepted();
+        let violations = std::mem::take(&mut *violations.lock());
+        let commit_ts = match outcome {
+            Outcome::Written { commit_ts, changes } if changes.len() < accepted.len() => commit_ts,
+            outcome => return Ok((outcome, violations)),
         };
-        // The stored answer to an earlier attempt covers only the first document. The directory has the others.
-        let mut changes = Vec::with_capacity(keys.len());
-        for (_, entry) in self.entries_in_order(container, keys.clone(), commit_ts, deadline).await? {
+        // The stored answer to an earlier attempt covers only the first document. The shards know the others.
+        let (entries, versions) = self.placements_in_order(container, accepted, commit_ts, deadline).await?;
+        let mut changes = Vec::with_capacity(entries.len());
+        for ((_, entry), version) in entries.into_iter().zip(versions) {
+            // That attempt may have been made shard by shard, before the container had a directory.
+            let entry = entry.filter(|_| version.is_none_or(|version| version == commit_ts));
             let created_ts = entry.ok_or(CoordinatorError::OutcomeForgotten)?.created_ts;
             changes.push(Written { existed: created_ts < commit_ts, created_ts });
         }
-        Ok(Outcome::Written { commit_ts, changes })
+        Ok((Outcome::Written { commit_ts, changes }, violations))
     }
 
-    /// Each document with its directory entry at a timestamp.
-    async fn entries_in_order(
+    /// [`Self::placement_at`] for each document.
+    async fn placements_in_order(
         &self,
         container: &MapContainer,
         keys: Vec<DocumentKey>,
         at: Timestamp,
         deadline: Instant,
-    ) -> Result<Vec<(DocumentKey, Option<Placement>)>, CoordinatorError> {
+    ) -> Result<(Vec<(DocumentKey, Option<Placement>)>, Vec<Option<Timestamp>>), CoordinatorError> {
         futures::stream::iter(keys)
             .map(|key| async move {
-                let document = DocumentRef { container, name: &key.name };
-                let (entry, _) = self.directory_entry(document, Read::At(at), deadline).await?;
-                Ok::<_, CoordinatorError>((key, entry))
+                let (entry, version) =
+                    self.placement_at(DocumentRef { container, name: &key.name }, at, deadline).await?;
+                Ok::<_, CoordinatorError>(((key, entry), version))
             })
             .buffered(FAN_OUT_MAX)
             .try_collect()
             .await
     }
 
-    /// Deletes a document from the shard of its key. Returns the version of the deletion.
-    pub(crate) async fn delete_keyed(
+    /// Deletes a document, and its entries in the directories of its container. Returns the version of the deletion.
+    pub(crate) async fn delete_with_directories(
         &self,
         write: SingleWrite<'_>,
         deletion: Change,
@@ -200,21 +281,20 @@ impl Coordinator {
         let document = write.document;
         let change = Write { container: document.container.name.clone(), change: deletion };
         let writes = Arc::new(Writes::from([(document.key(), change)]));
-        let place = AnswerPlace { hash: document.name_hash(), container: document.container.id.directory() };
+        let id = document.container.id;
+        let container = if document.container.is_keyed() { id.directory() } else { id };
+        let place = AnswerPlace { hash: document.name_hash(), container };
         let attempt = |start_ts| {
             let writes = writes.clone();
             async move {
-                let (entry, _) = self.directory_entry(document, Read::At(start_ts), deadline).await?;
+                let (entry, _) = self.placement_at(document, start_ts, deadline).await?;
                 let answer = match self.check_precondition(write, entry, start_ts, deadline).await? {
                     Some(refusal) => Outcome::Refused(refusal),
                     None if entry.is_none() => {
                         let nothing = Written { existed: false, created_ts: Timestamp::ZERO };
                         Outcome::Written { commit_ts: start_ts, changes: vec![nothing] }
                     }
-                    None => {
-                        let entries = [(document.key(), entry)];
-                        return self.commit_keyed_write(start_ts, &writes, &entries, write.stamp, deadline).await;
-                    }
+                    None => return self.commit_single(write, &writes, entry, place.hash, start_ts, deadline).await,
                 };
                 self.store_answer(write, place, answer, deadline).await
             }

@@ -143,7 +143,8 @@ impl Coordinator {
         let folders = Folders { prefix, delimiter };
         let resumed = token.map(|token| folders.resume_after(token.after));
         let after = resumed.as_deref();
-        let page = &|container, read| PageRequest { container, prefix, delimiter, after, count, read };
+        let page =
+            &|container, read| PageRequest { container, prefix, delimiter, after, count, read, schema_revision: None };
         let list_strong = |container: MapContainer| async move {
             let point = this.strong_point(at, limit).await?;
             this.check_snapshot(&container, point.read, None)?;
@@ -158,7 +159,7 @@ impl Coordinator {
                     listed => return listed,
                 }
             }
-            let (point, _) = self.stale_point(&self.router().shards()?, at, deadline, false).await?;
+            let (point, _) = self.stale_point(&self.router().shards_of(container.id)?, at, deadline, false).await?;
             this.check_snapshot(&container, point.read, None)?;
             let pages = self.pages(page(container.id, point.read), deadline).await?;
             Ok((container.id, point, pages))
@@ -195,7 +196,7 @@ impl Coordinator {
     }
 
     /// Reads each shard as far as the requested page needs it.
-    pub(super) async fn pages(
+    pub(crate) async fn pages(
         &self,
         request: PageRequest<'_>,
         deadline: Instant,
@@ -207,8 +208,10 @@ impl Coordinator {
                 transport.list(&node, shard, PageRequest { count, ..request }, left).await
             })
         };
-        follow_splits(|| async { shard_pages::gather(self.router().shards()?, folders, request.count, read).await })
-            .await
+        follow_splits(|| async {
+            shard_pages::gather(self.router().shards_of(request.container)?, folders, request.count, read).await
+        })
+        .await
     }
 }
 

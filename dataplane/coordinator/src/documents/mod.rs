@@ -50,6 +50,7 @@ pub(crate) mod request;
 mod retention;
 pub(crate) mod shard_key;
 pub(crate) mod shard_pages;
+pub(crate) mod stale_attempts;
 pub(crate) mod upload;
 pub(crate) mod validation;
 pub(crate) mod versions;
@@ -159,8 +160,8 @@ impl Coordinator {
             let document = DocumentRef { container: &container, name };
             let stamp = self.current_stamp(stamp, document.name_hash(), deadline).await?;
             let write = SingleWrite { document, precondition, stamp };
-            let (version, written) = match container.is_keyed() {
-                true => self.delete_keyed(write, Change::Delete, deadline).await?,
+            let (version, written) = match container.has_directories() {
+                true => self.delete_with_directories(write, Change::Delete, deadline).await?,
                 false => self.write_document(write, Change::Delete, deadline).await?,
             };
             Ok((written.existed, version))

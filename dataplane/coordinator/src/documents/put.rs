@@ -122,8 +122,8 @@ impl Coordinator {
         let hash = encoded.placement.map_or_else(|| document.name_hash(), |placement| placement.hash);
         let stamp = self.current_stamp(request.stamp, hash, deadline).await?;
         let write = SingleWrite { document, precondition, stamp };
-        if let Some(to) = encoded.placement {
-            return self.put_keyed(write, encoded, to, deadline).await;
+        if document.container.has_directories() {
+            return self.put_with_directories(write, encoded, deadline).await;
         }
         let (bytes, nodes, content_hash) = (encoded.text_bytes, encoded.nodes, encoded.content_hash);
         let media_type = encoded.media_type.clone();

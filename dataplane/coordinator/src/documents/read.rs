@@ -9,11 +9,11 @@
 use crate::coordinator::Coordinator;
 use crate::documents::read_point::falls_back_to_stale;
 use crate::documents::request::{DocumentInfo, DocumentRef, GetRequest, ReadAnswer};
+use crate::documents::stale_attempts::StaleAttempts;
 use crate::shards::splits::follow_splits;
 use phoenixmldb_protocol::error::CoordinatorError;
 use phoenixmldb_protocol::transport::{ContentWanted, Read, ReadConsistency, ReadRequest, Served, Stored};
 use phoenixmldb_store::{EncodedDocument, Placement};
-use phoenixmldb_types::shard_map::key_hash;
 use phoenixmldb_types::{ContainerName, DocumentName, MapContainer, ShardId, Timestamp, boxed};
 use std::time::Duration;
 use tokio::time::Instant;
@@ -130,7 +130,7 @@ impl Coordinator {
             );
             return Err(CoordinatorError::Field { field: "shard_key", rule });
         }
-        let hash = key_hash(document.container.placement_name(), shard_key);
+        let hash = document.container.partitioner().hash(shard_key);
         let mut answer = self.read_at_hash(hash, document, read, content, deadline).await?;
         // The shard may hold a document of this name with another key.
         answer.document = answer.document.filter(|(info, _)| info.stored.placed_by == Some(hash));
@@ -162,9 +162,28 @@ impl Coordinator {
         let left = deadline.saturating_duration_since(Instant::now());
         let read = match read {
             Read::Newest => self.strong_point(None, left).await?.read,
-            Read::Stale => self.stale_point(&self.router().shards()?, None, deadline, true).await?.0.read,
+            Read::Stale => {
+                let mut attempts = StaleAttempts::new(self, None, deadline);
+                loop {
+                    let (this, point) = Box::pin(attempts.next()).await?;
+                    let answer = Box::pin(this.read_at_entry(document, point.read, content, deadline)).await;
+                    if answer.is_ok() || !this.lacks_coverage() {
+                        return answer;
+                    }
+                }
+            }
             Read::At(_) | Read::Snapshot(_) | Read::StaleAt(_) => read,
         };
+        self.read_at_entry(document, read, content, deadline).await
+    }
+
+    async fn read_at_entry(
+        &self,
+        document: DocumentRef<'_>,
+        read: Read,
+        content: ContentWanted,
+        deadline: Instant,
+    ) -> Result<ReadAnswer, CoordinatorError> {
         let (entry, served) = self.directory_entry(document, read, deadline).await?;
         let Some(entry) = entry else { return Ok(ReadAnswer { document: None, served }) };
         let answer = self.read_at_hash(entry.hash, document, read, content, deadline).await?;

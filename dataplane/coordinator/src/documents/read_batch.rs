@@ -84,7 +84,7 @@ impl Coordinator {
                     answer => return answer,
                 }
             }
-            let (point, _) = self.stale_point(&self.router().shards()?, at, deadline, false).await?;
+            let (point, _) = self.stale_point(&self.router().shards_of(container.id)?, at, deadline, false).await?;
             read_at(container, point).await
         };
         match at {

@@ -5,7 +5,6 @@ use crate::fingerprint::Fingerprint;
 use phoenixmldb_protocol::transport::{ReadConsistency, Served, Stored};
 use phoenixmldb_shard::SessionStamp;
 use phoenixmldb_store::EncodedDocument;
-use phoenixmldb_types::shard_map::document_hash;
 use phoenixmldb_types::{
     ContainerId, ContainerName, DocumentName, MapContainer, MediaType, Metadata, ShardId, Violation, content_type,
 };
@@ -129,7 +128,7 @@ impl DocumentRef<'_> {
     /// The hash that decides the shard of the document, or of its directory entry if the container has a shard key
     /// path.
     pub(crate) fn name_hash(&self) -> u64 {
-        document_hash(self.container.placement_name(), self.name)
+        self.container.partitioner().hash(self.name.as_str())
     }
 
     /// Container and name, as error messages have them.

@@ -72,8 +72,8 @@ impl Coordinator {
         let write = SingleWrite { document: DocumentRef { container, name }, precondition, stamp: None };
         let deletion =
             if self.router().map()?.supports(Feature::ExpiryMarks) { Change::Expire } else { Change::Delete };
-        match container.is_keyed() {
-            true => self.delete_keyed(write, deletion, deadline).await.map(drop),
+        match container.has_directories() {
+            true => self.delete_with_directories(write, deletion, deadline).await.map(drop),
             false => self.write_document(write, deletion, deadline).await.map(drop),
         }
     }

@@ -11,7 +11,6 @@ use crate::documents::request::DocumentRef;
 use phoenixmldb_protocol::error::CoordinatorError;
 use phoenixmldb_protocol::indexing::values::has_name;
 use phoenixmldb_store::{EncodedDocument, Placement};
-use phoenixmldb_types::shard_map::key_hash;
 use phoenixmldb_types::{ShardKeyPath, Timestamp};
 use phoenixmldb_xdm::{EventSink, QName, SinkError};
 
@@ -66,7 +65,7 @@ impl<'a> KeyFinder<'a> {
     pub(crate) fn placement(&self, document: DocumentRef<'_>) -> Result<Placement, CoordinatorError> {
         if self.found == 1 && !self.value.is_empty() {
             return Ok(Placement {
-                hash: key_hash(document.container.placement_name(), &self.value),
+                hash: document.container.partitioner().hash(&self.value),
                 created_ts: Timestamp::ZERO,
             });
         }
@@ -125,6 +124,7 @@ impl EventSink for KeyFinder<'_> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use phoenixmldb_types::shard_map::key_hash;
     use phoenixmldb_types::{Code, ContainerId, ContainerName, DocumentName, MapContainer};
     use phoenixmldb_xdm::ParseOptions;
 
@@ -137,6 +137,7 @@ mod tests {
             shard_key_path: Some(ShardKeyPath::parse(path).unwrap()),
             indexes: Default::default(),
             index_changes: Default::default(),
+            placement: Default::default(),
             original_name: None,
             restored_at: None,
             name_vacated_at: None,

@@ -64,7 +64,7 @@ where
 }
 
 /// The first `count` documents of all pages, and whether there are more.
-pub(super) fn merge_pages(
+pub(crate) fn merge_pages(
     container: &ContainerName,
     container_id: ContainerId,
     pages: Vec<(ShardId, ShardPage)>,

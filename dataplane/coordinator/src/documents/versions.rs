@@ -76,7 +76,12 @@ impl Coordinator {
             };
             // Earlier shard keys may have placed the document anywhere.
             let shards = match container.is_keyed() {
-                true => self.ask_every_shard(FAN_OUT_MAX, ask).await?.into_iter().map(|(_, found)| found).collect(),
+                true => self
+                    .ask_shards(self.router().shards_of(container.id)?, FAN_OUT_MAX, ask)
+                    .await?
+                    .into_iter()
+                    .map(|(_, found)| found)
+                    .collect(),
                 false => vec![
                     follow_splits(|| async { ask(self.router().locate(&container, &wanted.name)?.id).await }).await?,
                 ],

@@ -73,8 +73,11 @@ impl Coordinator {
         let retry_until = Instant::now() + patience.min(Duration::from_millis(FEED_RETRY_MS_MAX));
         loop {
             let round = async {
-                let probed =
-                    self.ask_every_shard(FAN_OUT_MAX, |shard| self.probe_changes(shard, request, deadline)).await?;
+                let probed = self
+                    .ask_shards(self.router().shards_of(request.container)?, FAN_OUT_MAX, |shard| {
+                        self.probe_changes(shard, request, deadline)
+                    })
+                    .await?;
                 self.fetch_changes(probed.into_iter().map(|(_, source)| source).collect(), request, deadline).await
             };
             let error = match round.await {

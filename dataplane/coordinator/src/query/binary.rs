@@ -103,7 +103,7 @@ impl ClusterReader {
         let container = &self.find_container(&ContainerName::parse(container)?).await?;
         let mut shards = match self.restricted_shard(container)? {
             Some(only) => vec![only],
-            None => self.coordinator.router().shards()?,
+            None => self.coordinator.router().shards_of(container.id)?,
         };
         shards.retain(|shard| !self.statistics.lock().missing.contains(shard));
         let router = self.coordinator.router();
@@ -139,8 +139,15 @@ impl ClusterReader {
         let mut last: Option<DocumentName> = None;
         loop {
             let after = last.as_ref().map(DocumentName::as_str);
-            let request =
-                PageRequest { container: container.id, prefix, delimiter: "", after, count: PAGE_ENTRIES_MAX, read };
+            let request = PageRequest {
+                container: container.id,
+                prefix,
+                delimiter: "",
+                after,
+                count: PAGE_ENTRIES_MAX,
+                read,
+                schema_revision: None,
+            };
             let page = self
                 .coordinator
                 .ask_reader(shard, self.scope.deadline, read, |node, left| async move {

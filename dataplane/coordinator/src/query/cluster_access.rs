@@ -24,8 +24,14 @@ impl ClusterAccess for Coordinator {
         self.fragment_plan(fragment)
     }
 
-    fn joined_documents(&self, container: &str, read: Read, deadline: Instant) -> Fetched<Sequence> {
-        let resolver = ClusterResolver::new(self.clone(), ReadScope::new(read, deadline));
+    fn joined_documents(
+        &self,
+        container: &str,
+        only_shard: Option<ShardId>,
+        read: Read,
+        deadline: Instant,
+    ) -> Fetched<Sequence> {
+        let resolver = ClusterResolver::new(self.clone(), ReadScope { only_shard, ..ReadScope::new(read, deadline) });
         let documents = resolver.collection(Some(container));
         documents.map_err(|error| resolver.reader().failure().unwrap_or_else(|| engine_error(&error, "")))
     }

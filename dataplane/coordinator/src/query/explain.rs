@@ -112,6 +112,17 @@ pub(crate) async fn explain(
     Ok(out.join("\n"))
 }
 
+async fn describe_join(reader: &ClusterReader, target: &Target) -> Option<String> {
+    let joined = target.request.fragment.as_ref()?.joined();
+    joined.iter().find(|name| **name != target.container.name.as_str())?;
+    let how = match Box::pin(reader.may_join_on_shards(target, joined)).await {
+        Some(true) => "within each shard, because the containers are co-located",
+        Some(false) => "on the shards, with a broadcast to each node",
+        None => "on the coordinator",
+    };
+    Some(format!("the join runs {how}"))
+}
+
 async fn describe_request(reader: &ClusterReader, request: &ShardRequest) -> Fetched<Vec<String>> {
     let Ok(container) = reader.container_of(request.collection.as_deref()) else { return Ok(Vec::new()) };
     let target = match reader.target(&container, request).await {
@@ -120,7 +131,7 @@ async fn describe_request(reader: &ClusterReader, request: &ShardRequest) -> Fet
         }
         target => target?,
     };
-    let mut details = Vec::new();
+    let mut details = Vec::from_iter(describe_join(reader, &target).await);
     if !target.folder.is_empty() {
         details.push(format!("restricted to the folder {}", target.folder));
     }
@@ -128,12 +139,17 @@ async fn describe_request(reader: &ClusterReader, request: &ShardRequest) -> Fet
         (Some(key), _) => Some(format!("the shard of key {key}")),
         (None, Some([key])) => Some(format!("the shard of key {key}, derived from the query")),
         (None, Some(keys)) => Some(format!("the shards of {} keys, derived from the query", keys.len())),
-        (None, None) => None,
+        (None, None) => target.index.as_ref().map(|index| format!("the shards that the global index {index} names")),
     };
+    let advice = reader.spread_read(&target).and_then(|read| reader.coordinator.scaling_advice(&read));
+    details.extend(advice.map(|advice| format!("asks {} shards; to ask fewer: {advice}", target.shards.len())));
     if let Some(restriction) = restriction {
+        let by = if target.index.is_some() { "global_index" } else { "shard_key" };
         let total = reader.coordinator.router().shards()?.len();
+        let mut shards = std::mem::take(&mut reader.statistics.lock().document_shards);
+        shards.extend(&target.shards);
         details.push(format!("restricted to {restriction}"));
-        details.push(format!("shards_queried={} of {total}, restricted_by=shard_key", target.shards.len()));
+        details.push(format!("shards_queried={} of {total}, restricted_by={by}", shards.len()));
     }
     let plan =
         request.fragment.as_ref().and_then(|fragment| reader.coordinator.fragment_plan(&fragment.text(Some(1))).ok());
@@ -178,7 +194,8 @@ async fn estimate(reader: &ClusterReader, target: &Target, plan: Option<&ColumnP
         .map(|plan| format!("reads documents because {}", reason_for_reading(plan, has_matches)));
     let documents = documents
         .map_or_else(|| "an unknown number of documents".to_owned(), |documents| counted(documents, "document"));
-    let estimate = format!("estimate: {documents} on {}, by {paths}", counted(shards.len() as u64, "shard"));
+    let by = if paths.is_empty() { paths } else { format!(", by {paths}") };
+    let estimate = format!("estimate: {documents} on {}{by}", counted(shards.len() as u64, "shard"));
     let costs = compared_costs(shards.iter().map(|(_, summary)| summary));
     Ok([estimate].into_iter().chain(reason).chain(costs).collect())
 }

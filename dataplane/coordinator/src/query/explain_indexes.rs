@@ -127,7 +127,7 @@ fn describe(container: &MapContainer, condition: &Condition, future: Option<&Com
 }
 
 /// The definition of an index that answers the condition.
-fn definition(condition: &Condition) -> String {
+pub(super) fn definition(condition: &Condition) -> String {
     let name = &condition.name;
     let uri = if name.uri.is_empty() { String::new() } else { format!("Q{{{}}}", name.uri) };
     let path = match (condition.is_metadata, condition.is_attribute) {

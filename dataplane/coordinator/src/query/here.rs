@@ -125,6 +125,7 @@ impl QueryRun<'_> {
             deadline,
             current: utc(request.now_ms),
             shard_key: request.shard_key.clone(),
+            only_shard: None,
             allow_partial: request.allow_partial,
             transaction: self.transaction.clone(),
             writes: writes.unwrap_or_default(),
@@ -173,7 +174,7 @@ impl QueryRun<'_> {
             // Before the client learns of anything, also of a failure, on which it may rely.
             if let Some(guard) = guard.as_mut().filter(|guard| guard.transaction.is_serializable()) {
                 if let Some(Handover::Result { target, .. }) = &handover {
-                    reader.record_read(&Arc::new(reader.fragment_request(target, Output::Items, None)));
+                    reader.record_read(target, &Arc::new(reader.fragment_request(target, Output::Items, None)));
                 }
                 reader.report_reads(&mut guard.buffer().reads);
             }

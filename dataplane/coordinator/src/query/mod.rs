@@ -18,6 +18,7 @@
 //! | `history` | reads earlier versions of documents |
 //! | `binary` | reads and lists binary documents |
 //! | `requests`, `pruning`, `fan_out` | starts a fragment on the shards that it concerns |
+//! | `joins` | decides where a join runs |
 //! | `selection`, `pushdown` | receives selected documents, and results that the shards have computed |
 //! | `reloading` | limits what an operator holds, and reads released documents again |
 //! | `deep_pages` | asks each shard for only its share of a page |
@@ -27,6 +28,7 @@
 //! | `update_size` | rejects an update early if it cannot fit into a transaction |
 //! | `bulk`, `batch_scope` | runs an update in resumable batches; what such a batch may read and change |
 //! | `explain`, `explain_indexes`, `statistics` | the operator tree, with estimates or with what has happened |
+//! | `scaling_advice` | the option that would spare a query most of its shards |
 //! | `cluster_access` | what the shards of this node ask its coordinator for |
 //! | `interface` | compiles a module without running it |
 //! | `variables` | values of external variables |
@@ -56,6 +58,7 @@ mod held_documents;
 mod here;
 mod history;
 mod interface;
+mod joins;
 mod module_folders;
 mod module_lookup;
 pub(crate) mod modules;
@@ -75,6 +78,7 @@ pub(crate) mod results;
 mod run;
 mod running;
 mod running_scout;
+pub(crate) mod scaling_advice;
 mod scout;
 mod selection;
 mod shards;

@@ -34,21 +34,28 @@ impl ClusterReader {
             return Ok(false);
         }
         let deadline = scope.deadline.min(Instant::now() + Duration::from_millis(MODULE_FOLDER_LISTING_MS_MAX));
-        let request =
-            PageRequest { container: modules.id, prefix, delimiter: "", after: None, count: 1, read: scope.read };
+        let request = PageRequest {
+            container: modules.id,
+            prefix,
+            delimiter: "",
+            after: None,
+            count: 1,
+            read: scope.read,
+            schema_revision: None,
+        };
         let list = |shard| {
             coordinator.ask_nearest(shard, deadline, scope.read, move |node, read, left| async move {
                 coordinator.transport().list(&node, shard, PageRequest { read, ..request }, left).await
             })
         };
-        let pages: Vec<_> = futures::stream::iter(coordinator.router().shards()?)
+        let pages: Vec<_> = futures::stream::iter(coordinator.router().shards_of(modules.id)?)
             .map(list)
             .buffer_unordered(FAN_OUT_MAX)
             .collect()
             .await;
         let is_empty = pages.into_iter().all(|page| page.is_ok_and(|page| page.documents.is_empty()));
         if is_empty {
-            self.reads.lock().add_collection(modules.id, prefix);
+            self.reads.lock().add_whole(&modules, prefix);
         }
         Ok(is_empty)
     }

@@ -3,7 +3,6 @@
 use crate::coordinator::Coordinator;
 use crate::query::request::QueryRequest;
 use phoenixmldb_protocol::error::CoordinatorError;
-use phoenixmldb_types::shard_map::key_hash;
 use phoenixmldb_types::{DocumentName, KeyName, MapContainer, ShardId};
 use phoenixmldb_xdm::json_escapes::escaped;
 use phoenixmldb_xdm::{QName, ValueRange};
@@ -59,7 +58,7 @@ impl Coordinator {
     /// The shard of a shard key or, where names place documents, of a document's name.
     pub(crate) fn shard_of_key(&self, container: &MapContainer, key: &str) -> Result<ShardId, CoordinatorError> {
         let shard = match container.is_keyed() {
-            true => self.router().locate_hash(key_hash(container.placement_name(), key)),
+            true => self.router().locate_hash(container.partitioner().hash(key)),
             false => self.router().locate(container, &DocumentName::parse(key)?),
         };
         Ok(shard?.id)

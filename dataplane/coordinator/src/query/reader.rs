@@ -60,6 +60,8 @@ pub(crate) struct ReadScope {
     pub(crate) current: Moment,
     /// The key to whose shard the client has restricted the query.
     pub(crate) shard_key: Option<String>,
+    /// The only shard whose documents the collections have, for a join within that shard.
+    pub(crate) only_shard: Option<ShardId>,
     /// Collections leave out shards that are out of reach.
     pub(crate) allow_partial: bool,
     pub(crate) transaction: Option<Arc<ActiveTransaction>>,
@@ -79,6 +81,7 @@ impl ReadScope {
             deadline,
             current: Moment::DEFAULT,
             shard_key: None,
+            only_shard: None,
             allow_partial: false,
             transaction: None,
             writes: Arc::default(),
@@ -226,7 +229,8 @@ impl ClusterReader {
 
     /// The only shard that the client lets the query read of a container; `None`: all shards.
     pub(crate) fn restricted_shard(&self, container: &MapContainer) -> Fetched<Option<ShardId>> {
-        self.scope.shard_key.as_ref().map(|key| self.coordinator.shard_of_key(container, key)).transpose()
+        let of_key = self.scope.shard_key.as_ref().map(|key| self.coordinator.shard_of_key(container, key));
+        Ok(of_key.transpose()?.or(self.scope.only_shard))
     }
 
     /// Whether the transaction has written to a folder, or anywhere in the container if `folder` is empty.

@@ -39,8 +39,18 @@ impl QueryRun<'_> {
         let peak_memory_bytes = phoenixmldb_memory::current().map_or(0, |account| account.peak_bytes());
         let now = Instant::now();
         let documents_read = summary.shards.iter().map(|(_, shard)| shard.documents).sum();
-        let costs = QueryCosts { documents_read, peak_memory_bytes, ..attempt(error, now - started) };
+        let costs = QueryCosts {
+            documents_read,
+            shards_visited: summary.shards_queried.into(),
+            peak_memory_bytes,
+            ..attempt(error, now - started)
+        };
         let id = self.coordinator.shape_statistics().record(endpoint(self.request), &self.compiled.shape, &costs, now);
+        if let Some(read) = &summary.spread_read {
+            self.coordinator.shape_statistics().advise(id, || self.coordinator.scaling_advice(read));
+        } else if error.is_none() {
+            self.coordinator.shape_statistics().withdraw_advice(id);
+        }
         if let Some(transaction) = self.transaction.as_ref().filter(|_| error.is_none()) {
             let mut calls = transaction.calls_by_shape.lock();
             if calls.len() < TRANSACTION_SHAPES_MAX || calls.contains_key(&id) {

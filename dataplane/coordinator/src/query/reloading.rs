@@ -95,6 +95,6 @@ impl ClusterReader {
         if !container.is_keyed() {
             return Ok(vec![router.locate(container, name)?.id]);
         }
-        self.restricted_shard(container)?.map_or_else(|| router.shards(), |shard| Ok(vec![shard]))
+        self.restricted_shard(container)?.map_or_else(|| router.shards_of(container.id), |shard| Ok(vec![shard]))
     }
 }

@@ -57,8 +57,10 @@ pub struct Summary {
     pub shards_queried: u32,
     /// Number of shards in the cluster.
     pub shards_total: u32,
-    /// Why not all shards took part: `shard_key`, or `document` if the query names its documents; otherwise empty.
+    /// Why not all shards took part: `shard_key`, `global_index`, or `document` if the query names its documents; otherwise empty.
     pub restricted_by: &'static str,
+    /// The first read that nothing has restricted.
+    pub spread_read: Option<crate::query::scaling_advice::SpreadRead>,
     /// Shards that are missing in the result.
     pub missing: Vec<ShardId>,
     /// Where the query ran: `document` (on the shards, document by document), `aggregate` (on the shards, results

@@ -2,14 +2,16 @@
 
 use crate::limits::HIDDEN_DOCUMENTS_MAX;
 use crate::query::pruning::{key_path, required_keys};
+use crate::query::reader::ReadScope;
 use crate::query::reader::{ClusterReader, Fetched};
 use crate::query::results::ErrorMapper;
+use crate::query::scaling_advice::SpreadRead;
 use phoenixmldb_protocol::error::{CoordinatorError, engine_error};
 use phoenixmldb_protocol::items::Style;
-use phoenixmldb_protocol::limits::JOINED_BYTES_MAX;
-use phoenixmldb_protocol::transport::{FragmentRequest, FragmentStream, Output, Read, TransportError};
+use phoenixmldb_protocol::transport::{FragmentRequest, FragmentStream, Output, TransportError};
+use phoenixmldb_types::HashRange;
+use phoenixmldb_types::planted::{self, Bug};
 use phoenixmldb_types::{ContainerName, DocumentName, Feature, MapContainer, ShardId};
-use phoenixmldb_xdm::atomic::json_number;
 use phoenixmldb_xquery::distribute::documents_variable;
 use phoenixmldb_xquery::distribute::{FragmentPlan, Needs};
 use phoenixmldb_xquery::shards::ShardRequest;
@@ -26,6 +28,12 @@ pub(crate) struct Target {
     pub(crate) shards: Vec<ShardId>,
     /// The shard keys to which the fragment's conditions restrict it.
     pub(crate) keys: Option<Vec<String>>,
+    /// The global index that has named the shards.
+    pub(crate) index: Option<String>,
+    /// The hashes of all documents that could be in its result after a concurrent commit.
+    pub(crate) ranges: Vec<HashRange>,
+    /// It joins each shard's documents with those of the same shard in a co-located container.
+    pub(crate) is_join_local: bool,
     /// The sorted names that the query's transaction has changed. The shards leave them out, and this node stands in for them.
     pub(crate) hidden: Arc<[DocumentName]>,
 }
@@ -42,23 +50,69 @@ impl ClusterReader {
         if !folder.is_empty() {
             Box::pin(self.require_folder(container.name.as_str(), &folder, request.collection.as_deref())).await?;
         }
-        let keys = key_path(&container).zip(request.fragment.as_ref()).and_then(|(path, fragment)| {
+        let conditions = request.fragment.as_ref().filter(|_| container.has_directories()).and_then(|fragment| {
             let plan = self.coordinator.fragment_plan(&fragment.text(Some(1))).ok()?;
-            required_keys(&path, &plan.conditions(&request.variables, self.scope.current))
+            Some((plan.conditions(&request.variables, self.scope.current), plan.without_indexes))
         });
+        let keys = key_path(&container).zip(conditions.as_ref()).and_then(|(path, (all, _))| required_keys(&path, all));
+        let partitioner = container.partitioner();
+        let mut ranges = vec![partitioner.range()];
+        let mut index = None;
         let shards = match (self.restricted_shard(&container)?, &keys) {
-            (Some(shard), _) => vec![shard],
-            (None, Some(keys)) => {
-                let shards = keys.iter().map(|key| self.coordinator.shard_of_key(&container, key));
-                let shards = shards.collect::<Fetched<BTreeSet<_>>>()?;
-                // A split between two lookups must not leave a parent beside its child, or documents would be read twice.
-                let map = self.coordinator.router().map()?;
-                let current: BTreeSet<_> = shards.into_iter().flat_map(|shard| map.shards.successors(shard)).collect();
-                current.into_iter().collect()
+            (Some(shard), _) => {
+                ranges = vec![self.coordinator.router().map()?.shards.range_of(shard).unwrap_or(HashRange::ALL)];
+                vec![shard]
             }
-            (None, None) => self.coordinator.router().shards()?,
+            (None, Some(keys)) => {
+                let most = if planted::on(Bug::ValidateFirstKey) { 1 } else { usize::MAX };
+                ranges = keys.iter().take(most).map(|key| HashRange::only(partitioner.hash(key))).collect();
+                self.shards_of_hashes(keys.iter().map(|key| partitioner.hash(key)))?
+            }
+            (None, None) => {
+                let all = self.coordinator.router().shards_of(container.id)?;
+                let conditions =
+                    conditions.filter(|(_, without_indexes)| !without_indexes && !self.scope.allow_partial);
+                let located = match &conditions {
+                    Some((conditions, _)) => {
+                        let ReadScope { read, deadline, .. } = self.scope;
+                        self.coordinator.locate_values(&container, conditions, all.len(), read, deadline).await?
+                    }
+                    None => None,
+                };
+                match located {
+                    Some(located) => {
+                        index = Some(located.index);
+                        let mut shards = self.shards_of_hashes(located.hashes)?;
+                        // The documents of the transaction are evaluated beside those of some shard.
+                        if shards.is_empty() && self.is_written(&container, "") {
+                            shards.extend(located.asked.first());
+                        }
+                        self.statistics.lock().document_shards.extend(located.asked);
+                        shards
+                    }
+                    None => all,
+                }
+            }
         };
-        Ok(Target { request: request.clone(), container, folder, shards, keys, hidden: Arc::default() })
+        let request = request.clone();
+        Ok(Target {
+            request,
+            container,
+            folder,
+            shards,
+            keys,
+            index,
+            ranges,
+            is_join_local: false,
+            hidden: Arc::default(),
+        })
+    }
+
+    /// Uses one map, because a parent beside its child would have documents read twice.
+    fn shards_of_hashes(&self, hashes: impl IntoIterator<Item = u64>) -> Fetched<Vec<ShardId>> {
+        let map = self.coordinator.router().map()?;
+        let shards = hashes.into_iter().filter_map(|hash| map.shards.locate(hash)).map(|shard| shard.id);
+        Ok(BTreeSet::from_iter(shards).into_iter().collect())
     }
 
     /// The target of a fragment that computes results. `None`: the shards cannot or should not compute them.
@@ -68,7 +122,11 @@ impl ClusterReader {
         if self.is_written(&target.container, &target.folder) {
             return if joined.is_empty() { Box::pin(self.beside_writes(target)).await } else { Ok(None) };
         }
-        Ok((joined.is_empty() || self.may_broadcast(&target, joined).await.is_some()).then_some(target))
+        if joined.is_empty() {
+            return Ok(Some(target));
+        }
+        let is_join_local = Box::pin(self.may_join_on_shards(&target, joined)).await;
+        Ok(is_join_local.map(|is_join_local| Target { is_join_local, ..target }))
     }
 
     /// A target whose shards leave out what the transaction has written. `None` if they cannot.
@@ -91,56 +149,13 @@ impl ClusterReader {
         Ok(Some(Target { hidden: hidden.into_iter().collect(), ..target }))
     }
 
-    /// Checks that the shards can join these containers, and that this moves less data than fetching the target.
-    async fn may_broadcast(&self, target: &Target, joined: &[String]) -> Option<()> {
-        if self.scope.shard_key.is_some()
-            || self.scope.allow_partial
-            || !matches!(self.scope.read, Read::At(_) | Read::Snapshot(_))
-        {
-            return None;
-        }
-        let bytes_max = self.joined_bytes_max();
-        let mut bytes = 0;
-        for name in joined {
-            let container = self.find_container(&ContainerName::parse(name).ok()?).await.ok()?;
-            if container.id == target.container.id {
-                target.folder.is_empty().then_some(())?;
-                target.request.self_join_paths.contains(&key_path(&container)?).then_some(())?;
-                // A shard declines if it has an unusual spelling of a JSON number, so none may be left out for a number.
-                (!target.keys.iter().flatten().any(|key| json_number::is_valid(key))).then_some(())?;
-                // A shard itself declines only at the limit of the largest nodes.
-                if bytes_max < JOINED_BYTES_MAX {
-                    let shards = self.coordinator.router().shards().ok()?.len() as u64;
-                    (self.container_bytes(name).await? <= bytes_max * shards).then_some(())?;
-                }
-                continue;
-            }
-            // The engine reports only the collections that it reads on this node.
-            self.scope.namespaces.suit(name, &container.rules.namespaces).then_some(())?;
-            (!self.is_written(&container, "")).then_some(())?;
-            self.reads.lock().containers.insert(container.id);
-            bytes += self.container_bytes(name).await?;
-        }
-        // The size of a folder is not known, and counting its container would make the query depend on that size.
-        if !target.folder.is_empty() {
-            return (bytes <= bytes_max).then_some(());
-        }
-        (bytes == 0 || bytes <= bytes_max.min(self.container_bytes(target.container.name.as_str()).await?))
-            .then_some(())
-    }
-
-    /// The size of a container's documents, which is read once for each query.
-    pub(crate) async fn container_bytes(&self, name: &str) -> Option<u64> {
-        if let Some(known) = self.container_bytes.lock().get(name) {
-            return *known;
-        }
-        let limit = self.scope.deadline.saturating_duration_since(Instant::now());
-        // Only leaders count, and a stale read must not wait for one.
-        let counted =
-            if self.scope.read.is_stale() { None } else { self.coordinator.container(name, limit).await.ok() };
-        let bytes = counted.map(|(_, (_, bytes))| bytes);
-        self.container_bytes.lock().insert(name.to_owned(), bytes);
-        bytes
+    pub(crate) fn spread_read(&self, target: &Target) -> Option<SpreadRead> {
+        let is_spread = target.keys.is_none() && target.index.is_none() && target.shards.len() > 1;
+        is_spread.then(|| SpreadRead {
+            container: target.container.id,
+            request: target.request.clone(),
+            current: self.scope.current,
+        })
     }
 
     /// The message for a target, as for a fragment that yields items.
@@ -159,6 +174,7 @@ impl ClusterReader {
             names_in_tuples: false,
             limit_spans_shards: false,
             joined: fragment.map(|fragment| fragment.joined().to_vec()).unwrap_or_default(),
+            is_join_local: target.is_join_local,
             variables: target.request.variables.clone(),
             // Only a shard of an earlier release writes items that nobody reads, and this method can write any.
             style: Style { method: "adaptive".to_owned(), ..Style::default() },
@@ -168,7 +184,8 @@ impl ClusterReader {
     }
 
     /// Notes what a serializable transaction has to validate for a fragment.
-    pub(crate) fn record_read(&self, request: &Arc<FragmentRequest>) {
+    pub(crate) fn record_read(&self, target: &Target, request: &Arc<FragmentRequest>) {
+        self.reads.lock().add_ranges(target.ranges.iter().copied());
         let depends_on_content = |plan: Arc<FragmentPlan>| plan.needs == Needs::Content && !plan.selects_all;
         let is_selection = self.scope.transaction.as_ref().is_some_and(|transaction| transaction.is_serializable())
             && !request.joined.contains(&request.container_name)
@@ -189,7 +206,8 @@ impl ClusterReader {
         request: FragmentRequest,
     ) -> Fetched<Vec<(ShardId, FragmentStream)>> {
         let request = Arc::new(request);
-        self.record_read(&request);
+        self.coordinator.check_coverage(&target.shards, request.read)?;
+        self.record_read(target, &request);
         let mut started = self.coordinator.start_fragments(&target.shards, &request, self.scope.deadline).await;
         if let Some(shard) =
             target.shards.first().filter(|_| !target.hidden.is_empty() && request.output != Output::Estimate)
@@ -202,7 +220,9 @@ impl ClusterReader {
         }
         let mut statistics = self.statistics.lock();
         statistics.operator(target.request.operator).requests += 1;
-        statistics.has_read_all_shards |= target.keys.is_none();
+        statistics.has_read_all_shards |= target.keys.is_none() && target.index.is_none();
+        statistics.spread_read = statistics.spread_read.take().or_else(|| self.spread_read(target));
+        statistics.has_used_global_index |= target.index.is_some();
         let mut streams = Vec::with_capacity(started.len());
         let mut failure = None;
         for (shard, stream) in started {

@@ -61,7 +61,7 @@ fn whole_collection(uri: Option<&str>) -> ShardRequest {
         collection: uri.map(str::to_owned),
         fragment: None,
         variables: Vec::new(),
-        self_join_paths: Vec::new(),
+        key_joins: Vec::new(),
     }
 }
 

@@ -1,10 +1,12 @@
 //! Runs a query at one timestamp for all shards, strong or stale.
 
 use crate::documents::read_point::{ReadPoint, falls_back_to_stale};
+use crate::documents::stale_attempts::StaleAttempts;
 use crate::query::query_run::QueryRun;
 use crate::query::results::ResultSender;
 use phoenixmldb_protocol::error::CoordinatorError;
 use phoenixmldb_protocol::transport::ReadConsistency;
+use phoenixmldb_xquery::Sources;
 use tokio::time::Instant;
 
 impl QueryRun<'_> {
@@ -39,10 +41,19 @@ impl QueryRun<'_> {
                 ended => return ended,
             }
         }
-        // The query may not need all shards. One that is out of reach is an error only when the query reads it.
-        let shards = self.coordinator.router().shards()?;
-        let (point, _) = self.coordinator.stale_point(&shards, at, self.deadline, true).await?;
-        self.run_at(point, output).await
+        // A query with one source has read it before it sends an item.
+        let is_repeatable = self.compiled.planned.sources() != Sources::Unknown && !self.request.allow_partial;
+        let begin = if is_repeatable { StaleAttempts::new } else { StaleAttempts::once };
+        let mut attempts = begin(self.coordinator, at, self.deadline);
+        loop {
+            let (coordinator, point) = Box::pin(attempts.next()).await?;
+            // A transaction never reads stale data.
+            let attempt = QueryRun { coordinator: &coordinator, transaction: None, guard: None.into(), ..*self };
+            match attempt.run_at(point, output).await {
+                Err(_) if coordinator.lacks_coverage() && output.summary.items == 0 => output.reset(),
+                ended => return ended,
+            }
+        }
     }
 
     async fn run_at(&self, point: ReadPoint, output: &mut ResultSender) -> Result<(), CoordinatorError> {

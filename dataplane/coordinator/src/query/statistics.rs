@@ -1,6 +1,7 @@
 //! What the shards have done for a query, by operator.
 
 use crate::query::request::Summary;
+use crate::query::scaling_advice::SpreadRead;
 use phoenixmldb_protocol::transport::FragmentSummary;
 use phoenixmldb_types::ShardId;
 use std::collections::{BTreeMap, BTreeSet};
@@ -44,13 +45,15 @@ impl OperatorStatistics {
 #[derive(Default)]
 pub(crate) struct QueryStatistics {
     pub(crate) operators: BTreeMap<usize, OperatorStatistics>,
-    /// The shards that were asked for collections, and for single documents.
+    /// The shards that were asked for collections, and for single documents or entries of directories.
     pub(crate) collection_shards: BTreeSet<ShardId>,
     pub(crate) document_shards: BTreeSet<ShardId>,
     /// Shards that were out of reach.
     pub(crate) missing: BTreeSet<ShardId>,
     /// Whether a collection was read without a restriction to the shards of its keys.
     pub(crate) has_read_all_shards: bool,
+    pub(crate) has_used_global_index: bool,
+    pub(crate) spread_read: Option<SpreadRead>,
     pub(crate) work: Option<Work>,
 }
 
@@ -61,6 +64,7 @@ impl QueryStatistics {
 
     pub(crate) fn report(&self, summary: &mut Summary) {
         summary.shards_queried = self.collection_shards.union(&self.document_shards).count() as u32;
+        summary.spread_read.clone_from(&self.spread_read);
         summary.missing = self.missing.iter().copied().collect();
         let by_shard = self.operators.values().flat_map(|operator| &operator.shards);
         summary.shards = by_shard.map(|(shard, summary)| (*shard, summary.clone())).collect();
@@ -70,7 +74,9 @@ impl QueryStatistics {
             Some(Work::Coordinator) | None => "here",
         };
         if summary.restricted_by.is_empty() && !self.has_read_all_shards {
-            if !self.collection_shards.is_empty() {
+            if self.has_used_global_index {
+                summary.restricted_by = "global_index";
+            } else if !self.collection_shards.is_empty() {
                 summary.restricted_by = "shard_key";
             } else if !self.document_shards.is_empty() {
                 summary.restricted_by = "document";

@@ -331,7 +331,7 @@ impl Coordinator {
         };
         fenced.await.map(drop).map_err(|error| CoordinatorError::Control {
             code: Code::ShardUnavailable,
-            message: format!("the schemas are stored, but not every shard enforces them yet: {error}"),
+            message: format!("the change is stored, but not every shard enforces it yet: {error}"),
             help: "repeat the request to confirm them; see: phoenixmldb-cluster status".to_owned(),
         })
     }

@@ -10,7 +10,7 @@ use phoenixmldb_protocol::error::CoordinatorError;
 use phoenixmldb_store::EncodedDocument;
 use phoenixmldb_types::shard_map::{Shard, document_hash};
 use phoenixmldb_types::{
-    ClusterMap, ContainerId, ContainerName, DocumentName, Epoch, MapContainer, MapNode, NodeName, ShardId,
+    ClusterMap, ContainerId, ContainerName, DocumentName, Epoch, HashRange, MapContainer, MapNode, NodeName, ShardId,
 };
 use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
@@ -160,6 +160,14 @@ impl Router {
         Ok(self.map()?.shards.shards.iter().map(|shard| shard.id).collect())
     }
 
+    /// The shards that can have documents of a container, or of its directories. All, if the map lacks it.
+    pub(crate) fn shards_of(&self, container: ContainerId) -> Result<Vec<ShardId>, CoordinatorError> {
+        let map = self.map()?;
+        let known = map.containers.iter().find(|known| known.id == container.base());
+        let range = known.map_or(HashRange::ALL, |known| known.partitioner().range());
+        Ok(map.shards.overlapping(range).map(|shard| shard.id).collect())
+    }
+
     /// Whether this node has every replica. Its reads then need no other node, so none has to be stale.
     pub(crate) fn has_all_replicas(&self) -> bool {
         self.map().is_ok_and(|map| {
@@ -177,7 +185,7 @@ impl Router {
     /// The shard of a document's name. In a container with a shard key path this shard holds the directory entry, not
     /// the document.
     pub fn locate(&self, container: &MapContainer, document: &DocumentName) -> Result<Shard, CoordinatorError> {
-        self.locate_hash(document_hash(container.placement_name(), document))
+        self.locate_hash(container.partitioner().hash(document.as_str()))
     }
 
     /// As [`Self::locate`], for a document that was looked up earlier in the container `known_as`. That name may stand
@@ -190,7 +198,10 @@ impl Router {
     ) -> Result<Shard, CoordinatorError> {
         let map = self.map()?;
         let container = map.containers.iter().find(|container| container.id == id);
-        self.locate_hash(document_hash(container.map_or(known_as, MapContainer::placement_name), document))
+        self.locate_hash(
+            container
+                .map_or_else(|| document_hash(known_as, document), |known| known.partitioner().hash(document.as_str())),
+        )
     }
 
     /// The shard whose range contains a hash.

@@ -95,8 +95,20 @@ impl Coordinator {
     where
         Fut: Future<Output = Result<T, CoordinatorError>>,
     {
-        let asked: Vec<_> =
-            self.router().shards()?.into_iter().map(|shard| ask_successors(self.router(), shard, &ask)).collect();
+        self.ask_shards(self.router().shards()?, at_once_max, ask).await
+    }
+
+    /// As [`Self::ask_every_shard`], for these shards or their successors.
+    pub(crate) async fn ask_shards<T, Fut>(
+        &self,
+        shards: Vec<ShardId>,
+        at_once_max: usize,
+        ask: impl Fn(ShardId) -> Fut,
+    ) -> Result<Vec<(ShardId, T)>, CoordinatorError>
+    where
+        Fut: Future<Output = Result<T, CoordinatorError>>,
+    {
+        let asked: Vec<_> = shards.into_iter().map(|shard| ask_successors(self.router(), shard, &ask)).collect();
         let mut asked = futures::stream::iter(asked).buffer_unordered(at_once_max);
         let mut all = Vec::new();
         while let Some(answers) = asked.next().await {

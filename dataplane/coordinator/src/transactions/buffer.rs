@@ -1,8 +1,8 @@
 //! What an open transaction has done so far: its changes wait here for the commit, and what it has read is remembered.
 
 use crate::change::{DocumentKey, Write, Writes};
-use crate::limits::SELECTIONS_BYTES_MAX;
 use crate::limits::TRANSACTION_AUTOMATIC_POSTING_BYTES_MAX;
+use crate::limits::{SELECTIONS_BYTES_MAX, VALIDATED_RANGES_MAX};
 use crate::transactions::calls::Calls;
 use phoenixmldb_protocol::error::CoordinatorError;
 use phoenixmldb_protocol::indexing::indexer::inherit_metadata;
@@ -11,7 +11,7 @@ use phoenixmldb_protocol::transport::FragmentRequest;
 use phoenixmldb_shard::Change;
 use phoenixmldb_shard::txn::NameRange;
 use phoenixmldb_store::posting::Posting;
-use phoenixmldb_types::{ContainerId, ContainerName, IndexKey, MapContainer, Metadata};
+use phoenixmldb_types::{ContainerId, ContainerName, HashRange, IndexKey, MapContainer, Metadata};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
@@ -27,6 +27,8 @@ pub(crate) struct Reads {
     /// Fragments that have read only the documents that satisfy their conditions.
     pub(crate) selections: Vec<Arc<FragmentRequest>>,
     selections_bytes: usize,
+    /// The hashes of all documents that could change one of those containers, folders or selections.
+    pub(crate) ranges: BTreeSet<HashRange>,
 }
 
 impl Reads {
@@ -43,14 +45,28 @@ impl Reads {
         self.selections.push(fragment);
     }
 
+    pub(crate) fn add_ranges(&mut self, ranges: impl IntoIterator<Item = HashRange>) {
+        self.ranges.extend(ranges);
+        if self.ranges.len() > VALIDATED_RANGES_MAX || self.ranges.contains(&HashRange::ALL) {
+            self.ranges = BTreeSet::from([HashRange::ALL]);
+        }
+    }
+
+    /// Notes that a query has read a folder on all its shards, or the whole container if `folder` is empty.
+    pub(crate) fn add_whole(&mut self, container: &MapContainer, folder: &str) {
+        self.add_collection(container.id, folder);
+        self.add_ranges([container.partitioner().range()]);
+    }
+
     pub(crate) fn append(&mut self, mut other: Self) {
+        self.add_ranges(other.ranges);
         self.documents.append(&mut other.documents);
         self.containers.append(&mut other.containers);
         self.folders.append(&mut other.folders);
         other.selections.into_iter().for_each(|fragment| self.add_selection(fragment));
     }
 
-    /// Notes that a folder was read, or the whole container if `folder` is empty.
+    /// Notes that a folder was read, or the whole container if `folder` is empty. The caller adds the ranges.
     pub(crate) fn add_collection(&mut self, container: ContainerId, folder: &str) {
         if folder.is_empty() {
             self.containers.insert(container);

@@ -9,13 +9,15 @@ use crate::transactions::attempt::PlacedDocument;
 use crate::transactions::buffer::{Buffer, Reads};
 use crate::transactions::plan::Footprint;
 use crate::transactions::two_phase::{CommitDriver, Findings};
+use crate::value_directories::claims::ValueChanges;
+use crate::value_directories::entry::EntryChange;
 use futures::{FutureExt, StreamExt, TryStreamExt};
 use phoenixmldb_protocol::error::CoordinatorError;
 use phoenixmldb_protocol::transport::Read;
 use phoenixmldb_shard::limits::COMMIT_PHASE_MS;
 use phoenixmldb_shard::{Committed, Outcome, SessionStamp, Written};
 use phoenixmldb_store::Placement;
-use phoenixmldb_types::{MapContainer, Timestamp, TxnHandle, TxnId, boxed};
+use phoenixmldb_types::{Code, MapContainer, Timestamp, TxnHandle, TxnId, boxed};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -29,6 +31,14 @@ use tokio::time::Instant;
 fn commit_phase_ms(documents: usize, bytes: u64, limit: Duration) -> u64 {
     let needed_ms = COMMIT_PHASE_MS + documents as u64 / COMMITTED_PER_MS_DOCUMENTS + bytes / COMMITTED_PER_MS_BYTES;
     needed_ms.min(u64::try_from(limit.as_millis()).unwrap_or(u64::MAX)).max(COMMIT_PHASE_MS)
+}
+
+fn abort_if_outdated(txn: TxnHandle, error: CoordinatorError) -> CoordinatorError {
+    if !matches!(error, CoordinatorError::SchemaChanged) {
+        return error;
+    }
+    let reason = "the schemas or global indexes of a container changed after its writes were validated".to_owned();
+    CoordinatorError::TransactionAborted { txn, reason }
 }
 
 impl Coordinator {
@@ -76,7 +86,7 @@ impl Coordinator {
         // If the plan fails, nothing has been sent, and the transaction stays open: the shard map may be there a moment
         // later.
         let driver = self.plan_commit(&transaction, &buffer, limit).await.inspect_err(|error| {
-            if matches!(error, CoordinatorError::TransactionAborted { .. }) {
+            if matches!(error.code(), Code::TxnAborted | Code::UniqueViolation | Code::SchemaViolation) {
                 guard.end(Err(error.clone()));
             }
         })?;
@@ -105,13 +115,7 @@ impl Coordinator {
             } else if let Some((attempt, shard)) = attempt.as_mut().zip(released) {
                 attempt.releases.remove(&shard);
             }
-            let result = result.map_err(|error| match error {
-                CoordinatorError::SchemaChanged => {
-                    let reason = "the schemas of a container changed after its writes were validated".to_owned();
-                    CoordinatorError::TransactionAborted { txn: transaction.handle, reason }
-                }
-                error => error,
-            });
+            let result = result.map_err(|error| abort_if_outdated(transaction.handle, error));
             let result = result.map(|commit_ts| Committed { commit_ts, documents, shards, result: Vec::new() });
             guard.end(result.clone());
             transaction.committing.store(false, Ordering::Relaxed);
@@ -146,6 +150,9 @@ impl Coordinator {
         let validated = if transaction.is_serializable() { &buffer.reads } else { &buffer.locked };
         let documents = buffer.writes.keys().chain(validated.documents.keys());
         let entries = self.directory_entries(documents, start_ts, deadline).await?;
+        let values = Box::pin(self.value_changes(buffer.writes.iter().collect(), start_ts, deadline)).await;
+        let value_entries = values.and_then(ValueChanges::unless_violated);
+        let value_entries = value_entries.map_err(|error| abort_if_outdated(transaction.handle, error))?;
         let commit_stamp = transaction.stamp.get().copied();
         // The anchor's documents are never locked, so they are free soonest.
         let contended = buffer
@@ -161,6 +168,7 @@ impl Coordinator {
             anchor_hash: None,
             entries,
             reads: if buffer.writes.is_empty() { Reads::default() } else { validated.clone() },
+            value_entries,
         };
         let open_ms = u64::try_from(transaction.begun.elapsed().as_millis()).unwrap_or(u64::MAX);
         // This node's clock and the clock group drift apart, and the time of the clock group may have jumped.
@@ -227,27 +235,45 @@ impl Coordinator {
             .await
     }
 
-    /// Commits a write that creates, moves or deletes documents with a shard key. `entries` has each document of
-    /// `writes` with what the directory says at `start_ts`. The commit goes on if the caller goes away. If an earlier
+    /// Commits changes of value directories alone.
+    pub(crate) async fn commit_entries(
+        &self,
+        start_ts: Timestamp,
+        value_entries: Vec<EntryChange>,
+        deadline: Instant,
+    ) -> Result<(), CoordinatorError> {
+        if !value_entries.is_empty() {
+            self.commit_with_directories(start_ts, &Arc::default(), &[], value_entries, None, deadline).await?;
+        }
+        Ok(())
+    }
+
+    /// Commits a write that may change directories. `entries` has each document of `writes` with its placement at `start_ts`. The commit goes on if the caller goes away. If an earlier
     /// attempt was answered, returns that answer, which covers only the first document.
     ///
     /// Errors: [`CoordinatorError::TransactionConflict`] and others, after which nothing has happened;
     /// [`CoordinatorError::ShardUnavailable`], whose text says so if the write may still be carried out.
-    pub(crate) async fn commit_keyed_write(
+    pub(crate) async fn commit_with_directories(
         &self,
         start_ts: Timestamp,
         writes: &Arc<Writes>,
         entries: &[(DocumentKey, Option<Placement>)],
+        value_entries: Vec<EntryChange>,
         stamp: Option<SessionStamp>,
         deadline: Instant,
     ) -> Result<Outcome, CoordinatorError> {
+        let map = self.router().map()?;
+        // The shards refuse the writes of a container that is no longer in the map.
+        let is_by_name =
+            |key: &DocumentKey| map.containers.iter().any(|one| one.id == key.container && !one.is_keyed());
         let footprint = Footprint {
             start_ts,
             writes: writes.clone(),
             first_written: entries.first().map(|(key, _)| key.clone()),
             anchor_hash: None,
-            entries: entries.iter().cloned().collect(),
+            entries: entries.iter().filter(|(key, _)| !is_by_name(key)).cloned().collect(),
             reads: Reads::default(),
+            value_entries,
         };
         let plan = self.plan(&footprint, deadline).await?;
         let anchor = plan.anchor;

@@ -22,7 +22,7 @@ use phoenixmldb_protocol::transport::OpenTransaction;
 use phoenixmldb_shard::Delegation;
 use phoenixmldb_shard::{Committed, Outcome, Refusal, SessionStamp, ShardCommand};
 use phoenixmldb_types::idempotency::OnlyDocument;
-use phoenixmldb_types::shard_map::{document_hash, session_hash};
+use phoenixmldb_types::shard_map::session_hash;
 use phoenixmldb_types::{ContainerName, DocumentName, Feature, ShardId, Timestamp, TxnHandle, boxed};
 use std::time::Duration;
 use tokio::time::Instant;
@@ -106,7 +106,7 @@ impl Coordinator {
     /// learned of a newer one, and have committed there.
     fn delegation_to(&self, document: &OnlyDocument) -> Option<Delegation> {
         let container = self.router().container(&ContainerName::parse(&document.container).ok()?).ok()?;
-        let hash = document_hash(container.placement_name(), &DocumentName::parse(&document.name).ok()?);
+        let hash = container.partitioner().hash(DocumentName::parse(&document.name).ok()?.as_str());
         (!container.is_keyed()).then_some(Delegation { hash, at: UNRECORDED })
     }
 

@@ -4,6 +4,7 @@ use crate::change::{DocumentKey, ShardChange, Write, Writes, shard_changes};
 use crate::coordinator::Coordinator;
 use crate::transactions::attempt::PlacedDocument;
 use crate::transactions::buffer::Reads;
+use crate::value_directories::entry::EntryChange;
 use phoenixmldb_protocol::error::CoordinatorError;
 use phoenixmldb_protocol::indexing::indexer::inherit_metadata;
 use phoenixmldb_protocol::transport::{ContentWanted, Read, ReadRequest};
@@ -11,7 +12,7 @@ use phoenixmldb_shard::Change;
 use phoenixmldb_shard::txn::ReadSet;
 use phoenixmldb_store::{EncodedDocument, Placement};
 use phoenixmldb_types::{ContainerId, ShardId, Timestamp};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use tokio::time::Instant;
 
@@ -29,6 +30,7 @@ pub(crate) struct Footprint {
     pub(crate) entries: BTreeMap<DocumentKey, Option<Placement>>,
     /// What must not have changed; empty unless the transaction is serializable.
     pub(crate) reads: Reads,
+    pub(crate) value_entries: Vec<EntryChange>,
 }
 
 /// A footprint on the shards of one map.
@@ -47,12 +49,16 @@ impl ShardPlan {
         let mut all = Vec::new();
         for (&shard, changes) in &self.changes {
             let key = |change: &ShardChange| match change {
-                ShardChange::Document(key) | ShardChange::MoveIn(key, _) | ShardChange::MoveOut(key) => key.clone(),
-                ShardChange::DirectoryEntry(key, _) => {
-                    DocumentKey { container: key.container.directory(), ..key.clone() }
+                ShardChange::Document(key) | ShardChange::MoveIn(key, _) | ShardChange::MoveOut(key) => {
+                    Some(key.clone())
                 }
+                ShardChange::DirectoryEntry(key, _) => {
+                    Some(DocumentKey { container: key.container.directory(), ..key.clone() })
+                }
+                // Whoever wins a unique value keeps it, so nobody queues for one.
+                ShardChange::ValueEntry(_) => None,
             };
-            all.extend(changes.iter().map(|change| PlacedDocument { shard, key: key(change) }));
+            all.extend(changes.iter().filter_map(|change| Some(PlacedDocument { shard, key: key(change)? })));
         }
         for (&shard, reads) in &self.reads {
             all.extend(
@@ -102,6 +108,11 @@ impl Coordinator {
                 changes.entry(shard).or_default().push(change);
             }
         }
+        for (position, entry) in footprint.value_entries.iter().enumerate() {
+            let shard = self.router().locate_hash(entry.hash)?.id;
+            anchor.get_or_insert(shard);
+            changes.entry(shard).or_default().push(ShardChange::ValueEntry(position));
+        }
         let anchor = anchor.expect("a commit has a write or a write id");
         let reads = self.reads_by_shard(&footprint.reads, writes, entries)?;
         Ok(ShardPlan { anchor, writes: writes.clone(), changes, reads })
@@ -134,7 +145,9 @@ impl Coordinator {
             }
         }
         if !(reads.containers.is_empty() && reads.folders.is_empty() && reads.selections.is_empty()) {
-            for shard in self.router().shards()? {
+            let map = self.router().map()?;
+            let shards = reads.ranges.iter().flat_map(|range| map.shards.overlapping(*range)).map(|shard| shard.id);
+            for shard in BTreeSet::from_iter(shards) {
                 let checked = by_shard.entry(shard).or_default();
                 checked.containers.extend(&reads.containers);
                 let folders = reads.folders.iter().filter(|folder| !reads.containers.contains(&folder.container));

@@ -115,7 +115,11 @@ impl Coordinator {
         let conflict = |container: &ContainerId, name: &DocumentName, winner: Option<TxnHandle>, version: u64| {
             CoordinatorError::TransactionConflict {
                 container: self.container_name(*container),
-                document: name.to_string(),
+                document: if container.holds_values() {
+                    self.describe_entry(*container, name)
+                } else {
+                    name.to_string()
+                },
                 winner,
                 version,
             }

@@ -266,6 +266,10 @@ impl CommitDriver {
                 ShardChange::DirectoryEntry(key, Some(placement)) => {
                     (key.container.directory(), key, Change::Put(EncodedDocument::directory_entry(*placement)))
                 }
+                ShardChange::ValueEntry(position) => {
+                    let entry = &self.footprint.value_entries[*position];
+                    (entry.key.container, &entry.key, entry.change.clone())
+                }
             };
             Intent { container, name: key.name.clone(), change }
         };

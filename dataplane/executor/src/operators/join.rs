@@ -1,5 +1,5 @@
-//! The other side of a join: the documents of another container, which all shards of a node share, or those of the
-//! shard itself.
+//! The other side of a join: the documents of another container, which all shards of a node share, or those that the
+//! shard itself has of its own container or of a co-located one.
 
 use crate::access::scan::root_after;
 use crate::error::Result;
@@ -10,7 +10,7 @@ use phoenixmldb_protocol::error::CoordinatorError;
 use phoenixmldb_protocol::limits::JOINED_BYTES_MAX;
 use phoenixmldb_protocol::threads;
 use phoenixmldb_protocol::transport::{Read, TransportError};
-use phoenixmldb_types::DocumentName;
+use phoenixmldb_types::{DocumentName, ShardId};
 use phoenixmldb_xdm::json_values::JsonValue;
 use phoenixmldb_xdm::{Item, Node, NodeKind, Sequence, Tree};
 use std::collections::HashMap;
@@ -68,9 +68,13 @@ struct JsonKey {
 impl JsonKey {
     /// `None` if the shard key cannot be a JSON number.
     fn of(run: &ShardRun<'_>) -> Option<Self> {
+        Self::of_container(run, &run.request().container_name)
+    }
+
+    fn of_container(run: &ShardRun<'_>, name: &str) -> Option<Self> {
         let map = run.reader.replica.coordinator.as_ref().and_then(|coordinator| coordinator.map());
         let mut containers = map.iter().flat_map(|map| &map.containers);
-        let container = containers.find(|container| container.id == run.request().container);
+        let container = containers.find(|container| container.name.as_str() == name);
         let Some(path) = container.and_then(|container| container.shard_key_path.as_ref()) else {
             return Some(Self { local_name: None });
         };
@@ -78,13 +82,17 @@ impl JsonKey {
         is_json.then(|| Self { local_name: path.elements().last().map(|name| name.local.clone()) })
     }
 
-    fn is_respelled_in(&self, tree: &Tree) -> bool {
+    /// Error: the document has a key with another spelling.
+    fn check(&self, tree: &Tree) -> Result<()> {
         let is_key = |row: &u32| {
             let name = || tree.names().get(tree.name_id(*row)).map(|name| name.local.as_str());
             tree.kind(*row) == NodeKind::Element && self.local_name.as_deref().is_none_or(|key| name() == Some(key))
         };
         let is_respelled = |row| tree.json_value(row) == Some(JsonValue::Number) && !tree.is_identified_by_text(row);
-        tree.has_json() && (0..tree.len()).filter(is_key).any(is_respelled)
+        if tree.has_json() && (0..tree.len()).filter(is_key).any(is_respelled) {
+            return Err(not_joined("equal shard keys may be on different shards".to_owned()));
+        }
+        Ok(())
     }
 }
 
@@ -97,8 +105,13 @@ impl JoinedContainers {
     pub(crate) fn sides(&self, run: &ShardRun<'_>) -> Result<JoinedSides> {
         let mut sides = JoinedSides::default();
         for fetch in &self.0 {
-            let is_own = fetch.container == run.request().container_name;
-            let roots = if is_own { read_own(run, &mut sides.own_trees)? } else { fetched(run, fetch)? };
+            let roots = if fetch.container == run.request().container_name {
+                read_own(run, &mut sides.own_trees)?
+            } else if run.request().is_join_local {
+                read_colocated(run, fetch)?
+            } else {
+                fetched(run, fetch)?
+            };
             sides.containers.push(roots);
         }
         Ok(sides)
@@ -107,17 +120,43 @@ impl JoinedContainers {
     /// For a shard without candidates. Error: it may have partners for the documents of other shards.
     pub(crate) fn check_placement(&self, run: &ShardRun<'_>) -> Result<()> {
         let joins_own = self.0.iter().any(|fetch| fetch.container == run.request().container_name);
-        if joins_own && JsonKey::of(run).is_some() { read_own(run, &mut HashMap::new()).map(drop) } else { Ok(()) }
+        let may_be_respelled = (joins_own || run.request().is_join_local) && JsonKey::of(run).is_some();
+        if may_be_respelled { self.sides(run).map(drop) } else { Ok(()) }
     }
 }
 
-fn fetched(run: &ShardRun<'_>, Fetch { container, read, documents }: &Fetch) -> Result<Sequence> {
+/// The documents of a joined container on one shard, or on all.
+fn read_joined(
+    run: &ShardRun<'_>,
+    fetch: &Fetch,
+    shard: Option<ShardId>,
+) -> std::result::Result<Sequence, CoordinatorError> {
     // Without a timestamp, what another query has fetched may be too old.
-    let coordinator = run.reader.replica.coordinator.as_ref().filter(|_| read.timestamp().is_some());
-    let coordinator = coordinator.ok_or_else(|| not_joined(format!("{container} cannot be fetched on this node")))?;
-    let fetch = || coordinator.joined_documents(container, *read, run.invocation.deadline);
-    let fetched = threads::waiting(|| threads::block_on(documents.lock()).get_or_insert_with(fetch).clone());
+    let coordinator = run.reader.replica.coordinator.as_ref().filter(|_| fetch.read.timestamp().is_some());
+    let reason = || format!("{} cannot be fetched on this node", fetch.container);
+    let coordinator = coordinator.ok_or_else(|| CoordinatorError::Internal { what: "joining", reason: reason() })?;
+    coordinator.joined_documents(&fetch.container, shard, fetch.read, run.invocation.deadline)
+}
+
+fn fetched(run: &ShardRun<'_>, fetch: &Fetch) -> Result<Sequence> {
+    let read = || read_joined(run, fetch, None);
+    let fetched = threads::waiting(|| threads::block_on(fetch.documents.lock()).get_or_insert_with(read).clone());
     fetched.map_err(|error| not_joined(error.to_string()))
+}
+
+/// The documents that a co-located container has on this shard. They are read like any others, because they have locks of their own.
+fn read_colocated(run: &ShardRun<'_>, fetch: &Fetch) -> Result<Sequence> {
+    let roots = threads::waiting(|| read_joined(run, fetch, Some(run.reader.replica.shard)));
+    let roots = roots.map_err(|error| not_joined(error.to_string()))?;
+    if let Some(own_key) = JsonKey::of(run) {
+        run.reader.for_each(Selection::After(None), |document| {
+            run.task.checkpoint()?;
+            own_key.check(&*document.tree(&run.request().container_name, document.open()?)?).map(|()| true)
+        })?;
+        let key = JsonKey::of_container(run, &fetch.container).unwrap_or(JsonKey { local_name: None });
+        roots.iter().try_for_each(|root| root.as_node().map_or(Ok(()), |root| key.check(&root.tree)))?;
+    }
+    Ok(roots)
 }
 
 fn read_own(run: &ShardRun<'_>, trees: &mut HashMap<DocumentName, Arc<Tree>>) -> Result<Sequence> {
@@ -130,9 +169,7 @@ fn read_own(run: &ShardRun<'_>, trees: &mut HashMap<DocumentName, Arc<Tree>>) ->
     run.reader.for_each(Selection::After(None), |document| {
         run.task.checkpoint()?;
         let root = root_after(&roots, &document.tree(container, document.open()?)?);
-        if json_key.as_ref().is_some_and(|key| key.is_respelled_in(&root.tree)) {
-            return Err(not_joined(format!("equal shard keys of {container} may be on different shards")));
-        }
+        json_key.iter().try_for_each(|key| key.check(&root.tree))?;
         trees.insert(document.name.clone(), root.tree.clone());
         roots.push(root);
         Ok(true)

@@ -109,6 +109,7 @@ impl ContainerPlan {
                 };
                 let options = Some(options);
                 self.created.push(CreateContainerRequest {
+                    placement: None,
                     name: name.to_owned(),
                     options,
                     if_not_exists: true,

@@ -33,6 +33,7 @@ pub(crate) async fn topology(context: Context, _: RequestBody) -> Result<Respons
     let response = context.services.get_topology(GetTopologyRequest {}).await?.into_inner();
     let mut topology = json!(response.topology.unwrap_or_default());
     topology["originalNames"] = json!(response.original_names);
+    topology["compactContainers"] = json!(response.compact_containers);
     for shard in topology["shards"].as_array_mut().into_iter().flatten() {
         for hash in ["hashFirst", "hashLast"] {
             shard[hash] = json!(shard[hash].to_string());

@@ -13,8 +13,9 @@ use axum::http::{StatusCode, header};
 use axum::response::Response;
 use phoenixmldb_proto::problem::Problem;
 use phoenixmldb_proto::v1::{
-    ContainerInfo, ContainerOptions, ContainerSettings, CreateContainerRequest, DeleteContainerRequest,
-    GetContainerRequest, ListContainersRequest, RenameContainerRequest, SetRulesRequest, UpdateContainerRequest,
+    ContainerInfo, ContainerOptions, ContainerPlacement, ContainerSettings, CreateContainerRequest,
+    DeleteContainerRequest, GetContainerRequest, ListContainersRequest, RenameContainerRequest, SetRulesRequest,
+    UpdateContainerRequest,
 };
 use phoenixmldb_types::retention::check_period;
 use serde::{Deserialize, Deserializer};
@@ -26,6 +27,9 @@ struct Options {
     shard_key_path: Option<String>,
     preserve_whitespace: Option<bool>,
     indexes: Option<Vec<String>>,
+    compact: Option<bool>,
+    colocate_with: Option<String>,
+    placement_group: Option<String>,
     #[serde(flatten)]
     rules: RuleMembers,
 }
@@ -56,12 +60,16 @@ fn view(info: ContainerInfo, has_counts: bool) -> Value {
     let options = info.options.unwrap_or_default();
     let settings = info.settings.unwrap_or_default();
     let restore = info.unfinished_restore.map(|it| json!({ "backup": it.backup, "backupTime": it.backup_time }));
+    let placement = info.placement.unwrap_or_default();
     let mut view = without_nulls(json!({
         "name": info.name,
         "id": info.id.to_string(),
         "shardKeyPath": non_empty(&options.shard_key_path),
         "preserveWhitespace": options.preserve_whitespace.unwrap_or(true),
         "indexes": options.indexes,
+        "compact": placement.compact.then_some(true),
+        "placementGroup": non_empty(&placement.group),
+        "colocated": Some(info.colocated).filter(|names| !names.is_empty()),
         "historyMs": settings.history_ms,
         "expireAfterMs": settings.expire_after_ms,
         "createdMs": info.created_ms,
@@ -101,7 +109,20 @@ pub(crate) async fn get(context: Context, _: RequestBody) -> Result<Response, Pr
 
 pub(crate) async fn create(context: Context, mut body: RequestBody) -> Result<Response, Problem> {
     let options: Options = context.read_options(&mut body).await?;
-    let change = options.rules.into_change(&["shardKeyPath", "preserveWhitespace", "indexes"])?;
+    let change = options.rules.into_change(&[
+        "shardKeyPath",
+        "preserveWhitespace",
+        "indexes",
+        "compact",
+        "colocateWith",
+        "placementGroup",
+    ])?;
+    let placement = ContainerPlacement {
+        compact: options.compact.unwrap_or(false),
+        colocate_with: options.colocate_with.unwrap_or_default(),
+        group: options.placement_group.unwrap_or_default(),
+    };
+    let placement = Some(placement).filter(|placement| *placement != ContainerPlacement::default());
     let options = ContainerOptions {
         shard_key_path: options.shard_key_path.unwrap_or_default(),
         preserve_whitespace: options.preserve_whitespace,
@@ -109,11 +130,17 @@ pub(crate) async fn create(context: Context, mut body: RequestBody) -> Result<Re
     };
     let if_not_exists = !only_creates(&context)?;
     let outcome = if change.is_some() {
-        let request = SetRulesRequest { change, create: Some(options), if_not_exists, ..SetRulesRequest::default() };
+        let request =
+            SetRulesRequest { change, create: Some(options), if_not_exists, placement, ..SetRulesRequest::default() };
         rules::set(&context, request).await.map(|set| (set.container, set.created))
     } else {
-        let mut request =
-            CreateContainerRequest { name: context.container(), options: Some(options), if_not_exists, call_id: None };
+        let mut request = CreateContainerRequest {
+            name: context.container(),
+            options: Some(options),
+            if_not_exists,
+            call_id: None,
+            placement,
+        };
         request.call_id = call_id(&context, &request).await?;
         let response = context.services.create_container(request).await.map_err(Problem::from);
         response.map(tonic::Response::into_inner).map(|made| (made.container, made.created))

@@ -22,6 +22,7 @@ fn view(info: &IndexInfo) -> Value {
         "name": info.name,
         "definition": info.definition,
         "state": info.state,
+        "failure": Some(&info.failure).filter(|failure| !failure.is_empty()),
         "version": info.version.to_string(),
         "unfit": info.unfit,
         "unspecific": info.unspecific,

@@ -125,6 +125,7 @@ mod tests {
             shard_key_path: None,
             indexes: BTreeSet::new(),
             index_changes: IndexChanges::default(),
+            placement: Default::default(),
             original_name: None,
             restored_at: None,
             name_vacated_at: None,

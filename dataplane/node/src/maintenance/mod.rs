@@ -7,6 +7,7 @@
 //! | `version_gc` | removes old versions of documents, and keeps readers from missing them |
 //! | `expiry` | deletes expired documents, in one task for all shards |
 //! | `cluster` | work that spans all shards, on one node |
+//! | `value_directories` | builds and deletes the directories of global and unique indexes, on the same node |
 //! | `index_build` | builds indexes of containers that had documents before |
 //! | `columns` | builds, updates and checks the columns of containers |
 //! | `settlement` | removes purged data from stored results, columns and text indexes |
@@ -22,6 +23,7 @@ pub(crate) mod progress;
 mod recovery;
 mod retention;
 mod settlement;
+pub(crate) mod value_directories;
 pub(crate) mod version_gc;
 
 use crate::replicas::Replicas;

@@ -22,6 +22,7 @@ use phoenixmldb_protocol::transport::{
     FragmentStream, PageRequest, Read, Served, ShardPage, Stored, TransportError,
 };
 use phoenixmldb_raft::{GroupError, RaftGroup, blocking};
+use phoenixmldb_shard::schema_fence;
 use phoenixmldb_shard::{meta, retention, snapshot};
 use phoenixmldb_store::keyspace::{self, MetaTag};
 use phoenixmldb_store::mvcc::{self, VersionInfo};
@@ -327,10 +328,15 @@ impl Replicas {
 
     /// Lists one page of documents, in name order.
     pub async fn list(&self, shard: ShardId, request: PageRequest<'_>) -> Result<ShardPage, TransportError> {
-        let PageRequest { container, prefix, delimiter, after, count, read } = request;
+        let PageRequest { container, prefix, delimiter, after, count, read, schema_revision } = request;
         let scope = || NameScope::Prefix(prefix.into());
         let PreparedRead { at, served, guard } =
             self.prepare_view(shard, read, LockScope::Names(container, prefix), scope).await?;
+        if let Some(revision) = schema_revision
+            && schema_fence::is_above(&*self.kv().latest(), shard, container.base(), revision) != Ok(false)
+        {
+            return Err(TransportError::Failed("the indexes of the container have changed".to_owned()));
+        }
         let reader = self.executor.reader(self.replica_at(shard, at, guard), container);
         let (found, more) = reader.list(Folders { prefix, delimiter }, after, count as usize)?;
         let documents = found.into_iter().map(|(name, info)| stored(name, &info)).collect();

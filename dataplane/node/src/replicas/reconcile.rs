@@ -84,6 +84,11 @@ impl Replicas {
         let incidents = self.groups.incidents();
         background.spawn(incidents.supervise("expiry", self.clone(), expiry::run));
         background.spawn(incidents.supervise("cluster maintenance", self.clone(), cluster::run));
+        background.spawn(incidents.supervise(
+            "value directories",
+            self.clone(),
+            crate::maintenance::value_directories::run,
+        ));
         background.spawn(incidents.supervise("oracle placement", self.clone(), Self::keep_oracle_in_zone));
         self.hold_lost_logs(&first_map);
         background.spawn(incidents.supervise("log loss report", self.clone(), Self::report_lost_logs));

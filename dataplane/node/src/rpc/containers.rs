@@ -9,15 +9,17 @@ use phoenixmldb_coordinator::{Coordinator, CoordinatorError};
 use phoenixmldb_proto::deadline::limit;
 use phoenixmldb_proto::v1::container_service_server::ContainerService;
 use phoenixmldb_proto::v1::{
-    ContainerInfo, ContainerOptions, ContainerRules, ContainerSettings, CreateContainerRequest,
+    ContainerInfo, ContainerOptions, ContainerPlacement, ContainerRules, ContainerSettings, CreateContainerRequest,
     CreateContainerResponse, DeleteContainerRequest, DeleteContainerResponse, GetContainerRequest,
     GetContainerResponse, ListContainersRequest, ListContainersResponse, RenameContainerRequest,
     RenameContainerResponse, UnfinishedRestore, UpdateContainerRequest, UpdateContainerResponse, ValidationMode,
 };
 use phoenixmldb_protocol::uris::without_scheme;
 use phoenixmldb_types::limits::INDEXES_MAX;
+use phoenixmldb_types::xquery_module::is_system_container;
 use phoenixmldb_types::{
-    CallId, ClusterMap, Code, IndexChange, IndexDefinition, MapContainer, Namespaces, RetentionChange, ShardKeyPath,
+    CallId, ClusterMap, Code, ContainerName, IndexChange, IndexDefinition, MapContainer, Namespaces, RetentionChange,
+    ShardKeyPath,
 };
 use phoenixmldb_xquery::fulltext::WORDS_VERSION;
 use std::sync::Arc;
@@ -62,8 +64,20 @@ pub(super) fn container_to_wire(
     let options = ContainerOptions {
         shard_key_path: container.shard_key_path.as_ref().map(ToString::to_string).unwrap_or_default(),
         preserve_whitespace: Some(!container.strip_whitespace),
-        indexes: container.declared_indexes().iter().map(|index| index.definition.to_string()).collect(),
+        indexes: container.declared_indexes().iter().map(|index| in_force(container, &index.definition)).collect(),
     };
+    let containers = map.iter().flat_map(|map| &map.containers);
+    let colocated = Vec::from_iter(
+        containers.filter(|other| other.is_colocated_with(container)).map(|other| other.name.to_string()),
+    );
+    let is_grouped = container.placement.name.is_some() || !colocated.is_empty();
+    let placement = ContainerPlacement {
+        compact: container.placement.is_compact,
+        colocate_with: String::new(),
+        group: if is_grouped { container.placement_name().to_string() } else { String::new() },
+    };
+    // The cluster chooses the placement of stored code.
+    let is_chosen = placement != ContainerPlacement::default() && !is_system_container(container.name.as_str());
     ContainerInfo {
         name: container.name.to_string(),
         id: container.id.0,
@@ -82,7 +96,39 @@ pub(super) fn container_to_wire(
             atomic: restore.is_atomic,
         }),
         restored_timestamp: container.restored_at.unwrap_or_default().0,
+        placement: is_chosen.then_some(placement),
+        colocated: if is_chosen { colocated } else { Vec::new() },
     }
+}
+
+/// A failed index is only a local one. A container that is created with its constraint could not take the same documents.
+fn in_force(container: &MapContainer, definition: &IndexDefinition) -> String {
+    let has_failed = container.directory_of(definition.name()).is_some_and(|directory| !directory.is_maintained());
+    if has_failed { definition.local() } else { definition.clone() }.to_string()
+}
+
+async fn placement_from_wire(
+    coordinator: &Coordinator,
+    ContainerPlacement { compact, colocate_with, group }: ContainerPlacement,
+) -> Result<phoenixmldb_types::ContainerPlacement, Status> {
+    if colocate_with.is_empty() {
+        let name = (!group.is_empty()).then(|| ContainerName::parse(&group)).transpose();
+        return Ok(phoenixmldb_types::ContainerPlacement {
+            name: name.map_err(|error| invalid("group", error))?,
+            is_compact: compact,
+        });
+    }
+    if !group.is_empty() {
+        return Err(invalid("group", "it follows from colocate_with; give only one of them"));
+    }
+    let placement = coordinator.placement_beside(&colocate_with).await.map_err(status)?;
+    if compact && !placement.is_compact {
+        return Err(invalid(
+            "compact",
+            format!("{colocate_with} is not compact, so a container beside it cannot be; omit the option"),
+        ));
+    }
+    Ok(placement)
 }
 
 pub(super) fn call_id(wire: Option<&[u8]>) -> Result<Option<CallId>, Status> {
@@ -107,7 +153,8 @@ pub(super) async fn create_with_indexes(
     let definitions = options.indexes.iter().map(|index| IndexDefinition::parse_with(index, namespaces));
     let definitions = definitions.collect::<Result<Vec<_>, _>>().map_err(|error| status(error.into()))?;
     let indexes = definitions.iter().filter_map(IndexDefinition::only_path).cloned().collect();
-    let options = phoenixmldb_types::ContainerOptions { strip_whitespace, shard_key_path, indexes };
+    let placement = placement_from_wire(coordinator, request.placement.unwrap_or_default()).await?;
+    let options = phoenixmldb_types::ContainerOptions { strip_whitespace, shard_key_path, indexes, placement };
     let (name, call_id) = (&request.name, call_id(request.call_id.as_deref())?);
     let created = coordinator.create_container(name, &options, request.if_not_exists, call_id, limit).await;
     let (mut container, created) = created.map_err(status)?;
@@ -141,7 +188,7 @@ impl ContainerRpc {
         let (limit, coordinator) = (limit(&request), for_caller(&self.coordinator, &request)?);
         let request = request.into_inner();
         let (container, created) = create_with_indexes(&coordinator, request, &Namespaces::new(), limit).await?;
-        let map = coordinator.router().map().ok();
+        let map = coordinator.visible_map().ok();
         let container = Some(container_to_wire(map.as_deref(), &container, (0, 0)));
         Ok(Response::new(CreateContainerResponse { container, created }))
     }
@@ -150,7 +197,7 @@ impl ContainerRpc {
         let (limit, coordinator) = (limit(&request), for_caller(&self.coordinator, &request)?);
         let GetContainerRequest { name, with_statistics, per_shard } = request.into_inner();
         let (container, counts) = coordinator.container(&name, limit).await.map_err(status)?;
-        let map = coordinator.router().map().ok();
+        let map = coordinator.visible_map().ok();
         let info = Some(container_to_wire(map.as_deref(), &container, counts));
         let mut response = GetContainerResponse { container: info, ..GetContainerResponse::default() };
         if with_statistics || per_shard {
@@ -196,7 +243,7 @@ impl ContainerRpc {
         let ContainerSettings { history_ms, expire_after_ms } = request.settings.unwrap_or_default();
         let change = RetentionChange { history_ms, expire_after_ms };
         let updated = coordinator.update_container(&request.name, change, call_id, limit).await.map_err(status)?;
-        let map = coordinator.router().map().ok();
+        let map = coordinator.visible_map().ok();
         Ok(Response::new(UpdateContainerResponse {
             container: Some(container_to_wire(map.as_deref(), &updated, (0, 0))),
         }))

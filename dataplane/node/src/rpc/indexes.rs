@@ -12,7 +12,10 @@ use phoenixmldb_proto::v1::{
     DropIndexResponse, IndexInfo, ListIndexesRequest, ListIndexesResponse, RebuildIndexesRequest,
     RebuildIndexesResponse,
 };
-use phoenixmldb_types::{COLUMNS_NAME, IndexChange, IndexDefinition, MapContainer, NameError};
+use phoenixmldb_types::value_directory::BuildFailure;
+use phoenixmldb_types::{
+    COLUMNS_NAME, DeclaredIndex, DirectoryState, IndexChange, IndexDefinition, MapContainer, NameError,
+};
 use phoenixmldb_xquery::fulltext::WORDS_VERSION;
 use std::sync::Arc;
 use tonic::{Request, Response, Status};
@@ -29,24 +32,37 @@ impl IndexRpc {
     }
 }
 
+fn failure_text(failure: &BuildFailure, names_documents: bool) -> String {
+    let BuildFailure { documents, examples } = failure;
+    let count = format!("the index rejects {documents} existing document{}", if *documents == 1 { "" } else { "s" });
+    let more = if *documents > examples.len() as u64 { "; …" } else { "" };
+    if names_documents { format!("{count}: {}{more}", examples.join("; ")) } else { count }
+}
+
 /// The indexes of a container, in the order in which they were declared.
-fn to_wire(container: &MapContainer) -> Vec<IndexInfo> {
+fn to_wire(coordinator: &Coordinator, container: &MapContainer) -> Vec<IndexInfo> {
     let changes = &container.index_changes;
-    let state = |since: u64| match (since <= changes.built, changes.is_cancelled) {
-        (true, _) => "complete",
-        (false, true) => "cancelled",
-        (false, false) => "building",
+    let info = |index: DeclaredIndex| {
+        let directory = container.directory_of(index.definition.name()).map(|directory| &directory.state);
+        let (state, failure) = match directory {
+            Some(DirectoryState::Failed(failure)) => {
+                ("failed", failure_text(failure, coordinator.may_see_names(container)))
+            }
+            None | Some(DirectoryState::Complete(_)) if index.since <= changes.built => ("complete", String::new()),
+            _ if changes.is_cancelled => ("cancelled", String::new()),
+            _ => ("building", String::new()),
+        };
+        IndexInfo {
+            name: index.definition.name().to_owned(),
+            definition: index.definition.to_string(),
+            state: state.to_owned(),
+            failure,
+            version: index.since,
+            automatic: index.is_automatic(),
+            ..IndexInfo::default()
+        }
     };
-    let all = container.all_indexes().into_iter();
-    all.map(|index| IndexInfo {
-        name: index.definition.name().to_owned(),
-        definition: index.definition.to_string(),
-        state: state(index.since).to_owned(),
-        version: index.since,
-        automatic: index.is_automatic(),
-        ..IndexInfo::default()
-    })
-    .collect()
+    container.all_indexes().into_iter().map(info).collect()
 }
 
 /// Reads a definition that may use the prefixes of its container.
@@ -82,7 +98,7 @@ impl IndexRpc {
             IndexChange::Create { definition: definition.clone(), if_not_exists, words_version: WORDS_VERSION };
         let changed = coordinator.change_indexes(&container, &change, call_id(id.as_deref())?, limit).await;
         let (container, created) = changed.map_err(status)?;
-        let index = to_wire(&container).into_iter().find(|index| index.name == definition.name());
+        let index = to_wire(&coordinator, &container).into_iter().find(|index| index.name == definition.name());
         Ok(Response::new(CreateIndexResponse { index, created }))
     }
 
@@ -99,7 +115,7 @@ impl IndexRpc {
         let (limit, coordinator) = (limit(&request), for_caller(&self.coordinator, &request)?);
         let ListIndexesRequest { container, with_counts, with_automatic } = request.into_inner();
         let container = coordinator.described_container(&container).await.map_err(status)?;
-        let mut indexes = to_wire(&container);
+        let mut indexes = to_wire(&coordinator, &container);
         if with_counts {
             let counts = coordinator.index_counts(&container, limit).await.map_err(status)?;
             for (index, (unfit, unspecific)) in indexes.iter_mut().zip(counts) {
@@ -126,7 +142,7 @@ impl IndexRpc {
         let chosen = Some(name.clone()).filter(|name| !name.is_empty());
         let change = IndexChange::Rebuild { name: chosen, words_version: WORDS_VERSION, converts: None };
         let changed = coordinator.change_indexes(&container, &change, call_id(id.as_deref())?, limit).await;
-        let mut indexes = to_wire(&changed.map_err(status)?.0);
+        let mut indexes = to_wire(&coordinator, &changed.map_err(status)?.0);
         indexes.retain(|index| index.state == "building" && (!index.automatic || index.name == name));
         Ok(Response::new(RebuildIndexesResponse { indexes }))
     }

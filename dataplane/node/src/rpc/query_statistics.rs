@@ -24,7 +24,7 @@ fn figure(shape: &ShapeStatistics, order: QueryOrder) -> u64 {
     }
 }
 
-fn shape_to_wire((id, ShapeTotals { endpoint, shape, costs, idle_ms }): (u64, ShapeTotals)) -> ShapeStatistics {
+fn shape_to_wire((id, ShapeTotals { endpoint, shape, costs, advice, idle_ms }): (u64, ShapeTotals)) -> ShapeStatistics {
     ShapeStatistics {
         id: format!("{id:016x}"),
         endpoint,
@@ -33,6 +33,8 @@ fn shape_to_wire((id, ShapeTotals { endpoint, shape, costs, idle_ms }): (u64, Sh
         total_time_us: costs.total_time_us,
         max_time_us: costs.max_time_us,
         documents_read: costs.documents_read,
+        shards_visited: costs.shards_visited,
+        advice,
         peak_memory_bytes: costs.peak_memory_bytes,
         conflicts: costs.conflicts,
         errors: costs.errors,

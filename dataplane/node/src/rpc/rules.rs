@@ -48,7 +48,7 @@ async fn apply(
     request: SetRulesRequest,
     limit: Duration,
 ) -> Result<(MapContainer, bool), Status> {
-    let SetRulesRequest { container: name, change, call_id: id_bytes, create, if_not_exists } = request;
+    let SetRulesRequest { container: name, change, call_id: id_bytes, create, if_not_exists, placement } = request;
     let (change, id) = (change_from_wire(change.unwrap_or_default())?, call_id(id_bytes.as_deref())?);
     if create.is_none() {
         let container = coordinator.confirmed_container(&name).await.map_err(status)?;
@@ -58,7 +58,7 @@ async fn apply(
     let rules = coordinator.compile_rules(&name, None, change, limit).await.map_err(status)?;
     // The control plane records one outcome per id, and this call has two.
     let call_id = id_bytes.map(|bytes| bytes.iter().map(|byte| !byte).collect());
-    let creation = CreateContainerRequest { name: name.clone(), options: create, if_not_exists, call_id };
+    let creation = CreateContainerRequest { name: name.clone(), options: create, if_not_exists, call_id, placement };
     let (_, created) = create_with_indexes(coordinator, creation, rules.namespaces(), limit).await?;
     // The answer to a retry describes the container as it was created.
     let container = coordinator.confirmed_container(&name).await.map_err(status)?;
@@ -85,7 +85,7 @@ impl RuleRpc {
     async fn set(&self, request: Request<SetRulesRequest>) -> Result<Response<SetRulesResponse>, Status> {
         let (limit, coordinator) = (limit(&request), for_caller(&self.coordinator, &request)?);
         let (container, created) = apply(&coordinator, request.into_inner(), limit).await?;
-        let container = Some(container_to_wire(coordinator.router().map().ok().as_deref(), &container, (0, 0)));
+        let container = Some(container_to_wire(coordinator.visible_map().ok().as_deref(), &container, (0, 0)));
         Ok(Response::new(SetRulesResponse { container, created }))
     }
 

@@ -82,6 +82,7 @@ impl ShardCalls {
             after,
             count: request.limit,
             read: how,
+            schema_revision: request.schema_revision,
         };
         let page = self.replicas.list(shard, wanted).await?;
         Ok(ShardListResponse {

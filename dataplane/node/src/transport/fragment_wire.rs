@@ -94,6 +94,7 @@ pub(super) fn request_to_wire(
         names_in_tuples: request.names_in_tuples,
         limit_spans_shards: request.limit_spans_shards,
         joined: request.joined.clone(),
+        is_join_local: request.is_join_local,
     }
 }
 
@@ -129,6 +130,7 @@ pub(crate) fn request_from_wire(request: &wire::FragmentRequest) -> Result<Fragm
         names_in_tuples: request.names_in_tuples,
         limit_spans_shards: request.limit_spans_shards,
         joined: request.joined.clone(),
+        is_join_local: request.is_join_local,
     })
 }
 

@@ -351,7 +351,7 @@ impl ShardTransport for NodeTransport {
         request: PageRequest<'_>,
         limit: Duration,
     ) -> Result<ShardPage, TransportError> {
-        let PageRequest { container, prefix, delimiter, after, count, read } = request;
+        let PageRequest { container, prefix, delimiter, after, count, read, schema_revision } = request;
         if node.name == self.own {
             return with_limit(limit, self.replicas.list(shard, request)).await;
         }
@@ -364,6 +364,7 @@ impl ShardTransport for NodeTransport {
             delimiter: delimiter.to_owned(),
             after: after.unwrap_or_default().to_owned(),
             limit: count,
+            schema_revision,
             read_timestamp,
             stale,
             is_snapshot,
@@ -577,6 +578,11 @@ impl ShardTransport for NodeTransport {
 
     fn may_read_locally(&self, shard: ShardId, at: Timestamp) -> bool {
         self.replicas.may_read_locally(shard, at)
+    }
+
+    fn local_bytes(&self, shard: ShardId, container: ContainerId) -> Option<u64> {
+        let tally = phoenixmldb_store::tally::newest(&*self.replicas.kv().latest(), shard, container);
+        Some(tally.ok()??.all.1)
     }
 
     fn distance(&self) -> Duration {

@@ -16,7 +16,7 @@ use std::slice::from_ref;
 const EQUAL_DOUBLES_MAX: usize = 3;
 
 /// The entries of the values that a condition accepts. `None` unless the index answers it, and it is a test for equality.
-fn equal_values(index: &DeclaredIndex, condition: &Condition) -> Option<BTreeSet<Posting>> {
+pub(super) fn equal_values(index: &DeclaredIndex, condition: &Condition) -> Option<BTreeSet<Posting>> {
     let (_, ranges) = indexed_conditions(from_ref(index), from_ref(condition)).pop()?;
     let mut values = BTreeSet::new();
     for range in ranges {

@@ -1,6 +1,7 @@
 //! Computes the postings of documents that are completely in memory, decoding only their indexed nodes.
 
 use crate::error::CoordinatorError;
+use crate::indexing::claims::part_indexes;
 use crate::indexing::values::{ValueCollector, posted_indexes, unreadable};
 use phoenixmldb_store::posting::{Posting, Postings};
 use phoenixmldb_store::projector::{Kept, Projector};
@@ -65,7 +66,12 @@ pub struct Indexer {
 impl Indexer {
     #[must_use]
     pub fn new(container: &MapContainer) -> Self {
-        Self::of_some(container, |_| true)
+        let indexes = posted_indexes(container);
+        let parts = Vec::from_iter(container.maintained_directories().flat_map(part_indexes));
+        let read = indexed_names(indexes.iter().chain(&parts));
+        let mut values = ValueCollector::of_indexes(indexes, container.index_changes.version);
+        values.add_directories(container);
+        Self { values, projector: Projector::new(move |name| kept_in(&read, name)) }
     }
 
     /// Computes the entries of only some indexes.

@@ -1,6 +1,7 @@
 //! What documents contribute to indexes, and which conditions and orders an index answers. Coordinators compute the
 //! entries of new documents, and shards those of existing ones, so both must agree.
 
+pub mod claims;
 pub mod compound;
 mod groups;
 pub mod indexer;

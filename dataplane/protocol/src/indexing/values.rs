@@ -13,6 +13,7 @@
 //! of nodes with the same local name outside the namespace that its path specifies. They serve `a/text()` and `*:a`.
 
 use crate::error::CoordinatorError;
+use crate::indexing::claims::{self, PartValues};
 use crate::indexing::groups;
 use crate::indexing::marks::{Marks, OwnedNode, has_marks};
 use crate::limits::{INDEXED_VALUES_MAX, INDEXED_WORDS_MAX};
@@ -224,6 +225,7 @@ struct IndexedElement {
     /// Where its current text child begins there.
     child_from: usize,
     targets: Vec<Target>,
+    is_json_null: bool,
 }
 
 /// Collects the values of indexed elements and attributes from the events of a document.
@@ -233,6 +235,11 @@ pub struct ValueCollector {
     found: Vec<(DeclaredIndex, BTreeSet<Posting>)>,
     /// One entry for each of them.
     marks: Vec<Marks>,
+    /// The number of each value directory, and how many paths it has.
+    directories: Vec<(u64, usize)>,
+    /// The values at those paths, whose indexes are the last ones in `found`.
+    claimed: Vec<PartValues>,
+    is_json: bool,
     /// The text since the beginning of the outermost open element that has an index.
     text: String,
     /// One entry for each open element.
@@ -248,6 +255,7 @@ impl ValueCollector {
     #[must_use]
     pub fn new(container: &MapContainer, metadata: Option<&Metadata>) -> Self {
         let mut collector = Self::of_indexes(posted_indexes(container), container.index_changes.version);
+        collector.add_directories(container);
         collector.add_metadata(metadata);
         collector
     }
@@ -262,12 +270,42 @@ impl ValueCollector {
             index_version,
             marks: indexes.iter().map(|_| Marks::default()).collect(),
             found: indexes.into_iter().map(|index| (index, BTreeSet::new())).collect(),
+            directories: Vec::new(),
+            claimed: Vec::new(),
+            is_json: false,
             text: String::new(),
             open: Vec::new(),
             names: Vec::new(),
             unescaper: Unescaper::default(),
             markup: Markup::default(),
         }
+    }
+
+    /// Also collects the claims of documents.
+    pub fn add_directories(&mut self, container: &MapContainer) {
+        for directory in container.maintained_directories() {
+            let before = self.claimed.len();
+            for index in claims::part_indexes(directory) {
+                self.found.push((index, BTreeSet::new()));
+                self.marks.push(Marks::default());
+                self.claimed.push(PartValues::default());
+            }
+            self.directories.push((directory.number, self.claimed.len() - before));
+        }
+    }
+
+    /// The place in `claimed` of a target that belongs to a value directory.
+    const fn part_of(&self, target: Target) -> Option<usize> {
+        (target.place + self.claimed.len()).checked_sub(self.found.len())
+    }
+
+    /// Returns false if the target is an ordinary index. `value` is `None` for a JSON null.
+    fn claim(claimed: Option<&mut PartValues>, index: &DeclaredIndex, target: Target, value: Option<&str>) -> bool {
+        let Some(claimed) = claimed else { return false };
+        if let Some(value) = value.filter(|_| !target.is_additional) {
+            claimed.add(index.definition.value_type(), value);
+        }
+        true
     }
 
     pub fn add_metadata(&mut self, metadata: Option<&Metadata>) {
@@ -292,7 +330,8 @@ impl ValueCollector {
     /// Returns the postings of the document, and is then ready for the next one.
     pub fn take(&mut self) -> Postings {
         let mut entries = BTreeSet::new();
-        let mut all = self.found.iter_mut().zip(&mut self.marks);
+        let posted = self.found.len() - self.claimed.len();
+        let mut all = self.found.iter_mut().zip(&mut self.marks).take(posted);
         while let Some(((index, found), marks)) = all.next() {
             let mut found = std::mem::take(found);
             let marks = std::mem::take(marks).all();
@@ -305,7 +344,12 @@ impl ValueCollector {
             entries.extend(if leading.is_empty() { found } else { groups::postings(index.key, &leading, found) });
         }
         self.unescaper = Unescaper::default();
-        Postings { entries, index_version: self.index_version, cover: None }
+        self.is_json = false;
+        let mut parts = self.claimed.iter_mut().map(std::mem::take);
+        let of_directory =
+            |(number, paths): &(u64, usize)| claims::claims(*number, &Vec::from_iter(parts.by_ref().take(*paths)));
+        let claims = self.directories.iter().flat_map(of_directory).collect();
+        Postings { entries, index_version: self.index_version, cover: None, claims }
     }
 
     /// Each index that marks missing nodes, with the marks of the document in it.
@@ -353,9 +397,12 @@ impl ValueCollector {
 
     fn add(&mut self, targets: &[Target], value: &str) {
         for target in targets {
+            let claimed = self.part_of(*target).map(|part| &mut self.claimed[part]);
             let (index, postings) = &mut self.found[target.place];
-            self.marks[target.place].add_value(index.definition.value_type(), value);
-            add_postings(index, postings, value, target.is_additional);
+            if !Self::claim(claimed, index, *target, Some(value)) {
+                self.marks[target.place].add_value(index.definition.value_type(), value);
+                add_postings(index, postings, value, target.is_additional);
+            }
         }
     }
 
@@ -363,7 +410,11 @@ impl ValueCollector {
     fn add_element(&mut self, element: &IndexedElement) {
         let mut searched: Option<Cow<'_, str>> = None;
         for target in &element.targets {
+            let claimed = self.part_of(*target).map(|part| &mut self.claimed[part]);
             let (index, postings) = &mut self.found[target.place];
+            if Self::claim(claimed, index, *target, (!element.is_json_null).then(|| &self.text[element.from..])) {
+                continue;
+            }
             if matches!(index.definition.value_type(), IndexType::Text { .. }) {
                 let text = searched.get_or_insert_with(|| self.markup.searched(&self.text, element.from));
                 add_postings(index, postings, text, target.is_additional);
@@ -376,9 +427,10 @@ impl ValueCollector {
 
     /// Ends the current text child of the innermost element, and adds its value to the extended indexes.
     fn end_text_child(&mut self) {
+        let posted = self.found.len() - self.claimed.len();
         let Some(Some(element)) = self.open.last_mut() else { return };
         let value = &self.text[std::mem::replace(&mut element.child_from, self.text.len())..];
-        for target in &element.targets {
+        for target in element.targets.iter().filter(|target| target.place < posted) {
             let (index, postings) = &mut self.found[target.place];
             if index.is_extended && !value.is_empty() {
                 self.marks[target.place].add_value(index.definition.value_type(), value);
@@ -423,6 +475,7 @@ fn add_postings(index: &DeclaredIndex, postings: &mut BTreeSet<Posting>, value: 
 impl EventSink for ValueCollector {
     fn start_json(&mut self) -> Result<(), SinkError> {
         self.unescaper = Unescaper::for_json();
+        self.is_json = true;
         Ok(())
     }
 
@@ -433,12 +486,20 @@ impl EventSink for ValueCollector {
         self.names.push(name.clone());
         let from = self.text.len();
         self.markup.start_element(name, from);
-        self.open.push((!targets.is_empty()).then_some(IndexedElement { from, child_from: from, targets }));
+        self.open.push((!targets.is_empty()).then_some(IndexedElement {
+            from,
+            child_from: from,
+            targets,
+            is_json_null: false,
+        }));
         Ok(())
     }
 
     fn attribute(&mut self, name: &QName, value: &str, _: bool) -> Result<(), SinkError> {
         self.markup.attribute(name, value);
+        if let Some(Some(element)) = self.open.last_mut() {
+            element.is_json_null |= self.is_json && &*name.local == "type" && value == "null";
+        }
         if !self.unescaper.takes(name, value) {
             self.mark_node(name, true);
             self.add(&self.indexes_of(name, true), value);
@@ -488,7 +549,12 @@ impl EventSink for ValueCollector {
         }
         // Only a stream has so much. The document then matches every condition of these indexes.
         if self.text.len() > DOCUMENT_BYTES_MAX {
-            for target in self.open.iter_mut().filter_map(Option::take).flat_map(|element| element.targets) {
+            let open = Vec::from_iter(self.open.iter_mut().filter_map(Option::take));
+            for target in open.into_iter().flat_map(|element| element.targets) {
+                if let Some(part) = self.part_of(target) {
+                    self.claimed[part].overflow();
+                    continue;
+                }
                 let (index, postings) = &mut self.found[target.place];
                 *postings = BTreeSet::from([Posting::any(index.key)]);
             }
@@ -540,6 +606,7 @@ mod tests {
             shard_key_path: None,
             indexes: BTreeSet::new(),
             index_changes: IndexChanges { version, added, ..IndexChanges::default() },
+            placement: Default::default(),
             original_name: None,
             restored_at: None,
             name_vacated_at: None,
@@ -568,7 +635,10 @@ mod tests {
         let mut document = with_postings(&before, document).unwrap();
         inherit_metadata(Some(&after), &mut document, Metadata::new([("n".to_owned(), "5".to_owned())]).unwrap());
         let entries = [Posting::text(IndexKey(1), "x"), Posting::text(IndexKey(2), "5"), Posting::any(IndexKey(3))];
-        assert_eq!(document.postings, Postings { entries: entries.into(), index_version: 2, cover: None });
+        assert_eq!(
+            document.postings,
+            Postings { entries: entries.into(), index_version: 2, cover: None, ..Postings::default() }
+        );
     }
 
     #[test]

@@ -26,6 +26,7 @@ use phoenixmldb_store::transfer::CopiedVersion;
 use phoenixmldb_store::{Cf, KvError, Snapshot};
 use phoenixmldb_types::planted::{self, Bug};
 use phoenixmldb_types::shard_map::document_hash;
+use phoenixmldb_types::value_directory::placing_part;
 use phoenixmldb_types::{ClusterMap, ContainerId, DocumentName, ShardId, Split, Timestamp};
 use std::collections::BTreeSet;
 use std::ops::Range;
@@ -272,7 +273,8 @@ impl PageBuilder<'_> {
     fn name_hash(&mut self, container: ContainerId, name: &DocumentName) -> Result<Option<u64>, ExportError> {
         match self.map.stored_containers().find(|known| known.id == container.base()) {
             Some(known) if planted::on(Bug::SplitByCurrentName) => Ok(Some(document_hash(&known.name, name))),
-            Some(known) => Ok(Some(document_hash(known.placement_name(), name))),
+            Some(known) if container.holds_values() => Ok(Some(known.partitioner().hash(placing_part(name.as_str())))),
+            Some(known) => Ok(Some(known.partitioner().hash(name.as_str()))),
             None if container.base().0 >= self.map.next_container => Err(ExportError::UnknownContainer(container)),
             None => {
                 if !std::mem::replace(&mut self.has_map_containers, true) {

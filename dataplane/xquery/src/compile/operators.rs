@@ -5,7 +5,7 @@
 
 use super::plan::{Plan, Slot, SortKey};
 use crate::context::StaticContext;
-use crate::fragment::{Fragment, KeyPath};
+use crate::fragment::Fragment;
 use crate::shards::{Column, Shape};
 use std::sync::Arc;
 
@@ -70,8 +70,8 @@ pub(crate) struct Access {
     /// The filter, with the keys of the other inputs of a join as further parameters.
     pub(crate) semi_join: Option<Remote>,
     pub(crate) keys: Vec<LookupKey>,
-    /// Paths on which the documents are joined with documents of the same collection.
-    pub(crate) self_join_paths: Vec<KeyPath>,
+    /// The equalities by which the documents are joined with those of a collection.
+    pub(crate) key_joins: Vec<crate::shards::KeyJoin>,
     /// Whether the filter compares anything. Otherwise it only follows a path.
     pub(crate) has_condition: bool,
     /// Whether the filter depends on a loop variable or a function parameter.

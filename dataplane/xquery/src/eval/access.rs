@@ -253,7 +253,7 @@ impl Evaluator {
             collection,
             fragment: Some(remote.fragment.clone()),
             variables,
-            self_join_paths: access.self_join_paths.clone(),
+            key_joins: access.key_joins.clone(),
         }))
     }
 
@@ -276,7 +276,7 @@ impl Evaluator {
             collection: self.collection_of(access, env)?,
             fragment: None,
             variables: Vec::new(),
-            self_join_paths: Vec::new(),
+            key_joins: Vec::new(),
         };
         let filters = [Filter::SemiJoin, Filter::Full, Filter::Invariant];
         for filter in filters.into_iter().skip_while(|filter| *filter != strongest) {

@@ -120,7 +120,7 @@ impl Evaluator {
                 collection: arguments.collection.clone(),
                 fragment: Some(keyed.fragment.clone()),
                 variables,
-                self_join_paths: Vec::new(),
+                key_joins: Vec::new(),
             };
             let results = self.keyed_rows(&request, keyed)?.and_then(|rows| by_key(rows, batch.keys.len()));
             batch.computed = results.map(|results| Computed { arguments, results });

@@ -45,17 +45,17 @@ impl Planner {
         input.op = Op::Local(documents);
         let shipment = Shipment { is_serialized: true, ..Shipment::computing(documents, None) };
         let Some(remote) = self.remote(&shipped, shipment) else { return false };
-        let self_join_paths = match remote.fragment.joined().is_empty() {
+        let key_joins = match remote.fragment.joined().is_empty() {
             true => Vec::new(),
             false => self
                 .copy(plan)
                 .map(|copy| self.detach(copy, None))
-                .map(|Detached { access, .. }| access.self_join_paths)
+                .map(|Detached { access, .. }| access.key_joins)
                 .unwrap_or_default(),
         };
         self.scans(plan, false);
         let Some(mut access) = first_scan(plan).and_then(|scan| self.copy_access(scan.access)) else { return true };
-        access.self_join_paths = self_join_paths;
+        access.key_joins = key_joins;
         let sort_keys = order.len();
         self.delivered_orders.insert(access.id, order);
         plan.op = Op::Deliver(Box::new(Delivery { access, remote, sort_keys, otherwise: take(plan) }));

@@ -16,6 +16,7 @@ use crate::compile::plan::{Clause, Op, Plan, Slot, Step, StepTest, mirrored};
 use crate::context::StaticContext;
 use crate::fragment::KeyPath;
 use crate::limits::CHAIN_LINKS_MAX;
+use crate::shards::KeyJoin;
 use phoenixmldb_xdm::atomic::compare;
 use phoenixmldb_xdm::axes::Axis;
 use phoenixmldb_xdm::types::NameTest;
@@ -180,7 +181,6 @@ impl Planner {
     pub(super) fn access(&mut self, mut collection: Plan, documents: Slot, uses: Option<Plan>) -> Access {
         self.accesses += 1;
         let id = self.accesses;
-        let name = literal_argument(&collection);
         let is_correlated = self.varies(&collection, &|_| false);
         let collection = match &mut collection.op {
             Op::CallBuiltin(_, arguments, context) => {
@@ -197,7 +197,7 @@ impl Planner {
             invariant_filter: None,
             semi_join: None,
             keys: Vec::new(),
-            self_join_paths: Vec::new(),
+            key_joins: Vec::new(),
             has_condition: false,
             is_correlated,
             repeats: self.frame.repeats,
@@ -205,7 +205,7 @@ impl Planner {
         if let Some(uses) = uses {
             let chain = self.chain(uses);
             let links = self.classify_links(chain, documents);
-            self.add_filters(&mut access, documents, &links, name.as_deref());
+            self.add_filters(&mut access, documents, &links);
         }
         access
     }
@@ -256,7 +256,7 @@ impl Planner {
         links
     }
 
-    fn add_filters(&mut self, access: &mut Access, documents: Slot, links: &Links, name: Option<&str>) {
+    fn add_filters(&mut self, access: &mut Access, documents: Slot, links: &Links) {
         // Each clause, and whether it differs between evaluations.
         let mut clauses: Vec<(Clause, bool)> = Vec::new();
         let mut correlated_slots = HashSet::new();
@@ -270,7 +270,7 @@ impl Planner {
                 let mut comparison = links.comparison(condition);
                 if reads_any(condition, &links.foreign_slots) {
                     let Some(mut join) = comparison else { continue };
-                    access.self_join_paths.extend(self_join_path(links, &join, documents, name));
+                    access.key_joins.extend(key_join(links, &join, documents));
                     let loops = links.loops_of(&join.other);
                     let is_selective = loops.iter().any(is_condition);
                     join.other = self.renamed(flwor(loops, join.other));
@@ -365,14 +365,11 @@ impl Planner {
     }
 }
 
-/// The path on which a comparison joins the documents with others of the collection `name`.
-fn self_join_path(links: &Links, join: &Comparison, documents: Slot, name: Option<&str>) -> Option<KeyPath> {
-    let (own_root, own_path) = links.rooted_path(&join.own)?;
-    let (other_root, other_path) = links.rooted_path(&join.other)?;
-    let is_same_collection = matches!(own_root.op, Op::Local(slot) if slot == documents)
-        && is_call_of(other_root, "collection")
-        && name.is_some()
-        && literal_argument(other_root).as_deref() == name;
+/// The paths on which a comparison joins the documents with those of a collection.
+fn key_join(links: &Links, join: &Comparison, documents: Slot) -> Option<KeyJoin> {
+    let (other_root, other) = links.rooted_path(&join.other)?;
     let is_equality = join.op == compare::Op::Eq && join.id_context.is_none();
-    (is_same_collection && is_equality && own_path == other_path).then_some(own_path)
+    let collection = literal_argument(other_root).filter(|_| is_equality && is_call_of(other_root, "collection"))?;
+    let own = links.rooted_path(&join.own).filter(|(root, _)| matches!(root.op, Op::Local(slot) if slot == documents));
+    Some(KeyJoin { own: own.map(|(_, path)| path), collection: collection.to_string(), other })
 }

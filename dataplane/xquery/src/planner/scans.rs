@@ -195,7 +195,7 @@ impl Planner {
         };
         let mut access = self.access(collection, documents, uses);
         if !self.has_one_inner_collection(&body) {
-            access.self_join_paths.clear();
+            access.key_joins.clear();
         }
         Detached { body, documents, access }
     }

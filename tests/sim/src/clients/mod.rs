@@ -14,6 +14,7 @@
 //! | [`totals`] | deletes documents, and checks cached sums and counts |
 //! | `feed` | mirrors containers from their change feeds, and reads their history |
 //! | `expiring` | writes documents that expire |
+//! | `users` | competes for the values of a unique index, while indexes are built and dropped |
 //! | [`transactions`] | the steps of a transaction, for all of them |
 //! | `final_checks` | the checks of transactions and locks when no faults are left |
 //!
@@ -33,6 +34,7 @@ pub mod renewed;
 pub mod totals;
 pub mod transactions;
 mod updaters;
+mod users;
 
 use crate::api::{Api, Found};
 use crate::history::History;
@@ -74,6 +76,8 @@ pub struct Clients {
     pub answered: AtomicU64,
     pub feed_events: AtomicU64,
     pub updates: AtomicU64,
+    /// The serial numbers of the writes that a unique index has rejected.
+    pub rejected_serials: parking_lot::Mutex<std::collections::BTreeSet<u64>>,
     /// Longest pause between two operations of a client, in milliseconds.
     pub pause_ms_max: u64,
     /// Tells all clients to stop.

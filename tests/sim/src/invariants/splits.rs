@@ -14,7 +14,7 @@ use phoenixmldb_shard::{containers, meta, safe_point};
 use phoenixmldb_store::keyspace::{self, MetaTag};
 use phoenixmldb_store::mvcc::{self, Record, VersionInfo};
 use phoenixmldb_store::{Cf, KvError, Snapshot, version_gc};
-use phoenixmldb_types::shard_map::document_hash;
+use phoenixmldb_types::value_directory::placing_part;
 use phoenixmldb_types::{ClusterMap, ContainerId, DocumentName, Epoch, GroupId, Shard, ShardId, Split, Timestamp};
 use std::collections::BTreeMap;
 
@@ -123,7 +123,8 @@ impl Watched {
             }
             let belongs_here = |info: &VersionInfo| {
                 let placed_by = info.placed_by.filter(|_| !container.is_directory());
-                child.range.contains(placed_by.unwrap_or_else(|| document_hash(known.placement_name(), name)))
+                let key = if container.holds_values() { placing_part(name.as_str()) } else { name.as_str() };
+                child.range.contains(placed_by.unwrap_or_else(|| known.partitioner().hash(key)))
             };
             let commits = inherited.get(key).into_iter().chain(own.get(key)).flat_map(BTreeMap::keys).copied();
             for at in commits.chain([safe_point]).filter(|at| (safe_point..=*last_commit).contains(at)) {

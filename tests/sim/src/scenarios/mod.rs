@@ -22,6 +22,7 @@ mod splits;
 pub mod steps;
 mod storage;
 mod transactions;
+pub mod value_directories;
 
 use crate::history::History;
 use crate::monitor::monitor;
@@ -94,6 +95,15 @@ pub fn run(bug: Bug) -> Vec<String> {
             play(PLAIN_SEED, selections::only_a_matching_change_conflicts)
         }
         Bug::SelectionIgnoresLocks => play(PLAIN_SEED, selections::only_a_matching_lock_conflicts),
+        Bug::ValidateFirstKey => play(PLAIN_SEED, selections::every_shard_key_of_a_query_is_validated),
+        Bug::LookupFirstEntry => play_with_controllers(value_directories::a_lookup_finds_a_value_on_every_shard),
+        Bug::UniqueIgnoresOwnCommit => play_with_controllers(value_directories::a_commit_cannot_claim_a_value_twice),
+        Bug::DirectoryWithoutFence => {
+            play_with_controllers(value_directories::a_node_with_an_old_map_cannot_store_a_duplicate)
+        }
+        Bug::LookupPastDrop => {
+            play_with_controllers(value_directories::a_node_with_an_old_map_reads_no_swept_directory)
+        }
         Bug::CacheOutlivesTombstones => play(PLAIN_SEED, storage::a_collected_document_leaves_cached_aggregates),
         Bug::PurgeBehindMemory => play(SHORT_LOGS_SEED, storage::a_replayed_log_is_kept_until_the_state_is_flushed),
         Bug::IgnoreFailedAppend => play(PLAIN_SEED, storage::a_follower_that_cannot_append_stops),

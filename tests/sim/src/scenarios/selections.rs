@@ -1,7 +1,7 @@
 //! A serializable query conflicts with the changes that its conditions let through, and with no others.
 
 use super::steps::{LIMIT, ask, coordinator, prepare, put, shard_of};
-use crate::world::{CONTAINER, World};
+use crate::world::{CONTAINER, KEYED_CONTAINER, World};
 use phoenixmldb_coordinator::{BeginRequest, Coordinator, Isolation, Purged};
 use phoenixmldb_types::{Code, TxnHandle};
 use std::sync::Arc;
@@ -52,6 +52,17 @@ pub(super) async fn only_a_matching_lock_conflicts(world: Arc<World>) {
         let txn = begin(&here, "count(collection('sim')/u[@key = 'a'])").await;
         prepare(&world, "user", &[shard_of(&here, "user")]).await;
         assert_eq!(conflicts(&here, txn).await, expected, "{locked}");
+    }
+}
+
+pub(super) async fn every_shard_key_of_a_query_is_validated(world: Arc<World>) {
+    let here = coordinator(&world, 1);
+    for key in 'a'..='h' {
+        let txn = begin(&here, "count(collection('keyed')/d[@key = ('a', 'b', 'c', 'd', 'e', 'f')])").await;
+        here.put_document(put(KEYED_CONTAINER, &key.to_string(), &format!("<d key='{key}'/>"), true), LIMIT)
+            .await
+            .unwrap();
+        assert_eq!(conflicts(&here, txn).await, key <= 'f', "{key}");
     }
 }
 

@@ -160,6 +160,7 @@ pub(super) fn container(id: u64, name: ContainerName, shard_key_path: Option<Sha
         shard_key_path,
         indexes,
         index_changes,
+        placement: Default::default(),
         original_name: None,
         restored_at: None,
         name_vacated_at: None,

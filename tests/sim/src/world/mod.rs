@@ -290,7 +290,7 @@ impl World {
         until_all_have(&|map| map.shards.is_formed() && map.generation >= self.generation_of_nodes()).await;
         let pause = || tokio::time::sleep(Duration::from_millis(100));
         for (name, shard_key_path) in containers() {
-            let options = ContainerOptions { strip_whitespace: false, shard_key_path, indexes: indexes() };
+            let options = ContainerOptions { shard_key_path, indexes: indexes(), ..ContainerOptions::default() };
             let create =
                 ControlRequest::container(&name, ContainerChange::Create { options, if_not_exists: true }, None);
             while self.operator.call(create.clone()).await.is_err() {

@@ -24,6 +24,7 @@ fn check_container_changes(generation: u32) {
             other => panic!("{other:?}"),
         };
         let options = ContainerOptions {
+            placement: Default::default(),
             strip_whitespace: true,
             shard_key_path: Some(ShardKeyPath::parse("/order/@customer").unwrap()),
             indexes: [Index::parse("total").unwrap()].into(),

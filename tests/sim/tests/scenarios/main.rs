@@ -30,10 +30,12 @@ mod queries;
 mod quorum_loss;
 mod rebalance;
 mod replica_moves;
+mod scaling;
 mod seeds;
 mod splits;
 mod timeouts;
 mod transactions;
+mod unique_indexes;
 mod voters;
 
 use phoenixmldb_sim::history::History;

@@ -43,6 +43,7 @@ fn figures(report: &Report, cluster: ClusterConfig) -> Vec<(&'static str, u64)> 
     if is_ci_run() && cluster.controllers {
         let splits = report.splits as u64;
         figures.extend([("lost disks", report.lost_disks), ("moved votes", report.moved_votes), ("splits", splits)]);
+        figures.push(("unique violations", report.unique_violations as u64));
     }
     figures
 }

@@ -14,6 +14,7 @@ use crate::global::Global;
 use crate::output::Out;
 use crate::table::table;
 use phoenixmldb_client::Client;
+use phoenixmldb_client::v1::ContainerPlacement;
 use phoenixmldb_client::v1::{
     ContainerInfo, ContainerOptions, ContainerRules, ContainerSettings, ContainerShard, ContainerStatistics,
     GetContainerResponse, RulesChange, ValidationMode,
@@ -35,6 +36,8 @@ Examples:
   phoenixmldb-cluster container create orders
   phoenixmldb-cluster container create orders --shard-key-path /order/customerId --if-not-exists
   phoenixmldb-cluster container create orders --index total --index @status
+  phoenixmldb-cluster container create countries --compact
+  phoenixmldb-cluster container create orders --shard-key-path /order/customerId --colocate-with customers
   phoenixmldb-cluster container create orders --schema schemas/order.xsd")]
     Create {
         /// Container name
@@ -51,6 +54,12 @@ Examples:
         /// Index the values of an element (total) or attribute (@status); repeatable
         #[arg(long = "index", value_name = "NAME", value_parser = crate::output::printable)]
         indexes: Vec<String>,
+        /// Start on one shard, and spread only as the container grows
+        #[arg(long)]
+        compact: bool,
+        /// Keep each shard key on the same shard as in this container
+        #[arg(long, value_name = "CONTAINER", value_parser = crate::output::printable)]
+        colocate_with: Option<String>,
         #[command(flatten)]
         rules: RuleFlags,
     },
@@ -176,11 +185,26 @@ impl Command for Container {
     async fn run(self, global: Global) -> Result<Exit, CliError> {
         let (out, client) = (global.out()?, global.client()?);
         match self {
-            Self::Create { name, if_not_exists, strip_whitespace, shard_key_path, indexes, rules } => {
+            Self::Create {
+                name,
+                if_not_exists,
+                strip_whitespace,
+                shard_key_path,
+                indexes,
+                compact,
+                colocate_with,
+                rules,
+            } => {
                 let options =
                     ContainerOptions { shard_key_path, preserve_whitespace: Some(!strip_whitespace), indexes };
                 let rules = rules.into_change(&RemovalFlags::default());
-                let answer = client.create_container_with_rules(&name, options.clone(), rules, if_not_exists).await;
+                let placement = ContainerPlacement {
+                    compact,
+                    colocate_with: colocate_with.unwrap_or_default(),
+                    group: String::new(),
+                };
+                let answer =
+                    client.create_placed_container(&name, options.clone(), Some(placement), rules, if_not_exists).await;
                 let answer = answer.map_err(|error| with_index_advice(error, &options.indexes))?;
                 if out.json() {
                     out.value("Container", &json!({ "name": name, "created": answer.created }))?;
@@ -288,6 +312,7 @@ async fn info(out: &Out, client: &Client, name: &str, per_shard: bool) -> Result
     let restore = found.unfinished_restore.map(|restore| restore.backup_time);
     let strip = options.preserve_whitespace == Some(false);
     let path = Some(options.shard_key_path.clone()).filter(|path| !path.is_empty());
+    let is_compact = found.placement.is_some_and(|placement| placement.compact);
     if out.json() {
         let mut value = json!({
             "name": found.name,
@@ -300,6 +325,12 @@ async fn info(out: &Out, client: &Client, name: &str, per_shard: bool) -> Result
             "indexes": options.indexes,
             "unfinishedRestore": restore,
         });
+        if is_compact {
+            value["compact"] = json!(true);
+        }
+        if !found.colocated.is_empty() {
+            value["colocated"] = json!(found.colocated);
+        }
         add_settings(&mut value, settings);
         rules.add_to(&mut value);
         if let Some(total) = &total {
@@ -320,6 +351,12 @@ async fn info(out: &Out, client: &Client, name: &str, per_shard: bool) -> Result
         if options.indexes.is_empty() { "none".to_owned() } else { options.indexes.join(", ") },
         time(found.created_ms),
     ))?;
+    if is_compact {
+        out.line("Placement: compact")?;
+    }
+    if !found.colocated.is_empty() {
+        out.line(&format!("Co-located with: {}", found.colocated.join(", ")))?;
+    }
     if let Some(ms) = settings.history_ms {
         out.line(&format!("History: {}", period_text(ms)))?;
     }

@@ -1,6 +1,6 @@
 //! Counts the access paths that the shards report, so that agreement cannot come from full scans alone.
 
-use phoenixmldb_client::v1::ShardStats;
+use phoenixmldb_cluster_tests::answers::Reply;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The paths that are recognized by the start of their description.
@@ -23,22 +23,25 @@ const METADATA_INDEX: &str = "metadata index";
 const TEXT_INDEX: &str = "text index";
 const AUTOMATIC_INDEX: &str = "automatic index";
 
+/// Chooses the shards, which then take one of the other paths.
+const GLOBAL_INDEX: &str = "global_index";
+
 /// The number of queries that took each path on at least one shard.
 #[derive(Debug)]
 pub(super) struct AccessPaths(BTreeMap<&'static str, u64>);
 
 impl Default for AccessPaths {
     fn default() -> Self {
-        let indexed = [INDEX_LOOKUP, INDEX_ORDER, METADATA_INDEX, TEXT_INDEX, AUTOMATIC_INDEX];
+        let indexed = [INDEX_LOOKUP, INDEX_ORDER, METADATA_INDEX, TEXT_INDEX, AUTOMATIC_INDEX, GLOBAL_INDEX];
         Self(DESCRIBED.iter().chain(&indexed).map(|path| (*path, 0)).collect())
     }
 }
 
 impl AccessPaths {
-    pub(super) fn record(&mut self, query: &str, shards: &[ShardStats]) {
-        let described = shards.iter().filter(|shard| !shard.found_by.is_empty());
+    pub(super) fn record(&mut self, query: &str, reply: &Reply) {
+        let described = reply.shards().iter().filter(|shard| !shard.found_by.is_empty());
         let paths: BTreeSet<&str> = described.map(|shard| classify(query, &shard.found_by)).collect();
-        for path in paths {
+        for path in paths.into_iter().chain((reply.restricted_by() == GLOBAL_INDEX).then_some(GLOBAL_INDEX)) {
             *self.0.entry(path).or_default() += 1;
         }
     }

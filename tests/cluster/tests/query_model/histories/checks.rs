@@ -49,7 +49,7 @@ impl Checks {
     }
 
     fn compare(&mut self, when: &str, query: &Query, expected: &Answer, reply: &Reply) {
-        self.paths.record(&query.text, reply.shards());
+        self.paths.record(&query.text, reply);
         self.comparisons.with_model(when, query, expected, reply);
     }
 }

@@ -2,11 +2,12 @@
 
 use super::grammar::Grammar;
 use super::model::{Document, Format, Metadata, Snapshot};
-use crate::shared::{create, load};
+use crate::shared::load;
 use phoenixmldb_client::documents::{MetadataChange, NewDocument, PutOptions};
-use phoenixmldb_client::v1::BulkUpdate;
+use phoenixmldb_client::v1::{BulkUpdate, ContainerOptions, ContainerPlacement};
 use phoenixmldb_client::{Client, Transaction};
 use rand::RngExt;
+use rand::seq::IteratorRandom;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
@@ -15,6 +16,7 @@ pub(super) struct Definition {
     pub(super) format: Format,
     pub(super) shard_key_path: &'static str,
     pub(super) starts_indexed: bool,
+    pub(super) is_compact: bool,
 }
 
 pub(super) struct Container {
@@ -33,8 +35,13 @@ impl Container {
         let mut grammar = Grammar::new(seed, definition.format == Format::Json);
         let indexes = if definition.starts_indexed { grammar.each("index") } else { Vec::new() };
         println!("{}: {indexes:?}", definition.name);
-        create(client, definition.name, definition.shard_key_path, &Vec::from_iter(indexes.iter().map(String::as_str)))
-            .await;
+        let options =
+            ContainerOptions { shard_key_path: definition.shard_key_path.to_owned(), indexes, ..Default::default() };
+        let placement = ContainerPlacement { compact: definition.is_compact, ..Default::default() };
+        client
+            .create_placed_container(definition.name, options, Some(placement), Default::default(), false)
+            .await
+            .unwrap();
         let client = client.clone();
         Self { definition, grammar, documents: BTreeMap::new(), history: Vec::new(), queries: Vec::new(), client }
     }
@@ -49,8 +56,18 @@ impl Container {
             Format::Xml { namespace } => namespace,
             Format::Json => "",
         };
-        let body = self.grammar.expand(template).replace("CONTAINER", self.definition.name);
+        let mut body = self.grammar.expand(template).replace("CONTAINER", self.definition.name);
+        if body.contains("'ID'") {
+            body = body.replace("'ID'", &format!("'{}'", self.any_id()));
+        }
         format!("declare default element namespace '{namespace}'; declare namespace x = 'urn:x'; {body}")
+    }
+
+    /// A random id would hardly ever be that of a document.
+    fn any_id(&mut self) -> String {
+        let document = self.documents.values().choose(&mut self.grammar.random);
+        let id = document.and_then(|document| document.body.split('"').find(|part| part.starts_with('d')));
+        id.unwrap_or_default().to_owned()
     }
 
     pub(super) async fn put_batch(&mut self, count: usize) {

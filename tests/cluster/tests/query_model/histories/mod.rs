@@ -31,10 +31,10 @@ const XML: Format = Format::Xml { namespace: "" };
 const NAMESPACED: Format = Format::Xml { namespace: "urn:d" };
 
 const CONTAINERS: &[Definition] = &[
-    Definition { name: "plain", format: XML, shard_key_path: "", starts_indexed: false },
-    Definition { name: "keyed", format: XML, shard_key_path: "/o/@g", starts_indexed: true },
-    Definition { name: "namespaced", format: NAMESPACED, shard_key_path: "", starts_indexed: true },
-    Definition { name: "json", format: Format::Json, shard_key_path: "", starts_indexed: true },
+    Definition { name: "plain", format: XML, shard_key_path: "", starts_indexed: false, is_compact: false },
+    Definition { name: "keyed", format: XML, shard_key_path: "/o/@g", starts_indexed: true, is_compact: false },
+    Definition { name: "namespaced", format: NAMESPACED, shard_key_path: "", starts_indexed: true, is_compact: true },
+    Definition { name: "json", format: Format::Json, shard_key_path: "", starts_indexed: true, is_compact: false },
 ];
 
 /// Sizes of the document cache, in bytes. With the first, the containers are large and only partly cached. With the

@@ -1,0 +1,78 @@
+//! Names the option that would spare a query most of the shards that it asks.
+
+use crate::coordinator::Coordinator;
+use crate::limits::COMPACT_ADVICE_BYTES_MAX;
+use crate::query::explain_indexes::definition;
+use crate::query::joins::joined_key;
+use phoenixmldb_protocol::indexing::claims::buckets;
+use phoenixmldb_types::{ContainerId, DirectoryState, IndexDefinition, MapContainer, ValueDirectory};
+use phoenixmldb_xdm::atomic::Moment;
+use phoenixmldb_xquery::distribute::index_predicates::Condition;
+use phoenixmldb_xquery::shards::ShardRequest;
+
+/// A request that has gone to all shards of its container.
+#[derive(Clone, Debug)]
+pub struct SpreadRead {
+    pub(crate) container: ContainerId,
+    pub(crate) request: ShardRequest,
+    pub(crate) current: Moment,
+}
+
+/// Compares only what tells two reads of one query apart.
+impl PartialEq for SpreadRead {
+    fn eq(&self, other: &Self) -> bool {
+        self.container == other.container && self.request.operator == other.request.operator
+    }
+}
+
+/// The definition of a global index that would serve a condition.
+fn global_index(container: &MapContainer, condition: &Condition) -> Option<IndexDefinition> {
+    let declared = container.declared_indexes().into_iter().map(|index| index.definition);
+    let new = [definition(condition), format!("{} as number", definition(condition))];
+    declared.chain(new.iter().filter_map(|text| IndexDefinition::parse(text).ok())).find(|definition| {
+        let state = DirectoryState::Building;
+        let directory =
+            ValueDirectory { number: 0, definition: definition.clone(), state, revision: 0, documents_done: 0 };
+        let may_be_global = IndexDefinition::parse(&format!("{} global", definition.local())).is_ok();
+        may_be_global && buckets(&directory, std::slice::from_ref(condition)).is_some_and(|found| found.len() <= 3)
+    })
+}
+
+impl Coordinator {
+    /// `None` if the read has to ask all these shards, or an option that the container has does not help it.
+    pub(crate) fn scaling_advice(&self, read: &SpreadRead) -> Option<String> {
+        let map = self.router().map().ok()?;
+        let container = map.containers.iter().find(|known| known.id == read.container)?;
+        let name = &container.name;
+        map.shards.overlapping(container.partitioner().range()).nth(2)?;
+        let plan = read.request.fragment.as_ref().and_then(|fragment| self.fragment_plan(&fragment.text(Some(1))).ok());
+        let conditions = plan.map(|plan| plan.conditions(&read.request.variables, read.current)).unwrap_or_default();
+        if let Some(index) = conditions.iter().find_map(|condition| global_index(container, condition)) {
+            if container.directory_of(index.name()).is_some() {
+                return None;
+            }
+            let is_declared = container.declared_indexes().iter().any(|known| known.definition.name() == index.name());
+            let first =
+                if is_declared { format!("index drop {name} '{}', then ", index.name()) } else { String::new() };
+            return Some(format!("if few documents have each value, {first}index create {name} '{index}' --global"));
+        }
+        let is_apart = |other: &&MapContainer| {
+            other.id != container.id
+                && joined_key(&read.request, container, other) == Some(true)
+                && !other.is_colocated_with(container)
+        };
+        if let Some(other) = map.containers.iter().find(is_apart) {
+            return Some(format!("copy {} to a container that is created with --colocate-with {name}", other.name));
+        }
+        let is_small = self.extrapolated_bytes(container).is_some_and(|bytes| bytes <= COMPACT_ADVICE_BYTES_MAX);
+        match &container.shard_key_path {
+            Some(path) => {
+                (!conditions.is_empty()).then(|| format!("compare the shard key {path} of {name} with a string"))
+            }
+            None if is_small && !container.placement.is_compact => {
+                Some(format!("if {name} stays small, copy it to a container that is created with --compact"))
+            }
+            None => None,
+        }
+    }
+}

@@ -1,0 +1,196 @@
+//! Works through the documents or the entries of a value directory, one page and one transaction at a time.
+//!
+//! A page reads a snapshot, and adds the entries that are missing in it. A concurrent write that adds or removes one of those values
+//! changes the same entry, so one of the two is repeated. Every page can be repeated, and so can a whole job.
+
+use super::claims::Found;
+use super::entry::{EntryChange, directory_prefix};
+use crate::coordinator::Coordinator;
+use crate::documents::shard_pages::merge_pages;
+use crate::limits::{BUILD_FAILURE_EXAMPLES_MAX, BUILD_REPORT_MS, FAN_OUT_MAX, VALUE_DIRECTORY_PAGE_DOCUMENTS};
+use futures::{StreamExt, TryStreamExt};
+use phoenixmldb_protocol::error::CoordinatorError;
+use phoenixmldb_protocol::transport::{PageRequest, Read};
+use phoenixmldb_types::planted::{self, Bug};
+use phoenixmldb_types::value_directory::{BuildFailure, DirectoryStep};
+use phoenixmldb_types::{
+    ContainerChange, ContainerId, DirectoryState, DocumentName, IndexChange, MapContainer, Timestamp, ValueDirectory,
+    boxed,
+};
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+use tokio::time::Instant;
+
+type Result<T> = std::result::Result<T, CoordinatorError>;
+
+/// How far a node has got with the current step of one directory.
+#[derive(Default)]
+pub struct DirectoryJob {
+    is_fenced: bool,
+    after: Option<DocumentName>,
+    failure: BuildFailure,
+    documents_done: u64,
+    reported_at: Option<Instant>,
+}
+
+/// How the directories differ from one page of documents.
+#[derive(Default)]
+pub(crate) struct PageSurvey {
+    pub(crate) missing: Vec<EntryChange>,
+    /// The documents that lack an entry.
+    pub(crate) unentered: BTreeSet<DocumentName>,
+    /// The documents that an index rejects, each with the reason.
+    pub(crate) rejected: BTreeMap<DocumentName, String>,
+    pub(crate) documents: usize,
+    /// The last name, if more follow.
+    pub(crate) end: Option<DocumentName>,
+}
+
+impl Coordinator {
+    /// Does one page of the work for a pending directory, and tells the control plane after the last.
+    #[boxed]
+    pub async fn advance_directory<'a>(
+        &'a self,
+        container: &'a MapContainer,
+        directory: &'a ValueDirectory,
+        job: &'a mut DirectoryJob,
+        limit: Duration,
+    ) -> Result<()> {
+        let deadline = Instant::now() + limit;
+        if !job.is_fenced && !planted::on(Bug::DirectoryWithoutFence) {
+            self.fence_shards(container, limit).await?;
+            job.is_fenced = true;
+        }
+        let at = self.now(limit).await?;
+        let next = match directory.state {
+            DirectoryState::Building => {
+                let is_built = |other: &ValueDirectory| other.number == directory.number;
+                let survey = self.survey_values(container, &is_built, job.after.as_ref(), at, deadline).await?;
+                self.commit_entries(at, survey.missing, deadline).await?;
+                let failure = with_rejected(&job.failure, survey.rejected);
+                if survey.end.is_some() {
+                    job.after = survey.end;
+                    job.failure = failure;
+                    job.documents_done += survey.documents as u64;
+                    if job.reported_at.is_some_and(|at| at.elapsed() < Duration::from_millis(BUILD_REPORT_MS)) {
+                        return Ok(());
+                    }
+                    job.reported_at = Some(Instant::now());
+                    Some(DirectoryState::Building)
+                } else if failure.documents == 0 {
+                    Some(DirectoryState::Complete(self.now(limit).await?))
+                } else {
+                    Some(DirectoryState::Failed(failure))
+                }
+            }
+            DirectoryState::Retiring => Some(DirectoryState::Sweeping),
+            DirectoryState::Sweeping => {
+                let (id, prefix) = (container.id.value_directories(), directory_prefix(directory));
+                let (names, end) = self.page_of_names(container, id, &prefix, job.after.as_ref(), at, deadline).await?;
+                let deletions = names.into_iter().map(|name| EntryChange::deletion(container, name));
+                self.commit_entries(at, deletions.collect(), deadline).await?;
+                if end.is_some() {
+                    job.after = end;
+                    return Ok(());
+                }
+                None
+            }
+            DirectoryState::Complete(_) | DirectoryState::Failed(_) => return Ok(()),
+        };
+        let step = DirectoryStep {
+            number: directory.number,
+            revision: directory.revision,
+            documents_done: job.documents_done,
+            next,
+        };
+        let change = ContainerChange::Indexes(IndexChange::Advance(step));
+        self.control().change_container(&container.name, change, None).await.map(drop)
+    }
+
+    /// The names of one page, and the last of them if more follow.
+    async fn page_of_names(
+        &self,
+        container: &MapContainer,
+        id: ContainerId,
+        prefix: &str,
+        after: Option<&DocumentName>,
+        at: Timestamp,
+        deadline: Instant,
+    ) -> Result<(Vec<DocumentName>, Option<DocumentName>)> {
+        let count = VALUE_DIRECTORY_PAGE_DOCUMENTS;
+        let request = PageRequest {
+            container: id,
+            prefix,
+            delimiter: "",
+            after: after.map(DocumentName::as_str),
+            count,
+            read: Read::At(at),
+            schema_revision: None,
+        };
+        let pages = self.pages(request, deadline).await?;
+        let (listed, has_more) = merge_pages(&container.name, id, pages, count as usize);
+        let names = Vec::from_iter(listed.into_iter().map(|info| info.stored.name));
+        let end = names.last().filter(|_| has_more).cloned();
+        Ok((names, end))
+    }
+
+    /// Compares one page of documents with the chosen directories.
+    #[boxed]
+    pub(crate) async fn survey_values<'a>(
+        &'a self,
+        container: &'a MapContainer,
+        is_chosen: &'a (dyn Fn(&ValueDirectory) -> bool + Sync),
+        after: Option<&'a DocumentName>,
+        at: Timestamp,
+        deadline: Instant,
+    ) -> Result<PageSurvey> {
+        let (names, end) = self.page_of_names(container, container.id, "", after, at, deadline).await?;
+        let reads = Vec::from_iter(names.iter().map(|name| self.stored_claims(container, name.clone(), at, deadline)));
+        let all: Vec<_> = futures::stream::iter(reads).buffered(FAN_OUT_MAX).try_collect().await?;
+        let chosen =
+            BTreeSet::from_iter(container.maintained_directories().filter(|one| is_chosen(one)).map(|one| one.number));
+        let mut survey = PageSurvey { documents: names.len(), end, ..PageSurvey::default() };
+        let mut reads = Vec::new();
+        for (name, claimed) in names.iter().zip(&all) {
+            let faults = claimed.faults.iter().filter(|(directory, _)| chosen.contains(directory));
+            survey.rejected.extend(faults.map(|(_, fault)| (name.clone(), fault.clone())));
+            for wanted in claimed.values.values().filter(|wanted| chosen.contains(&wanted.directory.number)) {
+                reads.push(async move {
+                    let found = match self.find_entry(wanted, at, deadline).await? {
+                        Found::Held(holder) => self
+                            .verified_holder(wanted, holder, at, deadline)
+                            .await?
+                            .map_or(Found::Missing, Found::Held),
+                        found => found,
+                    };
+                    Ok::<_, CoordinatorError>((wanted, found))
+                });
+            }
+        }
+        let found: Vec<_> = futures::stream::iter(reads).buffered(FAN_OUT_MAX).try_collect().await?;
+        let mut entered = BTreeMap::new();
+        for (wanted, found) in found {
+            let holder = match found {
+                Found::Entered => continue,
+                Found::Held(holder) => holder,
+                Found::Missing => entered.entry(wanted.name()).or_insert_with(|| wanted.document.clone()).clone(),
+            };
+            if holder == wanted.document {
+                survey.missing.push(wanted.put());
+                survey.unentered.insert(holder);
+            } else {
+                survey.rejected.insert(wanted.document.clone(), format!("has the same value as {holder}"));
+            }
+        }
+        Ok(survey)
+    }
+}
+
+fn with_rejected(failure: &BuildFailure, rejected: BTreeMap<DocumentName, String>) -> BuildFailure {
+    let documents = failure.documents + rejected.len() as u64;
+    let new = rejected.into_iter().map(|(name, fault)| format!("{name} {fault}"));
+    BuildFailure {
+        documents,
+        examples: failure.examples.iter().cloned().chain(new).take(BUILD_FAILURE_EXAMPLES_MAX).collect(),
+    }
+}

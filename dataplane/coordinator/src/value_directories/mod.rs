@@ -1,0 +1,19 @@
+//! Maintains and reads the [value directories](phoenixmldb_types::value_directory) of global and unique indexes.
+//!
+//! Invariant at every timestamp since a directory is complete: each value of each document has an entry with that document's
+//! hash. The reverse is not required. A deletion by a node that has not heard of the index leaves its entries behind, and so does a
+//! loss of data. Such an entry costs a lookup one more shard, and yields to the next document that claims its value.
+//!
+//! | file | what |
+//! |---|---|
+//! | `entry` | the name and the content of an entry |
+//! | `claims` | the entries that a commit has to change, and the writes that violate an index |
+//! | `build` | enters existing documents, checks them, and deletes the entries of a dropped index |
+//! | `lookup` | the shards of the documents that have some values |
+
+mod build;
+pub(crate) mod claims;
+pub(crate) mod entry;
+mod lookup;
+
+pub use build::DirectoryJob;

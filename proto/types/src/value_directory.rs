@@ -1,0 +1,134 @@
+//! The value directories of global and unique indexes, which tell the shards of the documents that have a value.
+//!
+//! ```text
+//!  create ─► building ─► complete ─► (drop) retiring ─► sweeping ─► gone
+//!               │  ▲         │
+//!               ▼  └─────────┘ rebuild, or a loss of data
+//!            failed ─► (drop) sweeping
+//! ```
+//!
+//! Every step but the one to `complete` raises the container's [schema revision](crate::ContainerRules::schema_revision). The next
+//! step waits until all shards enforce that, so no node that is two steps behind can put a document or read the directory.
+
+use crate::declared_index::IndexDefinition;
+use crate::timestamp::Timestamp;
+use serde::{Deserialize, Serialize};
+
+/// Where the entries of an index are.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Default)]
+pub enum IndexScope {
+    /// Only beside their documents.
+    #[default]
+    Local,
+    /// Also in a value directory.
+    Global,
+    /// As `Global`, and no two documents have the same value.
+    Unique,
+}
+
+impl IndexScope {
+    /// What a definition ends with.
+    #[must_use]
+    pub const fn suffix(self) -> &'static str {
+        match self {
+            Self::Local => "",
+            Self::Global => " global",
+            Self::Unique => " unique",
+        }
+    }
+
+    /// Takes the scope from the end of a definition. After a comma or a colon, the same words are paths.
+    #[must_use]
+    pub fn split_off(text: &str) -> (&str, Self) {
+        let before = |scope: Self| {
+            let rest = text.trim_end().strip_suffix(scope.suffix())?.trim_end();
+            (!rest.is_empty() && !rest.ends_with([',', ':'])).then_some((rest, scope))
+        };
+        before(Self::Global).or_else(|| before(Self::Unique)).unwrap_or((text, Self::Local))
+    }
+}
+
+/// Why a directory could not be built.
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+pub struct BuildFailure {
+    /// The documents that the index rejects.
+    pub documents: u64,
+    /// What is wrong with the first of them. It names documents, but no values.
+    pub examples: Vec<String>,
+}
+
+/// See the diagram above.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub enum DirectoryState {
+    /// Writes maintain it, while a job enters the existing documents.
+    Building,
+    /// It has every document in the snapshots from this timestamp on.
+    Complete(Timestamp),
+    /// Neither writes nor queries use it.
+    Failed(BuildFailure),
+    /// Its index is dropped, but queries on other nodes may not know that yet.
+    Retiring,
+    /// Its entries are being deleted.
+    Sweeping,
+}
+
+/// The directory of one index.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct ValueDirectory {
+    /// Begins the names of its entries. No other directory of the container ever has it.
+    pub number: u64,
+    /// That of its index.
+    pub definition: IndexDefinition,
+    /// How far it is.
+    pub state: DirectoryState,
+    /// The schema revision of its last step, which tells one build from the next.
+    pub revision: u64,
+    /// The documents that the running build has entered, as of its last report.
+    pub documents_done: u64,
+}
+
+impl ValueDirectory {
+    /// Whether writes change its entries.
+    #[must_use]
+    pub const fn is_maintained(&self) -> bool {
+        matches!(self.state, DirectoryState::Building | DirectoryState::Complete(_) | DirectoryState::Retiring)
+    }
+
+    /// Whether it belongs to a listed index.
+    #[must_use]
+    pub const fn is_listed(&self) -> bool {
+        !matches!(self.state, DirectoryState::Retiring | DirectoryState::Sweeping)
+    }
+
+    /// Whether it waits for the job that advances directories.
+    #[must_use]
+    pub const fn is_pending(&self) -> bool {
+        matches!(self.state, DirectoryState::Building) || !self.is_listed()
+    }
+
+    /// Whether no two documents may have the same value.
+    #[must_use]
+    pub fn is_unique(&self) -> bool {
+        self.definition.scope() == IndexScope::Unique
+    }
+}
+
+/// A report of the job that advances directories.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct DirectoryStep {
+    /// As in [`ValueDirectory`].
+    pub number: u64,
+    /// As in [`ValueDirectory`]. The report is ignored if the directory has another one by now.
+    pub revision: u64,
+    /// As in [`ValueDirectory`].
+    pub documents_done: u64,
+    /// `None` removes the directory. A build that goes on reports `Building`.
+    pub next: Option<DirectoryState>,
+}
+
+/// The part of an entry's name that places it. The rest tells the documents with that value apart.
+#[must_use]
+pub fn placing_part(entry: &str) -> &str {
+    entry.rsplit_once('/').map_or(entry, |(bucket, _)| bucket)
+}

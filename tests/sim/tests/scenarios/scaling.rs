@@ -1,0 +1,169 @@
+//! A request that needs a few shards visits only these, however many the cluster has.
+
+use crate::operated::{Cluster, nodes, operate};
+use crate::queries::{query, request};
+use crate::{LIMIT, ask, put};
+use phoenixmldb_coordinator::{BeginRequest, Coordinator, Isolation, ReadConsistency};
+use phoenixmldb_proto::admin::SplitShardRequest;
+use phoenixmldb_scale::is_long_run;
+use phoenixmldb_sim::ClusterConfig;
+use phoenixmldb_sim::scenarios::value_directories::create_index;
+use phoenixmldb_status::healthy;
+use phoenixmldb_types::placement::ContainerPlacement;
+use phoenixmldb_types::{ContainerName, ContainerOptions, ShardKeyPath, exposition};
+use std::collections::BTreeSet;
+use std::time::Duration;
+use tokio::time::sleep;
+
+const CUSTOMERS: u64 = 20;
+const SALES_PER_CUSTOMER: u64 = 3;
+
+/// The reads and writes of shards on all nodes so far.
+fn visits(cluster: &Cluster) -> u64 {
+    let nodes = (0..cluster.world.nodes.len()).filter_map(|at| cluster.world.running(at));
+    let metrics = String::from_iter(nodes.map(|running| exposition::text(&running.node.metrics().families())));
+    let samples = metrics.lines().filter(|line| line.starts_with("phoenixmldb_shard_requests_total"));
+    samples.map(|line| line.rsplit_once(' ').unwrap().1.parse::<u64>().unwrap()).sum()
+}
+
+/// The mean number of visits of one request for each customer, after a round that fills the caches.
+async fn visits_of(cluster: &Cluster, request: impl AsyncFn(u64)) -> u64 {
+    let mut before = 0;
+    for _ in 0..2 {
+        before = visits(cluster);
+        for customer in 0..CUSTOMERS {
+            request(customer).await;
+        }
+    }
+    (visits(cluster) - before) / CUSTOMERS
+}
+
+async fn create(here: &Coordinator, name: &str, key_path: Option<&str>, placement: ContainerPlacement) {
+    let shard_key_path = key_path.map(|path| ShardKeyPath::parse(path).unwrap());
+    let options = ContainerOptions { shard_key_path, placement, ..ContainerOptions::default() };
+    here.create_container(name, &options, false, None, LIMIT).await.unwrap();
+}
+
+async fn store(here: &Coordinator, container: &str, number: u64, content: &str) {
+    here.put_document(put(container, &number.to_string(), content, true), LIMIT).await.unwrap();
+}
+
+async fn strong(here: &Coordinator, text: &str) -> String {
+    query(here, request(text, ReadConsistency::Strong)).await.unwrap().0
+}
+
+#[test]
+fn requests_by_key_or_by_a_global_index_visit_a_few_of_many_shards() {
+    operate(ClusterConfig { shards: 24, history_ms: 600_000, ..nodes(12) }, async |cluster| {
+        cluster.stop_monitor();
+        let here = &cluster.through("node1");
+        let beside_customers =
+            ContainerPlacement { name: Some(ContainerName::parse("customers").unwrap()), is_compact: false };
+        create(here, "customers", Some("/c/@id"), ContainerPlacement::default()).await;
+        create(here, "sales", Some("/s/@customer"), beside_customers).await;
+        create(here, "countries", None, ContainerPlacement { name: None, is_compact: true }).await;
+        create(here, "users", None, ContainerPlacement::default()).await;
+        for number in 0..CUSTOMERS {
+            store(here, "customers", number, &format!("<c id='c{number}' rate='2'/>")).await;
+            store(here, "countries", number, "<k/>").await;
+            store(here, "users", number, &format!("<u mail='m{number}'/>")).await;
+        }
+        for number in 0..CUSTOMERS * SALES_PER_CUSTOMER {
+            store(here, "sales", number, &format!("<s customer='c{}'/>", number % CUSTOMERS)).await;
+        }
+        create_index(&cluster.world, "users", "@mail unique").await;
+        sleep(Duration::from_secs(5)).await;
+
+        let by_key = "count(collection('sales')/s[@customer = 'c#'])";
+        let join = "sum(for $s in collection('sales')/s[@customer = 'c#'], $c in collection('customers')/c
+            where $s/@customer = $c/@id return xs:integer($c/@rate))";
+        let whole_join = join.replace("[@customer = 'c#']", "");
+        for (text, consistency, expected, visits_max) in [
+            ("count(collection('users')/u[@mail = 'm#'])", ReadConsistency::Strong, "1", 2),
+            ("count(collection('users')/u[@mail = 'unknown#'])", ReadConsistency::Strong, "0", 1),
+            ("count(collection('countries')/k)", ReadConsistency::Strong, "20", 1),
+            (by_key, ReadConsistency::Stale, "3", 2),
+            (join, ReadConsistency::Strong, "6", 2),
+            (&whole_join, ReadConsistency::Strong, "120", 2 * 24),
+        ] {
+            let run = async |customer: u64| {
+                let found = query(here, request(&text.replace('#', &customer.to_string()), consistency)).await;
+                assert_eq!(found.unwrap().0, expected, "{text}");
+            };
+            let visits = visits_of(cluster, run).await;
+            assert!((1..=visits_max).contains(&visits), "{visits} visits for {text}");
+        }
+
+        let keep_value =
+            async |number: u64| store(here, "users", number, &format!("<u mail='m{number}' seen='1'/>")).await;
+        assert_eq!(visits_of(cluster, keep_value).await, 2, "one read of the old values, and one write");
+
+        let serializable = async |customer: u64| {
+            let begin = BeginRequest { isolation: Isolation::Serializable, timeout: LIMIT, read_only: false };
+            let txn = here.begin(begin, LIMIT).await.unwrap().handle;
+            ask(here, txn, &by_key.replace('#', &customer.to_string())).await.unwrap();
+            here.put_in(txn, put("sim", "total", "<t/>", true), LIMIT).await.unwrap();
+            here.commit(txn, LIMIT).await.unwrap();
+        };
+        let visits = visits_of(cluster, serializable).await;
+        assert!(visits <= 6, "{visits} visits for a serializable transaction");
+    });
+}
+
+#[test]
+fn a_split_divides_a_compact_container_and_keeps_its_partner_beside_it() {
+    operate(nodes(3), async |cluster| {
+        let here = &cluster.through("node1");
+        let group = Some(ContainerName::parse("customers").unwrap());
+        create(here, "customers", Some("/c/@id"), ContainerPlacement { name: None, is_compact: true }).await;
+        create(here, "sales", Some("/s/@customer"), ContainerPlacement { name: group, is_compact: true }).await;
+        let shard_of = async |container: &str, number: u64| {
+            let found =
+                here.get_document(container, &number.to_string(), ReadConsistency::Strong, None, false, LIMIT).await;
+            found.unwrap().document.unwrap().0.shard
+        };
+        for number in 0..CUSTOMERS {
+            store(here, "customers", number, &format!("<c id='c{number}'>{}</c>", "text ".repeat(500))).await;
+            store(here, "sales", number, &format!("<s customer='c{number}'/>")).await;
+        }
+        let parent = shard_of("customers", 0).await;
+        sleep(Duration::from_secs(30)).await;
+        cluster
+            .world
+            .operator
+            .split_shard(&SplitShardRequest { shard: Some(parent.0), ..Default::default() })
+            .await
+            .unwrap();
+        cluster.until("the shard is split", |seen| seen.shards.iter().all(|shard| shard.id != parent.0)).await;
+        let mut children = BTreeSet::new();
+        for number in 0..CUSTOMERS {
+            let shard = shard_of("customers", number).await;
+            assert_eq!(shard_of("sales", number).await, shard);
+            children.insert(shard);
+        }
+        assert_eq!(children.len(), 2);
+        let join = "count(for $s in collection('sales')/s, $c in collection('customers')/c where $s/@customer = $c/@id return 1)";
+        assert_eq!(strong(here, join).await, CUSTOMERS.to_string());
+    });
+}
+
+#[test]
+fn a_large_cluster_forms_and_survives_the_loss_of_a_zone() {
+    let size = if is_long_run() { 100 } else { 15 };
+    operate(ClusterConfig { shards: size as u32, zones: &["a", "b", "c"], ..nodes(size) }, async |cluster| {
+        let count = async || strong(&cluster.through("node1"), "count(collection('sim')/o)").await;
+        assert_eq!(count().await, "40");
+        let zone = Vec::from_iter((3..=size).step_by(3).map(|id| format!("node{id}")));
+        for name in &zone {
+            cluster.kill(name).await;
+        }
+        cluster.write().await;
+        cluster.check().await;
+        assert_eq!(count().await, "40");
+        for name in &zone {
+            cluster.start(name).await;
+        }
+        cluster.until("the zone is back", healthy).await;
+        cluster.check().await;
+    });
+}
