@@ -1,15 +1,18 @@
 """All tests share a browser and a three-node cluster. Each gets a fresh page, which must stay free of errors."""
 
+import os
 import shutil
 from collections.abc import Iterator
 from pathlib import Path
+from urllib.parse import urlsplit
 
 import pytest
-from playwright.sync_api import Browser, Dialog, Page, expect, sync_playwright
+from playwright.sync_api import Browser, Dialog, Page, Route, expect, sync_playwright
 
 from harness import Cluster
 
 SAMPLES = Path(__file__).parents[3] / "docs" / "samples"
+SOURCES = Path(__file__).parents[3] / "dataplane" / "http" / "ui"
 
 # Only a failing test waits this long.
 TIMEOUT_MS = 60_000
@@ -38,6 +41,10 @@ def browser() -> Iterator[Browser]:
         browser.close()
 
 
+def serve_from_checkout(route: Route) -> None:
+    route.fulfill(path=SOURCES / urlsplit(route.request.url).path.removeprefix("/ui/"))
+
+
 @pytest.fixture
 def page(browser: Browser) -> Iterator[Page]:
     faults: list[str] = []
@@ -52,6 +59,8 @@ def page(browser: Browser) -> Iterator[Page]:
     context.set_default_timeout(TIMEOUT_MS)
     context.expose_function("reportViolation", lambda text: faults.append(f"content security policy: {text}"))
     context.add_init_script(REPORT_VIOLATIONS)
+    if os.environ.get("PHOENIXMLDB_CONSOLE_SOURCES") == "1":
+        context.route("**/ui/**/*.{js,css}", serve_from_checkout)
     page = context.new_page()
     page.on("pageerror", lambda error: faults.append(f"uncaught: {error.stack or error.message}"))
     page.on("dialog", on_dialog)

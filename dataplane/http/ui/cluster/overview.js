@@ -2,8 +2,9 @@
 
 import { toneOf } from "../shared/cluster-status.js";
 import { h, svg } from "../shared/dom.js";
-import { capitalize, duration, number, plural, size, time } from "../shared/format.js";
+import { abbreviate, capitalize, duration, number, plural, size, time } from "../shared/format.js";
 import { icon } from "../shared/icons.js";
+import { LISTED_ENTRIES_MAX } from "../shared/limits.js";
 import { badge, notice } from "../shared/widgets.js";
 
 /** @import { Children } from "../shared/dom.js" */
@@ -61,28 +62,51 @@ export function tiles(cluster, rates) {
       `As seen by ${cluster.viewFrom}`,
     ),
     tile("Healthy nodes", `${nodes.filter(({ state }) => state === "healthy").length} of ${nodes.length}`, replication),
-    tile("Shards", shards.length, capitalize(cluster.shardsState)),
+    tile("Shards", number(shards.length), capitalize(cluster.shardsState)),
     tile("Documents", number(sum(shards, (shard) => shard.documents)), size(sum(shards, (shard) => shard.bytes))),
     tile("Requests per second", number(requestRate(cluster)), sparkline(rates)),
   ];
 }
 
-/** @param {Cluster} cluster */
-export function problems(cluster) {
+/** The critical ones come first. @param {Cluster} cluster @param {boolean} showsAll */
+export function problems(cluster, showsAll) {
+  const isCritical = (/** @type {{severity: string}} */ { severity }) => Number(severity === "critical");
+  const all = (cluster.attention ?? []).toSorted((a, b) => isCritical(b) - isCritical(a));
+  const toggle = showsAll ? "Show fewer problems" : `Show all ${plural(all.length, "problem")}`;
   const explanation =
     "Shards without a majority reject writes, and their reads may be stale. This view may be out of date.";
   return [
     !cluster.quorum &&
     notice("bad", `${cluster.viewFrom} cannot reach a majority of the cluster`, h("p", "", explanation)),
-    ...(cluster.attention ?? []).map(({ severity, what, next }) =>
+    ...all.slice(0, showsAll ? undefined : LISTED_ENTRIES_MAX).map(({ severity, what, next }) =>
       notice(severity === "critical" ? "bad" : "warn", what, h("p", "", `Next: ${next}`))
     ),
+    all.length > LISTED_ENTRIES_MAX &&
+    h("div", "", h("button", { type: "button", class: "button", "data-toggle": "problems" }, toggle)),
   ];
+}
+
+/** @param {ClusterNode} node */
+export function nodeFigures(node) {
+  const load = currentLoad(node);
+  return {
+    writeP99: load?.writesPerS ? duration(load.writeP99Ms) : undefined,
+    cpu: load && `${Math.round(load.cpuPercent)}%`,
+    memory: load && size(load.memoryBytes),
+    disk: load?.diskTotalBytes ? `${Math.round(100 * load.diskUsedBytes / load.diskTotalBytes)}%` : undefined,
+  };
+}
+
+/** @param {ClusterNode} node */
+export function nodeRemark(node) {
+  return node.state === "healthy"
+    ? `Version ${node.version} · up ${duration(node.uptimeS * 1000)}`
+    : capitalize([node.reason, node.cause].filter(Boolean).join("; "));
 }
 
 /** @param {ClusterNode} node @param {Cluster} cluster */
 export function nodeCard(node, cluster) {
-  const load = currentLoad(node);
+  const { writeP99, cpu, memory, disk } = nodeFigures(node);
   const figure = (/** @type {string} */ label, /** @type {Children} */ value) =>
     h("div", "", h("dt", "", label), h("dd", "", value ?? "–"));
   const facts = [
@@ -91,9 +115,6 @@ export function nodeCard(node, cluster) {
     cluster.quorum && node.controlRole === "leader" && "control leader",
     node.zone && `zone ${node.zone}`,
   ];
-  const footer = node.state === "healthy"
-    ? `Version ${node.version} · up ${duration(node.uptimeS * 1000)}`
-    : capitalize([node.reason, node.cause].filter(Boolean).join("; "));
   return h(
     "article",
     { class: `card node ${toneOf(node.state)}`, "aria-label": node.name },
@@ -105,16 +126,13 @@ export function nodeCard(node, cluster) {
       node.data && [
         figure("Leaders", node.shardLeaders),
         figure("Replicas", node.shardCopies),
-        figure("Write p99", load?.writesPerS ? duration(load.writeP99Ms) : undefined),
+        figure("Write p99", writeP99),
       ],
-      figure("CPU", load && `${Math.round(load.cpuPercent)}%`),
-      figure("Memory", load && size(load.memoryBytes)),
-      figure(
-        "Disk",
-        load?.diskTotalBytes ? `${Math.round(100 * load.diskUsedBytes / load.diskTotalBytes)}%` : undefined,
-      ),
+      figure("CPU", cpu),
+      figure("Memory", memory),
+      figure("Disk", disk),
     ),
-    h("p", "muted", footer),
+    h("p", "muted", nodeRemark(node)),
   );
 }
 
@@ -137,14 +155,13 @@ export function events(cluster) {
 export function moves(cluster) {
   if (cluster.moves.length === 0) return undefined;
   const move = (/** @type {Cluster["moves"][number]} */ { shard, from, to, percent }) =>
-    h(
-      "p",
-      "",
-      `Shard ${shard}: ${[from && `from ${from}`, to && `to ${to}`].filter(Boolean).join(" ")}, ${
-        Math.round(percent)
-      }%`,
-    );
-  return notice("info", `Moving ${plural(cluster.moves.length, "replica")}`, cluster.moves.map(move));
+    `Shard ${shard}: ${[from && `from ${from}`, to && `to ${to}`].filter(Boolean).join(" ")}, ${Math.round(percent)}%`;
+  const lines = abbreviate(cluster.moves.map(move));
+  return notice(
+    "info",
+    `Moving ${plural(cluster.moves.length, "replica")}`,
+    lines.map((line) => h("p", "", capitalize(line))),
+  );
 }
 
 /** @param {Cluster} cluster */
@@ -157,6 +174,6 @@ export function split(cluster) {
   return notice(
     "info",
     `Splitting: ${done} of ${plural(all, "shard")} added`,
-    [...lines, outlook].filter(Boolean).map((line) => h("p", "", capitalize(line))),
+    [...abbreviate(lines), outlook].filter(Boolean).map((line) => h("p", "", capitalize(line))),
   );
 }

@@ -4,7 +4,7 @@ import { ApiError, path, request, requestJson } from "../shared/api.js";
 import { ask } from "../shared/dialogs.js";
 import { h, patch } from "../shared/dom.js";
 import { highlighted } from "../editor/editor.js";
-import { duration, plural } from "../shared/format.js";
+import { abbreviate, duration, plural } from "../shared/format.js";
 import { errorNotice, toast } from "../shared/widgets.js";
 
 /** @import { RunningQuery } from "../shared/types.js" */
@@ -24,7 +24,7 @@ export class RunningQueries {
       this.#queries = queries;
       const remarks = [
         queries.length === 0 && "No queries are running.",
-        missingNodes.length > 0 && `No answer from ${missingNodes.join(", ")}.`,
+        missingNodes.length > 0 && `No answer from ${abbreviate(missingNodes).join(", ")}.`,
       ];
       patch(
         this.element,

@@ -3,15 +3,19 @@
 import { clusterStatus } from "../shared/cluster-status.js";
 import { h, patch } from "../shared/dom.js";
 import { time } from "../shared/format.js";
+import { DRAWN_NODES_MAX, DRAWN_SHARDS_MAX, LISTED_ENTRIES_MAX } from "../shared/limits.js";
 import { card, errorNotice, loading, notice } from "../shared/widgets.js";
 import { events, moves, nodeCard, problems, requestRate, SPARKLINE_POINTS, split, tiles } from "./overview.js";
 import { RunningQueries } from "./running-queries.js";
 import { legend, shardMap } from "./shard-map.js";
+import { NodeTable, ShardTable } from "./tables.js";
 
-/** The page can only connect to the node that served it, so it links to the others. @param {import("../shared/types.js").Cluster} cluster */
+/** @import { Cluster } from "../shared/types.js" */
+
+/** The page can only connect to the node that served it, so it links to the others. @param {Cluster} cluster */
 function lostNodeNotice(cluster) {
   const others = cluster.nodes.filter((node) => node.data && node.state !== "down" && node.name !== cluster.viewFrom);
-  const links = others.map((node) =>
+  const links = others.slice(0, LISTED_ENTRIES_MAX).map((node) =>
     h("a", { class: "button", href: `${location.protocol}//${node.clientAddress}/ui/#cluster` }, `Open on ${node.name}`)
   );
   return notice(
@@ -30,17 +34,23 @@ export class ClusterScreen {
   /** @type {number[]} */
   #rates = [];
   #queries = new RunningQueries();
-  #notices = h("div", "stack", loading());
+  #showsAllProblems = false;
+  #notices = h("div", { class: "stack", onclick: (/** @type {MouseEvent} */ event) => this.#toggle(event) }, loading());
   #tiles = h("div", "tiles");
   #nodes = h("section", { class: "nodes", "aria-label": "Nodes" });
   #shards = h("div", { class: "table-scroll padded", tabindex: 0 });
+  #shardMap = card("Shard map", legend(), this.#shards);
+  #nodeTable = new NodeTable();
+  #shardTable = new ShardTable();
   #events = h("div", { class: "feed", tabindex: 0 });
   #report = h(
     "div",
     { class: "stack loose", hidden: true },
     this.#tiles,
     this.#nodes,
-    card("Shard map", legend(), this.#shards),
+    this.#nodeTable.element,
+    this.#shardMap,
+    this.#shardTable.element,
     h(
       "div",
       "columns",
@@ -75,14 +85,43 @@ export class ClusterScreen {
       this.#rates = [...this.#rates, requestRate(cluster)].slice(-SPARKLINE_POINTS);
     }
     patch(this.#tiles, tiles(cluster, this.#rates));
-    patch(
-      this.#nodes,
-      cluster.nodes.toSorted((a, b) => Number(b.data) - Number(a.data)).map((node) => nodeCard(node, cluster)),
-    );
-    patch(this.#shards, shardMap(cluster));
+    this.#renderNodes(cluster);
+    this.#renderShards(cluster);
     patch(this.#events, events(cluster));
     if (error) return;
-    patch(this.#notices, problems(cluster), moves(cluster), split(cluster));
+    this.#renderNotices(cluster);
     this.#queries.refresh();
+  }
+
+  /** @param {Cluster} cluster */
+  #renderNodes(cluster) {
+    const isDrawn = cluster.nodes.length <= DRAWN_NODES_MAX;
+    this.#nodes.hidden = !isDrawn;
+    this.#nodeTable.element.hidden = isDrawn;
+    const drawn = isDrawn ? cluster.nodes.toSorted((a, b) => Number(b.data) - Number(a.data)) : [];
+    patch(this.#nodes, drawn.map((node) => nodeCard(node, cluster)));
+    if (!isDrawn) this.#nodeTable.show(cluster);
+  }
+
+  /** @param {Cluster} cluster */
+  #renderShards(cluster) {
+    const isDrawn = cluster.nodes.length <= DRAWN_NODES_MAX && cluster.shards.length <= DRAWN_SHARDS_MAX;
+    this.#shardMap.hidden = !isDrawn;
+    this.#shardTable.element.hidden = isDrawn;
+    patch(this.#shards, isDrawn && shardMap(cluster));
+    if (!isDrawn) this.#shardTable.show(cluster);
+  }
+
+  /** @param {Cluster} cluster */
+  #renderNotices(cluster) {
+    patch(this.#notices, problems(cluster, this.#showsAllProblems), moves(cluster), split(cluster));
+  }
+
+  /** @param {MouseEvent} event */
+  #toggle(event) {
+    if (!clusterStatus.cluster || !/** @type {Element} */ (event.target).closest("[data-toggle]")) return;
+    this.#showsAllProblems = !this.#showsAllProblems;
+    this.#renderNotices(clusterStatus.cluster);
+    /** @type {HTMLElement | null} */ (this.#notices.querySelector("[data-toggle]"))?.focus({ preventScroll: true });
   }
 }

@@ -30,11 +30,11 @@ function marker(kind, label) {
   );
 }
 
-/** @param {Shard} shard @param {Replica} replica @param {ClusterNode} node */
-function kindOf(shard, replica, node) {
-  if (node.state === "down" || replica.state === "down") return "down";
+/** @param {Shard} shard @param {Replica} replica @param {ClusterNode | undefined} node */
+export function kindOf(shard, replica, node) {
+  if (node?.state === "down" || replica.state === "down") return "down";
   // The last known leader of a shard without a quorum leads nothing.
-  if (shard.leader === node.name && shard.state !== "unavailable") return "leader";
+  if (shard.leader === replica.node && shard.state !== "unavailable") return "leader";
   if (replica.role === "learner") return "learner";
   return replica.state === "healthy" ? "follower" : replica.state === "lagging" ? "lagging" : "unknown";
 }

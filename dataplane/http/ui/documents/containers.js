@@ -3,7 +3,7 @@
 import { ifVersion, listContainers, path, request } from "../shared/api.js";
 import { ask } from "../shared/dialogs.js";
 import { fill, h } from "../shared/dom.js";
-import { duration, number, size, time } from "../shared/format.js";
+import { abbreviate, duration, number, size, time } from "../shared/format.js";
 import { icon } from "../shared/icons.js";
 import { may } from "../shared/permissions.js";
 import { route } from "../shared/routes.js";
@@ -12,12 +12,14 @@ import {
   badge,
   button,
   card,
+  checkbox,
   errorNotice,
   field,
   input,
   loading,
   numeric,
   secondary,
+  select,
   table,
   toast,
 } from "../shared/widgets.js";
@@ -26,9 +28,18 @@ import {
 
 const RENAME_PERMISSIONS = /** @type {const} */ (["get", "put", "delete", "query", "container"]);
 
-async function createContainer() {
+/** @param {Container[]} existing */
+async function createContainer(existing) {
   const name = input({ required: true, placeholder: "orders" });
   const shardKey = input({ placeholder: "/order/customer" });
+  const compact = input({ type: "checkbox" });
+  const names = existing.map(({ name }) => /** @type {[string, string]} */ ([name, name]));
+  const companion = select([["", "None"], ...names], "");
+  companion.addEventListener("change", () => {
+    // A co-located container is compact exactly if the other one is.
+    compact.disabled = companion.value !== "";
+    compact.checked = existing.some((other) => other.name === companion.value && other.compact);
+  });
   const isCreated = await ask({
     title: "New container",
     action: "Create",
@@ -39,10 +50,25 @@ async function createContainer() {
         shardKey,
         "Documents with the same value at this path share a shard. It cannot be changed later.",
       ),
+      field(
+        "Co-locate with",
+        companion,
+        "Equal shard keys of the two containers share a shard, where they are joined and committed together.",
+      ),
+      h(
+        "div",
+        "field",
+        checkbox("Compact", compact),
+        h("small", "", "Starts on one shard, and spreads as it grows. The placement cannot be changed later."),
+      ),
     ],
     submit: () =>
       request("PUT", path`/v1/containers/${name.value.trim()}`, {
-        json: { shardKeyPath: shardKey.value.trim() || undefined },
+        json: {
+          shardKeyPath: shardKey.value.trim() || undefined,
+          compact: compact.checked || undefined,
+          colocateWith: companion.value || undefined,
+        },
         headers: ifVersion(undefined),
       }),
   });
@@ -86,15 +112,29 @@ function deleteContainer(name) {
   });
 }
 
+/** @param {boolean} isCompact @param {string[]} colocated */
+function placement(isCompact, colocated) {
+  return [
+    isCompact ? "Compact" : h("span", "muted", "Spread"),
+    colocated.length > 0 && h("div", "muted", `with ${abbreviate(colocated).join(", ")}`),
+  ];
+}
+
 export function containerList() {
   const body = h("div", "", loading());
+  /** @type {Container[]} */
+  let containers = [];
+  const create = () => createContainer(containers);
 
   /** @param {Container} container */
-  const row = ({ name, documents, bytes, shardKeyPath, indexes, historyMs, expireAfterMs, createdMs }) => [
+  const row = (
+    { name, documents, bytes, shardKeyPath, compact, colocated, indexes, historyMs, expireAfterMs, createdMs },
+  ) => [
     h("a", { class: "named", href: route("documents", { container: name }) }, icon("database"), name),
     documents === undefined ? "–" : number(documents),
     bytes === undefined ? "–" : size(bytes),
     shardKeyPath ? h("code", "", shardKeyPath) : h("span", "muted", "Document name"),
+    placement(compact ?? false, colocated ?? []),
     indexes.length > 0 ? indexes.map((index) => h("code", "chip", index)) : h("span", "muted", "None"),
     historyMs ? duration(historyMs) : h("span", "muted", "Off"),
     expireAfterMs ? badge(`after ${duration(expireAfterMs)}`, "warn") : h("span", "muted", "Off"),
@@ -115,14 +155,13 @@ export function containerList() {
   async function refresh() {
     try {
       // Counting needs every shard, but the names are available without a quorum.
-      const containers = await listContainers({ parameters: { counts: true, timeout: "5s" } }).catch(() =>
-        listContainers()
-      );
+      containers = await listContainers({ parameters: { counts: true, timeout: "5s" } }).catch(() => listContainers());
       const columns = [
         "Name",
         numeric("Documents"),
         numeric("Size"),
         secondary("Shard key"),
+        secondary("Placement"),
         secondary("Indexes"),
         secondary("History"),
         secondary("Expiry"),
@@ -133,7 +172,7 @@ export function containerList() {
         body,
         containers.length > 0
           ? table(columns, containers.map(row))
-          : sampleOffer(refresh, button("Create a container", createContainer)),
+          : sampleOffer(refresh, button("Create a container", create)),
       );
     } catch (error) {
       fill(body, h("div", "padded", errorNotice(error, button("Retry", refresh))));
@@ -146,7 +185,7 @@ export function containerList() {
     "page",
     card(
       "Containers",
-      may("container") && button("New container", createContainer, { icon: "plus", kind: "primary" }),
+      may("container") && button("New container", create, { icon: "plus", kind: "primary" }),
       body,
     ),
   );

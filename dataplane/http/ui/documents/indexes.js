@@ -2,35 +2,70 @@
 
 import { path, request, requestJson } from "../shared/api.js";
 import { ask, openDialog } from "../shared/dialogs.js";
-import { debounce, fill, h } from "../shared/dom.js";
+import { debounce, fill, h, patch } from "../shared/dom.js";
+import { capitalize } from "../shared/format.js";
 import { may } from "../shared/permissions.js";
-import { badge, button, errorNotice, field, input, loading, table } from "../shared/widgets.js";
+import { badge, button, errorNotice, field, input, loading, notice, select, table } from "../shared/widgets.js";
 
 /** @import { Index } from "../shared/types.js" */
 
 const BUILD_POLL_MS = 1000;
 
+/** @type {Record<string, import("../shared/widgets.js").Tone | undefined>} */
+const TONES = { complete: "good", building: "info", failed: "bad" };
+
+/** @param {string} definition @param {string} scope Empty for a local index. */
+function withScope(definition, scope) {
+  if (!scope) return definition;
+  // The server would read the scope as one more path.
+  if (/(^|[,:])$/.test(definition.trim())) throw new Error("the definition is incomplete");
+  return `${definition.trim()} ${scope}`;
+}
+
+/** @param {string} container @param {Index} index */
+function failureNotice(container, { name, failure = "" }) {
+  const rebuild = h("code", "", `phoenixmldb-cluster index rebuild ${container} ${name}`);
+  return notice(
+    "bad",
+    `The build of ${name} has failed, so it is only a local index`,
+    h("p", "", capitalize(failure)),
+    h("p", "", "Correct the documents. Then drop the index and create it again, or run ", rebuild, "."),
+  );
+}
+
 /** @param {string} container */
 export function showIndexes(container) {
   const mayChange = may("container", container);
   const list = h("div", "framed", loading());
+  const failedBuilds = h("div", { class: "stack tight", hidden: true });
   const failure = h("div");
   const name = input({ required: true, placeholder: "by-total" });
   const definition = input({ required: true, placeholder: "total as number" });
+  const scope = select([["", "Local"], ["global", "Global"], ["unique", "Unique"]], "");
   const form = h(
     "form",
     { class: "index-form", onsubmit: create },
     field("Name", name),
     field("Definition", definition),
+    field("Scope", scope),
     h("button", "button primary", "Create index"),
   );
   const examples = ["@status", "item/@sku", "date as date", "item as text"].map((example) =>
     h("code", "chip", example)
   );
+  const scopes = "A lookup in a global index asks only the shards that have the value. " +
+    "A unique index is global, and rejects duplicate values.";
   const dialog = openDialog(
     `Indexes of ${container}`,
     "wide",
-    h("div", "stack", list, mayChange && [form, h("small", "muted", "Other definitions: ", examples)], failure),
+    h(
+      "div",
+      "stack",
+      list,
+      failedBuilds,
+      mayChange && [form, h("small", "muted", "Other definitions: ", examples), h("small", "muted", scopes)],
+      failure,
+    ),
   );
   const refreshLater = debounce(BUILD_POLL_MS, () => dialog.open && refresh());
   refresh();
@@ -40,7 +75,11 @@ export function showIndexes(container) {
     const drop = () =>
       ask({
         title: "Drop this index?",
-        content: h("p", "", "Queries that use ", h("strong", "", index.name), " may become slower."),
+        content: [
+          h("p", "", "Queries that use ", h("strong", "", index.name), " may become slower."),
+          index.definition.endsWith(" unique") && index.state !== "failed" &&
+          h("p", "", "Duplicate values will no longer be rejected."),
+        ],
         action: "Drop index",
         danger: true,
         submit: () => request("DELETE", path`/v1/containers/${container}/indexes/${index.name}`).then(refresh),
@@ -48,7 +87,7 @@ export function showIndexes(container) {
     return [
       index.automatic ? `${index.name} (automatic)` : index.name,
       h("code", "", index.definition),
-      badge(index.state, index.state === "complete" ? "good" : index.state === "building" ? "info" : "warn"),
+      badge(index.state, TONES[index.state] ?? "warn"),
       mayChange && button(`Drop ${index.name}`, drop, { icon: "trash", kind: "quiet icon-only" }),
     ];
   }
@@ -64,6 +103,10 @@ export function showIndexes(container) {
           ? table(columns, indexes.map(row))
           : h("p", "padded muted", "This container has no indexes."),
       );
+      const failed = indexes.filter(({ state }) => state === "failed");
+      // Patching keeps a screen reader from announcing them again at every poll.
+      patch(failedBuilds, failed.map((index) => failureNotice(container, index)));
+      failedBuilds.hidden = failed.length === 0;
       if (indexes.some(({ state }) => state === "building")) refreshLater();
     } catch (error) {
       fill(list, errorNotice(error));
@@ -75,9 +118,10 @@ export function showIndexes(container) {
     event.preventDefault();
     fill(failure);
     try {
-      await request("PUT", path`/v1/containers/${container}/indexes/${name.value.trim()}`, {
-        json: { definition: definition.value },
-      });
+      const scoped = withScope(definition.value, scope.value);
+      // The server names an index after its path, which need not be valid as an explicit name.
+      const target = name.value.trim() === definition.value.trim() ? scoped.trim() : name.value.trim();
+      await request("PUT", path`/v1/containers/${container}/indexes/${target}`, { json: { definition: scoped } });
       form.reset();
       await refresh();
     } catch (error) {

@@ -1,5 +1,7 @@
 // Numbers, sizes and times, in the units that the command-line client uses.
 
+import { LISTED_ENTRIES_MAX } from "./limits.js";
+
 const SIZE_UNITS = ["B", "KiB", "MiB", "GiB", "TiB"];
 
 /** @param {number} value */
@@ -40,6 +42,12 @@ export function time(epochMs) {
 /** @param {string} text @param {number} length */
 export function clip(text, length) {
   return text.length > length ? `${text.slice(0, length)}…` : text;
+}
+
+/** The first entries, followed by the number of the others. @param {string[]} entries */
+export function abbreviate(entries) {
+  const omitted = entries.length - LISTED_ENTRIES_MAX;
+  return omitted > 1 ? [...entries.slice(0, LISTED_ENTRIES_MAX), `and ${number(omitted)} more`] : entries;
 }
 
 /** @param {string} text */

@@ -62,3 +62,13 @@ export const VOCABULARY_NAMES_MAX = 2000;
 
 /** Each container costs a query. */
 export const VOCABULARY_CONTAINERS_MAX = 4;
+
+/** A larger cluster is shown as tables instead of node cards and a shard map, which would no longer fit a screen. */
+export const DRAWN_NODES_MAX = 12;
+export const DRAWN_SHARDS_MAX = 64;
+
+/** The tables of nodes and shards have this many rows on a page. */
+export const LIVE_TABLE_ROWS = 10;
+
+/** Longer lists of problems, moves and names are abbreviated, so that they do not push the rest off the screen. */
+export const LISTED_ENTRIES_MAX = 5;

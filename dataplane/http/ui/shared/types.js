@@ -2,12 +2,12 @@
 
 /**
  * @typedef {{name: string, documents?: number, bytes?: number, shardKeyPath?: string, indexes: string[],
- *   createdMs: number, historyMs?: number, expireAfterMs?: number}} Container
+ *   createdMs: number, historyMs?: number, expireAfterMs?: number, compact?: boolean, colocated?: string[]}} Container
  * @typedef {{type: "put" | "delete", name: string, version: string, modifiedMs: number, bytes: number,
  *   contentHash: string, mediaType?: string}} DocumentVersion
  * @typedef {{name: string, version: string, bytes: number, modifiedMs: number, shard: number,
  *   mediaType?: string}} DocumentInfo
- * @typedef {{name: string, definition: string, state: string, automatic?: boolean}} Index
+ * @typedef {{name: string, definition: string, state: string, failure?: string, automatic?: boolean}} Index
  * @typedef {{kind: string, text: string, document?: string}} Item
  * @typedef {{shard: number, node: string, documents: number, items: number, bytes: number, elapsedUs: number,
  *   foundBy: string}} ShardProfile
