@@ -171,7 +171,6 @@ pub(crate) const fn settles(code: Code) -> bool {
             | Code::ShardKeyMissing
             | Code::ShardKeyAmbiguous
             | Code::SchemaViolation
-            | Code::UniqueViolation
             | Code::TooLarge
             | Code::WriteIdReused
     )

@@ -90,6 +90,10 @@ pub(crate) fn public_error(error: &CoordinatorError) -> PublicError {
         | CoordinatorError::ShardKeyAmbiguous { container, document, path, .. } => {
             public.with("container", container).with("document", document).with("path", path)
         }
+        CoordinatorError::UniqueViolation { container, document, index, other } => {
+            let public = public.with("container", container).with("document", document).with("index", index);
+            other.iter().fold(public, |public, other| public.with("other_document", other))
+        }
         CoordinatorError::VersionConflict { actual, .. } => public.with("actual_version", actual),
         CoordinatorError::NoQuorum { shard, answering, silent, since_ms, .. } => public
             .with("shard", shard)
@@ -132,7 +136,6 @@ pub(crate) fn public_error(error: &CoordinatorError) -> PublicError {
         | CoordinatorError::OutcomeForgotten
         | CoordinatorError::WriteIdReused
         | CoordinatorError::SchemaChanged
-        | CoordinatorError::UniqueViolation { .. }
         | CoordinatorError::UnfitForIndex { .. }
         | CoordinatorError::Forming { .. }
         | CoordinatorError::ClockUnavailable { .. }

@@ -59,7 +59,7 @@ internal sealed record Problem(string Code, string Detail, string? Help = null)
         !IsFromGateway
         && Code is "DOCUMENT_EXISTS" or "DOCUMENT_NOT_FOUND" or "VERSION_CONFLICT" or "CONTAINER_EXISTS"
             or "INVALID_ARGUMENT" or "MALFORMED_DOCUMENT" or "SHARD_KEY_MISSING" or "SHARD_KEY_AMBIGUOUS"
-            or "INDEX_EXISTS" or "TOO_LARGE" or "SCHEMA_VIOLATION" or "UNIQUE_VIOLATION";
+            or "INDEX_EXISTS" or "TOO_LARGE" or "SCHEMA_VIOLATION";
 
     public static Problem From(JsonElement json) =>
         new(json.Text("code"), json.Text("detail"), json.Optional("help")?.GetString() is [_, ..] help ? help : null)

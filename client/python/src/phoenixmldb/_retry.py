@@ -84,13 +84,12 @@ _SETTLES_WRITE = {
     "SCHEMA_VIOLATION",
     "SHARD_KEY_MISSING",
     "TOO_LARGE",
-    "UNIQUE_VIOLATION",
     "VERSION_CONFLICT",
 }
 _SETTLES = {
     Effect.WRITE: _SETTLES_WRITE,
     Effect.CONTAINER_WRITE: _SETTLES_WRITE | {"CONTAINER_NOT_FOUND"},
-    Effect.COMMIT: {"TXN_ABORTED", "TXN_CONFLICT", "TXN_TIMEOUT", "UNIQUE_VIOLATION"},
+    Effect.COMMIT: {"TXN_ABORTED", "TXN_CONFLICT", "TXN_TIMEOUT"},
     Effect.UNREPEATABLE: set[str](),
     # A version never returns. After any other failure, a slower attempt can still commit.
     Effect.PATCH: {"VERSION_CONFLICT"},

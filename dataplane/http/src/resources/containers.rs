@@ -117,6 +117,13 @@ pub(crate) async fn create(context: Context, mut body: RequestBody) -> Result<Re
         "colocateWith",
         "placementGroup",
     ])?;
+    for (member, name) in [("colocateWith", &options.colocate_with), ("placementGroup", &options.placement_group)] {
+        if name.as_deref() == Some("") {
+            return Err(Problem::invalid(format!(
+                "{member} is empty; give the name of a container, or omit the member"
+            )));
+        }
+    }
     let placement = ContainerPlacement {
         compact: options.compact.unwrap_or(false),
         colocate_with: options.colocate_with.unwrap_or_default(),

@@ -8,6 +8,7 @@ use axum::http::StatusCode;
 use axum::response::Response;
 use phoenixmldb_proto::problem::Problem;
 use phoenixmldb_proto::v1::{CreateIndexRequest, DropIndexRequest, IndexInfo, ListIndexesRequest};
+use phoenixmldb_types::IndexScope;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
@@ -41,6 +42,7 @@ pub(crate) async fn create(context: Context, mut body: RequestBody) -> Result<Re
     let options: Options = context.read_options(&mut body).await?;
     let name = context.name();
     let definition = match options.definition {
+        Some(definition) if IndexScope::split_off(&definition).0 == name => definition,
         Some(definition) if definition != name => format!("{name}: {definition}"),
         _ => name,
     };

@@ -7,6 +7,7 @@ use phoenixmldb_coordinator::{BeginRequest, Isolation};
 use phoenixmldb_types::{Code, ContainerName, DirectoryState, IndexChange, IndexDefinition};
 use std::future::ready;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 /// The place of node 5, which has no controller.
 const LAST: usize = 4;
@@ -39,11 +40,10 @@ async fn count(world: &Arc<World>, at: usize) -> Option<String> {
     Some(items[0].text.clone())
 }
 
-/// A node does not use a map that it cannot store.
 async fn keep_map(world: &World) {
     let version = world.map().version;
     eventually(|| ready(world.nodes[LAST].map.borrow().as_ref().filter(|map| map.version >= version).map(drop))).await;
-    world.nodes[LAST].log.set_full(true);
+    world.nodes[LAST].keeps_its_map.store(true, Ordering::Relaxed);
 }
 
 pub(super) async fn a_lookup_finds_a_value_on_every_shard(world: Arc<World>) {
@@ -73,7 +73,14 @@ pub(super) async fn a_node_with_an_old_map_cannot_store_a_duplicate(world: Arc<W
     let here = coordinator(&world, 1);
     here.put_document(put(CONTAINER, "a", USER, true), LIMIT).await.unwrap();
     keep_map(&world).await;
-    create_index(&world, CONTAINER, "@mail unique").await;
+    // Unlike a data node, the operator's call leaves the fence to the job that builds the directory.
+    let definition = IndexDefinition::parse("@mail unique").unwrap();
+    let name = ContainerName::parse(CONTAINER).unwrap();
+    world.change_indexes(&name, &IndexChange::Create { definition, if_not_exists: false, words_version: 0 }).await;
+    let is_complete = || {
+        matches!(world.map().container(&name)?.directory_of("@mail")?.state, DirectoryState::Complete(_)).then_some(())
+    };
+    eventually(|| ready(is_complete())).await;
     for name in ["b", "c", "d"] {
         coordinator(&world, 5).put_document(put(CONTAINER, name, USER, true), LIMIT).await.unwrap_err();
         assert_eq!(text(&here, CONTAINER, name).await.unwrap(), None);

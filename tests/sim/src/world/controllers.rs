@@ -196,7 +196,7 @@ impl ControlRole {
         let weak = Arc::downgrade(world);
         let store = move |map: &ClusterMap| {
             let world = weak.upgrade().filter(|world| world.nodes[at].log.is_writable() && !*has_ended.borrow());
-            let world = world.ok_or(NO_ROOM)?;
+            let world = world.filter(|world| !world.nodes[at].keeps_its_map.load(Ordering::Relaxed)).ok_or(NO_ROOM)?;
             world.adopt_map(map.clone());
             world.nodes[at].map.send_replace(Some(Arc::new(map.clone())));
             Ok(())

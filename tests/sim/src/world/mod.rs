@@ -133,6 +133,8 @@ pub struct Node {
     pub log: SimLog,
     /// The cluster map on the node's disk.
     pub map: watch::Sender<Option<Arc<ClusterMap>>>,
+    /// Storing a newer map fails, so the node goes on with the one that it has.
+    pub(crate) keeps_its_map: AtomicBool,
     controller: Arc<SimStateFile>,
     /// Why the control plane does not accept the node.
     pub refusal: Mutex<Option<PublicError>>,
@@ -231,6 +233,7 @@ impl World {
                 controller: Arc::new(SimStateFile { content: Mutex::default(), disk: log.clone() }),
                 log,
                 map: watch::Sender::new(map.clone()),
+                keeps_its_map: AtomicBool::new(false),
                 refusal: Mutex::default(),
                 shard_call_delay_ms: AtomicU64::new(0),
                 datadb: Mutex::default(),

@@ -96,7 +96,7 @@ fn requests_by_key_or_by_a_global_index_visit_a_few_of_many_shards() {
 
         let keep_value =
             async |number: u64| store(here, "users", number, &format!("<u mail='m{number}' seen='1'/>")).await;
-        assert_eq!(visits_of(cluster, keep_value).await, 2, "one read of the old values, and one write");
+        assert_eq!(visits_of(cluster, keep_value).await, 3, "its version, its old values and the commit");
 
         let serializable = async |customer: u64| {
             let begin = BeginRequest { isolation: Isolation::Serializable, timeout: LIMIT, read_only: false };

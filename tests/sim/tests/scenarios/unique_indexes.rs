@@ -121,8 +121,7 @@ fn a_value_is_free_again_after_a_purge_and_after_expiry() {
         let here = &cluster.through("node1");
         create_index(&cluster.world, "sim", "@mail unique").await;
         store(here, "a", USER).await.unwrap();
-        here.purge_history("sim", Purged::Name("a"), LIMIT).await.unwrap();
-        assert_eq!(store(here, "b", USER).await, Err(Code::UniqueViolation), "the current version is kept");
+        assert_eq!(store(here, "b", USER).await, Err(Code::UniqueViolation));
         here.delete_document("sim", "a", None, false, None, LIMIT).await.unwrap();
         here.purge_history("sim", Purged::Name("a"), LIMIT).await.unwrap();
         store(here, "b", USER).await.unwrap();

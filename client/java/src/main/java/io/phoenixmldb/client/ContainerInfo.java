@@ -49,28 +49,6 @@ public record ContainerInfo(
         boolean compact,
         Optional<String> placementGroup,
         List<String> colocated) {
-    /** Describes a container that is neither compact nor co-located. */
-    public ContainerInfo(
-            String name,
-            Instant created,
-            Optional<String> shardKeyPath,
-            boolean preserveWhitespace,
-            OptionalLong documents,
-            OptionalLong bytes,
-            Optional<Duration> history,
-            Optional<Duration> expireAfter,
-            Optional<String> xmlSchema,
-            Optional<String> jsonSchema,
-            Optional<String> schematron,
-            Optional<String> schematronPhase,
-            List<String> ignoredChecks,
-            Optional<ValidationMode> validationMode,
-            Map<String, String> namespaces) {
-        this(name, created, shardKeyPath, preserveWhitespace, documents, bytes, history, expireAfter, xmlSchema,
-                jsonSchema, schematron, schematronPhase, ignoredChecks, validationMode, namespaces, false,
-                Optional.empty(), List.of());
-    }
-
     static ContainerInfo from(Json json) {
         return new ContainerInfo(
                 json.text("name"),

@@ -12,11 +12,6 @@ import java.util.Optional;
  * @param failure in the state {@code failed}, the existing documents that the index rejects
  */
 public record IndexInfo(String name, String definition, String state, Optional<String> failure) {
-    /** Describes an index that has not failed. */
-    public IndexInfo(String name, String definition, String state) {
-        this(name, definition, state, Optional.empty());
-    }
-
     static IndexInfo from(Json json) {
         return new IndexInfo(
                 json.text("name"), json.text("definition"), json.text("state"), json.optionalText("failure"));

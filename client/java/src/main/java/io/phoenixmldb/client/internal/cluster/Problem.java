@@ -83,7 +83,7 @@ public record Problem(
     boolean settles() {
         return is("DOCUMENT_EXISTS", "DOCUMENT_NOT_FOUND", "VERSION_CONFLICT", "CONTAINER_EXISTS", "INVALID_ARGUMENT",
                 "MALFORMED_DOCUMENT", "SHARD_KEY_MISSING", "SHARD_KEY_AMBIGUOUS", "INDEX_EXISTS", "TOO_LARGE",
-                "SCHEMA_VIOLATION", "UNIQUE_VIOLATION");
+                "SCHEMA_VIOLATION");
     }
 
     private long countNames(String key) {
