@@ -17,7 +17,7 @@ use phoenixmldb_proto::admin::{
 };
 use phoenixmldb_proto::v1::Consistency;
 use phoenixmldb_proto::{OPERATOR, PublicError};
-use phoenixmldb_types::Code;
+use phoenixmldb_types::{Code, ContainerName, NameError, Partitioner};
 use std::sync::LazyLock;
 use std::time::Duration;
 use tonic::metadata::MetadataValue;
@@ -55,6 +55,23 @@ fn who() -> &'static str {
         }
     });
     &WHO
+}
+
+/// The result of [`Client::container_layout`].
+#[derive(Clone, Debug)]
+pub struct ContainerLayout {
+    placement_name: ContainerName,
+    is_compact: bool,
+    /// The number of shards in the cluster.
+    pub cluster_shards: usize,
+}
+
+impl ContainerLayout {
+    /// Hashes names and shard keys. Adjacent hashes are on the same shard.
+    #[must_use]
+    pub const fn partitioner(&self) -> Partitioner<'_> {
+        Partitioner { name: &self.placement_name, is_compact: self.is_compact }
+    }
 }
 
 impl Client {
@@ -107,9 +124,18 @@ impl Client {
         Ok(topology)
     }
 
-    /// Returns whether a container is compact, which changes the hashes of its documents.
-    pub async fn is_compact_container(&self, name: &str) -> Result<bool, ClientError> {
-        Ok(self.run(None, routes).await?.compact_containers.iter().any(|compact| compact == name))
+    /// Returns how the documents of a container are spread over the shards. The container need not exist.
+    pub async fn container_layout(&self, name: &str) -> Result<ContainerLayout, ClientError> {
+        let mut response = self.run(None, routes).await?;
+        let placement_name =
+            ContainerName::parse(&response.original_names.remove(name).unwrap_or_else(|| name.to_owned()));
+        let invalid =
+            |error: NameError| crate::binary::refusal(PublicError::new(Code::InvalidArgument, error.to_string()));
+        Ok(ContainerLayout {
+            placement_name: placement_name.map_err(invalid)?,
+            is_compact: response.compact_containers.iter().any(|compact| compact == name),
+            cluster_shards: response.topology.map_or(0, |topology| topology.shards.len()),
+        })
     }
 
     /// Returns the name that a container was created with. Its documents are hashed with that name even after a

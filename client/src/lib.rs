@@ -103,6 +103,7 @@ mod changes_test;
 #[cfg(test)]
 mod discovery_test;
 
+pub use admin::ContainerLayout;
 pub use client::Client;
 pub use error::ClientError;
 pub use options::{ClusterClientOptions, LoadBalancing, RetryPolicy, Tls};

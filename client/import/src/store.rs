@@ -13,7 +13,7 @@ use phoenixmldb_backup::job::{JobError, further_places};
 use phoenixmldb_client::documents::{NewDocument, PutOptions};
 use phoenixmldb_client::retry::batch_overload_delay;
 use phoenixmldb_client::v1::{DocumentInfo, SchemaViolation};
-use phoenixmldb_client::{Client, ClientError, Code, PublicError};
+use phoenixmldb_client::{Client, ClientError, Code, ContainerLayout, PublicError};
 use phoenixmldb_types::limits::WARNINGS_MAX;
 use std::ops::ControlFlow;
 use std::sync::Arc;
@@ -25,6 +25,12 @@ const MEMORY_KIB_MAX: u32 = 128 * 1024;
 
 /// Documents in one call, in documents: more would make the log entries of a shard larger, and the import no faster.
 const BATCH_MAX: usize = 256;
+
+/// Documents that are read ahead for each shard, in documents: enough that a log entry costs little beside its documents.
+const WINDOW_DOCUMENTS_PER_SHARD: usize = 64;
+
+/// Most documents that are read ahead, in documents: each counts for at least 1 KiB of the memory.
+const WINDOW_DOCUMENTS_MAX: usize = MEMORY_KIB_MAX as usize / 2;
 
 /// Text of the documents in one call, in bytes: a few calls at once stay within the memory.
 const BATCH_BYTES_MAX: usize = 4 << 20;
@@ -38,18 +44,29 @@ type Next = Result<(Source, Option<OwnedSemaphorePermit>), Refusal>;
 /// A document that is still to be stored, or the outcome of one that needs no further call.
 type Pending = Result<(Source, Option<OwnedSemaphorePermit>), Outcome>;
 
-/// Divides what was read together into calls.
-fn batches(all: Vec<Pending>) -> Vec<Vec<Pending>> {
-    let (mut batches, mut bytes) = (vec![Vec::new()], 0);
+/// How many documents are read ahead and divided into calls together.
+fn window(layout: Option<&ContainerLayout>) -> usize {
+    layout.map_or(0, |layout| layout.cluster_shards * WINDOW_DOCUMENTS_PER_SHARD).clamp(BATCH_MAX, WINDOW_DOCUMENTS_MAX)
+}
+
+/// Divides what was read together into calls, each of which goes to as few shards as possible.
+fn batches(mut all: Vec<Pending>, layout: Option<&ContainerLayout>) -> Vec<Vec<Pending>> {
+    if let Some(layout) = layout.filter(|_| all.len() > BATCH_MAX) {
+        all.sort_by_cached_key(|next| {
+            next.as_ref().ok().map(|(document, _)| layout.partitioner().hash(&document.name))
+        });
+    }
+    let mut batches: Vec<Vec<Pending>> = Vec::new();
+    let mut bytes = 0;
     for next in all {
         let more = next.as_ref().map_or(0, |(document, _)| document.content.len());
-        if bytes + more > BATCH_BYTES_MAX && batches.last().is_some_and(|last| !last.is_empty()) {
-            batches.push(Vec::new());
-            bytes = 0;
-        }
         bytes += more;
-        if let Some(last) = batches.last_mut() {
-            last.push(next);
+        match batches.last_mut().filter(|last| last.len() < BATCH_MAX && bytes <= BATCH_BYTES_MAX) {
+            Some(last) => last.push(next),
+            None => {
+                batches.push(vec![next]);
+                bytes = more;
+            }
         }
     }
     batches
@@ -78,8 +95,8 @@ impl Files {
 }
 
 /// Reads the files one after the other, as far ahead as the memory allows.
-fn read(files: Files) -> impl Stream<Item = Next> {
-    let (sender, mut receiver) = tokio::sync::mpsc::channel(2 * BATCH_MAX);
+fn read(files: Files, window: usize) -> impl Stream<Item = Next> {
+    let (sender, mut receiver) = tokio::sync::mpsc::channel(2 * window);
     let memory = Arc::new(Semaphore::new(MEMORY_KIB_MAX as usize));
     let runtime = tokio::runtime::Handle::current();
     tokio::task::spawn_blocking(move || {
@@ -315,8 +332,11 @@ impl<'a> Store<'a> {
     }
 
     pub(crate) async fn all(&self, files: Files, refused: Vec<Refusal>, mut progress: impl FnMut(u64)) -> Done {
-        let sources = read(files).then(|next| self.named(next));
-        let batches = sources.ready_chunks(BATCH_MAX).flat_map(|all| futures::stream::iter(batches(all)));
+        // Without it, the calls only go to more shards.
+        let layout = self.client.container_layout(self.container).await.ok();
+        let window = window(layout.as_ref());
+        let sources = read(files, window).then(|next| self.named(next));
+        let batches = sources.ready_chunks(window).flat_map(|all| futures::stream::iter(batches(all, layout.as_ref())));
         let outcomes = batches.map(|batch| self.many(batch)).buffer_unordered(BATCHES_MAX);
         // Unless its type is erased, rustc cannot prove that a future which holds this stream is `Send`.
         let mut outcomes = outcomes.flat_map(futures::stream::iter).boxed();

@@ -64,6 +64,9 @@ pub const PAGE_ENTRIES_DEFAULT: u32 = 1_000;
 /// Shards asked at the same time for one request, in shards: more would only queue on the other nodes.
 pub const FAN_OUT_MAX: usize = 32;
 
+/// Quick reads that one request sends at the same time, in shards: all of the largest cluster, so that each node gets them in one call.
+pub const QUICK_FAN_OUT_MAX: usize = 4_096;
+
 /// Longest query accepted, in bytes of text: it has to fit into one message, and every shard gets a copy.
 pub const QUERY_BYTES_MAX: usize = 1 << 20;
 

@@ -70,6 +70,15 @@ pub const BULK_CONNECTIONS_MAX: usize = 3;
 /// Largest request or piece of a reply on a lasting stream, in bytes: half a millisecond at a gigabit, for which it delays others.
 pub const STREAM_PIECE_BYTES_MAX: usize = 64 << 10;
 
+/// Most reads in one round, in reads: with the usual prefixes, they fit into one piece of a lasting stream.
+pub const ROUND_READS_MAX: usize = 256;
+
+/// Time after which a round is answered without its unfinished reads, in milliseconds: one shard must not hold up the others for long.
+pub const ROUND_MS_MAX: u64 = 250;
+
+/// Size from which the response to a round takes no more answers, in bytes: several full pages of a listing.
+pub const ROUND_BYTES_MAX: usize = 1 << 20;
+
 /// Pieces of replies that wait for a lasting stream, in pieces: enough to fill its packets. A new reply queues behind them.
 pub const STREAM_PIECES_QUEUED_MAX: usize = 16;
 

@@ -2,12 +2,11 @@
 
 use crate::job::{Cause, JobError, Observer, patient, snapshot};
 use crate::{Archive, Input};
-use phoenixmldb_client::Client;
 use phoenixmldb_client::admin_v1::ClusterSnapshot;
 use phoenixmldb_client::documents::ListOptions;
 use phoenixmldb_client::v1::{Consistency, ContainerInfo, DocumentInfo};
+use phoenixmldb_client::{Client, ContainerLayout};
 use phoenixmldb_status::format::plural;
-use phoenixmldb_types::Partitioner;
 use phoenixmldb_types::{ContainerName, DocumentName};
 use std::collections::VecDeque;
 use std::ops::RangeInclusive;
@@ -22,8 +21,7 @@ pub(super) struct Affected {
     /// Its place in the manifest.
     pub(super) place: usize,
     pub(super) is_keyed: bool,
-    placement_name: ContainerName,
-    is_compact: bool,
+    layout: ContainerLayout,
     ranges: Vec<RangeInclusive<u64>>,
 }
 
@@ -58,21 +56,20 @@ impl Affected {
             return Ok(None);
         };
         // The container may have been renamed, before or after the backup.
-        let placement_name = parse(&client.original_container_name(&live.name).await?)?;
+        let layout = client.container_layout(&live.name).await?;
         Ok(Some(Self {
             id: live.id,
             name: parse(&live.name)?,
             place,
             is_keyed: is_keyed(live),
-            placement_name,
-            is_compact: client.is_compact_container(&live.name).await?,
+            layout,
             ranges: ranges.to_vec(),
         }))
     }
 
     /// Whether a document, or its directory entry, is on the shards.
     pub(super) fn has(&self, name: &DocumentName) -> bool {
-        let hash = Partitioner { name: &self.placement_name, is_compact: self.is_compact }.hash(name.as_str());
+        let hash = self.layout.partitioner().hash(name.as_str());
         self.ranges.iter().any(|range| range.contains(&hash))
     }
 

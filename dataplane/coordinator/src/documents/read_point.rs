@@ -11,7 +11,7 @@
 //! not at all.
 
 use crate::coordinator::Coordinator;
-use crate::limits::{FAN_OUT_MAX, LEADER_POLL_MS_MAX};
+use crate::limits::{LEADER_POLL_MS_MAX, QUICK_FAN_OUT_MAX};
 use crate::shards::retry::{RequestKind, ask_any, lost_quorum};
 use crate::shards::splits::ask_successors;
 use futures::StreamExt;
@@ -109,7 +109,7 @@ impl Coordinator {
                 })
             };
         let asked = futures::stream::iter(shards.to_vec()).map(|shard| ask_successors(router, shard, resolved));
-        let answers: Vec<_> = asked.buffer_unordered(FAN_OUT_MAX).concat().await;
+        let answers: Vec<_> = asked.buffer_unordered(QUICK_FAN_OUT_MAX).concat().await;
         let mut served: Option<Served> = None;
         let (mut missing, mut failure) = (Vec::new(), None);
         for (shard, answer) in answers {

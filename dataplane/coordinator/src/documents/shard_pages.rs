@@ -4,7 +4,7 @@
 //! Only a shard that turns out to hold more, such as that of a shard key, is asked for a whole page.
 
 use crate::documents::request::DocumentInfo;
-use crate::limits::{FAN_OUT_MAX, PAGE_SHARE_DEVIATIONS};
+use crate::limits::{PAGE_SHARE_DEVIATIONS, QUICK_FAN_OUT_MAX};
 use futures::{StreamExt, TryStreamExt};
 use phoenixmldb_protocol::transport::ShardPage;
 use phoenixmldb_types::folders::Folders;
@@ -60,7 +60,7 @@ where
     F: Future<Output = Result<ShardPage, E>>,
 {
     let reads = futures::stream::iter(shards).map(|shard| async move { Ok((shard, read(shard, count).await?)) });
-    reads.buffer_unordered(FAN_OUT_MAX).try_collect().await
+    reads.buffer_unordered(QUICK_FAN_OUT_MAX).try_collect().await
 }
 
 /// The first `count` documents of all pages, and whether there are more.

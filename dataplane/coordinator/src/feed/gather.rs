@@ -6,7 +6,7 @@
 use crate::coordinator::Coordinator;
 use crate::documents::shard_pages::share;
 use crate::documents::versions::merge;
-use crate::limits::{FAN_OUT_MAX, FEED_POLL_MS, FEED_RETRY_MS_MAX};
+use crate::limits::{FAN_OUT_MAX, FEED_POLL_MS, FEED_RETRY_MS_MAX, QUICK_FAN_OUT_MAX};
 use crate::shards::retry::{ask_any, lost_quorum};
 use futures::{StreamExt, TryStreamExt};
 use phoenixmldb_protocol::error::CoordinatorError;
@@ -74,7 +74,7 @@ impl Coordinator {
         loop {
             let round = async {
                 let probed = self
-                    .ask_shards(self.router().shards_of(request.container)?, FAN_OUT_MAX, |shard| {
+                    .ask_shards(self.router().shards_of(request.container)?, QUICK_FAN_OUT_MAX, |shard| {
                         self.probe_changes(shard, request, deadline)
                     })
                     .await?;

@@ -8,7 +8,7 @@ use crate::metrics::counters::{NodeCounters, increment};
 use crate::replicas::{Reader, Replicas};
 use crate::timestamps::Timestamps;
 use crate::transport::calls::with_calls;
-use crate::transport::{error_to_wire, fragment_wire, multiplex, read_from_wire, stored_to_wire};
+use crate::transport::{error_to_wire, fragment_wire, multiplex, read_from_wire, rounds, stored_to_wire};
 use bytes::Bytes;
 use futures::future::BoxFuture;
 use futures::stream::BoxStream;
@@ -112,6 +112,10 @@ impl CallServer for Server {
                     $(Some(Call::$variant(request)) => {
                         (request.context.clone(), self.calls.$method(request).map(|done| done.map(Answer::$variant)).boxed())
                     })*
+                    Some(Call::Round(round)) => {
+                        let answered = rounds::serve(round, |request| self.call(request));
+                        return answered.map(|round| Ok(ShardResponse { answer: Some(Answer::Round(round)) })).boxed();
+                    }
                     None => {
                         let unknown = TransportError::Unreachable("the call is unknown".to_owned());
                         return future::err(error_to_wire(unknown).into()).boxed();

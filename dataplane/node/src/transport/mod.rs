@@ -4,6 +4,7 @@
 //! |---|---|
 //! | `calls` | the calls that have one request and one response |
 //! | `peers`, `stream` | connections to other nodes, and the lasting streams on them |
+//! | `rounds` | joins the quick reads of several shards into one call |
 //! | `forward` | forwards the calls of a transaction to its coordinator |
 //! | `wire`, `fragment_wire`, `changes_wire`, `totals_wire` | turn requests, answers and errors into messages and back |
 //! | `multiplex` | carries the fragments of several shards over one call |
@@ -18,6 +19,7 @@ mod forward;
 pub(crate) mod fragment_wire;
 pub(crate) mod multiplex;
 mod peers;
+pub(crate) mod rounds;
 mod scrub;
 mod stream;
 #[cfg(test)]

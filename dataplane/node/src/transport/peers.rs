@@ -6,6 +6,7 @@
 
 use super::calls::with_calls;
 use super::multiplex;
+use super::rounds::{Rounds, is_quick_read};
 use super::stream::{CallStream, StreamedCall};
 use super::wire::error_from_wire;
 use crate::error::failed;
@@ -73,6 +74,7 @@ pub(super) struct Peer {
     lanes: [OnceLock<PeerChannel>; LANES],
     bulk: [OnceLock<PeerChannel>; BULK_CONNECTIONS_MAX],
     streams: [CallStream; LANES],
+    rounds: [Rounds; LANES],
     next_bulk: AtomicUsize,
 }
 
@@ -113,6 +115,7 @@ impl Peers {
             lanes: Default::default(),
             bulk: Default::default(),
             streams: Default::default(),
+            rounds: Default::default(),
             next_bulk: AtomicUsize::new(0),
         });
         peers.insert(address.to_owned(), peer.clone());
@@ -186,6 +189,15 @@ impl Peer {
     }
 
     async fn call(&self, lane: Lane, call: Call) -> Result<Option<Answer>, Status> {
+        if is_quick_read(&call)
+            && let Some(answer) = Box::pin(self.rounds[lane as usize].join(&call, |round| self.send(lane, round))).await
+        {
+            return Ok(Some(answer));
+        }
+        self.send(lane, call).await
+    }
+
+    async fn send(&self, lane: Lane, call: Call) -> Result<Option<Answer>, Status> {
         let request = ShardRequest { call: Some(call) };
         if let Some(mut call) = self.streamed_call(lane, &request) {
             call.send(Kind::Request(request));

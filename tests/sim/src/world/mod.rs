@@ -170,6 +170,8 @@ pub struct World {
     late_requests_until: Mutex<Instant>,
     /// The gRPC calls that nodes have opened, by path.
     opened_calls: Mutex<std::collections::BTreeMap<String, u64>>,
+    /// The calls of data nodes to each other, also those on lasting streams.
+    pub shard_calls: AtomicU64,
     /// Snapshots that were installed by processes which have ended.
     installed: AtomicU64,
     /// Held while an old disk catches up, and without a control plane while replicas move. A node that has lost its vote and does not know it yet
@@ -258,6 +260,7 @@ impl World {
             grants: Grants::default(),
             late_requests_until: Mutex::new(Instant::now()),
             opened_calls: Mutex::default(),
+            shard_calls: AtomicU64::new(0),
             installed: AtomicU64::new(0),
             moving: Arc::default(),
             is_log_lost: AtomicBool::new(false),

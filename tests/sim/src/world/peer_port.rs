@@ -185,6 +185,7 @@ impl SimDialer {
             Caller::Process { .. } | Caller::Operator => None,
         };
         let (head, body) = request.into_parts();
+        world.shard_calls.fetch_add(u64::from(head.uri.path().contains("ShardService")), Ordering::Relaxed);
         // A duplicate stands for a retry, and forwarded calls are sent only once.
         let may_be_retried = !head.uri.path().contains("ForwardService");
         // Only a request that has ended can be recorded and repeated.

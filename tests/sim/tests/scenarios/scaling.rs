@@ -3,7 +3,7 @@
 use crate::operated::{Cluster, nodes, operate};
 use crate::queries::{query, request};
 use crate::{LIMIT, ask, put};
-use phoenixmldb_coordinator::{BeginRequest, Coordinator, Isolation, ReadConsistency};
+use phoenixmldb_coordinator::{BeginRequest, Coordinator, Isolation, ListRequest, ReadConsistency};
 use phoenixmldb_proto::admin::SplitShardRequest;
 use phoenixmldb_scale::is_long_run;
 use phoenixmldb_sim::ClusterConfig;
@@ -12,6 +12,7 @@ use phoenixmldb_status::healthy;
 use phoenixmldb_types::placement::ContainerPlacement;
 use phoenixmldb_types::{ContainerName, ContainerOptions, ShardKeyPath, exposition};
 use std::collections::BTreeSet;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 use tokio::time::sleep;
 
@@ -108,6 +109,28 @@ fn requests_by_key_or_by_a_global_index_visit_a_few_of_many_shards() {
         let visits = visits_of(cluster, serializable).await;
         assert!(visits <= 6, "{visits} visits for a serializable transaction");
     });
+}
+
+#[test]
+fn a_listing_sends_one_request_to_each_node() {
+    for size in [3, 12] {
+        operate(ClusterConfig { shards: 48, ..nodes(size) }, async |cluster| {
+            let list = |here: Coordinator| async move {
+                let request =
+                    ListRequest { container: "sim", consistency: ReadConsistency::Strong, ..Default::default() };
+                assert_eq!(here.list_documents(request, LIMIT).await.unwrap().documents.len(), 40);
+            };
+            let mut calls = u64::MAX;
+            // The first attempts may meet outdated leaders, and any may coincide with background calls.
+            for _ in 0..5 {
+                let before = cluster.world.shard_calls.load(Ordering::Relaxed);
+                tokio::spawn(list(cluster.through("node1"))).await.unwrap();
+                calls = calls.min(cluster.world.shard_calls.load(Ordering::Relaxed) - before);
+            }
+            // The timestamp may take a call too.
+            assert!((size - 1..=size).contains(&calls), "{calls} calls on {size} nodes");
+        });
+    }
 }
 
 #[test]

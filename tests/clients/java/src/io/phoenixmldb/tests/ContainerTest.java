@@ -110,7 +110,7 @@ final class ContainerTest extends ClusterFixture {
     void aWaitEndsWhenItTimesOutOrTheBuildIsCancelled() throws IOException {
         Function<String, RawNode.Answer> listing = state ->
                 RawNode.ok("{\"indexes\":[{\"name\":\"i\",\"definition\":\"a\",\"state\":\"" + state + "\"}]}");
-        var index = new IndexInfo("i", "a", "building");
+        var index = new IndexInfo("i", "a", "building", Optional.empty());
         RawNode.Answer lagging = RawNode.ok("{\"indexes\":[]}");
         try (var node = new RawNode(listing.apply("building"), lagging, listing.apply("cancelled"));
                 PhoenixmlClient client = node.client().build()) {

@@ -53,7 +53,7 @@ final class PlacementTest extends ClusterFixture {
     void aUniqueIndexRejectsADuplicate() {
         IndexInfo index = db.createIndex(container, "user/email", "user/email", IndexScope.UNIQUE);
         assertEquals(
-                new IndexInfo("user/email", "user/email unique", "complete"),
+                new IndexInfo("user/email", "user/email unique", "complete", Optional.empty()),
                 db.awaitIndex(container, index, PATIENCE));
         db.put(container, "a", USER);
         assertThrows(UniqueViolationException.class, () -> db.put(container, "b", USER));
