@@ -30,10 +30,10 @@ impl Client {
     }
 
     /// Like [`Client::put_documents`], but stores content as [`Client::restore_document`] does, and replaces no document. If
-    /// a document exists, the others on its shard fail with `DOCUMENT_EXISTS` too.
+    /// a document exists, the others on its shard fail with `DOCUMENT_EXISTS` too; with a shard key or a global index, all others.
     ///
-    /// Additional errors: `INVALID_ARGUMENT` if the container has a shard key path; `UNSUPPORTED` if the node runs an
-    /// earlier release.
+    /// Additional errors: `INVALID_ARGUMENT` if the container has a shard key path and the node runs release 0.5.0; `UNSUPPORTED` if
+    /// it runs an earlier release.
     pub async fn restore_documents(
         &self,
         container: &str,

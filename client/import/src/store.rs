@@ -111,7 +111,11 @@ fn read(files: Files, window: usize) -> impl Stream<Item = Next> {
         };
         files.read(&mut take)
     });
-    futures::stream::poll_fn(move |context| receiver.poll_recv(context))
+    // Alone, `poll_recv` would end a window after 128 documents, to let other tasks run.
+    futures::stream::poll_fn(move |context| match receiver.try_recv() {
+        Ok(next) => std::task::Poll::Ready(Some(next)),
+        Err(_) => receiver.poll_recv(context),
+    })
 }
 
 /// What became of a document.

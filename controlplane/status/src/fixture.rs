@@ -9,7 +9,7 @@ const NOW_MS: u64 = 1_793_307_850_000;
 
 fn node(index: usize, shards: &[ShardView]) -> NodeView {
     let name = format!("node{}", index + 1);
-    let step = index as u64;
+    let step = index as u64 % 16;
     NodeView {
         state: "healthy".into(),
         since_ms: NOW_MS - 600_000,
@@ -41,7 +41,7 @@ fn node(index: usize, shards: &[ShardView]) -> NodeView {
             ..NodeLoad::default()
         }),
         last_seen_ms: 120,
-        raft_id: format!("{:016x}", 77 + step),
+        raft_id: format!("{:016x}", 77 + index),
         name,
         ..NodeView::default()
     }

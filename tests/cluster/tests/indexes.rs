@@ -2,6 +2,7 @@
 
 use crate::shared::{Servers, create, document, load};
 use phoenixmldb_client::Client;
+use phoenixmldb_client::v1::Consistency;
 use phoenixmldb_cluster_tests::{LONG_TIMEOUTS, cli, formed, healthy, ok, refused, single, turn, until};
 use phoenixmldb_local::LocalCluster;
 use std::collections::BTreeSet;
@@ -185,4 +186,37 @@ async fn a_build_that_was_cancelled_goes_on() {
     let rebuilt = ok(&cli(&endpoints, &["index", "rebuild", "orders"]));
     assert_eq!(rebuilt, "index total of orders is complete\n");
     assert_eq!(count(client, 7).await.0, MANY / 100);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_restore_keeps_placement_namespaces_and_a_unique_index() {
+    let _turn = turn().await;
+    let folder = tempfile::tempdir().unwrap();
+    let mut cluster = LocalCluster::combined(folder.path(), 1, &["--shards", "4"]).unwrap();
+    let client = formed(&mut cluster).await;
+    let run = |line: &str| cli(&cluster.endpoints(), &Vec::from_iter(line.split('|')));
+    ok(&run("container|create|teams|--compact|--shard-key-path|/team/@id"));
+    ok(&run(
+        "container|create|users|--colocate-with|teams|--shard-key-path|/u/@team|--namespace|m=urn:m|--index|mails: m:mail unique",
+    ));
+    let user = |mail: u64| format!("<u team='{}'><mail xmlns='urn:m'>{mail}</mail></u>", mail % 7);
+    load(&client, "users", (0..300).map(|number| document(format!("{number}.xml"), user(number)))).await;
+
+    let archive = folder.path().join("backup.tar");
+    ok(&run(&format!("backup|--to|{}", archive.display())));
+    ok(&run(&format!("restore|--from|{}|--container|users|--as|copy", archive.display())));
+    let info = ok(&run("container|info|copy"));
+    assert!(info.contains("Placement: compact") && info.contains("Co-located with: teams, users"), "{info}");
+    let mut versions = BTreeSet::new();
+    for number in 0..20 {
+        let found = client.get_document("copy", &format!("{number}.xml"), Consistency::Strong).await.unwrap();
+        versions.insert(found.document.unwrap().version);
+    }
+    assert!(versions.len() <= 3, "the documents are restored in batches");
+    for container in ["users", "copy"] {
+        let error = client.put_document(container, "new.xml", user(5)).await.unwrap_err();
+        assert_eq!(error.code(), Some(phoenixmldb_client::Code::UniqueViolation), "{error}");
+        client.put_document(container, "new.xml", user(300)).await.unwrap();
+    }
+    ok(&run("check"));
 }

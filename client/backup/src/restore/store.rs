@@ -156,7 +156,7 @@ async fn store_batch(
     let results = match answer {
         Ok(results) => results,
         Err(error) if error.code() == Some(Code::TooLarge) => Vec::new(),
-        // Nothing was stored: the container has a shard key, or the node runs an earlier release. Such a node requires the
+        // Nothing was stored: the node runs an earlier release, which may not take this batch. Such a node requires the
         // admin permission for a call that it does not know.
         Err(error)
             if matches!(error.code(), Some(Code::Unsupported | Code::PermissionDenied | Code::InvalidArgument)) =>

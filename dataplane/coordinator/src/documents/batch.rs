@@ -145,10 +145,6 @@ impl Coordinator {
         stamp: Option<SessionStamp>,
         deadline: Instant,
     ) -> Result<Vec<PutResult>, CoordinatorError> {
-        if self.is_verbatim() && container.is_keyed() {
-            let rule = "it has a shard key path; restore its documents one at a time".to_owned();
-            return Err(CoordinatorError::Field { field: "container", rule });
-        }
         let options = self.parse_options(container);
         let mut results: Vec<Option<PutResult>> = vec![None; documents.len()];
         let mut seen = BTreeSet::new();

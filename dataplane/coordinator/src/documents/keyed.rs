@@ -65,6 +65,18 @@ impl Coordinator {
                     let winner = winner.map_or(Timestamp::ZERO, |winner| winner.0);
                     Refusal::GivenUp { winner, version: Timestamp(version), at: None }
                 }
+                Err(
+                    violation @ (CoordinatorError::UniqueViolation { .. } | CoordinatorError::UnfitForIndex { .. }),
+                ) => {
+                    // An earlier attempt may have stored the document before another one took its value. If not, none must do so later.
+                    let given_up = Refusal::GivenUp { winner: Timestamp::ZERO, version: Timestamp::ZERO, at: None };
+                    let answer = self.store_answer(write, place, Outcome::Refused(given_up), deadline).await?;
+                    let is_decided = matches!(
+                        answer,
+                        Outcome::Written { .. } | Outcome::Refused(Refusal::Reused | Refusal::Forgotten)
+                    );
+                    return if is_decided { Ok(answer) } else { Err(violation) };
+                }
                 Err(error) => return Err(self.attempt_error(&backoff, write, place.hash, error)),
             };
             if !backoff.pause().await {
@@ -117,28 +129,18 @@ impl Coordinator {
             .unzip())
     }
 
-    /// Commits a write of one document, which has this placement at `start_ts`. `hash` is where its answer is stored.
+    /// Commits a write of one document, which has this placement at `start_ts`.
     async fn commit_single(
         &self,
         write: SingleWrite<'_>,
         writes: &Arc<Writes>,
         entry: Option<Placement>,
-        hash: u64,
         start_ts: Timestamp,
         deadline: Instant,
     ) -> Result<Outcome, CoordinatorError> {
         let values = Box::pin(self.value_changes(writes.iter().collect(), start_ts, deadline)).await?;
-        let violation = match values.unless_violated() {
-            Ok(values) => {
-                let entries = [(write.document.key(), entry)];
-                return self.commit_with_directories(start_ts, writes, &entries, values, write.stamp, deadline).await;
-            }
-            Err(violation) => violation,
-        };
-        // An earlier attempt may have stored the document before another one took its value.
-        let Some(stamp) = write.stamp else { return Err(violation) };
-        let answer = Box::pin(self.stored_answer(hash, stamp, deadline)).await?;
-        if matches!(answer, Outcome::Written { .. }) { Ok(answer) } else { Err(violation) }
+        let entries = [(write.document.key(), entry)];
+        self.commit_with_directories(start_ts, writes, &entries, values.unless_violated()?, write.stamp, deadline).await
     }
 
     /// Puts a document, and changes the directories of its container.
@@ -169,7 +171,7 @@ impl Coordinator {
                 if let Some(refusal) = self.check_precondition(write, entry, start_ts, deadline).await? {
                     return self.store_answer(write, place, Outcome::Refused(refusal), deadline).await;
                 }
-                self.commit_single(write, &writes, entry, hash, start_ts, deadline).await
+                self.commit_single(write, &writes, entry, start_ts, deadline).await
             }
         };
         let (version, written) = write.answer(self.retry_conflicts(write, place, deadline, attempt).await?)?;
@@ -294,7 +296,7 @@ impl Coordinator {
                         let nothing = Written { existed: false, created_ts: Timestamp::ZERO };
                         Outcome::Written { commit_ts: start_ts, changes: vec![nothing] }
                     }
-                    None => return self.commit_single(write, &writes, entry, place.hash, start_ts, deadline).await,
+                    None => return self.commit_single(write, &writes, entry, start_ts, deadline).await,
                 };
                 self.store_answer(write, place, answer, deadline).await
             }

@@ -5,10 +5,11 @@ use crate::limits::COMPACT_ADVICE_BYTES_MAX;
 use crate::query::explain_indexes::definition;
 use crate::query::joins::joined_key;
 use phoenixmldb_protocol::indexing::claims::buckets;
-use phoenixmldb_types::{ContainerId, DirectoryState, IndexDefinition, MapContainer, ValueDirectory};
+use phoenixmldb_types::{ContainerId, DirectoryState, IndexDefinition, IndexType, MapContainer, ValueDirectory};
 use phoenixmldb_xdm::atomic::Moment;
 use phoenixmldb_xquery::distribute::index_predicates::Condition;
 use phoenixmldb_xquery::shards::ShardRequest;
+use std::collections::BTreeSet;
 
 /// A request that has gone to all shards of its container.
 #[derive(Clone, Debug)]
@@ -34,7 +35,9 @@ fn global_index(container: &MapContainer, condition: &Condition) -> Option<Index
         let directory =
             ValueDirectory { number: 0, definition: definition.clone(), state, revision: 0, documents_done: 0 };
         let may_be_global = IndexDefinition::parse(&format!("{} global", definition.local())).is_ok();
-        may_be_global && buckets(&directory, std::slice::from_ref(condition)).is_some_and(|found| found.len() <= 3)
+        may_be_global
+            && definition.value_type() != IndexType::Boolean
+            && buckets(&directory, std::slice::from_ref(condition)).is_some_and(|found| found.len() <= 3)
     })
 }
 
@@ -47,14 +50,25 @@ impl Coordinator {
         map.shards.overlapping(container.partitioner().range()).nth(2)?;
         let plan = read.request.fragment.as_ref().and_then(|fragment| self.fragment_plan(&fragment.text(Some(1))).ok());
         let conditions = plan.map(|plan| plan.conditions(&read.request.variables, read.current)).unwrap_or_default();
-        if let Some(index) = conditions.iter().find_map(|condition| global_index(container, condition)) {
+        let mut candidates = conditions.iter().filter_map(|condition| global_index(container, condition));
+        if let Some(index) = candidates.next() {
+            // Nothing here tells which condition selects the fewest documents.
+            let others =
+                BTreeSet::from_iter(candidates.filter(|other| *other != index).map(|other| format!("'{other}'")));
+            let or_else = if others.is_empty() {
+                String::new()
+            } else {
+                format!(", or the same for {}", Vec::from_iter(others).join(" or "))
+            };
             if container.directory_of(index.name()).is_some() {
                 return None;
             }
             let is_declared = container.declared_indexes().iter().any(|known| known.definition.name() == index.name());
             let first =
                 if is_declared { format!("index drop {name} '{}', then ", index.name()) } else { String::new() };
-            return Some(format!("if few documents have each value, {first}index create {name} '{index}' --global"));
+            return Some(format!(
+                "if few documents have each value, {first}index create {name} '{index}' --global{or_else}"
+            ));
         }
         let is_apart = |other: &&MapContainer| {
             other.id != container.id

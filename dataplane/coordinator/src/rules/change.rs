@@ -51,6 +51,15 @@ pub struct CompiledRules {
 }
 
 impl CompiledRules {
+    /// For rules that were compiled before their container was created. Its global indexes have already used some revisions.
+    #[must_use]
+    pub fn following(mut self, container: &MapContainer) -> Self {
+        let changes_schemas = u64::from(self.rules.schemas.is_some());
+        self.rules.revision = container.rules.revision + 1;
+        self.rules.schema_revision = self.rules.schema_revision.max(container.rules.schema_revision + changes_schemas);
+        self
+    }
+
     #[must_use]
     pub const fn namespaces(&self) -> &Namespaces {
         &self.rules.namespaces

@@ -70,14 +70,15 @@ async fn apply(
         return Ok((container, created));
     }
     // An empty container without rules may be the first half of a concurrent or interrupted call like this one.
-    let is_new = container.rules.is_unset()
+    let is_new = container.rules.schemas.is_none()
+        && container.rules.namespaces.is_empty()
         && (created || matches!(coordinator.container(&name, limit).await.map_err(status)?, (_, (0, _))));
     if !is_new {
         let message = format!("container {name:?} already exists with other schemas or namespaces");
         let help = format!("change them with: phoenixmldb-cluster container set {name}");
         return Err(PublicError::new(Code::ContainerExists, message).help(help).into());
     }
-    Ok((coordinator.set_rules(&container, rules, id, limit).await.map_err(status)?, created))
+    Ok((coordinator.set_rules(&container, rules.following(&container), id, limit).await.map_err(status)?, created))
 }
 
 /// The calls. The methods of the trait below count them.

@@ -5,9 +5,9 @@ use crate::{LIMIT, eventually, put, text};
 use futures::future::join_all;
 use phoenixmldb_coordinator::documents::DeleteRequest;
 use phoenixmldb_coordinator::{BeginRequest, Coordinator, CoordinatorError, Isolation, Purged};
-use phoenixmldb_proto::v1::ContainerSettings;
+use phoenixmldb_proto::v1::{ContainerSettings, PutDocumentRequest};
 use phoenixmldb_raft::testing::Dice;
-use phoenixmldb_sim::api::Api;
+use phoenixmldb_sim::api::{Api, put_request, write_id};
 use phoenixmldb_sim::scenarios::value_directories::{change_index, create_index};
 use phoenixmldb_types::{Code, DirectoryState, IndexChange, IndexDefinition};
 use std::collections::{BTreeMap, BTreeSet};
@@ -76,12 +76,18 @@ fn a_commit_succeeds_exactly_if_no_two_documents_would_share_a_value() {
 fn one_of_many_concurrent_claims_wins() {
     operate(nodes(3), async |cluster| {
         create_index(&cluster.world, "sim", "@mail unique").await;
-        let claim = async |number: u64| {
-            store(&cluster.through(&format!("node{}", number % 3 + 1)), &format!("u{number}"), "<u mail='m'/>").await
+        let claim = async |number: usize| {
+            let write_id = Some(write_id(number as u128 + 1, 1));
+            let request = PutDocumentRequest { write_id, ..put_request("sim", &format!("u{number}"), "<u mail='m'/>") };
+            Api::new(&cluster.world, number % 3).within(LIMIT).put(request).await.map(drop).map_err(|error| error.code)
         };
         let outcomes = join_all((0..12).map(claim)).await;
         let losers = outcomes.iter().filter(|outcome| **outcome == Err(Code::UniqueViolation)).count();
         assert!(losers == 11 && outcomes.contains(&Ok(())), "{outcomes:?}");
+
+        let winner = outcomes.iter().position(Result::is_ok).unwrap();
+        Api::new(&cluster.world, 0).delete("sim", &format!("u{winner}"), None).await.unwrap();
+        assert_eq!(claim((winner + 1) % 12).await, Err(Code::TxnConflict), "a late copy of a rejected write");
     });
 }
 
