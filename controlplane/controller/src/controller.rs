@@ -4,7 +4,10 @@ use crate::absentees::{Absentees, Recall};
 use crate::balancing::{Balancer, FailedMoves};
 use crate::cluster_view::{Viewpoint, snapshot};
 use crate::heartbeats::{Heartbeat, Heartbeats};
-use crate::limits::{HEARTBEAT_POLL_MS, HEARTBEAT_WAIT_MS, LEADER_SEARCH_MS, OPERATION_STEPS_MAX};
+use crate::limits::{
+    HEARTBEAT_POLL_MS, HEARTBEAT_WAIT_MS, LEADER_SEARCH_MS, OPERATION_STEPS_MAX, SHARED_VIEW_AGE_MS_MAX,
+    SMALL_CLUSTER_NODES_MAX,
+};
 use crate::machine::ControlMachine;
 use crate::membership::{Member, Membership};
 use crate::operations::{Operations, operations};
@@ -12,6 +15,7 @@ use crate::peers::Dialer;
 use crate::postponed::PostponedRebuilds;
 use crate::problems::Observations;
 use crate::quorum_loss::check_not_abandoned;
+use crate::shared_view::SharedView;
 use crate::stalls::Stalls;
 use crate::state_file::StateFile;
 use crate::trends::Trends;
@@ -53,7 +57,7 @@ pub struct Controller {
     /// The term for which this leader collects them. Those of an earlier one are old.
     pub(crate) heartbeats_term: AtomicU64,
     pub(crate) trends: Mutex<Trends>,
-    pub(crate) shared_view: tokio::sync::Mutex<Option<crate::shared_view::SharedView>>,
+    pub(crate) shared_view: tokio::sync::Mutex<Option<SharedView>>,
     pub(crate) failed_moves: Mutex<FailedMoves>,
     pub(crate) stalls: Mutex<Stalls>,
     pub(crate) postponed: Mutex<PostponedRebuilds>,
@@ -397,6 +401,27 @@ impl Controller {
 
     fn founders_with_data(&self) -> u32 {
         u32::try_from(self.membership.voters.iter().filter(|voter| voter.data).count()).unwrap_or(u32::MAX)
+    }
+
+    /// The view as of some moment after the call, which callers who arrive together share. A background refresh in a large
+    /// cluster also takes a somewhat older one.
+    pub(crate) async fn shared_view(&self, is_background: bool) -> Result<SharedView, PublicError> {
+        let asked = self.clock.monotonic();
+        let mut shared = self.shared_view.lock().await;
+        let state = self.state.borrow().clone();
+        let may_be_older =
+            is_background && state.nodes.len() > SMALL_CLUSTER_NODES_MAX && self.group.leadership().is_some();
+        let is_usable = |view: &&SharedView| {
+            let is_recent = asked.saturating_sub(view.begun) < Duration::from_millis(SHARED_VIEW_AGE_MS_MAX);
+            view.begun > asked || may_be_older && is_recent && view.state_version == state.version
+        };
+        if let Some(view) = shared.as_ref().filter(is_usable) {
+            return Ok(view.clone());
+        }
+        let begun = self.clock.monotonic();
+        self.confirm_leader().await?;
+        self.wait_for_heartbeats().await;
+        Ok(shared.insert(SharedView::new(self.snapshot(), begun, state.version)).clone())
     }
 }
 

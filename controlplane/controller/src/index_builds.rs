@@ -3,8 +3,7 @@
 //! The leader of each shard builds, and says in its heartbeats how far it is.
 
 use crate::heartbeats::Heartbeats;
-use crate::problems::problem;
-use phoenixmldb_proto::admin::{OperationStep, OperationView, Problem};
+use phoenixmldb_proto::admin::{OperationStep, OperationView};
 use phoenixmldb_proto::internal::{GroupReport, IndexBuildReport};
 use phoenixmldb_proto::states::OperationKind;
 use phoenixmldb_state::{ClusterState, CompleteIndexes};
@@ -48,18 +47,6 @@ pub(crate) fn views(
         container.index_changes.is_building_declared() || building_directories(container).next().is_some()
     });
     building.map(|container| view(state, heartbeats, now, container)).collect()
-}
-
-/// Somebody may rely on a unique index that enforces nothing.
-pub(crate) fn failed(state: &ClusterState) -> impl Iterator<Item = Problem> {
-    state.containers.values().flat_map(|container| {
-        let directories = container.index_changes.directories.iter();
-        directories.filter(|directory| matches!(directory.state, DirectoryState::Failed(_))).map(|directory| {
-            let name = &container.name;
-            let text = format!("index {} has failed, and is only a local index", directory.definition.name());
-            problem("index", "notice", name, text, format!("phoenixmldb-cluster index ls {name}"))
-        })
-    })
 }
 
 fn building_directories(container: &MapContainer) -> impl Iterator<Item = &ValueDirectory> {

@@ -15,7 +15,7 @@ use phoenixmldb_proto::admin::{DataLossView, NodeLoad, Problem};
 use phoenixmldb_proto::internal::LinkFault;
 use phoenixmldb_state::{ClusterState, Event, NodeRecord, NodeState};
 use phoenixmldb_types::shard_map::{DataLoss, Replica};
-use phoenixmldb_types::{Feature, GroupId, NodeName, RaftId, ShardMap};
+use phoenixmldb_types::{DirectoryState, Feature, GroupId, NodeName, RaftId, ShardMap};
 use std::time::Duration;
 
 /// Separates the two parts of the reason why a node is down: how long it has been silent, and what may have stopped it.
@@ -158,10 +158,22 @@ pub(crate) fn problems(known: &Observations<'_>) -> Vec<Problem> {
     found.extend(known.database_time());
     found.extend(known.unrepaired_loss());
     found.extend(known.missing_voters());
-    found.extend(crate::index_builds::failed(known.state));
+    found.extend(failed_indexes(known.state));
     found.extend(crate::restores::unfinished(known.state));
     found.sort_by_key(|problem| ["error", "warn"].iter().position(|level| *level == problem.level).unwrap_or(2));
     found
+}
+
+/// Somebody may rely on a unique index that enforces nothing.
+fn failed_indexes(state: &ClusterState) -> impl Iterator<Item = Problem> {
+    state.containers.values().flat_map(|container| {
+        let directories = container.index_changes.directories.iter();
+        directories.filter(|directory| matches!(directory.state, DirectoryState::Failed(_))).map(|directory| {
+            let name = &container.name;
+            let text = format!("index {} has failed, and is only a local index", directory.definition.name());
+            problem("index", "notice", name, text, format!("phoenixmldb-cluster index ls {name}"))
+        })
+    })
 }
 
 impl Observations<'_> {

@@ -6,7 +6,7 @@
 use crate::admission::{QueryAdmission, Slot};
 use crate::change::{DocumentKey, Write};
 use crate::control_plane::ControlPlane;
-use crate::documents::stale_attempts::Coverage;
+use crate::documents::coverage::Coverage;
 use crate::limits::{ELECTION_WAIT_MS_MAX, READ_QUORUM_WAIT_MS};
 use crate::query::compiled::CompiledQuery;
 use crate::query::namespaces::mentions::Mentions;

@@ -29,5 +29,6 @@ pub mod query_totals;
 pub mod threads;
 pub mod time;
 pub mod transport;
+mod transport_error;
 pub mod trees;
 pub mod uris;

@@ -258,7 +258,7 @@ impl EncodedDocument {
     pub fn posting_bytes(&self) -> usize {
         self.postings.entries.iter().map(Posting::bytes).sum::<usize>()
             + self.postings.cover.as_ref().map_or(0, Vec::len)
-            + self.postings.claims.len() * crate::claim::CLAIM_BYTES
+            + self.postings.claims.len() * crate::posting::CLAIM_BYTES
     }
 
     /// The form in which requests and log entries carry the document.

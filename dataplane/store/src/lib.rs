@@ -29,7 +29,6 @@
 //! | `doctype` | the blocks with a document type declaration |
 //! | `block` | format and checksum of a block |
 //! | `metadata`, [`posting`] | the blocks with a document's metadata and with its index entries |
-//! | [`claim`] | what a write needs in the directories of global and unique indexes |
 //! | [`inline_cover`] | the values of postings: when they were retired, and the covers that release 0.4 writes |
 //! | [`columns`] | whether a container has columns, and their journal |
 //! | [`words`] | text indexes: the positions of words, in segments |
@@ -48,7 +47,6 @@
 
 pub mod binary;
 mod block;
-pub mod claim;
 pub mod codec;
 pub mod columns;
 pub mod commit_order;

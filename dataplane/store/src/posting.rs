@@ -19,7 +19,6 @@
 //! Entries that an index build adds later are listed in an [`Attachment`], so that the build rewrites no block.
 
 use crate::block;
-use crate::claim::Claim;
 use crate::codec::{Reader, Writer};
 use crate::kv::{Cf, KvError, Snapshot};
 use crate::limits::POSTED_TEXT_BYTES_MAX;
@@ -426,6 +425,36 @@ pub(crate) fn decode(bytes: &[u8]) -> Result<Postings, KvError> {
     let index_version = if reader.is_empty() { 0 } else { reader.u64()? };
     let cover = if reader.is_empty() { None } else { Some(reader.bytes()?.to_vec()) };
     Ok(Postings { entries, index_version, cover, claims: BTreeSet::new() })
+}
+
+/// What a claim adds to the memory of a transaction, with its entry, in bytes.
+pub const CLAIM_BYTES: usize = 256;
+
+/// What a document needs in a [value directory](phoenixmldb_types::value_directory). Only the coordinator of a write knows its claims:
+/// they are neither sent nor stored.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub struct Claim {
+    /// The number of the directory.
+    pub directory: u64,
+    pub value: ClaimedValue,
+}
+
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub enum ClaimedValue {
+    Known(ValueKey),
+    /// A value that is not of the index's type.
+    Unfit,
+    /// More values than an index keeps.
+    TooMany,
+}
+
+/// One value, or one value of each path of a compound index.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub struct ValueKey {
+    /// What a query looks up. Long texts and large numbers can share it, as they share a posting.
+    pub bucket: Group,
+    /// A cryptographic hash of the whole value.
+    pub digest: [u8; 32],
 }
 
 #[cfg(test)]

@@ -7,10 +7,11 @@
 //! understand each other.
 
 use crate::access::Access;
-use crate::declared_index::{DeclaredIndex, IndexChanges, IndexDefinition};
+use crate::declared_index::{DeclaredIndex, IndexDefinition};
 use crate::generation::Feature;
 use crate::ids::{ClusterId, ContainerId, NodeName, RaftId};
 use crate::index::Index;
+use crate::index_changes::IndexChanges;
 use crate::key_path::ShardKeyPath;
 use crate::limits::AUTOMATIC_INDEXES_MAX;
 use crate::name::ContainerName;

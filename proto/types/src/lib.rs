@@ -34,6 +34,7 @@ pub mod generation;
 pub mod idempotency;
 pub mod ids;
 pub mod index;
+mod index_changes;
 pub mod index_path;
 mod index_prefixes;
 pub mod intent;
@@ -67,12 +68,13 @@ pub use code::{Code, Retry};
 pub use connection::{Connection, Identity, NEWCOMER, is_near};
 pub use control_request::{ContainerChange, ContainerRequest, ControlRequest, ControlResponse};
 pub use declared_index::{
-    COLUMNS_NAME, DeclaredIndex, DeclinedIndex, IndexChange, IndexChanges, IndexDefinition, IndexType, TEXT_LANGUAGES,
+    COLUMNS_NAME, DeclaredIndex, DeclinedIndex, IndexDefinition, IndexScope, IndexType, TEXT_LANGUAGES,
 };
 pub use digest::Digest;
 pub use generation::{Feature, GENERATION};
 pub use ids::{CallId, ClusterId, ContainerId, GroupId, NodeName, RaftId, SessionId, ShardId, TxnHandle, TxnId};
 pub use index::{Index, IndexKey};
+pub use index_changes::{IndexChange, IndexChanges};
 pub use index_path::IndexPath;
 pub use key_path::{KeyName, KeyPathError, ShardKeyPath};
 pub use media_type::MediaType;
@@ -84,7 +86,7 @@ pub use rules::{ContainerRules, Namespaces, RulesUpdate, Schemas, ValidationMode
 pub use security::{Security, SecurityLevel};
 pub use shard_map::{Epoch, HashRange, Shard, ShardMap, Split};
 pub use timestamp::Timestamp;
-pub use value_directory::{DirectoryState, IndexScope, ValueDirectory};
+pub use value_directory::{DirectoryState, ValueDirectory};
 
 /// Version of the public and internal APIs: the `v1` in the names of their packages. Nodes and clients work together
 /// only if they have the same one.

@@ -10,43 +10,9 @@
 //! Every step but the one to `complete` raises the container's [schema revision](crate::ContainerRules::schema_revision). The next
 //! step waits until all shards enforce that, so no node that is two steps behind can put a document or read the directory.
 
-use crate::declared_index::IndexDefinition;
+use crate::declared_index::{IndexDefinition, IndexScope};
 use crate::timestamp::Timestamp;
 use serde::{Deserialize, Serialize};
-
-/// Where the entries of an index are.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Default)]
-pub enum IndexScope {
-    /// Only beside their documents.
-    #[default]
-    Local,
-    /// Also in a value directory.
-    Global,
-    /// As `Global`, and no two documents have the same value.
-    Unique,
-}
-
-impl IndexScope {
-    /// What a definition ends with.
-    #[must_use]
-    pub const fn suffix(self) -> &'static str {
-        match self {
-            Self::Local => "",
-            Self::Global => " global",
-            Self::Unique => " unique",
-        }
-    }
-
-    /// Takes the scope from the end of a definition. After a comma or a colon, the same words are paths.
-    #[must_use]
-    pub fn split_off(text: &str) -> (&str, Self) {
-        let before = |scope: Self| {
-            let rest = text.trim_end().strip_suffix(scope.suffix())?.trim_end();
-            (!rest.is_empty() && !rest.ends_with([',', ':'])).then_some((rest, scope))
-        };
-        before(Self::Global).or_else(|| before(Self::Unique)).unwrap_or((text, Self::Local))
-    }
-}
 
 /// Why a directory could not be built.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]

@@ -195,16 +195,16 @@ async fn a_restore_keeps_placement_namespaces_and_a_unique_index() {
     let mut cluster = LocalCluster::combined(folder.path(), 1, &["--shards", "4"]).unwrap();
     let client = formed(&mut cluster).await;
     let run = |line: &str| cli(&cluster.endpoints(), &Vec::from_iter(line.split('|')));
-    ok(&run("container|create|teams|--compact|--shard-key-path|/team/@id"));
-    ok(&run(
+    _ = ok(&run("container|create|teams|--compact|--shard-key-path|/team/@id"));
+    _ = ok(&run(
         "container|create|users|--colocate-with|teams|--shard-key-path|/u/@team|--namespace|m=urn:m|--index|mails: m:mail unique",
     ));
     let user = |mail: u64| format!("<u team='{}'><mail xmlns='urn:m'>{mail}</mail></u>", mail % 7);
     load(&client, "users", (0..300).map(|number| document(format!("{number}.xml"), user(number)))).await;
 
     let archive = folder.path().join("backup.tar");
-    ok(&run(&format!("backup|--to|{}", archive.display())));
-    ok(&run(&format!("restore|--from|{}|--container|users|--as|copy", archive.display())));
+    _ = ok(&run(&format!("backup|--to|{}", archive.display())));
+    _ = ok(&run(&format!("restore|--from|{}|--container|users|--as|copy", archive.display())));
     let info = ok(&run("container|info|copy"));
     assert!(info.contains("Placement: compact") && info.contains("Co-located with: teams, users"), "{info}");
     let mut versions = BTreeSet::new();
@@ -218,5 +218,5 @@ async fn a_restore_keeps_placement_namespaces_and_a_unique_index() {
         assert_eq!(error.code(), Some(phoenixmldb_client::Code::UniqueViolation), "{error}");
         client.put_document(container, "new.xml", user(300)).await.unwrap();
     }
-    ok(&run("check"));
+    _ = ok(&run("check"));
 }

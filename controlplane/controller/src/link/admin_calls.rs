@@ -57,7 +57,7 @@ impl ControlClient {
     ) -> Result<BackgroundView, PublicError> {
         let response = ask!(
             self,
-            get_snapshot(GetSnapshotRequest { is_background: true, known_shards_digest: known_shards_digest }),
+            get_snapshot(GetSnapshotRequest { is_background: true, known_shards_digest }),
             Timeouts::within(limit)
         )?;
         let cluster = decode("a snapshot", response.snapshot)?;

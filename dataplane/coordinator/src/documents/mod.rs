@@ -33,6 +33,7 @@ pub(crate) mod blocks;
 mod bounded_validator;
 mod bundles;
 pub(crate) mod containers;
+pub(crate) mod coverage;
 pub(crate) mod deletions;
 mod directory_repair;
 pub(crate) mod encode;

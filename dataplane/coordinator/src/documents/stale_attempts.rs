@@ -4,22 +4,15 @@
 //! when it wants another, and the next attempt covers all that it has wanted.
 
 use crate::coordinator::Coordinator;
+use crate::documents::coverage::Coverage;
 use crate::documents::read_point::ReadPoint;
 use crate::limits::NARROW_STALE_ATTEMPTS_MAX;
 use parking_lot::Mutex;
 use phoenixmldb_protocol::error::CoordinatorError;
 use phoenixmldb_protocol::transport::Read;
 use phoenixmldb_types::ShardId;
-use std::collections::BTreeSet;
 use std::sync::Arc;
 use tokio::time::Instant;
-
-/// The shards of one attempt.
-pub(crate) struct Coverage {
-    read: Read,
-    covered: BTreeSet<ShardId>,
-    wanted: Mutex<BTreeSet<ShardId>>,
-}
 
 pub(crate) struct StaleAttempts<'a> {
     coordinator: &'a Coordinator,

@@ -1,6 +1,7 @@
 //! What clients ask of a query, and what they get.
 
 use crate::query::batch::ItemBatch;
+use crate::query::spread_read::SpreadRead;
 use phoenixmldb_access::EndpointCall;
 use phoenixmldb_protocol::items::Style;
 use phoenixmldb_protocol::transport::{FragmentSummary, ReadConsistency, Served};
@@ -60,7 +61,7 @@ pub struct Summary {
     /// Why not all shards took part: `shard_key`, `global_index`, or `document` if the query names its documents; otherwise empty.
     pub restricted_by: &'static str,
     /// The first read that nothing has restricted.
-    pub spread_read: Option<crate::query::scaling_advice::SpreadRead>,
+    pub spread_read: Option<Arc<SpreadRead>>,
     /// Shards that are missing in the result.
     pub missing: Vec<ShardId>,
     /// Where the query ran: `document` (on the shards, document by document), `aggregate` (on the shards, results

@@ -5,7 +5,7 @@ use crate::query::pruning::{key_path, required_keys};
 use crate::query::reader::ReadScope;
 use crate::query::reader::{ClusterReader, Fetched};
 use crate::query::results::ErrorMapper;
-use crate::query::scaling_advice::SpreadRead;
+use crate::query::spread_read::SpreadRead;
 use phoenixmldb_protocol::error::{CoordinatorError, engine_error};
 use phoenixmldb_protocol::items::Style;
 use phoenixmldb_protocol::transport::{FragmentRequest, FragmentStream, Output, TransportError};
@@ -221,7 +221,7 @@ impl ClusterReader {
         let mut statistics = self.statistics.lock();
         statistics.operator(target.request.operator).requests += 1;
         statistics.has_read_all_shards |= target.keys.is_none() && target.index.is_none();
-        statistics.spread_read = statistics.spread_read.take().or_else(|| self.spread_read(target));
+        statistics.spread_read = statistics.spread_read.take().or_else(|| self.spread_read(target).map(Arc::new));
         statistics.has_used_global_index |= target.index.is_some();
         let mut streams = Vec::with_capacity(started.len());
         let mut failure = None;

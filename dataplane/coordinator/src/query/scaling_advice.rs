@@ -4,27 +4,11 @@ use crate::coordinator::Coordinator;
 use crate::limits::COMPACT_ADVICE_BYTES_MAX;
 use crate::query::explain_indexes::definition;
 use crate::query::joins::joined_key;
-use phoenixmldb_protocol::indexing::claims::buckets;
-use phoenixmldb_types::{ContainerId, DirectoryState, IndexDefinition, IndexType, MapContainer, ValueDirectory};
-use phoenixmldb_xdm::atomic::Moment;
+use crate::query::spread_read::SpreadRead;
+use phoenixmldb_protocol::indexing::directory_lookup::buckets;
+use phoenixmldb_types::{DirectoryState, IndexDefinition, IndexType, MapContainer, ValueDirectory};
 use phoenixmldb_xquery::distribute::index_predicates::Condition;
-use phoenixmldb_xquery::shards::ShardRequest;
 use std::collections::BTreeSet;
-
-/// A request that has gone to all shards of its container.
-#[derive(Clone, Debug)]
-pub struct SpreadRead {
-    pub(crate) container: ContainerId,
-    pub(crate) request: ShardRequest,
-    pub(crate) current: Moment,
-}
-
-/// Compares only what tells two reads of one query apart.
-impl PartialEq for SpreadRead {
-    fn eq(&self, other: &Self) -> bool {
-        self.container == other.container && self.request.operator == other.request.operator
-    }
-}
 
 /// The definition of a global index that would serve a condition.
 fn global_index(container: &MapContainer, condition: &Condition) -> Option<IndexDefinition> {

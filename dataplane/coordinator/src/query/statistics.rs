@@ -1,10 +1,11 @@
 //! What the shards have done for a query, by operator.
 
 use crate::query::request::Summary;
-use crate::query::scaling_advice::SpreadRead;
+use crate::query::spread_read::SpreadRead;
 use phoenixmldb_protocol::transport::FragmentSummary;
 use phoenixmldb_types::ShardId;
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 use std::time::Duration;
 
 /// Where most of the work of a query was done. Later variants take precedence.
@@ -53,7 +54,7 @@ pub(crate) struct QueryStatistics {
     /// Whether a collection was read without a restriction to the shards of its keys.
     pub(crate) has_read_all_shards: bool,
     pub(crate) has_used_global_index: bool,
-    pub(crate) spread_read: Option<SpreadRead>,
+    pub(crate) spread_read: Option<Arc<SpreadRead>>,
     pub(crate) work: Option<Work>,
 }
 

@@ -27,6 +27,7 @@ pub struct BeginRequest {
 }
 
 #[derive(Clone, Debug)]
+#[allow(clippy::large_enum_variant, reason = "every transaction begins as the larger variant")]
 pub(crate) enum TransactionState {
     Open(Buffer),
     /// The result, which is also the answer to a repeated commit.

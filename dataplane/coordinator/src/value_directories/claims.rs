@@ -15,7 +15,7 @@ use phoenixmldb_protocol::indexing::values::ValueCollector;
 use phoenixmldb_protocol::limits::INDEXED_VALUES_MAX;
 use phoenixmldb_protocol::transport::{ContentWanted, Read, ReadRequest};
 use phoenixmldb_shard::Change;
-use phoenixmldb_store::claim::{Claim, ClaimedValue};
+use phoenixmldb_store::posting::{Claim, ClaimedValue};
 use phoenixmldb_types::planted::{self, Bug};
 use phoenixmldb_types::{ContainerId, DirectoryState, DocumentName, MapContainer, Timestamp, boxed};
 use std::collections::{BTreeMap, BTreeSet};

@@ -12,8 +12,7 @@ use crate::change::DocumentKey;
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
 use phoenixmldb_shard::Change;
-use phoenixmldb_store::claim::ValueKey;
-use phoenixmldb_store::posting::Group;
+use phoenixmldb_store::posting::{Group, ValueKey};
 use phoenixmldb_store::{EncodedDocument, Placement};
 use phoenixmldb_types::value_directory::placing_part;
 use phoenixmldb_types::{DocumentName, MapContainer, Metadata, Timestamp, ValueDirectory};
@@ -69,7 +68,7 @@ pub(super) fn holder_of(value: &ValueKey, entry: &EncodedDocument) -> Option<Doc
 #[derive(Clone, Debug)]
 pub(crate) struct EntryChange {
     pub(crate) key: DocumentKey,
-    /// Places the entry.
+    /// The hash of its bucket, which decides its shard.
     pub(crate) hash: u64,
     pub(crate) change: Change,
 }

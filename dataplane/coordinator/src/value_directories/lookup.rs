@@ -6,7 +6,7 @@ use crate::limits::{FAN_OUT_MAX, LOOKUP_ENTRIES_MAX};
 use crate::shards::splits::follow_splits;
 use futures::{StreamExt, TryStreamExt};
 use phoenixmldb_protocol::error::CoordinatorError;
-use phoenixmldb_protocol::indexing::claims::buckets;
+use phoenixmldb_protocol::indexing::directory_lookup::buckets;
 use phoenixmldb_protocol::transport::{PageRequest, Read, ShardPage};
 use phoenixmldb_types::planted::{self, Bug};
 use phoenixmldb_types::{DirectoryState, MapContainer, ShardId, boxed};

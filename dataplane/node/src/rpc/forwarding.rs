@@ -191,7 +191,7 @@ impl ForwardingRpc {
         after: AfterQuery,
     ) -> Answer<ExecuteStream> {
         // Counts the time until the stream starts. The rest depends on how fast the client reads.
-        self.local.counters.observe(Method::Query, self.execute(request, after)).await
+        self.local.counters.observe(Method::Query, Box::pin(self.execute(request, after))).await
     }
 
     async fn execute(&self, request: Request<TransactionExecuteRequest>, after: AfterQuery) -> Answer<ExecuteStream> {

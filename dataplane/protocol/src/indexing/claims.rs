@@ -1,21 +1,17 @@
-//! The values that a document has in value directories, and those that a fragment looks up there.
+//! The values that a document has in value directories.
 //!
 //! A directory has only the values that its definition names: not the text children or the other namespaces that an extended index
 //! adds. A missing value and a JSON null claim nothing.
 
-use crate::indexing::compound::equal_values;
-use crate::indexing::groups::groups;
-use crate::limits::{DIRECTORY_BUCKETS_MAX, INDEXED_VALUES_MAX};
-use phoenixmldb_store::claim::{Claim, ClaimedValue, ValueKey};
-use phoenixmldb_store::posting::{Group, Posting};
+use crate::limits::INDEXED_VALUES_MAX;
+use phoenixmldb_store::posting::{Claim, ClaimedValue, Group, Posting, ValueKey};
 use phoenixmldb_types::{DeclaredIndex, IndexKey, IndexType, ValueDirectory};
-use phoenixmldb_xquery::distribute::index_predicates::Condition;
 use phoenixmldb_xquery::distribute::typed_values::{ComparedAs, number_of};
 use sha2::{Digest, Sha256};
 use std::collections::BTreeSet;
 
 /// A group does not depend on the index of its postings.
-const ANY_INDEX: IndexKey = IndexKey(0);
+pub(super) const ANY_INDEX: IndexKey = IndexKey(0);
 
 /// An ordinary index for each path of a directory. They are never stored.
 pub(super) fn part_indexes(directory: &ValueDirectory) -> impl Iterator<Item = DeclaredIndex> + use<> {
@@ -96,18 +92,6 @@ pub(super) fn claims(directory: u64, parts: &[PartValues]) -> Vec<Claim> {
         keys = keys.iter().flat_map(|key| part.values.iter().map(move |value| with(key, value))).collect();
     }
     keys.into_iter().map(|key| Claim { directory, value: ClaimedValue::Known(key) }).collect()
-}
-
-/// The buckets that have every document which meets the conditions. `None` unless they test each path for equality.
-#[must_use]
-pub fn buckets(directory: &ValueDirectory, conditions: &[Condition]) -> Option<Vec<Group>> {
-    // A query can turn a JSON null into the empty string.
-    let has_no_null = |values: &BTreeSet<Posting>| !values.contains(&Posting::text(ANY_INDEX, ""));
-    let values_of = |index: DeclaredIndex| {
-        let named = conditions.iter().filter(|condition| !condition.is_text_node && !condition.any_namespace);
-        named.filter_map(|condition| equal_values(&index, condition)).filter(has_no_null).min_by_key(BTreeSet::len)
-    };
-    groups(&part_indexes(directory).map(values_of).collect::<Option<Vec<_>>>()?, DIRECTORY_BUCKETS_MAX)
 }
 
 #[cfg(test)]

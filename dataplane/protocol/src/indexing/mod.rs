@@ -1,8 +1,9 @@
 //! What documents contribute to indexes, and which conditions and orders an index answers. Coordinators compute the
 //! entries of new documents, and shards those of existing ones, so both must agree.
 
-pub mod claims;
+mod claims;
 pub mod compound;
+pub mod directory_lookup;
 mod groups;
 pub mod indexer;
 pub mod marks;

@@ -1,0 +1,22 @@
+//! The values that a fragment looks up in a value directory.
+
+use crate::indexing::claims::{ANY_INDEX, part_indexes};
+use crate::indexing::compound::equal_values;
+use crate::indexing::groups::groups;
+use crate::limits::DIRECTORY_BUCKETS_MAX;
+use phoenixmldb_store::posting::{Group, Posting};
+use phoenixmldb_types::{DeclaredIndex, ValueDirectory};
+use phoenixmldb_xquery::distribute::index_predicates::Condition;
+use std::collections::BTreeSet;
+
+/// The buckets that have every document which meets the conditions. `None` unless they test each path for equality.
+#[must_use]
+pub fn buckets(directory: &ValueDirectory, conditions: &[Condition]) -> Option<Vec<Group>> {
+    // A query can turn a JSON null into the empty string.
+    let has_no_null = |values: &BTreeSet<Posting>| !values.contains(&Posting::text(ANY_INDEX, ""));
+    let values_of = |index: DeclaredIndex| {
+        let named = conditions.iter().filter(|condition| !condition.is_text_node && !condition.any_namespace);
+        named.filter_map(|condition| equal_values(&index, condition)).filter(has_no_null).min_by_key(BTreeSet::len)
+    };
+    groups(&part_indexes(directory).map(values_of).collect::<Option<Vec<_>>>()?, DIRECTORY_BUCKETS_MAX)
+}
