@@ -3,7 +3,7 @@
 use crate::shared::{Servers, create, document, load};
 use phoenixmldb_client::Client;
 use phoenixmldb_client::v1::Consistency;
-use phoenixmldb_cluster_tests::{LONG_TIMEOUTS, cli, formed, healthy, ok, refused, single, turn, until};
+use phoenixmldb_cluster_tests::{LONG_TIMEOUTS, cli, formed, healthy, ok, refused, single, small_single, turn, until};
 use phoenixmldb_local::LocalCluster;
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -192,9 +192,8 @@ async fn a_build_that_was_cancelled_goes_on() {
 async fn a_restore_keeps_placement_namespaces_and_a_unique_index() {
     let _turn = turn().await;
     let folder = tempfile::tempdir().unwrap();
-    let mut cluster = LocalCluster::combined(folder.path(), 1, &["--shards", "4"]).unwrap();
-    let client = formed(&mut cluster).await;
-    let run = |line: &str| cli(&cluster.endpoints(), &Vec::from_iter(line.split('|')));
+    let (node, client) = small_single(folder.path()).await;
+    let run = |line: &str| cli(std::slice::from_ref(&node.client), &Vec::from_iter(line.split('|')));
     _ = ok(&run("container|create|teams|--compact|--shard-key-path|/team/@id"));
     _ = ok(&run(
         "container|create|users|--colocate-with|teams|--shard-key-path|/u/@team|--namespace|m=urn:m|--index|mails: m:mail unique",

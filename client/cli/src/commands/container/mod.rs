@@ -33,8 +33,6 @@ pub(crate) enum Container {
     /// Create a container
     #[command(after_help = "\
 Examples:
-  phoenixmldb-cluster container create orders
-  phoenixmldb-cluster container create orders --shard-key-path /order/customerId --if-not-exists
   phoenixmldb-cluster container create orders --index total --index @status
   phoenixmldb-cluster container create countries --compact
   phoenixmldb-cluster container create orders --shard-key-path /order/customerId --colocate-with customers
