@@ -34,7 +34,7 @@ struct WaitingRead {
 #[derive(Default)]
 pub(super) struct Rounds(Mutex<HashMap<task::Id, Vec<WaitingRead>>>);
 
-/// Ends the collection of a round if its first read is dropped.
+/// Ends the collection of a round if one of its reads is dropped.
 struct Collecting<'a>(&'a Rounds, task::Id);
 
 impl Collecting<'_> {
@@ -63,31 +63,26 @@ async fn after_siblings() {
 }
 
 impl Rounds {
-    /// `None` if the read has to be sent on its own. The first read of a round sends all of them.
+    /// `None` if the read has to be sent on its own. Whichever read resumes first sends all of them.
     pub(super) async fn join<Fut>(&self, call: &Call, send: impl Fn(Call) -> Fut) -> Option<Answer>
     where
         Fut: Future<Output = Result<Option<Answer>, Status>>,
     {
         let task = task::try_id()?;
         let (answer, answered) = oneshot::channel();
-        let is_first = {
-            let mut rounds = self.0.lock();
-            let reads = rounds.entry(task).or_default();
-            reads.push(WaitingRead { call: call.clone(), answer });
-            reads.len() == 1
-        };
-        if is_first {
-            let collecting = Collecting(self, task);
-            after_siblings().await;
-            let mut reads = collecting.take();
-            drop(collecting);
-            reads.get(1)?;
-            let sent = FuturesUnordered::new();
-            while !reads.is_empty() {
-                sent.push(deliver(reads.split_off(reads.len().saturating_sub(ROUND_READS_MAX)), &send));
-            }
-            sent.collect::<()>().await;
+        self.0.lock().entry(task).or_default().push(WaitingRead { call: call.clone(), answer });
+        let collecting = Collecting(self, task);
+        after_siblings().await;
+        let mut reads = collecting.take();
+        drop(collecting);
+        if reads.len() == 1 {
+            reads.clear();
         }
+        let sent = FuturesUnordered::new();
+        while !reads.is_empty() {
+            sent.push(deliver(reads.split_off(reads.len().saturating_sub(ROUND_READS_MAX)), &send));
+        }
+        sent.collect::<()>().await;
         answered.await.ok()
     }
 }
