@@ -104,11 +104,11 @@ pub const ENDPOINT_BODY_BYTES_MAX: usize = 16 << 20;
 /// Largest compiled regular expression of a path template, in bytes: a few Unicode classes with counted repetitions.
 pub const TEMPLATE_REGEX_BYTES_MAX: usize = 4 << 20;
 
-/// Age up to which a node routes requests without listing the stored code again, in milliseconds. A change that adds an
+/// Age up to which a node routes requests without checking the stored code again, in milliseconds. A change that adds an
 /// overlapping route waits this long.
 pub const TABLE_AGE_MS_MAX: u64 = 1_000;
 
-/// Longest wait of a request for that listing, in milliseconds. After that, a shard is presumably unavailable.
+/// Longest wait of a request for that check, in milliseconds. After that, a shard is presumably unavailable.
 pub const TABLE_WAIT_MS_MAX: u64 = 1_000;
 
 /// All stored code as documents, in bytes. Every node that serves endpoints keeps its text in memory.

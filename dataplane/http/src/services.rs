@@ -147,6 +147,10 @@ impl Services {
         self.backend.data.transactions.clone().run(script)
     }
 
+    pub(crate) async fn revision(&self, containers: &[&str], limit: Duration) -> Option<u64> {
+        self.backend.data.containers.revision(containers, limit).await
+    }
+
     async fn unary<'a, T, U>(
         &'a self,
         path: &'static str,

@@ -571,6 +571,15 @@ pub trait ShardTransport: Send + Sync + 'static {
         limit: Duration,
     ) -> Result<Vec<(u64, u64)>, TransportError>;
 
+    /// A number that changes with every write to these containers on a shard, from its leader. Requires `Feature::Placement`.
+    async fn revision(
+        &self,
+        node: &MapNode,
+        shard: ShardId,
+        containers: &[ContainerId],
+        limit: Duration,
+    ) -> Result<u64, TransportError>;
+
     /// The sizes of a container on a shard, from its leader.
     async fn statistics(
         &self,

@@ -26,6 +26,7 @@ use crate::v1::{
 use phoenixmldb_types::Code;
 use std::pin::Pin;
 use std::sync::Arc;
+use std::time::Duration;
 use tonic::codegen::http::HeaderValue;
 use tonic::codegen::tokio_stream::Stream;
 use tonic::{Extensions, Request, Response, Status};
@@ -38,6 +39,13 @@ pub type Pending<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
 
 /// The response to a call.
 pub type Answer<'a, T> = Pending<'a, Result<Response<T>, Status>>;
+
+/// `ContainerService`, and what a cache of documents needs.
+pub trait Containers: ContainerService {
+    /// A number that stays the same only for as long as the documents of these containers do. It passes no gate. `None`: a
+    /// shard has not answered in time, or the cluster is being upgraded.
+    fn revision<'a>(&'a self, names: &'a [&'a str], limit: Duration) -> Pending<'a, Option<u64>>;
+}
 
 /// `DocumentService`, whose streaming put is bound to the network.
 pub trait Documents: DocumentService<GetDocumentStreamStream = Messages<GetDocumentPiece>> {
@@ -60,7 +68,7 @@ pub trait Transactions: TransactionService<TransactionExecuteStream = Messages<T
 #[allow(missing_docs)]
 pub struct DataServices {
     pub changes: Arc<dyn ChangeService>,
-    pub containers: Arc<dyn ContainerService>,
+    pub containers: Arc<dyn Containers>,
     pub deletions: Arc<dyn DeletionService>,
     pub documents: Arc<dyn Documents>,
     pub indexes: Arc<dyn IndexService>,

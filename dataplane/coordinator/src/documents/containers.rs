@@ -2,7 +2,7 @@
 //! told about deletions.
 
 use crate::coordinator::Coordinator;
-use crate::limits::{CONTAINERS_COUNTED_MAX, FAN_OUT_MAX};
+use crate::limits::{CONTAINERS_COUNTED_MAX, FAN_OUT_MAX, QUICK_FAN_OUT_MAX};
 use crate::shards::retry::{RequestKind, lost_quorum};
 use crate::shards::splits::ask_successors;
 use crate::value_directories::DirectoryJob;
@@ -18,6 +18,8 @@ use phoenixmldb_types::{
     CallId, ContainerChange, ContainerName, ContainerOptions, ContainerPlacement, ControlRequest, ControlResponse,
     Digest, Feature, IndexChange, IndexKey, IndexScope, MapContainer, ShardId, Timestamp, boxed,
 };
+use std::collections::BTreeSet;
+use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 use std::time::Duration;
 use tokio::time::Instant;
 
@@ -206,7 +208,7 @@ impl Coordinator {
                 transport.index_counts(&node, shard, id, indexes, left).await
             })
         };
-        let counts = self.ask_shards(self.router().shards_of(id)?, FAN_OUT_MAX, count).await?;
+        let counts = self.ask_shards_of(id, QUICK_FAN_OUT_MAX, count).await?;
         let of_index = |at: usize| {
             let shards = counts.iter().filter_map(|(_, shard)| shard.get(at));
             shards.fold((0, 0), |(unfit, unspecific), (more, others)| (unfit + more, unspecific + others))
@@ -247,8 +249,31 @@ impl Coordinator {
                 transport.digest(&node, shard, id, at, left).await
             })
         };
-        let digests = self.ask_shards(self.router().shards_of(id)?, STATISTICS_SCANS_MAX, scan).await?;
+        let digests = self.ask_shards_of(id, STATISTICS_SCANS_MAX, scan).await?;
         Ok(digests.into_iter().fold(Digest::default(), |all, (_, one)| all.with(one)))
+    }
+
+    /// A number that stays the same only for as long as the documents of these containers do. It may also change without them.
+    /// Containers that the map of this node lacks are left out.
+    #[boxed]
+    pub async fn revision(&self, names: &[&str], limit: Duration) -> Result<u64, CoordinatorError> {
+        self.require(Feature::Placement)?;
+        let deadline = Instant::now() + limit;
+        let map = self.router().map()?;
+        let named = map.containers.iter().filter(|container| names.contains(&container.name.as_str()));
+        let ids = &Vec::from_iter(named.map(|container| container.id));
+        let mut shards = BTreeSet::new();
+        for id in ids {
+            shards.extend(self.router().shards_of(*id)?);
+        }
+        let transport = self.transport();
+        let ask = |shard| {
+            self.ask_leader(shard, deadline, RequestKind::Read, move |node, left| async move {
+                transport.revision(&node, shard, ids, left).await
+            })
+        };
+        let revisions = self.ask_shards(Vec::from_iter(shards), QUICK_FAN_OUT_MAX, ask).await?;
+        Ok(BuildHasherDefault::<DefaultHasher>::default().hash_one((ids, revisions)))
     }
 
     /// Error: this node is on the minority side of a partition. Clients would otherwise wait for a control leader until their
@@ -297,7 +322,7 @@ impl Coordinator {
                     transport.count(&node, shard, id, left).await
                 })
             };
-            let counts = self.ask_shards(self.router().shards_of(id)?, FAN_OUT_MAX, count).await?;
+            let counts = self.ask_shards_of(id, QUICK_FAN_OUT_MAX, count).await?;
             let total = counts.iter().fold((0, 0), |(documents, bytes), (_, (d, b))| (documents + d, bytes + b));
             Ok((container, total))
         };

@@ -77,7 +77,7 @@ impl Coordinator {
             // Earlier shard keys may have placed the document anywhere.
             let shards = match container.is_keyed() {
                 true => self
-                    .ask_shards(self.router().shards_of(container.id)?, FAN_OUT_MAX, ask)
+                    .ask_shards_of(container.id, FAN_OUT_MAX, ask)
                     .await?
                     .into_iter()
                     .map(|(_, found)| found)

@@ -74,7 +74,7 @@ impl Coordinator {
         loop {
             let round = async {
                 let probed = self
-                    .ask_shards(self.router().shards_of(request.container)?, QUICK_FAN_OUT_MAX, |shard| {
+                    .ask_shards_of(request.container, QUICK_FAN_OUT_MAX, |shard| {
                         self.probe_changes(shard, request, deadline)
                     })
                     .await?;

@@ -9,7 +9,7 @@ use futures::StreamExt;
 use futures::future::join_all;
 use phoenixmldb_protocol::error::CoordinatorError;
 use phoenixmldb_shard::{Outcome, ShardCommand};
-use phoenixmldb_types::{ShardId, boxed};
+use phoenixmldb_types::{ContainerId, ShardId, boxed};
 use std::time::Duration;
 use tokio::time::Instant;
 
@@ -96,6 +96,19 @@ impl Coordinator {
         Fut: Future<Output = Result<T, CoordinatorError>>,
     {
         self.ask_shards(self.router().shards()?, at_once_max, ask).await
+    }
+
+    /// As [`Self::ask_every_shard`], for the shards that can have documents of a container.
+    pub(crate) async fn ask_shards_of<T, Fut>(
+        &self,
+        container: ContainerId,
+        at_once_max: usize,
+        ask: impl Fn(ShardId) -> Fut,
+    ) -> Result<Vec<(ShardId, T)>, CoordinatorError>
+    where
+        Fut: Future<Output = Result<T, CoordinatorError>>,
+    {
+        self.ask_shards(self.router().shards_of(container)?, at_once_max, ask).await
     }
 
     /// As [`Self::ask_every_shard`], for these shards or their successors.

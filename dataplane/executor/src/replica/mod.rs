@@ -16,5 +16,6 @@ pub(crate) mod feed;
 pub(crate) mod reader;
 pub(crate) mod recent_commits;
 pub(crate) mod repair;
+mod revisions;
 pub(crate) mod shared_snapshot;
 pub(crate) mod state;

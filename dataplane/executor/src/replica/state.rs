@@ -3,6 +3,7 @@
 
 use super::erasures::{Erasures, Loss, NameScope};
 use super::recent_commits::RecentCommits;
+use super::revisions::{Revision, Revisions};
 use crate::error::failed;
 use parking_lot::{Mutex, MutexGuard};
 use phoenixmldb_protocol::blocking::run_blocking;
@@ -25,6 +26,7 @@ pub struct StateChanges {
     /// A purge has the number that the count reaches at its end.
     erasures: Mutex<Erasures>,
     commits: RecentCommits,
+    revisions: Revisions,
     written_bytes: AtomicU64,
     /// Every guard has a clone.
     readers: Arc<()>,
@@ -74,11 +76,18 @@ impl StateChanges {
     /// Records what a batch commits. Call it before the batch is written, because a reader may see it at once.
     pub fn record(&self, batch: &Batch) {
         self.commits.record(batch);
+        self.revisions.record(batch);
         let bytes = batch.writes.iter().map(|write| match write {
             Write::Put(Cf::Write | Cf::Block, key, value) => key.len() + value.len(),
             _ => 0,
         });
         self.written_bytes.fetch_add(bytes.sum::<usize>() as u64, Ordering::Relaxed);
+    }
+
+    /// The revision of a container. It may already count a commit that is being written, which a later snapshot waits for.
+    #[must_use]
+    pub fn revision(&self, container: ContainerId, applied_index: u64) -> Revision {
+        self.revisions.get(container, applied_index)
     }
 
     /// The size of all versions that have been recorded.
@@ -107,6 +116,7 @@ impl StateChanges {
         erased.iter().for_each(|document| self.commits.forget_until(document.container, document.lifetime.end));
         self.purges.fetch_add(1, Ordering::AcqRel);
         let written = write();
+        self.revisions.raise(erased.iter().map(|document| document.container));
         self.purges.fetch_add(1, Ordering::AcqRel);
         written
     }
@@ -211,6 +221,7 @@ impl<'a> RunningInstall<'a> {
 impl Drop for RunningInstall<'_> {
     fn drop(&mut self) {
         self.0.commits.clear();
+        self.0.revisions.raise_all();
         self.0.step();
     }
 }

@@ -1,8 +1,11 @@
 //! Keeps the table of this node current.
 //!
-//! A request uses a table of up to [`TABLE_AGE_MS_MAX`], and the coordinator verifies the versions of the code that it
-//! runs. A request that such a table cannot serve waits for a new one. That leaves new routes that take requests from
-//! existing ones, and whoever adds those waits until all older tables have expired.
+//! The code is listed only after its revision has changed. If one shard has all code, every request asks for the revision, and
+//! concurrent requests share the answer.
+//!
+//! Otherwise, or while that shard is unavailable, a request uses a table of up to [`TABLE_AGE_MS_MAX`], and the coordinator
+//! verifies the versions of the code that it runs. A request that such a table cannot serve waits for a new one. That leaves new
+//! routes that take requests from existing ones, and whoever adds those waits until all older tables have expired.
 
 use super::source::{self, SourceId, Sources, list_all};
 use super::table::Table;
@@ -13,9 +16,10 @@ use futures::{StreamExt, TryStreamExt};
 use parking_lot::Mutex;
 use phoenixmldb_memory::Shortage;
 use phoenixmldb_proto::problem::Problem;
-use phoenixmldb_proto::v1::{ListDocumentsRequest, ListDocumentsResponse};
-use phoenixmldb_types::xquery_module::{ENDPOINTS_CONTAINER, MODULES_CONTAINER};
+use phoenixmldb_proto::v1::{Consistency, ListDocumentsRequest, ListDocumentsResponse};
+use phoenixmldb_types::xquery_module::{ENDPOINTS_CONTAINER, MODULES_CONTAINER, is_system_container};
 use phoenixmldb_types::{Access, ClusterMap, Code};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;
@@ -23,6 +27,7 @@ use tokio::time::Instant;
 
 pub(crate) const TABLE_AGE_MAX: Duration = Duration::from_millis(TABLE_AGE_MS_MAX);
 const TABLE_WAIT_MAX: Duration = Duration::from_millis(TABLE_WAIT_MS_MAX);
+const CODE_CONTAINERS: [&str; 2] = [MODULES_CONTAINER, ENDPOINTS_CONTAINER];
 
 #[derive(Clone)]
 pub(crate) struct Snapshot {
@@ -30,9 +35,11 @@ pub(crate) struct Snapshot {
     /// The table has every change that was complete at this instant.
     pub(crate) as_of: Instant,
     timestamp: u64,
+    /// The table is current for as long as the code has this revision.
+    revision: Option<u64>,
 }
 
-#[derive(Default)]
+#[derive(Clone, Default)]
 struct State {
     snapshot: Option<Snapshot>,
     /// When the running load began.
@@ -91,21 +98,34 @@ impl Catalog {
     /// A table for a request that verifies what it runs. While shards are unavailable it can be older, so that only the
     /// endpoints that depend on those shards fail.
     pub(crate) async fn recent(self: &Arc<Self>) -> Result<Snapshot, Problem> {
-        let (known, loading_since) = {
-            let state = self.state.lock();
-            (state.snapshot.clone(), state.loading_since)
-        };
-        let Some(known) = known else { return self.since(Instant::now()).await };
-        if known.as_of.elapsed() < TABLE_AGE_MAX {
+        let state = self.state.lock().clone();
+        let Some(known) = state.snapshot else { return self.since(Instant::now()).await };
+        let is_cheap_to_verify = known.revision.is_some() && state.failure.is_none() && self.is_on_one_shard();
+        let age_max = if is_cheap_to_verify { Duration::ZERO } else { TABLE_AGE_MAX };
+        if known.as_of.elapsed() < age_max {
             return Ok(known);
         }
-        let began = loading_since.unwrap_or_else(Instant::now);
+        let began = state.loading_since.unwrap_or_else(Instant::now);
         if began.elapsed() >= TABLE_WAIT_MAX {
             return Ok(known);
         }
-        let oldest = Instant::now().checked_sub(TABLE_AGE_MAX).unwrap_or(began);
+        let oldest = Instant::now().checked_sub(age_max).unwrap_or(began);
         let loaded = tokio::time::timeout_at(began + TABLE_WAIT_MAX, self.since(oldest)).await;
         Ok(loaded.ok().and_then(Result::ok).unwrap_or(known))
+    }
+
+    /// False if a container is missing, because only the control plane can say that it still is.
+    fn is_on_one_shard(&self) -> bool {
+        let map = self.map.borrow();
+        let Some(map) = map.as_ref() else { return false };
+        let containers = Vec::from_iter(map.containers.iter().filter(|known| is_system_container(known.name.as_str())));
+        let shards = containers.iter().flat_map(|container| map.shards.overlapping(container.partitioner().range()));
+        containers.len() == CODE_CONTAINERS.len() && BTreeSet::from_iter(shards.map(|shard| shard.id)).len() == 1
+    }
+
+    fn is_absent(&self, container: &str) -> bool {
+        (self.map.borrow().as_ref())
+            .is_some_and(|map| map.containers.iter().all(|known| known.name.as_str() != container))
     }
 
     pub(crate) async fn current(self: &Arc<Self>) -> Result<Arc<Table>, Problem> {
@@ -144,9 +164,7 @@ impl Catalog {
     async fn list(&self, container: &str, at_timestamp: Option<u64>) -> Result<ListDocumentsResponse, Problem> {
         let request = ListDocumentsRequest { container: container.to_owned(), at_timestamp, ..Default::default() };
         let listing = list_all(&self.services, request, CODE_DOCUMENTS_MAX);
-        let is_absent = (self.map.borrow().as_ref())
-            .is_some_and(|map| map.containers.iter().all(|known| known.name.as_str() != container));
-        if !is_absent {
+        if !self.is_absent(container) {
             return listing.await;
         }
         // Only the control plane can say that it has just been created, and endpoints must work without that.
@@ -154,7 +172,31 @@ impl Catalog {
         Ok(listed.ok().and_then(Result::ok).unwrap_or_default())
     }
 
+    /// `None`: it is not available, so the code has to be listed.
+    async fn revision(&self) -> Option<u64> {
+        for container in CODE_CONTAINERS {
+            if self.is_absent(container) && self.list(container, None).await.ok()?.read.is_some() {
+                return None;
+            }
+        }
+        self.services.revision(&CODE_CONTAINERS, TABLE_WAIT_MAX / 2).await
+    }
+
     async fn load(&self, known: Option<Snapshot>, as_of: Instant) -> Result<Snapshot, Problem> {
+        // Before the listing, so that a change in between causes another one.
+        let revision = self.revision().await;
+        match known {
+            Some(known) if revision.is_some() && known.revision == revision => Ok(Snapshot { as_of, ..known }),
+            known => Box::pin(self.load_listed(known, as_of, revision)).await,
+        }
+    }
+
+    async fn load_listed(
+        &self,
+        known: Option<Snapshot>,
+        as_of: Instant,
+        revision: Option<u64>,
+    ) -> Result<Snapshot, Problem> {
         // Modules first: without the record of their application, their functions would be served with other settings.
         let timestamp_of = |listing: &ListDocumentsResponse| listing.read.as_ref().map(|read| read.read_timestamp);
         let modules = self.list(MODULES_CONTAINER, None).await?;
@@ -162,8 +204,15 @@ impl Catalog {
         let at = timestamp_of(&modules).or(timestamp_of(&endpoints));
         // Without a quorum the listing is stale, and can be older than what this node has seen.
         if let Some(newer) = known.clone().filter(|known| at.is_some_and(|at| at < known.timestamp)) {
-            return Ok(Snapshot { as_of, ..newer });
+            return Ok(Snapshot { as_of, revision: None, ..newer });
         }
+        // A container that is being restored lists nothing, and appears without a write.
+        let is_exact = |container: &str, listing: &ListDocumentsResponse| match &listing.read {
+            Some(read) => read.consistency() == Consistency::Strong,
+            None => self.is_absent(container),
+        };
+        let revision =
+            revision.filter(|_| is_exact(MODULES_CONTAINER, &modules) && is_exact(ENDPOINTS_CONTAINER, &endpoints));
         let previous = known.map(|known| known.table).unwrap_or_default();
         let mut sources = Sources::new();
         let mut changed = Vec::new();
@@ -183,7 +232,7 @@ impl Catalog {
         }
         let timestamp = at.unwrap_or(0);
         if changed.is_empty() && sources.len() == previous.sources.len() {
-            return Ok(Snapshot { table: previous, as_of, timestamp });
+            return Ok(Snapshot { table: previous, as_of, timestamp, revision });
         }
         let reads = futures::stream::iter(changed).map(|id| async move {
             let source = source::read(&self.services, &id, at).await?;
@@ -192,6 +241,6 @@ impl Catalog {
         let read: Vec<_> = reads.buffer_unordered(SOURCE_READS_MAX).try_collect().await?;
         sources.extend(read.into_iter().flatten());
         let table = compiling(move || Table::build(sources, &previous)).await?;
-        Ok(Snapshot { table: Arc::new(table), as_of, timestamp })
+        Ok(Snapshot { table: Arc::new(table), as_of, timestamp, revision })
     }
 }

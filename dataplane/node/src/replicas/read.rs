@@ -33,6 +33,7 @@ use phoenixmldb_types::folders::Folders;
 use phoenixmldb_types::planted::{self, Bug};
 use phoenixmldb_types::{ContainerId, Digest, DocumentName, IndexKey, ShardId, Timestamp};
 use phoenixmldb_xdm::Tree;
+use std::hash::{DefaultHasher, Hash, Hasher};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -432,6 +433,23 @@ impl Replicas {
         let reader = self.executor.reader(self.ready_replica(shard, ready), container);
         // May read all keys of the container.
         blocking(|| reader.count_all())
+    }
+
+    /// A number that changes with every write to these containers on the shard, and with its leader.
+    pub async fn revision(&self, shard: ShardId, containers: &[ContainerId]) -> Result<u64, TransportError> {
+        let Some((first, others)) = containers.split_first() else { return Ok(0) };
+        let ready = self.prepare_read(shard, Read::Newest, LockScope::Names(*first, "")).await?;
+        let group = self.group(shard)?;
+        for container in others {
+            self.resolve_locks_for_reader(shard, &group, LockScope::Names(*container, ""), Timestamp::MAX).await?;
+        }
+        let mut hasher = DefaultHasher::new();
+        self.own.hash(&mut hasher);
+        for container in containers {
+            self.state_changes(shard).revision(*container, group.applied()).hash(&mut hasher);
+            check_view(&*self.kv.latest(), &ready.guard, (shard, *container), Timestamp::MAX)?;
+        }
+        Ok(hasher.finish())
     }
 
     /// As [`Self::count`], for a deleted container.

@@ -7,6 +7,7 @@ use crate::metrics::counters::{Method, NodeCounters};
 use crate::statistics::add_statistics;
 use phoenixmldb_coordinator::{Coordinator, CoordinatorError};
 use phoenixmldb_proto::deadline::limit;
+use phoenixmldb_proto::local::{Containers, Pending};
 use phoenixmldb_proto::v1::container_service_server::ContainerService;
 use phoenixmldb_proto::v1::{
     ContainerInfo, ContainerOptions, ContainerPlacement, ContainerRules, ContainerSettings, CreateContainerRequest,
@@ -35,6 +36,12 @@ impl ContainerRpc {
     #[must_use]
     pub fn new(coordinator: Coordinator, counters: Arc<NodeCounters>) -> Self {
         Self { coordinator, counters }
+    }
+}
+
+impl Containers for ContainerRpc {
+    fn revision<'a>(&'a self, names: &'a [&'a str], limit: Duration) -> Pending<'a, Option<u64>> {
+        Box::pin(async move { self.coordinator.revision(names, limit).await.ok() })
     }
 }
 

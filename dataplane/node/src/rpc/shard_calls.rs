@@ -17,9 +17,10 @@ use phoenixmldb_proto::internal::{
     ShardBlocksResponse, ShardChangesRequest, ShardChangesResponse, ShardCountRequest, ShardCountResponse,
     ShardDigestRequest, ShardDigestResponse, ShardGetManyRequest, ShardGetManyResponse, ShardGetRequest,
     ShardGetResponse, ShardIndexCountsRequest, ShardIndexCountsResponse, ShardListRequest, ShardListResponse,
-    ShardRefreshRequest, ShardRefreshResponse, ShardResolvedRequest, ShardResolvedResponse, ShardStatisticsResponse,
-    ShardTransactionRequest, ShardTransactionResponse, ShardVersionsRequest, ShardVersionsResponse, ShardWriteRequest,
-    ShardWriteResponse, TransactionsRequest, TransactionsResponse,
+    ShardRefreshRequest, ShardRefreshResponse, ShardResolvedRequest, ShardResolvedResponse, ShardRevisionRequest,
+    ShardRevisionResponse, ShardStatisticsResponse, ShardTransactionRequest, ShardTransactionResponse,
+    ShardVersionsRequest, ShardVersionsResponse, ShardWriteRequest, ShardWriteResponse, TransactionsRequest,
+    TransactionsResponse,
 };
 use phoenixmldb_protocol::transport::{
     self, BatchReadRequest, BlocksRequest, ContentWanted, PageRequest, RefreshRequest,
@@ -126,6 +127,11 @@ impl ShardCalls {
         let ShardCountRequest { context, shard, container, .. } = request;
         let limit = Duration::from_millis(context.as_ref().map_or(0, |context| context.remaining_ms));
         self.replicas.statistics(ShardId(shard), ContainerId(container), limit).await.map(statistics_to_wire)
+    }
+
+    pub(super) async fn revision(&self, request: ShardRevisionRequest) -> Answer<ShardRevisionResponse> {
+        let containers = Vec::from_iter(request.containers.into_iter().map(ContainerId));
+        Ok(ShardRevisionResponse { revision: self.replicas.revision(ShardId(request.shard), &containers).await? })
     }
 
     pub(super) async fn index_counts(&self, request: ShardIndexCountsRequest) -> Answer<ShardIndexCountsResponse> {

@@ -13,6 +13,7 @@ macro_rules! with_calls {
             versions Versions Documents ShardVersionsRequest ShardVersionsResponse;
             count Count Documents ShardCountRequest ShardCountResponse;
             digest Digest Documents ShardDigestRequest ShardDigestResponse;
+            revision Revision Documents ShardRevisionRequest ShardRevisionResponse;
             statistics Statistics Documents ShardCountRequest ShardStatisticsResponse;
             index_counts IndexCounts Documents ShardIndexCountsRequest ShardIndexCountsResponse;
             resolved Resolved Documents ShardResolvedRequest ShardResolvedResponse;

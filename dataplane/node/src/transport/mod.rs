@@ -48,8 +48,8 @@ use phoenixmldb_coordinator::{Coordinator, OpenTransaction};
 use phoenixmldb_proto::internal::{
     self, KillQueryRequest, QueriesRequest, ReadIndexesRequest, RequestContext, ScanRequest, ShardBlocksRequest,
     ShardCountRequest, ShardGetManyRequest, ShardGetRequest, ShardGetResponse, ShardIndexCountsRequest,
-    ShardListRequest, ShardRefreshRequest, ShardResolvedRequest, ShardTransactionRequest, ShardWriteRequest,
-    TransactionsRequest,
+    ShardListRequest, ShardRefreshRequest, ShardResolvedRequest, ShardRevisionRequest, ShardTransactionRequest,
+    ShardWriteRequest, TransactionsRequest,
 };
 use phoenixmldb_protocol::query_info::QueryInfo;
 use phoenixmldb_protocol::query_totals::QueryTotals;
@@ -527,6 +527,22 @@ impl ShardTransport for NodeTransport {
         };
         let peer = self.peer(node)?;
         self.call_remote(shard, limit, async move { peer.statistics(request).await.map(statistics_from_wire) }).await
+    }
+
+    async fn revision(
+        &self,
+        node: &MapNode,
+        shard: ShardId,
+        containers: &[ContainerId],
+        limit: Duration,
+    ) -> Result<u64, TransportError> {
+        if node.name == self.own {
+            return with_limit(limit, self.replicas.revision(shard, containers)).await;
+        }
+        let containers = containers.iter().map(|container| container.0).collect();
+        let request = ShardRevisionRequest { context: self.context(limit), shard: shard.0, containers };
+        let peer = self.peer(node)?;
+        self.call_remote(shard, limit, async move { Ok(peer.revision(request).await?.revision) }).await
     }
 
     async fn index_counts(

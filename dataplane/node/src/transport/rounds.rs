@@ -21,7 +21,10 @@ use tonic::Status;
 pub(super) const fn is_quick_read(call: &Call) -> bool {
     match call {
         Call::Changes(request) => request.limit == 0,
-        call => matches!(call, Call::List(_) | Call::Resolved(_)),
+        call => matches!(
+            call,
+            Call::List(_) | Call::Resolved(_) | Call::Count(_) | Call::IndexCounts(_) | Call::Revision(_)
+        ),
     }
 }
 

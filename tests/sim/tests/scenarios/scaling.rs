@@ -4,17 +4,16 @@ use crate::operated::{Cluster, nodes, operate};
 use crate::queries::{query, request};
 use crate::{LIMIT, ask, put};
 use phoenixmldb_coordinator::{BeginRequest, Coordinator, Isolation, ListRequest, ReadConsistency};
-use phoenixmldb_proto::admin::SplitShardRequest;
+use phoenixmldb_proto::admin::{ClusterSnapshot, ShardView, SplitShardRequest};
 use phoenixmldb_scale::is_long_run;
 use phoenixmldb_sim::ClusterConfig;
 use phoenixmldb_sim::scenarios::value_directories::create_index;
 use phoenixmldb_status::healthy;
 use phoenixmldb_types::placement::ContainerPlacement;
+use phoenixmldb_types::xquery_module::{ENDPOINTS_CONTAINER, MODULES_CONTAINER};
 use phoenixmldb_types::{ContainerName, ContainerOptions, ShardKeyPath, exposition};
 use std::collections::BTreeSet;
 use std::sync::atomic::Ordering;
-use std::time::Duration;
-use tokio::time::sleep;
 
 const CUSTOMERS: u64 = 20;
 const SALES_PER_CUSTOMER: u64 = 3;
@@ -73,7 +72,9 @@ fn requests_by_key_or_by_a_global_index_visit_a_few_of_many_shards() {
             store(here, "sales", number, &format!("<s customer='c{}'/>", number % CUSTOMERS)).await;
         }
         create_index(&cluster.world, "users", "@mail unique").await;
-        sleep(Duration::from_secs(5)).await;
+        let written = here.now(LIMIT).await.unwrap();
+        let is_resolved = |seen: &ClusterSnapshot| seen.shards.iter().all(|shard| shard.resolved_timestamp > written.0);
+        cluster.until("stale reads see all documents", is_resolved).await;
 
         let by_key = "count(collection('sales')/s[@customer = 'c#'])";
         let join = "sum(for $s in collection('sales')/s[@customer = 'c#'], $c in collection('customers')/c
@@ -111,8 +112,22 @@ fn requests_by_key_or_by_a_global_index_visit_a_few_of_many_shards() {
     });
 }
 
+/// The fewest calls of several attempts: the first may meet outdated leaders, and any may coincide with background calls.
+async fn calls_of<Fut: Future<Output = ()> + Send + 'static>(
+    cluster: &Cluster,
+    request: impl Fn(Coordinator) -> Fut,
+) -> u64 {
+    let mut calls = u64::MAX;
+    for _ in 0..5 {
+        let before = cluster.world.shard_calls.load(Ordering::Relaxed);
+        tokio::spawn(request(cluster.through("node1"))).await.unwrap();
+        calls = calls.min(cluster.world.shard_calls.load(Ordering::Relaxed) - before);
+    }
+    calls
+}
+
 #[test]
-fn a_listing_sends_one_request_to_each_node() {
+fn a_listing_and_a_count_send_one_request_to_each_node() {
     for size in [3, 12] {
         operate(ClusterConfig { shards: 48, ..nodes(size) }, async |cluster| {
             let list = |here: Coordinator| async move {
@@ -120,17 +135,106 @@ fn a_listing_sends_one_request_to_each_node() {
                     ListRequest { container: "sim", consistency: ReadConsistency::Strong, ..Default::default() };
                 assert_eq!(here.list_documents(request, LIMIT).await.unwrap().documents.len(), 40);
             };
-            let mut calls = u64::MAX;
-            // The first attempts may meet outdated leaders, and any may coincide with background calls.
-            for _ in 0..5 {
-                let before = cluster.world.shard_calls.load(Ordering::Relaxed);
-                tokio::spawn(list(cluster.through("node1"))).await.unwrap();
-                calls = calls.min(cluster.world.shard_calls.load(Ordering::Relaxed) - before);
-            }
+            let calls = calls_of(cluster, list).await;
             // The timestamp may take a call too.
-            assert!((size - 1..=size).contains(&calls), "{calls} calls on {size} nodes");
+            assert!((size - 1..=size).contains(&calls), "{calls} calls for a listing on {size} nodes");
+            let count =
+                |here: Coordinator| async move { assert_eq!(here.container("sim", LIMIT).await.unwrap().1.0, 40) };
+            assert_eq!(calls_of(cluster, count).await, size - 1);
         });
     }
+}
+
+/// The body of a successful response, or the status of another.
+async fn send(cluster: &Cluster, at: u64, method: &str, uri: &str, body: String) -> String {
+    let request = axum::extract::Request::builder().method(method).uri(uri).body(body.into()).unwrap();
+    let response = cluster.world.http(at as usize, request).await.unwrap();
+    if !response.status().is_success() {
+        return response.status().as_str().to_owned();
+    }
+    let bytes = axum::body::to_bytes(response.into_body(), usize::MAX).await.unwrap();
+    String::from_utf8_lossy(&bytes).trim().to_owned()
+}
+
+fn module(number: u64, value: u64) -> String {
+    format!("module namespace m = 'urn:m{number}'; declare function m:f() {{ {value} }};")
+}
+
+/// Stores the endpoint `sum`, which adds up what eight modules return.
+async fn store_code(cluster: &Cluster) {
+    for number in 0..8 {
+        send(cluster, 0, "PUT", &format!("/v1/modules/urn:m{number}"), module(number, 1)).await;
+    }
+    let imports =
+        String::from_iter((0..8).map(|number| format!("import module namespace m{number} = 'urn:m{number}';")));
+    let calls = String::from_iter((0..8).map(|number| format!(" + m{number}:f()")));
+    send(cluster, 0, "PUT", "/v1/endpoints/sum", format!("{imports} 0{calls}")).await;
+}
+
+#[test]
+fn one_shared_read_verifies_all_stored_code() {
+    operate(ClusterConfig { shards: 24, ..nodes(12) }, async |cluster| {
+        cluster.stop_monitor();
+        store_code(cluster).await;
+        let call = async |at| assert_eq!(send(cluster, at % 12, "GET", "/app/sum", String::new()).await, "8");
+        assert!(visits_of(cluster, call).await <= 1);
+        let miss = async |at| assert_eq!(send(cluster, at % 12, "GET", "/app/other", String::new()).await, "404");
+        assert!(visits_of(cluster, miss).await <= 1);
+        let crowd = async |at| drop(futures::future::join_all((0..30).map(|_| call(at))).await);
+        let visits = visits_of(cluster, crowd).await;
+        assert!(visits <= 2, "{visits} visits for 30 calls");
+    });
+}
+
+#[test]
+fn every_node_runs_the_latest_code_however_it_was_changed() {
+    operate(nodes(5), async |cluster| {
+        let expect = async |expected: &str| {
+            for at in 0..5 {
+                assert_eq!(send(cluster, at, "GET", "/app/sum", String::new()).await, expected, "node {at}");
+            }
+        };
+        let here = &cluster.through("node1");
+        let name = "urn_3Am0.xqm";
+        let document = |value| format!("<module namespace='urn:m0'>{}</module>", module(0, value));
+        store_code(cluster).await;
+        expect("8").await;
+
+        let stored = here.put_document(put(MODULES_CONTAINER, name, &document(2), true), LIMIT).await.unwrap();
+        expect("9").await;
+
+        let begin = BeginRequest { isolation: Isolation::Snapshot, timeout: LIMIT, read_only: false };
+        let txn = here.begin(begin, LIMIT).await.unwrap().handle;
+        for number in 0..10 {
+            here.put_in(txn, put("sim", &format!("beside{number}"), "<b/>", true), LIMIT).await.unwrap();
+        }
+        here.put_in(txn, put(MODULES_CONTAINER, name, &document(3), true), LIMIT).await.unwrap();
+        here.commit(txn, LIMIT).await.unwrap();
+        expect("10").await;
+
+        // The replicas forget what they have counted.
+        here.put_document(put(MODULES_CONTAINER, name, &document(4), true), LIMIT).await.unwrap();
+        for name in ["node2", "node3", "node4", "node5"] {
+            cluster.kill(name).await;
+            cluster.start(name).await;
+            cluster.until("the node is back", healthy).await;
+        }
+        expect("11").await;
+
+        cluster.settled().await;
+        let parent = stored.shard.0;
+        let split = SplitShardRequest { shard: Some(parent), ..Default::default() };
+        cluster.world.operator.split_shard(&split).await.unwrap();
+        cluster.until("the shard is split", |seen| seen.shards.iter().all(|shard| shard.id != parent)).await;
+        expect("11").await;
+        here.put_document(put(MODULES_CONTAINER, name, &document(5), true), LIMIT).await.unwrap();
+        expect("12").await;
+
+        here.delete_container(ENDPOINTS_CONTAINER, false, None, LIMIT).await.unwrap();
+        expect("404").await;
+        store_code(cluster).await;
+        expect("8").await;
+    });
 }
 
 #[test]
@@ -150,7 +254,8 @@ fn a_split_divides_a_compact_container_and_keeps_its_partner_beside_it() {
             store(here, "sales", number, &format!("<s customer='c{number}'/>")).await;
         }
         let parent = shard_of("customers", 0).await;
-        sleep(Duration::from_secs(30)).await;
+        let is_measured = |shard: &ShardView| shard.id == parent.0 && shard.documents >= 2 * CUSTOMERS;
+        cluster.until("the leader has reported its documents", |seen| seen.shards.iter().any(is_measured)).await;
         cluster
             .world
             .operator
