@@ -1,7 +1,8 @@
 //! Clients that compete for the values of a unique index and share those of a global one, while both indexes are created, rebuilt
-//! and dropped. The seed decides whether the container has a shard key, and whether it is compact.
+//! and dropped. The seed decides whether the container has a shard key, and whether it is compact. A co-located container has
+//! badges, which move between the users' keys.
 //!
-//! In every snapshot, lookups agree with the documents, a complete unique index has no duplicate, and no rejected write is visible.
+//! In every snapshot, lookups and joins agree with the documents, a complete unique index has no duplicate, and no rejected write is visible.
 
 use super::Clients;
 use super::transactions::ClientTransaction;
@@ -15,7 +16,9 @@ use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
 const CONTAINER: &str = "users";
+const BADGE_CONTAINER: &str = "badges";
 const USERS: u64 = 4;
+const BADGES: u64 = 2;
 /// So many that a build sometimes finds no duplicate, and so few that writes often collide.
 const MAILS: u64 = 9;
 const TEAMS: u64 = 3;
@@ -48,9 +51,16 @@ impl Clients {
             placement: Some(v1::ContainerPlacement { compact: seed.is_multiple_of(5), ..Default::default() }),
             ..Default::default()
         };
+        let badges = v1::CreateContainerRequest {
+            name: BADGE_CONTAINER.to_owned(),
+            options: Some(v1::ContainerOptions { shard_key_path: "/b/@key".to_owned(), ..Default::default() }),
+            placement: Some(v1::ContainerPlacement { colocate_with: CONTAINER.to_owned(), ..Default::default() }),
+            ..Default::default()
+        };
         while !self.stopped() {
             if let Some(api) = self.random_node(&mut dice)
                 && api.create_container_as(request.clone()).await.is_ok()
+                && api.create_container_as(badges.clone()).await.is_ok()
             {
                 let writers = futures::future::join_all((1..=WRITERS).map(|writer| self.write_users(writer)));
                 futures::join!(writers, self.change_user_indexes(&mut dice));
@@ -99,7 +109,11 @@ impl Clients {
             self.pause(&mut dice).await;
             let Some(api) = self.random_node(&mut dice) else { continue };
             let first = dice.between(0, USERS - 1);
-            let outcome = match dice.between(0, 9) {
+            let outcome = match dice.between(0, 10) {
+                10 => {
+                    let badge = format!(r#"<b key="{}"/>"#, dice.between(1, USERS));
+                    api.put(put_request(BADGE_CONTAINER, &name(first % BADGES), &badge)).await.map(drop)
+                }
                 0 => api.delete(CONTAINER, &name(first), None).await.map(drop),
                 1..=4 => api.put(put_request(CONTAINER, &name(first), &random_user(&mut dice, serial))).await.map(drop),
                 kind => {
@@ -149,6 +163,23 @@ impl Clients {
             if found != values(name).filter(|value| *value == wanted).count() {
                 self.history.violation("unique", format!("{query} is {found} at {}: {users:?}", txn.id));
             }
+        }
+        self.audit_join(txn, &Vec::from_iter(values("key"))).await
+    }
+
+    async fn audit_join(&self, txn: &ClientTransaction, user_keys: &[u64]) -> Option<()> {
+        let mut expected = 0;
+        for number in 0..BADGES {
+            let badge = txn.api.get_in(&txn.id, BADGE_CONTAINER, &name(number)).await.ok()?;
+            let key = badge.and_then(|badge| attribute(&badge.text, "key"));
+            expected += user_keys.iter().filter(|user_key| Some(**user_key) == key).count();
+        }
+        let query = format!(
+            "count(for $u in collection('{CONTAINER}')/u, $b in collection('{BADGE_CONTAINER}')/b where $u/@key = $b/@key return 1)"
+        );
+        let found: usize = txn.query(&query).await?.first()?.text.parse().ok()?;
+        if found != expected {
+            self.history.violation("unique", format!("{query} is {found} at {}, not {expected}", txn.id));
         }
         Some(())
     }

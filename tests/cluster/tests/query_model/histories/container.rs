@@ -66,8 +66,7 @@ impl Container {
     /// A random id would hardly ever be that of a document.
     fn any_id(&mut self) -> String {
         let document = self.documents.values().choose(&mut self.grammar.random);
-        let id = document.and_then(|document| document.body.split('"').find(|part| part.starts_with('d')));
-        id.unwrap_or_default().to_owned()
+        document.map(Document::id).unwrap_or_default().to_owned()
     }
 
     pub(super) async fn put_batch(&mut self, count: usize) {

@@ -14,7 +14,9 @@ mod container;
 mod grammar;
 mod lifecycle;
 mod model;
+mod partners;
 mod scaled;
+mod uniqueness;
 
 use checks::Checks;
 use container::{Container, Definition};
@@ -57,13 +59,14 @@ enum Step {
     Commit,
     Rollback,
     IndexChange,
+    Uniqueness,
     Lifecycle(Lifecycle),
 }
 
 /// What each container goes through, in random order: in every round of a long run, and otherwise in every two rounds.
-const STEPS: [Step; 8] = {
-    use Step::{Batch, BulkUpdate, Commit, IndexChange, Rollback, Update, Writes};
-    [Batch, Writes, Update, BulkUpdate, Commit, Commit, Rollback, IndexChange]
+const STEPS: [Step; 9] = {
+    use Step::{Batch, BulkUpdate, Commit, IndexChange, Rollback, Uniqueness, Update, Writes};
+    [Batch, Writes, Update, BulkUpdate, Commit, Commit, Rollback, IndexChange, Uniqueness]
 };
 
 async fn take(step: Step, client: &Client, container: &mut Container, checks: &mut Checks) {
@@ -74,6 +77,7 @@ async fn take(step: Step, client: &Client, container: &mut Container, checks: &m
         Step::Update => container.update(None).await,
         Step::BulkUpdate => container.bulk_update().await,
         Step::IndexChange => container.change_index().await,
+        Step::Uniqueness => container.write_under_unique_index().await,
         Step::Lifecycle(step) => container.undergo(step).await,
         Step::Commit | Step::Rollback => {
             let before = container.documents.clone();
@@ -90,6 +94,9 @@ async fn take(step: Step, client: &Client, container: &mut Container, checks: &m
         }
     }
     checks.of_committed(client, container).await;
+    if matches!(step, Step::Uniqueness) {
+        container.drop_unique_index().await;
+    }
 }
 
 /// Takes a new cluster through one round for each cache size, and one with columns. Each round begins with a restart, and
@@ -116,6 +123,7 @@ async fn run(seed: u64, checks: &mut Checks) {
                 container.put_batch(INITIAL_PUTS).await;
                 containers.push(container);
             }
+            partners::create(servers.client(), "keyed").await;
         }
         let mut steps = Vec::new();
         for target in 0..containers.len() {

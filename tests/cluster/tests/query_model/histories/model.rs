@@ -1,12 +1,13 @@
 //! The reference: a container as a map in memory, queried by the engine without planner, optimizer or storage.
 
+use super::partners;
 use phoenixmldb_cluster_tests::answers::Answer;
 use phoenixmldb_xdm::atomic::Moment;
 use phoenixmldb_xdm::json::parse_json_into;
-use phoenixmldb_xdm::{Facts, Item, Node, ParseOptions, Sequence, TreeBuilder, error, parse_into};
+use phoenixmldb_xdm::{Facts, Item, Node, ParseOptions, Sequence, TreeBuilder, error, parse_into, parse_xml};
 use phoenixmldb_xquery::{DynamicContext, Options, Query, Resolver};
 use std::collections::BTreeMap;
-use std::sync::Arc;
+use std::sync::{Arc, LazyLock};
 
 pub(super) type Metadata = BTreeMap<String, String>;
 
@@ -27,6 +28,10 @@ pub(super) struct Document {
 }
 
 impl Document {
+    pub(super) fn id(&self) -> &str {
+        self.body.split('"').find(|part| part.starts_with('d')).unwrap()
+    }
+
     pub(super) fn text(&self, format: Format) -> String {
         let Self { group, status, body, .. } = self;
         match format {
@@ -49,6 +54,12 @@ impl Document {
         Node::root_of(&builder.finish())
     }
 }
+
+static PARTNERS: LazyLock<Vec<Node>> = LazyLock::new(|| {
+    let parse =
+        |(_, text): (String, String)| Node::root_of(&parse_xml(text.as_bytes(), &ParseOptions::default()).unwrap());
+    partners::documents().map(parse).collect()
+});
 
 /// The documents of a container at one time.
 pub(super) struct Snapshot(BTreeMap<String, Node>);
@@ -81,6 +92,9 @@ impl Resolver for Snapshot {
     }
 
     fn collection(&self, uri: Option<&str>) -> error::Result<Sequence> {
+        if uri == Some(partners::CONTAINER) {
+            return Ok(PARTNERS.iter().cloned().map(Item::Node).collect());
+        }
         let folder = uri.and_then(|uri| uri.split_once('/')).map_or("", |(_, folder)| folder);
         let within = self.0.iter().filter(|(name, _)| name.starts_with(folder));
         Ok(within.map(|(_, root)| Item::Node(root.clone())).collect())
