@@ -1,7 +1,7 @@
 //! Cluster administration: status, events, replica consistency checks, leadership and membership.
 
 use crate::documents::ReadOptions;
-use crate::leader_cache::{cluster, routes, topology};
+use crate::leader_cache::{Placements, cluster, routes, topology};
 use crate::{Client, ClientError};
 use phoenixmldb_proto::admin::{
     AcceptDataLossRequest, AcceptDataLossResponse, BalanceView, ChangeSettingsRequest, CheckShardsRequest,
@@ -126,23 +126,22 @@ impl Client {
 
     /// Returns how the documents of a container are spread over the shards. The container need not exist.
     pub async fn container_layout(&self, name: &str) -> Result<ContainerLayout, ClientError> {
-        let mut response = self.run(None, routes).await?;
-        let placement_name =
-            ContainerName::parse(&response.original_names.remove(name).unwrap_or_else(|| name.to_owned()));
+        let response = self.run(None, routes).await?;
+        let cluster_shards = response.topology.as_ref().map_or(0, |topology| topology.shards.len());
+        let placements = Placements::of(response);
         let invalid =
             |error: NameError| crate::binary::refusal(PublicError::new(Code::InvalidArgument, error.to_string()));
         Ok(ContainerLayout {
-            placement_name: placement_name.map_err(invalid)?,
-            is_compact: response.compact_containers.iter().any(|compact| compact == name),
-            cluster_shards: response.topology.map_or(0, |topology| topology.shards.len()),
+            placement_name: ContainerName::parse(placements.name(name)).map_err(invalid)?,
+            is_compact: placements.is_compact(name),
+            cluster_shards,
         })
     }
 
     /// Returns the name that a container was created with. Its documents are hashed with that name even after a
     /// rename. For a co-located container, it is the name of its group.
     pub async fn original_container_name(&self, name: &str) -> Result<String, ClientError> {
-        let mut response = self.run(None, routes).await?;
-        Ok(response.original_names.remove(name).unwrap_or_else(|| name.to_owned()))
+        Ok(Placements::of(self.run(None, routes).await?).name(name).to_owned())
     }
 
     /// Returns a document's shard and the nodes that hold its replicas. In a container without a shard key path, the

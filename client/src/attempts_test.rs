@@ -213,7 +213,8 @@ async fn with_leader_balancing_reads_go_to_the_leader() {
     let of = client(&[&first, &second], LoadBalancing::Leader);
     let node = TopologyNode { name: "b".into(), client_address: second.clone(), ..TopologyNode::default() };
     let shard = TopologyShard { hash_last: u64::MAX, leader: "b".into(), ..TopologyShard::default() };
-    of.inner.leaders.learn(&Topology { nodes: vec![node], shards: vec![shard], ..Topology::default() });
+    let topology = Some(Topology { nodes: vec![node], shards: vec![shard], ..Topology::default() });
+    of.inner.leaders.learn(phoenixmldb_proto::admin::GetTopologyResponse { topology, ..Default::default() });
     of.get_document_with("c", "d", ReadOptions::default()).await.unwrap();
     of.document_exists("c", "d").await.unwrap();
     of.put_document("c", "d", "<a/>").await.unwrap();

@@ -235,9 +235,7 @@ impl Client {
             tokio::spawn(async move {
                 // After a failure a later call asks again.
                 if let Ok(response) = client.run(None, routes).await {
-                    client.inner.leaders.learn(&response.topology.unwrap_or_default());
-                    client.inner.leaders.learn_original_names(response.original_names);
-                    client.inner.leaders.learn_compact_containers(response.compact_containers);
+                    client.inner.leaders.learn(response);
                 }
             });
         }

@@ -27,12 +27,36 @@ struct Leader {
     address: Arc<str>,
 }
 
+/// What a topology response says about the hashes of documents.
+#[derive(Default)]
+pub(crate) struct Placements {
+    /// By the current names of renamed and co-located containers.
+    original_names: HashMap<String, String>,
+    compact_containers: HashSet<String>,
+}
+
+impl Placements {
+    pub(crate) fn of(response: GetTopologyResponse) -> Self {
+        Self {
+            original_names: response.original_names,
+            compact_containers: response.compact_containers.into_iter().collect(),
+        }
+    }
+
+    /// The name with which the documents of a container are hashed.
+    pub(crate) fn name<'a>(&'a self, container: &'a str) -> &'a str {
+        self.original_names.get(container).map_or(container, String::as_str)
+    }
+
+    pub(crate) fn is_compact(&self, container: &str) -> bool {
+        self.compact_containers.contains(container)
+    }
+}
+
 #[derive(Default)]
 struct Known {
     leaders: Vec<Leader>,
-    /// By the current names of renamed containers.
-    original_names: HashMap<String, String>,
-    compact_containers: HashSet<String>,
+    placements: Placements,
     refreshed_at: Option<Instant>,
 }
 
@@ -66,22 +90,17 @@ impl LeaderCache {
     }
 
     /// Replaces the cache. If a shard has no known leader, its first replica is taken: usually that one is elected.
-    pub(crate) fn learn(&self, topology: &Topology) {
+    pub(crate) fn learn(&self, mut response: GetTopologyResponse) {
+        let topology = response.topology.take().unwrap_or_default();
         let leader = |shard: &TopologyShard| {
             let leader = Some(&shard.leader).filter(|leader| !leader.is_empty()).or(shard.replicas.first())?;
             let node = topology.nodes.iter().find(|node| node.name == *leader)?;
             let address = Arc::from(node.client_address.as_str());
             Some(Leader { first: shard.hash_first, last: shard.hash_last, address })
         };
-        self.0.lock().leaders = topology.shards.iter().filter_map(leader).collect();
-    }
-
-    pub(crate) fn learn_original_names(&self, original_names: HashMap<String, String>) {
-        self.0.lock().original_names = original_names;
-    }
-
-    pub(crate) fn learn_compact_containers(&self, names: Vec<String>) {
-        self.0.lock().compact_containers = names.into_iter().collect();
+        let mut known = self.0.lock();
+        known.leaders = topology.shards.iter().filter_map(leader).collect();
+        known.placements = Placements::of(response);
     }
 
     /// A node that was asked as a leader could not serve the call. Until the cache is refreshed, any node is asked instead.
@@ -94,9 +113,8 @@ impl LeaderCache {
     pub(crate) fn leader(&self, container: &str, document: &str) -> Option<Arc<str>> {
         let document = DocumentName::parse(document).ok()?;
         let known = self.0.lock();
-        let name = &ContainerName::parse(known.original_names.get(container).map_or(container, String::as_str)).ok()?;
-        let hash =
-            Partitioner { name, is_compact: known.compact_containers.contains(container) }.hash(document.as_str());
+        let name = &ContainerName::parse(known.placements.name(container)).ok()?;
+        let hash = Partitioner { name, is_compact: known.placements.is_compact(container) }.hash(document.as_str());
         let leader = known.leaders.iter().find(|leader| (leader.first..=leader.last).contains(&hash))?;
         Some(leader.address.clone())
     }
@@ -109,7 +127,7 @@ mod tests {
     use phoenixmldb_types::shard_map::document_hash;
     use std::collections::BTreeSet;
 
-    fn two_shards() -> Topology {
+    fn two_shards() -> GetTopologyResponse {
         let node = |name: &str| TopologyNode {
             name: name.to_owned(),
             client_address: format!("{name}:5432"),
@@ -123,18 +141,19 @@ mod tests {
             leader: leader.to_owned(),
         };
         let half = u64::MAX / 2;
-        Topology {
+        let topology = Topology {
             nodes: vec![node("a"), node("b")],
             shards: vec![shard(0, 0, half, ""), shard(1, half + 1, u64::MAX, "b")],
             ..Topology::default()
-        }
+        };
+        GetTopologyResponse { topology: Some(topology), ..Default::default() }
     }
 
     #[test]
     fn a_shard_without_a_known_leader_is_led_by_its_first_replica() {
         let cache = LeaderCache::default();
         assert_eq!(cache.leader("orders", "o1.xml"), None, "nothing is known yet");
-        cache.learn(&two_shards());
+        cache.learn(two_shards());
         for name in (0..50).map(|number| format!("o{number}.xml")) {
             let hash = document_hash(&ContainerName::parse("orders").unwrap(), &DocumentName::parse(&name).unwrap());
             let expected = if hash <= u64::MAX / 2 { "a:5432" } else { "b:5432" };
@@ -149,12 +168,13 @@ mod tests {
     #[test]
     fn a_renamed_container_keeps_its_leaders() {
         let cache = LeaderCache::default();
-        cache.learn(&two_shards());
+        cache.learn(two_shards());
         let leaders = |container: &str| -> Vec<_> {
             (0..50).map(|number| cache.leader(container, &format!("o{number}.xml"))).collect()
         };
         assert_ne!(leaders("archive"), leaders("orders"));
-        cache.learn_original_names(HashMap::from([("archive".to_owned(), "orders".to_owned())]));
+        let original_names = HashMap::from([("archive".to_owned(), "orders".to_owned())]);
+        cache.learn(GetTopologyResponse { original_names, ..two_shards() });
         assert_eq!(leaders("archive"), leaders("orders"));
     }
 

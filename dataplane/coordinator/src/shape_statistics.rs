@@ -77,9 +77,29 @@ impl Default for ShapeStatistics {
     }
 }
 
+/// What a call does to the advice of its row.
+#[derive(Clone, Copy)]
+pub(crate) enum Advice<'a> {
+    Keep,
+    Withdraw,
+    /// Takes effect whenever the calls have doubled.
+    Renew(&'a dyn Fn() -> Option<String>),
+}
+
 impl ShapeStatistics {
     /// Returns the ID of the row.
     pub(crate) fn record(&self, endpoint: &str, shape: &QueryShape, costs: &QueryCosts, now: Instant) -> u64 {
+        self.record_advised(endpoint, shape, costs, now, Advice::Keep)
+    }
+
+    pub(crate) fn record_advised(
+        &self,
+        endpoint: &str,
+        shape: &QueryShape,
+        costs: &QueryCosts,
+        now: Instant,
+        advice: Advice<'_>,
+    ) -> u64 {
         let id = xxh3_64_with_seed(endpoint.as_bytes(), shape.hash);
         let new = || Shape {
             endpoint: endpoint.to_owned(),
@@ -92,19 +112,17 @@ impl ShapeStatistics {
         let row = shapes.charge(id, costs.total_time_us, new);
         row.costs.add(costs);
         row.seen = now;
-        id
-    }
-
-    /// Renews the advice of a row whenever its calls have doubled.
-    pub(crate) fn advise(&self, id: u64, advice: impl FnOnce() -> Option<String>) {
-        if self.shapes.lock().rows.get(&id).is_some_and(|row| row.value.costs.calls.is_power_of_two()) {
-            let advice = advice().unwrap_or_default();
-            self.shapes.lock().rows.entry(id).and_modify(|row| row.value.advice = advice);
+        match advice {
+            Advice::Withdraw => row.advice.clear(),
+            Advice::Renew(advise) if row.costs.calls.is_power_of_two() => {
+                // Advising may compile a query.
+                drop(shapes);
+                let advice = advise().unwrap_or_default();
+                self.shapes.lock().rows.entry(id).and_modify(|row| row.value.advice = advice);
+            }
+            Advice::Renew(_) | Advice::Keep => {}
         }
-    }
-
-    pub(crate) fn withdraw_advice(&self, id: u64) {
-        self.shapes.lock().rows.entry(id).and_modify(|row| row.value.advice.clear());
+        id
     }
 
     /// Turns calls into conflicts, because their transaction has lost. `calls` has their number for each row.

@@ -7,6 +7,7 @@ use crate::limits::TRANSACTION_SHAPES_MAX;
 use crate::query::query_run::QueryRun;
 use crate::query::request::{QueryRequest, Summary};
 use crate::query_shape::QueryShape;
+use crate::shape_statistics::Advice;
 use phoenixmldb_protocol::error::CoordinatorError;
 use phoenixmldb_protocol::query_totals::QueryCosts;
 use phoenixmldb_types::Code;
@@ -45,12 +46,14 @@ impl QueryRun<'_> {
             peak_memory_bytes,
             ..attempt(error, now - started)
         };
-        let id = self.coordinator.shape_statistics().record(endpoint(self.request), &self.compiled.shape, &costs, now);
-        if let Some(read) = &summary.spread_read {
-            self.coordinator.shape_statistics().advise(id, || self.coordinator.scaling_advice(read));
-        } else if error.is_none() {
-            self.coordinator.shape_statistics().withdraw_advice(id);
-        }
+        let advise = summary.spread_read.as_ref().map(|read| || self.coordinator.scaling_advice(read));
+        let advice = match &advise {
+            Some(advise) => Advice::Renew(advise),
+            None if error.is_none() => Advice::Withdraw,
+            None => Advice::Keep,
+        };
+        let statistics = self.coordinator.shape_statistics();
+        let id = statistics.record_advised(endpoint(self.request), &self.compiled.shape, &costs, now, advice);
         if let Some(transaction) = self.transaction.as_ref().filter(|_| error.is_none()) {
             let mut calls = transaction.calls_by_shape.lock();
             if calls.len() < TRANSACTION_SHAPES_MAX || calls.contains_key(&id) {

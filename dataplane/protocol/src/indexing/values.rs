@@ -228,17 +228,47 @@ struct IndexedElement {
     is_json_null: bool,
 }
 
+/// What has been found for one index.
+struct Found {
+    index: DeclaredIndex,
+    values: Values,
+}
+
+enum Values {
+    Posted(BTreeSet<Posting>, Marks),
+    /// The index is a path of a value directory.
+    Claimed(PartValues),
+}
+
+impl Found {
+    fn add(&mut self, value: &str, is_additional: bool) {
+        let value_type = self.index.definition.value_type();
+        match &mut self.values {
+            Values::Posted(postings, marks) => {
+                marks.add_value(value_type, value);
+                add_postings(&self.index, postings, value, is_additional);
+            }
+            Values::Claimed(_) if is_additional => {}
+            Values::Claimed(claimed) => claimed.add(value_type, value),
+        }
+    }
+
+    /// Makes the document match every condition.
+    fn overflow(&mut self) {
+        match &mut self.values {
+            Values::Posted(postings, _) => *postings = BTreeSet::from([Posting::any(self.index.key)]),
+            Values::Claimed(claimed) => claimed.overflow(),
+        }
+    }
+}
+
 /// Collects the values of indexed elements and attributes from the events of a document.
 pub struct ValueCollector {
     index_version: u64,
-    /// The indexes of the container, with the postings found so far. A compound index is followed by its leading paths.
-    found: Vec<(DeclaredIndex, BTreeSet<Posting>)>,
-    /// One entry for each of them.
-    marks: Vec<Marks>,
+    /// A compound index is followed by its leading paths.
+    found: Vec<Found>,
     /// The number of each value directory, and how many paths it has.
     directories: Vec<(u64, usize)>,
-    /// The values at those paths, whose indexes are the last ones in `found`.
-    claimed: Vec<PartValues>,
     is_json: bool,
     /// The text since the beginning of the outermost open element that has an index.
     text: String,
@@ -265,13 +295,11 @@ impl ValueCollector {
             let leading = Vec::from_iter(groups::leading_indexes(&index));
             std::iter::once(index).chain(leading)
         };
-        let indexes = Vec::from_iter(indexes.into_iter().flat_map(with_leading));
+        let posted = |index| Found { index, values: Values::Posted(BTreeSet::new(), Marks::default()) };
         Self {
             index_version,
-            marks: indexes.iter().map(|_| Marks::default()).collect(),
-            found: indexes.into_iter().map(|index| (index, BTreeSet::new())).collect(),
+            found: indexes.into_iter().flat_map(with_leading).map(posted).collect(),
             directories: Vec::new(),
-            claimed: Vec::new(),
             is_json: false,
             text: String::new(),
             open: Vec::new(),
@@ -284,28 +312,11 @@ impl ValueCollector {
     /// Also collects the claims of documents.
     pub fn add_directories(&mut self, container: &MapContainer) {
         for directory in container.maintained_directories() {
-            let before = self.claimed.len();
-            for index in claims::part_indexes(directory) {
-                self.found.push((index, BTreeSet::new()));
-                self.marks.push(Marks::default());
-                self.claimed.push(PartValues::default());
-            }
-            self.directories.push((directory.number, self.claimed.len() - before));
+            let before = self.found.len();
+            let claimed = |index| Found { index, values: Values::Claimed(PartValues::default()) };
+            self.found.extend(claims::part_indexes(directory).map(claimed));
+            self.directories.push((directory.number, self.found.len() - before));
         }
-    }
-
-    /// The place in `claimed` of a target that belongs to a value directory.
-    const fn part_of(&self, target: Target) -> Option<usize> {
-        (target.place + self.claimed.len()).checked_sub(self.found.len())
-    }
-
-    /// Returns false if the target is an ordinary index. `value` is `None` for a JSON null.
-    fn claim(claimed: Option<&mut PartValues>, index: &DeclaredIndex, target: Target, value: Option<&str>) -> bool {
-        let Some(claimed) = claimed else { return false };
-        if let Some(value) = value.filter(|_| !target.is_additional) {
-            claimed.add(index.definition.value_type(), value);
-        }
-        true
     }
 
     pub fn add_metadata(&mut self, metadata: Option<&Metadata>) {
@@ -330,22 +341,22 @@ impl ValueCollector {
     /// Returns the postings of the document, and is then ready for the next one.
     pub fn take(&mut self) -> Postings {
         let mut entries = BTreeSet::new();
-        let posted = self.found.len() - self.claimed.len();
-        let mut all = self.found.iter_mut().zip(&mut self.marks).take(posted);
-        while let Some(((index, found), marks)) = all.next() {
-            let mut found = std::mem::take(found);
-            let marks = std::mem::take(marks).all();
-            found.extend(marks.filter(|_| has_marks(index)).map(|mark| Posting::mark(index.key, mark)));
+        let mut all = self.found.iter_mut().filter_map(|found| match &mut found.values {
+            Values::Posted(postings, marks) => Some((&found.index, std::mem::take(postings), std::mem::take(marks))),
+            Values::Claimed(_) => None,
+        });
+        while let Some((index, mut found, marks)) = all.next() {
+            found.extend(marks.all().filter(|_| has_marks(index)).map(|mark| Posting::mark(index.key, mark)));
             let leading =
-                Vec::from_iter(all.by_ref().take(index.definition.leading().len()).map(|((_, values), marks)| {
-                    *marks = Marks::default();
-                    std::mem::take(values)
-                }));
+                Vec::from_iter(all.by_ref().take(index.definition.leading().len()).map(|(_, values, _)| values));
             entries.extend(if leading.is_empty() { found } else { groups::postings(index.key, &leading, found) });
         }
         self.unescaper = Unescaper::default();
         self.is_json = false;
-        let mut parts = self.claimed.iter_mut().map(std::mem::take);
+        let mut parts = self.found.iter_mut().filter_map(|found| match &mut found.values {
+            Values::Claimed(claimed) => Some(std::mem::take(claimed)),
+            Values::Posted(..) => None,
+        });
         let of_directory =
             |(number, paths): &(u64, usize)| claims::claims(*number, &Vec::from_iter(parts.by_ref().take(*paths)));
         let claims = self.directories.iter().flat_map(of_directory).collect();
@@ -353,16 +364,16 @@ impl ValueCollector {
     }
 
     /// Each index that marks missing nodes, with the marks of the document in it.
-    fn owned_nodes<'a>(
-        found: &'a [(DeclaredIndex, BTreeSet<Posting>)],
-        marks: &'a mut [Marks],
-    ) -> impl Iterator<Item = (OwnedNode<'a>, &'a mut Marks)> {
-        found.iter().zip(marks).filter_map(|((index, _), marks)| Some((OwnedNode::of(index)?, marks)))
+    fn owned_nodes(found: &mut [Found]) -> impl Iterator<Item = (OwnedNode<'_>, &mut Marks)> {
+        found.iter_mut().filter_map(|found| match &mut found.values {
+            Values::Posted(_, marks) => Some((OwnedNode::of(&found.index)?, marks)),
+            Values::Claimed(_) => None,
+        })
     }
 
     /// Notes an element or attribute inside the open elements.
     fn mark_node(&mut self, name: &QName, is_attribute: bool) {
-        for (path, marks) in Self::owned_nodes(&self.found, &mut self.marks) {
+        for (path, marks) in Self::owned_nodes(&mut self.found) {
             if self.names.last().is_some_and(|parent| path.is_child(parent, name, is_attribute)) {
                 marks.add_child();
             }
@@ -375,7 +386,7 @@ impl ValueCollector {
     /// The indexes with such a path, for a node with this name or for metadata. The second argument of `is_wanted` says whether
     /// any namespace will do.
     fn indexes_with(&self, name: Option<&QName>, is_wanted: impl Fn(&IndexPath, bool) -> bool) -> Vec<Target> {
-        let target = |(place, (index, _)): (usize, &(DeclaredIndex, BTreeSet<Posting>))| {
+        let target = |(place, Found { index, .. }): (usize, &Found)| {
             let mut paths =
                 index.definition.paths().iter().filter(|path| is_wanted(path, index.is_extended)).peekable();
             paths.peek()?;
@@ -397,12 +408,7 @@ impl ValueCollector {
 
     fn add(&mut self, targets: &[Target], value: &str) {
         for target in targets {
-            let claimed = self.part_of(*target).map(|part| &mut self.claimed[part]);
-            let (index, postings) = &mut self.found[target.place];
-            if !Self::claim(claimed, index, *target, Some(value)) {
-                self.marks[target.place].add_value(index.definition.value_type(), value);
-                add_postings(index, postings, value, target.is_additional);
-            }
+            self.found[target.place].add(value, target.is_additional);
         }
     }
 
@@ -410,31 +416,26 @@ impl ValueCollector {
     fn add_element(&mut self, element: &IndexedElement) {
         let mut searched: Option<Cow<'_, str>> = None;
         for target in &element.targets {
-            let claimed = self.part_of(*target).map(|part| &mut self.claimed[part]);
-            let (index, postings) = &mut self.found[target.place];
-            if Self::claim(claimed, index, *target, (!element.is_json_null).then(|| &self.text[element.from..])) {
-                continue;
-            }
-            if matches!(index.definition.value_type(), IndexType::Text { .. }) {
-                let text = searched.get_or_insert_with(|| self.markup.searched(&self.text, element.from));
-                add_postings(index, postings, text, target.is_additional);
-            } else {
-                self.marks[target.place].add_value(index.definition.value_type(), &self.text[element.from..]);
-                add_postings(index, postings, &self.text[element.from..], target.is_additional);
+            let found = &mut self.found[target.place];
+            match (&mut found.values, found.index.definition.value_type()) {
+                (Values::Claimed(_), _) if element.is_json_null => {}
+                (Values::Posted(postings, _), IndexType::Text { .. }) => {
+                    let text = searched.get_or_insert_with(|| self.markup.searched(&self.text, element.from));
+                    add_postings(&found.index, postings, text, target.is_additional);
+                }
+                _ => found.add(&self.text[element.from..], target.is_additional),
             }
         }
     }
 
     /// Ends the current text child of the innermost element, and adds its value to the extended indexes.
     fn end_text_child(&mut self) {
-        let posted = self.found.len() - self.claimed.len();
         let Some(Some(element)) = self.open.last_mut() else { return };
         let value = &self.text[std::mem::replace(&mut element.child_from, self.text.len())..];
-        for target in element.targets.iter().filter(|target| target.place < posted) {
-            let (index, postings) = &mut self.found[target.place];
-            if index.is_extended && !value.is_empty() {
-                self.marks[target.place].add_value(index.definition.value_type(), value);
-                add_postings(index, postings, value, true);
+        for target in &element.targets {
+            let found = &mut self.found[target.place];
+            if found.index.is_extended && !value.is_empty() {
+                found.add(value, true);
             }
         }
     }
@@ -510,7 +511,7 @@ impl EventSink for ValueCollector {
     fn end_element(&mut self) -> Result<(), SinkError> {
         self.unescaper.end_element();
         if let Some(name) = self.names.pop() {
-            let owned = Self::owned_nodes(&self.found, &mut self.marks);
+            let owned = Self::owned_nodes(&mut self.found);
             owned.filter(|(path, _)| *name.local == *path.owner.local).for_each(|(_, marks)| marks.end_owner());
         }
         self.markup.end_element(self.text.len());
@@ -551,12 +552,7 @@ impl EventSink for ValueCollector {
         if self.text.len() > DOCUMENT_BYTES_MAX {
             let open = Vec::from_iter(self.open.iter_mut().filter_map(Option::take));
             for target in open.into_iter().flat_map(|element| element.targets) {
-                if let Some(part) = self.part_of(target) {
-                    self.claimed[part].overflow();
-                    continue;
-                }
-                let (index, postings) = &mut self.found[target.place];
-                *postings = BTreeSet::from([Posting::any(index.key)]);
+                self.found[target.place].overflow();
             }
             self.text = String::new();
             self.markup.clear();
