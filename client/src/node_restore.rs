@@ -11,7 +11,8 @@ use phoenixmldb_proto::admin::PostponeRebuildRequest;
 use phoenixmldb_proto::v1::restore_service_client::RestoreServiceClient;
 use phoenixmldb_proto::v1::{
     CheckDirectoryRequest, CheckDirectoryResponse, DigestContainerRequest, EndRestoreRequest, EndRestoreResponse,
-    GetAgeCutoffRequest, RepairDirectoryRequest, RepairDirectoryResponse, RestoreReplicaRequest, StageBackupRequest,
+    GetAgeCutoffRequest, PinSnapshotRequest, RepairDirectoryRequest, RepairDirectoryResponse, RestoreReplicaRequest,
+    StageBackupRequest,
 };
 use std::time::Duration;
 use tonic::Status;
@@ -105,6 +106,16 @@ impl Client {
         self.run(None, |channel| {
             let request = self.request(DigestContainerRequest { container: container.to_owned(), at_timestamp });
             async move { Ok(restore_client(channel).digest_container(request).await?.into_inner().digest) }
+        })
+        .await
+    }
+
+    /// Keeps the versions of the snapshot at `timestamp` for the next five minutes, as far as they still exist. Repeat the call every
+    /// 30 seconds for as long as they are needed. A shard ignores pins while one of its disks is full.
+    pub async fn pin_snapshot(&self, timestamp: u64) -> Result<(), ClientError> {
+        self.run(None, |channel| {
+            let request = self.request(PinSnapshotRequest { timestamp });
+            async move { restore_client(channel).pin_snapshot(request).await.map(drop) }
         })
         .await
     }

@@ -32,7 +32,7 @@ check_long() {
         say seeds "from $PHOENIXMLDB_SEED; set PHOENIXMLDB_SEED to repeat them"
         long_tests 'binary(=scenarios) & test(/^seeds::/)'
         ;;
-    lasting) long_tests 'binary(=scenarios) & test(/^(lasting_faults|scaling)::/)' ;;
+    lasting) long_tests 'binary(=scenarios) & test(/^(lasting_faults|rebalance|scaling)::/)' ;;
     crates) long_tests 'not package(/^phoenixmldb-(cluster-tests|sim)$/)' ;;
     queries | storage | faults) long_tests "$(cluster_modules "${long_modules[$1]}")" ;;
     upgrades)

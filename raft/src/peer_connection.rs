@@ -11,8 +11,11 @@ use phoenixmldb_tls::ClientStream;
 use phoenixmldb_types::boxed;
 use std::collections::BTreeSet;
 use std::io::{IoSlice, Result};
+use std::os::fd::AsFd;
 use std::pin::Pin;
-use std::task::{Context, Poll};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::task::{Context, Poll, ready};
 use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::TcpStream;
@@ -91,6 +94,9 @@ impl Closing {
     }
 }
 
+/// The user agent of connections that carry the reads and writes of clients. The peer port serves them apart from replication.
+pub const REQUESTS_AGENT: &str = "phoenixmldb-requests";
+
 /// A connection to or from another node, or a client.
 pub struct PeerStream {
     stream: TcpStream,
@@ -99,13 +105,33 @@ pub struct PeerStream {
     address: String,
     /// Until it is looked again whether the network is still cut.
     pause: Option<Pin<Box<Sleep>>>,
+    has_moved: Arc<AtomicBool>,
 }
 
 impl PeerStream {
     /// Without a direction it is never cut.
     #[must_use]
     pub fn new(stream: TcpStream, direction: Option<Direction>) -> Self {
-        Self { stream, direction, address: String::new(), pause: None }
+        Self { stream, direction, address: String::new(), pause: None, has_moved: Arc::default() }
+    }
+
+    /// Once `has_moved` is set, the runtime that next uses the connection takes over its events.
+    #[must_use]
+    pub fn movable(self, has_moved: Arc<AtomicBool>) -> Self {
+        Self { has_moved, ..self }
+    }
+
+    /// The socket, unless the network is cut.
+    fn poll_socket(&mut self, cx: &mut Context<'_>) -> Poll<Pin<&mut TcpStream>> {
+        // Without a spare descriptor, the events keep coming through the first runtime.
+        if self.has_moved.load(Ordering::Relaxed)
+            && self.has_moved.swap(false, Ordering::Relaxed)
+            && let Ok(moved) =
+                self.stream.as_fd().try_clone_to_owned().and_then(|socket| TcpStream::from_std(socket.into()))
+        {
+            self.stream = moved;
+        }
+        if self.is_cut(cx) { Poll::Pending } else { Poll::Ready(Pin::new(&mut self.stream)) }
     }
 
     fn is_cut(&mut self, cx: &mut Context<'_>) -> bool {
@@ -122,17 +148,17 @@ impl PeerStream {
 
 impl AsyncRead for PeerStream {
     fn poll_read(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buffer: &mut ReadBuf<'_>) -> Poll<Result<()>> {
-        if self.is_cut(cx) { Poll::Pending } else { Pin::new(&mut self.stream).poll_read(cx, buffer) }
+        ready!(self.poll_socket(cx)).poll_read(cx, buffer)
     }
 }
 
 impl AsyncWrite for PeerStream {
     fn poll_write(mut self: Pin<&mut Self>, cx: &mut Context<'_>, bytes: &[u8]) -> Poll<Result<usize>> {
-        if self.is_cut(cx) { Poll::Pending } else { Pin::new(&mut self.stream).poll_write(cx, bytes) }
+        ready!(self.poll_socket(cx)).poll_write(cx, bytes)
     }
 
     fn poll_write_vectored(mut self: Pin<&mut Self>, cx: &mut Context<'_>, all: &[IoSlice<'_>]) -> Poll<Result<usize>> {
-        if self.is_cut(cx) { Poll::Pending } else { Pin::new(&mut self.stream).poll_write_vectored(cx, all) }
+        ready!(self.poll_socket(cx)).poll_write_vectored(cx, all)
     }
 
     fn is_write_vectored(&self) -> bool {

@@ -110,6 +110,12 @@ impl RaftGroup {
         !self.has_leader() && self.has_members()
     }
 
+    /// On the leader: whether the disk of any member is nearly full.
+    #[must_use]
+    pub fn has_full_member(&self) -> bool {
+        self.is_disk_full() || !self.contact().members_with_disk(DiskState::Full).is_empty()
+    }
+
     /// On the leader: the names of the voters whose disks are in this state or a worse one, if the other responding voters
     /// are not a majority without them. Otherwise empty.
     #[must_use]

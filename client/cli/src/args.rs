@@ -68,6 +68,7 @@ pub const COMMANDS: &[Row] = &[
             "GetDocuments",
             "GetDocument",
             "ListDeletedContainers",
+            "PinSnapshot",
             "RecordBackup",
             "ExportAccess",
         ],

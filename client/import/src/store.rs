@@ -9,11 +9,11 @@ use crate::numbering::Numbering;
 use crate::place::Counter;
 use crate::split::path::SplitPath;
 use futures::{Stream, StreamExt};
-use phoenixmldb_backup::job::{JobError, further_places};
+use phoenixmldb_backup::job::{JobError, ShardBatches, further_places};
 use phoenixmldb_client::documents::{NewDocument, PutOptions};
 use phoenixmldb_client::retry::batch_overload_delay;
 use phoenixmldb_client::v1::{DocumentInfo, SchemaViolation};
-use phoenixmldb_client::{Client, ClientError, Code, ContainerLayout, PublicError};
+use phoenixmldb_client::{Client, ClientError, Code, PublicError};
 use phoenixmldb_types::limits::WARNINGS_MAX;
 use std::ops::ControlFlow;
 use std::sync::Arc;
@@ -22,15 +22,6 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 /// Documents in memory at once, in KiB of their text: two of the largest.
 const MEMORY_KIB_MAX: u32 = 128 * 1024;
-
-/// Documents in one call, in documents: more would make the log entries of a shard larger, and the import no faster.
-const BATCH_MAX: usize = 256;
-
-/// Documents that are read ahead for each shard, in documents: enough that a log entry costs little beside its documents.
-const WINDOW_DOCUMENTS_PER_SHARD: usize = 64;
-
-/// Most documents that are read ahead, in documents: each counts for at least 1 KiB of the memory.
-const WINDOW_DOCUMENTS_MAX: usize = MEMORY_KIB_MAX as usize / 2;
 
 /// Text of the documents in one call, in bytes: a few calls at once stay within the memory.
 const BATCH_BYTES_MAX: usize = 4 << 20;
@@ -43,34 +34,6 @@ type Next = Result<(Source, Option<OwnedSemaphorePermit>), Refusal>;
 
 /// A document that is still to be stored, or the outcome of one that needs no further call.
 type Pending = Result<(Source, Option<OwnedSemaphorePermit>), Outcome>;
-
-/// How many documents are read ahead and divided into calls together.
-fn window(layout: Option<&ContainerLayout>) -> usize {
-    layout.map_or(0, |layout| layout.cluster_shards * WINDOW_DOCUMENTS_PER_SHARD).clamp(BATCH_MAX, WINDOW_DOCUMENTS_MAX)
-}
-
-/// Divides what was read together into calls, each of which goes to as few shards as possible.
-fn batches(mut all: Vec<Pending>, layout: Option<&ContainerLayout>) -> Vec<Vec<Pending>> {
-    if let Some(layout) = layout.filter(|_| all.len() > BATCH_MAX) {
-        all.sort_by_cached_key(|next| {
-            next.as_ref().ok().map(|(document, _)| layout.partitioner().hash(&document.name))
-        });
-    }
-    let mut batches: Vec<Vec<Pending>> = Vec::new();
-    let mut bytes = 0;
-    for next in all {
-        let more = next.as_ref().map_or(0, |(document, _)| document.content.len());
-        bytes += more;
-        match batches.last_mut().filter(|last| last.len() < BATCH_MAX && bytes <= BATCH_BYTES_MAX) {
-            Some(last) => last.push(next),
-            None => {
-                batches.push(vec![next]);
-                bytes = more;
-            }
-        }
-    }
-    batches
-}
 
 /// The files of an import, and how they become documents.
 pub(crate) struct Files {
@@ -336,11 +299,15 @@ impl<'a> Store<'a> {
     }
 
     pub(crate) async fn all(&self, files: Files, refused: Vec<Refusal>, mut progress: impl FnMut(u64)) -> Done {
-        // Without it, the calls only go to more shards.
         let layout = self.client.container_layout(self.container).await.ok();
-        let window = window(layout.as_ref());
+        let batching = ShardBatches { layout, bytes_max: BATCH_BYTES_MAX };
+        let window = batching.window_documents();
         let sources = read(files, window).then(|next| self.named(next));
-        let batches = sources.ready_chunks(window).flat_map(|all| futures::stream::iter(batches(all, layout.as_ref())));
+        let divide = |all| {
+            batching
+                .divide(all, |next: &Pending| next.as_ref().ok().map(|(source, _)| (&*source.name, &*source.content)))
+        };
+        let batches = sources.ready_chunks(window).flat_map(|all| futures::stream::iter(divide(all)));
         let outcomes = batches.map(|batch| self.many(batch)).buffer_unordered(BATCHES_MAX);
         // Unless its type is erased, rustc cannot prove that a future which holds this stream is `Send`.
         let mut outcomes = outcomes.flat_map(futures::stream::iter).boxed();

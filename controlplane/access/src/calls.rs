@@ -159,6 +159,8 @@ pub const CALLS: &[(&str, &[(&str, Need)])] = &[
             ("CheckDirectory", container(&[Get])),
             ("DigestContainer", container(&[Get])),
             ("GetAgeCutoff", Need::Login),
+            // Also needs `get` on some container.
+            ("PinSnapshot", cluster(Monitor)),
         ],
     ),
     (

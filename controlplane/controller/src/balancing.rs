@@ -12,9 +12,9 @@
 use crate::capacity::{Capacity, LACKS_SPACE, Purpose, is_full};
 use crate::heartbeats::{Health, Heartbeats, has_vote, retained_bytes};
 use crate::limits::{
-    BALANCING_MOVES_DEFAULT, FAILED_MOVE_KEPT_MS, FAILED_MOVES_MAX, MOVE_BYTES_PER_MS_MIN, MOVE_MS_MIN,
-    MOVE_SILENT_MS_MAX, OPERATION_STEPS_MAX,
+    FAILED_MOVE_KEPT_MS, FAILED_MOVES_MAX, MOVE_BYTES_PER_MS_MIN, MOVE_MS_MIN, MOVE_SILENT_MS_MAX, OPERATION_STEPS_MAX,
 };
+use crate::move_slots::{MoveSlots, default_balancing};
 use crate::problems::{problem, size, subject};
 use phoenixmldb_placement::{
     CopyMove, Imbalance, PlacedShard, PlacementNode, Reason, Relief, Requests, Rules, even_leaders, imbalance,
@@ -203,14 +203,17 @@ impl Balancer<'_> {
     }
 
     /// The moves that can begin together: one for each shard, because a group moves one copy at a time.
-    fn moves_to_begin(&self, shards: &Shards, room: usize) -> Vec<CopyMove> {
+    fn moves_to_begin(&self, shards: &Shards, mut slots: MoveSlots) -> Vec<CopyMove> {
         let (mut ahead, mut found) = (shards.clone(), Vec::new());
         loop {
             let mut moving = BTreeSet::new();
-            let next = self.moves(&ahead, false, room - found.len()).into_iter();
+            let next = self.moves(&ahead, false, slots.free).into_iter();
             let mut capacity = ahead.capacity.clone();
-            let can_begin =
-                |one: &CopyMove| moving.insert(one.shard) && capacity.take(&one.to.node, shards.bytes[one.shard]);
+            let can_begin = |one: &CopyMove| {
+                moving.insert(one.shard)
+                    && capacity.take(&one.to.node, shards.bytes[one.shard])
+                    && slots.take(Some(&one.from.node), &one.to.node)
+            };
             let next: Vec<CopyMove> = next.take_while(can_begin).collect();
             if next.is_empty() {
                 return found;
@@ -336,14 +339,13 @@ impl Balancer<'_> {
         let moves_max = match self.state.balancing {
             Balancing::Paused => return None,
             Balancing::Automatic => {
-                let running = Balancing::Running { moves_max: BALANCING_MOVES_DEFAULT };
-                return set(running, format!("rebalancing begins: {}", self.cause(&shards)?));
+                return set(default_balancing(self.state), format!("rebalancing begins: {}", self.cause(&shards)?));
             }
-            Balancing::Running { moves_max } => moves_max as usize,
+            Balancing::Running { moves_max } => moves_max,
         };
-        let room = moves_max.saturating_sub(self.state.moves.len());
+        let slots = MoveSlots::for_balancing(self.state, moves_max);
         let reason = "to balance the nodes".to_owned();
-        let moves = self.relocations(&shards, &self.moves_to_begin(&shards, room));
+        let moves = self.relocations(&shards, &self.moves_to_begin(&shards, slots));
         if !moves.is_empty() {
             return Some(Command::BeginMoves { moves, reason, now_ms });
         }

@@ -14,7 +14,7 @@
 use crate::balancing::{Balancer, FailedMove, FailedMoves};
 use crate::capacity::{Capacity, LACKS_SPACE, Purpose, is_full};
 use crate::heartbeats::{Health, Heartbeats, has_vote, retained_bytes};
-use crate::limits::COPIES_ARRIVING_MAX;
+use crate::move_slots::MoveSlots;
 use phoenixmldb_placement::{
     PlacementNode, Replacement, clock_size, grow, grow_clock, repair, shrink, shrink_clock, without_place,
 };
@@ -54,16 +54,15 @@ pub(crate) fn steps(
 ) -> Steps {
     let planner = Planner { state, heartbeats, now };
     let balancer = Balancer { state, heartbeats, failed, now, now_ms };
-    let (placed, mut changes, mut arriving) = (planner.placed(), Vec::new(), 0);
+    let (placed, mut changes, mut arriving) = (planner.placed(), Vec::new(), Vec::new());
     for PlacedGroup { group, leader, report, .. } in &placed {
         if let (Some(leader), Some(report)) = (leader, report) {
-            let waiting = state.voters(*group).filter(|copy| !has_vote(report, copy.raft_id)).count();
-            arriving += waiting;
+            arriving.extend(state.voters(*group).filter(|copy| !has_vote(report, copy.raft_id)).map(|copy| &copy.node));
             changes.extend(planner.change(*group, leader, report));
         }
     }
-    let room = COPIES_ARRIVING_MAX.saturating_sub(arriving);
-    if let Some(command) = planner.command(&placed, room, now_ms) {
+    let slots = MoveSlots::for_repairs(state, arriving.into_iter());
+    if let Some(command) = planner.command(&placed, &slots, now_ms) {
         return Steps { changes, command: Some(command), failed: Vec::new() };
     }
     let (command, failed) = turn_back(balancer.failed_moves(), now_ms);
@@ -175,7 +174,9 @@ impl Planner<'_> {
         let mut short = placed.iter().filter(|one| one.group.as_shard().is_some() && one.replicas.len() < wanted);
         if short.any(|one| can_take(&one))
             && !placed.iter().any(is_stuck)
-            && self.growth(placed, &self.targets(), COPIES_ARRIVING_MAX, now_ms).is_some()
+            && self
+                .growth(placed, &self.targets(), &MoveSlots::for_repairs(self.state, std::iter::empty()), now_ms)
+                .is_some()
         {
             return true;
         }
@@ -288,8 +289,9 @@ impl Planner<'_> {
         (moves.is_some() || !is_as_wanted).then(|| Change { group, leader: leader.clone(), voters, old_copy })
     }
 
-    /// The most urgent command. It may begin `room` new copies at most.
-    fn command(&self, placed: &[PlacedGroup<'_>], room: usize, now_ms: u64) -> Option<Command> {
+    /// The most urgent command.
+    fn command(&self, placed: &[PlacedGroup<'_>], slots: &MoveSlots, now_ms: u64) -> Option<Command> {
+        let room = slots.free;
         let mut draining = self.state.nodes.keys().filter(|name| self.is_draining(name));
         let is_out = |name: &&NodeName| {
             let votes = self.state.nodes.get(name).is_some_and(|record| record.node.controller);
@@ -310,9 +312,9 @@ impl Planner<'_> {
         let moves = [
             (self.cancelled_moves(placed, &|_, to| self.is_given_up(&to.node)), "the new replicas are lost".to_owned()),
             (self.cancelled_moves(placed, &lacks_space), format!("the target node {LACKS_SPACE}")),
-            (self.replacements(placed, &nodes, &|name| self.is_lost(name), room), silence),
+            (self.replacements(placed, &nodes, &|name| self.is_lost(name), slots.clone()), silence),
             (
-                self.replacements(placed, &nodes, &|name| self.is_draining(name), room),
+                self.replacements(placed, &nodes, &|name| self.is_draining(name), slots.clone()),
                 "the node is being removed".to_owned(),
             ),
             (
@@ -328,7 +330,7 @@ impl Planner<'_> {
         let is_calm =
             !placed.is_empty() && placed.iter().all(|one| one.report.is_some()) && self.state.moves.is_empty();
         if is_calm && room > 0 && self.state.shards.split.is_none() {
-            self.growth(placed, &nodes, room, now_ms)
+            self.growth(placed, &nodes, slots, now_ms)
         } else {
             None
         }
@@ -358,7 +360,7 @@ impl Planner<'_> {
         placed: &[PlacedGroup<'_>],
         nodes: &[PlacementNode],
         is_to_go: &dyn Fn(&NodeName) -> bool,
-        room: usize,
+        mut slots: MoveSlots,
     ) -> Vec<Relocation> {
         let clock = placed.iter().position(|one| one.group == GroupId::CLOCK);
         let mut capacity = self.capacity();
@@ -366,7 +368,7 @@ impl Planner<'_> {
         let mut found = Vec::new();
         // Groups are planned one by one, because each has a different size and uses up space.
         for (at, one) in placed.iter().enumerate() {
-            if found.len() >= room || !self.is_free(one) || !one.replicas.iter().any(|copy| is_to_go(&copy.node)) {
+            if slots.free == 0 || !self.is_free(one) || !one.replicas.iter().any(|copy| is_to_go(&copy.node)) {
                 continue;
             }
             let copies: Vec<&[Replica]> = planned.iter().map(Vec::as_slice).collect();
@@ -374,6 +376,10 @@ impl Planner<'_> {
             let next = repair(&one.candidates(nodes, &capacity), &copies, clock, &goes, 1).pop();
             let Some(Replacement { from, replicas, .. }) = next else { continue };
             for new in replicas.iter().filter(|copy| !one.replicas.contains(copy)) {
+                // The other groups would choose the same node.
+                if !slots.take(Some(&from.node), &new.node) {
+                    return found;
+                }
                 capacity.take(&new.node, one.bytes());
             }
             planned[at].clone_from(&replicas);
@@ -383,7 +389,13 @@ impl Planner<'_> {
     }
 
     /// Adds copies that shards and the clock group lack, as far as the nodes have space for them.
-    fn growth(&self, groups: &[PlacedGroup<'_>], nodes: &[PlacementNode], room: usize, now_ms: u64) -> Option<Command> {
+    fn growth(
+        &self,
+        groups: &[PlacedGroup<'_>],
+        nodes: &[PlacementNode],
+        slots: &MoveSlots,
+        now_ms: u64,
+    ) -> Option<Command> {
         let state = self.state;
         let copies = state.settings.replication_factor;
         let capacity = self.capacity();
@@ -399,13 +411,16 @@ impl Planner<'_> {
         let is_pinned = |shard: usize| state.is_pinned(state.shards.shards[shard].id, now_ms);
         let fit_together = |grown: &[(usize, Vec<Replica>)]| {
             let mut capacity = capacity.clone();
+            let mut slots = slots.clone();
             grown.iter().all(|(index, replicas)| {
                 let mut added = replicas.iter().filter(|copy| !placed[*index].contains(copy));
-                added.all(|copy| capacity.take(&copy.node, shard_groups[*index].bytes()))
+                added
+                    .all(|copy| capacity.take(&copy.node, shard_groups[*index].bytes()) && slots.take(None, &copy.node))
             })
         };
-        let mut plans =
-            (1..=room).rev().map(|most| grow(copies, &state.settings.leader_zone, &usable, &placed, most, &is_pinned));
+        let mut plans = (1..=slots.free)
+            .rev()
+            .map(|most| grow(copies, &state.settings.leader_zone, &usable, &placed, most, &is_pinned));
         let grown = plans.find(|grown| fit_together(grown)).unwrap_or_default();
         grown.iter().for_each(|(index, replicas)| placed[*index].clone_from(replicas));
         let shards: Vec<Arrangement> = grown

@@ -79,6 +79,7 @@ mod lost_groups;
 pub mod machine;
 mod maintenance;
 pub mod membership;
+mod move_slots;
 mod mover;
 mod operations;
 pub mod peers;

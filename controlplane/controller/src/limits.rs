@@ -48,14 +48,20 @@ pub const HEARTBEAT_WAIT_MS: u64 = 800;
 /// Time between two checks whether these heartbeats have arrived, in milliseconds: short for a caller who waits.
 pub const HEARTBEAT_POLL_MS: u64 = 20;
 
-/// New copies that are being built at a time, in copies: each may transfer a whole shard.
+/// New copies that are being built on one node at a time, in copies: each may transfer a whole shard.
 pub const COPIES_ARRIVING_MAX: usize = 8;
 
-/// Most copies that move at a time in order to even out nodes, in copies, unless an operator wants another number. Repairs
-/// may have more: they are urgent, and requests have to stay quick while nodes are evened out.
+/// Replicas that move to one node at a time in order to even out nodes, in replicas. Repairs may have more: they are urgent, and
+/// requests have to stay quick while nodes are evened out.
+pub const BALANCING_ARRIVALS_PER_NODE_MAX: usize = 4;
+
+/// Replicas that leave one node at a time, in replicas: it is serving requests, unlike a node that has just joined.
+pub const DEPARTURES_PER_NODE_MAX: usize = 2;
+
+/// Replicas that move at a time in a cluster that is being upgraded, in replicas: earlier releases have no limit by node.
 pub const BALANCING_MOVES_DEFAULT: u32 = 4;
 
-/// Most copies that an operator may have moved at a time, in copies: as many as may arrive for any reason.
+/// Most copies that an operator may have moved at a time, in copies: all of them may go to one node.
 pub const BALANCING_MOVES_MAX: u32 = COPIES_ARRIVING_MAX as u32;
 
 /// Most steps of a plan for evening out the nodes that one answer lists, in steps: more than people read.
@@ -102,8 +108,8 @@ pub const BEHIND_AFTER_MS: u64 = 10_000;
 pub const LOG_SAMPLES_MAX: usize = 64;
 
 /// Most times that a leadership transfer is planned, in attempts: each replica move that starts or ends meanwhile
-/// invalidates the plan, and at most this many moves run at a time.
-pub const TRANSFER_PLANS_MAX: usize = COPIES_ARRIVING_MAX;
+/// invalidates the plan, and in a large cluster dozens end together.
+pub const TRANSFER_PLANS_MAX: usize = 64;
 
 /// Time after which an unfinished change of a group's members is a problem, in milliseconds: a change takes two rounds
 /// of the group, and is tried again each second.

@@ -94,8 +94,8 @@ mod tests {
     #[test]
     fn a_larger_cluster_gets_more_connections_and_then_a_warning() {
         let all = Descriptors(1_024);
-        assert_eq!([2, 10, 17, 100].map(|peers| all.for_peers(peers)), [85, 120, 204, 256]);
-        assert_eq!([10, 17].map(|peers| all.needed_for(peers)), [None, Some(1_632)]);
+        assert_eq!([2, 10, 17, 100].map(|peers| all.for_peers(peers)), [85, 140, 238, 256]);
+        assert_eq!([9, 17].map(|peers| all.needed_for(peers)), [None, Some(1_904)]);
     }
 
     #[test]

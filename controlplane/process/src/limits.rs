@@ -293,8 +293,14 @@ pub const LOG_LINE_WAIT_MS_MAX: u64 = 20;
 /// Longest wait of an exiting process for its last log lines, in milliseconds: a stalled collector must not prevent a restart.
 pub const LOG_FLUSH_MS_MAX: u64 = 1_000;
 
-/// Connections that one node opens to another, in connections: five for Raft, six for requests and one for the control plane.
-pub const CONNECTIONS_PER_PEER_MAX: u64 = 12;
+/// Connections that one node opens to another, in connections: five for Raft, eight for requests and one for the control plane.
+pub const CONNECTIONS_PER_PEER_MAX: u64 = 14;
 
 /// Updates in a row that may leave out the shards, in updates. Their figures are then at most a minute old.
 pub const PARTIAL_VIEWS_MAX: u32 = 30;
+
+/// Most cores, threads or jobs that the configuration may ask for, in threads: more than any machine has.
+pub const CONFIGURED_THREADS_MAX: usize = 1_024;
+
+/// Smallest cache that the configuration may ask for, in bytes: a lower figure has probably lost its unit.
+pub const CACHE_BYTES_MIN: u64 = 1 << 20;

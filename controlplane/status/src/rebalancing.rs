@@ -46,6 +46,13 @@ pub fn remaining_steps(cluster: &ClusterSnapshot, balance: &BalanceView) -> Vec<
     cluster.moves.iter().map(in_progress).chain(planned).collect()
 }
 
+/// How many of these moves the cluster runs at a time by default: four to each node, and two from each.
+#[must_use]
+pub fn concurrent_moves(steps: &[BalanceStep]) -> u32 {
+    let nodes = |end: fn(&BalanceStep) -> &str| BTreeSet::from_iter(steps.iter().filter(is_copy).map(end)).len();
+    u32::try_from((4 * nodes(|step| &step.to)).min(2 * nodes(|step| &step.from))).unwrap_or(u32::MAX)
+}
+
 /// Estimates how long these steps take, in milliseconds. Each shard's leader sends its data, so the node that has the
 /// most to send determines the transfer time.
 #[must_use]

@@ -3,7 +3,6 @@
 //! The requests of clients are further methods of [`Coordinator`], in the folders `documents`, `transactions` and
 //! `query`.
 
-use crate::admission::{QueryAdmission, Slot};
 use crate::change::{DocumentKey, Write};
 use crate::control_plane::ControlPlane;
 use crate::documents::coverage::Coverage;
@@ -11,6 +10,7 @@ use crate::limits::{ELECTION_WAIT_MS_MAX, READ_QUORUM_WAIT_MS};
 use crate::query::compiled::CompiledQuery;
 use crate::query::namespaces::mentions::Mentions;
 use crate::query_cache::QueryCache;
+use crate::query_shape::QueryShape;
 use crate::restores;
 use crate::running_queries::RunningQueries;
 use crate::shape_statistics::ShapeStatistics;
@@ -18,6 +18,7 @@ use crate::shards::remote_reads::RemoteReads;
 use crate::shards::retry::{LeaderWait, RequestKind, ask_any, ask_leader};
 use crate::shards::router::Router;
 use crate::slow_queries::SlowQueries;
+use crate::snapshot_pins::SnapshotPins;
 use crate::spill_space::SpillSpace;
 use crate::stylesheet_cache::StylesheetCache;
 use crate::transactions::attempt::RecentConflicts;
@@ -26,6 +27,7 @@ use phoenixmldb_access::{Call, Permission, Permissions};
 use phoenixmldb_protocol::error::CoordinatorError;
 use phoenixmldb_protocol::kept_trees::KeptTrees;
 use phoenixmldb_protocol::transport::{Read, ReadConsistency, ShardTransport, TransportError};
+use phoenixmldb_runtime::admission::{QueryAdmission, Slot};
 use phoenixmldb_schema::ValidatorCache;
 use phoenixmldb_shard::{Change, Outcome, ShardCommand};
 use phoenixmldb_types::clock::Clock;
@@ -78,6 +80,7 @@ struct Shared {
     running_queries: Arc<RunningQueries>,
     slow_queries: Arc<SlowQueries>,
     shape_statistics: Arc<ShapeStatistics>,
+    snapshot_pins: Arc<SnapshotPins>,
     compiled_queries: Arc<QueryCache<CompiledQuery>>,
     stylesheet_cache: Arc<StylesheetCache>,
     fragment_plans: Arc<QueryCache<Arc<FragmentPlan>>>,
@@ -105,6 +108,7 @@ impl Coordinator {
             running_queries: Arc::default(),
             slow_queries: Arc::default(),
             shape_statistics: Arc::default(),
+            snapshot_pins: Arc::default(),
             compiled_queries: Arc::default(),
             stylesheet_cache: Arc::default(),
             fragment_plans: Arc::default(),
@@ -334,13 +338,18 @@ impl Coordinator {
     }
 
     #[must_use]
+    pub fn snapshot_pins(&self) -> &SnapshotPins {
+        &self.shared.snapshot_pins
+    }
+
+    #[must_use]
     pub fn admission(&self) -> &QueryAdmission {
         &self.shared.queries
     }
 
     /// Waits for a place for the caller's query with this text. Error: it has waited for too much of `limit`.
     pub(crate) async fn admit(&self, text: &str, limit: Duration) -> Result<Slot, CoordinatorError> {
-        self.shared.queries.admit(self.user(), text, limit).await
+        self.shared.queries.admit(self.user(), QueryShape::of(text).hash, limit).await
     }
 
     /// The queries that clients asked of this node.

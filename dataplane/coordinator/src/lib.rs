@@ -19,7 +19,7 @@
 //! | `change.rs` | what a write changes, and on which shards |
 //! | `backoff.rs` | the pauses between attempts after conflicts |
 //! | `shards/` | the way to a shard: which one, who leads, how often it is asked |
-//! | `admission/`, `crash_point.rs` | admission of queries; steps at which tests kill a node |
+//! | `crash_point.rs` | steps at which tests kill a node |
 //! | `control_plane.rs`, `query_cache.rs` | what is asked of the control plane; compiled queries |
 //! | `restores.rs` | hides a container until its restore has finished |
 //! | `running_queries.rs`, `slow_queries.rs` | the queries that run on this node, and those that took long, for operators |
@@ -39,7 +39,6 @@
 // Only crates of this workspace use this one. Comments are written where a name does not say enough.
 #![allow(missing_docs)]
 
-mod admission;
 mod backoff;
 mod change;
 mod control_plane;
@@ -60,6 +59,7 @@ mod running_queries;
 mod shape_statistics;
 mod shards;
 mod slow_queries;
+mod snapshot_pins;
 mod snapshots;
 mod spill_space;
 mod stylesheet_cache;
@@ -67,7 +67,6 @@ mod transactions;
 mod validator_threads;
 mod value_directories;
 
-pub use admission::{AdmissionStatus, QueryAdmission};
 pub use backoff::ConflictBackoff;
 pub use control_plane::ControlPlane;
 pub use coordinator::Coordinator;
@@ -90,6 +89,7 @@ pub use query::variables::Value;
 pub use rules::change::{CompiledRules, RulesChange};
 pub use rules::scan::{DocumentReport, ValidationPage};
 pub use shards::router::Router;
+pub use snapshot_pins::SnapshotPins;
 pub use spill_space::{SpillFile, SpillSpace};
 pub use transactions::active::BeginRequest;
 pub use transactions::at_leader::RetryTransfer;

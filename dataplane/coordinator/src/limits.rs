@@ -83,39 +83,6 @@ pub const RESULT_ITEMS_PER_PIECE: usize = 1_024;
 /// Text of the items in one such piece, in bytes: far below the longest message. A single item may be larger.
 pub const RESULT_PIECE_BYTES: usize = 128 << 10;
 
-/// Queries that a node runs at once for each of its cores, in queries. They mostly wait for other nodes: so many keep a core busy
-/// over round trips of 30 ms.
-pub const RUNNING_QUERIES_PER_CORE_MAX: usize = 32;
-
-/// Queries that wait for each one that may run, in queries: what the node answers within the longest wait if they are lookups.
-pub const WAITING_PER_RUNNING_QUERY_MAX: usize = 64;
-
-/// Longest wait for admission, in milliseconds: it absorbs a burst, and a person has not given up yet.
-pub const ADMISSION_WAIT_MS_MAX: u64 = 5_000;
-
-/// Part of its timeout that a query may wait for admission, in percent: one that is admitted must have time to finish.
-pub const ADMISSION_WAIT_PERCENT: u32 = 50;
-
-/// Shortest delay that a rejected query is asked for, in milliseconds: that of any other overload.
-pub const RETRY_AFTER_MS_MIN: u64 = 100;
-
-/// Longest such delay, in milliseconds: a few retries still fit into the default timeout.
-pub const RETRY_AFTER_MS_MAX: u64 = 2_000;
-
-/// Part of its timeout after which a query on saturated cores shows that too many like it run, in percent: twice as many would
-/// all fail.
-pub const LATE_QUERY_PERCENT: u32 = 50;
-
-/// Shortest query that can keep its shape restricted for lack of CPU time, in milliseconds: no lookup takes that long.
-pub const HEAVY_QUERY_MS_MIN: u64 = 1_000;
-
-/// Time for which only a few queries of a shape run at once, after one of them has lacked memory or CPU time, in
-/// milliseconds: the default timeout, within which their clients retry.
-pub const RESTRICTED_MS: u64 = 30_000;
-
-/// Most queries that such a restriction allows, in queries. Smaller ones were not what filled the memory.
-pub const RESTRICTED_QUERIES_MAX: u64 = 16;
-
 /// How often a query looks whether it waits for its reader, in milliseconds. If it does, it gives its place to another.
 pub const SLOW_READER_POLL_MS: u64 = 250;
 
@@ -447,9 +414,6 @@ pub const BACKGROUND_BATCH_BYTES_MIN: usize = 64 << 10;
 /// Time after which a stale read asks the next replica as well, in milliseconds: a connection and a read.
 pub const STALE_HEDGE_MS: u64 = 600;
 
-/// Most query shapes that count as heavy, in shapes: far more than run at once. Admitting a query looks at all of its user's.
-pub const HEAVY_SHAPES_MAX: usize = 256;
-
 /// Most attempts at repairing one name of a directory, in transactions: one for each duplicate, and some for conflicts.
 pub const NAME_REPAIRS_MAX: usize = 16;
 
@@ -558,3 +522,12 @@ pub const BUILD_REPORT_MS: u64 = 5_000;
 
 /// Size up to which a container is advised to be compact, in bytes: one shard then scans it faster than many can be asked.
 pub const COMPACT_ADVICE_BYTES_MAX: u64 = 4 << 20;
+
+/// Time for which a pin lasts without a renewal, in milliseconds: a backup outlives a failover of its node, and a dead one costs little.
+pub const PIN_LEASE_MS: u64 = 300_000;
+
+/// Pinned snapshots that a node remembers, in pins: far more than backups run at once.
+pub const PINS_MAX: usize = 256;
+
+/// Longest wait for a node to take note of a pin, in milliseconds: a silent one must not delay the backup.
+pub const PIN_ANSWER_MS_MAX: u64 = 1_000;

@@ -4,7 +4,7 @@
 
 use crate::limits::{SPILL_FREE_BYTES_MAX, SPILL_FREE_BYTES_MIN, SPILL_FREE_PERCENT};
 use phoenixmldb_protocol::error::CoordinatorError;
-use phoenixmldb_protocol::memory_pool::{MemoryPool, MemoryReservation};
+use phoenixmldb_runtime::memory_pool::{MemoryPool, MemoryReservation};
 use phoenixmldb_xdm::budget::bytes_text;
 use std::fs::File;
 use std::os::unix::fs::FileExt;

@@ -5,9 +5,9 @@
 
 use crate::limits::{VALIDATOR_THREADS_MAX, VALIDATOR_THREADS_MIN};
 use parking_lot::Mutex;
-use phoenixmldb_protocol::blocking::{catch_panic, run_at_process_priority};
 use phoenixmldb_protocol::error::CoordinatorError;
-use phoenixmldb_protocol::threads::executor::{self, Work};
+use phoenixmldb_runtime::blocking::{catch_panic, run_at_process_priority};
+use phoenixmldb_runtime::threads::executor::{self, Work};
 use std::sync::{Arc, LazyLock, mpsc};
 use tokio::sync::oneshot;
 
@@ -17,11 +17,12 @@ pub(crate) const VALIDATING: &str = "validating a document";
 static QUEUE: LazyLock<mpsc::Sender<Work>> = LazyLock::new(|| {
     let (sender, receiver) = mpsc::channel::<Work>();
     let receiver = Arc::new(Mutex::new(receiver));
-    let cores = std::thread::available_parallelism().map_or(1, usize::from);
+    let cores = phoenixmldb_runtime::sizing::cores();
     for _ in 0..cores.clamp(VALIDATOR_THREADS_MIN, VALIDATOR_THREADS_MAX) {
         let receiver = receiver.clone();
         let jobs = std::iter::from_fn(move || receiver.lock().recv().ok());
         let serve = || run_at_process_priority(|| jobs.for_each(|job| job()));
+        #[allow(clippy::disallowed_methods, reason = "a compiled XML Schema cannot leave its thread")]
         if let Err(error) = std::thread::Builder::new().name("validator".to_owned()).spawn(serve) {
             tracing::warn!(%error, "failed to start a thread for validation");
         }

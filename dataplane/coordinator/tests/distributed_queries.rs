@@ -174,6 +174,10 @@ impl ShardTransport for Shards {
         gone()
     }
 
+    async fn pin_snapshot(&self, _: &MapNode, _: Timestamp, _: Duration) -> Result<(), TransportError> {
+        gone()
+    }
+
     async fn revision(&self, _: &MapNode, _: ShardId, _: &[ContainerId], _: Duration) -> Result<u64, TransportError> {
         gone()
     }

@@ -59,7 +59,7 @@ const BYTES_PER_SYNC: u64 = 1 << 20;
 /// What a long scan reads from a file at once, in bytes: one system call instead of one for each page.
 const SCAN_READAHEAD_BYTES: usize = 128 << 10;
 
-/// The resources that the database may use. The defaults suit a large machine.
+/// The resources that the database may use. The defaults suit tools and tests.
 #[derive(Clone, Copy, Debug)]
 pub struct EngineLimits {
     /// RocksDB opens further files again when it needs them.
@@ -68,11 +68,18 @@ pub struct EngineLimits {
     pub block_cache_bytes: u64,
     /// Size at which RocksDB writes the changes of a column family from memory to a file.
     pub write_buffer_bytes: u64,
+    /// Compactions and flushes that run at once.
+    pub background_jobs: usize,
 }
 
 impl Default for EngineLimits {
     fn default() -> Self {
-        Self { files_open_max: 256, block_cache_bytes: 256 << 20, write_buffer_bytes: WRITE_BUFFER_BYTES_DEFAULT }
+        Self {
+            files_open_max: 256,
+            block_cache_bytes: 256 << 20,
+            write_buffer_bytes: WRITE_BUFFER_BYTES_DEFAULT,
+            background_jobs: 2,
+        }
     }
 }
 
@@ -105,6 +112,16 @@ impl RocksEngine {
         Self::open_with(path, EngineLimits::default())
     }
 
+    #[must_use]
+    pub fn block_cache_bytes(&self) -> u64 {
+        self.cache.get_usage() as u64
+    }
+
+    /// Evicts what exceeds the new size.
+    pub fn resize_block_cache(&self, bytes: u64) {
+        self.cache.clone().set_capacity(usize::try_from(bytes).unwrap_or(usize::MAX));
+    }
+
     /// As [`RocksEngine::open`], with other limits.
     pub fn open_with(path: &Path, limits: EngineLimits) -> Result<Self, KvError> {
         Self::open_suspending(path, limits, &[])
@@ -112,7 +129,7 @@ impl RocksEngine {
 
     /// As [`RocksEngine::open_with`], with the compactions of some families suspended from the start.
     pub fn open_suspending(path: &Path, limits: EngineLimits, suspended: &[Cf]) -> Result<Self, KvError> {
-        let EngineLimits { files_open_max, block_cache_bytes, write_buffer_bytes } = limits;
+        let EngineLimits { files_open_max, block_cache_bytes, write_buffer_bytes, background_jobs } = limits;
         // The manifest quotes the first and last key of each file, and would keep those of deleted files, which may have been
         // purged. These options have it rewritten instead of extended.
         let mut options = Options::default()
@@ -123,7 +140,7 @@ impl RocksEngine {
         options.create_missing_column_families(true);
         options.set_atomic_flush(true);
         options.set_manifest_preallocation_size(MANIFEST_PREALLOCATED_BYTES);
-        options.set_max_background_jobs(2);
+        options.set_max_background_jobs(i32::try_from(background_jobs).unwrap_or(i32::MAX));
         options.set_keep_log_file_num(4);
         options.set_bytes_per_sync(BYTES_PER_SYNC);
         options.set_auto_tuned_ratelimiter(BACKGROUND_BYTES_PER_S_MAX, BACKGROUND_REFILL_US, BACKGROUND_FAIRNESS);

@@ -21,9 +21,9 @@ use crate::schedule::workers::{Turn, Workers};
 use crate::shard_run::{PartSender, ShardRun};
 use futures::StreamExt;
 use futures::stream::BoxStream;
-use phoenixmldb_protocol::blocking::catch_panic;
 use phoenixmldb_protocol::cluster_access::ClusterAccess;
 use phoenixmldb_protocol::transport::{DocumentStream, FragmentPart, FragmentStream, FragmentSummary};
+use phoenixmldb_runtime::blocking::catch_panic;
 use phoenixmldb_store::MemoryKv;
 use phoenixmldb_store::mvcc::VersionInfo;
 use phoenixmldb_types::exposition::Family;
@@ -80,7 +80,7 @@ impl Executor {
             open: Arc::default(),
             fetches: Fetches::default(),
             observer: OnceLock::new(),
-            cores: std::thread::available_parallelism().map_or(1, usize::from),
+            cores: phoenixmldb_runtime::sizing::cores(),
         })
     }
 

@@ -38,6 +38,7 @@ fn cause(error: &axum::Error) -> Problem {
     }
 }
 
+#[allow(clippy::disallowed_methods, reason = "it waits for the disk")]
 async fn blocking<T: Send + 'static>(work: impl FnOnce() -> io::Result<T> + Send + 'static) -> io::Result<T> {
     tokio::task::spawn_blocking(work).await.map_err(io::Error::other)?
 }

@@ -3,15 +3,14 @@
 //! The program listens on the two ports, because the controller role has services there as well.
 
 use crate::automatic_indexes::AutomaticIndexes;
-use crate::environment::{Environment, database_path};
-use crate::eraser::Eraser;
+use crate::environment::{BlockCache, Environment};
+use crate::jobs::{JOBS, JobContext};
 use crate::limits::MESSAGE_BYTES_MAX;
-use crate::memory::{buffered_bytes_max, write_bytes_max};
+use crate::memory::{buffered_bytes_max, request_bytes_max, write_bytes_max};
 use crate::metrics::counters::NodeCounters;
 use crate::metrics::document_counts::DocumentCounts;
 use crate::metrics::export::NodeMetrics;
 use crate::oracle_search::OracleSearch;
-use crate::reclaim::{DiskReclaimer, sweep_caches};
 use crate::replicas::{Replicas, ReplicasConfig};
 use crate::rpc::{
     Admission, ChangeRpc, ContainerRpc, DeletionRpc, DocumentRpc, ForwardedRpc, ForwardingRpc, IndexRpc, QueryRpc,
@@ -37,7 +36,9 @@ use phoenixmldb_proto::v1::query_service_server::QueryServiceServer;
 use phoenixmldb_proto::v1::restore_service_server::RestoreServiceServer;
 use phoenixmldb_proto::v1::rule_service_server::RuleServiceServer;
 use phoenixmldb_proto::v1::transaction_service_server::TransactionServiceServer;
-use phoenixmldb_raft::{Groups, StateFault};
+use phoenixmldb_raft::host::{anonymous_bytes, memory_bytes, refresh_memory_bytes};
+use phoenixmldb_raft::{Groups, StateFault, raise_priority};
+use phoenixmldb_runtime::governor::{self, Host};
 use phoenixmldb_types::clock::Clock;
 use phoenixmldb_types::{ClusterId, ClusterMap, NodeName, boxed};
 use std::path::PathBuf;
@@ -94,6 +95,7 @@ pub struct DataNode {
     media_type_of: crate::rpc::MediaTypeOf,
     client_services: OnceLock<ClientServices>,
     background_tasks: Vec<tokio::task::JoinHandle<()>>,
+    _block_cache: Option<Arc<BlockCache>>,
 }
 
 /// The gRPC routes and the HTTP API share them, and with them their limits.
@@ -132,6 +134,7 @@ impl DataNode {
             clock: clock.clone(),
             map: map.clone(),
             counters: counters.clone(),
+            sizing: environment.sizing,
             spool,
             history_ms: environment.history_ms,
             auto_index: config.auto_index,
@@ -139,28 +142,19 @@ impl DataNode {
             recent_commits_bytes_max: environment.recent_commits_bytes_max,
         });
         let document_counts = Arc::new(DocumentCounts::default());
+        let job_context = JobContext {
+            replicas: replicas.clone(),
+            groups: groups.clone(),
+            engine: engine.clone(),
+            control: control.clone(),
+            data: config.data.clone(),
+            counts: document_counts.clone(),
+            automatic: AutomaticIndexes::new(),
+        };
         let mut background_tasks = Vec::new();
         let mut supervise = |task: &'static str, start: TaskStart| {
             background_tasks.push(tokio::spawn(groups.incidents().supervise(task, replicas.clone(), start)));
         };
-        supervise("document counts", {
-            let counts = document_counts.clone();
-            Box::new(move |replicas| counts.clone().run(replicas).boxed())
-        });
-        supervise("disk reclamation", {
-            let engine = engine.clone();
-            let path = database_path(&config.data);
-            Box::new(move |replicas| DiskReclaimer::new(replicas, engine.clone(), path.clone()).run().boxed())
-        });
-        supervise("erasure", {
-            let groups = groups.clone();
-            let engine = engine.clone();
-            let folder = config.data.clone();
-            Box::new(move |replicas| {
-                Eraser::new(replicas, groups.clone(), engine.clone(), folder.clone()).run().boxed()
-            })
-        });
-        supervise("cache sweep", Box::new(|replicas| sweep_caches(replicas).boxed()));
         let peers = Arc::new(environment.peers.following(map.clone()));
         let comparer = {
             let peers = peers.clone();
@@ -188,7 +182,7 @@ impl DataNode {
             timestamps.clone(),
             peers.clone(),
         );
-        let coordinator = Coordinator::new(Arc::new(Router::new(name, map)), transport, control.clone())
+        let coordinator = Coordinator::new(Arc::new(Router::new(name, map)), transport, control)
             .with_clock(clock.clone())
             .with_spill_directory(config.data.clone())
             .with_transaction_bytes_max(transaction_bytes_max.min(write_bytes_max()))
@@ -207,10 +201,6 @@ impl DataNode {
                 replicas.run(timestamps.clone()).unwrap_or_else(move |fault| on_fatal(fault.to_string())).boxed()
             })
         });
-        supervise("index upgrade", {
-            let control = control.clone();
-            Box::new(move |replicas| crate::index_upgrade::run(replicas, control.clone()).boxed())
-        });
         supervise("schema preloading", {
             let coordinator = coordinator.clone();
             Box::new(move |_| {
@@ -219,12 +209,11 @@ impl DataNode {
             })
         });
         if config.auto_index {
-            let automatic = AutomaticIndexes::new();
-            replicas.executor().set_observer(automatic.clone());
-            supervise(
-                "automatic indexes",
-                Box::new(move |replicas| automatic.clone().run(replicas, control.clone()).boxed()),
-            );
+            replicas.executor().set_observer(job_context.automatic.clone());
+        }
+        for job in &JOBS {
+            let context = job_context.clone();
+            supervise(job.schedule.name, Box::new(move |_| job.run(context.clone()).boxed()));
         }
         Self {
             groups,
@@ -241,6 +230,7 @@ impl DataNode {
             media_type_of: config.media_type_of,
             client_services: OnceLock::new(),
             background_tasks,
+            _block_cache: environment.block_cache,
         }
     }
 
@@ -248,7 +238,18 @@ impl DataNode {
     /// makes the allocator return freed memory to the system.
     pub fn start_process_threads(&self, release_freed_memory: fn()) -> Result<(), StateFault> {
         let admission = self.coordinator.admission().clone();
-        crate::governor::start(admission, self.groups.config().runtime.clone(), release_freed_memory)
+        let memory_limit_bytes = || {
+            refresh_memory_bytes();
+            memory_bytes()
+        };
+        let host = Host {
+            memory_limit_bytes,
+            used_bytes: anonymous_bytes,
+            request_bytes_max,
+            release_freed_memory,
+            raise_priority,
+        };
+        governor::start(admission, self.groups.config().runtime.clone(), host)
             .map_err(|error| StateFault::new("starting the memory governor", error))?;
         start_validator_threads();
         Ok(())

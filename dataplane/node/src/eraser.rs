@@ -3,13 +3,14 @@
 //!
 //! A file records what is done. If it is lost, the work is only repeated.
 
-use crate::limits::{ERASED_AT_ONCE_BYTES_MAX, ERASURE_GATHERING_MS, RECLAIM_INTERVAL_MS, RECLAIM_RETRY_MS};
+use crate::limits::{ERASED_AT_ONCE_BYTES_MAX, ERASURE_GATHERING_MS};
 use crate::reclaim::{deleted_containers, key_ranges};
 use crate::replicas::Replicas;
 use crate::replicas::erasures::next_turn;
 use phoenixmldb_engine::Engine;
 use phoenixmldb_raft::host::DiskSpace;
 use phoenixmldb_raft::{Groups, blocking};
+use phoenixmldb_runtime::jobs::{Failure, Job, Next};
 use phoenixmldb_shard::erasure::{DROPPED_CONTAINERS, Erasure, Extent};
 use phoenixmldb_store::{Cf, KvError, keyspace};
 use phoenixmldb_types::{ContainerId, ShardId, Timestamp};
@@ -56,32 +57,6 @@ impl Eraser {
         };
         replicas.erasures.erased.lock().extend(recorded.split_inclusive('\n').filter_map(entry));
         Self { replicas, groups, engine, folder, unfinished: BTreeSet::new(), pending: BTreeMap::new() }
-    }
-
-    /// Runs until the node stops.
-    pub(crate) async fn run(mut self) {
-        loop {
-            self.replicas.ticker().tick(RECLAIM_INTERVAL_MS).await;
-            let ready = self.advance();
-            let gathering = Duration::from_millis(ERASURE_GATHERING_MS);
-            let has_waited = ready.iter().any(|shard| self.pending[shard].since.elapsed() >= gathering);
-            // A compaction that reads a corrupt file fails all later writes, which stops the node.
-            let is_safe = || self.engine.corruption().is_none() && !self.engine.has_suspended_compactions();
-            if ready.is_empty() || ready.len() < self.pending.len() && !has_waited || !is_safe() {
-                continue;
-            }
-            let begun = Instant::now();
-            match self.erase(&ready).await {
-                Ok(()) => {
-                    self.record(&ready);
-                    sleep_until(next_turn(begun)).await;
-                }
-                Err(error) => {
-                    tracing::warn!(%error, "failed to erase purged data from the files; will retry");
-                    sleep_until(next_turn(begun) + Duration::from_millis(RECLAIM_RETRY_MS)).await;
-                }
-            }
-        }
     }
 
     /// Notes new requests, and has the logs trimmed. Returns the shards whose data only compactions can still reach.
@@ -186,5 +161,23 @@ impl Eraser {
         if let Err(error) = blocking(|| std::fs::write(self.folder.join(PROGRESS_FILE), lines)) {
             tracing::debug!(%error, "failed to record an erasure, which a restart will therefore repeat");
         }
+    }
+}
+
+#[phoenixmldb_types::boxed]
+impl Job for Eraser {
+    async fn step(&mut self) -> Result<Next, Failure> {
+        let ready = self.advance();
+        let gathering = Duration::from_millis(ERASURE_GATHERING_MS);
+        let has_waited = ready.iter().any(|shard| self.pending[shard].since.elapsed() >= gathering);
+        // A compaction that reads a corrupt file fails all later writes, which stops the node.
+        let is_safe = || self.engine.corruption().is_none() && !self.engine.has_suspended_compactions();
+        if ready.is_empty() || ready.len() < self.pending.len() && !has_waited || !is_safe() {
+            return Ok(Next::Later);
+        }
+        let begun = Instant::now();
+        let erased = self.erase(&ready).await.map(|()| self.record(&ready));
+        sleep_until(next_turn(begun)).await;
+        Ok(erased.map(|()| Next::Later)?)
     }
 }

@@ -6,12 +6,12 @@
 //!  CoordinatorError ─► Status     what a client sees
 //! ```
 
-use crate::limits::CANCELED_BYTES_MIN;
 use phoenixmldb_coordinator::CoordinatorError;
 use phoenixmldb_proto::{ErrorClass, PublicError, violations};
 use phoenixmldb_protocol::transport::TransportError;
 use phoenixmldb_protocol::uris::ACCESS_DENIED;
 use phoenixmldb_raft::StateFault;
+use phoenixmldb_runtime::limits::CANCELED_BYTES_MIN;
 use phoenixmldb_store::KvError;
 use phoenixmldb_types::NameError;
 use phoenixmldb_xquery::context::DATABASE_NAMESPACE;

@@ -3,9 +3,10 @@
 //!
 //! Every data node checks. A request names the index by its key, so only the first one has an effect.
 
-use crate::limits::{COVERED_SHARD_BYTES_MIN, INDEX_CHECK_INTERVAL_MS, INDEX_REPORT_MS_MAX};
+use crate::limits::{COVERED_SHARD_BYTES_MIN, INDEX_REPORT_MS_MAX};
 use crate::replicas::Replicas;
 use phoenixmldb_coordinator::ControlPlane;
+use phoenixmldb_runtime::jobs::{Failure, Job, Next};
 use phoenixmldb_store::tally;
 use phoenixmldb_types::ContainerChange;
 use phoenixmldb_types::{DeclaredIndex, Feature, IndexChange, IndexType, MapContainer, ShardId};
@@ -41,24 +42,31 @@ fn is_worth_covering(replicas: &Replicas, container: &MapContainer) -> bool {
     has_work && replicas.led().into_iter().any(is_large)
 }
 
-/// Runs until the node stops.
-pub(crate) async fn run(replicas: Arc<Replicas>, control: Arc<dyn ControlPlane>) {
-    loop {
-        replicas.ticker().tick(INDEX_CHECK_INTERVAL_MS).await;
+pub(crate) struct IndexUpgrade {
+    pub(crate) replicas: Arc<Replicas>,
+    pub(crate) control: Arc<dyn ControlPlane>,
+}
+
+#[phoenixmldb_types::boxed]
+impl Job for IndexUpgrade {
+    async fn step(&mut self) -> Result<Next, Failure> {
+        let Self { replicas, control } = &*self;
+        let mut outcome = Ok(Next::Later);
         let containers = replicas.map().map_or(0, |map| map.containers.len());
         for at in 0..containers {
             // Read anew for each container, because other nodes make the same requests meanwhile. A node of an earlier
             // release could not fill the index.
             let Some(map) = replicas.map().filter(|map| map.supports(Feature::ExhaustiveIndexes)) else { break };
             let Some(container) = map.containers.get(at).filter(|_| !replicas.is_disk_full()) else { break };
-            let Some(change) = next_rebuild(container, is_worth_covering(&replicas, container)) else { continue };
+            let Some(change) = next_rebuild(container, is_worth_covering(replicas, container)) else { continue };
             let limit = Duration::from_millis(INDEX_REPORT_MS_MAX);
             let call = control.change_container(&container.name, ContainerChange::Indexes(change), None);
-            let requested = tokio::time::timeout(limit, call).await;
-            if !matches!(requested, Ok(Ok(_))) {
-                tracing::debug!(container = %container.name, "requesting an index rebuild failed; will retry");
+            if !matches!(tokio::time::timeout(limit, call).await, Ok(Ok(_))) {
+                outcome =
+                    Err(format!("an index rebuild of container {} could not be requested", container.name).into());
             }
         }
+        outcome
     }
 }
 

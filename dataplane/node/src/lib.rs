@@ -15,6 +15,7 @@
 //! | [`transport`] | calls a replica, on this node or another |
 //! | [`replicas`] | the shards and the clock group on this node: opened as the cluster map says, written, read |
 //! | `transactions` | steps of transactions, and locks that are in the way |
+//! | `jobs` | the table of periodic background jobs |
 //! | `maintenance` | background work of a shard's leader: recovery, retention, garbage collection |
 //! | `automatic_indexes` | asks for indexes on the paths that queries repeatedly filter on |
 //! | [`machine`] | the state machines to which Raft applies committed entries |
@@ -29,7 +30,6 @@
 //! | [`oracle_search`] | finds a way to the leader of the clock group |
 //! | [`metrics`] | counters, the metrics page, and the load that heartbeats carry |
 //! | `error` | turns the error of one layer into that of the next |
-//! | `governor` | keeps the memory of the process below its limit |
 //! | [`limits`], `memory` | bounds with their reasons; how memory is divided |
 //!
 //! A driver has the name of the pure file whose decisions it carries out: `shard/src/txn/recovery.rs` decides,
@@ -43,8 +43,8 @@ pub mod data_node;
 mod environment;
 mod eraser;
 mod error;
-mod governor;
 mod index_upgrade;
+mod jobs;
 pub mod limits;
 pub mod machine;
 mod maintenance;
@@ -65,10 +65,11 @@ pub mod transport;
 pub mod verify;
 
 pub use data_node::{DataNode, DataNodeConfig};
-pub use environment::{Environment, WrapOracle};
+pub use environment::{BlockCache, Environment, WrapOracle};
 pub use memory::request_bodies_bytes_max;
 pub use phoenixmldb_coordinator::{ControlPlane, CoordinatorError, SpillFile, SpillSpace};
-pub use phoenixmldb_protocol::threads::failed_starts_total as failed_thread_starts;
+pub use phoenixmldb_raft::host::memory_bytes;
 pub use phoenixmldb_raft::{StateFault, raise_priority};
+pub use phoenixmldb_runtime::threads::failed_starts_total as failed_thread_starts;
 pub use scrub::comparison::ComparisonLog;
 pub use scrub::state::ScrubReport;

@@ -89,8 +89,9 @@ pub const STREAM_FRAMES_QUEUED_MAX: usize = 1_024;
 /// Bytes that may be on their way to a node on a lasting stream: a gigabit for 60 ms, as on Raft's streams.
 pub const LANE_WINDOW_BYTES: u32 = 8 << 20;
 
-/// Time without a new call after which a lasting stream is closed, in milliseconds: its connection is pinged while it is open.
-pub const STREAM_IDLE_MS_MAX: u64 = 10_000;
+/// Time without a new call after which a lasting stream is closed, in milliseconds: most pairs of nodes in a large cluster
+/// talk more often than that, and would otherwise keep connecting.
+pub const STREAM_IDLE_MS_MAX: u64 = 300_000;
 
 /// Pause after a lasting stream could not be opened, in milliseconds. Calls are made on their own meanwhile.
 pub const STREAM_REOPEN_MS: u64 = 1_000;
@@ -134,74 +135,11 @@ pub const UPLOAD_MEMORY_BYTES: u64 = 24 << 20;
 /// Size from which a request reserves its memory before it is received, in bytes: above a piece of a stream.
 pub const ADMITTED_MESSAGE_BYTES_MIN: u64 = 2 << 20;
 
-/// Memory that is set aside before requests and query caches get their shares, in bytes: the program, its connections,
-/// and the buffers of both databases on a small node.
-pub const BASE_MEMORY_BYTES: u64 = 256 << 20;
-
 /// Part of the spare memory that one request may allocate, in percent: the rest is for caches and for small requests.
 pub const REQUEST_MEMORY_PERCENT: u64 = 75;
 
 /// Most memory of one request on a large node, in bytes: room for the tree of the largest document and a query over it.
 pub const REQUEST_BYTES_MAX: u64 = 8 << 30;
-
-/// Use of the memory limit from which caches shrink, in percent: above what a node with full caches needs at rest.
-pub const SHRINK_MEMORY_PERCENT: u64 = 70;
-
-/// Use from which no query is admitted, in percent: the running ones can still grow a little.
-pub const PAUSE_MEMORY_PERCENT: u64 = 78;
-
-/// Use from which the largest requests are canceled, in percent. The rest is for replication, the program's code, the kernel's
-/// buffers, and what requests allocate until they stop.
-pub const CANCEL_MEMORY_PERCENT: u64 = 85;
-
-/// Part of the memory limit that requests must hold together to be held back, in percent: with less, that frees nothing.
-pub const SIGNIFICANT_REQUESTS_PERCENT: u64 = 3;
-
-/// Queries that a node runs at once for each core however busy it is, in queries: enough to keep it busy on a local network.
-pub const RUNNING_QUERIES_PER_CORE_MIN: usize = 4;
-
-/// Time between two adjustments of that number, in milliseconds: it reaches its maximum within a third of a second.
-pub const CONCURRENCY_ROUND_MS: u64 = 10;
-
-/// Delay of the runtimes beyond which fewer queries run, in milliseconds. A request for a timestamp meets it several times, and
-/// has to be answered within [`CLOCK_HEDGE_MS`].
-pub const RUNTIME_LAG_MS_MAX: u64 = 25;
-
-/// Time after a lack of memory for which that number grows slowly, in milliseconds: the crowd that caused it is still retrying.
-pub const MEMORY_RECOVERY_MS: u64 = 10_000;
-
-/// Time between two of those slow steps, in milliseconds: about what a scan takes to fill its buffers on a busy node.
-pub const MEMORY_RECOVERY_STEP_MS: u64 = 500;
-
-/// Growth of the requests that wakes the governor, in percent of the memory limit: a small part of the reserve.
-pub const GOVERNOR_STEP_PERCENT: u64 = 1;
-
-/// Pause of the governor while queries run or memory is high, in milliseconds: a core touches about 20 MB of new memory in that time.
-pub const GOVERNOR_BUSY_MS: u64 = 20;
-
-/// Its pause otherwise, in milliseconds: an idle node should stay idle.
-pub const GOVERNOR_IDLE_MS: u64 = 1_000;
-
-/// Time of moderate use after which shrunken caches double, in milliseconds: longer than the gaps of a steady load.
-pub const CACHE_REGROWTH_MS: u64 = 5_000;
-
-/// Smallest request that is canceled for its memory, in bytes: gets and puts of ordinary documents are never affected.
-pub const CANCELED_BYTES_MIN: u64 = 512 << 10;
-
-/// Time that canceled requests get to free their memory before others are canceled, in milliseconds: several checkpoints.
-pub const CANCELED_MS_MAX: u64 = 200;
-
-/// Busy threads from which responses that nobody reads are given up, in threads: a quarter of all that there can be.
-pub const CONGESTED_THREADS_MIN: usize = 512;
-
-/// Time between two warnings about memory, in milliseconds: a shortage comes and goes many times a second.
-pub const MEMORY_WARNING_INTERVAL_MS: u64 = 60_000;
-
-/// Largest block cache of the document database, in bytes: the page cache of the kernel holds the rest.
-pub const BLOCK_CACHE_BYTES_MAX: u64 = 256 << 20;
-
-/// Memory for each byte of the block cache, in bytes: a small node needs most of it for requests.
-pub const MEMORY_PER_BLOCK_CACHE_BYTES: u64 = 16;
 
 /// Time between two checks for deleted containers and replicas, in milliseconds: an operator may be waiting for space.
 pub const RECLAIM_INTERVAL_MS: u64 = 2_000;
@@ -246,9 +184,6 @@ pub const INDEXED_PAGE_ENTRIES: usize = 16_384;
 
 /// Documents that are read for one such entry, in bytes: beyond it the entry ends earlier.
 pub const INDEXED_PAGE_BYTES: usize = 4 << 20;
-
-/// Decoded documents that are kept when the size of the memory is not known, in bytes: a sixteenth of a small server.
-pub const DECODED_BYTES_DEFAULT: u64 = 256 << 20;
 
 /// Window over which the load of a node is measured, in milliseconds: long enough for a percentile, short enough to
 /// follow.
@@ -541,9 +476,6 @@ pub const EXPIRY_INTERVAL_MS_MAX: u64 = 300_000;
 /// How often a short expiry is enforced, or an idle history is trimmed, in times per period: at most a tenth late.
 pub const SWEEPS_PER_PERIOD_MIN: u64 = 10;
 
-/// Expired documents that a node deletes, in documents per second: they share its write rounds with clients.
-pub const EXPIRED_PER_S_MAX: u32 = 1_000;
-
 /// Expired documents that are deleted together, in documents: enough to share syncs, and a short delay for other writes.
 pub const EXPIRY_BATCH_DOCUMENTS: usize = 100;
 
@@ -638,9 +570,6 @@ pub const COLUMN_URGENCY_POLL_MS: u64 = 250;
 /// Largest segment that is replicated while the next shard builds its own, in bytes: a second of heavy writes to one shard.
 pub const OVERLAPPED_SEGMENT_BYTES_MAX: usize = 256 << 10;
 
-/// Time between two readings of the memory limit, in milliseconds: it changes only when a container is resized.
-pub const MEMORY_LIMIT_CHECK_MS: u64 = 5_000;
-
 /// The pause after a round of erasure, as a multiple of its duration. However frequent purges are, they take a tenth of a core.
 pub const ERASURE_PAUSE_FACTOR: u32 = 9;
 
@@ -663,3 +592,6 @@ pub const STORED_RESULT_BYTES_MAX: usize = 64 << 10;
 /// Modules of an endpoint whose retry moves to another node, in bytes of text: two milliseconds at a gigabit, which is what moving
 /// saves.
 pub const FORWARDED_CODE_BYTES_MAX: usize = 256 << 10;
+
+/// Size below which the block cache is not shrunk, in bytes: every read needs the indexes and filters in it.
+pub const BLOCK_CACHE_KEPT_BYTES_MIN: u64 = 64 << 20;

@@ -1,30 +1,22 @@
 //! Divides the memory of this process among queries, caches and writes.
 
 use crate::limits::{
-    BASE_MEMORY_BYTES, BLOCK_CACHE_BYTES_MAX, DECODED_BYTES_DEFAULT, FEED_WINDOWS_BYTES_MAX,
-    MEMORY_PER_BLOCK_CACHE_BYTES, PUT_COPIES_MAX, PUTS_BYTES_MAX, REQUEST_BODIES_BYTES_MAX, REQUEST_BYTES_MAX,
+    FEED_WINDOWS_BYTES_MAX, PUT_COPIES_MAX, PUTS_BYTES_MAX, REQUEST_BODIES_BYTES_MAX, REQUEST_BYTES_MAX,
     REQUEST_MEMORY_PERCENT,
 };
 use phoenixmldb_coordinator::limits::BUFFERED_BYTES_MAX;
-use phoenixmldb_executor::scale::scaled_cache_bytes;
-use phoenixmldb_raft::host::{memory_bytes, memory_share};
+use phoenixmldb_raft::host::memory_bytes;
+use phoenixmldb_runtime::sizing;
 
-/// The memory left for requests and query caches, after [`BASE_MEMORY_BYTES`]. `None` if the system does not report
-/// its memory.
+/// The memory left for requests and query caches. `None` if the system does not report its memory.
 fn spare_bytes() -> Option<u64> {
-    memory_bytes().map(|bytes| bytes.saturating_sub(BASE_MEMORY_BYTES).max(bytes / 4))
+    memory_bytes().map(sizing::spare_bytes)
 }
 
 /// Bytes that one request may have allocated at one time.
 #[must_use]
 pub(crate) fn request_bytes_max() -> u64 {
     spare_bytes().map_or(REQUEST_BYTES_MAX, |bytes| REQUEST_BYTES_MAX.min(bytes * REQUEST_MEMORY_PERCENT / 100))
-}
-
-/// Bytes of the decoded documents that this node caches for its queries: an eighth of the spare memory.
-#[must_use]
-pub(crate) fn decoded_bytes_max() -> u64 {
-    scaled_cache_bytes().unwrap_or_else(|| spare_bytes().map_or(DECODED_BYTES_DEFAULT, |bytes| bytes / 8))
 }
 
 /// Bytes of the keys that are kept for change feeds that catch up: at most a sixteenth of the spare memory.
@@ -55,10 +47,4 @@ pub(crate) fn write_bytes_max() -> u64 {
 #[must_use]
 pub(crate) fn buffered_bytes_max() -> u64 {
     spare_bytes().map_or(BUFFERED_BYTES_MAX, |bytes| BUFFERED_BYTES_MAX.min(bytes / 4))
-}
-
-/// Size of the block cache of the document database, in bytes.
-#[must_use]
-pub(crate) fn block_cache_bytes() -> u64 {
-    memory_share(MEMORY_PER_BLOCK_CACHE_BYTES, BLOCK_CACHE_BYTES_MAX)
 }

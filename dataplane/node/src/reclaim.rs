@@ -2,11 +2,12 @@
 //!
 //! The deleted key ranges are derived from the state of each shard, so a restart does not lose track of them.
 
-use crate::limits::{CACHE_SWEEP_MS, RECLAIM_INTERVAL_MS, RECLAIM_RETRY_MS, RECLAIMED_BYTES_MIN};
+use crate::limits::{CACHE_SWEEP_MS, RECLAIM_RETRY_MS, RECLAIMED_BYTES_MIN};
 use crate::replicas::Replicas;
 use phoenixmldb_engine::Engine;
 use phoenixmldb_raft::blocking;
 use phoenixmldb_raft::host::DiskSpace;
+use phoenixmldb_runtime::jobs::{Failure, Job, Next};
 use phoenixmldb_shard::containers;
 use phoenixmldb_store::keyspace::{self, MetaTag};
 use phoenixmldb_store::{Cf, KvError};
@@ -61,37 +62,13 @@ pub(crate) struct DiskReclaimer {
     folder: PathBuf,
     /// The deleted containers of each shard at the last search.
     deleted: BTreeMap<ShardId, Vec<Range<ContainerId>>>,
+    /// The last deletion whose space has been freed.
+    settled_deletion: Option<u64>,
 }
 
 impl DiskReclaimer {
     pub(crate) fn new(replicas: Arc<Replicas>, engine: Arc<dyn Engine>, folder: PathBuf) -> Self {
-        Self { replicas, engine, folder, deleted: BTreeMap::new() }
-    }
-
-    /// Searches for garbage at the start and after each deletion, until the node stops.
-    pub(crate) async fn run(mut self) {
-        let mut settled_deletion = None;
-        loop {
-            self.replicas.ticker().tick(RECLAIM_INTERVAL_MS).await;
-            // A compaction that reads a corrupt file fails all later writes, which stops the node.
-            if self.engine.corruption().is_some() || self.engine.has_suspended_compactions() {
-                continue;
-            }
-            let deletion = Some(self.engine.last_deletion());
-            let Some(map) = self.replicas.map() else { continue };
-            if deletion == settled_deletion || self.engine.is_deletion_pinned() {
-                continue;
-            }
-            match self.reclaim(&map).await {
-                Ok(true) => {
-                    settled_deletion = deletion;
-                    continue;
-                }
-                Ok(false) => tracing::debug!("deleted data still takes disk space; will retry"),
-                Err(error) => tracing::warn!(%error, "failed to reclaim the disk space of deleted data; will retry"),
-            }
-            sleep(Duration::from_millis(RECLAIM_RETRY_MS)).await;
-        }
+        Self { replicas, engine, folder, deleted: BTreeMap::new(), settled_deletion: None }
     }
 
     /// Compacts the garbage for which the disk has enough free space. Returns whether all garbage is gone.
@@ -139,25 +116,55 @@ impl DiskReclaimer {
     }
 }
 
-/// Evicts the cache entries of deleted containers, until the node stops.
-pub(crate) async fn sweep_caches(replicas: Arc<Replicas>) {
-    let mut known_count = 0;
-    let mut sweep_until = Instant::now();
-    loop {
-        replicas.ticker().tick(RECLAIM_INTERVAL_MS).await;
-        let Some(map) = replicas.map() else { continue };
+#[phoenixmldb_types::boxed]
+impl Job for DiskReclaimer {
+    async fn step(&mut self) -> Result<Next, Failure> {
+        // A compaction that reads a corrupt file fails all later writes, which stops the node.
+        if self.engine.corruption().is_some() || self.engine.has_suspended_compactions() {
+            return Ok(Next::Later);
+        }
+        let deletion = Some(self.engine.last_deletion());
+        let is_due = deletion != self.settled_deletion && !self.engine.is_deletion_pinned();
+        let Some(map) = self.replicas.map().filter(|_| is_due) else { return Ok(Next::Later) };
+        if self.reclaim(&map).await? {
+            self.settled_deletion = deletion;
+        } else {
+            tracing::debug!("deleted data still takes disk space; will retry");
+            sleep(Duration::from_millis(RECLAIM_RETRY_MS)).await;
+        }
+        Ok(Next::Later)
+    }
+}
+
+/// Evicts deleted containers from the caches. It continues for a while, because running queries may still add entries.
+pub(crate) struct CacheSweep {
+    replicas: Arc<Replicas>,
+    deleted_count: u64,
+    until: Instant,
+}
+
+impl CacheSweep {
+    pub(crate) fn new(replicas: Arc<Replicas>) -> Self {
+        Self { replicas, deleted_count: 0, until: Instant::now() }
+    }
+}
+
+#[phoenixmldb_types::boxed]
+impl Job for CacheSweep {
+    async fn step(&mut self) -> Result<Next, Failure> {
+        let Some(map) = self.replicas.map() else { return Ok(Next::Later) };
         let below = ContainerId(map.next_container);
         let live: BTreeSet<ContainerId> = map.containers.iter().map(|container| container.id).collect();
         // Container numbers are never reused, so this count changes only with a deletion or an undelete.
         let deleted_count = below.0.saturating_sub(live.len() as u64);
-        if deleted_count != known_count {
-            known_count = deleted_count;
-            sweep_until = Instant::now() + Duration::from_millis(CACHE_SWEEP_MS);
+        if std::mem::replace(&mut self.deleted_count, deleted_count) != deleted_count {
+            self.until = Instant::now() + Duration::from_millis(CACHE_SWEEP_MS);
         }
-        if Instant::now() < sweep_until {
+        if Instant::now() < self.until {
             let is_deleted = |id: ContainerId| id.base() < below && !live.contains(&id.base());
-            blocking(|| replicas.executor().caches().evict_containers(&is_deleted));
+            blocking(|| self.replicas.executor().caches().evict_containers(&is_deleted));
         }
+        Ok(Next::Later)
     }
 }
 

@@ -54,6 +54,7 @@ impl OutgoingSnapshot {
                 }
             }
         };
+        #[allow(clippy::disallowed_methods, reason = "it waits for the network, and needs the error of a failed start")]
         let started = std::thread::Builder::new().name(format!("snapshot-{shard}")).spawn(read);
         started.map_err(|error| StateFault::new("starting to read a shard's snapshot", error))?;
         began.recv().map_err(|error| StateFault::new("taking a view of a shard", error))?;

@@ -7,6 +7,7 @@ use phoenixmldb_node::replicas::{Replicas, ReplicasConfig};
 use phoenixmldb_node::timestamps::{ClockSource, Timestamps};
 use phoenixmldb_protocol::transport::RefreshRequest;
 use phoenixmldb_raft::{Addresses, Groups, GroupsConfig, MemoryLog, Peer, Tuning, rpc};
+use phoenixmldb_runtime::sizing::{Machine, Sizing};
 use phoenixmldb_shard::limits::HISTORY_MS;
 use phoenixmldb_shard::txn::{Intent, ReadSet, TxnCommand, TxnStatus};
 use phoenixmldb_shard::{Change, Outcome, ShardCommand};
@@ -142,6 +143,7 @@ fn replicas(kv: Arc<dyn Kv>, spool: &std::path::Path) -> Arc<Replicas> {
         counters: Arc::default(),
         spool: spool.to_owned(),
         history_ms: HISTORY_MS,
+        sizing: Sizing::of(Machine { cores: 2, memory_bytes: 16 << 30 }, &Default::default()),
         auto_index: true,
         column_documents_min: phoenixmldb_node::limits::COLUMN_DOCUMENTS_MIN,
         recent_commits_bytes_max: phoenixmldb_node::limits::RECENT_COMMITS_BYTES_MAX,

@@ -7,14 +7,11 @@
 //! | [`cluster_access`], [`kept_trees`] | what an executor needs from the coordinator of its node, and the reverse |
 //! | [`indexing`] | the index entries of documents; which conditions and orders an index answers |
 //! | [`trees`], [`uris`], [`projecting`] | stored documents as the query engine sees them, whole or in parts |
-//! | [`threads`], [`blocking`] | threads for CPU work; CPU work within a task, and panics |
-//! | [`memory_pool`] | memory that requests reserve before they use it |
 //! | [`error`], [`limits`], [`item_size`], [`time`] | why requests fail; bounds with their reasons; dates |
 
 // Only crates of this workspace use this one. Comments are written where a name does not say enough.
 #![allow(missing_docs)]
 
-pub mod blocking;
 pub mod cluster_access;
 pub mod error;
 pub mod indexing;
@@ -22,11 +19,9 @@ pub mod item_size;
 pub mod items;
 pub mod kept_trees;
 pub mod limits;
-pub mod memory_pool;
 pub mod projecting;
 pub mod query_info;
 pub mod query_totals;
-pub mod threads;
 pub mod time;
 pub mod transport;
 mod transport_error;

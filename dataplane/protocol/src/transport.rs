@@ -683,6 +683,9 @@ pub trait ShardTransport: Send + Sync + 'static {
     /// Ends a query that another node coordinates. False: it does not run.
     async fn kill_query(&self, node: &MapNode, number: u64, limit: Duration) -> Result<bool, TransportError>;
 
+    /// Renews the pin of a snapshot on another node. Requires `Feature::SnapshotPins`.
+    async fn pin_snapshot(&self, node: &MapNode, at: Timestamp, limit: Duration) -> Result<(), TransportError>;
+
     /// Local evidence that this node may be partitioned from a shard. Sends nothing.
     fn lost_contact(&self, shard: ShardId) -> Option<LostContact>;
 

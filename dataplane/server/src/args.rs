@@ -5,9 +5,11 @@ use clap::{ArgMatches, Args, Parser, Subcommand};
 use phoenixmldb_node::limits::SLOW_QUERY_MS_DEFAULT;
 use phoenixmldb_node::rpc::QueryLimits;
 use phoenixmldb_process::config::{
-    ConfigError, ConfigVerb, FileConfig, LogConfig, NodeFlags, NodeRole, ProcessConfig, Row, Sources, TlsConfig,
-    add_recorded, peers, slow_query_ms, txn_max_bytes,
+    ConfigError, ConfigVerb, FileConfig, LogConfig, NodeFlags, NodeRole, ProcessConfig, Resources, Row, Sources,
+    TlsConfig, add_recorded, peers, slow_query_ms, txn_max_bytes,
 };
+use phoenixmldb_runtime::limits::ASSUMED_MEMORY_BYTES;
+use phoenixmldb_runtime::sizing::{Machine, Overrides, Sizing, available_cores};
 use phoenixmldb_types::clock::SystemClock;
 use phoenixmldb_types::limits::TRANSACTION_BYTES_MAX;
 use phoenixmldb_types::{NodeName, Settings};
@@ -86,6 +88,8 @@ pub(crate) struct Flags {
     #[arg(long, env = "PHOENIXMLDB_NO_AUTO_INDEX", hide_env_values = true, value_parser = BoolishValueParser::new())]
     no_auto_index: bool,
     #[command(flatten)]
+    resources: Resources,
+    #[command(flatten)]
     node: NodeFlags,
 }
 
@@ -101,13 +105,15 @@ pub(crate) struct Configured {
     pub(crate) slow_query: Option<Duration>,
     pub(crate) auto_index: bool,
     pub(crate) query_limits: QueryLimits,
+    pub(crate) sizing: Sizing,
     pub(crate) log: LogConfig,
     /// Warnings for the log.
     pub(crate) notes: Vec<String>,
 }
 
 /// The values from flags, environment and file.
-struct Resolved {
+pub(crate) struct Resolved {
+    pub(crate) sizing: Sizing,
     file: FileConfig,
     settings: Settings,
     notes: Vec<String>,
@@ -133,8 +139,28 @@ impl Resolved {
     }
 }
 
+/// Error: the caches would leave too little memory for requests.
+fn size(resources: Resources, machine: Machine) -> Result<Sizing, ConfigError> {
+    let Resources { cores, raft_threads, compaction_jobs, builders, block_cache, document_cache } = resources;
+    let overrides = Overrides {
+        cores,
+        raft_threads,
+        compaction_jobs,
+        builders,
+        block_cache_bytes: block_cache,
+        document_cache_bytes: document_cache,
+    };
+    let sizing = Sizing::of(machine, &overrides);
+    if sizing.block_cache_bytes.saturating_add(sizing.document_cache_bytes) > machine.memory_bytes / 2 {
+        let rule =
+            format!("together they may take at most half of the node's {} MiB of memory", machine.memory_bytes >> 20);
+        return Err(fail("resources.blockCache and resources.documentCache", rule));
+    }
+    Ok(sizing)
+}
+
 impl Flags {
-    fn resolve(&self) -> Result<Resolved, ConfigError> {
+    pub(crate) fn resolve(&self) -> Result<Resolved, ConfigError> {
         let file = self.node.file()?;
         let mut notes = Vec::new();
         let settings = self.node.settings(&file, &mut notes)?;
@@ -182,7 +208,10 @@ impl Flags {
         let slow_query = (slow_query_ms > 0).then(|| Duration::from_millis(slow_query_ms));
         let auto_index = !self.no_auto_index && file.auto_index.unwrap_or(true);
         let tls = self.node.tls(&file)?;
+        let memory_bytes = phoenixmldb_node::memory_bytes().unwrap_or(ASSUMED_MEMORY_BYTES);
+        let sizing = size(self.resources.over(file.resources), Machine { cores: available_cores(), memory_bytes })?;
         Ok(Resolved {
+            sizing,
             file,
             settings,
             notes,
@@ -200,14 +229,13 @@ impl Flags {
         })
     }
 
-    /// The configuration of the node. `matches` is the command line that these flags were read from. Errors name the
-    /// flag, or the path in the file.
+    /// The configuration of the node. `matches` is the command line that these flags were read from.
     pub(crate) fn configure(
         &self,
+        resolved: Resolved,
         matches: &ArgMatches,
         raft: &tokio::runtime::Handle,
-    ) -> Result<Configured, ConfigError> {
-        let resolved = self.resolve()?;
+    ) -> Configured {
         let given = Sources::new(matches, &resolved.file, &self.node).given(&resolved.settings);
         let shown = self.describe(matches, &resolved).0;
         let single = resolved.single();
@@ -249,15 +277,16 @@ impl Flags {
             clock: Arc::new(SystemClock),
             raft_runtime: raft.clone(),
         };
-        Ok(Configured {
+        Configured {
             process,
+            sizing: resolved.sizing,
             txn_max_bytes: resolved.txn_max_bytes,
             slow_query: resolved.slow_query,
             auto_index: resolved.auto_index,
             query_limits,
             log,
             notes: resolved.notes,
-        })
+        }
     }
 
     /// All values with their origins, and warnings.
@@ -311,6 +340,7 @@ impl Flags {
             ("query.maxResults", "", file.query_max_results.map(|items| items.to_string()).unwrap_or_default()),
         ];
         let values = values.into_iter().chain(node.callers.over(&file.callers).shown()).chain(node.shown(file));
+        let values = values.chain(self.resources.over(file.resources).shown());
         let mut rows = sources.rows(values, &resolved.settings);
         let mut notes = resolved.notes.clone();
         add_recorded(&mut rows, &mut notes, &resolved.data);
@@ -326,11 +356,17 @@ mod tests {
     fn configure(line: &str) -> Result<ProcessConfig, ConfigError> {
         let runtime = tokio::runtime::Builder::new_current_thread().build().unwrap();
         let matches = Program::command().try_get_matches_from(line.split_whitespace()).unwrap();
-        Program::from_arg_matches(&matches)
-            .unwrap()
-            .flags
-            .configure(&matches, runtime.handle())
-            .map(|node| node.process)
+        let flags = Program::from_arg_matches(&matches).unwrap().flags;
+        Ok(flags.configure(flags.resolve()?, &matches, runtime.handle()).process)
+    }
+
+    #[test]
+    fn caches_that_leave_no_memory_for_requests_are_refused() {
+        let machine = Machine { cores: 2, memory_bytes: 512 << 20 };
+        let with_block_cache =
+            |mib: u64| size(Resources { block_cache: Some(mib << 20), ..Resources::default() }, machine);
+        assert_eq!(with_block_cache(200).unwrap().block_cache_bytes, 200 << 20);
+        assert!(with_block_cache(240).unwrap_err().rule.contains("half of the node's 512 MiB"));
     }
 
     #[test]

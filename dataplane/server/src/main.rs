@@ -15,6 +15,7 @@ use phoenixmldb_process::program::{check_processor, end_on_fatal, finish, parse_
 use phoenixmldb_process::reporter::{DataReport, RepairReport};
 use phoenixmldb_process::signals::Signals;
 use phoenixmldb_process::{Process, StartError, config, standalone};
+use phoenixmldb_runtime::sizing::Sizing;
 use std::process::ExitCode;
 use std::sync::Arc;
 
@@ -22,11 +23,6 @@ use std::sync::Arc;
 static ALLOCATOR: TrackingAllocator = TrackingAllocator;
 
 const PROGRAM: &str = "phoenixmldb-server";
-
-/// Most threads of the runtime of Raft and the peer port, whose work is short and mostly waits for the disk. The
-/// runtime has half as many threads as there are cores: on two cores with two threads, waking each other took a fifth
-/// of the CPU time of a write.
-const RAFT_THREADS_MAX: usize = 4;
 
 fn main() -> ExitCode {
     let matches = parse_args(Program::command());
@@ -42,15 +38,24 @@ fn main() -> ExitCode {
         };
     }
     check_processor(PROGRAM);
+    let resolved = match program.flags.resolve() {
+        Ok(resolved) => resolved,
+        Err(error) => return refused(&error),
+    };
+    let sizing = resolved.sizing;
+    sizing.install();
     // Client calls wait for these threads. Queries lower the priority of theirs while they run.
-    let runtime = tokio::runtime::Builder::new_multi_thread().on_thread_start(raise_priority).enable_all().build();
-    let cores = std::thread::available_parallelism().map_or(1, usize::from);
+    let runtime = tokio::runtime::Builder::new_multi_thread()
+        .worker_threads(sizing.cores)
+        .on_thread_start(raise_priority)
+        .enable_all()
+        .build();
     let mut raft = tokio::runtime::Builder::new_multi_thread();
     // With the slot, the first group of a round would send its message before the others have run.
     #[cfg(tokio_unstable)]
     raft.disable_lifo_slot();
     let raft = raft
-        .worker_threads((cores / 2).clamp(1, RAFT_THREADS_MAX))
+        .worker_threads(sizing.raft_threads)
         .thread_name("raft")
         .on_thread_start(raise_priority)
         .enable_all()
@@ -63,14 +68,9 @@ fn main() -> ExitCode {
         print_error(PROGRAM, "cannot install signal handlers", "raise the limit on open files");
         return ExitCode::FAILURE;
     };
-    let config = match program.flags.configure(&matches, raft.handle()) {
-        Ok(config) => {
-            start_log(&config.log);
-            config.notes.iter().for_each(|note| tracing::warn!("{note}"));
-            config
-        }
-        Err(error) => return refused(&error),
-    };
+    let config = program.flags.configure(resolved, &matches, raft.handle());
+    start_log(&config.log);
+    config.notes.iter().for_each(|note| tracing::warn!("{note}"));
     let ended = if config.process.data_role {
         runtime.block_on(run(config, signals))
     } else {
@@ -93,8 +93,22 @@ async fn drain_transactions(node: &DataNode, process: &Process) {
     }
 }
 
+fn log_sizing(sizing: &Sizing) {
+    let Sizing { cores, raft_threads, compaction_jobs, builders, .. } = *sizing;
+    tracing::info!(
+        cores,
+        raft_threads,
+        compaction_jobs,
+        builders,
+        block_cache_mib = sizing.block_cache_bytes >> 20,
+        document_cache_mib = sizing.document_cache_bytes >> 20,
+        "sized for this machine"
+    );
+}
+
 async fn run(config: Configured, mut signals: Signals) -> Result<(), StartError> {
     let mut process = Process::start(config.process).await?;
+    log_sizing(&config.sizing);
     let membership = tokio::select! {
         found = process.find_cluster() => Some(found?),
         () = signals.came() => None,
@@ -109,9 +123,13 @@ async fn run(config: Configured, mut signals: Signals) -> Result<(), StartError>
     let link = process.link(&membership, controller.get().is_some());
     let storage_error = |fault: phoenixmldb_node::StateFault| StartError::Storage(fault.to_string());
     let has_found_corruption = process.corruption().reason().is_some();
-    let environment =
-        Environment::open(&process.config().data, process.descriptors().for_documents(), has_found_corruption)
-            .map_err(storage_error)?;
+    let environment = Environment::open(
+        &process.config().data,
+        config.sizing,
+        process.descriptors().for_documents(),
+        has_found_corruption,
+    )
+    .map_err(storage_error)?;
     let node_config = DataNodeConfig {
         name: process.own().name.clone(),
         cluster_id: membership.cluster_id.clone(),

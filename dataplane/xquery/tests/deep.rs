@@ -396,6 +396,7 @@ fn an_error_value_keeps_what_it_was_given() {
 
 /// Runs a check on a stack that any recursion over a thousand levels overflows, unless it grows the stack.
 fn on_small_stack(check: impl FnOnce() + Send + 'static) {
+    #[allow(clippy::disallowed_methods, reason = "the test needs a small stack")]
     std::thread::Builder::new().stack_size(192 << 10).spawn(check).unwrap().join().unwrap();
 }
 

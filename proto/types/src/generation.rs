@@ -132,4 +132,8 @@ features! {
     Placement: 14, "a compact or co-located container";
     /// Indexes with a [value directory](crate::value_directory).
     ValueDirectories: 14, "a global or unique index";
+    /// Rebalancing whose concurrency is limited for each node instead of for the cluster.
+    MovesByNode: 14, "limiting replica moves for each node";
+    /// The call `PinSnapshot` between data nodes.
+    SnapshotPins: 14, "pinning a snapshot";
 }

@@ -4,7 +4,7 @@
 //! waits for it. When the job blocks on a future, it polls that with the task's waker and hands control back. So exactly one
 //! thread of a run is running at any time, and no simulated time passes while a job computes.
 
-use phoenixmldb_protocol::threads::executor::{self, Executor, Work};
+use phoenixmldb_runtime::threads::executor::{self, Executor, Work};
 use std::cell::RefCell;
 use std::pin::Pin;
 use std::sync::Arc;
@@ -132,7 +132,7 @@ impl Drop for Job {
 mod tests {
     use crate::in_simulated_time;
     use parking_lot::Mutex;
-    use phoenixmldb_protocol::threads::{self, Runtime};
+    use phoenixmldb_runtime::threads::{self, Runtime};
     use std::sync::Arc;
     use std::time::Duration;
     use tokio::time::{Instant, sleep};

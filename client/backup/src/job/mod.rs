@@ -9,6 +9,7 @@ mod error;
 mod paths;
 pub(crate) mod progress;
 pub mod rules;
+mod shard_batches;
 pub(crate) mod time_of_day;
 
 pub use batches::{Batch, BatchReader, BatchResponse, RESPONSE_BYTES_MAX};
@@ -18,4 +19,5 @@ pub use containers::{apply_settings, settings_of};
 pub use error::{Cause, JobError, further_places, needs_upgrade, reason};
 pub use paths::{extended, quoted};
 pub use progress::{Observer, Stage, Tally};
+pub use shard_batches::ShardBatches;
 pub use time_of_day::check_clocks;

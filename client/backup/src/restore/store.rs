@@ -1,9 +1,9 @@
 //! Stores the documents of a backup in containers that exist.
 
 use super::targets::Target;
-use crate::job::JobError;
 use crate::job::calls::Calls;
 use crate::job::progress::Progress;
+use crate::job::{JobError, ShardBatches};
 use crate::{Archive, Container, Entry};
 use futures::future::Either;
 use futures::{StreamExt, TryStreamExt};
@@ -20,9 +20,11 @@ use tokio::io::{AsyncRead, ReadBuf};
 /// Most documents that are named when the cluster refuses them, in documents: the rest is only counted.
 const NAMED_MAX: usize = 20;
 
-/// A batch is sent when it has this many documents or bytes. A document of that size is sent alone.
-const BATCH_DOCUMENTS: usize = 256;
+/// Most text in one batch, in bytes. A document of that size is sent alone.
 const BATCH_BYTES: u64 = 256 << 10;
+
+/// Most text that is read ahead to be divided by shard, in bytes: a batch for each of 256 shards.
+const WINDOW_BYTES_MAX: u64 = 256 * BATCH_BYTES;
 
 /// Batches or single documents in flight: enough to keep all shards busy.
 const CALLS_MAX: usize = 8;
@@ -79,8 +81,10 @@ impl Done {
         let client = &target.bind(client);
         let takes_batches = &AtomicBool::new(true);
         let mut calls = Calls::new(CALLS_MAX);
-        let mut batch = Vec::new();
-        let mut batch_bytes = 0;
+        let layout = client.container_layout(target.name.as_str()).await.ok();
+        let batching = ShardBatches { layout, bytes_max: BATCH_BYTES as usize };
+        let mut window = Vec::new();
+        let mut window_bytes = 0;
         let mut entries = archive.documents(target.place).fuse();
         loop {
             let entry = entries.next().transpose()?;
@@ -93,28 +97,34 @@ impl Done {
             if entry.is_some() {
                 progress.add(entry_bytes);
             }
-            let (bytes, call) = match entry {
+            let ready = match entry {
                 Some(entry) if entry_bytes >= BATCH_BYTES || entry.media_type.is_some() => {
-                    (entry_bytes, Either::Left(store_alone(client, target, entry)))
+                    vec![(entry_bytes, Either::Left(store_alone(client, target, entry)))]
                 }
-                None if batch.is_empty() => break,
+                None if window.is_empty() => break,
                 entry => {
                     let is_last = entry.is_none();
-                    batch.extend(entry.map(in_memory).transpose()?);
-                    batch_bytes += entry_bytes;
-                    if !is_last && batch.len() < BATCH_DOCUMENTS && batch_bytes < BATCH_BYTES {
+                    window.extend(entry.map(in_memory).transpose()?);
+                    window_bytes += entry_bytes;
+                    if !is_last && window.len() < batching.window_documents() && window_bytes < WINDOW_BYTES_MAX {
                         continue;
                     }
-                    (
-                        take(&mut batch_bytes),
-                        Either::Right(store_batch(client, target, take(&mut batch), takes_batches)),
-                    )
+                    window_bytes = 0;
+                    let call = |batch: Vec<NewDocument>| {
+                        let bytes = batch.iter().map(|document| document.content.len() as u64).sum();
+                        (bytes, Either::Right(store_batch(client, target, batch, takes_batches)))
+                    };
+                    let batches =
+                        batching.divide(take(&mut window), |document| Some((&document.name, &document.content)));
+                    batches.into_iter().map(call).collect()
                 }
             };
-            while !calls.has_room(bytes) {
-                calls.next().await.transpose()?.into_iter().flatten().for_each(|stored| self.add(stored));
+            for (bytes, call) in ready {
+                while !calls.has_room(bytes) {
+                    calls.next().await.transpose()?.into_iter().flatten().for_each(|stored| self.add(stored));
+                }
+                calls.add(bytes, call);
             }
-            calls.add(bytes, call);
         }
         while let Some(stored) = calls.next().await {
             stored?.into_iter().for_each(|stored| self.add(stored));

@@ -6,6 +6,7 @@
 //! | `schedule` | the backup that is due in a repository, and retention |
 //! | `passes` | chooses the moment and the containers, and writes the archive |
 //! | `pass` | adds to an archive what it lacks of each container |
+//! | `pin` | keeps the versions of that moment |
 //! | `changes` | what has changed since the base, from the change feed |
 //! | `overwrite` | whether an existing backup may be replaced |
 //! | `earlier_time` | the names and settings that containers had at an earlier time |
@@ -15,6 +16,7 @@ mod earlier_time;
 mod overwrite;
 mod pass;
 mod passes;
+mod pin;
 mod schedule;
 mod single;
 

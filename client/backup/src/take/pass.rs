@@ -13,6 +13,7 @@
 //! version than was listed, because it finds the listed version outdated.
 
 use super::changes::{Changes, ContainerChanges};
+use super::pin::Pin;
 use crate::job::batches::{Batch, BatchReader, BatchResponse, RESPONSE_BYTES_MAX};
 use crate::job::calls::{Calls, READS_MAX};
 use crate::job::containers::{known, new_timestamp};
@@ -35,6 +36,8 @@ const PAGE_ENTRIES: u32 = 10_000;
 pub(super) struct Pass<'a, 'o, W: Write> {
     pub(super) client: Client,
     pub(super) at: u64,
+    /// Of that timestamp, unless it is the one that the backup began with.
+    pub(super) pin: Option<Pin>,
     /// When that timestamp was chosen.
     pub(super) chosen: Instant,
     /// Read from shards without a quorum as well.
@@ -221,6 +224,7 @@ impl<W: Write> Pass<'_, '_, W> {
 
     async fn renew(&mut self) -> Result<(), JobError> {
         self.at = Box::pin(new_timestamp(&self.client)).await?;
+        self.pin = Some(Pin::hold(&self.client, self.at));
         self.chosen = Instant::now();
         self.is_mixed = true;
         Ok(())

@@ -7,12 +7,13 @@
 //! ```
 //!
 //! Nothing is stopped or locked. Every document is read at one timestamp, so the backup has each transaction as a whole
-//! or not at all. The cluster keeps old versions for 20 minutes by default. When that is too short, a new timestamp is
+//! or not at all. The snapshot is pinned. If its versions are removed all the same, a new timestamp is
 //! chosen and the pass continues. Further passes read only what has changed, until one needs a single timestamp.
 
 use super::changes::Changes;
 use super::overwrite::Existing;
 use super::pass::{End, Pass};
+use super::pin::Pin;
 use super::{Options, earlier_time};
 use crate::job::containers::{chosen, known, new_timestamp};
 use crate::job::progress::{Progress, Stage};
@@ -38,6 +39,7 @@ pub(super) struct Snapshot {
     pub(super) at: u64,
     /// Set by `--at` and `--stale`. Otherwise, a long backup may move to a later snapshot.
     is_fixed: bool,
+    _pin: Pin,
 }
 
 /// After a loss of data, a name may have several documents until the cluster has repaired its directories.
@@ -65,7 +67,7 @@ impl Snapshot {
                 new_timestamp(&client).await?
             }
         };
-        Ok(Self { client, at, is_fixed: fixed.is_some() })
+        Ok(Self { _pin: Pin::hold(&client, at), client, at, is_fixed: fixed.is_some() })
     }
 }
 
@@ -121,7 +123,7 @@ pub(super) async fn write(
 ) -> Result<Written, JobError> {
     let Inputs { what, base, existing } = inputs;
     let recipients = &what.recipients;
-    let Snapshot { ref client, mut at, is_fixed } = *snapshot;
+    let Snapshot { ref client, mut at, is_fixed, .. } = *snapshot;
     // Temporary files are not encrypted, so they stay off a volume that is not trusted with plain text.
     let scratch_folder = if recipients.keys().is_empty() { destination.scratch_folder() } else { std::env::temp_dir() };
     let output = recipients.wrap(Measured::new(destination))?;
@@ -146,6 +148,7 @@ pub(super) async fn write(
         let mut pass = Pass {
             client: client.clone(),
             at,
+            pin: (at != snapshot.at).then(|| Pin::hold(client, at)),
             chosen: Instant::now(),
             is_stale: what.stale,
             is_fixed: is_fixed || !changes.is_empty(),

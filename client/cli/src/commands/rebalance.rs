@@ -12,12 +12,9 @@ use phoenixmldb_client::admin_v1::{BalanceStep, BalanceView, ClusterSnapshot, Re
 use phoenixmldb_client::states::BalanceStatus;
 use phoenixmldb_client::{Client, ClientError, Code};
 use phoenixmldb_status::format::{bytes, plural, span};
-use phoenixmldb_status::rebalancing::{MoveCount, estimated_ms, remaining_steps, split_advice};
+use phoenixmldb_status::rebalancing::{MoveCount, concurrent_moves, estimated_ms, remaining_steps, split_advice};
 use std::time::Duration;
 use tokio::time::Instant;
-
-/// Replicas that the cluster moves at a time without --max-concurrent, in replicas.
-const CONCURRENT_MOVES_DEFAULT: u32 = 4;
 
 /// Balance replicas and leaders across the nodes
 ///
@@ -42,7 +39,7 @@ pub(crate) struct Rebalance {
     /// Resume paused rebalancing
     #[arg(long, group = "what")]
     resume: bool,
-    /// Maximum number of concurrent replica moves, 1 to 8 [default: 4]
+    /// Maximum number of concurrent replica moves in the cluster, 1 to 8 [default: 4 to each node, and 2 from each]
     #[arg(long, value_name = "NUMBER", value_parser = clap::value_parser!(u32).range(1..=8), conflicts_with = "what")]
     max_concurrent: Option<u32>,
     /// Per-node bandwidth limit for replica transfers, such as 50MB/s or unlimited; saved as sharding.copyRate
@@ -91,7 +88,8 @@ impl Command for Rebalance {
             };
         }
         let steps = remaining_steps(&cluster, &balance);
-        let estimated_ms = estimated_ms(&cluster, &steps, self.max_concurrent.unwrap_or(CONCURRENT_MOVES_DEFAULT));
+        let estimated_ms =
+            estimated_ms(&cluster, &steps, self.max_concurrent.unwrap_or_else(|| concurrent_moves(&steps)));
         let text = plan(&balance, &steps, estimated_ms);
         if request.dry_run || self.no_wait {
             if out.json() {

@@ -9,6 +9,7 @@ use super::error::{ConfigError, wrong};
 use super::http::HttpRules;
 use super::log::LogFormat;
 use super::proxies::drain_delay;
+use super::resources::Resources;
 use super::section::{Section, both, is_off, port, small};
 use super::settings::check_settings;
 use super::tls::TlsConfig;
@@ -55,6 +56,7 @@ pub struct FileConfig {
     /// 0: no query is logged as slow.
     pub slow_query_ms: Option<u64>,
     pub auto_index: Option<bool>,
+    pub resources: Resources,
     pub read_lease: Option<bool>,
     pub shutdown_timeout: Option<Duration>,
     pub drain_delay: Option<Duration>,
@@ -167,6 +169,12 @@ impl FileConfig {
         if let Some(txn) = txn {
             let mut section = Section::new(&path, txn)?;
             config.txn_max_bytes = section.text("maxBytes", txn_max_bytes)?;
+            config.finish(section)?;
+        }
+        let (path, resources) = root.key("resources");
+        if let Some(resources) = resources {
+            let mut section = Section::new(&path, resources)?;
+            config.resources = Resources::read(&mut section)?;
             config.finish(section)?;
         }
         let (path, reads) = root.key("reads");
@@ -419,6 +427,9 @@ mod tests {
             (r#"{"server":{"tlsNames":["db:5432"]}}"#, "server.tlsNames", "without a port"),
             (r#"{"server":{"trustedProxies":["lb"]}}"#, "server.trustedProxies", "not an IP address"),
             (r#"{"server":{"drainDelay":"1h"}}"#, "server.drainDelay", "at most 10 minutes"),
+            (r#"{"resources":{"cores":0}}"#, "resources.cores", "from 1 to 1024"),
+            (r#"{"resources":{"builders":-1}}"#, "resources.builders", "from 1 to 1024"),
+            (r#"{"resources":{"blockCache":512}}"#, "resources.blockCache", "at least 1MiB"),
             (r#"{"raft":{"profile":"moon"}}"#, "raft.profile", "\"moon\" is not lan or wan"),
             (r#"{"server":{"bind":"::1","host":"::"}}"#, "server.host", "set only one of them"),
             (

@@ -8,6 +8,7 @@ use super::cluster_header::{self, CLUSTER_HEADER};
 use super::encryption::{Encryption, Users};
 use super::http::is_api_path;
 use super::proxies::TrustedProxies;
+use super::relocation::Relocation;
 use super::responses::{Patience, ResponseBody};
 use crate::limits::{
     ACCEPT_PAUSE_MS, CONNECTION_WINDOW_BYTES, CUT_AFTER_MS, FIRST_BYTES_MS_MAX, HEADERS_BYTES_MAX, IDLE_MS_MAX,
@@ -19,11 +20,11 @@ use axum::body::{Body, Bytes};
 use axum::http::{HeaderValue, Request, Response, Version, header};
 use hyper::body::{Frame, Incoming, SizeHint};
 use hyper::service::service_fn;
-use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
+use hyper_util::rt::{TokioIo, TokioTimer};
 use hyper_util::server::conn::auto;
 use phoenixmldb_memory::Account;
 use phoenixmldb_raft::drill_faults::Direction;
-use phoenixmldb_raft::peer_connection::{Closing, PeerStream};
+use phoenixmldb_raft::peer_connection::{Closing, PeerStream, REQUESTS_AGENT};
 use phoenixmldb_types::Connection;
 use std::convert::Infallible;
 use std::net::SocketAddr;
@@ -34,6 +35,7 @@ use std::task::{Context, Poll};
 use std::time::Duration;
 use tokio::io::{AsyncBufReadExt, AsyncRead, AsyncWrite, BufReader};
 use tokio::net::{TcpListener, TcpStream};
+use tokio::runtime::Handle;
 use tokio::sync::{Notify, Semaphore, watch};
 use tokio::task::JoinSet;
 use tokio::time::Instant;
@@ -123,7 +125,7 @@ impl hyper::body::Body for Answer {
 /// What all connections of a port share.
 struct Server {
     users: Users,
-    http: auto::Builder<TokioExecutor>,
+    requests: Handle,
     router: watch::Receiver<Router>,
     encryption: watch::Receiver<Encryption>,
     incarnation: watch::Receiver<Option<HeaderValue>>,
@@ -135,6 +137,8 @@ struct Server {
 
 /// What all connections of a port follow.
 pub(crate) struct Follows {
+    /// The runtime for connections on which other nodes pass on the requests of their clients.
+    pub(crate) requests: Handle,
     pub(crate) router: watch::Receiver<Router>,
     pub(crate) encryption: watch::Receiver<Encryption>,
     pub(crate) incarnation: watch::Receiver<Option<HeaderValue>>,
@@ -207,24 +211,25 @@ async fn encrypt(
     tokio::time::timeout(ms(FIRST_BYTES_MS_MAX), opened).await.unwrap_or(None)
 }
 
+fn protocols(executor: Relocation) -> auto::Builder<Relocation> {
+    let mut http = auto::Builder::new(executor);
+    http.http1().timer(TokioTimer::new()).header_read_timeout(ms(IDLE_MS_MAX)).max_buf_size(HEADERS_BYTES_MAX as usize);
+    http.http2()
+        .timer(TokioTimer::new())
+        .max_concurrent_streams(STREAMS_MAX)
+        .max_header_list_size(HEADERS_BYTES_MAX)
+        .max_pending_accept_reset_streams(RESETS_PENDING_MAX)
+        .initial_stream_window_size(STREAM_WINDOW_BYTES)
+        .initial_connection_window_size(CONNECTION_WINDOW_BYTES)
+        .keep_alive_interval(ms(PING_INTERVAL_MS))
+        .keep_alive_timeout(ms(PING_ANSWER_MS_MAX));
+    http
+}
+
 impl Server {
     fn new(users: Users, follows: Follows) -> Self {
-        let mut http = auto::Builder::new(TokioExecutor::new());
-        http.http1()
-            .timer(TokioTimer::new())
-            .header_read_timeout(ms(IDLE_MS_MAX))
-            .max_buf_size(HEADERS_BYTES_MAX as usize);
-        http.http2()
-            .timer(TokioTimer::new())
-            .max_concurrent_streams(STREAMS_MAX)
-            .max_header_list_size(HEADERS_BYTES_MAX)
-            .max_pending_accept_reset_streams(RESETS_PENDING_MAX)
-            .initial_stream_window_size(STREAM_WINDOW_BYTES)
-            .initial_connection_window_size(CONNECTION_WINDOW_BYTES)
-            .keep_alive_interval(ms(PING_INTERVAL_MS))
-            .keep_alive_timeout(ms(PING_ANSWER_MS_MAX));
-        let Follows { router, encryption, incarnation, proxies, draining, stopping } = follows;
-        Self { users, http, router, encryption, incarnation, proxies, calls: Arc::default(), draining, stopping }
+        let Follows { requests, router, encryption, incarnation, proxies, draining, stopping } = follows;
+        Self { users, requests, router, encryption, incarnation, proxies, calls: Arc::default(), draining, stopping }
     }
 
     fn answer(
@@ -288,7 +293,7 @@ impl Server {
     }
 
     /// Serves a connection until the client closes it, or until the port stops and the calls have ended.
-    async fn connection(self: Arc<Self>, stream: TcpStream, peer: SocketAddr) {
+    async fn connection(self: Arc<Self>, stream: TcpStream, peer: SocketAddr, relocation: Relocation) {
         if let Err(error) = stream.set_nodelay(true) {
             tracing::debug!(%error, "cannot disable Nagle's algorithm on a connection");
         }
@@ -297,7 +302,8 @@ impl Server {
         let direction = (self.users == Users::Nodes).then_some(Direction::Incoming);
         // The rules may change during the handshake, and the connection has to notice that too.
         let rules = self.encryption.borrow().clone();
-        let encrypted = encrypt(PeerStream::new(stream, direction), begins, peer, &rules);
+        let encrypted =
+            encrypt(PeerStream::new(stream, direction).movable(relocation.has_moved()), begins, peer, &rules);
         let Some((stream, came_by)) = encrypted.await else { return };
         let (server, kept) = (self.clone(), came_by.clone());
         let (close, closing) = watch::channel(false);
@@ -306,16 +312,21 @@ impl Server {
         let has_seen_http2 = is_http2.clone();
         let hang_up = Arc::new(Notify::new());
         let is_stalled = hang_up.clone();
+        let http = protocols(relocation.clone());
         let service = service_fn(move |mut request: Request<Incoming>| {
             has_seen_http2.store(request.version() == Version::HTTP_2, Ordering::Relaxed);
             if request.uri().path() == phoenixmldb_proto::multiplex::PATH {
                 request.extensions_mut().insert(multiplexing.clone());
             } else if server.users == Users::Nodes {
                 request.extensions_mut().insert(Closing(multiplexing.closing.clone()));
+                let agent = request.headers().get(header::USER_AGENT);
+                if agent.is_some_and(|agent| agent.as_bytes().starts_with(REQUESTS_AGENT.as_bytes())) {
+                    relocation.begin();
+                }
             }
             server.answer(request, &came_by, &hang_up)
         });
-        let mut connection = pin!(self.http.serve_connection(TokioIo::new(stream), service));
+        let mut connection = pin!(http.serve_connection(TokioIo::new(stream), service));
         let ended = tokio::select! {
             ended = connection.as_mut() => ended,
             () = is_stalled.notified() => Ok(()),
@@ -357,7 +368,9 @@ pub(crate) async fn serve(listener: TcpListener, users: Users, limit: Arc<Atomic
         let connections_max = limit.load(Ordering::Relaxed);
         let problem = match accepted {
             Ok((stream, peer)) if open.len() < connections_max => {
-                open.spawn(server.clone().connection(stream, peer));
+                let relocation = Relocation::to(server.requests.clone());
+                let connection = server.clone().connection(stream, peer, relocation.clone());
+                open.spawn(async move { relocation.drive(connection).await });
                 continue;
             }
             Ok(_) => {

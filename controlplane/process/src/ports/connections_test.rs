@@ -254,3 +254,33 @@ async fn a_draining_port_sends_goaway_on_http2_connections() {
     tokio::time::timeout(ms(PING_INTERVAL_MS), until_frame(&mut earlier, GOAWAY)).await.unwrap();
     request().await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn requests_of_other_nodes_are_served_while_replication_is_blocked() {
+    let raft = tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build().unwrap();
+    let echo = axum::routing::post(|request: Request<Body>| async { request.into_body() });
+    let port =
+        Port::open(Users::Nodes, ("127.0.0.1", 0), Router::new().route("/", echo), 8, raft.handle()).await.unwrap();
+    let uri = format!("http://{}/", port.address());
+    let endpoint = tonic::transport::Endpoint::from_shared(uri.clone()).unwrap().user_agent(REQUESTS_AGENT).unwrap();
+    // Like a lasting stream, this is the first and only request of its connection.
+    let (frames, sent) = futures::channel::mpsc::unbounded::<Result<Bytes, Infallible>>();
+    let request = Request::post(uri).body(tonic::body::Body::new(Body::from_stream(sent))).unwrap();
+    let response = endpoint.connect().await.unwrap().oneshot(request).await.unwrap();
+    let mut replies = Body::new(response.into_body()).into_data_stream();
+    let mut ask = async || {
+        frames.unbounded_send(Ok(Bytes::from("here"))).unwrap();
+        assert_eq!(futures::StreamExt::next(&mut replies).await.unwrap().unwrap(), "here");
+    };
+    // The second round trip proves that the connection has moved.
+    ask().await;
+    ask().await;
+    let (release, blocked) = std::sync::mpsc::channel::<()>();
+    let (blocks, is_blocked) = tokio::sync::oneshot::channel();
+    raft.spawn(async move { blocks.send(()).map(|()| blocked.recv()) });
+    is_blocked.await.unwrap();
+    let answered = tokio::time::timeout(Duration::from_secs(60), ask()).await;
+    drop(release);
+    raft.shutdown_background();
+    answered.unwrap();
+}

@@ -12,4 +12,5 @@ pub(crate) mod multiplex;
 pub(crate) mod oversized;
 pub mod port;
 pub(crate) mod proxies;
+mod relocation;
 pub(crate) mod responses;

@@ -63,8 +63,10 @@ async fn listen(host: &str, port: u16) -> Result<std::net::TcpListener, Error> {
 }
 
 impl Port {
-    /// Opens a port on a host, where `::` stands for all addresses, and serves `router` there. Port 0 takes a free one. Errors:
-    /// the port stays in use, or is not allowed.
+    /// Opens a port on a host, where `::` stands for all addresses, and serves `router` there. Port 0 takes a free one.
+    /// Connections run on `runtime`, except that the caller's serves those on which other nodes pass on requests.
+    ///
+    /// Errors: the port stays in use, or is not allowed.
     pub async fn open(
         users: Users,
         (host, port): (&str, u16),
@@ -92,6 +94,7 @@ impl Port {
         let proxies = watch::Sender::default();
         let drain = watch::Sender::new(false);
         let follows = Follows {
+            requests: tokio::runtime::Handle::current(),
             router: router.subscribe(),
             encryption: encryption.subscribe(),
             incarnation: incarnation.subscribe(),

@@ -13,9 +13,9 @@ use crate::limits::{BACKGROUND_BATCH_BYTES_MIN, BATCH_COPIES_MAX, BATCH_ENCODED_
 use crate::shards::splits::Doubt;
 use futures::future::try_join_all;
 use phoenixmldb_protocol::error::CoordinatorError;
-use phoenixmldb_protocol::threads::{checkpoint, run_in_background};
 use phoenixmldb_protocol::transport::Stored;
 use phoenixmldb_protocol::transport::{ContentWanted, Read, ReadRequest};
+use phoenixmldb_runtime::threads::{checkpoint, run_in_background};
 use phoenixmldb_shard::Written;
 use phoenixmldb_shard::{Change, Outcome, Precondition, SessionStamp, ShardCommand, WriteOp};
 use phoenixmldb_store::EncodedDocument;

@@ -1,11 +1,11 @@
 //! Runs a validator within limits on steps, time and memory. Everything here blocks its thread.
 
 use crate::validator_threads::VALIDATING;
-use phoenixmldb_protocol::blocking::catch_panic;
 use phoenixmldb_protocol::error::CoordinatorError;
-use phoenixmldb_protocol::threads;
 use phoenixmldb_protocol::time::utc;
 use phoenixmldb_protocol::trees::unreadable;
+use phoenixmldb_runtime::blocking::catch_panic;
+use phoenixmldb_runtime::threads;
 use phoenixmldb_schema::limits::{NODE_STEPS_MAX, STEPS_MAX};
 use phoenixmldb_schema::{Context, Report, Validator};
 use phoenixmldb_store::EncodedDocument;

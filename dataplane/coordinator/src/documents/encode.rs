@@ -3,9 +3,9 @@
 use crate::coordinator::Coordinator;
 use crate::documents::request::DocumentRef;
 use crate::documents::shard_key::with_placement;
-use phoenixmldb_protocol::blocking::run_blocking;
 use phoenixmldb_protocol::error::CoordinatorError;
 use phoenixmldb_protocol::indexing::indexer::with_postings;
+use phoenixmldb_runtime::blocking::run_blocking;
 use phoenixmldb_store::EncodedDocument;
 use phoenixmldb_types::limits::{
     DOCUMENT_BYTES_MAX, METADATA_BYTES_MAX, RESTORED_DOCUMENT_BYTES_MAX, STREAMED_DOCUMENT_BYTES_MAX,

@@ -19,16 +19,19 @@
 use crate::backoff::ConflictBackoff;
 use crate::change::{DocumentKey, Write, Writes};
 use crate::coordinator::Coordinator;
+use crate::documents::read_batch::Located;
 use crate::documents::request::{DocumentInfo, DocumentRef};
 use crate::documents::write::{AnswerPlace, SingleWrite, conflict_refusal};
 use crate::limits::FAN_OUT_MAX;
+use crate::shards::splits::follow_splits;
 use futures::{StreamExt, TryStreamExt};
 use parking_lot::Mutex;
 use phoenixmldb_protocol::error::CoordinatorError;
 use phoenixmldb_protocol::transport::{ContentWanted, Read, ReadRequest, Stored};
 use phoenixmldb_shard::{Change, Outcome, Precondition, Refusal, Written};
 use phoenixmldb_store::{EncodedDocument, Placement};
-use phoenixmldb_types::{DocumentName, MapContainer, Timestamp};
+use phoenixmldb_types::limits::BATCH_BYTES_MAX;
+use phoenixmldb_types::{DocumentName, Feature, MapContainer, Timestamp};
 use std::collections::BTreeMap;
 use std::future::Future;
 use std::sync::Arc;
@@ -254,7 +257,7 @@ impl Coordinator {
         Ok((Outcome::Written { commit_ts, changes }, violations))
     }
 
-    /// [`Self::placement_at`] for each document.
+    /// [`Self::placement_at`] for each document, with one read on each shard.
     async fn placements_in_order(
         &self,
         container: &MapContainer,
@@ -262,10 +265,29 @@ impl Coordinator {
         at: Timestamp,
         deadline: Instant,
     ) -> Result<(Vec<(DocumentKey, Option<Placement>)>, Vec<Option<Timestamp>>), CoordinatorError> {
+        let (id, bytes_max) =
+            if container.is_keyed() { (container.id.directory(), BATCH_BYTES_MAX) } else { (container.id, 0) };
+        let name_hash = |key: &DocumentKey| (key.name.clone(), DocumentRef { container, name: &key.name }.name_hash());
+        let read = || self.read_by_hash(id, keys.iter().map(name_hash).collect(), bytes_max, Read::At(at), deadline);
+        let stored = match self.require(Feature::BatchReads) {
+            Ok(()) => Some(follow_splits(read).await?),
+            Err(_) => None,
+        };
+        let known = |document: DocumentRef<'_>| match stored.as_ref()?.get(document.name) {
+            None => Some((None, None)),
+            Some(found) if container.is_keyed() => Some((found.content.as_ref()?.placement, None)),
+            Some(Located { stored, .. }) => {
+                Some((Some(Placement { hash: document.name_hash(), created_ts: stored.created }), Some(stored.version)))
+            }
+        };
+        let known = &known;
         futures::stream::iter(keys)
             .map(|key| async move {
-                let (entry, version) =
-                    self.placement_at(DocumentRef { container, name: &key.name }, at, deadline).await?;
+                let document = DocumentRef { container, name: &key.name };
+                let (entry, version) = match known(document) {
+                    Some(known) => known,
+                    None => self.placement_at(document, at, deadline).await?,
+                };
                 Ok::<_, CoordinatorError>(((key, entry), version))
             })
             .buffered(FAN_OUT_MAX)

@@ -41,6 +41,7 @@ mod idempotency_keys;
 pub(crate) mod keyed;
 pub(crate) mod list;
 pub(crate) mod names;
+mod pin;
 pub(crate) mod prefetch;
 pub(crate) mod prefetcher;
 pub(crate) mod put;

@@ -35,10 +35,10 @@ pub enum BatchEntry {
 }
 
 /// What a shard stores under a name.
-struct Located {
+pub(super) struct Located {
     shard: ShardId,
-    stored: Stored,
-    content: Option<EncodedDocument>,
+    pub(super) stored: Stored,
+    pub(super) content: Option<EncodedDocument>,
 }
 
 fn parse_names(names: &[String]) -> Result<Vec<DocumentName>, CoordinatorError> {
@@ -105,11 +105,11 @@ impl Coordinator {
         let mut hashes: Vec<(DocumentName, u64)> = names.iter().map(name_hash).collect();
         let mut directory = BTreeMap::new();
         if container.is_keyed() {
-            directory = self.read_by_hash(container.id.directory(), hashes, read, deadline).await?;
+            directory = self.read_by_hash(container.id.directory(), hashes, BATCH_BYTES_MAX, read, deadline).await?;
             let key_hash = |entry: &Located| Some((entry.stored.name.clone(), entry.content.as_ref()?.placement?.hash));
             hashes = directory.values().filter_map(key_hash).collect();
         }
-        let mut found = self.read_by_hash(container.id, hashes, read, deadline).await?;
+        let mut found = self.read_by_hash(container.id, hashes, BATCH_BYTES_MAX, read, deadline).await?;
         let entry = |name: &DocumentName| match found.remove(name) {
             Some(Located { shard, stored, content: Some(content) }) => {
                 let info = DocumentInfo {
@@ -129,15 +129,16 @@ impl Coordinator {
         Ok(names.iter().map(entry).collect())
     }
 
-    /// Reads each name on the shard of its hash.
-    async fn read_by_hash(
+    /// Reads each name on the shard of its hash. Contents beyond a share of `bytes_max` are omitted.
+    pub(super) async fn read_by_hash(
         &self,
         container: ContainerId,
         hashes: Vec<(DocumentName, u64)>,
+        bytes_max: usize,
         read: Read,
         deadline: Instant,
     ) -> Result<BTreeMap<DocumentName, Located>, CoordinatorError> {
-        let bytes_per_name = (BATCH_BYTES_MAX / hashes.len().max(1)) as u64;
+        let bytes_per_name = (bytes_max / hashes.len().max(1)) as u64;
         let mut by_shard: BTreeMap<ShardId, Vec<DocumentName>> = BTreeMap::new();
         for (name, hash) in hashes {
             if !self.is_premature_name(&name).await? {

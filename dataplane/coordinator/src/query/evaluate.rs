@@ -1,10 +1,10 @@
 //! The engine's work on this node: it may take long, fail, or panic, and none of that must harm other requests.
 
 use crate::query::request::QueryRequest;
-use phoenixmldb_protocol::blocking::catch_panic;
 use phoenixmldb_protocol::error::CoordinatorError;
-use phoenixmldb_protocol::threads;
 use phoenixmldb_protocol::time::utc;
+use phoenixmldb_runtime::blocking::catch_panic;
+use phoenixmldb_runtime::threads;
 use phoenixmldb_xdm::atomic::Atomic;
 use phoenixmldb_xdm::{Item, QueryBudget, Sequence};
 use phoenixmldb_xquery::{DynamicContext, Resolver};

@@ -3,7 +3,6 @@
 //! In a transaction a query reads at the transaction's start timestamp, and sees the transaction's own writes. It keeps the
 //! lock on the transaction while its plan is evaluated.
 
-use crate::admission::Slot;
 use crate::coordinator::Coordinator;
 use crate::limits::{MAX_RESULTS_DEFAULT, RESULT_PIECES_BUFFERED, SLOW_READER_POLL_MS};
 use crate::query::compiled::{CompiledQuery, plan, with_line_ends};
@@ -19,11 +18,12 @@ use crate::query_shape::QueryShape;
 use crate::running_queries::{Beginning, RunningQuery};
 use crate::slow_queries::Slow;
 use crate::transactions::active::TransactionGuard;
-use phoenixmldb_protocol::blocking::catch_panic_async;
 use phoenixmldb_protocol::error::{CoordinatorError, engine_error};
 use phoenixmldb_protocol::items::OutputForm;
-use phoenixmldb_protocol::threads::Runtime;
 use phoenixmldb_protocol::transport::ReadConsistency;
+use phoenixmldb_runtime::admission::Slot;
+use phoenixmldb_runtime::blocking::catch_panic_async;
+use phoenixmldb_runtime::threads::Runtime;
 use phoenixmldb_shard::SessionStamp;
 use phoenixmldb_types::limits::REQUEST_DEADLINE_MS_DEFAULT;
 use phoenixmldb_types::{Code, Feature, TxnHandle, boxed};

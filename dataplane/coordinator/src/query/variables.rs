@@ -1,8 +1,8 @@
 //! The values of external variables, from the types and texts that clients send.
 
 use crate::query::request::QueryRequest;
-use phoenixmldb_protocol::blocking::run_blocking;
 use phoenixmldb_protocol::items::value_from_wire;
+use phoenixmldb_runtime::blocking::run_blocking;
 use phoenixmldb_xdm::atomic::{Moment, json_number};
 use phoenixmldb_xdm::error::Result;
 use phoenixmldb_xdm::{Item, QName, Sequence};

@@ -3,10 +3,10 @@
 use crate::coordinator::Coordinator;
 use phoenixmldb_access::{Permission, Permissions};
 use phoenixmldb_protocol::error::CoordinatorError;
-use phoenixmldb_protocol::threads::Runtime;
 use phoenixmldb_protocol::transport::ReadConsistency;
 use phoenixmldb_protocol::trees::unreadable;
 use phoenixmldb_protocol::uris::{document_uri, path_of};
+use phoenixmldb_runtime::threads::Runtime;
 use phoenixmldb_schema::limits::LISTS_BYTES_MAX;
 use phoenixmldb_types::{Code, ContainerName, DocumentName, Timestamp};
 use std::collections::BTreeMap;

@@ -5,7 +5,7 @@ use crate::error::Result;
 use crate::replica::reader::ShardReader;
 use crate::shard_run::ShardRun;
 use parking_lot::Mutex;
-use phoenixmldb_protocol::threads;
+use phoenixmldb_runtime::threads;
 use std::sync::Arc;
 
 enum Progress {

@@ -7,7 +7,7 @@ use phoenixmldb_columns::limits::{SHREDDED_BYTES_MAX, SHREDDED_NODES_MAX};
 use phoenixmldb_columns::{self as columns, ColumnWriter, Decode, DecodedPart, PartKey, PartSource};
 use phoenixmldb_protocol::indexing::indexer::Indexer;
 use phoenixmldb_protocol::indexing::texts::add_texts;
-use phoenixmldb_protocol::threads::checkpoint;
+use phoenixmldb_runtime::threads::checkpoint;
 use phoenixmldb_shard::meta;
 use phoenixmldb_store::content::{self, DamagedBlock};
 use phoenixmldb_store::cursor::ReadAhead;

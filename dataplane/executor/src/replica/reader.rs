@@ -522,7 +522,7 @@ impl Document<'_> {
                 info: self.info,
             };
             // This thread belongs to the runtime, whose workers carry out the calls.
-            phoenixmldb_protocol::threads::block_on(version.repair_and_read(damaged, |view| read(view, &document)))
+            phoenixmldb_runtime::threads::block_on(version.repair_and_read(damaged, |view| read(view, &document)))
         })
     }
 

@@ -6,9 +6,9 @@
 use super::state::InstallGuard;
 use crate::error::failed;
 use crate::metrics::{Counters, increment};
-use phoenixmldb_protocol::blocking::run_blocking;
 use phoenixmldb_protocol::cluster_access::ClusterAccess;
 use phoenixmldb_protocol::transport::{BlocksRequest, TransportError};
+use phoenixmldb_runtime::blocking::run_blocking;
 use phoenixmldb_store::content::{self, DamagedBlock};
 use phoenixmldb_store::mvcc::{self, VersionInfo};
 use phoenixmldb_store::{Batch, Cf, Kv, KvError, Snapshot, keyspace};

@@ -4,7 +4,7 @@
 //! would fill it.
 
 use futures::Stream;
-use phoenixmldb_protocol::threads;
+use phoenixmldb_runtime::threads;
 use std::sync::Arc;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
 use tokio_stream::StreamExt;
@@ -91,6 +91,7 @@ mod tests {
         let (sender, received) = channel(8 * UNIT_BYTES);
         let sent = Arc::new(AtomicUsize::new(0));
         let count = sent.clone();
+        #[allow(clippy::disallowed_methods, reason = "a test")]
         let thread = std::thread::spawn(move || {
             while sender.send((), bytes) {
                 count.fetch_add(1, Ordering::SeqCst);

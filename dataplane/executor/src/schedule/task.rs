@@ -7,7 +7,7 @@ use super::byte_channel::Sender;
 use super::workers::Turn;
 use crate::error::{Result, canceled};
 use crate::limits::{RECRUIT_INTERVAL_MS, STREAMING_TURN_MS};
-use phoenixmldb_protocol::threads;
+use phoenixmldb_runtime::threads;
 use std::cell::Cell;
 use std::sync::Arc;
 use std::time::Duration;

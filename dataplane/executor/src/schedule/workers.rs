@@ -6,7 +6,7 @@
 use crate::limits::THREAD_OVERHEAD_BYTES;
 use parking_lot::Mutex;
 use phoenixmldb_memory::Account;
-use phoenixmldb_protocol::threads;
+use phoenixmldb_runtime::threads;
 use std::cell::{Cell, RefCell};
 use std::collections::VecDeque;
 use std::sync::Arc;

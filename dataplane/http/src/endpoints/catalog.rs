@@ -63,6 +63,7 @@ pub(crate) async fn compiling<T: Send + 'static>(work: impl FnOnce() -> T + Send
         Some(account) => account.enter(work),
         None => work(),
     };
+    #[allow(clippy::disallowed_methods, reason = "the HTTP API does not depend on the runtime of the data role")]
     let done = tokio::task::spawn_blocking(charged).await.map_err(internal)?;
     // The result would report the shortage as a fault of the code.
     match phoenixmldb_memory::cancellation() {

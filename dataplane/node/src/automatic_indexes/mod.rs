@@ -9,16 +9,15 @@
 mod advisor;
 mod sample;
 
-use crate::limits::{
-    AUTOMATIC_INDEX_USES_MIN, INDEX_REPORT_MS_MAX, INDEX_REVIEW_INTERVAL_MS, WELL_INDEXED_DOCUMENTS_MAX,
-};
+use crate::limits::{AUTOMATIC_INDEX_USES_MIN, INDEX_REPORT_MS_MAX, WELL_INDEXED_DOCUMENTS_MAX};
 use crate::replicas::Replicas;
 use advisor::{Advisor, Candidate, definition_for, is_worthwhile};
 use parking_lot::Mutex;
 use phoenixmldb_coordinator::ControlPlane;
 use phoenixmldb_executor::{Access, AccessObserver};
-use phoenixmldb_protocol::blocking::spawn_scan;
 use phoenixmldb_protocol::indexing::values::indexed_conditions;
+use phoenixmldb_runtime::blocking::spawn_scan;
+use phoenixmldb_runtime::jobs::{Failure, Job, Next};
 use phoenixmldb_store::{KvError, Snapshot};
 use phoenixmldb_types::{
     ClusterMap, ContainerChange, ContainerId, IndexChange, IndexDefinition, IndexKey, MapContainer,
@@ -95,26 +94,6 @@ impl AutomaticIndexes {
 
     fn now_ms(&self) -> u64 {
         u64::try_from(self.started.elapsed().as_millis()).unwrap_or(u64::MAX)
-    }
-
-    /// Runs until the node stops.
-    pub(crate) async fn run(self: Arc<Self>, replicas: Arc<Replicas>, control: Arc<dyn ControlPlane>) {
-        loop {
-            replicas.ticker().tick(INDEX_REVIEW_INTERVAL_MS).await;
-            let Some(map) = replicas.map() else { continue };
-            let mut proposals = self.proposals(&map);
-            let mut used = std::mem::take(&mut *self.used.lock());
-            for container in &map.containers {
-                let proposals = proposals.remove(&container.id).unwrap_or_default();
-                let used = used.remove(&container.id).unwrap_or_default();
-                let idle = container.index_changes.added.iter().filter(|index| index.idle_hours > Some(0));
-                let used: Vec<IndexKey> = idle.map(|index| index.key).filter(|key| used.contains(key)).collect();
-                let wanted = self.review(&replicas, &map, container, proposals).await;
-                if !wanted.is_empty() || !used.is_empty() {
-                    self.report(&*control, container, wanted, used).await;
-                }
-            }
-        }
     }
 
     /// The conditions that need a sample, by container. Settles the other due ones.
@@ -199,5 +178,32 @@ impl AutomaticIndexes {
             tracing::debug!(container = %container.name, "reporting automatic indexes failed; will retry");
             self.used.lock().entry(container.id).or_default().extend(used);
         }
+    }
+}
+
+pub(crate) struct IndexReview {
+    pub(crate) indexes: Arc<AutomaticIndexes>,
+    pub(crate) replicas: Arc<Replicas>,
+    pub(crate) control: Arc<dyn ControlPlane>,
+}
+
+#[phoenixmldb_types::boxed]
+impl Job for IndexReview {
+    async fn step(&mut self) -> Result<Next, Failure> {
+        let Self { indexes, replicas, control } = &*self;
+        let Some(map) = replicas.map().filter(|_| replicas.executor().auto_index()) else { return Ok(Next::Later) };
+        let mut proposals = indexes.proposals(&map);
+        let mut used = std::mem::take(&mut *indexes.used.lock());
+        for container in &map.containers {
+            let proposals = proposals.remove(&container.id).unwrap_or_default();
+            let used = used.remove(&container.id).unwrap_or_default();
+            let idle = container.index_changes.added.iter().filter(|index| index.idle_hours > Some(0));
+            let used: Vec<IndexKey> = idle.map(|index| index.key).filter(|key| used.contains(key)).collect();
+            let wanted = indexes.review(replicas, &map, container, proposals).await;
+            if !wanted.is_empty() || !used.is_empty() {
+                indexes.report(&**control, container, wanted, used).await;
+            }
+        }
+        Ok(Next::Later)
     }
 }

@@ -3,17 +3,16 @@
 //! It needs the data plane, so the control leader cannot do it. The leader of the timestamp oracle does, because there is only
 //! one. Every step can be repeated by its successor.
 
-use crate::limits::{
-    DIRECTORY_REPAIR_PAGE_MS_MAX, LOSS_REPAIR_PAUSE_MS_MAX, RESOLVED_INTERVAL_MS, SWEEPS_PER_PERIOD_MIN,
-};
+use crate::limits::{DIRECTORY_REPAIR_PAGE_MS_MAX, SWEEPS_PER_PERIOD_MIN};
 use crate::replicas::Replicas;
 use phoenixmldb_coordinator::{Coordinator, CoordinatorError};
+use phoenixmldb_runtime::jobs::{Failure, Job, Next};
 use phoenixmldb_types::planted::{self, Bug};
 use phoenixmldb_types::{ClusterMap, ContainerId, ControlRequest, DeletedContainer, Feature, MapContainer};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::time::{Instant, sleep};
+use tokio::time::Instant;
 
 /// How long a deleted container is retained, where every container has at least `history_ms` of history.
 pub(crate) fn retention_ms(deleted: &DeletedContainer, history_ms: u64) -> u64 {
@@ -27,7 +26,6 @@ struct Repair {
     done: BTreeSet<ContainerId>,
     /// The container that is being repaired, and the token of its next page.
     position: Option<(ContainerId, String)>,
-    pause_ms: u64,
 }
 
 impl Repair {
@@ -48,53 +46,63 @@ impl Repair {
         self.position = Some((container.id, next));
         Ok(())
     }
+}
 
-    /// Continues until the repair is complete, fails, or falls to another node.
-    async fn advance(&mut self, replicas: &Replicas, coordinator: &Coordinator) {
+pub(crate) struct LossRepair {
+    replicas: Arc<Replicas>,
+    repair: Repair,
+}
+
+impl LossRepair {
+    pub(crate) fn new(replicas: Arc<Replicas>) -> Self {
+        Self { replicas, repair: Repair::default() }
+    }
+}
+
+#[phoenixmldb_types::boxed]
+impl Job for LossRepair {
+    async fn step(&mut self) -> Result<Next, Failure> {
+        let Self { replicas, repair } = self;
         let is_due = |map: &Arc<ClusterMap>| {
             map.shards.awaits_repair() && map.supports(Feature::Timelines) && replicas.leads_oracle()
         };
-        while let Some(map) = replicas.map().filter(is_due) {
-            if self.timeline != map.shards.timeline() {
-                *self = Self { timeline: map.shards.timeline(), ..Self::default() };
-            }
-            if let Err(error) = Box::pin(self.step(coordinator, &map)).await {
-                tracing::warn!("the repair after a loss of data has failed, and will be retried: {error}");
-                sleep(Duration::from_millis(self.pause_ms)).await;
-                self.pause_ms = (self.pause_ms + RESOLVED_INTERVAL_MS).min(LOSS_REPAIR_PAUSE_MS_MAX);
-                return;
-            }
-            tokio::task::yield_now().await;
+        let Some(map) = replicas.map().filter(is_due) else { return Ok(Next::Later) };
+        if repair.timeline != map.shards.timeline() {
+            *repair = Repair { timeline: map.shards.timeline(), ..Repair::default() };
         }
+        Box::pin(repair.step(replicas.coordinator()?, &map)).await?;
+        Ok(Next::Now)
     }
 }
 
-/// Ages come from the oracle, so that a wrong clock purges nothing early.
-async fn purge_expired(replicas: &Replicas, coordinator: &Coordinator, map: &ClusterMap) {
-    let Some(ages) = replicas.ages().await else { return };
-    let has_expired =
-        |one: &&DeletedContainer| one.deleted_at <= ages.older_than(retention_ms(one, replicas.history_ms()));
-    let expired: Vec<u64> = map.deleted.containers.iter().filter(has_expired).map(|one| one.map_version).collect();
-    if !expired.is_empty()
-        && let Err(error) = coordinator.control().call(ControlRequest::Purge(expired)).await
-    {
-        tracing::debug!(%error, "failed to purge deleted containers; will retry");
+pub(crate) struct DeletionPurge {
+    replicas: Arc<Replicas>,
+    due: Instant,
+}
+
+impl DeletionPurge {
+    pub(crate) fn new(replicas: Arc<Replicas>) -> Self {
+        Self { replicas, due: Instant::now() }
     }
 }
 
-/// Runs until the task is dropped.
-pub(crate) async fn run(replicas: Arc<Replicas>) {
-    let mut repair = Repair::default();
-    let mut next_purge = Instant::now();
-    loop {
-        replicas.ticker().tick(RESOLVED_INTERVAL_MS).await;
-        let Some(coordinator) = replicas.coordinator().ok().filter(|_| replicas.leads_oracle()) else { continue };
-        repair.advance(&replicas, coordinator).await;
-        if let Some(map) =
-            replicas.map().filter(|map| !map.deleted.containers.is_empty() && Instant::now() >= next_purge)
-        {
-            next_purge = Instant::now() + Duration::from_millis(replicas.history_ms() / SWEEPS_PER_PERIOD_MIN);
-            Box::pin(purge_expired(&replicas, coordinator, &map)).await;
+#[phoenixmldb_types::boxed]
+impl Job for DeletionPurge {
+    async fn step(&mut self) -> Result<Next, Failure> {
+        let Self { replicas, due } = self;
+        let is_due = Instant::now() >= *due && replicas.leads_oracle();
+        let Some(map) = replicas.map().filter(|map| is_due && !map.deleted.containers.is_empty()) else {
+            return Ok(Next::Later);
+        };
+        *due = Instant::now() + Duration::from_millis(replicas.history_ms() / SWEEPS_PER_PERIOD_MIN);
+        // Ages come from the oracle, so that a wrong clock purges nothing early.
+        let ages = replicas.ages().await.ok_or("the timestamp oracle does not respond")?;
+        let has_expired =
+            |one: &&DeletedContainer| one.deleted_at <= ages.older_than(retention_ms(one, replicas.history_ms()));
+        let expired: Vec<u64> = map.deleted.containers.iter().filter(has_expired).map(|one| one.map_version).collect();
+        if !expired.is_empty() {
+            replicas.coordinator()?.control().call(ControlRequest::Purge(expired)).await?;
         }
+        Ok(Next::Later)
     }
 }

@@ -3,13 +3,13 @@
 use crate::error::failed;
 use crate::limits::{COLUMN_LARGE_DOCUMENTS_MIN, COLUMN_TEXT_BYTES_MIN, OVERLAPPED_SEGMENT_BYTES_MAX};
 use crate::replicas::Replicas;
-use crate::replicas::column_pace::{Backlog, ColumnBuilds, Pace};
+use crate::replicas::column_pace::{Backlog, COLUMNS_JOB, ColumnBuilds, Pace};
 use phoenixmldb_executor::limits::SHREDDED_BYTES_MAX;
 use phoenixmldb_executor::{IndexingError, SegmentContents, SegmentSource, SegmentStep, check_columns};
-use phoenixmldb_protocol::blocking::catch_panic;
-use phoenixmldb_protocol::threads::run_in_background;
 use phoenixmldb_protocol::transport::TransportError;
 use phoenixmldb_raft::{LeaderToken, RaftGroup};
+use phoenixmldb_runtime::blocking::catch_panic;
+use phoenixmldb_runtime::threads::run_in_background;
 use phoenixmldb_shard::ShardCommand;
 use phoenixmldb_shard::columns::ColumnCommand;
 use phoenixmldb_store::words::IndexKeys;
@@ -50,8 +50,8 @@ impl Replicas {
     /// Works on the containers that are due. Returns whether none had a backlog.
     pub(crate) async fn build_columns(&self, shard: ShardId, group: &RaftGroup, token: LeaderToken) -> bool {
         let Some(map) = self.map().filter(|map| map.supports(Feature::Columns)) else { return true };
-        let ColumnBuilds { documents_min, running, paces, .. } = &self.column_builds;
-        let Some(_building) = running.begin(shard) else { return false };
+        let ColumnBuilds { documents_min, paces, .. } = &self.column_builds;
+        let Some(claim) = self.jobs.claim(COLUMNS_JOB, shard.0) else { return false };
         let earlier = paces.lock().remove(&shard);
         let mut waiting = BTreeMap::new();
         let backlogs: Vec<_> = {
@@ -81,6 +81,7 @@ impl Replicas {
                 waiting.insert(container.id, pace);
             }
         }
+        claim.record(!waiting.values().any(|pace| pace.has_failed));
         paces.lock().insert(shard, waiting);
         backlogs.is_empty()
     }

@@ -5,13 +5,13 @@
 
 use crate::error::failed;
 use crate::limits::{
-    EXPIRED_PER_S_MAX, EXPIRY_BATCH_DOCUMENTS, EXPIRY_DELETE_MS_MAX, EXPIRY_INTERVAL_MS_MAX, GC_VERSIONS_READ_MAX,
-    RESOLVED_INTERVAL_MS, SWEEPS_PER_PERIOD_MIN,
+    EXPIRY_BATCH_DOCUMENTS, EXPIRY_DELETE_MS_MAX, EXPIRY_INTERVAL_MS_MAX, GC_VERSIONS_READ_MAX, SWEEPS_PER_PERIOD_MIN,
 };
 use crate::replicas::Replicas;
 use futures::future::join_all;
-use phoenixmldb_protocol::threads::run_in_background;
 use phoenixmldb_protocol::transport::TransportError;
+use phoenixmldb_runtime::jobs::{Failure, Job, Next};
+use phoenixmldb_runtime::threads::run_in_background;
 use phoenixmldb_shard::age::Ages;
 use phoenixmldb_shard::retention;
 use phoenixmldb_store::kv::Caching;
@@ -111,7 +111,7 @@ impl Sweep {
         if deleted < expired.len() {
             self.oldest = Timestamp::ZERO;
         }
-        sleep_until(begun + Duration::from_secs(expired.len() as u64) / EXPIRED_PER_S_MAX).await;
+        sleep_until(begun + Duration::from_secs(expired.len() as u64) / replicas.sizing.expired_per_s).await;
         Ok(())
     }
 }
@@ -128,18 +128,28 @@ async fn confirm_settings(replicas: &Replicas, shard: ShardId, container: &MapCo
     }
 }
 
-/// Sweeps whichever shards this node leads, until the task is dropped.
-pub(crate) async fn run(replicas: Arc<Replicas>) {
-    let mut sweeps: BTreeMap<(ShardId, ContainerId), Sweep> = BTreeMap::new();
-    let mut is_unfinished = false;
-    loop {
-        if !std::mem::take(&mut is_unfinished) {
-            replicas.ticker().tick(RESOLVED_INTERVAL_MS).await;
-        }
-        let Some(map) = replicas.map() else { continue };
+/// Sweeps whichever shards this node leads.
+pub(crate) struct Expiry {
+    replicas: Arc<Replicas>,
+    sweeps: BTreeMap<(ShardId, ContainerId), Sweep>,
+}
+
+impl Expiry {
+    pub(crate) const fn new(replicas: Arc<Replicas>) -> Self {
+        Self { replicas, sweeps: BTreeMap::new() }
+    }
+}
+
+#[phoenixmldb_types::boxed]
+impl Job for Expiry {
+    async fn step(&mut self) -> Result<Next, Failure> {
+        let Self { replicas, sweeps } = self;
+        let Some(map) = replicas.map() else { return Ok(Next::Later) };
+        let mut is_unfinished = false;
+        let mut failure = None;
         let expires = |one: &&MapContainer| one.retention.expire_after_ms > 0 && !map.restores.contains_key(&one.name);
         let containers: Vec<_> = map.containers.iter().filter(expires).collect();
-        let mut known = std::mem::take(&mut sweeps);
+        let mut known = std::mem::take(sweeps);
         let mut ages = None;
         for container in containers {
             for shard in replicas.led() {
@@ -152,13 +162,14 @@ pub(crate) async fn run(replicas: Arc<Replicas>) {
                     ages = Some(replicas.ages().await);
                 }
                 let Some(Some(ages)) = &ages else { continue };
-                if let Err(error) = Box::pin(sweep.step(&replicas, shard, container, ages)).await {
-                    tracing::debug!(%shard, container = %container.name, %error, "expiry failed; will retry");
+                if let Err(error) = Box::pin(sweep.step(replicas, shard, container, ages)).await {
+                    failure = Some(format!("container {} on shard {shard}: {error}", container.name).into());
                     *sweep = Sweep::default();
                 }
                 is_unfinished |= sweep.after.is_some();
                 tokio::task::yield_now().await;
             }
         }
+        Next::after_parts(is_unfinished, failure)
     }
 }

@@ -15,11 +15,11 @@ use crate::replicas::serving::served_outcome;
 use bytes::Bytes;
 use phoenixmldb_executor::{IndexingError, SegmentContents, SegmentSource, SegmentStep, postings_of};
 use phoenixmldb_proto::internal::IndexBuildReport;
-use phoenixmldb_protocol::blocking::catch_panic_async;
 use phoenixmldb_protocol::indexing::indexer::Indexer;
-use phoenixmldb_protocol::threads::Urgency;
 use phoenixmldb_protocol::transport::TransportError;
 use phoenixmldb_raft::{LeaderToken, RaftGroup, blocking};
+use phoenixmldb_runtime::blocking::catch_panic_async;
+use phoenixmldb_runtime::threads::Urgency;
 use phoenixmldb_shard::ShardCommand;
 use phoenixmldb_shard::indexes::{IndexPage, IndexedDocument};
 use phoenixmldb_shard::split::SplitState;
@@ -189,10 +189,11 @@ impl Replicas {
         if wanted.is_empty() {
             return true;
         }
-        let Some(_building) = self.index_builds().begin(shard) else { return false };
+        let Some(claim) = self.jobs.claim("index builds", shard.0) else { return false };
         let Ok(_turn) = self.index_builds().turn.acquire().await else { return false };
         let build = |container: ContainerId| self.build_indexes_of(shard, container, group, token);
         build_each(self.index_builds(), shard, wanted, build).await;
+        claim.record(!self.index_builds().has_failure(shard));
         false
     }
 
@@ -375,7 +376,7 @@ mod tests {
             retention: Default::default(),
             rules: Default::default(),
         };
-        let builds = IndexBuilds::default();
+        let builds = IndexBuilds::new(1);
         let attempts = std::cell::RefCell::new(Vec::new());
         let build = |id: ContainerId| {
             attempts.borrow_mut().push(id.0);

@@ -41,16 +41,19 @@ impl Replicas {
         token: LeaderToken,
         timestamps: &Timestamps,
     ) -> bool {
-        let Some(round) = self.maintenance().begin(shard) else { return false };
-        let recovered = self.recover_transactions(&round, group, token, timestamps).await;
+        let Some(claim) = self.jobs.claim("transaction recovery", shard.0) else { return false };
+        let cursor = self.maintenance().of(shard);
+        let recovered = self.recover_transactions(&cursor, group, token, timestamps).await;
+        claim.record(recovered.is_ok());
         if let Err(error) = &recovered {
             tracing::debug!(%shard, %error, "recovery of unfinished transactions failed; will retry");
         }
-        self.forget(&round, group, token, timestamps).await;
-        let collected = self.collect_versions(&round, group, token, timestamps).await;
+        self.forget(&cursor, group, token, timestamps).await;
+        let collected = self.collect_versions(&cursor, group, token, timestamps).await;
+        self.jobs.record("garbage collection", collected.is_ok());
         if let Err(error) = &collected {
             tracing::debug!(%shard, %error, "garbage collection of old versions failed; will retry");
         }
-        matches!((recovered, collected), (Ok(0), Ok(()))) && round.gc_pass().next.is_none()
+        matches!((recovered, collected), (Ok(0), Ok(()))) && cursor.gc_pass().next.is_none()
     }
 }

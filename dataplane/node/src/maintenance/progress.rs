@@ -13,7 +13,6 @@ use tokio::time::Instant;
 pub(crate) struct MaintenanceProgress(Mutex<HashMap<ShardId, ShardProgress>>);
 
 struct ShardProgress {
-    is_running: bool,
     forgot_at: Instant,
     gc: GcPass,
     sessions: SessionExpiry,
@@ -24,12 +23,12 @@ struct ShardProgress {
 impl ShardProgress {
     fn new() -> Self {
         let (forgot_at, gc, sessions) = (Instant::now(), GcPass::none(), SessionExpiry::default());
-        Self { is_running: false, forgot_at, gc, sessions, finished: BTreeSet::new() }
+        Self { forgot_at, gc, sessions, finished: BTreeSet::new() }
     }
 }
 
-/// The right to maintain a shard. Dropping it allows the next round, also after a panic.
-pub(super) struct Round<'a> {
+/// The progress of one shard.
+pub(super) struct Cursor<'a> {
     progress: &'a MaintenanceProgress,
     pub(super) shard: ShardId,
 }
@@ -59,17 +58,12 @@ impl MaintenanceProgress {
         }
     }
 
-    /// Begins a round; `None` while another round runs on the shard.
-    pub(super) fn begin(&self, shard: ShardId) -> Option<Round<'_>> {
-        let mut shards = self.0.lock();
-        let progress = shards.entry(shard).or_insert_with(ShardProgress::new);
-        let was_running = std::mem::replace(&mut progress.is_running, true);
-        // Not `then_some`: dropping an unused round would end the running one.
-        (!was_running).then(|| Round { progress: self, shard })
+    pub(super) const fn of(&self, shard: ShardId) -> Cursor<'_> {
+        Cursor { progress: self, shard }
     }
 }
 
-impl Round<'_> {
+impl Cursor<'_> {
     fn with<T>(&self, work: impl FnOnce(&mut ShardProgress) -> T) -> T {
         work(self.progress.0.lock().entry(self.shard).or_insert_with(ShardProgress::new))
     }
@@ -99,12 +93,6 @@ impl Round<'_> {
 
     pub(super) fn save_session_expiry(&self, sessions: SessionExpiry) {
         self.with(|progress| progress.sessions = sessions);
-    }
-}
-
-impl Drop for Round<'_> {
-    fn drop(&mut self) {
-        self.with(|progress| progress.is_running = false);
     }
 }
 
@@ -164,16 +152,6 @@ impl SessionExpiry {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn a_shard_has_one_round_at_a_time() {
-        let progress = MaintenanceProgress::default();
-        let round = progress.begin(ShardId(1));
-        assert!(round.is_some() && progress.begin(ShardId(1)).is_none() && progress.begin(ShardId(1)).is_none());
-        assert!(progress.begin(ShardId(2)).is_some(), "another shard");
-        drop(round);
-        assert!(progress.begin(ShardId(1)).is_some());
-    }
 
     #[test]
     fn a_jump_of_the_clock_expires_no_session() {

@@ -5,7 +5,7 @@
 //!  lock here, record on another shard ─► deadline passed: resolve the lock, as a writer that meets it would
 //! ```
 
-use super::progress::Round;
+use super::progress::Cursor;
 use crate::error::failed;
 use crate::limits::{LOCK_WAIT_MS, LOCKS_RESOLVED_AT_ONCE_MAX, RECOVERED_TRANSACTIONS_MAX, RESOLVE_AFTER_MS};
 use crate::replicas::Replicas;
@@ -69,12 +69,12 @@ impl Replicas {
     /// Recovers the unfinished transactions of a shard, several at the same time. Returns how many there were.
     pub(super) async fn recover_transactions(
         &self,
-        round: &Round<'_>,
+        cursor: &Cursor<'_>,
         group: &RaftGroup,
         token: LeaderToken,
         timestamps: &Timestamps,
     ) -> Result<usize, TransportError> {
-        let shard = round.shard;
+        let shard = cursor.shard;
         self.finish_noted(shard, group, token).await?;
         let list = |limit| unfinished::list(&*self.kv().snapshot(), shard, limit).map_err(|error| failed(&error));
         // Most shards have none, which is not worth a switch of threads.

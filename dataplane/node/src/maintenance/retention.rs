@@ -1,7 +1,7 @@
 //! Forgets finished transactions, unused sessions and uploads once nobody can ask for them any more. The log carries each
 //! removal, so that all replicas forget the same.
 
-use super::progress::Round;
+use super::progress::Cursor;
 use crate::error::failed;
 use crate::limits::{FORGET_INTERVAL_MS, FORGET_STEPS_MAX, SESSION_PAGES_MAX};
 use crate::replicas::Replicas;
@@ -23,22 +23,22 @@ impl Replicas {
     /// Forgets what is old enough, once per [`FORGET_INTERVAL_MS`].
     pub(super) async fn forget(
         &self,
-        round: &Round<'_>,
+        cursor: &Cursor<'_>,
         group: &RaftGroup,
         token: LeaderToken,
         timestamps: &Timestamps,
     ) {
-        let shard = round.shard;
+        let shard = cursor.shard;
         let (every_ms, kept_ms) =
             if planted::on(Bug::ForgetAtOnce) { (0, 0) } else { (FORGET_INTERVAL_MS, OUTCOME_KEPT_MS) };
-        if round.is_time_to_forget(Duration::from_millis(every_ms))
+        if cursor.is_time_to_forget(Duration::from_millis(every_ms))
             && let Ok(now) = timestamps.next().await
         {
             let below = Timestamp::from_ms(now.ms().saturating_sub(kept_ms));
             if let Err(error) = self.forget_transactions(shard, group, token, below).await {
                 tracing::debug!(%shard, %error, "cleanup of finished transactions failed; will retry");
             }
-            if let Err(error) = self.forget_sessions(round, group, token, now).await {
+            if let Err(error) = self.forget_sessions(cursor, group, token, now).await {
                 tracing::debug!(%shard, %error, "cleanup of idle sessions failed; will retry");
             }
             if let Err(error) = self.forget_uploads(shard, group, token, now).await {
@@ -93,16 +93,16 @@ impl Replicas {
     /// each round.
     async fn forget_sessions(
         &self,
-        round: &Round<'_>,
+        cursor: &Cursor<'_>,
         group: &RaftGroup,
         token: LeaderToken,
         now: Timestamp,
     ) -> Result<(), TransportError> {
-        let mut expiry = round.session_expiry();
+        let mut expiry = cursor.session_expiry();
         for _ in 0..SESSION_PAGES_MAX {
             let Some((since, from)) = expiry.due(Instant::now(), now) else { break };
             let found =
-                blocking(|| session::unused(&*self.kv().snapshot(), round.shard, since, from, SESSIONS_FORGOTTEN_MAX));
+                blocking(|| session::unused(&*self.kv().snapshot(), cursor.shard, since, from, SESSIONS_FORGOTTEN_MAX));
             let (sessions, next) = found.map_err(|error| failed(&error))?;
             if !sessions.is_empty() {
                 let command = ShardCommand::ForgetSessions { unused_since: since, sessions };
@@ -110,9 +110,9 @@ impl Replicas {
                 proposed.map_err(|error| self.group_error(group, &error))?;
             }
             expiry.advance(since, next);
-            round.save_session_expiry(expiry);
+            cursor.save_session_expiry(expiry);
         }
-        round.save_session_expiry(expiry);
+        cursor.save_session_expiry(expiry);
         Ok(())
     }
 }

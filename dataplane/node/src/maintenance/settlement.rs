@@ -2,12 +2,13 @@
 
 use crate::error::failed;
 use crate::replicas::Replicas;
+use crate::replicas::column_pace::COLUMNS_JOB;
 use crate::replicas::erasures::next_turn;
 use phoenixmldb_executor::{IndexingError, SegmentContents, SegmentSource};
-use phoenixmldb_protocol::blocking::catch_panic;
-use phoenixmldb_protocol::threads::run_in_background;
 use phoenixmldb_protocol::transport::TransportError;
 use phoenixmldb_raft::{LeaderToken, RaftGroup, blocking};
+use phoenixmldb_runtime::blocking::catch_panic;
+use phoenixmldb_runtime::threads::run_in_background;
 use phoenixmldb_shard::columns::ColumnCommand;
 use phoenixmldb_shard::erasure::{DROPPED_CONTAINERS, Erasure, ErasureCommand, Extent};
 use phoenixmldb_shard::{Outcome, ShardCommand, containers, session};
@@ -123,8 +124,10 @@ impl Replicas {
         let begun = Instant::now();
         let is_due = self.erasures.next_settlements.lock().get(&shard).is_none_or(|next| *next <= begun);
         // The builder of columns would only compete for the same segments.
-        if is_due && let Some(_building) = self.column_builds.running.begin(shard) {
-            if let Err(error) = (Settlement { replicas: self, shard, group, token }).run(&erasure).await {
+        if is_due && let Some(_claim) = self.jobs.claim(COLUMNS_JOB, shard.0) {
+            let settled = Settlement { replicas: self, shard, group, token }.run(&erasure).await;
+            self.jobs.record("erasure of derived data", settled.is_ok());
+            if let Err(error) = settled {
                 tracing::debug!(%shard, %error, "failed to remove purged data from derived data; will retry");
             }
             self.erasures.next_settlements.lock().insert(shard, next_turn(begun));

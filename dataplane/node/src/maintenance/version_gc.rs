@@ -7,7 +7,7 @@
 //!
 //! A reader checks the safe point in the view that it reads from: what it can see there has not been removed.
 
-use super::progress::{GcPass, Round};
+use super::progress::{Cursor, GcPass};
 use crate::error::failed;
 use crate::limits::{GC_STEPS_MAX, GC_VERSIONS_READ_MAX, SWEEPS_PER_PERIOD_MIN};
 use crate::replicas::Replicas;
@@ -18,7 +18,7 @@ use phoenixmldb_raft::{LeaderToken, RaftGroup, blocking};
 use phoenixmldb_shard::limits::COLLECTED_DOCUMENTS_MAX;
 use phoenixmldb_shard::retention::{self, ContainerRetention};
 use phoenixmldb_shard::split::SplitState;
-use phoenixmldb_shard::{ShardCommand, meta};
+use phoenixmldb_shard::{ShardCommand, meta, safe_point};
 use phoenixmldb_store::keyspace::{self, MetaTag};
 use phoenixmldb_store::version_gc;
 use phoenixmldb_types::planted::{self, Bug};
@@ -30,26 +30,28 @@ impl Replicas {
     /// Continues the current pass. Begins a new one if it is time and there can be new garbage.
     pub(super) async fn collect_versions(
         &self,
-        round: &Round<'_>,
+        cursor: &Cursor<'_>,
         group: &RaftGroup,
         token: LeaderToken,
         timestamps: &Timestamps,
     ) -> Result<(), TransportError> {
-        let shard = round.shard;
+        let shard = cursor.shard;
         // The parent of a split would ignore the command.
         let is_frozen = SplitState::load(&*self.kv().snapshot(), shard).map_err(|error| failed(&error))?.is_some();
         if is_frozen && !planted::on(Bug::CollectWhileCopying) {
             return Ok(());
         }
-        let mut pass = round.gc_pass();
+        let pinned = self.pinned(shard, group)?.unwrap_or(Timestamp::MAX);
+        let mut pass = cursor.gc_pass();
         if pass.next.is_none() {
             // Often enough that removable versions are few beside those that have to stay.
             let history_ms = self.history_ms();
             if pass.began.elapsed() < Duration::from_millis(history_ms / 4) {
                 return Ok(());
             }
-            pass = self.next_gc_pass(shard, pass, timestamps).await?;
+            pass = self.next_gc_pass(shard, pass, pinned, timestamps).await?;
         }
+        pass.below = pass.below.min(pinned);
         for _ in 0..GC_STEPS_MAX {
             let Some(from) = pass.next.take() else { break };
             let histories = raised_floors(&self.retentions(shard)?, &pass);
@@ -76,8 +78,20 @@ impl Replicas {
                 proposed.map_err(|error| self.group_error(group, &error))?;
             }
         }
-        round.save_gc_pass(pass);
+        cursor.save_gc_pass(pass);
         Ok(())
+    }
+
+    /// The oldest snapshot that the shard keeps for a backup.
+    fn pinned(&self, shard: ShardId, group: &RaftGroup) -> Result<Option<Timestamp>, TransportError> {
+        let pins = self.coordinator()?.snapshot_pins();
+        let now = Instant::now();
+        if pins.oldest(Timestamp::ZERO, now).is_none() || group.has_full_member() {
+            return Ok(None);
+        }
+        let safe_point = safe_point::get(&*self.kv().snapshot(), shard).map_err(|error| failed(&error))?;
+        let histories = self.retentions(shard)?.into_iter().filter(|known| known.settings.history_ms > 0);
+        Ok(pins.oldest(histories.map(|history| history.floor).fold(safe_point, Timestamp::min), now))
     }
 
     fn retentions(&self, shard: ShardId) -> Result<Vec<ContainerRetention>, TransportError> {
@@ -89,6 +103,7 @@ impl Replicas {
         &self,
         shard: ShardId,
         last: GcPass,
+        pinned: Timestamp,
         timestamps: &Timestamps,
     ) -> Result<GcPass, TransportError> {
         let stored = |tag| meta::timestamp(&*self.kv().snapshot(), shard, tag).map_err(|error| failed(&error));
@@ -108,7 +123,8 @@ impl Replicas {
         let now = timestamps.next().await.map_err(TransportError::Clock)?;
         // Versions above the resolved timestamp stay in any case. A search for them would find the same documents
         // again and again.
-        let below = Timestamp::from_ms(now.ms().saturating_sub(self.history_ms())).min(stored(MetaTag::Resolved)?);
+        let below =
+            Timestamp::from_ms(now.ms().saturating_sub(self.history_ms())).min(stored(MetaTag::Resolved)?).min(pinned);
         if below <= last.below && !is_history_due {
             return Ok(GcPass { began: Instant::now(), ..last });
         }

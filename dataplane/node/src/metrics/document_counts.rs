@@ -10,7 +10,8 @@ use crate::limits::{
 use crate::replicas::Replicas;
 use parking_lot::Mutex;
 use phoenixmldb_executor::{Caches, InstallGuard};
-use phoenixmldb_protocol::blocking::spawn_scan;
+use phoenixmldb_runtime::blocking::spawn_scan;
+use phoenixmldb_runtime::jobs::{Failure, Job, Next};
 use phoenixmldb_shard::meta;
 use phoenixmldb_store::keyspace::MetaTag;
 use phoenixmldb_store::statistics::RetainedSize;
@@ -106,48 +107,54 @@ impl DocumentCounts {
             count.last_commit != Some(last_commit) && count.counted_at.elapsed() >= pause
         })
     }
+}
 
-    /// Counts the shards led here again and again, until the node stops.
-    pub async fn run(self: Arc<Self>, replicas: Arc<Replicas>) {
-        loop {
-            replicas.ticker().tick(COUNT_INTERVAL_MS_MIN / 2).await;
-            let mut led = replicas.led();
-            // The parent and the children of a split have the same documents.
-            led.retain(|shard| replicas.is_listed(*shard));
-            self.shards.lock().retain(|shard, _| led.contains(shard));
-            self.sizes.lock().retain(|shard, _| led.contains(shard));
-            for shard in &led {
-                self.measure(&replicas, *shard, led.len()).await;
-            }
-            let is_current = |shard: &ShardId| {
-                let last_commit = meta::timestamp(&*replicas.kv().latest(), *shard, MetaTag::LastCommit);
-                last_commit.is_ok_and(|last_commit| !self.is_due(*shard, last_commit))
-            };
-            for shard in led.into_iter().filter(|shard| !is_current(shard)) {
-                let (this, replicas) = (self.clone(), replicas.clone());
-                let work = move || {
-                    let guard = replicas.state_changes(shard).guard();
-                    let view = replicas.kv().snapshot();
-                    let last_commit = meta::timestamp(&*view, shard, MetaTag::LastCommit)?;
-                    if !guard.is_intact() || !this.is_due(shard, last_commit) {
-                        return Ok(());
-                    }
-                    let counted_at = Instant::now();
-                    // Commits do not arrive in the order of their timestamps. Up to the resolved one, all are here.
-                    let resolved = meta::timestamp(&*view, shard, MetaTag::Resolved)?;
-                    let is_settled = last_commit <= resolved;
-                    let containers = count(replicas.executor().caches(), &*view, &guard, shard, resolved)?;
-                    let last_commit = is_settled.then_some(last_commit);
-                    let count = ShardCount { containers, last_commit, counted_at, took: counted_at.elapsed() };
-                    this.shards.lock().insert(shard, count);
-                    Ok::<(), KvError>(())
-                };
-                match spawn_scan(work).await {
-                    Ok(Ok(())) => {}
-                    Ok(Err(error)) => tracing::warn!(%shard, %error, "failed to count the documents of a shard"),
-                    Err(error) => tracing::warn!(%shard, %error, "document counting panicked"),
+pub(crate) struct Counting {
+    pub(crate) counts: Arc<DocumentCounts>,
+    pub(crate) replicas: Arc<Replicas>,
+}
+
+#[phoenixmldb_types::boxed]
+impl Job for Counting {
+    async fn step(&mut self) -> Result<Next, Failure> {
+        let Self { counts, replicas } = &*self;
+        let mut outcome = Ok(Next::Later);
+        let mut led = replicas.led();
+        // The parent and the children of a split have the same documents.
+        led.retain(|shard| replicas.is_listed(*shard));
+        counts.shards.lock().retain(|shard, _| led.contains(shard));
+        counts.sizes.lock().retain(|shard, _| led.contains(shard));
+        for shard in &led {
+            counts.measure(replicas, *shard, led.len()).await;
+        }
+        let is_current = |shard: &ShardId| {
+            let last_commit = meta::timestamp(&*replicas.kv().latest(), *shard, MetaTag::LastCommit);
+            last_commit.is_ok_and(|last_commit| !counts.is_due(*shard, last_commit))
+        };
+        for shard in led.into_iter().filter(|shard| !is_current(shard)) {
+            let (this, replicas) = (counts.clone(), replicas.clone());
+            let work = move || {
+                let guard = replicas.state_changes(shard).guard();
+                let view = replicas.kv().snapshot();
+                let last_commit = meta::timestamp(&*view, shard, MetaTag::LastCommit)?;
+                if !guard.is_intact() || !this.is_due(shard, last_commit) {
+                    return Ok(());
                 }
+                let counted_at = Instant::now();
+                // Commits do not arrive in the order of their timestamps. Up to the resolved one, all are here.
+                let resolved = meta::timestamp(&*view, shard, MetaTag::Resolved)?;
+                let is_settled = last_commit <= resolved;
+                let containers = count(replicas.executor().caches(), &*view, &guard, shard, resolved)?;
+                let last_commit = is_settled.then_some(last_commit);
+                let count = ShardCount { containers, last_commit, counted_at, took: counted_at.elapsed() };
+                this.shards.lock().insert(shard, count);
+                Ok::<(), KvError>(())
+            };
+            let counted = spawn_scan(work).await.map_err(|panic| panic.to_string());
+            if let Err(error) = counted.and_then(|counted| counted.map_err(|error| error.to_string())) {
+                outcome = Err(format!("counting the documents of shard {shard}: {error}").into());
             }
         }
+        outcome
     }
 }

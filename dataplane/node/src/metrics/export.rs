@@ -8,12 +8,13 @@ use crate::metrics::sliding_window::SlidingWindow;
 use crate::replicas::Replicas;
 use crate::scrub::state::ScrubReport;
 use parking_lot::Mutex;
-use phoenixmldb_coordinator::{AdmissionStatus, QueryAdmission};
 use phoenixmldb_engine::Engine;
 use phoenixmldb_executor::Executor;
 use phoenixmldb_proto::admin::NodeLoad;
 use phoenixmldb_proto::internal::{ContainerCount, GroupReport};
 use phoenixmldb_raft::{LATENCY_BOUNDS_US, Latencies};
+use phoenixmldb_runtime::admission::{AdmissionStatus, QueryAdmission};
+use phoenixmldb_runtime::jobs::JobStatus;
 use phoenixmldb_shard::erasure::Erasure;
 use phoenixmldb_store::resident::ReadCounts;
 use phoenixmldb_types::clock::Clock;
@@ -47,6 +48,8 @@ struct Gauges {
     reads: ReadCounts,
     automatic_indexes: u64,
     admission: AdmissionStatus,
+    pinned_ms: u64,
+    jobs: BTreeMap<&'static str, JobStatus>,
     /// For each copy here, how far it is behind its leader in time.
     lag_ms: BTreeMap<ShardId, u64>,
 }
@@ -164,10 +167,16 @@ impl NodeMetrics {
         let now = Timestamp::from_ms(self.clock.wall_ms());
         let mut prepared = self.replicas.unfinished().unwrap_or_default();
         prepared.retain(|transaction| transaction.locks > 0);
+        let pinned =
+            self.replicas.coordinator().ok().and_then(|coordinator| {
+                coordinator.snapshot_pins().oldest(Timestamp::ZERO, tokio::time::Instant::now())
+            });
         let is_in_doubt = |deadline: Option<Timestamp>| deadline.is_some_and(|deadline| deadline < now);
         let map = self.replicas.map();
         let indexes = map.iter().flat_map(|map| &map.containers).flat_map(|container| &container.index_changes.added);
         Gauges {
+            jobs: self.replicas.jobs.statuses(),
+            pinned_ms: pinned.map_or(0, |at| now.ms_since(at)),
             automatic_indexes: indexes.filter(|index| index.is_automatic()).count() as u64,
             transactions_prepared: prepared.len() as u64,
             transactions_in_doubt: prepared.iter().filter(|part| is_in_doubt(part.deadline)).count() as u64,
@@ -201,6 +210,12 @@ fn families(counters: &NodeCounters, executor: &Executor, gauges: &Gauges) -> Ve
     families.extend(counters.table());
     families.extend(executor.metrics());
     families.extend(pressure::families(gauges.admission));
+    families.extend(super::jobs::families(&gauges.jobs));
+    let pinned = Family::gauge(
+        "phoenixmldb_pinned_snapshot_age_seconds",
+        "Age of the oldest snapshot that a backup has pinned.",
+    );
+    families.push(pinned.with(&[], gauges.pinned_ms as f64 / 1_000.0));
     let mut lag = Family::gauge(
         "phoenixmldb_replica_lag_seconds",
         "Time by which the replica on this node lags behind its leader.",

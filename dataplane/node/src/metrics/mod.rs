@@ -10,5 +10,6 @@
 pub mod counters;
 pub mod document_counts;
 pub mod export;
+mod jobs;
 mod pressure;
 pub mod sliding_window;

@@ -1,9 +1,9 @@
 //! The metrics of the admission queue and of the node's memory.
 
-use phoenixmldb_coordinator::AdmissionStatus;
 use phoenixmldb_memory::ledger;
 use phoenixmldb_proto::admin::NodeLoad;
 use phoenixmldb_raft::host::{anonymous_bytes, memory_bytes};
+use phoenixmldb_runtime::admission::AdmissionStatus;
 use phoenixmldb_types::exposition::Family;
 
 /// Adds the figures to the load that a heartbeat carries.

@@ -2,17 +2,19 @@
 //!
 //! A document is copied by every merge of its segment, so small segments are made only if queries profit from them.
 
-use super::index_builds::IndexBuilds;
 use crate::limits::{COLUMN_DELAY_MS_MAX, COLUMN_JOURNAL_ENTRIES_MIN, COLUMN_QUIET_MS_MIN, COLUMN_URGENCY_POLL_MS};
 use parking_lot::Mutex;
 use phoenixmldb_executor::limits::SEGMENT_DOCUMENTS_MAX;
-use phoenixmldb_protocol::threads::Urgency;
+use phoenixmldb_runtime::threads::Urgency;
 use phoenixmldb_types::{ContainerId, ShardId};
 use std::collections::BTreeMap;
 use std::pin::pin;
 use std::time::Duration;
 use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio::time::Instant;
+
+/// The job that writes the segments of columns.
+pub(crate) const COLUMNS_JOB: &str = "columns";
 
 /// What the columns of a container lack on a shard.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -54,8 +56,8 @@ impl Pace {
 pub(crate) struct ColumnBuilds {
     /// From which a container gets columns.
     pub(crate) documents_min: u64,
-    /// Apart from those of indexes, which can take hours.
-    pub(crate) running: IndexBuilds,
+    /// Apart from the turns of indexes, which can take hours.
+    background_turn: Semaphore,
     /// The containers with a backlog, as of the last round of each shard.
     pub(crate) paces: Mutex<BTreeMap<ShardId, BTreeMap<ContainerId, Pace>>>,
     /// Prompt steps take turns among themselves, and never wait for one in the background.
@@ -69,14 +71,19 @@ pub(crate) struct Turn<'a> {
 }
 
 impl ColumnBuilds {
-    pub(crate) fn new(documents_min: u64) -> Self {
-        Self { documents_min, running: IndexBuilds::default(), paces: Mutex::default(), prompt_turn: Semaphore::new(1) }
+    pub(crate) fn new(documents_min: u64, builders: usize) -> Self {
+        Self {
+            documents_min,
+            background_turn: Semaphore::new(builders),
+            paces: Mutex::default(),
+            prompt_turn: Semaphore::new(builders),
+        }
     }
 
     /// A step leaves the queue of the background when it becomes urgent.
     pub(crate) async fn turn(&self, is_urgent: impl Fn() -> bool) -> Turn<'_> {
         {
-            let mut queued = pin!(self.running.turn.acquire());
+            let mut queued = pin!(self.background_turn.acquire());
             while !is_urgent() {
                 if let Ok(permit) =
                     tokio::time::timeout(Duration::from_millis(COLUMN_URGENCY_POLL_MS), &mut queued).await
@@ -95,7 +102,7 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn a_step_that_becomes_urgent_does_not_wait_for_the_background() {
-        let builds = ColumnBuilds::new(1);
+        let builds = ColumnBuilds::new(1, 1);
         let patience = Duration::from_secs(60);
         let slow = builds.turn(|| false).await;
         assert!(tokio::time::timeout(patience, builds.turn(|| false)).await.is_err());

@@ -1,11 +1,11 @@
-//! What replicas know of indexes that are being built: which shards this node builds for, and what a shard has not heard of yet.
+//! What replicas know of indexes that are being built: why builds have failed, and what a shard has not heard of yet.
 
 use parking_lot::Mutex;
 use phoenixmldb_shard::ShardCommand;
 use phoenixmldb_shard::indexes::{IndexList, ListedIndex};
 use phoenixmldb_store::{KvError, Snapshot, index_state};
 use phoenixmldb_types::{ClusterMap, ContainerId, DeclaredIndex, MapContainer, ShardId};
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use tokio::sync::Semaphore;
 
 /// Why the build of a container's indexes failed on one shard.
@@ -18,34 +18,25 @@ pub(crate) struct BuildFailure {
     pub(crate) is_permanent: bool,
 }
 
-/// Which shards this node builds indexes for.
 pub(crate) struct IndexBuilds {
-    shards: Mutex<BTreeSet<ShardId>>,
     failures: Mutex<BTreeMap<ShardId, BTreeMap<ContainerId, BuildFailure>>>,
-    /// One at a time: the rest of the machine is for clients.
+    /// A permit for each builder: the rest of the machine is for clients.
     pub(crate) turn: Semaphore,
 }
 
-impl Default for IndexBuilds {
-    fn default() -> Self {
-        Self { shards: Mutex::default(), failures: Mutex::default(), turn: Semaphore::new(1) }
-    }
-}
-
-/// Dropping it allows the next building, also after a panic.
-pub(crate) struct Building<'a>(&'a IndexBuilds, ShardId);
-
 impl IndexBuilds {
-    /// `None` if the indexes of the shard are being built already.
-    pub(crate) fn begin(&self, shard: ShardId) -> Option<Building<'_>> {
-        // Not `then_some`: dropping an unused one would end the one that runs.
-        self.shards.lock().insert(shard).then(|| Building(self, shard))
+    pub(crate) fn new(builders: usize) -> Self {
+        Self { failures: Mutex::default(), turn: Semaphore::new(builders) }
     }
 
     /// The failure of the last attempt to build the container's current indexes.
     pub(crate) fn failure(&self, shard: ShardId, container: &MapContainer) -> Option<BuildFailure> {
         let failure = self.failures.lock().get(&shard)?.get(&container.id)?.clone();
         (failure.version == container.index_changes.version).then_some(failure)
+    }
+
+    pub(crate) fn has_failure(&self, shard: ShardId) -> bool {
+        self.failures.lock().get(&shard).is_some_and(|failures| !failures.is_empty())
     }
 
     pub(crate) fn record_failure(&self, shard: ShardId, container: ContainerId, failure: BuildFailure) {
@@ -56,12 +47,6 @@ impl IndexBuilds {
         if let Some(failures) = self.failures.lock().get_mut(&shard) {
             failures.retain(|container, _| is_kept(*container));
         }
-    }
-}
-
-impl Drop for Building<'_> {
-    fn drop(&mut self) {
-        self.0.shards.lock().remove(&self.1);
     }
 }
 

@@ -45,7 +45,7 @@ pub(crate) mod index_builds;
 mod inventory;
 mod local_reads;
 mod log_loss;
-mod oracle_zone;
+pub(crate) mod oracle_zone;
 mod purge;
 mod read;
 mod reconcile;
@@ -65,11 +65,10 @@ pub(crate) use write::Leading;
 use crate::error::failed;
 use crate::limits::CUT_OFF_POLL_MS;
 use crate::maintenance::progress::MaintenanceProgress;
-use crate::memory::{decoded_bytes_max, feed_windows_bytes_max};
+use crate::memory::feed_windows_bytes_max;
 use crate::metrics::counters::NodeCounters;
 use crate::scrub::state::ScrubState;
 use crate::seed::Seeds;
-use crate::split::Splits;
 use column_pace::ColumnBuilds;
 use failback::Failback;
 use in_flight::InFlight;
@@ -80,6 +79,8 @@ use phoenixmldb_executor::{Executor, FeedWindows, StateChanges};
 use phoenixmldb_protocol::kept_trees::KeptTrees;
 use phoenixmldb_protocol::transport::TransportError;
 use phoenixmldb_raft::{GroupError, Groups, Peer, RaftGroup, blocking};
+use phoenixmldb_runtime::jobs::Jobs;
+use phoenixmldb_runtime::sizing::Sizing;
 use phoenixmldb_shard::clock::TimestampAllocator;
 use phoenixmldb_store::Kv;
 use phoenixmldb_types::clock::Clock;
@@ -102,6 +103,7 @@ pub struct ReplicasConfig {
     /// The cluster map as this node knows it.
     pub map: watch::Receiver<Option<Arc<ClusterMap>>>,
     pub counters: Arc<NodeCounters>,
+    pub sizing: Sizing,
     /// Folder in which snapshots wait until they are installed.
     pub spool: PathBuf,
     /// How far back reads at a timestamp go, in milliseconds; [`phoenixmldb_shard::limits::HISTORY_MS`] except in
@@ -121,6 +123,8 @@ pub struct Replicas {
     kv: Arc<dyn Kv>,
     clock: Arc<dyn Clock>,
     map: watch::Receiver<Option<Arc<ClusterMap>>>,
+    pub(crate) sizing: Sizing,
+    pub(crate) jobs: Jobs,
     history_ms: u64,
     recent_commits_bytes_max: usize,
     seeds: Seeds,
@@ -144,7 +148,6 @@ pub struct Replicas {
     coordinator: OnceLock<Arc<Coordinator>>,
     maintenance: MaintenanceProgress,
     index_builds: IndexBuilds,
-    splits: Splits,
     scrub: ScrubState,
     /// Shards that stay closed until the loss of their logs is recorded.
     unreported_losses: Mutex<Vec<ShardId>>,
@@ -189,6 +192,7 @@ impl Replicas {
             clock,
             map,
             counters,
+            sizing,
             spool,
             history_ms,
             auto_index,
@@ -202,6 +206,8 @@ impl Replicas {
             kv,
             clock,
             map,
+            sizing,
+            jobs: Jobs::default(),
             history_ms,
             recent_commits_bytes_max,
             seeds: Seeds::new(spool.join("staged")),
@@ -210,8 +216,8 @@ impl Replicas {
             read_indexes: Mutex::default(),
             erasures: erasures::Erasures::default(),
             opened_at: Mutex::default(),
-            executor: Executor::new(decoded_bytes_max(), auto_index),
-            column_builds: ColumnBuilds::new(column_documents_min as u64),
+            executor: Executor::new(sizing.document_cache_bytes, auto_index),
+            column_builds: ColumnBuilds::new(column_documents_min as u64, sizing.builders),
             feed_windows: FeedWindows::new(feed_windows_bytes_max()),
             counters,
             state_changes: Mutex::default(),
@@ -219,8 +225,7 @@ impl Replicas {
             allocator: tokio::sync::Mutex::new(None),
             coordinator: OnceLock::new(),
             maintenance: MaintenanceProgress::default(),
-            index_builds: IndexBuilds::default(),
-            splits: Splits::default(),
+            index_builds: IndexBuilds::new(sizing.builders),
             scrub: ScrubState::default(),
             placement: tokio::sync::Mutex::default(),
             failbacks: Mutex::default(),
@@ -278,10 +283,6 @@ impl Replicas {
 
     pub(crate) fn maintenance(&self) -> &MaintenanceProgress {
         &self.maintenance
-    }
-
-    pub(crate) fn splits(&self) -> &Splits {
-        &self.splits
     }
 
     pub(crate) fn scrub(&self) -> &ScrubState {

@@ -2,20 +2,12 @@
 
 use super::Replicas;
 use super::failback::Failback;
-use crate::limits::RESOLVED_INTERVAL_MS;
 use phoenixmldb_raft::GroupError;
+use phoenixmldb_runtime::jobs::{Failure, Job, Next};
 use phoenixmldb_types::{GroupId, NodeName};
 use std::sync::Arc;
 
 impl Replicas {
-    pub(super) async fn keep_oracle_in_zone(self: Arc<Self>) {
-        let mut failback = Failback::default();
-        loop {
-            tokio::time::sleep_until(self.ticker().next(RESOLVED_INTERVAL_MS)).await;
-            self.hand_over_oracle(&mut failback).await;
-        }
-    }
-
     /// `None`: there was nothing to try.
     async fn hand_over_oracle(&self, failback: &mut Failback) -> Option<()> {
         let map = self.map().filter(|map| !map.settings.leader_zone.is_empty())?;
@@ -35,5 +27,24 @@ impl Replicas {
             }
         }
         Some(())
+    }
+}
+
+pub(crate) struct OraclePlacement {
+    replicas: Arc<Replicas>,
+    failback: Failback,
+}
+
+impl OraclePlacement {
+    pub(crate) fn new(replicas: Arc<Replicas>) -> Self {
+        Self { replicas, failback: Failback::default() }
+    }
+}
+
+#[phoenixmldb_types::boxed]
+impl Job for OraclePlacement {
+    async fn step(&mut self) -> Result<Next, Failure> {
+        self.replicas.hand_over_oracle(&mut self.failback).await;
+        Ok(Next::Later)
     }
 }

@@ -15,13 +15,13 @@ use crate::limits::BLOCKS_ANSWER_BYTES;
 use crate::transactions::locks::LockScope;
 use futures::FutureExt;
 use phoenixmldb_executor::{InstallGuard, Invocation, NameScope, ReadyReplica, StoredVersion, check_view, stored};
-use phoenixmldb_protocol::blocking::run_blocking;
-use phoenixmldb_protocol::threads::run_in_background;
 use phoenixmldb_protocol::transport::{
     BatchRead, BatchReadRequest, BlocksRequest, ContentWanted, DocumentStream, FragmentRequest, FragmentStart,
     FragmentStream, PageRequest, Read, Served, ShardPage, Stored, TransportError,
 };
 use phoenixmldb_raft::{GroupError, RaftGroup, blocking};
+use phoenixmldb_runtime::blocking::run_blocking;
+use phoenixmldb_runtime::threads::run_in_background;
 use phoenixmldb_shard::schema_fence;
 use phoenixmldb_shard::{meta, retention, snapshot};
 use phoenixmldb_store::keyspace::{self, MetaTag};
@@ -141,7 +141,8 @@ impl Replicas {
         scope: impl FnOnce() -> NameScope,
     ) -> Result<PreparedRead, TransportError> {
         let ready = self.prepare_read(shard, read, locks).await?;
-        let (LockScope::Document(container, _) | LockScope::Names(container, _)) = locks;
+        let (LockScope::Document(container, _) | LockScope::Documents(container, _) | LockScope::Names(container, _)) =
+            locks;
         if matches!(read, Read::Snapshot(_)) {
             self.watch_purges(ready, read, (shard, container), scope())
         } else {
@@ -248,7 +249,7 @@ impl Replicas {
         let &BatchReadRequest { container, ref names, read, bytes_max } = request;
         let scope = || NameScope::Names(names.as_slice().into());
         let PreparedRead { at, guard, .. } =
-            self.prepare_view(shard, read, LockScope::Names(container, ""), scope).await?;
+            self.prepare_view(shard, read, LockScope::Documents(container, names), scope).await?;
         let view = self.kv.snapshot();
         check_view(&*view, &guard, (shard, container), at)?;
         let mut versions = Vec::with_capacity(names.len());

@@ -13,7 +13,6 @@ use crate::limits::{
     FIRST_ENTRY_WAIT_MS, IDLE_ROUND_INTERVAL_MS, INITIALISE_AFTER_MS, RECONCILE_MS, RESOLVED_INTERVAL_MS,
 };
 use crate::machine::{ClockMachine, ShardMachine};
-use crate::maintenance::{cluster, expiry};
 use crate::timestamps::Timestamps;
 use bytes::Bytes;
 use phoenixmldb_protocol::transport::TransportError;
@@ -82,14 +81,6 @@ impl Replicas {
         // Dropping the set ends the task.
         let mut background = JoinSet::new();
         let incidents = self.groups.incidents();
-        background.spawn(incidents.supervise("expiry", self.clone(), expiry::run));
-        background.spawn(incidents.supervise("cluster maintenance", self.clone(), cluster::run));
-        background.spawn(incidents.supervise(
-            "value directories",
-            self.clone(),
-            crate::maintenance::value_directories::run,
-        ));
-        background.spawn(incidents.supervise("oracle placement", self.clone(), Self::keep_oracle_in_zone));
         self.hold_lost_logs(&first_map);
         background.spawn(incidents.supervise("log loss report", self.clone(), Self::report_lost_logs));
         loop {

@@ -124,6 +124,7 @@ impl Replicas {
         let origin = Arc::new(Mutex::default());
         let chunks = Box::new(SeededChunks::new(Box::new(leader), staged, origin.clone()));
         let installer = SnapshotInstaller::new(shard, self.kv.clone(), self.state_changes(shard), &self.spool);
+        #[allow(clippy::disallowed_methods, reason = "it waits for the network and the disk")]
         let installed = tokio::task::spawn_blocking(move || installer.install(chunks, &position)).await;
         installed.map_err(|error| error.to_string())?.map_err(|fault| fault.to_string())?;
         Ok(*origin.lock())

@@ -8,7 +8,7 @@ use crate::metrics::counters::NodeCounters;
 use bytes::Bytes;
 use hyper::Request;
 use hyper::body::{Body as HttpBody, Frame};
-use phoenixmldb_protocol::memory_pool::MemoryReservation;
+use phoenixmldb_runtime::memory_pool::MemoryReservation;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll, ready};

@@ -11,8 +11,8 @@ use phoenixmldb_proto::v1::{
     ChangeContent, ChangeEvent, ChangeKind, DocumentFormat, DocumentVersion, ListChangesRequest, ListChangesResponse,
     ListVersionsRequest, ListVersionsResponse,
 };
-use phoenixmldb_protocol::blocking::{catch_panic_async, run_blocking};
 use phoenixmldb_protocol::transport::Version;
+use phoenixmldb_runtime::blocking::{catch_panic_async, run_blocking};
 use phoenixmldb_types::Timestamp;
 use phoenixmldb_types::clock::Clock;
 use std::sync::Arc;

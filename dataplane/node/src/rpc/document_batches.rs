@@ -3,7 +3,7 @@
 use super::wire::{document_text, document_to_wire, metadata_to_wire};
 use phoenixmldb_coordinator::documents::{BatchEntry, DocumentInfo};
 use phoenixmldb_proto::v1::{DocumentFormat, GetDocumentResponse, GetDocumentsResponse};
-use phoenixmldb_protocol::blocking::run_blocking;
+use phoenixmldb_runtime::blocking::run_blocking;
 use phoenixmldb_store::EncodedDocument;
 use phoenixmldb_types::limits::BATCH_BYTES_MAX;
 use prost::Message;

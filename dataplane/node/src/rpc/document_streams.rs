@@ -10,7 +10,7 @@ use phoenixmldb_coordinator::documents::{DocumentInfo, Pieces};
 use phoenixmldb_coordinator::{Coordinator, CoordinatorError};
 use phoenixmldb_proto::local::Messages;
 use phoenixmldb_proto::v1::{ByteRange, DocumentFormat, GetDocumentPiece, GetDocumentResponse, PutDocumentPiece};
-use phoenixmldb_protocol::blocking::run_blocking;
+use phoenixmldb_runtime::blocking::run_blocking;
 use phoenixmldb_store::text::TextWriter;
 use phoenixmldb_store::{EncodedDocument, binary};
 use phoenixmldb_types::limits::PIECE_BYTES;

@@ -9,8 +9,9 @@ use phoenixmldb_coordinator::{Coordinator, CoordinatorError};
 use phoenixmldb_proto::v1::restore_service_server::RestoreService;
 use phoenixmldb_proto::v1::{
     CheckDirectoryRequest, CheckDirectoryResponse, DigestContainerRequest, DigestContainerResponse, EndRestoreRequest,
-    EndRestoreResponse, GetAgeCutoffRequest, GetAgeCutoffResponse, RepairDirectoryRequest, RepairDirectoryResponse,
-    RestoreReplicaRequest, RestoreReplicaResponse, StageBackupRequest, StageBackupResponse, StagedPiece,
+    EndRestoreResponse, GetAgeCutoffRequest, GetAgeCutoffResponse, PinSnapshotRequest, PinSnapshotResponse,
+    RepairDirectoryRequest, RepairDirectoryResponse, RestoreReplicaRequest, RestoreReplicaResponse, StageBackupRequest,
+    StageBackupResponse, StagedPiece,
 };
 use phoenixmldb_proto::{PublicError, deadline};
 use phoenixmldb_raft::blocking;
@@ -103,6 +104,7 @@ impl RestoreService for RestoreRpc {
         let pieces =
             Pieces { messages: request.into_inner(), buffered: Vec::new().into_iter(), runtime: Handle::current() };
         let replicas = self.replicas.clone();
+        #[allow(clippy::disallowed_methods, reason = "it waits for the network and the disk")]
         let staged = tokio::task::spawn_blocking(move || stage(&replicas, pieces)).await;
         let documents = staged.map_err(|error| Status::internal(error.to_string()))??;
         Ok(Response::new(StageBackupResponse { documents }))
@@ -161,6 +163,15 @@ impl RestoreService for RestoreRpc {
         let digest =
             coordinator.digest(container, Timestamp(*at_timestamp), deadline::limit(&request)).await.map_err(status)?;
         Ok(Response::new(DigestContainerResponse { digest: digest.0 }))
+    }
+
+    async fn pin_snapshot(
+        &self,
+        request: Request<PinSnapshotRequest>,
+    ) -> Result<Response<PinSnapshotResponse>, Status> {
+        let at = Timestamp(request.get_ref().timestamp);
+        for_caller(&self.coordinator, &request)?.pin_snapshot(at, deadline::limit(&request)).await.map_err(status)?;
+        Ok(Response::new(PinSnapshotResponse {}))
     }
 
     async fn get_age_cutoff(

@@ -88,6 +88,7 @@ impl SeedService for SeedRpc {
             receiver.send(seed_response::Part::Header(SeedHeader { position, vote }))?;
             send_shard(&*view, shard, receiver)
         };
+        #[allow(clippy::disallowed_methods, reason = "it waits for the network, and needs the error of a failed start")]
         let thread = std::thread::Builder::new().name(format!("seed-{shard}")).spawn(move || {
             lower_priority();
             if let Err(reason) = send(&mut receiver) {

@@ -24,10 +24,10 @@ use phoenixmldb_proto::internal::{
     FragmentsResponse, FragmentsStart, InventoryRequest, InventoryResponse, ReplyFrame, RequestContext, ScanRequest,
     ScanResponse, ShardHashRequest, ShardHashResponse, ShardRequest, ShardResponse, Voter,
 };
-use phoenixmldb_protocol::blocking::catch_panic_async;
 use phoenixmldb_protocol::transport::FragmentStart;
 use phoenixmldb_raft::Peer;
 use phoenixmldb_raft::peer_connection::Closing;
+use phoenixmldb_runtime::blocking::catch_panic_async;
 use phoenixmldb_types::{Code, Connection, ContainerId, Epoch, GroupId, ShardId};
 use std::future::Future;
 use std::sync::Arc;

@@ -12,15 +12,15 @@ use crate::transport::{
 use bytes::Bytes;
 use phoenixmldb_coordinator::{Coordinator, TransportError};
 use phoenixmldb_proto::internal::{
-    GrantRequest, GrantResponse, IndexCounts, KillQueryRequest, KillQueryResponse, QueriesRequest, QueriesResponse,
-    QueryTotalsResponse, ReadIndexesRequest, ReadIndexesResponse, ScrubRequest, ScrubResponse, ShardBlocksRequest,
-    ShardBlocksResponse, ShardChangesRequest, ShardChangesResponse, ShardCountRequest, ShardCountResponse,
-    ShardDigestRequest, ShardDigestResponse, ShardGetManyRequest, ShardGetManyResponse, ShardGetRequest,
-    ShardGetResponse, ShardIndexCountsRequest, ShardIndexCountsResponse, ShardListRequest, ShardListResponse,
-    ShardRefreshRequest, ShardRefreshResponse, ShardResolvedRequest, ShardResolvedResponse, ShardRevisionRequest,
-    ShardRevisionResponse, ShardStatisticsResponse, ShardTransactionRequest, ShardTransactionResponse,
-    ShardVersionsRequest, ShardVersionsResponse, ShardWriteRequest, ShardWriteResponse, TransactionsRequest,
-    TransactionsResponse,
+    GrantRequest, GrantResponse, IndexCounts, KillQueryRequest, KillQueryResponse, PinRequest, PinResponse,
+    QueriesRequest, QueriesResponse, QueryTotalsResponse, ReadIndexesRequest, ReadIndexesResponse, ScrubRequest,
+    ScrubResponse, ShardBlocksRequest, ShardBlocksResponse, ShardChangesRequest, ShardChangesResponse,
+    ShardCountRequest, ShardCountResponse, ShardDigestRequest, ShardDigestResponse, ShardGetManyRequest,
+    ShardGetManyResponse, ShardGetRequest, ShardGetResponse, ShardIndexCountsRequest, ShardIndexCountsResponse,
+    ShardListRequest, ShardListResponse, ShardRefreshRequest, ShardRefreshResponse, ShardResolvedRequest,
+    ShardResolvedResponse, ShardRevisionRequest, ShardRevisionResponse, ShardStatisticsResponse,
+    ShardTransactionRequest, ShardTransactionResponse, ShardVersionsRequest, ShardVersionsResponse, ShardWriteRequest,
+    ShardWriteResponse, TransactionsRequest, TransactionsResponse,
 };
 use phoenixmldb_protocol::transport::{
     self, BatchReadRequest, BlocksRequest, ContentWanted, PageRequest, RefreshRequest,
@@ -183,6 +183,11 @@ impl ShardCalls {
 
     pub(super) async fn kill_query(&self, request: KillQueryRequest) -> Answer<KillQueryResponse> {
         Ok(KillQueryResponse { killed: self.coordinator.kill_own_query(request.number) })
+    }
+
+    pub(super) async fn pin(&self, request: PinRequest) -> Answer<PinResponse> {
+        self.coordinator.snapshot_pins().renew(Timestamp(request.timestamp), tokio::time::Instant::now());
+        Ok(PinResponse {})
     }
 
     pub(super) async fn transaction(&self, request: ShardTransactionRequest) -> Answer<ShardTransactionResponse> {

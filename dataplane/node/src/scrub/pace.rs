@@ -2,7 +2,7 @@
 
 use crate::limits::{SCRUB_KEY_BYTES_MIN, SCRUB_SLICE_BYTES};
 use parking_lot::Mutex;
-use phoenixmldb_protocol::threads;
+use phoenixmldb_runtime::threads;
 use std::sync::Arc;
 use std::time::Duration;
 

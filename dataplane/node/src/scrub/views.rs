@@ -8,7 +8,7 @@ use super::verdict::Digest;
 use crate::limits::{SCRUB_VIEW_HELD_MS, SCRUB_VIEWS_MAX};
 use futures::future::{Either, select};
 use parking_lot::Mutex;
-use phoenixmldb_protocol::threads::{as_background, block_on, spawn_dedicated};
+use phoenixmldb_runtime::threads::{as_background, block_on, spawn_dedicated};
 use phoenixmldb_store::keyspace::{self, MetaTag};
 use phoenixmldb_store::kv::Caching;
 use phoenixmldb_store::{Cf, Kv, KvError, Snapshot};

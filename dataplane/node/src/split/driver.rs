@@ -3,7 +3,6 @@
 //! Every pass begins with an entry in the parent's log. It saves the progress for the next leader, and it is a barrier:
 //! when it has been applied, the keys of all earlier entries are in the database and among the dirty keys.
 
-use super::registry::Claim;
 use crate::error::failed;
 use crate::limits::{
     SPLIT_DRAIN_MS_MAX, SPLIT_DRAIN_POLL_MS, SPLIT_IMPORT_MS_MAX, SPLIT_IMPORT_RETRY_MS, SPLIT_LAST_PASS_MS,
@@ -13,9 +12,10 @@ use crate::limits::{
 use crate::replicas::{Leading, Replicas};
 use futures::future::try_join_all;
 use phoenixmldb_coordinator::crash_point::reach;
-use phoenixmldb_protocol::blocking::run_blocking;
-use phoenixmldb_protocol::threads::run_in_background;
 use phoenixmldb_protocol::transport::TransportError;
+use phoenixmldb_runtime::blocking::run_blocking;
+use phoenixmldb_runtime::jobs::Claim;
+use phoenixmldb_runtime::threads::run_in_background;
 use phoenixmldb_shard::split::{
     self, ExportError, Fence, Import, Item, Page, Pass, Progress, SplitCommand, SplitState,
 };

@@ -6,17 +6,9 @@
 //!                       └────────────────────────────────────┴─────────────┘
 //! ```
 //!
-//! | file | what |
-//! |---|---|
-//! | `driver` | the steps above |
-//! | `registry` | which splits run on this node, and what they wait for |
-//!
 //! Only the time from the seal to the opening is a pause for clients, and it needs no controller.
 
 mod driver;
-mod registry;
-
-pub(crate) use registry::Splits;
 
 use crate::replicas::{Leading, Replicas};
 use phoenixmldb_proto::internal::SplitReport;
@@ -24,13 +16,16 @@ use phoenixmldb_shard::meta;
 use phoenixmldb_shard::split::SplitState;
 use phoenixmldb_types::{ShardId, Split};
 
+const JOB: &str = "split";
+
 impl Replicas {
     /// Drives the split of a parent until it is done or canceled, or another replica leads. Returns at once if that is
     /// happening already.
     pub(crate) async fn drive_split(&self, leading: Leading<'_>, split: &Split) {
-        let Some(claim) = self.splits().claim(split.parent) else { return };
+        let Some(claim) = self.jobs.claim(JOB, split.parent.0) else { return };
         let result = Box::pin(driver::run(self, leading, split, &claim)).await;
         self.state_changes(split.parent).dirty_keys().stop();
+        claim.record(result.is_ok());
         if let Err(error) = result {
             tracing::info!(shard = %split.parent, %error, "the split was interrupted; the shard's leader will resume it");
         }
@@ -47,7 +42,7 @@ impl Replicas {
             configured_epoch: meta::configuration(&*view, shard).ok()?.map_or(0, |(epoch, _)| epoch.0),
             is_sealed: matches!(state, Some(SplitState::Sealed { .. })),
             copied_bytes: progress.map_or(0, |progress| progress.text_bytes),
-            waits_for: self.splits().waits_for(shard),
+            waits_for: self.jobs.waits_for(JOB, shard.0),
         })
     }
 }

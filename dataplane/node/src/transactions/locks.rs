@@ -36,6 +36,7 @@ use tokio::time::Instant;
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum LockScope<'a> {
     Document(ContainerId, &'a DocumentName),
+    Documents(ContainerId, &'a [DocumentName]),
     /// All documents of a container whose names begin with the text.
     Names(ContainerId, &'a str),
 }
@@ -69,12 +70,13 @@ pub(super) async fn pause_after(waited: Duration) {
 impl Replicas {
     pub(crate) fn locks_in(&self, shard: ShardId, scope: LockScope<'_>) -> Result<Vec<Locked>, TransportError> {
         let view = self.kv().latest();
+        let on = |container, name: &DocumentName| {
+            let lock = lock::on(&*view, &keyspace::document(shard, container, name)).transpose()?;
+            Some(lock.map(|lock| (container, name.clone(), lock)))
+        };
         let found = match scope {
-            LockScope::Document(container, name) => {
-                let document = keyspace::document(shard, container, name);
-                lock::on(&*view, &document)
-                    .map(|lock| lock.map(|lock| (container, name.clone(), lock)).into_iter().collect())
-            }
+            LockScope::Document(container, name) => on(container, name).into_iter().collect(),
+            LockScope::Documents(container, names) => names.iter().filter_map(|name| on(container, name)).collect(),
             LockScope::Names(container, prefix) => lock::in_container(&*view, shard, container, prefix),
         };
         found.map_err(|error| failed(&error))
@@ -98,7 +100,9 @@ impl Replicas {
         // writers and recovery.
         let (requester, now) = match (at, scope) {
             (Timestamp::MAX, LockScope::Document(..)) => (Requester::Get, Timestamp::ZERO),
-            (Timestamp::MAX, LockScope::Names(..)) => (Requester::LatestReader, Timestamp::ZERO),
+            (Timestamp::MAX, LockScope::Documents(..) | LockScope::Names(..)) => {
+                (Requester::LatestReader, Timestamp::ZERO)
+            }
             (at, _) => (Requester::ReaderAt(at), at),
         };
         futures::stream::iter(by_txn.into_values())

@@ -722,6 +722,11 @@ impl ShardTransport for NodeTransport {
         .await
     }
 
+    async fn pin_snapshot(&self, node: &MapNode, at: Timestamp, limit: Duration) -> Result<(), TransportError> {
+        let request = internal::PinRequest { context: self.context(limit), timestamp: at.0 };
+        with_limit(limit, self.peer(node)?.pin(request)).await.map(drop)
+    }
+
     fn hears(&self, node: &NodeName) -> bool {
         self.replicas.hears(node)
     }

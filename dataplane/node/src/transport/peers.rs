@@ -1,4 +1,4 @@
-//! Connections to the peer ports of other nodes. Each [`Lane`] has a connection with a lasting stream.
+//! Connections to the peer ports of other nodes. Each [`Lane`] has a lasting stream on a connection of its own.
 //!
 //! A connection takes a limited number of calls at the same time, and it breaks, with all its calls, if too many are
 //! canceled at once. Scans and forwarded calls stay open as long as their readers want, and are canceled with them. On
@@ -25,7 +25,7 @@ use phoenixmldb_proto::internal::{self, FragmentsStart, ShardRequest};
 use phoenixmldb_protocol::transport::{FragmentStart, TransportError};
 use phoenixmldb_raft::encryption;
 use phoenixmldb_raft::peer_channel::PeerChannel;
-use phoenixmldb_raft::peer_connection::connect_lazily;
+use phoenixmldb_raft::peer_connection::{REQUESTS_AGENT, connect_lazily};
 use phoenixmldb_types::{ClusterMap, Feature};
 use prost::Message;
 use std::collections::BTreeMap;
@@ -103,8 +103,6 @@ impl Peers {
             .map_err(|error| TransportError::Unreachable(format!("{address}: {error}")))?
             .connect_timeout(Duration::from_millis(CONNECT_TIMEOUT_MS))
             .tcp_nodelay(true)
-            .http2_keep_alive_interval(Duration::from_millis(KEEP_ALIVE_MS))
-            .keep_alive_timeout(Duration::from_millis(KEEP_ALIVE_TIMEOUT_MS))
             .initial_connection_window_size(CONNECTION_WINDOW_BYTES);
         let peer = Arc::new(Peer {
             encryption,
@@ -151,21 +149,30 @@ macro_rules! methods {
 with_calls!(methods);
 
 impl Peer {
-    fn connect(&self, window_bytes: u32) -> PeerChannel {
-        match &self.dial {
-            Some(dial) => dial(&self.address),
-            None => connect_lazily(&self.endpoint.clone().initial_stream_window_size(window_bytes)).into(),
+    fn connect(&self, lane: Lane, endpoint: Endpoint) -> PeerChannel {
+        match (&self.dial, lane) {
+            (Some(dial), _) => dial(&self.address),
+            (None, Lane::Urgent) => connect_lazily(&endpoint).into(),
+            (None, _) => connect_lazily(&endpoint.user_agent(REQUESTS_AGENT).expect("a valid header value")).into(),
         }
     }
 
+    /// For calls of their own. The connection is pinged while it has any.
+    fn pinged_endpoint(&self, window_bytes: u32) -> Endpoint {
+        (self.endpoint.clone())
+            .initial_stream_window_size(window_bytes)
+            .http2_keep_alive_interval(Duration::from_millis(KEEP_ALIVE_MS))
+            .keep_alive_timeout(Duration::from_millis(KEEP_ALIVE_TIMEOUT_MS))
+    }
+
     fn lane_channel(&self, lane: Lane) -> &PeerChannel {
-        self.lanes[lane as usize].get_or_init(|| self.connect(LANE_WINDOW_BYTES))
+        self.lanes[lane as usize].get_or_init(|| self.connect(lane, self.pinged_endpoint(LANE_WINDOW_BYTES)))
     }
 
     /// They are used in turn.
     fn bulk_channel(&self) -> &PeerChannel {
         let next = self.next_bulk.fetch_add(1, Ordering::Relaxed) % BULK_CONNECTIONS_MAX;
-        self.bulk[next].get_or_init(|| self.connect(STREAM_WINDOW_BYTES))
+        self.bulk[next].get_or_init(|| self.connect(Lane::Queries, self.pinged_endpoint(STREAM_WINDOW_BYTES)))
     }
 
     /// For a call that does not use the stream of its lane.
@@ -182,7 +189,9 @@ impl Peer {
     fn open_stream_of(&self, lane: Lane) {
         if self.knows_streams {
             self.streams[lane as usize].open(|frames| {
-                let mut client = client(self.lane_channel(lane));
+                // The connection ends with the stream.
+                let mut client =
+                    client(&self.connect(lane, self.endpoint.clone().initial_stream_window_size(LANE_WINDOW_BYTES)));
                 async move { client.multiplex(frames).await.map(Response::into_inner) }
             });
         }

@@ -9,21 +9,28 @@
 //! A call costs one frame in each direction, and frames that are ready together share a packet. It uses a stream only if that is
 //! already open. The error that says that nothing was sent therefore always comes from a call of its own, and a stream that
 //! breaks leaves the outcome of its calls unknown.
+//!
+//! A stream is pinged only while a reply is overdue. HTTP/2's own pings would go on for as long as it is open.
 
 use super::wire::failure_from_wire;
-use crate::limits::{STREAM_FRAMES_QUEUED_MAX, STREAM_IDLE_MS_MAX, STREAM_REOPEN_MS};
+use crate::limits::{
+    KEEP_ALIVE_MS, KEEP_ALIVE_TIMEOUT_MS, STREAM_FRAMES_QUEUED_MAX, STREAM_IDLE_MS_MAX, STREAM_REOPEN_MS,
+};
 use bytes::BytesMut;
 use futures::channel::mpsc::{UnboundedReceiver, UnboundedSender, unbounded};
 use futures::{Stream, StreamExt, TryStreamExt, stream};
 use parking_lot::Mutex;
 use phoenixmldb_proto::internal::call_frame::Kind;
-use phoenixmldb_proto::internal::{CallFrame, FragmentsRequest, FragmentsResponse, Reply, ReplyFrame};
+use phoenixmldb_proto::internal::shard_request::Call;
+use phoenixmldb_proto::internal::{
+    CallFrame, FragmentsRequest, FragmentsResponse, Reply, ReplyFrame, RoundRequest, ShardRequest,
+};
 use prost::Message;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 use tokio::sync::mpsc;
-use tokio::time::{Instant, interval_at};
+use tokio::time::{Instant, MissedTickBehavior, interval_at};
 use tonic::Status;
 
 /// The stream of one lane to one node, as it is opened, used and closed.
@@ -45,8 +52,13 @@ enum State {
 #[derive(Default)]
 struct Inboxes {
     last_id: u64,
+    of_calls: BTreeMap<u64, Inbox>,
+}
+
+struct Inbox {
     /// Unbounded, because a call has one reply, or a window for each shard.
-    of_calls: BTreeMap<u64, mpsc::UnboundedSender<ReplyFrame>>,
+    replies: mpsc::UnboundedSender<ReplyFrame>,
+    frames: UnboundedSender<CallFrame>,
 }
 
 /// A call in progress. Dropping it cancels the call.
@@ -66,11 +78,11 @@ impl CallStream {
         if frames.len() >= STREAM_FRAMES_QUEUED_MAX {
             return None;
         }
-        let (inbox, pieces) = mpsc::unbounded_channel();
+        let (replies, pieces) = mpsc::unbounded_channel();
         let mut all = inboxes.lock();
         all.last_id += 1;
         let id = all.last_id;
-        all.of_calls.insert(id, inbox);
+        all.of_calls.insert(id, Inbox { replies, frames: frames.clone() });
         Some(StreamedCall {
             id,
             frames: frames.clone(),
@@ -99,7 +111,57 @@ impl CallStream {
     }
 }
 
-/// Holds no sender once the stream is open, so that it ends with its last user.
+/// Decides from what has been sent and heard whether the other end is still there.
+#[derive(Default)]
+struct Liveness {
+    has_heard: bool,
+    /// The last call that had begun when something was heard.
+    heard_id: u64,
+    /// Checks since a ping that has no answer yet.
+    checks_since_ping: Option<u64>,
+    checked_id: u64,
+    idle_checks: u64,
+}
+
+enum Verdict {
+    Fine,
+    Ping,
+    Idle,
+    Dead,
+}
+
+impl Liveness {
+    fn hear(&mut self, inboxes: &Inboxes) {
+        self.has_heard = true;
+        self.heard_id = inboxes.last_id;
+        self.checks_since_ping = None;
+    }
+
+    /// Call it every [`KEEP_ALIVE_MS`]. Counting checks instead of time keeps a pause of this process from breaking the stream.
+    fn check(&mut self, inboxes: &Inboxes) -> Verdict {
+        let has_new_call = std::mem::replace(&mut self.checked_id, inboxes.last_id) != inboxes.last_id;
+        let has_calls = !inboxes.of_calls.is_empty();
+        self.idle_checks = if has_new_call || has_calls { 0 } else { self.idle_checks + 1 };
+        let has_heard = std::mem::take(&mut self.has_heard);
+        if let Some(checks) = &mut self.checks_since_ping {
+            *checks += 1;
+            return if *checks * KEEP_ALIVE_MS >= KEEP_ALIVE_TIMEOUT_MS { Verdict::Dead } else { Verdict::Fine };
+        }
+        // A call that has given up counts too, or short time limits would hide a dead connection for ever.
+        if !has_heard && (has_calls || self.heard_id != inboxes.last_id) {
+            self.checks_since_ping = Some(0);
+            return Verdict::Ping;
+        }
+        if self.idle_checks * KEEP_ALIVE_MS >= STREAM_IDLE_MS_MAX { Verdict::Idle } else { Verdict::Fine }
+    }
+}
+
+/// A round without reads, under an id that no call has.
+fn ping() -> CallFrame {
+    CallFrame { id: 0, kind: Some(Kind::Request(ShardRequest { call: Some(Call::Round(RoundRequest::default())) })) }
+}
+
+/// Holds no sender, so that the stream ends with its last user.
 async fn run<Replies>(
     state: Weak<Mutex<State>>,
     frames: UnboundedSender<CallFrame>,
@@ -107,8 +169,7 @@ async fn run<Replies>(
 ) where
     Replies: Stream<Item = Result<ReplyFrame, Status>> + Unpin,
 {
-    let idle = Duration::from_millis(STREAM_IDLE_MS_MAX);
-    let opened = tokio::time::timeout(idle, opening).await;
+    let opened = tokio::time::timeout(Duration::from_millis(KEEP_ALIVE_MS + KEEP_ALIVE_TIMEOUT_MS), opening).await;
     let set = |new: State| {
         if let Some(state) = state.upgrade() {
             *state.lock() = new;
@@ -125,29 +186,47 @@ async fn run<Replies>(
             set(State::Closed);
         }
     };
-    let mut idle_checks = interval_at(Instant::now() + idle, idle);
-    let mut checked_id = 0;
+    let period = Duration::from_millis(KEEP_ALIVE_MS);
+    let mut checks = interval_at(Instant::now() + period, period);
+    checks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    let mut liveness = Liveness::default();
     loop {
         tokio::select! {
             biased;
             frame = replies.next() => match frame {
                 Some(Ok(ReplyFrame { is_closing: true, .. })) => close(),
-                // A call that has no inbox was canceled.
-                Some(Ok(frame)) => if let Some(inbox) = inboxes.lock().of_calls.get(&frame.id) {
-                    drop(inbox.send(frame));
-                },
+                Some(Ok(frame)) => {
+                    let inboxes = inboxes.lock();
+                    liveness.hear(&inboxes);
+                    // A call that has no inbox was canceled.
+                    if let Some(inbox) = inboxes.of_calls.get(&frame.id) {
+                        drop(inbox.replies.send(frame));
+                    }
+                }
                 Some(Err(_)) | None => break,
             },
-            _ = idle_checks.tick() => {
-                let last_id = inboxes.lock().last_id;
-                if std::mem::replace(&mut checked_id, last_id) == last_id {
-                    close();
+            _ = checks.tick() => {
+                let verdict = liveness.check(&inboxes.lock());
+                match verdict {
+                    Verdict::Fine => {}
+                    Verdict::Ping => sender(&state, &inboxes).into_iter().for_each(|frames| drop(frames.unbounded_send(ping()))),
+                    Verdict::Idle => close(),
+                    Verdict::Dead => break,
                 }
             }
         }
     }
     close();
     inboxes.lock().of_calls.clear();
+}
+
+/// The sender of the stream that has these inboxes, for as long as it is open or has calls.
+fn sender(state: &Weak<Mutex<State>>, inboxes: &Arc<Mutex<Inboxes>>) -> Option<UnboundedSender<CallFrame>> {
+    let of_call = inboxes.lock().of_calls.values().next().map(|inbox| inbox.frames.clone());
+    of_call.or_else(|| match &*state.upgrade()?.lock() {
+        State::Open(frames, open) if Arc::ptr_eq(open, inboxes) => Some(frames.clone()),
+        _ => None,
+    })
 }
 
 impl StreamedCall {

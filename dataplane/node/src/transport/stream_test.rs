@@ -2,7 +2,10 @@
 
 use super::stream::{CallStream, StreamedCall};
 use super::wire::error_from_wire;
-use crate::limits::{STREAM_CLOSE_MS_MAX, STREAM_IDLE_MS_MAX, STREAM_PIECE_BYTES_MAX, STREAM_REOPEN_MS};
+use crate::limits::{
+    KEEP_ALIVE_MS, KEEP_ALIVE_TIMEOUT_MS, STREAM_CLOSE_MS_MAX, STREAM_IDLE_MS_MAX, STREAM_PIECE_BYTES_MAX,
+    STREAM_REOPEN_MS,
+};
 use crate::rpc::shard_stream::{CallServer, serve};
 use futures::future::{self, BoxFuture};
 use futures::stream::{self, AbortHandle, BoxStream};
@@ -168,10 +171,40 @@ async fn a_stream_is_closed_only_while_it_is_idle() {
     let link = Link::open().await;
     for _ in 0..5 {
         assert_eq!(outcome(link.write(1)).await.unwrap(), 1);
-        sleep(Duration::from_millis(STREAM_IDLE_MS_MAX - 2)).await;
+        sleep(Duration::from_millis(STREAM_IDLE_MS_MAX - KEEP_ALIVE_MS)).await;
     }
     sleep(Duration::from_millis(2 * STREAM_IDLE_MS_MAX)).await;
     assert!(link.stream.call().is_none() && !link.is_served());
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_slow_call_keeps_its_stream_for_as_long_as_pings_are_answered() {
+    let link = Link::open().await;
+    let slow = tokio::time::timeout(Duration::from_millis(2 * STREAM_IDLE_MS_MAX), outcome(link.write(0)));
+    slow.await.unwrap_err();
+    assert_eq!(outcome(link.write(1)).await.unwrap(), 1);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_silent_stream_sends_nothing_until_a_call_and_then_breaks() {
+    for gives_up in [false, true] {
+        let calls = CallStream::default();
+        let mut sent = None;
+        calls.open(|frames| {
+            sent = Some(frames);
+            future::ok(stream::pending())
+        });
+        sleep(Duration::from_millis(STREAM_IDLE_MS_MAX / 2)).await;
+        assert!(sent.as_mut().unwrap().next().now_or_never().is_none());
+        let call = calls.call().unwrap();
+        call.send(write(1));
+        let waiting = (!gives_up).then_some(call);
+        sleep(Duration::from_millis(KEEP_ALIVE_MS + KEEP_ALIVE_TIMEOUT_MS + 1)).await;
+        assert!(calls.call().is_none());
+        if let Some(call) = waiting {
+            assert!(matches!(outcome(call).await, Err(TransportError::Lost(_))));
+        }
+    }
 }
 
 #[tokio::test(start_paused = true)]

@@ -22,6 +22,7 @@ type Task = Box<dyn FnOnce() + Send>;
 /// If a thread cannot be started, its task is dropped.
 static LAUNCHER: LazyLock<Sender<Task>> = LazyLock::new(|| {
     let (sender, tasks) = channel::<Task>();
+    #[allow(clippy::disallowed_methods, reason = "a compiled XML Schema cannot leave its thread")]
     let spawn = |task: Task| drop(Builder::new().name("xml-schema".to_owned()).spawn(task));
     spawn(Box::new(move || tasks.into_iter().for_each(spawn)));
     sender

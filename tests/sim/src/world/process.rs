@@ -14,6 +14,7 @@ use phoenixmldb_node::transport::Peers;
 use phoenixmldb_node::{ControlPlane, DataNode, DataNodeConfig, Environment};
 use phoenixmldb_raft::testing::Dice;
 use phoenixmldb_raft::{ClusterClock, Groups, GroupsConfig, watch_links};
+use phoenixmldb_runtime::sizing::{Machine, Sizing};
 use phoenixmldb_types::clock::Clock;
 use phoenixmldb_types::limits::TRANSACTION_BYTES_MAX;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -184,8 +185,10 @@ impl World {
         };
         Environment {
             engine: Arc::new(engine),
+            block_cache: None,
             peers: Peers::over(move |address| dialer.connect(address, CONNECT_TIMEOUT_MS)),
             wrap_oracle: Box::new(move |search| Arc::new(CheckedClock { world, search })),
+            sizing: Sizing::of(Machine { cores: 2, memory_bytes: 16 << 30 }, &Default::default()),
             history_ms: self.config.history_ms,
             column_documents_min: self.config.column_documents_min,
             recent_commits_bytes_max: RECENT_COMMITS_BYTES_MAX,

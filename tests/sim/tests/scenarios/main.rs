@@ -24,6 +24,7 @@ mod locks;
 mod log_bound;
 mod operated;
 mod outcomes;
+mod pins;
 mod placement;
 mod planted;
 mod queries;

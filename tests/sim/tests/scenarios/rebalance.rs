@@ -1,11 +1,15 @@
 //! A cluster evens itself out when a node joins or an operator asks for it, and never against an operator's will.
 
 use crate::operated::{is_member, nodes, operate};
-use phoenixmldb_proto::admin::{ChangeSettingsRequest, ClusterSnapshot, RebalanceRequest, TransferLeadershipRequest};
+use phoenixmldb_proto::admin::{
+    ChangeSettingsRequest, ClusterSnapshot, MoveView, RebalanceRequest, TransferLeadershipRequest,
+};
+use phoenixmldb_scale::is_long_run;
 use phoenixmldb_sim::ClusterConfig;
+use phoenixmldb_status::healthy;
 use phoenixmldb_types::GroupId;
 use std::time::Duration;
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep};
 
 /// The replicas and leaders of each node.
 fn load(seen: &ClusterSnapshot) -> Vec<(u32, u32)> {
@@ -99,4 +103,38 @@ fn leaders_follow_their_zone_and_return_to_it_after_a_failure() {
         set("off").await.unwrap();
         cluster.until("the leaders have spread", |seen| load(seen)[2].1 <= 3).await;
     });
+}
+
+/// The time from the moment that as many nodes again have joined until all have their share.
+fn doubling_time(size: u64) -> Duration {
+    let time = std::cell::Cell::new(Duration::ZERO);
+    operate(ClusterConfig { shards: 4 * size as u32, spare_nodes: size, ..nodes(size) }, async |cluster| {
+        cluster.stop_monitor();
+        let operator = &cluster.world.operator;
+        operator.rebalance(&RebalanceRequest { pause: true, ..Default::default() }).await.unwrap();
+        for _ in 0..size {
+            cluster.world.join().await;
+        }
+        cluster.until("all have joined", |seen| seen.nodes.len() as u64 == 2 * size && healthy(seen)).await;
+        let begun = Instant::now();
+        operator.rebalance(&RebalanceRequest { resume: true, ..Default::default() }).await.unwrap();
+        let is_even = |seen: &ClusterSnapshot| {
+            for node in &seen.nodes {
+                let moves = |end: fn(&MoveView) -> &str| seen.moves.iter().filter(|one| end(one) == node.name).count();
+                assert!(moves(|one| &one.to) <= 4 && moves(|one| &one.from) <= 2, "{:?}", seen.moves);
+            }
+            seen.moves.is_empty() && load(seen).iter().all(|(replicas, _)| *replicas == 6)
+        };
+        cluster.until("all have their share", is_even).await;
+        time.set(begun.elapsed());
+        cluster.check().await;
+    });
+    time.get()
+}
+
+#[test]
+fn doubling_a_large_cluster_takes_little_longer_than_a_small_one() {
+    let [small, large] = if is_long_run() { [6, 24] } else { [3, 9] }.map(doubling_time);
+    println!("{small:?} and {large:?}");
+    assert!(large <= small * 3 / 2, "{small:?} and {large:?}");
 }

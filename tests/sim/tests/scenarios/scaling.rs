@@ -3,6 +3,7 @@
 use crate::operated::{Cluster, nodes, operate};
 use crate::queries::{query, request};
 use crate::{LIMIT, ask, put};
+use phoenixmldb_coordinator::documents::NewDocument;
 use phoenixmldb_coordinator::{BeginRequest, Coordinator, Isolation, ListRequest, ReadConsistency};
 use phoenixmldb_proto::admin::{ClusterSnapshot, ShardView, SplitShardRequest};
 use phoenixmldb_scale::is_long_run;
@@ -143,6 +144,35 @@ fn a_listing_and_a_count_send_one_request_to_each_node() {
             assert_eq!(calls_of(cluster, count).await, size - 1);
         });
     }
+}
+
+#[test]
+fn a_batch_with_a_shard_key_visits_each_shard_a_few_times() {
+    const SHARDS: u64 = 4;
+    operate(ClusterConfig { shards: SHARDS as u32, ..nodes(3) }, async |cluster| {
+        cluster.stop_monitor();
+        let here = &cluster.through("node1");
+        create(here, "sales", Some("/s/@customer"), ContainerPlacement::default()).await;
+        // The second round replaces half of the documents, and moves most of those.
+        for (first, customers) in [(0, 7), (100, 11)] {
+            let texts = Vec::from_iter(
+                (first..first + 200)
+                    .map(|number| (number.to_string(), format!("<s customer='{}'/>", number % customers))),
+            );
+            let documents = Vec::from_iter(texts.iter().map(|(name, text)| NewDocument {
+                name,
+                content: text.as_bytes(),
+                media_type: None,
+                metadata: Some(Default::default()),
+            }));
+            let before = visits(cluster);
+            let stored = here.put_documents("sales", &documents, None, LIMIT).await.unwrap();
+            assert!(stored.iter().all(Result::is_ok));
+            let visits = visits(cluster) - before;
+            assert!(visits <= 4 * SHARDS, "{visits} visits");
+        }
+        assert_eq!(strong(here, "count(collection('sales'))").await, "300");
+    });
 }
 
 /// The body of a successful response, or the status of another.

@@ -2,8 +2,8 @@
 
 use crate::limits::BULK_NAMES_PAGE_BYTES;
 use crate::spill_space::{SpillFile, SpillSpace};
-use phoenixmldb_protocol::blocking::run_blocking;
 use phoenixmldb_protocol::error::CoordinatorError;
+use phoenixmldb_runtime::blocking::run_blocking;
 use phoenixmldb_store::KvError;
 use phoenixmldb_store::codec::{Reader, Writer};
 use phoenixmldb_types::{DocumentName, ShardId};

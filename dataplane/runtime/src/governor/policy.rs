@@ -7,10 +7,9 @@
 //! Replication and the control plane have no accounts, so they are never refused anything. The reserve is theirs.
 
 use crate::limits::{
-    CACHE_REGROWTH_MS, CANCEL_MEMORY_PERCENT, CANCELED_BYTES_MIN, GOVERNOR_STEP_PERCENT, PAUSE_MEMORY_PERCENT,
-    SHRINK_MEMORY_PERCENT, SIGNIFICANT_REQUESTS_PERCENT,
+    CACHE_REGROWTH_MS, CACHE_SHRUNK_PERCENT_MIN, CANCEL_MEMORY_PERCENT, CANCELED_BYTES_MIN, GOVERNOR_STEP_PERCENT,
+    PAUSE_MEMORY_PERCENT, SHRINK_MEMORY_PERCENT, SIGNIFICANT_REQUESTS_PERCENT,
 };
-use phoenixmldb_protocol::limits::CACHE_SHRUNK_PERCENT_MIN;
 use std::time::Duration;
 use tokio::time::Instant;
 

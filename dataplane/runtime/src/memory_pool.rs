@@ -8,7 +8,7 @@
 //!
 //! A refused request gets `OVERLOADED`, which tells the client to try again later.
 
-use crate::error::CoordinatorError;
+use phoenixmldb_protocol::error::CoordinatorError;
 use phoenixmldb_xdm::budget::bytes_text;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};

@@ -6,28 +6,37 @@
 mod concurrency;
 mod policy;
 
+use crate::admission::QueryAdmission;
 use crate::limits::{
     BASE_MEMORY_BYTES, CANCELED_BYTES_MIN, CANCELED_MS_MAX, CONGESTED_THREADS_MIN, GOVERNOR_BUSY_MS, GOVERNOR_IDLE_MS,
     MEMORY_LIMIT_CHECK_MS, MEMORY_WARNING_INTERVAL_MS,
 };
-use crate::memory::request_bytes_max;
-use phoenixmldb_coordinator::QueryAdmission;
+use crate::threads::{busy_threads, end_spare_threads};
 use phoenixmldb_memory::holders::{self, Allowance};
 use phoenixmldb_memory::ledger::{self, Outlook};
 use phoenixmldb_memory::samples::largest_requests;
-use phoenixmldb_protocol::threads::{busy_threads, end_spare_threads};
-use phoenixmldb_raft::host::{anonymous_bytes, memory_bytes, refresh_memory_bytes};
-use phoenixmldb_raft::raise_priority;
 use policy::{Candidate, Policy, Reading, victims};
 use std::time::Duration;
 use tokio::runtime::Handle;
 use tokio::time::Instant;
 
+/// What the governor asks of the process. `None`: the system does not report it.
+#[derive(Clone, Copy)]
+pub struct Host {
+    /// Reads the limit again, which changes when a container is resized.
+    pub memory_limit_bytes: fn() -> Option<u64>,
+    pub used_bytes: fn() -> Option<u64>,
+    pub request_bytes_max: fn() -> u64,
+    /// Makes the allocator return memory to the system.
+    pub release_freed_memory: fn(),
+    pub raise_priority: fn(),
+}
+
 struct Governor {
     limit_bytes: u64,
     policy: Policy,
     admission: QueryAdmission,
-    release_freed_memory: fn(),
+    host: Host,
     /// The limit from which the caches have derived their sizes.
     first_limit_bytes: u64,
     allowance: Option<Allowance>,
@@ -37,23 +46,16 @@ struct Governor {
     warned_at: Option<Instant>,
 }
 
-fn read() -> Reading {
-    let requests_bytes = ledger::requests_bytes();
-    Reading { used_bytes: anonymous_bytes().unwrap_or(BASE_MEMORY_BYTES + requests_bytes), requests_bytes }
-}
-
-/// Starts the governor, which runs until the process ends. `release_freed_memory` makes the allocator return memory to the system.
-/// `peers` is the runtime that serves other nodes.
-pub(crate) fn start(admission: QueryAdmission, peers: Handle, release_freed_memory: fn()) -> std::io::Result<()> {
-    let cores = std::thread::available_parallelism().map_or(1, usize::from);
-    tokio::spawn(concurrency::regulate(admission.clone(), cores, peers));
+/// Starts the governor, which runs until the process ends. `replication` is the runtime of Raft.
+pub fn start(admission: QueryAdmission, replication: Handle, host: Host) -> std::io::Result<()> {
+    tokio::spawn(concurrency::regulate(admission.clone(), crate::sizing::cores(), replication));
     let now = Instant::now();
-    let limit_bytes = memory_bytes().unwrap_or(BASE_MEMORY_BYTES + 2 * request_bytes_max());
+    let limit_bytes = (host.memory_limit_bytes)().unwrap_or(BASE_MEMORY_BYTES + 2 * (host.request_bytes_max)());
     let mut governor = Governor {
         limit_bytes,
         policy: Policy::new(limit_bytes, now),
         admission,
-        release_freed_memory,
+        host,
         first_limit_bytes: limit_bytes,
         allowance: None,
         limit_read_at: now,
@@ -62,30 +64,35 @@ pub(crate) fn start(admission: QueryAdmission, peers: Handle, release_freed_memo
         warned_at: None,
     };
     let thread = std::thread::Builder::new().name("memory-governor".to_owned()).spawn(move || {
-        raise_priority();
+        (host.raise_priority)();
         loop {
             std::thread::park_timeout(governor.step());
         }
     })?;
-    ledger::govern(request_bytes_max(), thread.thread().clone());
+    ledger::govern((host.request_bytes_max)(), thread.thread().clone());
     Ok(())
 }
 
 impl Governor {
+    fn read(&self) -> Reading {
+        let requests_bytes = ledger::requests_bytes();
+        Reading { used_bytes: (self.host.used_bytes)().unwrap_or(BASE_MEMORY_BYTES + requests_bytes), requests_bytes }
+    }
+
     /// Returns the time until the next step.
     fn step(&mut self) -> Duration {
         let now = Instant::now();
         self.follow_limit(now);
-        let mut reading = read();
+        let mut reading = self.read();
         // Connections, replication and small requests grow without waking the governor.
         let is_busy = self.policy.is_busy(reading) || self.policy.is_high(reading) || busy_threads() > 0;
         let pause = Duration::from_millis(if is_busy { GOVERNOR_BUSY_MS } else { GOVERNOR_IDLE_MS });
         // Memory that has been freed, but not returned, is no reason to refuse anything.
         if self.policy.is_high(reading) && now >= self.released_at + pause {
             end_spare_threads();
-            (self.release_freed_memory)();
+            (self.host.release_freed_memory)();
             self.released_at = now;
-            reading = read();
+            reading = self.read();
         }
         let decision = self.policy.decide(reading, now);
         ledger::publish(Outlook {
@@ -114,8 +121,7 @@ impl Governor {
             return;
         }
         self.limit_read_at = now;
-        refresh_memory_bytes();
-        if let Some(limit_bytes) = memory_bytes().filter(|bytes| *bytes != self.limit_bytes) {
+        if let Some(limit_bytes) = (self.host.memory_limit_bytes)().filter(|bytes| *bytes != self.limit_bytes) {
             tracing::info!(
                 from_mib = self.limit_bytes >> 20,
                 to_mib = limit_bytes >> 20,
@@ -123,7 +129,7 @@ impl Governor {
             );
             self.limit_bytes = limit_bytes;
             self.policy = Policy::new(limit_bytes, now);
-            ledger::govern(request_bytes_max(), std::thread::current());
+            ledger::govern((self.host.request_bytes_max)(), std::thread::current());
         }
     }
 

@@ -1,9 +1,9 @@
 //! Runs CPU work that would hold up other requests on the same thread, and keeps a panic within the request that caused
 //! it.
 
-use crate::error::CoordinatorError;
 use crate::limits::BLOCKING_BYTES_MIN;
 use futures::FutureExt;
+use phoenixmldb_protocol::error::CoordinatorError;
 use std::any::Any;
 use std::future::Future;
 use std::panic::{AssertUnwindSafe, catch_unwind};

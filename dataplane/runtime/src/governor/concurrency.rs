@@ -3,11 +3,11 @@
 //! Queries share the runtimes with replication, timestamps and pings. If too many run, their queue forms there instead of at
 //! admission, and a busy node looks like a dead one. So places open gradually, and close while the runtimes lag or memory is short.
 
+use crate::admission::QueryAdmission;
 use crate::limits::{
-    CONCURRENCY_ROUND_MS, MEMORY_RECOVERY_MS, MEMORY_RECOVERY_STEP_MS, RUNNING_QUERIES_PER_CORE_MIN, RUNTIME_LAG_MS_MAX,
+    CONCURRENCY_ROUND_MS, MEMORY_RECOVERY_MS, MEMORY_RECOVERY_STEP_MS, RUNNING_QUERIES_PER_CORE_MAX,
+    RUNNING_QUERIES_PER_CORE_MIN, RUNTIME_LAG_MS_MAX,
 };
-use phoenixmldb_coordinator::QueryAdmission;
-use phoenixmldb_coordinator::limits::RUNNING_QUERIES_PER_CORE_MAX;
 use phoenixmldb_memory::ledger;
 use std::time::Duration;
 use tokio::runtime::Handle;

@@ -62,7 +62,7 @@ pub(super) type Serve = fn(Started) -> bool;
 
 impl Pool {
     fn new() -> Self {
-        let cores = thread::available_parallelism().map_or(1, usize::from);
+        let cores = crate::sizing::cores();
         let short = Leases::new(cores * SHORT_JOBS_PER_CORE_MAX, Duration::from_millis(SHORT_WORK_MS));
         let state = State { queue: VecDeque::new(), short, idle: Vec::new(), threads: 0, is_supervised: false };
         Self {

@@ -8,11 +8,10 @@ use crate::limits::{
     ADMISSION_WAIT_MS_MAX, ADMISSION_WAIT_PERCENT, HEAVY_QUERY_MS_MIN, LATE_QUERY_PERCENT, RESTRICTED_MS,
     RESTRICTED_QUERIES_MAX, RETRY_AFTER_MS_MAX, RETRY_AFTER_MS_MIN, RUNNING_QUERIES_PER_CORE_MAX,
 };
-use crate::query_shape::QueryShape;
+use crate::threads;
 use parking_lot::Mutex;
 use phoenixmldb_memory::Meter;
 use phoenixmldb_protocol::error::CoordinatorError;
-use phoenixmldb_protocol::threads;
 use queue::{Arrival, FairQueue, Flow, Restriction};
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::sync::Arc;
@@ -48,7 +47,7 @@ pub struct AdmissionStatus {
 }
 
 /// The place of a query, in the queue or among the running ones. Dropping it admits the next.
-pub(crate) struct Slot {
+pub struct Slot {
     admission: QueryAdmission,
     flow: Flow,
     /// Its number in the queue, until it is known to have been admitted.
@@ -60,14 +59,14 @@ pub(crate) struct Slot {
 
 impl Default for QueryAdmission {
     fn default() -> Self {
-        Self::new(std::thread::available_parallelism().map_or(1, usize::from))
+        Self::new(crate::sizing::cores())
     }
 }
 
-fn flow_of(user: Option<&str>, text: &str) -> Flow {
+fn flow_of(user: Option<&str>, shape: u64) -> Flow {
     let mut hasher = DefaultHasher::new();
     user.hash(&mut hasher);
-    Flow { user: hasher.finish(), shape: QueryShape::of(text).hash }
+    Flow { user: hasher.finish(), shape }
 }
 
 impl State {
@@ -105,14 +104,9 @@ impl QueryAdmission {
         Self(Arc::new(Mutex::new(State { queue, queued: Arc::default(), rejected: 0, waited: Duration::ZERO })))
     }
 
-    /// Waits for a place for a query with this text, which has `limit` to run. Error: it has waited too long, or the queue is full.
-    pub(crate) async fn admit(
-        &self,
-        user: Option<&str>,
-        text: &str,
-        limit: Duration,
-    ) -> Result<Slot, CoordinatorError> {
-        let flow = flow_of(user, text);
+    /// Waits for a place for a query with this hash of its shape, which has `limit` to run. Error: it has waited too long, or the queue is full.
+    pub async fn admit(&self, user: Option<&str>, shape: u64, limit: Duration) -> Result<Slot, CoordinatorError> {
+        let flow = flow_of(user, shape);
         let request = phoenixmldb_memory::current().map(|account| Meter::clone(&account));
         let since = Instant::now();
         let (admitted, is_admitted) = oneshot::channel();
@@ -204,12 +198,14 @@ mod tests {
     use futures::FutureExt;
 
     const LIMIT: Duration = Duration::from_secs(30);
+    const USUAL: u64 = 1;
+    const LARGE: u64 = 2;
 
     async fn full() -> (QueryAdmission, Vec<Slot>) {
         let admission = QueryAdmission::new(1);
         let mut slots = Vec::new();
-        for number in 0..RUNNING_QUERIES_PER_CORE_MAX {
-            slots.push(admission.admit(None, &format!("f({number}, '{number}x')"), LIMIT).await.unwrap());
+        for _ in 0..RUNNING_QUERIES_PER_CORE_MAX {
+            slots.push(admission.admit(None, USUAL, LIMIT).await.unwrap());
         }
         (admission, slots)
     }
@@ -219,7 +215,7 @@ mod tests {
         let (admission, _running) = full().await;
         for (limit, waited_ms, delay_ms) in [(LIMIT, 5_000, 1_250), (Duration::from_millis(200), 100, 100)] {
             let begun = Instant::now();
-            let Err(rejection) = admission.admit(None, "f(7, 'y')", limit).await else { panic!("it was admitted") };
+            let Err(rejection) = admission.admit(None, USUAL, limit).await else { panic!("it was admitted") };
             assert_eq!(begun.elapsed().as_millis(), waited_ms);
             assert!(rejection.to_string().contains("is busy, with 32 queries running"), "{rejection}");
             assert!(
@@ -233,7 +229,7 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn a_caller_that_goes_away_takes_no_place_with_it() {
         let (admission, mut running) = full().await;
-        let wait = || Box::pin(admission.admit(None, "f(1, '')", LIMIT));
+        let wait = || Box::pin(admission.admit(None, USUAL, LIMIT));
         let (mut admitted, mut queued, mut last) = (wait(), wait(), wait());
         assert!([&mut admitted, &mut queued, &mut last].into_iter().all(|query| query.now_or_never().is_none()));
         running.pop();
@@ -246,25 +242,25 @@ mod tests {
     async fn after_a_cancellation_only_as_many_of_its_shape_run_as_fit() {
         let admission = QueryAdmission::new(1);
         let account = phoenixmldb_memory::Account::with_limit(100 << 20);
-        let canceled = account.clone().scope(admission.admit(None, "large", LIMIT)).await.unwrap();
+        let canceled = account.clone().scope(admission.admit(None, LARGE, LIMIT)).await.unwrap();
         account.add(40 << 20);
         account.cancel();
         drop(canceled);
         let admitted =
-            |text| Vec::from_iter((0..5).filter_map(|_| admission.admit(None, text, LIMIT).now_or_never())).len();
-        assert_eq!((admitted("large"), admitted("other")), (2, 5));
+            |shape| Vec::from_iter((0..5).filter_map(|_| admission.admit(None, shape, LIMIT).now_or_never())).len();
+        assert_eq!((admitted(LARGE), admitted(USUAL)), (2, 5));
         tokio::time::advance(Duration::from_millis(RESTRICTED_MS)).await;
         admission.set_paused(false);
-        assert_eq!(admitted("large"), 5);
+        assert_eq!(admitted(LARGE), 5);
     }
 
     #[tokio::test(start_paused = true)]
     async fn a_paused_queue_says_why_and_admits_when_it_resumes() {
         let admission = QueryAdmission::new(1);
         admission.set_paused(true);
-        let rejection = admission.admit(None, "1", LIMIT).await.err().unwrap();
+        let rejection = admission.admit(None, USUAL, LIMIT).await.err().unwrap();
         assert!(rejection.to_string().contains("is short of memory"), "{rejection}");
-        let mut waiting = Box::pin(admission.admit(None, "1", LIMIT));
+        let mut waiting = Box::pin(admission.admit(None, USUAL, LIMIT));
         assert!((&mut waiting).now_or_never().is_none());
         admission.set_paused(false);
         assert!(waiting.now_or_never().unwrap().is_ok());
