@@ -8,7 +8,6 @@ use crate::facts::{announced, lag_entries, warnings};
 use crate::format::{abridged, span};
 use crate::limits::{FINDINGS_PER_KIND_MAX, UNCOUNTED_NODES_MAX};
 use crate::operations;
-use crate::rebalancing::split_advice;
 use phoenixmldb_proto::admin::{ClusterSnapshot, NodeView};
 use phoenixmldb_proto::states::{NodeStatus, OperationKind};
 use std::collections::{BTreeMap, BTreeSet};
@@ -114,7 +113,6 @@ pub fn render(cluster: &ClusterSnapshot) -> String {
         let parts = [operations::progress(split), operations::detail(split)];
         line(format!("Splitting: {}", parts.join("; ").trim_end_matches("; ")));
     }
-    split_advice(cluster).into_iter().for_each(|advice| line(format!("Note: {advice}")));
     upgrade_line(cluster).into_iter().for_each(&mut line);
     let mut counts = BTreeMap::<&str, usize>::new();
     for Attention { kind, what, next, .. } in attention(cluster).into_iter().filter(|one| !one.is_in_summary) {

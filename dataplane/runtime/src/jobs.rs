@@ -50,10 +50,10 @@ pub struct Schedule {
     pub retry_ms: RangeInclusive<u64>,
 }
 
-#[derive(Clone, Copy, Default, Debug)]
+#[derive(Clone, Copy, Debug)]
 pub struct JobStatus {
-    pub last_success: Option<Instant>,
-    pub last_failure: Option<Instant>,
+    /// Until the first success, when the job began, so that one that never succeeds is noticed too.
+    pub last_success: Instant,
     pub failures: u64,
 }
 
@@ -76,6 +76,7 @@ impl Jobs {
     pub async fn run(&self, schedule: &Schedule, period_end: impl Fn(u64) -> Instant, mut job: Box<dyn Job>) {
         let Schedule { name, period_ms, retry_ms } = schedule;
         let mut failures_in_row: u64 = 0;
+        self.record(name, true);
         sleep_until(period_end(*period_ms)).await;
         loop {
             let stepped = job.step().await;
@@ -126,16 +127,15 @@ impl Jobs {
 
     pub fn record(&self, job: &'static str, has_succeeded: bool) {
         let mut statuses = self.statuses.lock();
-        let status = statuses.entry(job).or_default();
+        let status = statuses.entry(job).or_insert(JobStatus { last_success: Instant::now(), failures: 0 });
         if has_succeeded {
-            status.last_success = Some(Instant::now());
+            status.last_success = Instant::now();
         } else {
-            status.last_failure = Some(Instant::now());
             status.failures += 1;
         }
     }
 
-    /// The jobs that have run.
+    /// The jobs that have begun.
     #[must_use]
     pub fn statuses(&self) -> BTreeMap<&'static str, JobStatus> {
         self.statuses.lock().clone()
@@ -198,8 +198,7 @@ mod tests {
         let seconds = Vec::from_iter(std::iter::from_fn(|| times.try_recv().ok()).map(|at| (at - start).as_secs()));
         assert_eq!(seconds, [1, 1, 1, 2, 5, 9, 13, 14, 17]);
         let status = jobs.statuses()["test"];
-        let second = |at: Option<Instant>| (at.unwrap() - start).as_secs();
-        assert_eq!((second(status.last_success), second(status.last_failure), status.failures), (17, 14, 5));
+        assert_eq!(((status.last_success - start).as_secs(), status.failures), (17, 5));
     }
 
     #[test]

@@ -161,7 +161,7 @@ pub const COMPACTION_JOBS_MIN: usize = 2;
 pub const COMPACTION_JOBS_MAX: usize = 16;
 
 /// Cores for each compaction job, in cores: most of the machine is left to requests.
-pub const CORES_PER_COMPACTION_JOB: usize = 4;
+pub const CORES_PER_COMPACTION_JOB_MIN: usize = 4;
 
 /// Memory for each compaction job, in bytes: its buffers are small beside that, and no request accounts for them.
 pub const MEMORY_PER_COMPACTION_JOB_BYTES: u64 = 512 << 20;
@@ -170,7 +170,7 @@ pub const MEMORY_PER_COMPACTION_JOB_BYTES: u64 = 512 << 20;
 pub const BUILDERS_MAX: usize = 8;
 
 /// Cores for each builder, in cores: builds yield to requests anyway, but their log entries do not.
-pub const CORES_PER_BUILDER: usize = 8;
+pub const CORES_PER_BUILDER_MIN: usize = 8;
 
 /// Memory for each builder, in bytes: it holds a whole segment and its replicated copies.
 pub const MEMORY_PER_BUILDER_BYTES: u64 = 2 << 30;

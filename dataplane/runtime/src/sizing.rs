@@ -1,8 +1,8 @@
 //! Derives the threads, builders and caches of a node from its cores and memory. Pure, apart from [`cores`].
 
 use crate::limits::{
-    BASE_MEMORY_BYTES, BUILDERS_MAX, COMPACTION_JOBS_MAX, COMPACTION_JOBS_MIN, CORES_PER_BUILDER,
-    CORES_PER_COMPACTION_JOB, EXPIRED_PER_CORE_AND_S, EXPIRED_PER_S_MIN, MEMORY_PER_BLOCK_CACHE_BYTES,
+    BASE_MEMORY_BYTES, BUILDERS_MAX, COMPACTION_JOBS_MAX, COMPACTION_JOBS_MIN, CORES_PER_BUILDER_MIN,
+    CORES_PER_COMPACTION_JOB_MIN, EXPIRED_PER_CORE_AND_S, EXPIRED_PER_S_MIN, MEMORY_PER_BLOCK_CACHE_BYTES,
     MEMORY_PER_BUILDER_BYTES, MEMORY_PER_COMPACTION_JOB_BYTES, RAFT_THREADS_MAX, SPARE_PER_DOCUMENT_CACHE_BYTES,
 };
 use std::sync::OnceLock;
@@ -50,8 +50,8 @@ impl Sizing {
     pub fn of(machine: Machine, overrides: &Overrides) -> Self {
         let cores = overrides.cores.unwrap_or(machine.cores).max(1);
         let fitting = |bytes_each: u64| usize::try_from(machine.memory_bytes / bytes_each).unwrap_or(usize::MAX);
-        let compaction_jobs = (cores / CORES_PER_COMPACTION_JOB).min(fitting(MEMORY_PER_COMPACTION_JOB_BYTES));
-        let builders = (cores / CORES_PER_BUILDER).min(fitting(MEMORY_PER_BUILDER_BYTES));
+        let compaction_jobs = (cores / CORES_PER_COMPACTION_JOB_MIN).min(fitting(MEMORY_PER_COMPACTION_JOB_BYTES));
+        let builders = (cores / CORES_PER_BUILDER_MIN).min(fitting(MEMORY_PER_BUILDER_BYTES));
         let expired_per_s = u32::try_from(cores).unwrap_or(u32::MAX).saturating_mul(EXPIRED_PER_CORE_AND_S);
         let document_cache_bytes = spare_bytes(machine.memory_bytes) / SPARE_PER_DOCUMENT_CACHE_BYTES;
         Self {

@@ -34,6 +34,10 @@ async fn operators_plan_pause_and_begin_the_rebalancing() {
     let waits = "Shards: 4 (unbalanced 33%: the imbalance of 33.3% does not exceed the threshold of 50%)\n";
     until("node4 stays empty", || async { ok(&cli(&at, &["status"])).ends_with(waits) }).await;
 
+    let advice = String::from_utf8(cli(&at, &["status"]).stderr).unwrap();
+    assert!(advice.starts_with("4 shards cannot spread the load evenly over 4 data nodes"), "{advice}");
+    assert!(advice.contains("phoenixmldb-cluster split-shard --total "), "{advice}");
+
     let epoch = client.get_cluster().await.unwrap().epoch;
     let plan = ok(&cli(&at, &["rebalance", "--dry-run"]));
     assert_eq!((plan.matches("  copy  ").count(), plan.lines().count()), (3, 6), "{plan}");

@@ -10,6 +10,7 @@ use crate::values::duration;
 use phoenixmldb_client::Client;
 use phoenixmldb_client::admin_v1::ClusterSnapshot;
 use phoenixmldb_status::advice::Advice;
+use phoenixmldb_status::rebalancing::split_advice;
 use phoenixmldb_status::waiting::Goal;
 use phoenixmldb_status::{Report, details, healthy, render};
 use std::time::Duration;
@@ -110,6 +111,10 @@ impl Status {
             match seen {
                 Ok(cluster) if goal.is_none_or(|goal| goal.is_reached(&cluster)) => {
                     self.show(out, &cluster)?;
+                    // Scripts read the standard output, and a job that runs --check would mail the advice every time.
+                    if let Some(advice) = split_advice(&cluster).filter(|_| !out.json() && !self.check) {
+                        out.note(&advice);
+                    }
                     return Ok(if self.check && !healthy(&cluster) { Exit::Unhealthy } else { Exit::Ok });
                 }
                 Ok(cluster) if is_late => {

@@ -34,7 +34,7 @@ impl Relocation {
         }
     }
 
-    /// For [`phoenixmldb_raft::peer_connection::PeerStream::movable`].
+    /// The socket watches this flag, because it has to register with the reactor of its new runtime.
     pub(super) fn has_moved(&self) -> Arc<AtomicBool> {
         self.0.has_moved.clone()
     }

@@ -325,7 +325,8 @@ mod tests {
         let counters = NodeCounters::default();
         // A shard has its line once it has been asked.
         counters.record_shard_request(ShardId(1));
-        let gauges = Gauges { lag_ms: [(ShardId(1), 0)].into(), ..Gauges::default() };
+        let jobs = [("expiry", JobStatus { last_success: tokio::time::Instant::now(), failures: 0 })].into();
+        let gauges = Gauges { lag_ms: [(ShardId(1), 0)].into(), jobs, ..Gauges::default() };
         let page = text(&families(&counters, &Executor::new(0, true), &gauges));
         let mut metrics = Metrics::new();
         for family in page.split("# HELP ").skip(1) {

@@ -4,24 +4,17 @@ use phoenixmldb_runtime::jobs::JobStatus;
 use phoenixmldb_types::exposition::Family;
 use std::collections::BTreeMap;
 
-pub(super) fn families(jobs: &BTreeMap<&'static str, JobStatus>) -> [Family; 3] {
+pub(super) fn families(jobs: &BTreeMap<&'static str, JobStatus>) -> [Family; 2] {
     let mut success = Family::gauge(
         "phoenixmldb_job_last_success_age_seconds",
         "Time since a step of a background job last succeeded.",
     );
-    let mut failure =
-        Family::gauge("phoenixmldb_job_last_failure_age_seconds", "Time since a step of a background job last failed.");
     let mut failures = Family::counter("phoenixmldb_job_failures_total", "Steps of a background job that have failed.");
     for (name, status) in jobs {
         // Prometheus gives every series a label `job` of its own.
         let labels = &[("name", *name)];
-        if let Some(at) = status.last_success {
-            success = success.with(labels, at.elapsed().as_secs_f64());
-        }
-        if let Some(at) = status.last_failure {
-            failure = failure.with(labels, at.elapsed().as_secs_f64());
-        }
+        success = success.with(labels, status.last_success.elapsed().as_secs_f64());
         failures = failures.with(labels, status.failures);
     }
-    [success, failure, failures]
+    [success, failures]
 }

@@ -6,6 +6,7 @@ use crate::{LIMIT, ask, put};
 use phoenixmldb_coordinator::documents::NewDocument;
 use phoenixmldb_coordinator::{BeginRequest, Coordinator, Isolation, ListRequest, ReadConsistency};
 use phoenixmldb_proto::admin::{ClusterSnapshot, ShardView, SplitShardRequest};
+use phoenixmldb_raft::testing::Weather;
 use phoenixmldb_scale::is_long_run;
 use phoenixmldb_sim::ClusterConfig;
 use phoenixmldb_sim::scenarios::value_directories::create_index;
@@ -219,6 +220,8 @@ fn one_shared_read_verifies_all_stored_code() {
 #[test]
 fn every_node_runs_the_latest_code_however_it_was_changed() {
     operate(nodes(5), async |cluster| {
+        // A node orders requests and checks by its clock, so a write has to take some time.
+        cluster.world.network.set_weather(Weather { delay_ms: (1, 2), ..Weather::default() });
         let expect = async |expected: &str| {
             for at in 0..5 {
                 assert_eq!(send(cluster, at, "GET", "/app/sum", String::new()).await, expected, "node {at}");
