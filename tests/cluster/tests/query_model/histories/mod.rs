@@ -22,7 +22,7 @@ use checks::Checks;
 use container::{Container, Definition};
 use lifecycle::Lifecycle;
 use model::Format;
-use phoenixmldb_client::{Client, TransactionOptions};
+use phoenixmldb_client::{Client, Code, Transaction, TransactionOptions};
 use phoenixmldb_cluster_tests::{drill_size, is_long_run, random, turn};
 use rand::rngs::SmallRng;
 use rand::seq::SliceRandom;
@@ -69,6 +69,13 @@ const STEPS: [Step; 9] = {
     [Batch, Writes, Update, BulkUpdate, Commit, Commit, Rollback, IndexChange, Uniqueness]
 };
 
+/// False if it has lost to the build of a global index, which is the only other writer.
+async fn commit(transaction: Transaction) -> bool {
+    let Err(error) = transaction.commit().await else { return true };
+    assert!(error.code() == Some(Code::TxnConflict) && error.to_string().contains("a value of the index"), "{error}");
+    false
+}
+
 async fn take(step: Step, client: &Client, container: &mut Container, checks: &mut Checks) {
     println!("{}: {step:?}", container.definition.name);
     match step {
@@ -85,10 +92,14 @@ async fn take(step: Step, client: &Client, container: &mut Container, checks: &m
             container.write_some(Some(&transaction)).await;
             container.update(Some(&transaction)).await;
             checks.of_uncommitted(&transaction, container).await;
-            if matches!(step, Step::Commit) {
-                transaction.commit().await.unwrap();
-            } else {
-                transaction.rollback().await.unwrap();
+            let is_committed = match step {
+                Step::Commit => commit(transaction).await,
+                _ => {
+                    transaction.rollback().await.unwrap();
+                    false
+                }
+            };
+            if !is_committed {
                 container.documents = before;
             }
         }
