@@ -167,7 +167,7 @@ impl Balancer<'_> {
         if let Some(name) = state.nodes.keys().find(|name| state.is_in_maintenance(name)) {
             return Some(format!("{name} is in maintenance"));
         }
-        if let Some(split) = &state.shards.split {
+        if let Some(split) = state.shards.splits.first() {
             return Some(format!("shard {} is being split", split.parent));
         }
         let wanted = (state.settings.replication_factor as usize).min(state.staying().count());

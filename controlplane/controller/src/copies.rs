@@ -329,7 +329,7 @@ impl Planner<'_> {
         // New copies need a leader to copy from, and repairs are more urgent than growth.
         let is_calm =
             !placed.is_empty() && placed.iter().all(|one| one.report.is_some()) && self.state.moves.is_empty();
-        if is_calm && room > 0 && self.state.shards.split.is_none() {
+        if is_calm && room > 0 && self.state.shards.splits.is_empty() {
             self.growth(placed, &nodes, slots, now_ms)
         } else {
             None

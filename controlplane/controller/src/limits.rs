@@ -51,13 +51,6 @@ pub const HEARTBEAT_POLL_MS: u64 = 20;
 /// New copies that are being built on one node at a time, in copies: each may transfer a whole shard.
 pub const COPIES_ARRIVING_MAX: usize = 8;
 
-/// Replicas that move to one node at a time in order to even out nodes, in replicas. Repairs may have more: they are urgent, and
-/// requests have to stay quick while nodes are evened out.
-pub const BALANCING_ARRIVALS_PER_NODE_MAX: usize = 4;
-
-/// Replicas that leave one node at a time, in replicas: it is serving requests, unlike a node that has just joined.
-pub const DEPARTURES_PER_NODE_MAX: usize = 2;
-
 /// Replicas that move at a time in a cluster that is being upgraded, in replicas: earlier releases have no limit by node.
 pub const BALANCING_MOVES_DEFAULT: u32 = 4;
 

@@ -1,9 +1,8 @@
 //! How many more replicas may move to and from each node. Transfers load their two ends, so a larger cluster runs more of them.
 
-use crate::limits::{
-    BALANCING_ARRIVALS_PER_NODE_MAX, BALANCING_MOVES_DEFAULT, COPIES_ARRIVING_MAX, DEPARTURES_PER_NODE_MAX,
-};
+use crate::limits::{BALANCING_MOVES_DEFAULT, COPIES_ARRIVING_MAX};
 use phoenixmldb_state::{Balancing, ClusterState};
+use phoenixmldb_types::limits::{BALANCING_ARRIVALS_PER_NODE_MAX, DEPARTURES_PER_NODE_MAX};
 use phoenixmldb_types::{Feature, NodeName};
 use std::collections::BTreeMap;
 

@@ -26,9 +26,11 @@ impl Controller {
         question(&Splitter { state, heartbeats: &self.heartbeats.lock(), now: self.clock.monotonic() })
     }
 
-    /// Ends the running split if it is time, and begins the next one before any replica can start to move.
+    /// Ends the splits whose time it is, and begins the next ones before any replica can start to move.
     pub(crate) async fn advance_splits(&self) -> Result<(), PublicError> {
-        for _ in 0..2 {
+        // Each node can see one split end and another begin.
+        let commands_max = 2 * self.state.borrow().nodes.len();
+        for _ in 0..commands_max {
             let state = self.state.borrow().clone();
             let Some(command) = self.ask_splitter(&state, |splitter| splitter.command(self.now_ms())) else { break };
             self.propose(&command).await?;
@@ -44,7 +46,8 @@ impl Controller {
         self.confirm_leader().await?;
         if request.cancel {
             let reason = "requested by an operator".to_owned();
-            self.propose(&Command::CancelSplit { by_operator: true, reason, now_ms: self.now_ms() }).await?;
+            self.propose(&Command::CancelSplit { shard: None, by_operator: true, reason, now_ms: self.now_ms() })
+                .await?;
             return Ok(SplitShardResponse::default());
         }
         let goal = goal_of(request)?;
@@ -54,7 +57,7 @@ impl Controller {
         let planned = goal.remaining(&state.shards);
         let is_new = !planned.is_empty() && state.splitting.request.is_none_or(|known| known.goal != goal);
         if is_new {
-            if state.splitting.request.is_some() || state.shards.split.is_some() {
+            if state.splitting.request.is_some() || !state.shards.splits.is_empty() {
                 return Err(refused(&Refusal::SplitRunning));
             }
             let obstacle = |splitter: &Splitter<'_>| planned.iter().find_map(|one| splitter.obstacle(one.shard));

@@ -1,4 +1,6 @@
 //! Decides when a split begins, is canceled and ends, and says how far it is. Pure. The parent's leader does the work.
+//!
+//! A split loads the nodes of its shard, and no others. Each node takes part in one at a time.
 
 use crate::capacity::{Capacity, LACKS_SPACE, Purpose, is_full};
 use crate::heartbeats::{Health, Heartbeats, has_vote, retained_bytes};
@@ -8,12 +10,13 @@ use crate::problems::{problem, size};
 use phoenixmldb_proto::admin::{OperationStep, OperationView, Problem};
 use phoenixmldb_proto::internal::{GroupReport, SplitReport};
 use phoenixmldb_proto::states::OperationKind;
-use phoenixmldb_state::{ClusterState, Command, PlannedSplit, SplitGoal};
+use phoenixmldb_state::{ClusterState, Command, PlannedSplit, SplitGoal, Splitting};
 use phoenixmldb_types::generation::COMPLETE_UPGRADE;
-use phoenixmldb_types::limits::SPLIT_CHILDREN_MAX;
+use phoenixmldb_types::limits::{SHARDS_MAX, SPLIT_CHILDREN_MAX};
 use phoenixmldb_types::placement::Extent;
 use phoenixmldb_types::xquery_module::is_system_container;
 use phoenixmldb_types::{Feature, GroupId, MapContainer, NodeName, ShardId, Split};
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 /// Why a split cannot begin.
@@ -147,11 +150,15 @@ impl Splitter<'_> {
 
     /// The next command of the control leader.
     pub(crate) fn command(&self, now_ms: u64) -> Option<Command> {
-        if let Some(split) = &self.state.shards.split {
-            return self.conclusion(split, now_ms);
+        let map = &self.state.shards;
+        let conclusion = map.splits.iter().find_map(|split| self.conclusion(split, now_ms));
+        if conclusion.is_some() || !map.splits.is_empty() && !self.state.supports(Feature::ParallelSplits) {
+            return conclusion;
         }
+        let busy = BTreeSet::from_iter(map.splits.iter().flat_map(|split| self.nodes_of(split.parent)));
+        let can_begin = |shard| self.nodes_of(shard).all(|node| !busy.contains(node)) && self.obstacle(shard).is_none();
         if let Some(goal) = self.state.splitting.request.map(|request| request.goal) {
-            let next = goal.remaining(&self.state.shards).into_iter().find(|one| self.obstacle(one.shard).is_none())?;
+            let next = goal.not_begun(map).into_iter().find(|one| can_begin(one.shard))?;
             let reason = "requested by an operator".to_owned();
             return Some(Command::BeginSplit {
                 shard: next.shard,
@@ -170,13 +177,15 @@ impl Splitter<'_> {
         if now_ms < self.state.splitting.paused_until_ms {
             return None;
         }
+        let planned_shards = map.all_placed().count() - map.splits.len();
         self.oversized().into_iter().find_map(|(shard, divisible_bytes)| {
             // The children are at most three quarters full, so that none is split again at once.
             let needed = (divisible_bytes? / 3 * 4).div_ceil(self.state.settings.max_shard_bytes);
             let into = u32::try_from(needed).unwrap_or(u32::MAX).clamp(2, SPLIT_CHILDREN_MAX);
             self.state.check_split_goal(SplitGoal::Shard { shard, into }).ok()?;
             let reason = "it exceeds sharding.maxShardBytes".to_owned();
-            self.obstacle(shard).is_none().then_some(Command::BeginSplit {
+            let fits = planned_shards + into as usize - 1 <= SHARDS_MAX as usize;
+            (fits && can_begin(shard)).then(|| Command::BeginSplit {
                 shard,
                 into,
                 cuts: self.cuts(shard, into),
@@ -187,7 +196,7 @@ impl Splitter<'_> {
         })
     }
 
-    /// The command that ends or cancels the running split, if it is time for one.
+    /// The command that ends or cancels a running split, if it is time for one.
     fn conclusion(&self, split: &Split, now_ms: u64) -> Option<Command> {
         let is_past =
             |shard: ShardId, epoch: u64| self.split_reports(shard).any(|report| report.configured_epoch > epoch);
@@ -196,12 +205,14 @@ impl Splitter<'_> {
         if is_complete || split.is_canceled && is_past(split.parent, split.epoch.0) {
             return Some(Command::EndSplit { epoch: split.epoch, is_complete, now_ms });
         }
+        let shard = self.state.supports(Feature::ParallelSplits).then_some(split.parent);
+        let cancel = |reason| Command::CancelSplit { shard, by_operator: false, reason, now_ms };
         let full = self.nodes_of(split.parent).find(|node| is_full(self.heartbeats, node));
         if let Some(node) = full.filter(|_| !split.is_canceled) {
             let reason = format!("{node} {LACKS_SPACE}");
             let give_up = Command::GiveUpSplit { reason: reason.clone(), now_ms };
             let is_known = self.state.supports(Feature::AbandonedSplits);
-            return Some(if is_known { give_up } else { Command::CancelSplit { by_operator: false, reason, now_ms } });
+            return Some(if is_known { give_up } else { cancel(reason) });
         }
         // Repairs and removals have to move replicas, and are more urgent. The request stays.
         let trouble = |node: &NodeName| match self.state.nodes.get(node) {
@@ -210,15 +221,18 @@ impl Splitter<'_> {
             _ if self.heartbeats.is_lost(node, &self.state.settings, self.now) => Some(format!("{node} is down")),
             _ => None,
         };
-        let reason = self.nodes_of(split.parent).find_map(trouble).filter(|_| !split.is_canceled)?;
-        Some(Command::CancelSplit { by_operator: false, reason, now_ms })
+        self.nodes_of(split.parent).find_map(trouble).filter(|_| !split.is_canceled).map(cancel)
     }
 
-    /// The rate of the running split or, until that can be told, an assumed one.
-    fn bytes_per_s(&self, copied_bytes: u64, now_ms: u64) -> u64 {
-        let elapsed_ms = now_ms.saturating_sub(self.state.splitting.begun_ms);
-        if copied_bytes > 0 && elapsed_ms >= SPLIT_MEASURED_AFTER_MS {
-            return (copied_bytes.saturating_mul(1_000) / elapsed_ms).max(1);
+    /// The rate of one split: that of the running ones or, until that can be told, an assumed one.
+    fn bytes_per_s(&self, now_ms: u64) -> u64 {
+        let Splitting { begun_ms, joined_ms, .. } = &self.state.splitting;
+        let elapsed_ms = |parent: &ShardId| now_ms.saturating_sub(*joined_ms.get(parent).unwrap_or(begun_ms));
+        let parents = self.state.shards.splits.iter().map(|split| split.parent);
+        let measured = Vec::from_iter(parents.filter(|parent| elapsed_ms(parent) >= SPLIT_MEASURED_AFTER_MS));
+        let copied_bytes = measured.iter().map(|parent| self.copied_bytes(*parent)).fold(0, u64::saturating_add);
+        if copied_bytes > 0 {
+            return (copied_bytes.saturating_mul(1_000) / measured.iter().map(elapsed_ms).sum::<u64>()).max(1);
         }
         let followers = self.state.shards.shards.first().map_or(1, |shard| shard.replicas.len().max(2) - 1) as u64;
         match self.state.settings.copy_bytes_per_s / followers {
@@ -227,24 +241,29 @@ impl Splitter<'_> {
         }
     }
 
-    fn copied_bytes(&self) -> u64 {
-        let reports = self.state.shards.split.iter().flat_map(|split| self.split_reports(split.parent));
-        reports.map(|report| report.copied_bytes).max().unwrap_or(0)
+    fn copied_bytes(&self, parent: ShardId) -> u64 {
+        self.split_reports(parent).map(|report| report.copied_bytes).max().unwrap_or(0)
     }
 
-    /// How long these splits will take, the running one included.
+    /// How long these splits will take, the running ones included: the time of the node that has the most to do.
     pub(crate) fn estimated_ms(&self, planned: &[PlannedSplit], now_ms: u64) -> u64 {
-        let mut bytes = 0u64;
-        let mut splits = 0;
+        let bytes_per_s = self.bytes_per_s(now_ms);
+        let mut all_ms = 0u64;
+        let mut by_node: BTreeMap<&NodeName, u64> = BTreeMap::new();
         for one in planned {
             // Beyond the limit of one split, the children are split again.
             let is_repeated = one.children() < one.into;
-            bytes = bytes.saturating_add(self.bytes(one.shard).saturating_mul(1 + u64::from(is_repeated)));
-            splits += 1 + if is_repeated { u64::from(one.children()) } else { 0 };
+            let bytes = self.bytes(one.shard).saturating_mul(1 + u64::from(is_repeated));
+            let splits = 1 + if is_repeated { u64::from(one.children()) } else { 0 };
+            let copying_ms = bytes.saturating_sub(self.copied_bytes(one.shard)).saturating_mul(1_000) / bytes_per_s;
+            let time_ms = copying_ms.saturating_add(splits * SPLIT_OVERHEAD_MS);
+            all_ms = all_ms.saturating_add(time_ms);
+            for node in self.nodes_of(one.shard) {
+                let busy_ms = by_node.entry(node).or_default();
+                *busy_ms = busy_ms.saturating_add(time_ms);
+            }
         }
-        let copied = self.copied_bytes();
-        let copying_ms = bytes.saturating_sub(copied).saturating_mul(1_000) / self.bytes_per_s(copied, now_ms);
-        copying_ms.saturating_add(splits * SPLIT_OVERHEAD_MS)
+        by_node.into_values().max().filter(|_| self.state.supports(Feature::ParallelSplits)).unwrap_or(all_ms)
     }
 
     fn running_step(&self, split: &Split) -> OperationStep {
@@ -257,7 +276,8 @@ impl Splitter<'_> {
             _ => String::new(),
         };
         // New writes are copied too, so the size is only a lower bound.
-        let percent = (self.copied_bytes().saturating_mul(100) / self.bytes(split.parent).max(1)).min(99) as f64;
+        let percent =
+            (self.copied_bytes(split.parent).saturating_mul(100) / self.bytes(split.parent).max(1)).min(99) as f64;
         let group = format!("shard {}", split.parent);
         OperationStep { group, to: split.children_text(), percent, waits_for, ..OperationStep::default() }
     }
@@ -266,18 +286,16 @@ impl Splitter<'_> {
         let map = &self.state.shards;
         let request = self.state.splitting.request;
         let running =
-            map.split.as_ref().map(|split| PlannedSplit { shard: split.parent, into: count(split.children.len()) });
+            map.splits.iter().map(|split| PlannedSplit { shard: split.parent, into: count(split.children.len()) });
         let planned = request.map_or_else(|| Vec::from_iter(running), |request| request.goal.remaining(map));
         let next = planned.first()?;
-        let step = match &map.split {
-            Some(split) => self.running_step(split),
-            None => {
-                let is_blocked = planned.iter().all(|one| self.obstacle(one.shard).is_some());
-                let obstacle = self.obstacle(next.shard).filter(|_| is_blocked);
-                let waits_for = obstacle.map(|obstacle| obstacle.reason).unwrap_or_default();
-                OperationStep { group: format!("shard {}", next.shard), waits_for, ..OperationStep::default() }
-            }
-        };
+        let mut steps = Vec::from_iter(map.splits.iter().map(|split| self.running_step(split)));
+        if steps.is_empty() {
+            let is_blocked = planned.iter().all(|one| self.obstacle(one.shard).is_some());
+            let obstacle = self.obstacle(next.shard).filter(|_| is_blocked);
+            let waits_for = obstacle.map(|obstacle| obstacle.reason).unwrap_or_default();
+            steps.push(OperationStep { group: format!("shard {}", next.shard), waits_for, ..OperationStep::default() });
+        }
         let done = request.map_or(0, |request| count(map.shards.len()).saturating_sub(request.shards_before));
         let operation = OperationView {
             id: OperationKind::Split.to_string(),
@@ -288,7 +306,7 @@ impl Splitter<'_> {
             estimated_ms: self.estimated_ms(&planned, now_ms),
             ..OperationView::default()
         };
-        Some(with_steps(operation, vec![step]))
+        Some(with_steps(operation, steps))
     }
 
     /// Oversized shards that will not be split without an operator.
@@ -296,7 +314,7 @@ impl Splitter<'_> {
         let describe = |(shard, divisible_bytes): (ShardId, Option<u64>)| {
             let holds = format!("holds {}, more than sharding.maxShardBytes", size(self.bytes(shard)));
             let (text, next) = match divisible_bytes.is_some() {
-                true if self.state.shards.split.is_some() => return None,
+                true if !self.state.shards.splits.is_empty() => return None,
                 true if now_ms < self.state.splitting.paused_until_ms => (
                     format!("{holds}, but automatic splits are paused for an hour after a cancellation"),
                     format!("wait, or split it now: phoenixmldb-cluster split-shard {shard}"),

@@ -89,11 +89,11 @@ fn a_canceled_split_is_dropped_only_after_its_parent_has_stopped() {
     let mut cluster = Cluster::new(5 * GB, Some(0));
     assert!(cluster.step());
     cluster.report_epoch(0, 2);
-    cluster.apply(&Command::CancelSplit { by_operator: true, reason: String::new(), now_ms: WALL_MS });
+    cluster.apply(&Command::CancelSplit { shard: None, by_operator: true, reason: String::new(), now_ms: WALL_MS });
     assert!(!cluster.step(), "the parent may be sealed");
     cluster.report_epoch(0, 3);
     assert!(cluster.step());
-    assert_eq!((cluster.shards(), &cluster.state.shards.split), (vec![0, 1], &None));
+    assert_eq!((cluster.shards(), cluster.state.shards.splits.len()), (vec![0, 1], 0));
     assert!(!cluster.step(), "automatic splits are paused");
     assert!(cluster.splitter().problems(WALL_MS)[0].text.contains("paused"));
     assert!(cluster.splitter().command(WALL_MS + 3_600_000).is_some());
@@ -165,7 +165,27 @@ fn a_full_disk_withdraws_the_request_and_corruption_keeps_it() {
         heartbeat.corruption = if is_full { "" } else { "checksum mismatch" }.to_owned();
         cluster.heartbeats.record(name(3), heartbeat);
         assert!(cluster.step());
-        assert!(cluster.state.shards.split.as_ref().unwrap().is_canceled);
+        assert!(cluster.state.shards.splits[0].is_canceled);
         assert_eq!(cluster.state.splitting.request.is_none(), is_full);
     }
+}
+
+#[test]
+fn shards_on_different_nodes_are_split_at_the_same_time() {
+    let parents = |generation: u32, is_apart: bool| {
+        let mut cluster = Cluster::new(0, None);
+        cluster.state.index_generation = generation;
+        if is_apart {
+            cluster.state.shards.shards[0].replicas.retain(|replica| replica.node == name(1));
+            cluster.state.shards.shards[1].replicas.retain(|replica| replica.node != name(1));
+        }
+        cluster.apply(&Command::RequestSplit { goal: SplitGoal::Total(4), now_ms: WALL_MS });
+        while cluster.step() {}
+        let operation = cluster.splitter().operation(WALL_MS).unwrap();
+        assert_eq!(operation.steps.len(), cluster.state.shards.splits.len());
+        (operation.steps.len(), operation.estimated_ms / SPLIT_OVERHEAD_MS)
+    };
+    assert_eq!(parents(GENERATION, true), (2, 1));
+    assert_eq!(parents(GENERATION, false), (1, 2), "they share their nodes");
+    assert_eq!(parents(13, true), (1, 2), "an earlier release could not read the map");
 }

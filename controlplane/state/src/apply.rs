@@ -175,12 +175,12 @@ fn change(state: &mut ClusterState, command: &Command) -> Result<Outcome, Refusa
         Command::BeginSplit { shard, into, cuts, goal, reason, now_ms } => {
             splitting::begin(state, PlannedSplit { shard: *shard, into: *into }, cuts, *goal, reason, *now_ms)
         }
-        Command::CancelSplit { by_operator, reason, now_ms } => {
-            Ok(splitting::cancel(state, *by_operator, reason, *now_ms))
+        Command::CancelSplit { shard, by_operator, reason, now_ms } => {
+            Ok(splitting::cancel(state, *shard, *by_operator, reason, *now_ms))
         }
         Command::GiveUpSplit { reason, now_ms } => {
             splitting::withdraw(state, *now_ms);
-            Ok(splitting::cancel(state, false, reason, *now_ms))
+            Ok(splitting::cancel(state, None, false, reason, *now_ms))
         }
         Command::EndSplit { epoch, is_complete, now_ms } => Ok(splitting::end(state, *epoch, *is_complete, *now_ms)),
         Command::Forget { node, now_ms } => nodes::forget(state, node, *now_ms),

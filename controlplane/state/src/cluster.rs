@@ -13,7 +13,7 @@ use phoenixmldb_types::planted::{self, Bug};
 use phoenixmldb_types::shard_map::Replica;
 use phoenixmldb_types::{
     Access, CallId, ClusterId, ClusterMap, ContainerId, ContainerName, Deletions, GroupId, MapContainer, MapNode,
-    NodeName, RaftId, Security, Settings, ShardId, ShardMap, Timestamp, UnfinishedRestore,
+    NodeName, RaftId, Security, Settings, ShardId, ShardMap, Split, Timestamp, UnfinishedRestore,
 };
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -91,8 +91,11 @@ pub struct SplitRequest {
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 pub struct Splitting {
     pub request: Option<SplitRequest>,
-    /// When the running split began.
+    /// Since when splits have been running.
     pub begun_ms: u64,
+    /// When each split began that found others running, by its parent.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub joined_ms: BTreeMap<ShardId, u64>,
     /// No automatic split begins before this time.
     pub paused_until_ms: u64,
 }
@@ -396,8 +399,10 @@ impl ClusterState {
                 return Err(format!("{group} has a move between replicas that it does not have"));
             }
         }
-        if let Some(split) = &self.shards.split
-            && (self.shards.shard(split.parent).is_none() || self.moves.keys().any(|group| self.is_splitting(*group)))
+        let is_moving =
+            |split: &Split| self.moves.keys().filter_map(|group| group.as_shard()).any(|id| split.involves(id));
+        if let Some(split) =
+            self.shards.splits.iter().find(|split| self.shards.shard(split.parent).is_none() || is_moving(split))
         {
             return Err(format!("shard {} is being split, but is missing or has a replica that moves", split.parent));
         }

@@ -252,7 +252,7 @@ pub enum Command {
         call_id: Option<CallId>,
         now_ms: u64,
     },
-    /// An operator asks for splits. The control leader begins them one by one.
+    /// An operator asks for splits. The control leader begins each when its nodes are free.
     RequestSplit { goal: SplitGoal, now_ms: u64 },
     /// Plans the children of a shard. The shard's leader does the rest.
     BeginSplit {
@@ -267,8 +267,15 @@ pub enum Command {
         reason: String,
         now_ms: u64,
     },
-    /// Asks the parent of the running split to stop, unless it is sealed.
-    CancelSplit { by_operator: bool, reason: String, now_ms: u64 },
+    /// Asks the parents of running splits to stop, unless they are sealed.
+    CancelSplit {
+        /// The parent; `None` for all.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        shard: Option<ShardId>,
+        by_operator: bool,
+        reason: String,
+        now_ms: u64,
+    },
     /// All children of the split that began in `epoch` are open, or else its parent has stopped.
     EndSplit { epoch: Epoch, is_complete: bool, now_ms: u64 },
     /// As [`Command::CancelSplit`], for a split that would fail again: the request is withdrawn, and automatic splits pause.

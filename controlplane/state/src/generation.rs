@@ -58,6 +58,7 @@ impl Command {
                 With(Feature::ValueDirectories)
             }
             Self::ChangeIndexes { change: IndexChange::Advance(_), .. } => With(Feature::ValueDirectories),
+            Self::CancelSplit { shard: Some(_), .. } => With(Feature::ParallelSplits),
             Self::GiveUpSplit { .. } => With(Feature::AbandonedSplits),
             Self::RecordLoss { .. } | Self::RecordRepair { .. } => With(Feature::Timelines),
             Self::BeginRestore { restore, .. } | Self::EndRestore { restore, .. } if restore.is_atomic => {

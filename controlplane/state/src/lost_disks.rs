@@ -81,8 +81,8 @@ pub(crate) fn accept_data_loss(
         };
         state.moves.remove(&group);
         // The children were on the same lost nodes.
-        if state.is_splitting(group) {
-            state.shards.drop_split();
+        if let Some(parent) = state.shards.split_of(*shard).map(|split| split.parent) {
+            state.shards.drop_split(parent);
         }
         state.shards.leave_alone(*shard, copy.clone());
         state.version += 1;

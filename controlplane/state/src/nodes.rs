@@ -150,7 +150,7 @@ pub(crate) fn replace_disk(
     record.draining = true;
     state.nodes.insert(former.clone(), record);
     state.announced.insert(node.clone(), now_ms);
-    let children = state.shards.split.iter_mut().flat_map(|split| &mut split.children);
+    let children = state.shards.splits.iter_mut().flat_map(|split| &mut split.children);
     let shards = state.shards.shards.iter_mut().chain(children).flat_map(|shard| &mut shard.replicas);
     let moving = state.moves.values_mut().flat_map(|one| [Some(&mut one.from), one.to.as_mut()]).flatten();
     for copy in shards.chain(&mut state.shards.clock).chain(moving).filter(|copy| copy.node == *node) {

@@ -187,8 +187,8 @@ fn record_of(state: &ClusterState, node: MapNode, now_ms: u64) -> NodeRecord {
 fn renew_epochs(shards: &mut ShardMap) {
     shards.epoch = Epoch(shards.epoch.0 + RECOVERY_LEAP_MIN);
     // A new epoch keeps the parent from being sealed, so the split has to know that it is canceled.
-    shards.cancel_split();
     let ids: Vec<ShardId> = shards.shards.iter().map(|shard| shard.id).collect();
+    ids.iter().for_each(|id| shards.cancel_split(*id));
     for id in ids {
         let group = GroupId::shard(id);
         match shards.copies(group).to_vec() {

@@ -46,6 +46,12 @@ impl SplitGoal {
         planned.sort_by_key(|(shard, _)| Reverse(shard.range.width()));
         planned.into_iter().map(|(shard, into)| PlannedSplit { shard: shard.id, into }).collect()
     }
+
+    /// What is left to do once the running splits have finished.
+    #[must_use]
+    pub fn not_begun(self, map: &ShardMap) -> Vec<PlannedSplit> {
+        self.remaining(&map.after_splits(|_| true))
+    }
 }
 
 impl PlannedSplit {
@@ -67,7 +73,7 @@ mod tests {
         let mut map = ShardMap { shards: (0..).zip(HashRange::even(from)).map(shard).collect(), ..ShardMap::default() };
         while let Some(next) = SplitGoal::Total(total).remaining(&map).first() {
             assert!(map.begin_split(next.shard, next.children()));
-            map.finish_split();
+            map.finish_split(next.shard);
         }
         map
     }
@@ -85,6 +91,19 @@ mod tests {
         #[test]
         fn any_total_is_reached_exactly(from in 1u32..20, more in 0u32..100) {
             prop_assert_eq!(reach(from, from + more).shards.len() as u32, from + more);
+        }
+
+        #[test]
+        fn overlapping_splits_reach_the_total_exactly(from in 1u32..20, more in 0u32..100, turn: usize) {
+            let mut map = reach(from, from);
+            let goal = SplitGoal::Total(from + more);
+            while !goal.remaining(&map).is_empty() {
+                while let Some(next) = goal.not_begun(&map).into_iter().find(|one| map.shard(one.shard).is_some()) {
+                    prop_assert!(map.begin_split(next.shard, next.children()));
+                }
+                map.finish_split(map.splits[turn % map.splits.len()].parent);
+            }
+            prop_assert_eq!((map.shards.len() as u32, map.splits.len()), (from + more, 0));
         }
     }
 }

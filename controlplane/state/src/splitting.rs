@@ -1,4 +1,4 @@
-//! Commands that split shards, one at a time. [`phoenixmldb_types::shard_split`] has the changes of the map.
+//! Commands that split shards. [`phoenixmldb_types::shard_split`] has the changes of the map.
 
 use crate::cluster::{ClusterState, SplitRequest};
 use crate::limits::AUTOMATIC_SPLITS_PAUSE_MS;
@@ -7,13 +7,13 @@ use crate::outcome::Outcome;
 use crate::refusal::Refusal;
 use crate::split_goal::{PlannedSplit, SplitGoal};
 use phoenixmldb_types::limits::{SHARDS_MAX, SPLIT_CHILDREN_MAX};
-use phoenixmldb_types::{Epoch, GroupId};
+use phoenixmldb_types::{Epoch, Feature, GroupId, ShardId};
 
 impl ClusterState {
-    /// Whether the group is the parent or a child of the running split. Its replicas stay where they are until that ends.
+    /// Whether the group is the parent or a child of a running split. Its replicas stay where they are until that ends.
     #[must_use]
     pub fn is_splitting(&self, group: GroupId) -> bool {
-        self.shards.split.as_ref().zip(group.as_shard()).is_some_and(|(split, shard)| split.involves(shard))
+        group.as_shard().is_some_and(|shard| self.shards.split_of(shard).is_some())
     }
 
     /// Checks the numbers of a goal against the shards that exist.
@@ -51,7 +51,7 @@ pub(crate) fn request(state: &mut ClusterState, goal: SplitGoal, now_ms: u64) ->
     match state.splitting.request {
         Some(known) if known.goal == goal => return Ok(Outcome::Done),
         Some(_) => return Err(Refusal::SplitRunning),
-        None if state.shards.split.is_some() => return Err(Refusal::SplitRunning),
+        None if !state.shards.splits.is_empty() => return Err(Refusal::SplitRunning),
         None => state.check_split_goal(goal)?,
     }
     if !goal.remaining(&state.shards).is_empty() {
@@ -74,12 +74,20 @@ pub(crate) fn begin(
     if state.moves.contains_key(&GroupId::shard(shard)) {
         return Err(Refusal::BadPlan(format!("a replica of shard {shard} is being moved")));
     }
-    if goal != state.splitting.request.map(|request| request.goal) || !state.shards.begin_split_at(shard, into, cuts) {
+    let is_first = state.shards.splits.is_empty();
+    let is_allowed = goal == state.splitting.request.map(|request| request.goal)
+        && (is_first || state.supports(Feature::ParallelSplits));
+    if !is_allowed || !state.shards.begin_split_at(shard, into, cuts) {
         return Err(Refusal::SplitRunning);
     }
-    state.splitting.begun_ms = now_ms;
+    if is_first {
+        state.splitting.begun_ms = now_ms;
+        state.splitting.joined_ms.clear();
+    } else {
+        state.splitting.joined_ms.insert(shard, now_ms);
+    }
     state.version += 1;
-    let children = state.shards.split.as_ref().map(|split| split.children_text()).unwrap_or_default();
+    let children = state.shards.split_of(shard).map(|split| split.children_text()).unwrap_or_default();
     state.record(
         now_ms,
         Level::Info,
@@ -90,13 +98,21 @@ pub(crate) fn begin(
     Ok(Outcome::Done)
 }
 
-/// Asks the running split to stop. An operator's cancellation also withdraws the request, and pauses automatic splits.
-pub(crate) fn cancel(state: &mut ClusterState, by_operator: bool, reason: &str, now_ms: u64) -> Outcome {
+/// Asks the split of `only`, or else all splits, to stop. An operator's cancellation also withdraws the request, and pauses
+/// automatic splits.
+pub(crate) fn cancel(
+    state: &mut ClusterState,
+    only: Option<ShardId>,
+    by_operator: bool,
+    reason: &str,
+    now_ms: u64,
+) -> Outcome {
     if by_operator {
         withdraw(state, now_ms);
     }
-    if let Some(parent) = state.shards.split.as_ref().filter(|split| !split.is_canceled).map(|split| split.parent) {
-        state.shards.cancel_split();
+    let running = state.shards.splits.iter().filter(|split| !split.is_canceled).map(|split| split.parent);
+    for parent in Vec::from_iter(running.filter(|parent| only.is_none_or(|only| only == *parent))) {
+        state.shards.cancel_split(parent);
         state.version += 1;
         let (level, by) = if by_operator { (Level::Info, "operator") } else { (Level::Warn, "control") };
         state.record(now_ms, level, &format!("shard {parent}"), &format!("canceling the split: {reason}"), by);
@@ -112,20 +128,25 @@ pub(crate) fn withdraw(state: &mut ClusterState, now_ms: u64) {
 
 /// Does nothing unless the split of this epoch is running.
 pub(crate) fn end(state: &mut ClusterState, epoch: Epoch, is_complete: bool, now_ms: u64) -> Outcome {
-    let Some(split) = state.shards.split.clone().filter(|split| split.epoch == epoch) else { return Outcome::Done };
+    let Some(split) = state.shards.splits.iter().find(|split| split.epoch == epoch).cloned() else {
+        return Outcome::Done;
+    };
     let parent = split.parent;
     let text = if is_complete {
-        state.shards.finish_split();
+        state.shards.finish_split(parent);
         state.leaders.remove(&GroupId::shard(parent));
         state.pinned.remove(&parent);
         state.inconsistent.remove(&parent);
         state.splitting.request.take_if(|request| request.goal.remaining(&state.shards).is_empty());
         format!("split into {}", split.children_text())
     } else {
-        state.shards.drop_split();
+        state.shards.drop_split(parent);
         "the split was canceled".to_owned()
     };
-    state.splitting.begun_ms = 0;
+    state.splitting.joined_ms.remove(&parent);
+    if state.shards.splits.is_empty() {
+        state.splitting.begun_ms = 0;
+    }
     state.version += 1;
     state.record(now_ms, Level::Info, &format!("shard {parent}"), &text, "control");
     Outcome::Done

@@ -3,6 +3,7 @@
 use crate::format::plural;
 use phoenixmldb_proto::admin::{BalanceStep, BalanceView, ClusterSnapshot, MoveView, ShardView};
 use phoenixmldb_proto::states::OperationKind;
+use phoenixmldb_types::limits::{BALANCING_ARRIVALS_PER_NODE_MAX, DEPARTURES_PER_NODE_MAX};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Assumed rate at which a node sends replicas without `sharding.copyRate`, in bytes per second: half of a gigabit link.
@@ -46,11 +47,13 @@ pub fn remaining_steps(cluster: &ClusterSnapshot, balance: &BalanceView) -> Vec<
     cluster.moves.iter().map(in_progress).chain(planned).collect()
 }
 
-/// How many of these moves the cluster runs at a time by default: four to each node, and two from each.
+/// How many of these moves the cluster runs at a time by default.
 #[must_use]
 pub fn concurrent_moves(steps: &[BalanceStep]) -> u32 {
     let nodes = |end: fn(&BalanceStep) -> &str| BTreeSet::from_iter(steps.iter().filter(is_copy).map(end)).len();
-    u32::try_from((4 * nodes(|step| &step.to)).min(2 * nodes(|step| &step.from))).unwrap_or(u32::MAX)
+    let arrivals = BALANCING_ARRIVALS_PER_NODE_MAX * nodes(|step| &step.to);
+    let departures = DEPARTURES_PER_NODE_MAX * nodes(|step| &step.from);
+    u32::try_from(arrivals.min(departures)).unwrap_or(u32::MAX)
 }
 
 /// Estimates how long these steps take, in milliseconds. Each shard's leader sends its data, so the node that has the

@@ -17,7 +17,7 @@ use std::ops::Range;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::time::{Instant, sleep};
+use tokio::time::Instant;
 
 /// Deleted keys that still take space in files.
 struct Garbage {
@@ -126,12 +126,11 @@ impl Job for DiskReclaimer {
         let deletion = Some(self.engine.last_deletion());
         let is_due = deletion != self.settled_deletion && !self.engine.is_deletion_pinned();
         let Some(map) = self.replicas.map().filter(|_| is_due) else { return Ok(Next::Later) };
-        if self.reclaim(&map).await? {
-            self.settled_deletion = deletion;
-        } else {
+        if !self.reclaim(&map).await? {
             tracing::debug!("deleted data still takes disk space; will retry");
-            sleep(Duration::from_millis(RECLAIM_RETRY_MS)).await;
+            return Ok(Next::After(Duration::from_millis(RECLAIM_RETRY_MS)));
         }
+        self.settled_deletion = deletion;
         Ok(Next::Later)
     }
 }

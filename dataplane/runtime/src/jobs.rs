@@ -12,6 +12,8 @@ use tokio::time::{Instant, sleep, sleep_until};
 pub enum Next {
     /// At the end of its period.
     Later,
+    /// At the end of the first period after this pause, because the job waits for something.
+    After(Duration),
     Now,
     /// A part of the work has failed, which must not hold up the rest.
     NowDespite(Failure),
@@ -99,6 +101,10 @@ impl Jobs {
             match stepped {
                 Ok(Next::Now | Next::NowDespite(_)) => tokio::task::yield_now().await,
                 Ok(Next::Later) => sleep_until(period_end(*period_ms)).await,
+                Ok(Next::After(pause)) => {
+                    sleep(pause).await;
+                    sleep_until(period_end(*period_ms)).await;
+                }
                 Err(_) => {
                     let pause_ms = retry_ms.start().saturating_add((failures_in_row - 1).saturating_mul(*period_ms));
                     sleep(Duration::from_millis(pause_ms.min(*retry_ms.end()))).await;
@@ -189,6 +195,7 @@ mod tests {
             None,
             Some(Next::Later),
             None,
+            Some(Next::After(Duration::from_secs(10))),
             Some(Next::Later),
         ];
         let schedule = Schedule { name: "test", period_ms: 1_000, retry_ms: 2_000..=3_000 };
@@ -196,9 +203,9 @@ mod tests {
         let running = jobs.run(&schedule, period_end, Box::new(Scripted(script.into_iter(), sender)));
         tokio::time::timeout(Duration::from_secs(60), running).await.unwrap_err();
         let seconds = Vec::from_iter(std::iter::from_fn(|| times.try_recv().ok()).map(|at| (at - start).as_secs()));
-        assert_eq!(seconds, [1, 1, 1, 2, 5, 9, 13, 14, 17]);
+        assert_eq!(seconds, [1, 1, 1, 2, 5, 9, 13, 14, 17, 28]);
         let status = jobs.statuses()["test"];
-        assert_eq!(((status.last_success - start).as_secs(), status.failures), (17, 5));
+        assert_eq!(((status.last_success - start).as_secs(), status.failures), (28, 5));
     }
 
     #[test]

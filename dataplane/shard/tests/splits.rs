@@ -73,7 +73,7 @@ impl Splitting {
             retention: Default::default(),
             rules: Default::default(),
         };
-        let split = shards.split.clone().unwrap();
+        let split = shards.splits[0].clone();
         let map = ClusterMap {
             cluster_id: ClusterId::parse("test").unwrap(),
             incarnation: String::new(),

@@ -136,4 +136,6 @@ features! {
     MovesByNode: 14, "limiting replica moves for each node";
     /// The call `PinSnapshot` between data nodes.
     SnapshotPins: 14, "pinning a snapshot";
+    /// Several [splits](crate::ShardMap::splits) at a time.
+    ParallelSplits: 14, "splitting several shards at a time";
 }

@@ -48,6 +48,13 @@ pub const SHARD_KEY_PATH_BYTES_MAX: usize = 1024;
 /// Most shards of a cluster, in shards: the shard map is sent as a whole and has to stay below 1 MiB.
 pub const SHARDS_MAX: u32 = 4096;
 
+/// Replicas that move to one node at a time in order to even out nodes, in replicas. Repairs may have more: they are urgent, and
+/// requests have to stay quick while nodes are evened out.
+pub const BALANCING_ARRIVALS_PER_NODE_MAX: usize = 4;
+
+/// Replicas that leave one node at a time, in replicas: it is serving requests, unlike a node that has just joined.
+pub const DEPARTURES_PER_NODE_MAX: usize = 2;
+
 /// Most children of one split, in shards: each gets all sessions of its parent, and all are filled at the same time.
 pub const SPLIT_CHILDREN_MAX: u32 = 16;
 

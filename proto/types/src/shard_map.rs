@@ -131,6 +131,30 @@ pub struct Split {
     pub is_canceled: bool,
 }
 
+/// Encodes a single split as an object, which is all that releases before 0.6.0 can read.
+mod one_or_many {
+    use super::Split;
+    use serde::{Deserialize, Deserializer, Serialize, Serializer};
+
+    #[derive(Deserialize)]
+    #[serde(untagged)]
+    enum Encoded {
+        Many(Vec<Split>),
+        One(Split),
+    }
+
+    pub(super) fn serialize<S: Serializer>(splits: &[Split], to: S) -> Result<S::Ok, S::Error> {
+        if let [only] = splits { only.serialize(to) } else { splits.serialize(to) }
+    }
+
+    pub(super) fn deserialize<'de, D: Deserializer<'de>>(from: D) -> Result<Vec<Split>, D::Error> {
+        Ok(match Encoded::deserialize(from)? {
+            Encoded::Many(splits) => splits,
+            Encoded::One(split) => vec![split],
+        })
+    }
+}
+
 /// The timestamp oracle has lost its majority for good, and was restarted from one replica.
 #[derive(Clone, Copy, PartialEq, Eq, Serialize, Deserialize, Debug)]
 pub struct ClockRestart {
@@ -173,9 +197,9 @@ pub struct ShardMap {
     /// Shards that go on from a single copy, because all others are lost for good, and the epoch in which that was decided.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub alone: BTreeMap<ShardId, Epoch>,
-    /// The split that is in progress.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub split: Option<Split>,
+    /// The splits in progress, oldest first.
+    #[serde(default, rename = "split", with = "one_or_many", skip_serializing_if = "Vec::is_empty")]
+    pub splits: Vec<Split>,
     /// Shards that have been split, with the hashes that they had.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub retired: BTreeMap<ShardId, HashRange>,
@@ -227,15 +251,15 @@ impl ShardMap {
         self.shards.binary_search_by_key(&id, |shard| shard.id).ok().map(|position| &self.shards[position])
     }
 
-    /// The shards, and the children of a running split.
+    /// The shards, and the children of running splits.
     pub fn all_placed(&self) -> impl Iterator<Item = &Shard> {
-        self.shards.iter().chain(self.split.iter().flat_map(|split| &split.children))
+        self.shards.iter().chain(self.splits.iter().flat_map(|split| &split.children))
     }
 
-    /// As [`Self::shard`], but also finds a child of the running split.
+    /// As [`Self::shard`], but also finds a child of a running split.
     #[must_use]
     pub fn placed(&self, id: ShardId) -> Option<&Shard> {
-        self.shard(id).or_else(|| self.split.as_ref()?.children.iter().find(|child| child.id == id))
+        self.shard(id).or_else(|| self.split_of(id)?.children.iter().find(|child| child.id == id))
     }
 
     /// The groups of all placed shards and the clock group, with their replicas. Empty while the cluster is forming.

@@ -38,15 +38,22 @@ impl ShardMap {
         self.next_shard.map_or_else(|| self.shards.iter().map(|shard| shard.id.0 + 1).max().unwrap_or(0), |next| next.0)
     }
 
-    /// Plans to split a shard into `count` children on its own replicas, and starts a new epoch. Returns false if another
-    /// split is running, or the shard does not exist or has too few hashes.
+    /// The running split of which this shard is the parent or a child.
+    #[must_use]
+    pub fn split_of(&self, shard: ShardId) -> Option<&Split> {
+        self.splits.iter().find(|split| split.involves(shard))
+    }
+
+    /// Plans to split a shard into `count` children on its own replicas, and starts a new epoch. Returns false if the shard is
+    /// being split already, does not exist, or has too few hashes.
     pub fn begin_split(&mut self, parent: ShardId, count: u32) -> bool {
         self.begin_split_at(parent, count, &[])
     }
 
     /// As [`Self::begin_split`]. The children after the first begin at `cuts`, or have equal widths if those do not fit.
     pub fn begin_split_at(&mut self, parent: ShardId, count: u32, cuts: &[u64]) -> bool {
-        let is_possible = |shard: &&Shard| self.split.is_none() && (2..=shard.range.width()).contains(&count.into());
+        let is_possible =
+            |shard: &&Shard| self.split_of(parent).is_none() && (2..=shard.range.width()).contains(&count.into());
         let Some(Shard { range, replicas, .. }) = self.shard(parent).filter(is_possible).cloned() else { return false };
         let ranges = range.cut_at(cuts).filter(|ranges| ranges.len() == count as usize);
         let first = self.numbers_used();
@@ -54,34 +61,48 @@ impl ShardMap {
         let epoch = self.epoch;
         let child = |(id, range)| Shard { id: ShardId(id), range, replicas: replicas.clone(), epoch };
         let children = (first..).zip(ranges.unwrap_or_else(|| range.divide(count))).map(child).collect();
-        self.split = Some(Split { parent, children, epoch, is_canceled: false });
+        self.splits.push(Split { parent, children, epoch, is_canceled: false });
         self.next_shard = Some(ShardId(first + count));
         true
     }
 
     /// Raises the parent's epoch. Once the parent has applied it, it can no longer be sealed.
-    pub fn cancel_split(&mut self) {
-        let Some(split) = self.split.as_mut().filter(|split| !split.is_canceled) else { return };
+    pub fn cancel_split(&mut self, parent: ShardId) {
+        let is_wanted = |split: &&mut Split| split.parent == parent && !split.is_canceled;
+        let Some(split) = self.splits.iter_mut().find(is_wanted) else { return };
         split.is_canceled = true;
-        let parent = GroupId::shard(split.parent);
+        let parent = GroupId::shard(parent);
         self.place(parent, self.copies(parent).to_vec());
     }
 
     /// Replaces the parent with its children.
-    pub fn finish_split(&mut self) {
-        let Some(Split { parent, children, .. }) = self.split.take() else { return };
+    pub fn finish_split(&mut self, parent: ShardId) {
+        let Some(Split { children, .. }) = self.take_split(parent) else { return };
         self.retired.extend(self.shard(parent).map(|shard| (parent, shard.range)));
         self.shards.retain(|shard| shard.id != parent);
         self.shards.extend(children);
+        // A split that began later may have finished first.
+        self.shards.sort_by_key(|shard| shard.id);
         self.alone.remove(&parent);
-        self.epoch = Epoch(self.epoch.0 + 1);
     }
 
     /// Discards the children.
-    pub fn drop_split(&mut self) {
-        if self.split.take().is_some() {
-            self.epoch = Epoch(self.epoch.0 + 1);
-        }
+    pub fn drop_split(&mut self, parent: ShardId) {
+        self.take_split(parent);
+    }
+
+    fn take_split(&mut self, parent: ShardId) -> Option<Split> {
+        let position = self.splits.iter().position(|split| split.parent == parent)?;
+        self.epoch = Epoch(self.epoch.0 + 1);
+        Some(self.splits.remove(position))
+    }
+
+    /// The map as it will be once the chosen splits have finished.
+    #[must_use]
+    pub fn after_splits(&self, is_chosen: impl Fn(&Split) -> bool) -> Self {
+        let mut map = self.clone();
+        self.splits.iter().filter(|split| is_chosen(split)).for_each(|split| map.finish_split(split.parent));
+        map
     }
 
     /// The hashes of a shard, also of a planned or retired one.
@@ -110,7 +131,7 @@ impl ShardMap {
             let successors: Vec<String> = self.successors(id).iter().map(ToString::to_string).collect();
             return format!("shard {id} has been split; its documents are in shards {}", successors.join(", "));
         }
-        match self.split.as_ref().filter(|split| split.has_child(id)) {
+        match self.split_of(id).filter(|split| split.has_child(id)) {
             Some(split) => format!("shard {id} is not open yet: shard {} is being split into it", split.parent),
             None => format!("shard {id} does not exist; the shard count is {}", self.shards.len()),
         }
@@ -149,13 +170,13 @@ mod tests {
                 let before = map.locate(hash).unwrap().id;
                 prop_assert!(map.begin_split(parent, into));
                 prop_assert_eq!(map.locate(hash).unwrap().id, before, "children serve nothing yet");
-                seen.extend(map.split.iter().flat_map(|split| &split.children).map(|child| child.id));
+                seen.extend(map.splits.iter().flat_map(|split| &split.children).map(|child| child.id));
                 if is_canceled {
-                    map.cancel_split();
-                    prop_assert!(map.shard(parent).unwrap().epoch > map.split.as_ref().unwrap().epoch);
-                    map.drop_split();
+                    map.cancel_split(parent);
+                    prop_assert!(map.shard(parent).unwrap().epoch > map.splits[0].epoch);
+                    map.drop_split(parent);
                 } else {
-                    map.finish_split();
+                    map.finish_split(parent);
                 }
                 prop_assert_eq!(map.check(), Ok(()));
                 let now = map.locate(hash).unwrap().id;
@@ -175,6 +196,29 @@ mod tests {
         }
         assert_eq!(map, before);
         assert!(map.begin_split(ShardId(1), 3));
-        assert!(!map.begin_split(ShardId(0), 2), "one at a time");
+        assert!(!map.begin_split(ShardId(1), 2), "it is being split");
+    }
+
+    #[test]
+    fn splits_end_in_any_order() {
+        let mut map = map(3);
+        assert!((0..3).all(|parent| map.begin_split(ShardId(parent), 2)));
+        map.finish_split(ShardId(2));
+        map.drop_split(ShardId(1));
+        assert!(map.is_discarded(ShardId(5)) && !map.is_discarded(ShardId(4)));
+        map.finish_split(ShardId(0));
+        assert_eq!(Vec::from_iter(map.shards.iter().map(|shard| shard.id.0)), [1, 3, 4, 7, 8]);
+        assert_eq!(map.check(), Ok(()));
+    }
+
+    #[test]
+    fn a_single_split_is_encoded_as_earlier_releases_expect() {
+        let mut map = map(2);
+        for (parent, start) in [(0, r#""split":{"parent":0"#), (1, r#""split":[{"parent":0"#)] {
+            assert!(map.begin_split(ShardId(parent), 2));
+            let text = serde_json::to_string(&map).unwrap();
+            assert!(text.contains(start), "{text}");
+            assert_eq!(serde_json::from_str::<ShardMap>(&text).unwrap(), map);
+        }
     }
 }

@@ -31,7 +31,12 @@ pub(crate) async fn run(world: Arc<World>, stop: Arc<AtomicBool>) {
         }
         let shard = shards[dice.between(0, shards.len() as u64 - 1) as usize].id;
         let into = if dice.chance(250) { 3 } else { 2 };
-        let request = SplitShardRequest { shard: Some(shard.0), into: Some(into), ..SplitShardRequest::default() };
+        // Only a cluster with room for two disjoint sets of replicas splits shards in parallel.
+        let request = if world.config.nodes as usize >= 2 * world.config.copies {
+            SplitShardRequest { total: Some(2 * world.config.shards), ..SplitShardRequest::default() }
+        } else {
+            SplitShardRequest { shard: Some(shard.0), into: Some(into), ..SplitShardRequest::default() }
+        };
         if ask(&world, request).await && dice.chance(CANCELED_PER_MILLE) {
             sleep(Duration::from_millis(dice.between(PATIENCE_MS.0, PATIENCE_MS.1))).await;
             ask(&world, SplitShardRequest { cancel: true, ..SplitShardRequest::default() }).await;

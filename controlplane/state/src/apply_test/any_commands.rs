@@ -72,7 +72,7 @@ fn any_command() -> impl Strategy<Value = Command> {
         1 => any::<bool>().prop_map(|required| change(AccessChange::RequireLogin { required })),
         1 => any::<bool>().prop_map(|is_all| set_role("clerk", &[if is_all { "*" } else { "get:c1" }])),
         3 => (0_u32..9, 1_u32..4).prop_map(|(shard, into)| super::splitting::begin(shard, into)),
-        1 => any::<bool>().prop_map(|by_operator| Command::CancelSplit { by_operator, reason: "any".into(), now_ms: 9 }),
+        1 => any::<bool>().prop_map(|by_operator| Command::CancelSplit { shard: None, by_operator, reason: "any".into(), now_ms: 9 }),
         3 => (1_u64..8, any::<bool>())
             .prop_map(|(epoch, is_complete)| Command::EndSplit { epoch: Epoch(epoch), is_complete, now_ms: 9 }),
         1 => (1_u64..5).prop_map(|n| announce(&format!("node{n}"))),

@@ -57,7 +57,7 @@ fn the_replicas_of_a_parent_stay_until_its_split_ends() {
     assert_eq!(refusal(&mut state, &arrange(&[(0, &[1, 2])], &[])), "invalid placement plan: shard 0 is being split");
     assert_eq!(refusal(&mut state, &begin(1, 2)), "another split is running");
     assert_eq!(apply(&mut state, &accept_data_loss(&[(0, 2)])), Outcome::Done);
-    assert_eq!(state.shards.split, None);
+    assert_eq!(state.shards.splits, []);
 }
 
 #[test]

@@ -11,6 +11,7 @@ use phoenixmldb_store::EncodedDocument;
 use phoenixmldb_types::shard_map::{Shard, document_hash};
 use phoenixmldb_types::{
     ClusterMap, ContainerId, ContainerName, DocumentName, Epoch, HashRange, MapContainer, MapNode, NodeName, ShardId,
+    Split,
 };
 use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
@@ -22,7 +23,7 @@ use tokio::time::Instant;
 pub struct Router {
     map: watch::Receiver<Option<Arc<ClusterMap>>>,
     leaders: Mutex<HashMap<ShardId, Leader>>,
-    sealed: Mutex<Option<SealedSplit>>,
+    sealed: Mutex<SealedSplits>,
     quorum_losses: Mutex<HashMap<ShardId, QuorumLoss>>,
     /// When each node was last overtaken by another replica that was asked later.
     silences: Mutex<HashMap<NodeName, Instant>>,
@@ -33,10 +34,11 @@ pub struct Router {
     own: NodeName,
 }
 
-/// A split whose parent has answered that it is sealed. Its children serve, although the control plane may not know yet.
-struct SealedSplit {
-    epoch: Epoch,
-    /// The newest map with that split, as it will be when the split has finished.
+/// Splits whose parents have answered that they are sealed. Their children serve, although the control plane may not know yet.
+#[derive(Default)]
+struct SealedSplits {
+    epochs: BTreeSet<Epoch>,
+    /// The newest map with any of them, as it will be when they have finished.
     finished: Option<Arc<ClusterMap>>,
 }
 
@@ -101,23 +103,29 @@ impl Router {
     /// have been placed.
     pub fn map(&self) -> Result<Arc<ClusterMap>, CoordinatorError> {
         let map = self.published_map()?;
-        let Some(split) = &map.shards.split else { return Ok(map) };
-        let mut sealed = self.sealed.lock();
-        let Some(sealed) = sealed.as_mut().filter(|sealed| sealed.epoch == split.epoch) else { return Ok(map) };
-        let finish = || {
-            let mut finished = ClusterMap::clone(&map);
-            finished.shards.finish_split();
-            Arc::new(finished)
-        };
+        if map.shards.splits.is_empty() {
+            return Ok(map);
+        }
+        let sealed = &mut *self.sealed.lock();
+        let is_sealed = |split: &Split| sealed.epochs.contains(&split.epoch);
+        if !map.shards.splits.iter().any(is_sealed) {
+            return Ok(map);
+        }
+        let finish = || Arc::new(ClusterMap { shards: map.shards.after_splits(is_sealed), ..ClusterMap::clone(&map) });
         sealed.finished.take_if(|finished| finished.version != map.version);
         Ok(sealed.finished.get_or_insert_with(finish).clone())
     }
 
     /// Remembers that the parent of the split that began in `epoch` is sealed.
     pub(crate) fn record_seal(&self, epoch: Epoch) {
+        let map = self.published_map();
         let mut sealed = self.sealed.lock();
-        if sealed.as_ref().is_none_or(|known| known.epoch < epoch) {
-            *sealed = Some(SealedSplit { epoch, finished: None });
+        if sealed.epochs.insert(epoch) {
+            sealed.finished = None;
+        }
+        if let Ok(map) = map {
+            let is_running = |epoch: &Epoch| map.shards.splits.iter().any(|split| split.epoch == *epoch);
+            sealed.epochs.retain(|epoch| *epoch > map.shards.epoch || is_running(epoch));
         }
     }
 
@@ -162,10 +170,19 @@ impl Router {
 
     /// The shards that can have documents of a container, or of its directories. All, if the map lacks it.
     pub(crate) fn shards_of(&self, container: ContainerId) -> Result<Vec<ShardId>, CoordinatorError> {
+        self.shards_within(container, HashRange::ALL)
+    }
+
+    /// Those of the container's shards that can have its documents with hashes in a range.
+    pub(crate) fn shards_within(
+        &self,
+        container: ContainerId,
+        range: HashRange,
+    ) -> Result<Vec<ShardId>, CoordinatorError> {
         let map = self.map()?;
         let known = map.containers.iter().find(|known| known.id == container.base());
-        let range = known.map_or(HashRange::ALL, |known| known.partitioner().range());
-        Ok(map.shards.overlapping(range).map(|shard| shard.id).collect())
+        let range = known.map_or(HashRange::ALL, |known| known.partitioner().range()).intersection(range);
+        Ok(range.into_iter().flat_map(|range| map.shards.overlapping(range)).map(|shard| shard.id).collect())
     }
 
     /// Whether this node has every replica. Its reads then need no other node, so none has to be stale.

@@ -31,7 +31,7 @@ impl Replicas {
     }
 
     pub(crate) fn hosts_split(&self, map: &ClusterMap) -> bool {
-        map.shards.split.as_ref().is_some_and(|split| self.placed_groups(map).contains(&GroupId::shard(split.parent)))
+        map.shards.splits.iter().any(|split| self.placed_groups(map).contains(&GroupId::shard(split.parent)))
     }
 
     /// Makes the replicas that may be damaged give up leadership and decline it, and lets the others lead again.

@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 impl Replicas {
     /// `None`: there was nothing to try.
-    async fn hand_over_oracle(&self, failback: &mut Failback) -> Option<()> {
+    async fn hand_over_oracle(&self, failback: &mut Failback) -> Option<Result<(), GroupError>> {
         let map = self.map().filter(|map| !map.settings.leader_zone.is_empty())?;
         let is_inside = |name: &NodeName| map.node(name).is_some_and(|node| node.zone == map.settings.leader_zone);
         let group = self.groups.get(GroupId::CLOCK).filter(|_| !is_inside(&self.own))?;
@@ -21,12 +21,13 @@ impl Replicas {
         let status = group.status();
         for target in inside.iter().filter(|id| status.voters.contains_key(&id.0) && status.keeps_up(id.0)) {
             // A node in maintenance refuses, which delays no request.
-            if !matches!(group.transfer_leader(target.0).await, Err(GroupError::Refused { .. })) {
+            let transferred = group.transfer_leader(target.0).await;
+            if !matches!(transferred, Err(GroupError::Refused { .. })) {
                 failback.record_attempt();
-                break;
+                return Some(transferred.map(drop));
             }
         }
-        Some(())
+        None
     }
 }
 
@@ -44,7 +45,7 @@ impl OraclePlacement {
 #[phoenixmldb_types::boxed]
 impl Job for OraclePlacement {
     async fn step(&mut self) -> Result<Next, Failure> {
-        self.replicas.hand_over_oracle(&mut self.failback).await;
+        self.replicas.hand_over_oracle(&mut self.failback).await.transpose()?;
         Ok(Next::Later)
     }
 }

@@ -163,9 +163,10 @@ impl Replicas {
             replicas.iter().filter_map(peer).collect()
         };
         let here = map.shards.groups().filter(|(_, replicas)| replicas.iter().any(|copy| self.is_own(copy)));
-        let running_split = map.shards.split.as_ref().filter(|split| !split.is_canceled);
+        let running_split = |shard| map.shards.split_of(shard).filter(|split| !split.is_canceled);
         let placed = |(id, replicas): (GroupId, _)| {
-            let is_child = running_split.zip(id.as_shard()).is_some_and(|(split, shard)| split.has_child(shard));
+            let is_child =
+                id.as_shard().is_some_and(|shard| running_split(shard).is_some_and(|split| split.has_child(shard)));
             let has_first_replicas = is_child || map.shards.epoch_of(id) <= FIRST_PLACEMENT;
             PlacedGroup { id, replicas, has_first_replicas }
         };
@@ -294,12 +295,12 @@ impl Replicas {
             }
         }
         // A new leader would have to scan the parent of a split again.
-        if map.shards.split.as_ref().is_none_or(|split| split.parent != shard) {
+        if map.shards.split_of(shard).is_none_or(|split| split.parent != shard) {
             self.fail_back(group, placed, token.term).await;
         }
         let is_maintained = self.maintain(shard, group, token, timestamps).await;
         let was_unresolved = self.log_resolved(shard, group, token, timestamps).await;
-        if let Some(split) = map.shards.split.as_ref().filter(|split| split.parent == shard && !split.is_canceled) {
+        if let Some(split) = map.shards.split_of(shard).filter(|split| split.parent == shard && !split.is_canceled) {
             // Later rounds return from here at once, so they keep the shard maintained meanwhile.
             futures::join!(self.drive_split(leading, split), self.build_derived_data(shard, group, token));
             return false;
@@ -327,7 +328,7 @@ impl Replicas {
     /// The work of a leader whose shard is not open.
     async fn lead_in_transition(&self, leading: Leading<'_>, map: &ClusterMap) {
         let Leading { shard, group, token, .. } = leading;
-        match map.shards.split.as_ref().filter(|split| split.involves(shard)) {
+        match map.shards.split_of(shard) {
             Some(split) if split.parent == shard => self.drive_split(leading, split).await,
             // A child must not settle an erasure yet, because later pages can still bring copies of the purged data.
             Some(_) => {

@@ -42,7 +42,7 @@ impl Replicas {
     pub(crate) fn is_in_transition(&self, shard: ShardId) -> bool {
         self.map.borrow().as_ref().is_some_and(|map| {
             let shards = &map.shards;
-            shards.split.as_ref().is_some_and(|split| split.involves(shard)) || shards.retired.contains_key(&shard)
+            shards.split_of(shard).is_some() || shards.retired.contains_key(&shard)
         })
     }
 

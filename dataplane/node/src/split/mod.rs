@@ -31,10 +31,10 @@ impl Replicas {
         }
     }
 
-    /// What a replica knows of the running split; `None` if its shard takes no part in it.
+    /// What a replica knows of its split; `None` if its shard takes part in none.
     pub(crate) fn split_report(&self, shard: ShardId) -> Option<SplitReport> {
         let map = self.map()?;
-        let split = map.shards.split.as_ref().filter(|split| split.involves(shard))?;
+        let split = map.shards.split_of(shard)?;
         let view = self.kv().snapshot();
         let state = SplitState::load(&*view, shard).ok()?;
         let progress = state.as_ref().and_then(|state| state.progress_of(split.epoch));

@@ -120,7 +120,7 @@ impl Disasters {
         };
         let safe = self.safe_ranges(&victims);
         let is_busy =
-            world.control_state().is_some_and(|state| state.shards.split.is_some() || !state.moves.is_empty());
+            world.control_state().is_some_and(|state| !state.shards.splits.is_empty() || !state.moves.is_empty());
         self.report.during_operations += usize::from(is_busy);
         self.report.lost_disks += victims.len();
         for at in &victims {

@@ -55,11 +55,11 @@ impl Splits {
     /// Looks at the parents and children on all nodes. Compares their contents only if `is_thorough`.
     pub fn check(&mut self, world: &World, is_thorough: bool) -> Result<(), String> {
         let map = world.map();
-        if let Some(split) = &map.shards.split {
+        for split in &map.shards.splits {
             let new = || Watched { split: split.clone(), resolved: Timestamp::ZERO, sealed: None };
             self.0.entry(split.epoch).or_insert_with(new);
         }
-        let is_running = |epoch: Epoch| map.shards.split.as_ref().is_some_and(|split| split.epoch == epoch);
+        let is_running = |epoch: Epoch| map.shards.splits.iter().any(|split| split.epoch == epoch);
         for watched in self.0.values_mut().filter(|watched| is_thorough || is_running(watched.split.epoch)) {
             for running in (0..world.nodes.len()).filter_map(|at| world.running(at)) {
                 let broken = watched.broken_rule(&running, &map, is_thorough).map_err(|error| error.to_string());
@@ -95,7 +95,7 @@ impl Watched {
         }
         for child in &self.split.children {
             let is_open = meta::configuration(view, child.id)?.is_some();
-            let is_planned = map.shards.split.as_ref().is_some_and(|split| split.has_child(child.id));
+            let is_planned = map.shards.splits.iter().any(|split| split.has_child(child.id));
             if is_planned && !is_open && watermark(running, child.id) > Timestamp::ZERO {
                 return Ok(Some(format!("shard {} has resolved a timestamp before it is open", child.id)));
             }

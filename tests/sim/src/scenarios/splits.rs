@@ -47,7 +47,7 @@ async fn open(world: &Arc<World>) {
 
 async fn finish(world: &Arc<World>) {
     wait_until_open(world).await;
-    world.edit_map(|map| map.shards.finish_split());
+    world.edit_map(|map| map.shards.finish_split(PARENT));
 }
 
 async fn state(world: &World, shard: ShardId) -> Option<SplitState> {
@@ -133,12 +133,12 @@ pub(super) async fn a_write_to_a_sealed_parent_reaches_its_child(world: Arc<Worl
 
 pub(super) async fn a_canceled_parent_is_never_sealed(world: Arc<World>) {
     let txn = begin_held_up(&world).await;
-    world.edit_map(|map| map.shards.cancel_split());
+    world.edit_map(|map| map.shards.cancel_split(PARENT));
     sleep(SPLIT_TIME).await;
     roll_back(&world, txn).await;
     sleep(SPLIT_TIME).await;
     assert_eq!(state(&world, PARENT).await, None);
-    world.edit_map(|map| map.shards.drop_split());
+    world.edit_map(|map| map.shards.drop_split(PARENT));
     eventually(|| async { (world.running(0).unwrap().replicas.hosted() == [PARENT]).then_some(()) }).await;
 }
 

@@ -60,7 +60,12 @@ impl Running {
     /// Built on first use, because reading the routing table takes longer than the rest of a start.
     fn http(&self) -> Arc<HttpApi> {
         let build = || {
-            let backend = Backend { data: self.local_services.clone(), admin: Arc::new(Anonymous), gate: None };
+            let backend = Backend {
+                data: self.local_services.clone(),
+                admin: Arc::new(Anonymous),
+                gate: None,
+                metrics_history: Arc::default(),
+            };
             let create_file = Arc::new(|| Err(std::io::Error::other("temporary files are not simulated")));
             let resources = NodeResources { bodies_bytes_max: BODIES_BYTES_MAX, create_file };
             Arc::new(HttpApi::new(backend, self.map.clone(), resources))

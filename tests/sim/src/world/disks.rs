@@ -87,7 +87,7 @@ impl World {
     /// Whether the control plane, if there is one, is neither moving replicas or votes nor splitting a shard.
     pub(crate) fn is_settled(&self) -> bool {
         let is_idle = |state: Arc<ClusterState>| {
-            if state.shards.split.is_some() || state.splitting.request.is_some() {
+            if !state.shards.splits.is_empty() || state.splitting.request.is_some() {
                 return false;
             }
             let is_rebalancing = matches!(state.balancing, Balancing::Running { .. });
