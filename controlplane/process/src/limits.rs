@@ -18,6 +18,9 @@ pub const CHECK_ATTEMPTS: u32 = 20;
 /// Time between two updates of a node's view of the cluster, in milliseconds: its greatest age when the leader is lost.
 pub const VIEW_REFRESH_MS: u64 = 2_000;
 
+/// Greatest age of a view that still counts as the current state, in milliseconds: one update may fail.
+pub const VIEW_AGE_MS_MAX: u64 = 2 * VIEW_REFRESH_MS + 1_000;
+
 /// Longest wait at startup for the lock of the data directory, and for each port, in milliseconds: the kernel frees the
 /// memory of a killed process before it closes its files, and a real conflict is still reported promptly.
 pub const RELEASE_WAIT_MS_MAX: u64 = 3_000;

@@ -14,6 +14,7 @@
 //! | `endpoints` | the stored code that is served under `/app` |
 //! | `applications` | changes to that code, and the gRPC service for them |
 //! | `console` | the embedded files of the console |
+//! | `metrics_history` | the last hour of a few metrics, for the console's charts |
 //! | `context`, `parameters`, `media`, `headers`, `conditions`, `write_id` | the head of a request |
 //! | `body`, `memory`, `digests`, `document_text`, `json`, `json_doubles`, `merge_patch`, `variables` | the body of a request |
 //! | `document_patch` | a merge patch as a statement of a transaction |
@@ -45,6 +46,7 @@ pub mod limits;
 mod media;
 mod memory;
 mod merge_patch;
+mod metrics_history;
 mod parameters;
 mod prefix;
 mod resources;
@@ -84,6 +86,7 @@ use std::sync::Arc;
 use tokio::sync::watch;
 
 pub use applications::folder::media_type_of;
+pub use metrics_history::{LocalRequests, MetricsHistory};
 pub use services::Backend;
 pub use spool::{CreateFile, TemporaryFile};
 

@@ -182,3 +182,12 @@ pub const SESSION_COOKIES_MAX: usize = 8;
 
 /// Most attempts to save a session that other requests keep changing. A browser sends about six at a time.
 pub const SESSION_SAVES_MAX: usize = 32;
+
+/// Time between two samples of the metrics history, in milliseconds: short enough to catch a node that restarts.
+pub const HISTORY_INTERVAL_MS: u64 = 5_000;
+
+/// Most samples of the metrics history: an hour, which a node holds in memory and sends in one response.
+pub const HISTORY_SAMPLES_MAX: usize = 720;
+
+/// Most unhealthy nodes that a sample names, so that its size does not grow with the cluster. All of them are counted.
+pub const HISTORY_NODES_MAX: usize = 8;

@@ -76,6 +76,7 @@ const HANDLERS: &[(&str, Handler)] = handlers! {
     "deleteApplication" => applications::undeploy,
     "getCluster" => cluster::status,
     "listEvents" => cluster::events,
+    "getMetricsHistory" => cluster::metrics_history,
     "getTopology" => cluster::topology,
     "whoAmI" => cluster::who_am_i,
     "getOpenApi" => cluster::openapi,

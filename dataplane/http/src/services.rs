@@ -1,6 +1,7 @@
 //! Calls the services of this node for one HTTP request. Each call passes the gate, as that of a gRPC client does.
 
 use crate::json_doubles;
+use crate::metrics_history::MetricsHistory;
 use axum::http::request::Parts;
 use axum::http::{HeaderValue, header};
 use futures::{Stream, StreamExt};
@@ -26,6 +27,7 @@ pub struct Backend {
     pub admin: Arc<dyn AdminServices>,
     /// Absent in the simulation, where nobody logs in.
     pub gate: Option<Arc<dyn Gate>>,
+    pub metrics_history: Arc<MetricsHistory>,
 }
 
 /// The services, with the identity and the timeout of one HTTP request.
@@ -189,6 +191,12 @@ impl Services {
         let request = Request::new(admin::WhoAmIRequest {});
         let call = |request| self.backend.admin.who_am_i(request);
         Ok(self.unary("/phoenixmldb.admin.v1.AccessService/WhoAmI", request, call).await?.into_inner())
+    }
+
+    /// The history consists of earlier states of the cluster, so the gate treats it as a request for the current one.
+    pub(crate) async fn metrics_history(&self) -> Result<&MetricsHistory, Status> {
+        let admission = self.admit("/phoenixmldb.admin.v1.ClusterService/GetCluster", &mut Request::new(())).await?;
+        answered(&*admission, Ok(&*self.backend.metrics_history)).await
     }
 
     pub(crate) async fn compile(&self, module: &str) -> Result<v1::CompileResponse, Problem> {

@@ -270,6 +270,11 @@ impl DataNode {
         &self.metrics
     }
 
+    #[must_use]
+    pub fn counters(&self) -> &Arc<NodeCounters> {
+        &self.counters
+    }
+
     /// Where this node keeps temporary files.
     #[must_use]
     pub fn spill_space(&self) -> Arc<SpillSpace> {

@@ -1,6 +1,6 @@
 //! Gives the HTTP API its share of the data node's memory and disk.
 
-use phoenixmldb_http::{Backend, HttpApi, NodeResources, TemporaryFile};
+use phoenixmldb_http::{Backend, HttpApi, MetricsHistory, NodeResources, TemporaryFile};
 use phoenixmldb_node::{CoordinatorError, DataNode, SpillFile, request_bodies_bytes_max};
 use phoenixmldb_process::ports::dispatch::{HttpServices, LocalServices};
 use std::io;
@@ -20,13 +20,14 @@ impl TemporaryFile for Spooled {
     }
 }
 
-pub(crate) fn handler(services: LocalServices, node: &DataNode) -> HttpServices {
+pub(crate) fn handler(services: LocalServices, node: &DataNode, metrics_history: Arc<MetricsHistory>) -> HttpServices {
     let space = node.spill_space();
     let resources = NodeResources {
         bodies_bytes_max: usize::try_from(request_bodies_bytes_max()).unwrap_or(usize::MAX),
         create_file: Arc::new(move || Ok(Box::new(Spooled(space.create_file().map_err(io::Error::other)?)))),
     };
-    let backend = Backend { data: node.local_services(), admin: services.admin, gate: Some(services.gate) };
+    let backend =
+        Backend { data: node.local_services(), admin: services.admin, gate: Some(services.gate), metrics_history };
     let api = Arc::new(HttpApi::new(backend, services.map, resources));
     HttpServices { grpc: api.grpc_services(), handler: Arc::new(move |request| api.clone().handle(request)) }
 }

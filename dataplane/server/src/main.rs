@@ -5,10 +5,13 @@
 mod args;
 mod control_plane;
 mod http_api;
+mod metrics_sampler;
 
 use args::{Configured, Program, Verb};
 use clap::{CommandFactory, FromArgMatches};
+use metrics_sampler::MetricsSampler;
 use phoenixmldb_allocator::{TrackingAllocator, release_freed_memory};
+use phoenixmldb_http::MetricsHistory;
 use phoenixmldb_node::{DataNode, DataNodeConfig, Environment, ScrubReport, raise_priority};
 use phoenixmldb_process::process::DataRole;
 use phoenixmldb_process::program::{check_processor, end_on_fatal, finish, parse_args, print_error, start_log};
@@ -157,13 +160,19 @@ async fn run(config: Configured, mut signals: Signals) -> Result<(), StartError>
         let (load, groups) = load.load();
         DataReport { load, groups, corruption, repair, failed_thread_starts: phoenixmldb_node::failed_thread_starts() }
     });
+    let history = Arc::new(MetricsHistory::new(process.own().name.to_string()));
     let data_role = DataRole {
         metrics: Arc::new(move || metrics.families()),
         add_client_services: &|routes| node.add_client_services(routes),
         add_peer_services: &|routes| node.add_peer_services(routes),
-        http_api: Some(&|services| http_api::handler(services, &node)),
+        http_api: Some(&|services| http_api::handler(services, &node, history.clone())),
     };
-    process.serve(&groups, &membership, controller, &link, data_role)?;
+    let view = process.serve(&groups, &membership, controller, &link, data_role)?;
+    let sampler =
+        MetricsSampler { history, view, counters: node.counters().clone(), clock: process.config().clock.clone() };
+    let ticker = groups.ticker();
+    let sample = move |sampler: MetricsSampler| sampler.run(move |period_ms| ticker.tick(period_ms));
+    tokio::spawn(groups.incidents().supervise("metrics history", sampler, sample));
     let (readiness, mut map) = (process.readiness().clone(), link.map());
     let serving = async {
         readiness.set_waiting("waiting for the control plane");

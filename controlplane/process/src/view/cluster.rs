@@ -4,7 +4,7 @@ use super::cluster_log::{ClusterLog, Line};
 use super::without_leader::mark_silent_nodes;
 use crate::greet::hello;
 use crate::limits::{
-    GREETED_NODES_MAX, GREETING_TIMEOUT_MS, PARTIAL_VIEWS_MAX, VIEW_REFRESH_MS, WATCH_INTERVAL_MS_MIN,
+    GREETED_NODES_MAX, GREETING_TIMEOUT_MS, PARTIAL_VIEWS_MAX, VIEW_AGE_MS_MAX, VIEW_REFRESH_MS, WATCH_INTERVAL_MS_MIN,
 };
 use parking_lot::Mutex;
 use phoenixmldb_controller::cluster_view::settings_view;
@@ -72,6 +72,14 @@ impl View {
     /// The same, but up to [`WATCH_INTERVAL_MS_MIN`] old: for callers who ask again and again.
     pub async fn recent(&self) -> ClusterSnapshot {
         self.observe(Duration::from_millis(WATCH_INTERVAL_MS_MIN)).await
+    }
+
+    /// The view that [`Self::keep_fresh`] maintains, at no cost to the control leader. `None` if its updates are failing.
+    #[must_use]
+    pub fn fresh(&self) -> Option<ClusterSnapshot> {
+        let last = self.last.lock();
+        let (at, cluster) = last.as_ref()?;
+        (self.clock.monotonic().saturating_sub(*at) <= Duration::from_millis(VIEW_AGE_MS_MAX)).then(|| cluster.clone())
     }
 
     /// Makes one observation at a time, because each of them costs the control leader a round of its group.

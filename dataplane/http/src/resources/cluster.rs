@@ -29,6 +29,10 @@ pub(crate) async fn events(context: Context, _: RequestBody) -> Result<Response,
     Ok(json::ok(&json!(context.services.list_events(request).await?.into_inner())))
 }
 
+pub(crate) async fn metrics_history(context: Context, _: RequestBody) -> Result<Response, Problem> {
+    Ok(json::ok(&context.services.metrics_history().await?.to_json()))
+}
+
 pub(crate) async fn topology(context: Context, _: RequestBody) -> Result<Response, Problem> {
     let response = context.services.get_topology(GetTopologyRequest {}).await?.into_inner();
     let mut topology = json!(response.topology.unwrap_or_default());

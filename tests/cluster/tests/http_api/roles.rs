@@ -54,6 +54,7 @@ async fn calls(grpc: &Client) -> Vec<(&'static str, &'static str, &'static str, 
         ("GET /v1/query-statistics", "", "", verdict(grpc.list_query_statistics(Default::default(), 0).await)),
         ("DELETE /v1/queries/unknown", "", "", verdict(grpc.kill_query("unknown").await)),
         ("GET /v1/cluster", "", "", verdict(grpc.get_cluster().await)),
+        ("GET /v1/metrics-history", "", "", verdict(grpc.get_cluster().await)),
         ("GET /v1/events", "", "", verdict(grpc.list_events(0, 0).await)),
         ("GET /v1/whoami", "", "", verdict(grpc.who_am_i().await)),
     ]
