@@ -1,12 +1,12 @@
 //! The client itself: what it holds, and how a call becomes attempts on one node after another.
 
 use crate::attempt::{Answer, Hedging};
-use crate::connection::Connection;
+use crate::connection::{Connection, Settings};
 use crate::discovery::Discovery;
 use crate::encryption::connector;
 use crate::error::ClientError;
 use crate::history::{Effect, Failure, History};
-use crate::incarnation::is_wrong_cluster;
+use crate::incarnation::{LocalCalls, is_wrong_cluster};
 use crate::leader_cache::LeaderCache;
 use crate::options::{ClusterClientOptions, RetryPolicy};
 use crate::pool::Pool;
@@ -68,10 +68,28 @@ impl Client {
     fn with_multiplexing(options: ClusterClientOptions, multiplexes: bool) -> Result<Self, ClientError> {
         options.check().map_err(ClientError::Options)?;
         let connector = options.tls.as_ref().map(connector).transpose().map_err(ClientError::Options)?;
-        let (pool, session, leaders) =
-            (Pool::new(&options, connector, multiplexes), Session::random(), LeaderCache::default());
-        let inner = Arc::new(Inner { pool: Arc::new(pool), session, leaders, discovery: Discovery::default() });
-        Ok(Self { inner, options: Arc::new(options), retries_without_quorum: true, container_id: None })
+        let settings = Settings::new(&options, connector, multiplexes);
+        Ok(Self::with_settings(options, settings))
+    }
+
+    /// A client for a job within a node. It opens no connection, whichever node a call is meant for.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn local(calls: LocalCalls, request_timeout: Duration) -> Self {
+        let options = ClusterClientOptions { request_timeout, no_discovery: true, ..ClusterClientOptions::default() };
+        let mut settings = Settings::new(&options, None, false);
+        settings.local = Some(calls);
+        Self::with_settings(options, settings)
+    }
+
+    fn with_settings(options: ClusterClientOptions, settings: Settings) -> Self {
+        let inner = Inner {
+            pool: Arc::new(Pool::new(&options, settings)),
+            session: Session::random(),
+            leaders: LeaderCache::default(),
+            discovery: Discovery::default(),
+        };
+        Self { inner: Arc::new(inner), options: Arc::new(options), retries_without_quorum: true, container_id: None }
     }
 
     /// Returns a client that shares the connections and discovered nodes of this one, and follows `retry_policy` after

@@ -6,7 +6,7 @@
 
 use crate::encryption;
 use crate::error::is_transport;
-use crate::incarnation::{CLUSTER_HEADER, ClusterChannel, Incarnation, wrong_cluster};
+use crate::incarnation::{CLUSTER_HEADER, ClusterChannel, Incarnation, LocalCalls, Transport, wrong_cluster};
 use crate::leader_cache::topology;
 use crate::multiplex::Multiplexed;
 use crate::options::ClusterClientOptions;
@@ -46,6 +46,8 @@ pub(crate) struct Settings {
     credentials: Option<Credentials>,
     allows_plain_passwords: bool,
     multiplexes: bool,
+    /// Serves all calls instead of the network.
+    pub(crate) local: Option<LocalCalls>,
 }
 
 impl Settings {
@@ -56,6 +58,7 @@ impl Settings {
             credentials: options.credentials.clone(),
             allows_plain_passwords: options.allow_plain_passwords,
             multiplexes,
+            local: None,
         }
     }
 }
@@ -122,8 +125,9 @@ impl Connection {
             .initial_stream_window_size(STREAM_WINDOW_BYTES)
             .initial_connection_window_size(CONNECTION_WINDOW_BYTES);
         let connect = |multiplexes| {
-            let channel = encryption::channel(&endpoint, settings.connector.as_ref());
-            Multiplexed::new(ClusterChannel { channel, incarnation: incarnation.clone(), is_seed }, multiplexes)
+            let network = || Transport::Network(encryption::channel(&endpoint, settings.connector.as_ref()));
+            let transport = settings.local.clone().map_or_else(network, Transport::Local);
+            Multiplexed::new(ClusterChannel { transport, incarnation: incarnation.clone(), is_seed }, multiplexes)
         };
         let anonymous = connect(settings.multiplexes);
         Some(Arc::new(Self {

@@ -10,8 +10,8 @@ use std::task::{Context, Poll};
 use tonic::Status;
 use tonic::body::Body;
 use tonic::codegen::http::{HeaderValue, Request, Response};
-use tonic::transport::{Channel, Error};
-use tower::Service;
+use tonic::transport::Channel;
+use tower::{BoxError, Service};
 
 /// The header of requests and responses. Releases before 0.4.0 neither send nor check it.
 pub(crate) const CLUSTER_HEADER: &str = "phoenixml-cluster";
@@ -52,10 +52,19 @@ pub(crate) fn is_wrong_cluster(status: &Status) -> bool {
     error.code == Code::WrongCluster && error.get("incarnation").is_some()
 }
 
+/// Answers the gRPC requests of a client that runs within a node.
+pub type LocalCalls = Arc<dyn Fn(Request<Body>) -> BoxFuture<'static, Response<Body>> + Send + Sync>;
+
+#[derive(Clone)]
+pub(crate) enum Transport {
+    Network(Channel),
+    Local(LocalCalls),
+}
+
 /// A channel whose requests name the incarnation.
 #[derive(Clone)]
 pub(crate) struct ClusterChannel {
-    pub(crate) channel: Channel,
+    pub(crate) transport: Transport,
     pub(crate) incarnation: Incarnation,
     /// Only a seed can tell the client which cluster is meant.
     pub(crate) is_seed: bool,
@@ -63,11 +72,14 @@ pub(crate) struct ClusterChannel {
 
 impl Service<Request<Body>> for ClusterChannel {
     type Response = Response<Body>;
-    type Error = Error;
-    type Future = BoxFuture<'static, Result<Response<Body>, Error>>;
+    type Error = BoxError;
+    type Future = BoxFuture<'static, Result<Response<Body>, BoxError>>;
 
-    fn poll_ready(&mut self, context: &mut Context<'_>) -> Poll<Result<(), Error>> {
-        self.channel.poll_ready(context)
+    fn poll_ready(&mut self, context: &mut Context<'_>) -> Poll<Result<(), BoxError>> {
+        match &mut self.transport {
+            Transport::Network(channel) => channel.poll_ready(context).map_err(BoxError::from),
+            Transport::Local(_) => Poll::Ready(Ok(())),
+        }
     }
 
     fn call(&mut self, mut request: Request<Body>) -> Self::Future {
@@ -81,6 +93,9 @@ impl Service<Request<Body>> for ClusterChannel {
                 incarnation.learn(name.to_str().unwrap_or_default());
             }
         };
-        self.channel.call(request).inspect_ok(learn).boxed()
+        match &mut self.transport {
+            Transport::Network(channel) => channel.call(request).inspect_ok(learn).err_into().boxed(),
+            Transport::Local(calls) => calls(request).map(Ok).boxed(),
+        }
     }
 }

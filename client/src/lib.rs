@@ -106,6 +106,8 @@ mod discovery_test;
 pub use admin::ContainerLayout;
 pub use client::Client;
 pub use error::ClientError;
+#[doc(hidden)]
+pub use incarnation::LocalCalls;
 pub use options::{ClusterClientOptions, LoadBalancing, RetryPolicy, Tls};
 pub use phoenixmldb_proto::transform;
 pub use phoenixmldb_proto::{ErrorClass, PublicError, admin as admin_v1, v1};

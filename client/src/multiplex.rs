@@ -224,7 +224,7 @@ impl Service<Request<Body>> for Multiplexed {
             Some((state, method)) if !request.headers().contains_key(phoenixmldb_proto::CONTAINER_ID) => {
                 call(channel, state, method, request).boxed()
             }
-            Some(_) | None => async move { Ok(channel.oneshot(request).await?) }.boxed(),
+            Some(_) | None => channel.oneshot(request).boxed(),
         }
     }
 }

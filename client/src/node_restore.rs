@@ -1,19 +1,23 @@
-//! The calls behind `phoenixmldb-cluster restore-node`, and those that verify backups and name directories.
+//! The calls behind `phoenixmldb-cluster restore-node`, those that verify backups and name directories, and the
+//! tasks of backups that the nodes write.
 
 use crate::error::{is_transport, root};
 use crate::leader_cache::cluster;
 use crate::limits::MESSAGE_BYTES_MAX;
-use crate::sign_in::Channel;
+use crate::sign_in::{Channel, is_local};
 use crate::{Client, ClientError};
-use futures::Stream;
+use futures::stream::BoxStream;
+use futures::{Stream, StreamExt, TryStreamExt};
 use phoenixmldb_proto::PublicError;
 use phoenixmldb_proto::admin::PostponeRebuildRequest;
+use phoenixmldb_proto::v1::backup_service_client::BackupServiceClient;
 use phoenixmldb_proto::v1::restore_service_client::RestoreServiceClient;
 use phoenixmldb_proto::v1::{
     CheckDirectoryRequest, CheckDirectoryResponse, DigestContainerRequest, EndRestoreRequest, EndRestoreResponse,
     GetAgeCutoffRequest, PinSnapshotRequest, RepairDirectoryRequest, RepairDirectoryResponse, RestoreReplicaRequest,
-    StageBackupRequest,
+    RunVolumeTaskRequest, RunVolumeTaskResponse, StageBackupRequest,
 };
+use phoenixmldb_types::Code;
 use std::time::Duration;
 use tonic::Status;
 
@@ -32,6 +36,10 @@ fn failure(address: &str, status: &Status) -> ClientError {
 impl Client {
     /// A client for one node only, because a staged backup belongs to the node that received it.
     async fn restore_client_of(&self, address: &str) -> Result<RestoreServiceClient<Channel>, ClientError> {
+        Ok(restore_client(self.channel_to(address).await?))
+    }
+
+    async fn channel_to(&self, address: &str) -> Result<Channel, ClientError> {
         let Some(picked) = self.inner.pool.connection_to(address) else {
             let reason = "credentials cannot be sent to it".to_owned();
             return Err(ClientError::Unreachable { tried: vec![(address.to_owned(), reason)] });
@@ -39,7 +47,30 @@ impl Client {
         if !picked.is_seed {
             picked.confirm().await.map_err(|status| failure(address, &status))?;
         }
-        Ok(restore_client(picked.channel.clone()))
+        Ok(picked.channel.clone())
+    }
+
+    /// Has the node at `address` write or read a volume of a backup. Dropping the stream cancels the task. The call is not
+    /// retried, and has no time limit.
+    ///
+    /// Errors: `UNAUTHENTICATED` if the request has secret keys, and a password would not be sent to that node.
+    pub async fn run_volume_task(
+        &self,
+        address: &str,
+        message: RunVolumeTaskRequest,
+    ) -> Result<BoxStream<'static, Result<RunVolumeTaskResponse, ClientError>>, ClientError> {
+        let options = self.options();
+        let is_allowed = options.allow_plain_passwords && options.nodes.iter().any(|seed| seed == address);
+        if !(message.identities.is_empty() || options.tls.is_some() || is_local(address) || is_allowed) {
+            let why = "the connection to this node is not encrypted, so the secret key was not sent";
+            let error = PublicError::new(Code::Unauthenticated, why).help("connect with TLS");
+            return Err(failure(address, &error.into()));
+        }
+        let mut client =
+            BackupServiceClient::new(self.channel_to(address).await?).max_decoding_message_size(MESSAGE_BYTES_MAX);
+        let responses = client.run_volume_task(message).await.map_err(|status| failure(address, &status))?;
+        let address = address.to_owned();
+        Ok(responses.into_inner().map_err(move |status| failure(&address, &status)).boxed())
     }
 
     /// Postpones the re-replication of a node's lost disk for up to one minute. Call it again to extend the

@@ -13,7 +13,6 @@ use crate::options::{ClusterClientOptions, LoadBalancing};
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
 use parking_lot::Mutex;
-use phoenixmldb_tls::Connector;
 use rand::RngExt;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
@@ -91,14 +90,14 @@ pub(crate) struct Pool {
 }
 
 impl Pool {
-    pub(crate) fn new(options: &ClusterClientOptions, connector: Option<Connector>, multiplexes: bool) -> Self {
+    pub(crate) fn new(options: &ClusterClientOptions, settings: Settings) -> Self {
         let pool = Self {
             nodes: Mutex::new(Vec::new()),
             picks: AtomicUsize::new(0),
             is_outdated: AtomicBool::new(true),
             strategy: options.load_balancing,
             seeds: options.nodes.clone(),
-            settings: Settings::new(options, connector, multiplexes),
+            settings,
         };
         pool.add(&mut pool.nodes.lock(), pool.seeds.iter().cloned(), true);
         pool
@@ -326,7 +325,8 @@ mod tests {
 
     fn pool(strategy: LoadBalancing) -> Pool {
         let nodes = ["a:1", "b:1", "c:1"].map(str::to_owned).to_vec();
-        Pool::new(&ClusterClientOptions { nodes, load_balancing: strategy, ..Default::default() }, None, false)
+        let options = ClusterClientOptions { nodes, load_balancing: strategy, ..Default::default() };
+        Pool::new(&options, Settings::new(&options, None, false))
     }
 
     #[tokio::test(start_paused = true)]

@@ -10,9 +10,9 @@ use crate::{Client, ClientError, Code};
 use phoenixmldb_proto::PublicError;
 use phoenixmldb_proto::v1::query_service_client::QueryServiceClient;
 use phoenixmldb_proto::v1::{
-    ExecuteRequest, ExecuteResponse, ExplainRequest, KillQueryRequest, ListQueriesRequest, ListQueriesResponse,
-    ListQueryStatisticsRequest, ListQueryStatisticsResponse, QueryOptions, QueryOrder, QuerySummary, ResultItem,
-    Variable,
+    DescribeContainerRequest, DescribeContainerResponse, ExecuteRequest, ExecuteResponse, ExplainRequest,
+    KillQueryRequest, ListQueriesRequest, ListQueriesResponse, ListQueryStatisticsRequest, ListQueryStatisticsResponse,
+    QueryOptions, QueryOrder, QuerySummary, ResultItem, Variable,
 };
 use tonic::Streaming;
 
@@ -206,6 +206,21 @@ impl Client {
         }
         let missing_nodes = topology.nodes.into_iter().filter(|node| node.data).map(|node| node.name).collect();
         Ok(ListQueryStatisticsResponse { missing_nodes, ..ListQueryStatisticsResponse::default() })
+    }
+
+    /// Lists the paths of the XML and JSON documents whose names begin with `prefix`, with their counts, types and values.
+    /// It reads one snapshot, needs the `query` permission, and is limited as a query is.
+    pub async fn describe_container(
+        &self,
+        container: &str,
+        prefix: &str,
+    ) -> Result<DescribeContainerResponse, ClientError> {
+        let message = DescribeContainerRequest { container: container.to_owned(), prefix: prefix.to_owned() };
+        let call = |channel| {
+            let request = self.request(message.clone());
+            async move { Ok(queries(channel).describe_container(request).await?.into_inner()) }
+        };
+        self.run(None, call).await
     }
 
     /// Cancels a running query on all shards, given its ID from [`Client::list_queries`]. The query's client receives

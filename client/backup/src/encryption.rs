@@ -124,20 +124,29 @@ impl<W: Write> Write for Output<W> {
 
 /// The secret keys with which archives are read.
 #[derive(Default)]
-pub struct Identities(Vec<Box<dyn Identity + Send + Sync>>);
+pub struct Identities {
+    keys: Vec<Box<dyn Identity + Send + Sync>>,
+    lines: String,
+}
 
 impl Identities {
     /// Adds the keys of an identity file.
     pub fn add(&mut self, text: &str) -> Result<(), BackupError> {
         let lines = key_lines(text).collect::<Vec<_>>().join("\n");
         let keys = IdentityFile::from_buffer(lines.as_bytes()).ok().and_then(|file| file.into_identities().ok());
-        self.0.extend(keys.filter(|keys| !keys.is_empty()).ok_or(BackupError::SecretKey)?);
+        self.keys.extend(keys.filter(|keys| !keys.is_empty()).ok_or(BackupError::SecretKey)?);
+        self.lines.extend([&lines, "\n"]);
         Ok(())
+    }
+
+    /// All keys, as an identity file.
+    pub(crate) fn lines(&self) -> &str {
+        &self.lines
     }
 
     #[must_use]
     pub fn is_empty(&self) -> bool {
-        self.0.is_empty()
+        self.keys.is_empty()
     }
 
     /// Decrypts the input if it is encrypted, and otherwise returns it as it is.
@@ -155,7 +164,7 @@ impl Identities {
         if self.is_empty() {
             return Err(BackupError::Encrypted);
         }
-        let identities = self.0.iter().map(|identity| identity.as_ref() as &dyn Identity);
+        let identities = self.keys.iter().map(|identity| identity.as_ref() as &dyn Identity);
         let damaged = || BackupError::damaged("the encryption header", "it is invalid or truncated");
         match Decryptor::new(input).and_then(|decryptor| decryptor.decrypt(identities)) {
             Ok(stream) => Ok(Input::decrypted(stream)),

@@ -13,11 +13,13 @@ use std::io::{Read, Seek};
 pub(crate) struct Stored<R> {
     pub(crate) part: Part,
     pub(crate) file: Section<R>,
+    /// Its number, in an archive that holds the layers of several volumes.
+    pub(crate) volume: usize,
 }
 
 impl<R> Clone for Stored<R> {
     fn clone(&self) -> Self {
-        Self { part: self.part.clone(), file: self.file.clone() }
+        Self { part: self.part.clone(), file: self.file.clone(), volume: self.volume }
     }
 }
 
@@ -36,6 +38,7 @@ pub struct Documents<R> {
 }
 
 struct Layer<R> {
+    volume: usize,
     files: std::vec::IntoIter<Stored<R>>,
     open: Option<PartReader<R>>,
     next: Option<Entry<R>>,
@@ -47,7 +50,7 @@ impl<R: Read + Seek> Layer<R> {
     fn fill(&mut self) -> Result<(), BackupError> {
         while self.next.is_none() {
             let Some(open) = &mut self.open else {
-                let Some(Stored { part, file }) = self.files.next() else { return Ok(()) };
+                let Some(Stored { part, file, .. }) = self.files.next() else { return Ok(()) };
                 self.open = Some(PartReader::open(part, file)?);
                 continue;
             };
@@ -68,7 +71,13 @@ impl<R: Read + Seek> Layer<R> {
 
 impl<R: Read + Seek> Documents<R> {
     pub(crate) fn new(layers: Layers<R>, expected: Option<u64>) -> Self {
-        let layer = |files: Vec<Stored<R>>| Layer { files: files.into_iter(), open: None, next: None, last: None };
+        let layer = |files: Vec<Stored<R>>| Layer {
+            volume: files.first().map_or(0, |first| first.volume),
+            files: files.into_iter(),
+            open: None,
+            next: None,
+            last: None,
+        };
         Self {
             layers: layers.into_iter().map(layer).collect(),
             expected,
@@ -89,9 +98,14 @@ impl<R: Read + Seek> Documents<R> {
             }
             let waiting = self.layers.iter().filter_map(|layer| layer.next.as_ref());
             let Some(name) = waiting.map(|document| &document.name).min().cloned() else { break };
-            // All layers go past the name, and the last one of them has what holds.
-            let same = self.layers.iter_mut().filter_map(|layer| layer.next.take_if(|next| next.name == name));
-            if let Some(document) = same.last().filter(|document| self.has_deletions || !document.deleted) {
+            // All layers go past the name, and the last one of them has what holds. A document whose shard key has changed is
+            // deleted in one volume, and present in another.
+            let mut latest = None;
+            for layers in self.layers.chunk_by_mut(|one, next| one.volume == next.volume) {
+                let same = layers.iter_mut().filter_map(|layer| layer.next.take_if(|next| next.name == name));
+                latest = same.last().filter(|document| self.has_deletions || !document.deleted).or(latest);
+            }
+            if let Some(document) = latest {
                 self.read += 1;
                 return Ok(Some(document));
             }

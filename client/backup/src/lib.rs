@@ -1,5 +1,5 @@
 //! Backups of a cluster. [`take`] writes them, [`storage`] finds and opens them, and [`restore`] and [`restore_node`] put
-//! them back. These report through the errors and the observer of [`job`], and print nothing.
+//! them back. With [`tasks`] they have the nodes do that in parallel, each as a [`worker`]. These report through the errors and the observer of [`job`], and print nothing.
 //!
 //! The other modules define the format: a tar archive with the documents of a cluster at one timestamp.
 //!
@@ -27,6 +27,7 @@
 //! | `entries` | finds the files of an archive |
 //! | `files` | ranges of a shared file, and temporary files |
 //! | [`read`] | opens an archive |
+//! | [`volume`] | the archives that hold the documents of a backup which the nodes have written |
 //! | [`chain`] | joins a full backup and its incremental ones |
 //! | `input` | where an archive is read from |
 //! | [`encryption`] | whole archives in the `age` format |
@@ -53,6 +54,7 @@ mod part;
 pub mod read;
 pub mod repository;
 pub mod secrets;
+pub mod volume;
 pub mod write;
 
 #[warn(missing_docs)]
@@ -65,6 +67,10 @@ pub mod restore_node;
 pub mod storage;
 #[warn(missing_docs)]
 pub mod take;
+#[warn(missing_docs)]
+pub mod tasks;
+#[warn(missing_docs)]
+pub mod worker;
 
 pub use content::{Content, Entry};
 pub use document::Document;

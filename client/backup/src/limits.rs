@@ -58,3 +58,9 @@ pub const RECORD_BYTES_MAX: u64 = 16 << 20;
 
 /// Largest file of keys, in bytes: hundreds of post-quantum keys.
 pub const KEY_FILE_BYTES_MAX: u64 = 1 << 20;
+
+/// Most attempts at one volume, in attempts: enough for a rolling restart, in which several nodes give it up in turn.
+pub const VOLUME_ATTEMPTS_MAX: u32 = 5;
+
+/// For how long a node gets no task after it has failed or turned one away, in milliseconds: the others go first.
+pub const NODE_REST_MS: u64 = 1_000;

@@ -3,13 +3,17 @@
 use crate::error::BackupError;
 use crate::limits::{LAYERS_MAX, PART_BYTES_MAX};
 use crate::secrets::Secrets;
-use phoenixmldb_types::limits::INDEXES_MAX;
-use phoenixmldb_types::{ContainerName, IndexDefinition, Namespaces, ShardKeyPath, ValidationMode};
+use crate::volume::{Volume, run_of, total_bytes};
+use phoenixmldb_types::limits::{INDEXES_MAX, SHARDS_MAX};
+use phoenixmldb_types::{ContainerName, HashRange, IndexDefinition, Namespaces, ShardKeyPath, ValidationMode};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, HashSet};
 
 /// Version of the format. A reader refuses an archive with a higher one.
-pub const FORMAT: u32 = 2;
+pub const FORMAT: u32 = 3;
+
+/// The version of an archive that neither has volumes nor is one.
+pub const FORMAT_WITHOUT_VOLUMES: u32 = 2;
 
 /// The version of an archive without binary documents, which earlier releases can read.
 pub const FORMAT_WITHOUT_BINARY: u32 = 1;
@@ -37,6 +41,12 @@ pub struct Manifest {
     /// Users, roles and keys. `None`: nobody has asked for them.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub secrets: Option<Secrets>,
+    /// If there are any, they hold all documents.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub volumes: Vec<Volume>,
+    /// The archive is a volume, with the documents that have these hashes.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub range: Option<HashRange>,
 }
 
 /// The backup to which an incremental one adds its changes.
@@ -176,8 +186,20 @@ impl Manifest {
         self.containers.iter().map(|container| container.bytes).fold(0, u64::saturating_add)
     }
 
+    /// The size of the volumes as they are stored.
+    #[must_use]
+    pub fn volume_bytes(&self) -> u64 {
+        total_bytes(&self.volumes)
+    }
+
     /// Refuses a manifest that no writer makes.
     pub(crate) fn check(&self) -> Result<(), BackupError> {
+        if self.volumes.len() > SHARDS_MAX as usize {
+            return Err(BackupError::foreign(MANIFEST, format!("its volumes exceed the limit of {SHARDS_MAX}")));
+        }
+        if let Some(volume) = self.volumes.iter().find(|volume| run_of(&volume.file).is_none()) {
+            return Err(BackupError::foreign(MANIFEST, format!("{:?} is not the name of a volume", volume.file)));
+        }
         let (mut names, mut ids) = (HashSet::new(), HashSet::new());
         for container in &self.containers {
             let name = &container.name;

@@ -8,9 +8,11 @@ use crate::layers::{Documents, Layers, Stored};
 use crate::limits::MANIFEST_BYTES_MAX;
 use crate::manifest::{Container, FORMAT, MANIFEST, MANIFEST_SUM, Manifest, PART, Part};
 use crate::sha256;
+use crate::volume::{Volume, VolumeChain, VolumeFile, folder_of};
 use serde::Deserialize;
 use std::collections::BTreeMap;
 use std::io::{Read, Seek, SeekFrom};
+use std::path::Path;
 
 /// An archive whose manifest is right, and whose files have the names and sizes that the manifest lists.
 #[derive(Debug)]
@@ -20,6 +22,8 @@ pub struct Archive<R> {
     sha256: String,
     /// Of each container in the manifest.
     layers: Vec<Layers<R>>,
+    /// Of each volume in the manifest, once it is known where the archive is.
+    volumes: Vec<VolumeChain>,
 }
 
 /// What every version of the manifest has.
@@ -80,7 +84,7 @@ impl<R: Read + Seek> Archive<R> {
         let file = Shared::new(file);
         let mut find = |part: &Part| match places.remove(&part.file) {
             Some(place) if place.bytes == part.bytes => {
-                Ok(Stored { part: part.clone(), file: file.section(place.at..place.at + place.bytes) })
+                Ok(Stored { part: part.clone(), file: file.section(place.at..place.at + place.bytes), volume: 0 })
             }
             Some(place) => {
                 let why = format!("it has {} bytes, expected {}", place.bytes, part.bytes);
@@ -98,7 +102,7 @@ impl<R: Read + Seek> Archive<R> {
         }
         match places.keys().next() {
             Some(name) => Err(BackupError::foreign(name, format!("{MANIFEST} does not list it"))),
-            None => Ok(Self { manifest, sha256, layers }),
+            None => Ok(Self { manifest, sha256, layers, volumes: Vec::new() }),
         }
     }
 
@@ -109,16 +113,50 @@ impl<R: Read + Seek> Archive<R> {
         if since.sha256 != base.sha256 {
             return Err(BackupError::Base { time: since.time, why: "the specified base is a different backup" });
         }
+        if self.volumes.len() != base.volumes.len() {
+            return Err(BackupError::foreign(MANIFEST, "its volumes do not match those of its base"));
+        }
         for (container, layers) in self.manifest.containers.iter().zip(&mut self.layers) {
             layers.splice(0..0, base.layers_of(container.id));
+        }
+        for (chain, earlier) in self.volumes.iter_mut().zip(base.volumes) {
+            chain.splice(0..0, earlier);
         }
         self.manifest.since = base.manifest.since;
         Ok(self)
     }
 
+    /// Finds the volumes beside this path.
+    pub(crate) fn located_at(self, path: &Path) -> Self {
+        let folder = folder_of(path);
+        let chain = |volume: &Volume| {
+            vec![VolumeFile { path: folder.join(&volume.file), manifest_sha256: volume.manifest_sha256.clone() }]
+        };
+        Self { volumes: self.manifest.volumes.iter().map(chain).collect(), ..self }
+    }
+
+    /// Where the documents are, if the archive does not hold them itself.
+    #[must_use]
+    pub fn volumes(&self) -> &[VolumeChain] {
+        &self.volumes
+    }
+
+    /// Makes the archive hold the documents of its volumes, which are given opened and in their order.
+    pub(crate) fn holding(mut self, volumes: &[Self]) -> Self {
+        for (container, layers) in self.manifest.containers.iter().zip(&mut self.layers) {
+            for (number, volume) in volumes.iter().enumerate() {
+                let mut added = volume.layers_of(container.id);
+                added.iter_mut().flatten().for_each(|stored| stored.volume = number);
+                layers.extend(added);
+            }
+        }
+        Self { volumes: Vec::new(), ..self }
+    }
+
     /// Gives a rewritten archive the identity of the original, by which later backups refer to it.
-    pub(crate) fn standing_for(self, original: &Self) -> Self {
-        Self { sha256: original.sha256.clone(), ..self }
+    pub(crate) fn standing_for(mut self, original: &Self) -> Self {
+        self.manifest.volumes.clone_from(&original.manifest.volumes);
+        Self { sha256: original.sha256.clone(), volumes: original.volumes.clone(), ..self }
     }
 
     /// As [`Self::documents`], with the deletions.

@@ -9,13 +9,15 @@ use crate::files::Scratch;
 use crate::limits::PART_BYTES;
 use crate::long_line::{CONTENT_BEGIN, CONTENT_END};
 use crate::manifest::{
-    Container, FORMAT, FORMAT_WITHOUT_BINARY, MANIFEST, MANIFEST_SUM, Manifest, PART, Part, Since, Source,
+    Container, FORMAT, FORMAT_WITHOUT_BINARY, FORMAT_WITHOUT_VOLUMES, MANIFEST, MANIFEST_SUM, Manifest, PART, Part,
+    Since, Source,
 };
 use crate::secrets::Secrets;
+use crate::volume::Volume;
 use crate::{sha256, sha256_of};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use phoenixmldb_types::DocumentName;
+use phoenixmldb_types::{DocumentName, HashRange};
 use std::io::{self, Read, Seek, Write};
 use std::path::{Path, PathBuf};
 use zstd::stream::write::Encoder;
@@ -38,6 +40,8 @@ pub struct Writer<W: Write> {
     open: Option<OpenFile>,
     secrets: Option<Secrets>,
     has_binary: bool,
+    volumes: Vec<Volume>,
+    range: Option<HashRange>,
 }
 
 struct OpenFile {
@@ -110,6 +114,8 @@ impl<W: Write> Writer<W> {
             open: None,
             secrets: None,
             has_binary: false,
+            volumes: Vec::new(),
+            range: None,
         }
     }
 
@@ -117,6 +123,18 @@ impl<W: Write> Writer<W> {
     #[must_use]
     pub fn with_scratch_folder(self, folder: &Path) -> Self {
         Self { scratch_folder: folder.to_owned(), ..self }
+    }
+
+    /// The archive only lists these volumes, which hold its documents.
+    #[must_use]
+    pub fn with_volumes(self, volumes: Vec<Volume>) -> Self {
+        Self { volumes, ..self }
+    }
+
+    /// The archive is the volume of this range.
+    #[must_use]
+    pub fn for_range(self, range: HashRange) -> Self {
+        Self { range: Some(range), ..self }
     }
 
     /// The archive is to have these users, roles and keys.
@@ -219,9 +237,22 @@ impl<W: Write> Writer<W> {
         containers: Vec<Container>,
     ) -> Result<(W, Manifest), BackupError> {
         self.end_file()?;
-        let format = if self.has_binary { FORMAT } else { FORMAT_WITHOUT_BINARY };
-        let mut manifest =
-            Manifest { format, source, since, containers, unused: Vec::new(), secrets: self.secrets.take() };
+        let volumes = std::mem::take(&mut self.volumes);
+        let format = match (self.range.is_some() || !volumes.is_empty(), self.has_binary) {
+            (true, _) => FORMAT,
+            (false, true) => FORMAT_WITHOUT_VOLUMES,
+            (false, false) => FORMAT_WITHOUT_BINARY,
+        };
+        let mut manifest = Manifest {
+            format,
+            source,
+            since,
+            containers,
+            unused: Vec::new(),
+            secrets: self.secrets.take(),
+            volumes,
+            range: self.range,
+        };
         for (id, layers) in std::mem::take(&mut self.containers) {
             let layers = layers.into_iter().filter(|files| !files.is_empty());
             match manifest.containers.iter_mut().find(|container| container.id == id) {

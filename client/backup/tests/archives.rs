@@ -340,8 +340,13 @@ fn with_manifest(change: impl FnOnce(String) -> String) -> Vec<u8> {
 fn manifests_that_no_backup_writes_are_refused() {
     assert!(read(&with_manifest(|text| text.replacen('{', "{\"later\": 1,", 1))).is_ok(), "unknown fields are skipped");
     for (from, to, words) in [
-        ("\"format\": 1", "\"format\": 3", ["format 3", "release 0.1.0"]),
+        ("\"format\": 1", "\"format\": 4", ["format 4", "release 0.1.0"]),
         ("\"format\": 1", "\"format\": \"x\"", [MANIFEST, "corrupt"]),
+        (
+            "\"format\": 1",
+            r#""format": 3, "volumes": [{"file": "../x", "range": {"first": 0, "last": 1}, "bytes": 1, "sha256": "", "manifestSha256": ""}]"#,
+            ["../x", "not the name of a volume"],
+        ),
         ("\"name\": \"empty\"", "\"name\": \"orders\"", ["orders", "twice"]),
         ("\"name\": \"empty\"", "\"name\": \"../x\"", [MANIFEST, "../x"]),
         ("\"total\"", "\"a b\"", ["index", "a b"]),

@@ -92,6 +92,7 @@ pub const CALLS: &[(&str, &[(&str, Need)])] = &[
             ("Explain", container(&[Query])),
             // On the container of stored modules, if the text imports any.
             ("Compile", container(&[Query])),
+            ("DescribeContainer", container(&[Query])),
             ("ListQueries", cluster(Monitor)),
             ("ListQueryStatistics", cluster(Monitor)),
             ("KillQuery", cluster(Operate)),
@@ -163,6 +164,8 @@ pub const CALLS: &[(&str, &[(&str, Need)])] = &[
             ("PinSnapshot", cluster(Monitor)),
         ],
     ),
+    // The task makes the calls for documents in the name of its caller.
+    ("phoenixmldb.v1.BackupService", &[("RunVolumeTask", cluster(Monitor))]),
     (
         "phoenixmldb.admin.v1.ClusterService",
         &[

@@ -517,12 +517,13 @@ impl Process {
         if !self.config.data_role {
             served = served.fallback(health::redirect_to_data_nodes(link.map()));
         }
-        let local = LocalServices { admin: Arc::new(admin), gate: Arc::new(gate.clone()), map: link.map() };
         let mut all = http.merge(served);
+        let local_gate = Arc::new(gate.clone());
         let gate = axum::middleware::from_fn_with_state(gate, gate::check);
+        let calls = all.clone().layer(gate.clone());
+        let local = LocalServices { calls: calls.clone(), admin: Arc::new(admin), gate: local_gate, map: link.map() };
         if self.config.data_role {
-            let calls = multiplex::service(all.clone().layer(gate.clone()));
-            all = all.route_service(phoenixmldb_proto::multiplex::PATH, calls);
+            all = all.route_service(phoenixmldb_proto::multiplex::PATH, multiplex::service(calls));
         }
         let mut api = None;
         if let Some(build) = data_role.http_api {

@@ -1,7 +1,9 @@
 //! The command line of `phoenixmldb-server`, and the configuration that it gives together with environment and file.
 
+use crate::backups::BackupConfig;
 use clap::builder::BoolishValueParser;
 use clap::{ArgMatches, Args, Parser, Subcommand};
+use phoenixmldb_backup::worker::Destinations;
 use phoenixmldb_node::limits::SLOW_QUERY_MS_DEFAULT;
 use phoenixmldb_node::rpc::QueryLimits;
 use phoenixmldb_process::config::{
@@ -87,6 +89,15 @@ pub(crate) struct Flags {
     /// Disable automatic indexing: cache no values, projections or paths for queries, and use only declared indexes
     #[arg(long, env = "PHOENIXMLDB_NO_AUTO_INDEX", hide_env_values = true, value_parser = BoolishValueParser::new())]
     no_auto_index: bool,
+    /// Directories and S3 prefixes in which this node may write and read backups, for backup --via-nodes [default: none]
+    #[arg(
+        long,
+        value_delimiter = ',',
+        env = "PHOENIXMLDB_BACKUP_DESTINATIONS",
+        hide_env_values = true,
+        value_name = "LOCATIONS"
+    )]
+    backup_destinations: Vec<String>,
     #[command(flatten)]
     resources: Resources,
     #[command(flatten)]
@@ -106,6 +117,7 @@ pub(crate) struct Configured {
     pub(crate) auto_index: bool,
     pub(crate) query_limits: QueryLimits,
     pub(crate) sizing: Sizing,
+    pub(crate) backups: BackupConfig,
     pub(crate) log: LogConfig,
     /// Warnings for the log.
     pub(crate) notes: Vec<String>,
@@ -130,6 +142,7 @@ pub(crate) struct Resolved {
     slow_query: Option<Duration>,
     auto_index: bool,
     tls: TlsConfig,
+    destinations: Destinations,
 }
 
 impl Resolved {
@@ -160,6 +173,13 @@ fn size(resources: Resources, machine: Machine) -> Result<Sizing, ConfigError> {
 }
 
 impl Flags {
+    fn backup_destinations(&self, file: &FileConfig) -> Vec<String> {
+        let given =
+            if self.backup_destinations.is_empty() { &file.backup_destinations } else { &self.backup_destinations };
+        // An empty variable names none.
+        given.iter().filter(|text| !text.trim().is_empty()).cloned().collect()
+    }
+
     pub(crate) fn resolve(&self) -> Result<Resolved, ConfigError> {
         let file = self.node.file()?;
         let mut notes = Vec::new();
@@ -210,8 +230,11 @@ impl Flags {
         let tls = self.node.tls(&file)?;
         let memory_bytes = phoenixmldb_node::memory_bytes().unwrap_or(ASSUMED_MEMORY_BYTES);
         let sizing = size(self.resources.over(file.resources), Machine { cores: available_cores(), memory_bytes })?;
+        let destinations = Destinations::parse(&self.backup_destinations(&file))
+            .map_err(|error| fail("backup.destinations", error))?;
         Ok(Resolved {
             sizing,
+            destinations,
             file,
             settings,
             notes,
@@ -277,8 +300,14 @@ impl Flags {
             clock: Arc::new(SystemClock),
             raft_runtime: raft.clone(),
         };
+        let backups = BackupConfig {
+            destinations: resolved.destinations,
+            scratch_folder: process.data.clone(),
+            tasks_max: resolved.sizing.builders,
+        };
         Configured {
             process,
+            backups,
             sizing: resolved.sizing,
             txn_max_bytes: resolved.txn_max_bytes,
             slow_query: resolved.slow_query,
@@ -331,6 +360,7 @@ impl Flags {
                 resolved.slow_query.map_or_else(|| "off".to_owned(), |time| format!("{}ms", time.as_millis())),
             ),
             ("server.autoIndex", "no_auto_index", resolved.auto_index.to_string()),
+            ("backup.destinations", "backup_destinations", self.backup_destinations(file).join(",")),
             ("txn.maxBytes", "txn_max_bytes", resolved.txn_max_bytes.to_string()),
             (
                 "query.defaultTimeout",
@@ -435,6 +465,7 @@ mod tests {
             ("ps --cluster --node-id node1 --peers node1:5433", "--peers", "this node itself"),
             ("ps --cluster --node-id node1 --peers node2,node2:5433", "--peers", "twice"),
             ("ps --cluster --node-id node1 --peers node2:99999", "--peers", "65535"),
+            ("ps --backup-destinations /backups,nightly", "backup.destinations", "absolute path"),
             ("ps --shards 0", "sharding.shardCount", "between 1"),
             ("ps --election-timeout 300-150ms", "--election-timeout", "larger"),
             ("ps --config /nowhere/c.json", "--config", "/nowhere/c.json"),

@@ -3,6 +3,7 @@
 //! [`args`] has its flags, `phoenixmldb_process::process` the order in which a node starts.
 
 mod args;
+mod backups;
 mod control_plane;
 mod http_api;
 mod metrics_sampler;
@@ -13,6 +14,7 @@ use metrics_sampler::MetricsSampler;
 use phoenixmldb_allocator::{TrackingAllocator, release_freed_memory};
 use phoenixmldb_http::MetricsHistory;
 use phoenixmldb_node::{DataNode, DataNodeConfig, Environment, ScrubReport, raise_priority};
+use phoenixmldb_process::ports::dispatch::HttpServices;
 use phoenixmldb_process::process::DataRole;
 use phoenixmldb_process::program::{check_processor, end_on_fatal, finish, parse_args, print_error, start_log};
 use phoenixmldb_process::reporter::{DataReport, RepairReport};
@@ -165,7 +167,11 @@ async fn run(config: Configured, mut signals: Signals) -> Result<(), StartError>
         metrics: Arc::new(move || metrics.families()),
         add_client_services: &|routes| node.add_client_services(routes),
         add_peer_services: &|routes| node.add_peer_services(routes),
-        http_api: Some(&|services| http_api::handler(services, &node, history.clone())),
+        http_api: Some(&|services| {
+            let backups = backups::service(config.backups.clone(), services.calls.clone());
+            let api = http_api::handler(services, &node, history.clone());
+            HttpServices { grpc: api.grpc.merge(backups), ..api }
+        }),
     };
     let view = process.serve(&groups, &membership, controller, &link, data_role)?;
     let sampler =

@@ -5,8 +5,10 @@ use crate::shared::delete_containers;
 use phoenixmldb_client::documents::{PutOptions, ReadOptions};
 use phoenixmldb_client::v1::{Consistency, ContainerOptions};
 use phoenixmldb_client::{Client, Code, TransactionOptions};
-use phoenixmldb_cluster_tests::{cli, cli_command, left_to_ci, ok, refused, single_with, skipped, stored, turn, until};
-use phoenixmldb_local::free_ports;
+use phoenixmldb_cluster_tests::{
+    cli, cli_command, healthy, left_to_ci, ok, refused, single_with, skipped, stored, turn, until,
+};
+use phoenixmldb_local::{LocalNode, free_ports};
 use serde_json::Value;
 use std::io::{Read, Write};
 use std::net::{Shutdown, TcpListener, TcpStream};
@@ -257,7 +259,17 @@ async fn a_bucket_has_whole_backups_or_none() {
     let Some(minio) = Minio::start(&folder.path().join("s3")).await else {
         return skipped("backups to S3 need minio, from the conda-forge package minio-server");
     };
-    let (_node, client) = single_with(folder.path(), &["--shards", "2"]).await;
+    let mut node = LocalNode::single(folder.path(), free_ports(1).unwrap()[0]).unwrap();
+    node.add_args(&["--shards", "2", "--backup-destinations", "s3://backups/nodes"]);
+    // The node ignores the variables that are emptied here.
+    for (name, value) in with_s3(&[], &minio.address, &[]).get_envs() {
+        if !name.to_string_lossy().starts_with("PHOENIXMLDB_") {
+            node.set_variable(name.to_str().unwrap(), value.unwrap_or_default().to_str().unwrap());
+        }
+    }
+    node.start().unwrap();
+    let client = phoenixmldb_cluster_tests::client(vec![node.client.clone()]);
+    healthy(&client).await;
     let via = |server: &str, args: &[&str]| with_s3(&client.nodes(), server, args);
     let run = |args: &[&str]| via(&minio.address, args).output().unwrap();
     client.create_container("c", ContainerOptions::default(), false).await.unwrap();
@@ -280,6 +292,13 @@ async fn a_bucket_has_whole_backups_or_none() {
     assert!(client.get_document("c", "noise", Consistency::Strong).await.unwrap().content == noise);
     assert_eq!(stored(&client, "c", "new.xml").await.unwrap(), "<a/>");
 
+    // The link of the command breaks after a fraction of the backup, which only the node transfers.
+    let narrow = flaky_link(minio.address.clone(), 200 << 10, true);
+    ok(&via(&narrow, &["backup", "--repository", "s3://backups/nodes", "--via-nodes"]).output().unwrap()).clear();
+    client.delete_container("c", false).await.unwrap();
+    ok(&run(&["restore", "--from", "s3://backups/nodes", "--via-nodes"])).clear();
+    assert!(client.get_document("c", "noise", Consistency::Strong).await.unwrap().content == noise);
+
     client.delete_document("c", "noise", false).await.unwrap();
     let expired = [(); 2].map(|()| json(&run(&[&backup[..], &["--full"]].concat()))["expired"].clone());
     assert_eq!(expired, [0, 2]);
@@ -297,6 +316,7 @@ async fn a_bucket_has_whole_backups_or_none() {
     for (output, reason) in [
         (run(&["backup", "--to", object]), "one.tar exists"),
         (run(&["backup", "--to", "s3://backups/"]), "--repository"),
+        (run(&["backup", "--to", "s3://backups/x.tar", "--via-nodes"]), "backup.destinations"),
         (run(&["backup", "--to", "s3://absent/x.tar"]), "create the bucket"),
         (run(&["restore", "--from", "s3://backups/none.tar"]), "does not exist"),
         (verify().env("AWS_SECRET_ACCESS_KEY", "test-wrong-key").output().unwrap(), "SignatureDoesNotMatch"),

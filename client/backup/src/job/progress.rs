@@ -4,7 +4,7 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 /// Time between two notes: a command that ends before says nothing.
-const EVERY: Duration = Duration::from_secs(10);
+pub(crate) const EVERY: Duration = Duration::from_secs(10);
 
 /// Receives what a running job has to tell its user. Each text is one complete line.
 pub trait Observer: Sync {
@@ -56,6 +56,11 @@ pub(crate) struct Progress<'a> {
 impl<'a> Progress<'a> {
     pub(crate) fn new(observer: &'a dyn Observer, stage: Stage, total: u64) -> Self {
         Self { observer, tally: Tally { stage, documents: 0, total, bytes: 0 }, next: Instant::now() + EVERY }
+    }
+
+    /// Reports the count whether or not that is due.
+    pub(crate) fn report(&self) {
+        self.observer.progress(self.tally);
     }
 
     pub(crate) fn add(&mut self, bytes: u64) {

@@ -79,7 +79,8 @@ impl Catalog {
         let last = self.archives().next_back().ok_or("the repository is empty")?;
         let record = newest.ok_or("the record of the last backup is missing or damaged")?;
         let chain = self.chain(last.name).map_err(|_| "a backup that the last one depends on is missing")?;
-        if chain.iter().map(|stored| stored.bytes).fold(0, u64::saturating_add) != record.chain_bytes {
+        let volume_bytes = record.chain_volume_bytes.unwrap_or(0);
+        if chain.iter().map(|stored| stored.bytes).fold(volume_bytes, u64::saturating_add) != record.chain_bytes {
             return Err("the size of an earlier backup has changed");
         }
         if record.recipients != policy.recipients {

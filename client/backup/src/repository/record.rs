@@ -2,6 +2,7 @@
 //! it, and a restore never needs it.
 
 use crate::manifest::{Manifest, Since, as_text};
+use crate::volume::Volume;
 use serde::{Deserialize, Serialize};
 
 /// Readers skip fields that they do not know.
@@ -27,6 +28,11 @@ pub struct Record {
     pub file_sha256: String,
     /// Size of the archive and of all that it depends on, as they are stored.
     pub chain_bytes: u64,
+    /// The part of that which is in volumes. Releases that know none find the size changed, and so never extend such a chain.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub chain_volume_bytes: Option<u64>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub volumes: Vec<Volume>,
 }
 
 /// The size of a container in a backup, including its bases.
@@ -60,6 +66,7 @@ impl Record {
             base_time: manifest.since.as_ref().map(|since| since.time.clone()),
             containers: totals.collect(),
             has_secrets: manifest.secrets.is_some(),
+            volumes: manifest.volumes.clone(),
             ..Self::default()
         }
     }

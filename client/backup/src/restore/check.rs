@@ -6,7 +6,7 @@ use crate::job::JobError;
 use crate::job::calls::{Calls, READS_MAX};
 use crate::job::download::{MESSAGE_DOCUMENT_BYTES_MAX, in_chunks, message_bytes_max};
 use crate::job::progress::Progress;
-use crate::{Archive, Entry};
+use crate::{Archive, Entry, Manifest};
 use phoenixmldb_client::documents::ReadOptions;
 use phoenixmldb_client::v1::{Consistency, GetDocumentResponse};
 use phoenixmldb_client::{Client, ClientError, Code};
@@ -23,21 +23,28 @@ pub(super) async fn run<R: Read + Seek>(
 ) -> Result<(), JobError> {
     for target in targets {
         target.there = count_there(client, archive, target, progress).await?;
-        if target.exists {
-            let documents = client.get_container(target.name.as_str()).await?.documents;
-            if target.is_hidden {
-                target.there = documents.min(archive.manifest().containers[target.place].documents);
-            }
-            if documents > target.there {
-                let how = format!("with {} not in the backup", plural((documents - target.there) as usize, "document"));
-                return Err(occupied(&target.name, &how));
-            }
-        }
+        check_others(client, archive.manifest(), target).await?;
     }
     Ok(())
 }
 
-async fn count_there<R: Read + Seek>(
+/// Error: the container has more documents than were found equal to those of the backup.
+pub(super) async fn check_others(client: &Client, manifest: &Manifest, target: &mut Target) -> Result<(), JobError> {
+    if !target.exists {
+        return Ok(());
+    }
+    let documents = client.get_container(target.name.as_str()).await?.documents;
+    if target.is_hidden {
+        target.there = documents.min(manifest.containers[target.place].documents);
+    }
+    if documents > target.there {
+        let how = format!("with {} not in the backup", plural((documents - target.there) as usize, "document"));
+        return Err(occupied(&target.name, &how));
+    }
+    Ok(())
+}
+
+pub(super) async fn count_there<R: Read + Seek>(
     client: &Client,
     archive: &Archive<R>,
     target: &Target,

@@ -9,6 +9,7 @@
 //! | `check` | reads the whole backup, and compares what is in the cluster already |
 //! | `marks` | marks the containers until the restore has finished |
 //! | `store` | stores the documents |
+//! | `volume` | checks and stores a backup that has volumes |
 //!
 //! Nothing in the cluster is ever replaced or deleted. So an interrupted restore is run again: what it has stored is
 //! equal to the backup, and is left as it is. Only containers that carry the mark of this backup are resumed. The
@@ -18,10 +19,13 @@ mod check;
 mod marks;
 mod store;
 pub(crate) mod targets;
+pub(crate) mod volume;
 
 use crate::job::containers::settings_of;
 use crate::job::progress::{Progress, Stage};
-use crate::job::{JobError, Observer, apply_settings, patient, rules};
+use crate::job::{Cause, JobError, Observer, apply_settings, patient, rules};
+use crate::storage::Storage;
+use crate::tasks::{Context, Workers};
 use crate::{Archive, Input, Manifest};
 use phoenixmldb_client::Client;
 use phoenixmldb_client::v1::ContainerSettings;
@@ -43,6 +47,8 @@ pub struct Options {
     pub allow_partial: bool,
     /// Turn the expiry of the restored containers off.
     pub no_expiry: bool,
+    /// Who reads the volumes, if the backup has any.
+    pub workers: Workers,
 }
 
 /// The containers of a backup that are to be restored.
@@ -55,6 +61,10 @@ pub struct Selection<'a> {
 impl<'a> Selection<'a> {
     /// Fails if the backup lacks the requested container.
     pub fn new(archive: &'a Archive<Input>, options: &'a Options) -> Result<Self, JobError> {
+        if options.workers == Workers::Nodes && archive.volumes().is_empty() {
+            let why = "the backup was taken without --via-nodes, so it has no volumes for the nodes to read";
+            return Err(JobError::new(Cause::Failed, why).next("omit --via-nodes"));
+        }
         let only = options.container.as_ref();
         let targets = targets::choose(archive.manifest(), only, only.and(options.new_name.as_ref()))?;
         Ok(Self { archive, options, targets })
@@ -68,6 +78,7 @@ impl<'a> Selection<'a> {
 /// A restore whose containers and users the cluster can accept.
 pub struct Restore<'a> {
     observer: &'a dyn Observer,
+    storage: &'a Storage,
     client: Client,
     selection: Selection<'a>,
     users: Option<Vec<u8>>,
@@ -85,11 +96,11 @@ pub struct Started<'a> {
 /// Examines the cluster without changing it. `users` are the decrypted secrets, if they are to be restored.
 #[phoenixmldb_types::boxed]
 pub async fn prepare<'a>(
-    observer: &'a dyn Observer,
-    client: &'a Client,
+    context: Context<'a>,
     mut selection: Selection<'a>,
     users: Option<Vec<u8>>,
 ) -> Result<Restore<'a>, JobError> {
+    let Context { client, storage, observer } = context;
     let client = patient(client).await?;
     let is_whole = selection.options.container.is_none();
     if let Some(users) = &users {
@@ -98,15 +109,29 @@ pub async fn prepare<'a>(
         observer.note("the backup also contains users, roles and API keys; add --with-secrets to restore them");
     }
     targets::find(&client, selection.archive, &mut selection.targets, is_whole).await?;
-    Ok(Restore { observer, client, selection, users })
+    Ok(Restore { observer, storage, client, selection, users })
 }
 
 /// Reads the selected documents, and compares those that the cluster has already. Writes nothing.
 #[phoenixmldb_types::boxed]
 pub async fn check<'a>(mut restore: Restore<'a>) -> Result<Checked<'a>, JobError> {
-    let mut progress = Progress::new(restore.observer, Stage::Checked, restore.selection.documents());
-    check::run(&restore.client, restore.selection.archive, &mut restore.selection.targets, &mut progress).await?;
+    let Restore { observer, storage, ref client, ref mut selection, .. } = restore;
+    let mut progress = Progress::new(observer, Stage::Checked, selection.documents());
+    let Selection { archive, options, ref mut targets } = *selection;
+    if archive.volumes().is_empty() {
+        check::run(client, archive, targets, &mut progress).await?;
+    } else {
+        volume::check(Context { client, storage, observer }, options.workers, archive, targets).await?;
+    }
     Ok(Checked(restore))
+}
+
+/// Has the nodes read all volumes of a backup. Error: something is damaged.
+#[phoenixmldb_types::boxed]
+pub async fn verify<'a>(context: Context<'a>, archive: &'a Archive<Input>) -> Result<(), JobError> {
+    let options = Options { workers: Workers::Nodes, ..Options::default() };
+    let mut selection = Selection::new(archive, &options)?;
+    volume::check(context, options.workers, archive, &mut selection.targets).await
 }
 
 /// Marks the incomplete containers, which is the first change to the cluster.
@@ -137,7 +162,7 @@ impl Started<'_> {
     #[phoenixmldb_types::boxed]
     pub async fn store(&mut self) -> Result<Done, JobError> {
         let is_marked = self.is_marked;
-        let Restore { observer, ref client, ref mut selection, .. } = self.restore;
+        let Restore { observer, storage, ref client, ref mut selection, .. } = self.restore;
         let mut progress = Progress::new(observer, Stage::Restored, selection.documents());
         let Selection { archive, options, ref mut targets } = *selection;
         let manifest = archive.manifest();
@@ -149,6 +174,7 @@ impl Started<'_> {
             }
         }
         let mut done = Done::default();
+        let mut in_volumes = Vec::new();
         for target in &mut *targets {
             if target.is_complete(manifest) {
                 done.containers += 1;
@@ -158,7 +184,17 @@ impl Started<'_> {
             if !is_marked {
                 create(client, manifest, target).await?;
             }
-            done.store(client, archive, target, |_, _| true, &mut progress).await?;
+            if archive.volumes().is_empty() {
+                done.store(client, archive, target, |_, _| true, &mut progress).await?;
+            } else {
+                in_volumes.push(target.clone());
+            }
+        }
+        if !in_volumes.is_empty() {
+            done.containers += in_volumes.len();
+            let stored =
+                volume::store(Context { client, storage, observer }, options.workers, archive, &in_volumes).await?;
+            stored.into_iter().for_each(|volume| done.add_all(volume));
         }
         targets::check_present(client, targets).await?;
         // After the documents, so that none expires during the restore; before the marks end, so that a failure is resumed.

@@ -10,6 +10,7 @@ use futures::{StreamExt, TryStreamExt};
 use phoenixmldb_client::documents::NewDocument;
 use phoenixmldb_client::{Client, ClientError, Code};
 use phoenixmldb_types::limits::DOCUMENT_BYTES_MAX;
+use serde::{Deserialize, Serialize};
 use std::io::{self, Read, Seek};
 use std::mem::take;
 use std::pin::Pin;
@@ -33,7 +34,7 @@ const CALLS_MAX: usize = 8;
 const ALONE_CALLS_MAX: usize = 8;
 
 /// What became of the documents.
-#[derive(Default)]
+#[derive(Default, Serialize, Deserialize)]
 pub struct Done {
     /// Includes containers that were complete already.
     pub containers: usize,
@@ -130,6 +131,16 @@ impl Done {
             stored?.into_iter().for_each(|stored| self.add(stored));
         }
         Ok(())
+    }
+
+    /// Adds the documents of a volume.
+    pub(super) fn add_all(&mut self, volume: Self) {
+        self.documents += volume.documents;
+        self.bytes += volume.bytes;
+        self.there += volume.there;
+        self.refused += volume.refused;
+        self.named.extend(volume.named);
+        self.named.truncate(NAMED_MAX);
     }
 
     fn add(&mut self, stored: Stored) {
@@ -251,6 +262,7 @@ fn outcome<T>(target: &Target, name: &str, bytes: u64, stored: Result<T, ClientE
         Err(error) if target.exists && matches!(error.code(), Some(Code::DocumentExists | Code::VersionConflict)) => {
             Ok(Stored::Before)
         }
+        Err(error) if target.is_repeated && error.code() == Some(Code::DocumentExists) => Ok(Stored::Now(bytes)),
         Err(ClientError::Refused { error, .. }) if error.code.concerns_one_document() => {
             Ok(Stored::Refused { what: format!("{}/{name}", target.name), why: error.message })
         }

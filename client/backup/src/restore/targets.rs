@@ -8,11 +8,13 @@ use phoenixmldb_client::admin_v1::ContainerView;
 use phoenixmldb_client::documents::PutOptions;
 use phoenixmldb_client::v1::ContainerOptions;
 use phoenixmldb_types::ContainerName;
+use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, HashSet};
 use std::io::{Read, Seek};
 
 /// A container to restore.
-#[derive(Clone, PartialEq, Eq, Debug)]
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
 pub struct Target {
     /// Its place in the manifest.
     pub place: usize,
@@ -26,6 +28,8 @@ pub struct Target {
     pub(super) is_marked: bool,
     /// Nothing but that restore has been able to use it.
     pub(super) is_hidden: bool,
+    /// A node that has failed may have stored some of its documents during this restore.
+    pub(super) is_repeated: bool,
     /// So many of its documents are in the cluster already.
     pub there: u64,
     /// The documents to replace, each only while it has this version.
@@ -35,7 +39,17 @@ pub struct Target {
 impl Target {
     /// A container that the cluster has, for the one at this place in the manifest.
     pub(crate) const fn existing(place: usize, name: ContainerName, id: Option<u64>) -> Self {
-        Self { place, name, id, exists: true, is_marked: false, is_hidden: false, there: 0, outdated: BTreeMap::new() }
+        Self {
+            place,
+            name,
+            id,
+            exists: true,
+            is_marked: false,
+            is_hidden: false,
+            is_repeated: false,
+            there: 0,
+            outdated: BTreeMap::new(),
+        }
     }
 
     pub(crate) fn replacing(self, outdated: BTreeMap<String, u64>) -> Self {

@@ -6,6 +6,7 @@ use super::origin::Origin;
 use super::repository::Repository;
 use crate::job::{Cause, JobError};
 use crate::repository::{Name, Record};
+use crate::volume::{folder_of, parse_plan, total_bytes};
 use std::collections::BTreeMap;
 use std::path::Path;
 
@@ -29,7 +30,7 @@ pub struct Inventory {
 pub struct ListedBackup {
     /// The file name, without its directory.
     pub name: String,
-    /// The size of the file as it is stored.
+    /// The size of the file and its volumes as they are stored.
     pub bytes: u64,
     /// A summary of its contents.
     pub record: Record,
@@ -55,6 +56,10 @@ impl Storage {
         let mut problems = Vec::new();
         for stored in repository.catalog.archives() {
             problems.extend(repository.damage(stored.name)?);
+            let volumes_folder = folder_of(&repository.path(stored.name));
+            for volume in repository.record(stored.name)?.unwrap_or_default().volumes {
+                problems.extend(self.volume_damage(&volumes_folder.join(&volume.file), &volume.sha256)?);
+            }
             if !restorable.contains_key(&stored.name.time_ms) {
                 problems.push(format!("{} depends on a backup that is missing", stored.name));
             }
@@ -81,16 +86,27 @@ impl Storage {
                     name: file.name,
                     why: "unfinished; delete it unless a command is still writing it".to_owned(),
                 });
+            } else if parse_plan(&file.name).is_some() {
+                let why = "unfinished; unless it is still running, continue it with --resume".to_owned();
+                refused.push(UnusableFile { name: file.name, why });
             } else if dated.is_some_and(|name| !restorable.contains_key(&name.time_ms)) {
                 refused
                     .push(UnusableFile { name: file.name, why: "a backup that it depends on is missing".to_owned() });
             } else if let Some(record) = dated.and_then(|name| records.remove(&name).flatten()) {
-                found.push(ListedBackup { name: file.name, bytes: file.bytes, record });
+                found.push(ListedBackup {
+                    name: file.name,
+                    bytes: file.bytes.saturating_add(total_bytes(&record.volumes)),
+                    record,
+                });
             } else if dated.is_some() || !Name::is_of_repository(&file.name) {
                 match self.open(&folder.join(&file.name)) {
                     Ok(archive) => {
                         let record = Record::of(archive.manifest(), archive.sha256());
-                        found.push(ListedBackup { name: file.name, bytes: file.bytes, record });
+                        found.push(ListedBackup {
+                            name: file.name,
+                            bytes: file.bytes.saturating_add(total_bytes(&record.volumes)),
+                            record,
+                        });
                     }
                     Err(error) if file.name.ends_with(".tar") || file.name.ends_with(".age") => {
                         refused.push(UnusableFile { name: file.name, why: error.why });

@@ -9,7 +9,7 @@ use crate::repository::{Name, Record};
 use crate::{Archive, BackupError, Input};
 use phoenixmldb_bucket::{Address, Bucket, Object, Publication, Settings, Upload};
 use std::collections::BTreeMap;
-use std::io::{self, ErrorKind, Read, Write};
+use std::io::{self, ErrorKind, Read, Seek, SeekFrom, Write};
 use std::path::{Path, PathBuf};
 use std::sync::atomic::AtomicBool;
 use std::sync::{Mutex, PoisonError};
@@ -19,7 +19,26 @@ use std::time::Duration;
 pub struct Storage {
     settings: Settings,
     buckets: Mutex<BTreeMap<String, Bucket>>,
-    identities: Identities,
+    pub(crate) identities: Identities,
+    pub(crate) scratch_folder: PathBuf,
+    guard: ReadGuard,
+}
+
+/// Called before each read of an archive. An error ends the reading.
+pub type ReadGuard = fn() -> io::Result<()>;
+
+struct Guarded(Input, ReadGuard);
+
+impl Read for Guarded {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        self.1().and_then(|()| self.0.read(buffer))
+    }
+}
+
+impl Seek for Guarded {
+    fn seek(&mut self, target: SeekFrom) -> io::Result<u64> {
+        self.0.seek(target)
+    }
 }
 
 fn io_error(error: io::Error) -> JobError {
@@ -65,7 +84,13 @@ impl Storage {
         let environment =
             environment.filter_map(|(name, value)| Some((name.into_string().ok()?, value.into_string().ok()?)));
         let settings = Settings::new(environment, timeout, interrupted);
-        Self { settings, buckets: Mutex::default(), identities }
+        Self { settings, buckets: Mutex::default(), identities, scratch_folder: std::env::temp_dir(), guard: || Ok(()) }
+    }
+
+    /// For a node, which has a directory of its own, and must not let an archive exhaust its memory.
+    #[must_use]
+    pub fn confined(self, scratch_folder: &Path, guard: ReadGuard) -> Self {
+        Self { scratch_folder: scratch_folder.to_owned(), guard, ..self }
     }
 
     pub(crate) fn can_decrypt(&self) -> bool {
@@ -128,28 +153,47 @@ impl Storage {
         })
     }
 
+    pub(crate) fn guarded(&self, input: Input) -> Input {
+        Input::new(Guarded(input, self.guard))
+    }
+
     /// Decrypts the input if necessary, and reads its manifest.
     pub(crate) fn archive(&self, input: Input) -> Result<Archive<Input>, BackupError> {
-        Archive::open(self.identities.unwrap(input)?)
+        Archive::open(self.identities.unwrap(self.guarded(input))?)
     }
 
     /// Opens one archive without its base, and reads only its manifest.
     pub fn open(&self, path: &Path) -> Result<Archive<Input>, JobError> {
-        self.archive(self.input(path)?).map_err(JobError::from)
+        let archive = self.archive(self.input(path)?)?;
+        if archive.manifest().volumes.is_empty() {
+            return Ok(archive);
+        }
+        // The volumes are beside the target of a link, and nodes have other working directories.
+        Ok(archive.located_at(&path.canonicalize().unwrap_or_else(|_| path.to_owned())))
     }
 
     /// The record of each of these archives of a repository; `None` where it is missing or damaged.
     pub(crate) fn records(&self, folder: &Path, names: &[Name]) -> Result<Vec<Option<Record>>, JobError> {
         let files: Vec<String> = names.iter().map(Name::record_file).collect();
+        self.read_each(folder, &files, Record::parse)
+    }
+
+    /// What `parse` makes of each of these small files. A missing one is empty.
+    pub(crate) fn read_each<T>(
+        &self,
+        folder: &Path,
+        files: &[String],
+        parse: impl Fn(&[u8]) -> T,
+    ) -> Result<Vec<T>, JobError> {
         if let Some((bucket, address)) = self.remote(folder)? {
-            return Ok(bucket.read_each(&address.key, &files, RECORD_BYTES_MAX, Record::parse)?);
+            return Ok(bucket.read_each(&address.key, files, RECORD_BYTES_MAX, parse)?);
         }
         let read = |file: &String| {
             let mut text = Vec::new();
             let opened = fs_err::File::open(folder.join(file));
             match opened.and_then(|file| file.take(RECORD_BYTES_MAX).read_to_end(&mut text)) {
                 Err(error) if error.kind() != ErrorKind::NotFound => Err(io_error(error)),
-                Ok(_) | Err(_) => Ok(Record::parse(&text)),
+                Ok(_) | Err(_) => Ok(parse(&text)),
             }
         };
         files.iter().map(read).collect()
@@ -163,6 +207,13 @@ impl Storage {
             Err(error) if error.kind() != ErrorKind::NotFound => Err(io_error(error)),
             Ok(()) | Err(_) => Ok(()),
         })
+    }
+
+    /// Writes a small file that does not exist yet.
+    pub(crate) fn write(&self, observer: &dyn Observer, path: &Path, content: &[u8]) -> Result<(), JobError> {
+        let mut file = self.create(path, false)?;
+        file.write_all(content).map_err(io_error)?;
+        file.publish(observer, self)
     }
 
     /// Begins a file or an object, which appears with [`Destination::publish`].

@@ -7,10 +7,11 @@ pub(crate) mod new_file;
 pub(crate) mod origin;
 pub(crate) mod pipes;
 pub(crate) mod repository;
+mod volumes;
 
 pub use inspect::{Inventory, ListedBackup, RepositoryCheck, UnusableFile};
 pub use keys::create_key;
-pub use locations::{Storage, shown};
+pub use locations::{ReadGuard, Storage, shown};
 pub use new_file::sync_entry;
-pub use origin::{Origin, read_whole};
+pub use origin::Origin;
 pub use pipes::{check_one_input, is_dash};

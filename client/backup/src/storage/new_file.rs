@@ -6,7 +6,7 @@ use crate::job::{Cause, JobError, quoted};
 use fs_err::File;
 use std::fs::TryLockError;
 use std::io::ErrorKind;
-use std::os::unix::fs::MetadataExt;
+use std::os::unix::fs::{DirBuilderExt, MetadataExt};
 use std::path::{Path, PathBuf};
 
 /// Ends the name of a file that is still being written.
@@ -48,6 +48,12 @@ pub fn sync_entry(path: &Path) -> std::io::Result<()> {
         Err(error) if matches!(error.kind(), ErrorKind::InvalidInput | ErrorKind::Unsupported) => Ok(()),
         synced => synced,
     }
+}
+
+/// Creates a directory that only its owner can use, unless it exists.
+pub(crate) fn create_folder(folder: &Path) -> Result<(), JobError> {
+    let created = std::fs::DirBuilder::new().recursive(true).mode(0o700).create(folder);
+    created.map_err(|error| JobError::io(&std::io::Error::other(format!("{}: {error}", folder.display()))))
 }
 
 impl NewFile {

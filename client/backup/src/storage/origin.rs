@@ -68,15 +68,15 @@ impl Origin {
     }
 }
 
-/// Reads every byte. Error: something is damaged.
-pub fn read_whole(archive: &Archive<Input>) -> Result<(), JobError> {
-    archive.all_documents().try_for_each(|document| document.map(drop).map_err(JobError::from))
-}
-
 pub(crate) fn open_file(storage: &Storage, file: &Path) -> Result<Archive<Input>, JobError> {
     if storage.list(file)?.is_some() {
         let next = format!("phoenixmldb-cluster backup ls {}", quoted(&file.display().to_string()));
         return Err(JobError::new(Cause::Failed, format!("{} is a directory", file.display())).next(next));
     }
-    storage.open(file)
+    let archive = storage.open(file)?;
+    if archive.manifest().range.is_some() {
+        let why = format!("{} is one volume of a backup, and has only a part of its documents", file.display());
+        return Err(JobError::new(Cause::Failed, why).next("name the archive that is beside its directory"));
+    }
+    Ok(archive)
 }

@@ -4,14 +4,18 @@
 //! |---|---|
 //! | `single` | one archive |
 //! | `schedule` | the backup that is due in a repository, and retention |
-//! | `passes` | chooses the moment and the containers, and writes the archive |
+//! | `passes` | chooses the moment, and writes the archive |
+//! | `containers` | which containers the manifest lists, and their settings |
 //! | `pass` | adds to an archive what it lacks of each container |
+//! | `volumes`, `volume` | has the nodes write the documents; the task of one node |
+//! | `unfinished` | the plans of backups that the nodes have not finished |
 //! | `pin` | keeps the versions of that moment |
 //! | `changes` | what has changed since the base, from the change feed |
 //! | `overwrite` | whether an existing backup may be replaced |
 //! | `earlier_time` | the names and settings that containers had at an earlier time |
 
 mod changes;
+mod containers;
 mod earlier_time;
 mod overwrite;
 mod pass;
@@ -19,10 +23,14 @@ mod passes;
 mod pin;
 mod schedule;
 mod single;
+mod unfinished;
+pub(crate) mod volume;
+mod volumes;
 
 use crate::encryption::Recipients;
 use crate::job::{JobError, Observer};
 use crate::storage::Storage;
+use crate::tasks::{Context, Workers};
 use crate::{Archive, Input, Secrets};
 use overwrite::unfinished_restores;
 use phoenixmldb_client::Client;
@@ -52,6 +60,20 @@ pub struct Options {
     pub sealed_secrets: Option<Secrets>,
     /// The longest time to read at one timestamp; by default, as long as the cluster retains it.
     pub round: Option<Duration>,
+    /// Who reads the documents. The nodes write them to volumes beside the archive.
+    pub workers: Workers,
+    /// Continue an unfinished backup of the nodes, if the cluster still has its snapshot.
+    pub resume: bool,
+}
+
+impl Options {
+    /// The containers that were asked for, in sorted order.
+    fn selection(&self) -> Vec<String> {
+        let mut selection: Vec<String> = self.containers.iter().map(ToString::to_string).collect();
+        selection.sort();
+        selection.dedup();
+        selection
+    }
 }
 
 /// Which backups a repository gets and keeps.
@@ -65,7 +87,7 @@ pub struct Retention {
     pub full: bool,
 }
 
-/// A backup to be taken. Dropping the future that writes it removes the unfinished archive.
+/// A backup to be taken. Dropping the future that writes it removes the unfinished archive, and leaves finished volumes.
 pub struct Backup<'a> {
     /// The cluster to read from.
     pub client: &'a Client,
@@ -75,6 +97,12 @@ pub struct Backup<'a> {
     pub options: &'a Options,
     /// Receives notes, warnings and progress.
     pub observer: &'a dyn Observer,
+}
+
+impl<'a> Backup<'a> {
+    const fn context(&self) -> Context<'a> {
+        Context { client: self.client, storage: self.storage, observer: self.observer }
+    }
 }
 
 impl Backup<'_> {

@@ -61,6 +61,10 @@ impl<'a> Existing<'a> {
         }
     }
 
+    pub(super) fn has_volumes(&self) -> bool {
+        !self.manifest.volumes.is_empty()
+    }
+
     fn refusal(&self, reason: &str) -> JobError {
         let documents = plural(self.manifest.documents() as usize, "document");
         let time = &self.manifest.source.time;

@@ -31,7 +31,7 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 /// Names in one page: the most that a node lists at once.
-const PAGE_ENTRIES: u32 = 10_000;
+pub(super) const PAGE_ENTRIES: u32 = 10_000;
 
 pub(super) struct Pass<'a, 'o, W: Write> {
     pub(super) client: Client,
@@ -113,27 +113,30 @@ struct Listing {
 }
 
 impl<W: Write> Pass<'_, '_, W> {
-    /// Adds what has changed in a container. Error: one of its documents cannot be read at all.
-    pub(super) async fn copy(&mut self, container: &Container) -> Result<End, JobError> {
+    /// Adds what has changed in a container, which counts as deleted if it has lost its name. Error: one of its documents cannot
+    /// be read at all.
+    pub(super) async fn add_layer(&mut self, container: &Container) -> Result<End, JobError> {
         self.client = self.client.for_container_id(container.id);
         let copied = match self.changes.get(&container.id) {
             Some(changes) => Box::pin(self.known_changes(container, changes)).await,
             None => Box::pin(self.listed_changes(container)).await,
         };
-        let end = match copied {
-            Ok(end) => end,
-            Err(Unread::Deleted) => End::Deleted,
-            Err(Unread::Late(error) | Unread::Missing(error) | Unread::Failed(error)) => return Err(error),
-        };
+        match copied {
+            Ok(end) => Ok(end),
+            Err(Unread::Deleted) => Ok(End::Deleted),
+            Err(Unread::Late(error) | Unread::Missing(error) | Unread::Failed(error)) => Err(error),
+        }
+    }
+
+    /// As [`Self::add_layer`], but a container that was renamed is an error.
+    pub(super) async fn copy(&mut self, container: &Container) -> Result<End, JobError> {
+        let end = self.add_layer(container).await?;
         // Earlier releases find a container by its name alone, so another one may have been read in its place.
         let cluster = known(&self.client, self.is_stale).await?;
         match cluster.containers.iter().find(|now| now.id == container.id) {
             None => Ok(End::Deleted),
             Some(now) if now.name == container.name.as_str() && matches!(end, End::Whole { .. }) => Ok(end),
-            Some(_) => {
-                let why = format!("container {} was renamed during the backup", container.name);
-                Err(JobError::new(Cause::Failed, why).next("run the command again"))
-            }
+            Some(_) => Err(renamed(container)),
         }
     }
 
@@ -332,7 +335,12 @@ impl<W: Write> Pass<'_, '_, W> {
     }
 }
 
-fn parse(name: &str) -> Result<DocumentName, JobError> {
+pub(super) fn renamed(container: &Container) -> JobError {
+    let why = format!("container {} was renamed during the backup", container.name);
+    JobError::new(Cause::Failed, why).next("run the command again")
+}
+
+pub(super) fn parse(name: &str) -> Result<DocumentName, JobError> {
     // The name comes from a server: it is checked again here.
     DocumentName::parse(name).map_err(|error| JobError::new(Cause::Failed, error.to_string()))
 }

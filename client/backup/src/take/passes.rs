@@ -1,4 +1,4 @@
-//! Takes a backup: chooses the moment and the containers, and writes the archive.
+//! Takes a backup: chooses the moment, and writes the archive.
 //!
 //! ```text
 //! a timestamp ─► the containers, as a majority of the controllers has them ─► of each container what has changed
@@ -10,25 +10,25 @@
 //! or not at all. The snapshot is pinned. If its versions are removed all the same, a new timestamp is
 //! chosen and the pass continues. Further passes read only what has changed, until one needs a single timestamp.
 
+use super::Options;
 use super::changes::Changes;
+use super::containers::Containers;
 use super::overwrite::Existing;
-use super::pass::{End, Pass};
+use super::pass::Pass;
 use super::pin::Pin;
-use super::{Options, earlier_time};
-use crate::job::containers::{chosen, known, new_timestamp};
+use crate::job::containers::{known, new_timestamp};
 use crate::job::progress::{Progress, Stage};
 use crate::job::time_of_day::{real_time_ms, time};
-use crate::job::{Cause, JobError, Observer, POLL, check_clocks, patient, rules};
+use crate::job::{Cause, JobError, Observer, POLL, check_clocks, patient};
 use crate::limits::LAYERS_MAX;
-use crate::manifest::{Node, SavedRules, Shard};
+use crate::manifest::{Node, Shard};
 use crate::repository::Record;
 use crate::storage::locations::Destination;
-use crate::{Archive, Container, Earlier, Input, Manifest, Measured, Source, Writer};
+use crate::{Archive, Earlier, Input, Manifest, Measured, Source, Writer};
 use phoenixmldb_client::Client;
 use phoenixmldb_client::admin_v1::{ClusterSnapshot, NodeView, ShardView};
 use phoenixmldb_client::documents::ListOptions;
-use phoenixmldb_client::v1::ContainerInfo;
-use phoenixmldb_types::{ContainerName, Timestamp};
+use phoenixmldb_types::Timestamp;
 use std::path::PathBuf;
 use tokio::time::Instant;
 
@@ -56,6 +56,12 @@ async fn until_repaired(client: &Client) -> Result<(), JobError> {
 }
 
 impl Snapshot {
+    /// The snapshot of a backup that has begun earlier.
+    pub(super) async fn resumed(client: &Client, what: &Options, at: u64) -> Result<Self, JobError> {
+        let client = patient(client).await?;
+        Ok(Self { _pin: Pin::hold(&client, at), client, at, is_fixed: what.at.is_some() })
+    }
+
     pub(super) async fn choose(client: &Client, what: &Options) -> Result<Self, JobError> {
         let client = patient(client).await?;
         check_clocks(&client, what.at).await?;
@@ -82,6 +88,8 @@ pub(super) enum Method {
     Feed(Changes),
     /// By listing all documents, and comparing their versions with those in the base.
     Comparison(Box<Archive<Input>>),
+    /// For volumes: by listing the documents at both timestamps.
+    Listings,
 }
 
 /// What an archive is made of, apart from the cluster's documents.
@@ -98,7 +106,7 @@ pub struct Written {
     pub manifest: Manifest,
     /// The cluster as it was when the last pass began.
     pub(super) cluster: ClusterSnapshot,
-    /// The size after compression and encryption.
+    /// The size after compression and encryption, without the volumes.
     pub file_bytes: u64,
     pub(super) file_sha256: String,
 }
@@ -135,6 +143,7 @@ pub(super) async fn write(
     let (changes, compared) = match base.map(|base| base.method) {
         Some(Method::Feed(changes)) => (changes, None),
         Some(Method::Comparison(archive)) => (Changes::new(), Some(*archive)),
+        Some(Method::Listings) => unreachable!("only volumes are written from two listings"),
         None => (Changes::new(), None),
     };
     let mut earlier = Earlier::new(compared, &scratch_folder);
@@ -159,39 +168,12 @@ pub(super) async fn write(
             earlier: &mut earlier,
             progress: &mut progress,
         };
-        let chosen = chosen(client, &cluster, &what.containers, at).await?;
-        for name in chosen.restoring {
-            observer.note(&format!("container {name} is skipped, because its restore had not finished"));
+        let mut containers = Containers::new(observer, client, what, at);
+        for wanted in containers.wanted(&cluster).await? {
+            let end = pass.copy(&wanted.container).await?;
+            containers.add(wanted, end).await;
         }
-        if what.at.is_some() {
-            earlier_time::note_deleted(observer, client, &what.containers, at).await;
-        }
-        let mut containers = Vec::new();
-        for info in chosen.containers {
-            // Only a moment that was asked for can be that early.
-            let is_later = is_fixed && info.created_ms > Timestamp(at).ms();
-            let rules = rules::saved(observer, client, &info, what.stale).await?;
-            let mut container = settings(info, rules)?;
-            earlier_time::rewind_expiry(&cluster, &mut container, at);
-            match pass.copy(&container).await? {
-                End::Whole { documents: 0, .. } if is_later => {}
-                End::Whole { documents, bytes, digest } => {
-                    if what.at.is_some() {
-                        earlier_time::note_other_holder(observer, client, container.name.as_str(), at).await;
-                    }
-                    container.digest = digest;
-                    (container.documents, container.bytes) = (documents, bytes);
-                    containers.push(container);
-                }
-                End::Deleted => {
-                    observer.note(&format!("container {} was deleted during the backup and is skipped", container.name))
-                }
-            }
-        }
-        if is_fixed && containers.is_empty() {
-            let why = format!("no container existed at {}", time(at));
-            return Err(JobError::new(Cause::Failed, why).next("choose a later time, or omit --at"));
-        }
+        let containers = containers.finish()?;
         if !pass.is_mixed {
             let (output, manifest) = writer.finish(source(&cluster, at), since, containers)?;
             let stored = output.finish()?;
@@ -214,7 +196,7 @@ async fn last_common(client: &Client) -> Result<u64, JobError> {
     Ok(read.map_or(0, |read| read.read_timestamp))
 }
 
-fn source(cluster: &ClusterSnapshot, timestamp: u64) -> Source {
+pub(super) fn source(cluster: &ClusterSnapshot, timestamp: u64) -> Source {
     let node = |node: &NodeView| Node { name: node.name.clone(), release: node.version.clone() };
     let shard = |shard: &ShardView| Shard { id: shard.id, position: shard.commit_index, epoch: shard.epoch };
     Source {
@@ -226,27 +208,4 @@ fn source(cluster: &ClusterSnapshot, timestamp: u64) -> Source {
         nodes: cluster.nodes.iter().map(node).collect(),
         shards: cluster.shards.iter().map(shard).collect(),
     }
-}
-
-/// What a new container needs to be like this one.
-fn settings(container: ContainerInfo, rules: SavedRules) -> Result<Container, JobError> {
-    let options = container.options.unwrap_or_default();
-    let settings = container.settings.unwrap_or_default();
-    let placement = container.placement.unwrap_or_default();
-    Ok(Container {
-        name: ContainerName::parse(&container.name).map_err(|error| JobError::new(Cause::Failed, error.to_string()))?,
-        id: container.id,
-        strip_whitespace: options.preserve_whitespace == Some(false),
-        shard_key_path: Some(options.shard_key_path).filter(|path| !path.is_empty()),
-        indexes: options.indexes,
-        compact: placement.compact,
-        placement_group: placement.group,
-        history_ms: settings.history_ms,
-        expire_after_ms: settings.expire_after_ms,
-        rules,
-        documents: 0,
-        bytes: 0,
-        digest: None,
-        layers: Vec::new(),
-    })
 }

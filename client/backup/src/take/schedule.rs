@@ -3,20 +3,19 @@
 use super::changes::{Untold, collect};
 use super::overwrite::unfinished_restores;
 use super::passes::{Base, Inputs, Method, Snapshot, Taken, Written, write};
-use super::{Backup, Options, Retention};
+use super::{Backup, Options, Retention, unfinished, volumes};
 use crate::job::containers::known;
 use crate::job::time_of_day::real_time_ms;
 use crate::job::{Cause, JobError, Observer};
 use crate::repository::{Name, Policy, Record, Stored};
 use crate::storage::is_dash;
 use crate::storage::locations::{Storage, address};
-use crate::storage::new_file::{NewFile, PARTIAL};
+use crate::storage::new_file::{NewFile, PARTIAL, create_folder};
 use crate::storage::repository::Repository;
+use crate::tasks::{Context, Workers};
 use phoenixmldb_client::Code;
 use phoenixmldb_client::admin_v1::ClusterSnapshot;
 use phoenixmldb_types::Timestamp;
-use std::io::Write;
-use std::os::unix::fs::DirBuilderExt;
 use std::path::Path;
 use std::time::Duration;
 
@@ -35,9 +34,7 @@ fn open<'a>(storage: &'a Storage, folder: &'a Path) -> Result<Repository<'a>, Jo
         return Err(JobError::new(Cause::Failed, why).next("choose another location for --repository"));
     }
     if is_local {
-        let created = std::fs::DirBuilder::new().recursive(true).mode(0o700).create(folder);
-        let located = |error: std::io::Error| std::io::Error::other(format!("{}: {error}", folder.display()));
-        created.map_err(|error| JobError::io(&located(error)))?;
+        create_folder(folder)?;
     }
     let files = storage.list(&folder.join(""))?.unwrap_or_default();
     for file in files.iter().filter(|file| file.name.strip_suffix(PARTIAL).is_some_and(Name::is_of_repository)) {
@@ -76,6 +73,30 @@ struct Run<'a> {
     full_reason: Option<&'static str>,
 }
 
+/// Removes what abandoned backups of the nodes have left, and returns those that are newer than the last archive.
+async fn unfinished_runs(context: Context<'_>, repository: &Repository<'_>) -> Result<Vec<unfinished::Run>, JobError> {
+    let Context { client, storage, observer } = context;
+    let newest = repository.catalog.archives().next_back().map(|stored| stored.name.time_ms);
+    let runs = unfinished::find(storage, repository.folder, |archive| Name::parse(archive).is_some())?;
+    let incarnation = if runs.is_empty() { String::new() } else { client.get_topology().await?.incarnation };
+    let mut resumable = Vec::new();
+    for run in runs.into_iter().filter(|run| run.plan.purpose.incarnation == incarnation) {
+        let name = run.archive.file_name().and_then(|name| Name::parse(name.to_str()?));
+        let removed = if storage.is_file(&run.archive)? {
+            run.remove_plan(storage)
+        } else if run.has_expired(client).await? && !storage.is_file(&run.archive)? {
+            run.discard(storage)
+        } else {
+            resumable.extend((name.map(|name| name.time_ms) > newest).then_some(run));
+            continue;
+        };
+        if let Err(error) = removed {
+            observer.warn(&format!("warning: the files of an abandoned backup were not removed: {}", error.why));
+        }
+    }
+    Ok(resumable)
+}
+
 /// What retention has done.
 enum Expiry {
     Deleted(usize),
@@ -86,7 +107,11 @@ enum Expiry {
 pub(super) async fn run(backup: &Backup<'_>, folder: &Path, retention: &Retention) -> Result<Taken, JobError> {
     let Backup { client, storage, options: what, observer } = *backup;
     let repository = open(storage, folder)?;
-    let snapshot = Snapshot::choose(client, what).await?;
+    let runs = match what.workers {
+        Workers::Nodes => Box::pin(unfinished_runs(backup.context(), &repository)).await?,
+        Workers::Here => Vec::new(),
+    };
+    let snapshot = Box::pin(unfinished::snapshot(backup.context(), what, &runs)).await?;
     let full_reason = (retention.full || what.stale).then_some("it was requested");
     let mut run = Run { observer, repository, what, retention, snapshot, full_reason };
     let taken = Box::pin(run.take()).await?;
@@ -109,6 +134,10 @@ pub(super) async fn run(backup: &Backup<'_>, folder: &Path, retention: &Retentio
 }
 
 impl Run<'_> {
+    fn context(&self) -> Context<'_> {
+        Context { client: &self.snapshot.client, storage: self.repository.storage, observer: self.observer }
+    }
+
     /// The time in the name of the new backup. A backup of the present is the newest, whatever the clocks say.
     fn time_ms(&self) -> u64 {
         let now_ms = real_time_ms(self.snapshot.at);
@@ -144,12 +173,22 @@ impl Run<'_> {
     }
 
     async fn take(&mut self) -> Result<Taken, JobError> {
-        let mut selection: Vec<String> = self.what.containers.iter().map(ToString::to_string).collect();
-        selection.sort();
-        selection.dedup();
+        // Each failure rules out one way to use the base, and a full backup needs none.
+        let mut untold = None;
+        loop {
+            match self.try_take(untold).await? {
+                Ok(taken) => return Ok(taken),
+                Err(reason) => untold = Some(reason),
+            }
+        }
+    }
+
+    /// `untold` is why the nodes could not list the base.
+    async fn try_take(&mut self, untold: Option<Untold>) -> Result<Result<Taken, Untold>, JobError> {
+        let selection = self.what.selection();
         let cluster = known(&self.snapshot.client, self.what.stale).await?;
         let newest = self.check_repository(&cluster, &selection)?;
-        let base = self.base(newest.as_ref()).await?;
+        let base = self.base(newest.as_ref(), untold).await?;
         let base = base.inspect_err(|why| self.observer.note(&format!("taking a full backup: {why}"))).ok();
         let extended = newest.filter(|_| base.is_some());
         let name = Name {
@@ -161,19 +200,29 @@ impl Run<'_> {
         let path = self.repository.path(name);
         let mut destination = storage.create(&path, false)?;
         let inputs = Inputs { what: self.what, base, existing: None };
-        let written = Box::pin(write(self.observer, &self.snapshot, &mut destination, inputs)).await?;
+        let written = match self.what.workers {
+            Workers::Here => Ok(Box::pin(write(self.observer, &self.snapshot, &mut destination, inputs)).await?),
+            Workers::Nodes => {
+                Box::pin(volumes::write(self.context(), &self.snapshot, &path, &mut destination, inputs)).await?
+            }
+        };
+        let written = match written {
+            Ok(written) => written,
+            Err(untold) => return Ok(Err(untold)),
+        };
+        let earlier = extended.map(|(_, record)| record).unwrap_or_default();
+        let volume_bytes = written.manifest.volume_bytes();
         let record = Record {
             selection,
             recipients: self.what.recipients.keys().to_vec(),
             file_sha256: written.file_sha256.clone(),
-            chain_bytes: extended.map_or(0, |(_, record)| record.chain_bytes) + written.file_bytes,
+            chain_bytes: earlier.chain_bytes + written.file_bytes + volume_bytes,
+            chain_volume_bytes: (volume_bytes > 0).then(|| earlier.chain_volume_bytes.unwrap_or(0) + volume_bytes),
             ..Record::of(&written.manifest, &written.manifest.sha256())
         };
         // The record comes first, because it means nothing without its archive.
         let publish = || {
-            let mut record_file = storage.create(&self.repository.folder.join(name.record_file()), false)?;
-            record_file.write_all(&record.to_bytes()).map_err(|error| JobError::io(&error))?;
-            record_file.publish(self.observer, storage)?;
+            storage.write(self.observer, &self.repository.folder.join(name.record_file()), &record.to_bytes())?;
             // Without its record, no backup builds on an archive that could not be read back.
             destination
                 .publish(self.observer, storage)
@@ -181,7 +230,10 @@ impl Run<'_> {
         };
         publish().map_err(|error| JobError { why: format!("the backup failed: {}", error.why), ..error })?;
         self.repository.catalog.add(&name.to_string(), written.file_bytes);
-        Ok(Taken { path, written, expired: None, failure: None })
+        if !record.volumes.is_empty() {
+            volumes::tidy(self.context(), &path, &record.volumes);
+        }
+        Ok(Ok(Taken { path, written, expired: None, failure: None }))
     }
 
     /// Returns the newest backup if its record is readable. Error: the new backup does not belong in this repository.
@@ -214,7 +266,11 @@ impl Run<'_> {
     }
 
     /// What the backup builds on. The inner error says why it has to be a full one.
-    async fn base(&self, newest: Option<&(Name, Record)>) -> Result<Result<Base, String>, JobError> {
+    async fn base(
+        &self,
+        newest: Option<&(Name, Record)>,
+        untold: Option<Untold>,
+    ) -> Result<Result<Base, String>, JobError> {
         if let Some(reason) = self.full_reason {
             return Ok(Err(reason.to_owned()));
         }
@@ -235,8 +291,25 @@ impl Run<'_> {
         {
             return Ok(Err("a full backup is due".to_owned()));
         }
-        let method = match collect(&self.snapshot.client, record, &self.what.containers, self.snapshot.at).await? {
-            Ok(changes) => Method::Feed(changes),
+        let found = match (self.what.workers, record.volumes.is_empty()) {
+            (Workers::Here, true) => {
+                collect(&self.snapshot.client, record, &self.what.containers, self.snapshot.at).await?.map(Method::Feed)
+            }
+            (Workers::Nodes, false) => {
+                // The backups in between were examined when they were the last one.
+                for name in [chain[0].name, *name] {
+                    let volumes = self.repository.record(name)?.unwrap_or_default().volumes;
+                    if let Some(why) = self.repository.storage.lacking_volume(&self.repository.path(name), &volumes)? {
+                        return Ok(Err(why));
+                    }
+                }
+                untold.map_or(Ok(Method::Listings), Err)
+            }
+            (Workers::Here, false) => return Ok(Err("the last one was written by the nodes".to_owned())),
+            (Workers::Nodes, true) => return Ok(Err("the last one was not written by the nodes".to_owned())),
+        };
+        let method = match found {
+            Ok(method) => method,
             Err(Untold::Diverged(container)) => {
                 return Ok(Err(format!(
                     "the last backup has versions in {container} that the cluster has lost or purged"
@@ -256,6 +329,15 @@ impl Run<'_> {
         Ok(Ok(Base { record: record.clone(), method }))
     }
 
+    async fn damage(&self, name: Name) -> Result<Option<String>, JobError> {
+        let damage = self.repository.damage(name)?;
+        let listed = self.repository.record(name)?.unwrap_or_default().volumes;
+        if damage.is_some() || listed.is_empty() {
+            return Ok(damage);
+        }
+        volumes::damage(self.context(), self.what.workers, &self.repository.path(name), &listed).await
+    }
+
     /// Deletes expired backups, after reading back the newest full one, which outlives them.
     async fn expire(&self, written: &Written) -> Result<Expiry, JobError> {
         let Some(keep) = self.retention.keep else { return Ok(Expiry::Deleted(0)) };
@@ -268,8 +350,17 @@ impl Run<'_> {
             }
             let is_full = |stored: &&Stored| stored.name.base_ms.is_none();
             let full = self.repository.catalog.archives().rfind(is_full);
-            if let Some(damage) = full.map(|full| self.repository.damage(full.name)).transpose()?.flatten() {
+            if let Some(full) = full
+                && let Some(damage) = Box::pin(self.damage(full.name)).await?
+            {
                 return Ok(Expiry::Blocked(damage));
+            }
+        }
+        // The volumes go first, because only their archive leads to them.
+        let names = Vec::from_iter(files.iter().filter_map(|file| Name::parse(file)));
+        for (name, record) in names.iter().zip(self.repository.storage.records(self.repository.folder, &names)?) {
+            if record.is_none_or(|record| !record.volumes.is_empty()) {
+                self.repository.storage.remove_volumes(&self.repository.path(*name), |_| true)?;
             }
         }
         self.repository.storage.remove(self.repository.folder, &files)?;

@@ -3,14 +3,15 @@
 use super::changes::collect;
 use super::overwrite::Existing;
 use super::passes::{Base, Inputs, Method, Snapshot, Taken, Written, write};
-use super::{Backup, Options};
+use super::{Backup, Options, unfinished, volumes};
 use crate::job::containers::known;
 use crate::job::{Cause, JobError};
 use crate::repository::Record;
-use crate::storage::locations::{Storage, address};
+use crate::storage::locations::{Destination, Storage, address};
 use crate::storage::new_file::NewFile;
 use crate::storage::origin::open_file;
 use crate::storage::pipes::is_dash;
+use crate::tasks::Workers;
 use crate::{Archive, Input};
 use phoenixmldb_client::Client;
 use std::path::Path;
@@ -67,28 +68,70 @@ async fn based_on(archive: Archive<Input>, snapshot: &Snapshot, what: &Options) 
         let why = format!("the --since backup was not taken from cluster {}", cluster.cluster_id);
         return Err(JobError::new(Cause::Failed, why).next("omit --since"));
     }
-    // Only a comparison can move to a later snapshot.
+    if record.volumes.is_empty() == (what.workers == Workers::Nodes) {
+        let (how, next) = if record.volumes.is_empty() { ("without", "omit") } else { ("with", "add") };
+        let why = format!("the --since backup was taken {how} --via-nodes");
+        return Err(JobError::new(Cause::Failed, why).next(format!("{next} --via-nodes, or omit --since")));
+    }
     let changes = match what.round {
+        _ if what.workers == Workers::Nodes => None,
+        // Only a comparison can move to a later snapshot.
         Some(_) => None,
         None => collect(&snapshot.client, &record, &what.containers, snapshot.at).await?.ok(),
     };
     Ok(Base { record, method: changes.map_or_else(|| Method::Comparison(Box::new(archive)), Method::Feed) })
 }
 
+/// Lists the base in the cluster if it can, because reading its volumes takes as long as a full backup.
+async fn write_volumes(
+    backup: &Backup<'_>,
+    snapshot: &Snapshot,
+    to: &Path,
+    destination: &mut Destination,
+    inputs: Inputs<'_>,
+) -> Result<Written, JobError> {
+    let Inputs { what, base, .. } = &inputs;
+    if let Some(Base { record, .. }) = base {
+        let base = Some(Base { record: record.clone(), method: Method::Listings });
+        let listed = Inputs { what, base, existing: existing(backup.storage, to, what)? };
+        if let Ok(written) = volumes::write(backup.context(), snapshot, to, destination, listed).await? {
+            return Ok(written);
+        }
+    }
+    let written = volumes::write(backup.context(), snapshot, to, destination, inputs).await?;
+    written.map_err(|_| JobError::new(Cause::Failed, "the --since backup cannot be compared").next("omit --since"))
+}
+
 pub(super) async fn run(backup: &Backup<'_>, to: &Path, base: Option<Archive<Input>>) -> Result<Taken, JobError> {
     let Backup { client, storage, options: what, observer } = *backup;
+    let has_volumes = what.workers == Workers::Nodes;
+    if has_volumes && is_dash(to) {
+        return Err(
+            JobError::invalid("the nodes cannot write to standard output").next("name a file, or omit --via-nodes")
+        );
+    }
     let mut destination = storage.create(to, what.overwrite)?;
     let replaced = existing(storage, to, what)?;
-    let snapshot = Snapshot::choose(client, what).await?;
+    let runs = if what.resume { volumes::runs_of(storage, to)? } else { Vec::new() };
+    let snapshot = Box::pin(unfinished::snapshot(backup.context(), what, &runs)).await?;
     let base = match base {
         Some(archive) => Some(Box::pin(based_on(archive, &snapshot, what)).await?),
         None => None,
     };
     let inputs = Inputs { what, base, existing: replaced };
-    let written = Box::pin(write(observer, &snapshot, &mut destination, inputs)).await?;
-    if let Some(replaced) = existing(storage, to, what)? {
+    let written = if has_volumes {
+        Box::pin(write_volumes(backup, &snapshot, to, &mut destination, inputs)).await?
+    } else {
+        Box::pin(write(observer, &snapshot, &mut destination, inputs)).await?
+    };
+    let replaced = existing(storage, to, what)?;
+    let had_volumes = replaced.as_ref().is_some_and(Existing::has_volumes);
+    if let Some(replaced) = replaced {
         check_replacement(client, replaced, what, &written).await?;
     }
     destination.publish(observer, storage)?;
+    if has_volumes || had_volumes {
+        volumes::tidy(backup.context(), to, &written.manifest.volumes);
+    }
     Ok(Taken { path: to.to_owned(), written, expired: None, failure: None })
 }

@@ -13,6 +13,7 @@ use futures::TryFutureExt;
 use phoenixmldb_backup::Manifest;
 use phoenixmldb_backup::restore::{self, Done, Options, Selection, Target};
 use phoenixmldb_backup::storage::{check_one_input, shown};
+use phoenixmldb_backup::tasks::{Context, Workers};
 use phoenixmldb_status::format::plural;
 use phoenixmldb_types::ContainerName;
 use serde_json::{Value, json};
@@ -48,6 +49,9 @@ pub(crate) struct Restore {
     /// Turn the expiry of the restored containers off
     #[arg(long)]
     no_expiry: bool,
+    /// Have the nodes read the volumes of a backup that they have written, in parallel
+    #[arg(long)]
+    via_nodes: bool,
     #[command(flatten)]
     secrets: SecretFlags,
 }
@@ -73,6 +77,7 @@ impl Command for Restore {
             new_name: self.new_name,
             allow_partial: self.allow_partial,
             no_expiry: self.no_expiry,
+            workers: if self.via_nodes { Workers::Nodes } else { Workers::Here },
         };
         let selection = Selection::new(&archive, &options).map_err(|error| {
             match options.container.as_ref().and_then(|name| origin.last_with(&storage, &self.from, name)) {
@@ -81,7 +86,8 @@ impl Command for Restore {
             }
         })?;
         let users = self.secrets.open(&global, archive.manifest())?;
-        let prepared = restore::prepare(&out, &client, selection, users).await?;
+        let prepared =
+            restore::prepare(Context { client: &client, storage: &storage, observer: &out }, selection, users).await?;
         let checked =
             unless_interrupted(restore::check(prepared).err_into()).await.map_err(|error| match error.exit {
                 Exit::Interrupted => error.next("nothing was written; run the command again"),

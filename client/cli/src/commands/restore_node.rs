@@ -19,7 +19,7 @@ use phoenixmldb_backup::restore::Done;
 use phoenixmldb_backup::restore_node::{
     POSTPONEMENT, Refill, check_survivors, hidden_container, is_running, replace_replicas, stage,
 };
-use phoenixmldb_backup::storage::{read_whole, shown};
+use phoenixmldb_backup::storage::shown;
 use phoenixmldb_backup::{Archive, Input};
 use phoenixmldb_client::Client;
 use phoenixmldb_client::admin_v1::{AcceptDataLossRequest, ClusterSnapshot, RebuildNodeResponse};
@@ -73,7 +73,7 @@ impl Command for RestoreNode {
         let earlier_loss = if named.is_empty() { None } else { earlier_loss(&snapshot(&client).await?, &named) };
         let storage = self.origin.storage(&global)?;
         let origin = self.origin.origin().until(&storage, &self.from, earlier_loss)?;
-        let archive = origin.open(&out, &storage, &self.from)?;
+        let archive = storage.with_volumes(origin.open(&out, &storage, &self.from)?)?;
         let cluster = snapshot(&client).await?;
         let source = &archive.manifest().source;
         if source.incarnation != cluster.incarnation {
@@ -87,7 +87,7 @@ impl Command for RestoreNode {
             return Err(CliError::new(Exit::Refused, why).next("use an earlier backup; in a repository, omit --at"));
         }
         // Before anything changes: a node that is given up cannot be taken back.
-        read_whole(&archive)?;
+        storage.read_whole(&archive)?;
         if !named.is_empty()
             && let Some(container) = hidden_container(&client, &cluster, &archive).await?
         {

@@ -57,6 +57,7 @@ pub struct FileConfig {
     pub slow_query_ms: Option<u64>,
     pub auto_index: Option<bool>,
     pub resources: Resources,
+    pub backup_destinations: Vec<String>,
     pub read_lease: Option<bool>,
     pub shutdown_timeout: Option<Duration>,
     pub drain_delay: Option<Duration>,
@@ -175,6 +176,12 @@ impl FileConfig {
         if let Some(resources) = resources {
             let mut section = Section::new(&path, resources)?;
             config.resources = Resources::read(&mut section)?;
+            config.finish(section)?;
+        }
+        let (path, backup) = root.key("backup");
+        if let Some(backup) = backup {
+            let mut section = Section::new(&path, backup)?;
+            config.backup_destinations = section.strings("destinations")?;
             config.finish(section)?;
         }
         let (path, reads) = root.key("reads");

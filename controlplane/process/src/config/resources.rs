@@ -17,7 +17,7 @@ pub struct Resources {
     /// Concurrent compactions and flushes of the document database [default: a quarter of the cores, at least 2]
     #[arg(long, env = "PHOENIXMLDB_COMPACTION_JOBS", hide_env_values = true, value_name = "NUMBER", value_parser = count)]
     pub compaction_jobs: Option<usize>,
-    /// Shards whose indexes are built concurrently, and as many for columns [default: an eighth of the cores, at least 1]
+    /// Shards whose indexes are built concurrently, and as many for columns and for backups [default: an eighth of the cores, at least 1]
     #[arg(long, env = "PHOENIXMLDB_BUILDERS", hide_env_values = true, value_name = "NUMBER", value_parser = count)]
     pub builders: Option<usize>,
     /// Size of the cache for blocks of the document database [default: 1/16 of memory]

@@ -91,12 +91,12 @@ impl Drop for Call {
     }
 }
 
-/// Whether a call ends by itself. Watches, and the streams between Raft groups, last as long as both sides run: a
-/// stopping port does not wait for them.
+/// Whether a call ends by itself. Watches, and the streams between Raft groups, last as long as both sides run, and another node
+/// takes over the task of a backup: a stopping port does not wait for them.
 fn ends_by_itself(path: &str) -> bool {
     // The last segment of an HTTP resource is a name that a user chose.
     let method = path.rsplit('/').next().filter(|_| !is_api_path(path)).unwrap_or_default();
-    !(method.starts_with("Watch") || method == "Exchange" || method == "ServerReflectionInfo")
+    !(method.starts_with("Watch") || ["Exchange", "ServerReflectionInfo", "RunVolumeTask"].contains(&method))
 }
 
 /// The body of an answer. Its call counts as open until all of it is sent.

@@ -28,8 +28,10 @@ pub struct HttpServices {
     pub grpc: Router,
 }
 
-/// What the HTTP API needs besides the services of the data role.
+/// What the HTTP API and backups need besides the services of the data role.
 pub struct LocalServices {
+    /// The gRPC services of the client port, behind the gate.
+    pub calls: Router,
     pub admin: Arc<dyn AdminServices>,
     pub gate: Arc<dyn Gate>,
     pub map: watch::Receiver<Option<Arc<ClusterMap>>>,

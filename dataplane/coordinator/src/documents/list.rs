@@ -15,9 +15,9 @@ use crate::documents::shard_pages::{self, merge_pages};
 use crate::limits::{PAGE_ENTRIES_DEFAULT, PAGE_ENTRIES_MAX};
 use crate::shards::splits::follow_splits;
 use phoenixmldb_protocol::error::CoordinatorError;
-use phoenixmldb_protocol::transport::{PageRequest, ReadConsistency, Served, ShardPage};
+use phoenixmldb_protocol::transport::{PageRequest, ReadConsistency, Served, ShardPage, Stored};
 use phoenixmldb_types::folders::Folders;
-use phoenixmldb_types::{ContainerId, ContainerName, MapContainer, ShardId, Timestamp, boxed};
+use phoenixmldb_types::{ContainerId, ContainerName, HashRange, MapContainer, ShardId, Timestamp, boxed};
 use std::time::Duration;
 use tokio::time::Instant;
 
@@ -36,6 +36,8 @@ pub struct ListRequest<'a> {
     pub consistency: ReadConsistency,
     /// List the documents that are visible at this timestamp, instead of the newest.
     pub at: Option<u64>,
+    /// List only the documents whose hashes are in this range, which can leave a page empty. Not for use with a delimiter.
+    pub range: Option<HashRange>,
 }
 
 /// A page of documents.
@@ -145,11 +147,12 @@ impl Coordinator {
         let after = resumed.as_deref();
         let page =
             &|container, read| PageRequest { container, prefix, delimiter, after, count, read, schema_revision: None };
+        let range = request.range.unwrap_or(HashRange::ALL);
         let list_strong = |container: MapContainer| async move {
             let point = this.strong_point(at, limit).await?;
             this.check_snapshot(&container, point.read, None)?;
-            let pages = this.pages(page(container.id, point.read), deadline).await?;
-            Ok::<_, CoordinatorError>((container.id, point, pages))
+            let pages = this.pages_within(page(container.id, point.read), range, deadline).await?;
+            Ok::<_, CoordinatorError>((container, point, pages))
         };
         let list_strong = &list_strong;
         let list = |container: MapContainer| async move {
@@ -161,15 +164,16 @@ impl Coordinator {
             }
             let (point, _) = self.stale_point(&self.router().shards_of(container.id)?, at, deadline, false).await?;
             this.check_snapshot(&container, point.read, None)?;
-            let pages = self.pages(page(container.id, point.read), deadline).await?;
-            Ok((container.id, point, pages))
+            let pages = self.pages_within(page(container.id, point.read), range, deadline).await?;
+            Ok((container, point, pages))
         };
-        let (id, point, pages): (ContainerId, ReadPoint, _) = match at {
+        let (found, point, pages): (MapContainer, ReadPoint, _) = match at {
             // A deleted container took its old versions with it, so another container of the same name is no
             // substitute.
             Some(_) => list(self.find_same_container(container, token.map(|token| token.container)).await?).await?,
             None => self.with_container(container, list).await?,
         };
+        let id = found.id;
         let (merged, has_more) = merge_pages(container, id, pages, usize::MAX);
         let mut listed =
             Listed { documents: Vec::new(), folders: Vec::new(), next: String::new(), served: point.served };
@@ -177,6 +181,12 @@ impl Coordinator {
         let taken = listed.fill(&merged, folders, previous, count as usize);
         if let Some(last) = merged[..taken].last().filter(|_| has_more || taken < merged.len()) {
             listed.next = Token { at: listed.served.read_ts, container: id, after: last.stored.name.as_str() }.text();
+        }
+        if let Some(range) = request.range {
+            // A shard reaches beyond the range while this node has not learned of its split.
+            let hash =
+                |stored: &Stored| stored.placed_by.unwrap_or_else(|| found.partitioner().hash(stored.name.as_str()));
+            listed.documents.retain(|document| range.contains(hash(&document.stored)));
         }
         Ok(listed)
     }
@@ -201,6 +211,16 @@ impl Coordinator {
         request: PageRequest<'_>,
         deadline: Instant,
     ) -> Result<Vec<(ShardId, ShardPage)>, CoordinatorError> {
+        self.pages_within(request, HashRange::ALL, deadline).await
+    }
+
+    /// As [`Self::pages`], for the shards that overlap a range.
+    async fn pages_within(
+        &self,
+        request: PageRequest<'_>,
+        range: HashRange,
+        deadline: Instant,
+    ) -> Result<Vec<(ShardId, ShardPage)>, CoordinatorError> {
         let transport = self.transport();
         let folders = Folders { prefix: request.prefix, delimiter: request.delimiter };
         let read = |shard, count| {
@@ -209,7 +229,8 @@ impl Coordinator {
             })
         };
         follow_splits(|| async {
-            shard_pages::gather(self.router().shards_of(request.container)?, folders, request.count, read).await
+            shard_pages::gather(self.router().shards_within(request.container, range)?, folders, request.count, read)
+                .await
         })
         .await
     }

@@ -131,7 +131,8 @@ impl Coordinator {
         let now = self.now(limit).await?;
         let token = &if after.is_empty() { String::new() } else { token_after(now, container.id, after) };
         let (consistency, at, count) = (ReadConsistency::Strong, Some(now.0), VALIDATION_PAGE_DOCUMENTS);
-        let request = ListRequest { container: name, prefix, delimiter: "", count, token, consistency, at };
+        let request =
+            ListRequest { container: name, prefix, delimiter: "", count, token, consistency, at, range: None };
         let mut listed = self.list_documents(request, limit).await?;
         let next_after = listed.documents.last().filter(|_| !listed.next.is_empty()).map(|it| it.stored.name.clone());
         listed.documents.retain(|info| info.stored.media_type.is_none());

@@ -291,9 +291,12 @@ impl DocumentRpc {
 
     async fn list(&self, request: Request<ListDocumentsRequest>) -> Result<Response<ListDocumentsResponse>, Status> {
         let (limit, coordinator) = (limit(&request), for_caller(&self.coordinator, &request)?);
+        // Set only by the task that writes a volume of a backup.
+        let range = request.extensions().get::<phoenixmldb_types::HashRange>().copied();
         let request = request.into_inner();
         let map = coordinator.router().map().map_err(status)?;
         let asked = ListRequest {
+            range,
             container: &request.container,
             prefix: &request.prefix,
             delimiter: &request.delimiter,

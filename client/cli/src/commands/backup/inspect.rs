@@ -8,10 +8,10 @@ use crate::table::table;
 use bytesize::ByteSize;
 use phoenixmldb_backup::job::{rules, settings_of};
 use phoenixmldb_backup::repository::Record;
-use phoenixmldb_backup::storage::{
-    Inventory, ListedBackup, Origin, RepositoryCheck, Storage, UnusableFile, read_whole,
-};
-use phoenixmldb_backup::{Archive, Input};
+use phoenixmldb_backup::storage::{Inventory, ListedBackup, Origin, RepositoryCheck, Storage, UnusableFile};
+use phoenixmldb_backup::tasks::Context;
+use phoenixmldb_backup::{Archive, Input, restore};
+use phoenixmldb_client::Client;
 use phoenixmldb_status::format::plural;
 use serde_json::{Value, json};
 use std::path::Path;
@@ -23,8 +23,25 @@ fn record_of(archive: &Archive<Input>) -> Record {
 /// Says whether an archive, or a backup of a repository, is whole.
 pub(super) fn verify(out: &Out, storage: &Storage, file: &Path, origin: &Origin) -> Result<Exit, CliError> {
     let archive = origin.open(out, storage, file)?;
-    read_whole(&archive)?;
-    let record = record_of(&archive);
+    storage.read_whole(&archive)?;
+    tell_intact(out, file, &archive)
+}
+
+/// As [`verify`], with the nodes reading the volumes.
+pub(super) async fn verify_via_nodes(
+    out: &Out,
+    client: &Client,
+    storage: &Storage,
+    file: &Path,
+    origin: &Origin,
+) -> Result<Exit, CliError> {
+    let archive = origin.open(out, storage, file)?;
+    restore::verify(Context { client, storage, observer: out }, &archive).await?;
+    tell_intact(out, file, &archive)
+}
+
+fn tell_intact(out: &Out, file: &Path, archive: &Archive<Input>) -> Result<Exit, CliError> {
+    let record = record_of(archive);
     if out.json() {
         out.value("BackupCheck", &summary(file, &record))?;
     } else {

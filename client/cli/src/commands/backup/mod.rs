@@ -26,6 +26,7 @@ use keys::IdentityFlags;
 use origin::OriginFlags;
 use phoenixmldb_backup::storage::{check_one_input, is_dash, shown};
 use phoenixmldb_backup::take;
+use phoenixmldb_backup::tasks::Workers;
 use phoenixmldb_types::ContainerName;
 use std::path::PathBuf;
 use std::time::Duration;
@@ -95,6 +96,12 @@ struct What {
     /// Encrypt the backup to this public age key, or to the keys in this file; repeatable
     #[arg(long, value_name = "KEY")]
     encrypt_to: Vec<String>,
+    /// Have the nodes write the documents in parallel, to a bucket or shared directory within their backup.destinations
+    #[arg(long, conflicts_with_all = ["stale", "round"])]
+    via_nodes: bool,
+    /// Continue an interrupted backup at its original snapshot, if the cluster still has that
+    #[arg(long, requires = "via_nodes")]
+    resume: bool,
     #[command(flatten)]
     identities: IdentityFlags,
     #[command(flatten)]
@@ -119,6 +126,9 @@ Examples:
         /// Check the stored checksum of every backup in a repository, which needs no key
         #[arg(long, conflicts_with_all = ["base", "at"])]
         all: bool,
+        /// Have the nodes read the volumes of a backup that they have written, in parallel
+        #[arg(long, conflicts_with = "all")]
+        via_nodes: bool,
     },
     /// List the backups in a directory or repository, or the containers in a backup
     #[command(
@@ -163,7 +173,11 @@ impl Command for Backup {
             Some(_) if self.to.is_some() || self.repository.is_some() => {
                 Err(CliError::usage("--to and --repository apply only when taking a backup, not to verify or ls"))
             }
-            Some(Look::Verify { file, origin, all }) => {
+            Some(Look::Verify { file, origin, via_nodes: true, .. }) => {
+                let storage = origin.storage(&global)?;
+                Box::pin(inspect::verify_via_nodes(&out, &global.client()?, &storage, &file, &origin.origin())).await
+            }
+            Some(Look::Verify { file, origin, all, .. }) => {
                 let verify = if all { inspect::verify_all } else { inspect::verify };
                 verify(&out, &origin.storage(&global)?, &file, &origin.origin())
             }
@@ -193,6 +207,8 @@ impl Backup {
             recipients: keys::recipients(&what.encrypt_to)?,
             sealed_secrets,
             round: what.round,
+            workers: if what.via_nodes { Workers::Nodes } else { Workers::Here },
+            resume: what.resume,
         };
         let retention =
             take::Retention { keep: retention.keep, full_every: retention.full_every, full: retention.full };
@@ -208,6 +224,8 @@ impl Backup {
             Exit::Interrupted if to.as_deref().is_some_and(is_dash) => {
                 error.next("the output is incomplete; discard it and run the command again")
             }
+            Exit::Interrupted | Exit::Unhealthy | Exit::Timeout if what.via_nodes => error
+                .next("finished volumes are kept; to continue, repeat the command with --resume within five minutes"),
             Exit::Interrupted => error.next("the partial backup was removed; run the command again"),
             Exit::Unhealthy | Exit::Timeout if !what.stale => {
                 error.next("phoenixmldb-cluster status; if the other nodes are permanently lost, add --stale")

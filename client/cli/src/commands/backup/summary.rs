@@ -6,6 +6,7 @@ use crate::output::{Out, complain, document};
 use bytesize::ByteSize;
 use phoenixmldb_backup::storage::is_dash;
 use phoenixmldb_backup::take::{Taken, Written};
+use phoenixmldb_backup::volume::folder_of;
 use phoenixmldb_status::format::plural;
 use serde_json::json;
 use std::time::Duration;
@@ -13,6 +14,7 @@ use std::time::Duration;
 pub(super) fn tell(out: &Out, taken: Taken, took: Duration) -> Result<Exit, CliError> {
     let Taken { path, written: Written { manifest, file_bytes, .. }, expired, failure } = taken;
     let failure = failure.map(CliError::from);
+    let file_bytes = file_bytes + manifest.volume_bytes();
     let timestamp = manifest.source.timestamp;
     if out.json() {
         let mut value = json!({
@@ -24,6 +26,9 @@ pub(super) fn tell(out: &Out, taken: Taken, took: Duration) -> Result<Exit, CliE
             "bytes": manifest.bytes(),
             "fileBytes": file_bytes,
         });
+        if !manifest.volumes.is_empty() {
+            value["volumes"] = manifest.volumes.len().into();
+        }
         if let Some(expired) = expired {
             value["incremental"] = manifest.since.is_some().into();
             value["expired"] = expired.into();
@@ -47,6 +52,13 @@ pub(super) fn tell(out: &Out, taken: Taken, took: Duration) -> Result<Exit, CliE
         out.note(&summary);
     } else {
         out.line(&summary)?;
+    }
+    if !manifest.volumes.is_empty() {
+        out.note(&format!(
+            "the documents are in {}, in {}",
+            plural(manifest.volumes.len(), "volume"),
+            folder_of(&path).display()
+        ));
     }
     if let Some(expired) = expired {
         let kind = if manifest.since.is_some() { "incremental" } else { "full" };

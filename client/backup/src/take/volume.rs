@@ -1,0 +1,216 @@
+//! The tasks of a backup that the nodes write: one writes a volume, and one reads it back before older backups are deleted.
+
+use super::changes::Changes;
+use super::pass::{End, PAGE_ENTRIES, Pass, parse};
+use crate::encryption::Recipients;
+use crate::job::progress::{Progress, Stage};
+use crate::job::{JobError, extended, patient};
+use crate::repository::{Record, Totals};
+use crate::tasks::outcome::Failure;
+use crate::tasks::{Context, VolumeTask};
+use crate::volume::{Volume, VolumeChain, is_encrypted};
+use crate::{Container, Earlier, Input, Measured, Since, Source, Version, Writer};
+use futures::future::BoxFuture;
+use phoenixmldb_client::Client;
+use phoenixmldb_client::documents::ListOptions;
+use phoenixmldb_client::v1::Consistency;
+use phoenixmldb_types::{Digest, HashRange, Timestamp};
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+use tokio::time::Instant;
+
+/// Follows the name of a volume in that of its receipt.
+pub(super) const RECEIPT: &str = ".json";
+
+#[derive(Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct WriteVolume {
+    pub(super) plan: PathBuf,
+    pub(super) path: PathBuf,
+    pub(super) range: HashRange,
+    pub(super) source: Source,
+    pub(super) containers: Vec<Container>,
+    pub(super) recipients: Vec<String>,
+    /// The volume of the base.
+    pub(super) since: Option<Since>,
+    pub(super) known: Known,
+}
+
+/// Where the versions are found that the base has.
+#[derive(Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(super) enum Known {
+    Nothing,
+    /// In the cluster, at the timestamp of the base.
+    Listed {
+        timestamp: u64,
+        containers: Vec<u64>,
+    },
+    Stored(VolumeChain),
+}
+
+/// What a finished volume holds. It is stored beside the volume until the backup is published.
+#[derive(Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct Receipt {
+    pub(super) volume: Volume,
+    /// Without those that were deleted or renamed meanwhile.
+    pub(super) containers: Vec<Totals>,
+    /// Of what was listed at the timestamp of the base, by container.
+    pub(super) base_digests: BTreeMap<u64, u64>,
+}
+
+#[derive(Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(crate) enum Wrote {
+    Whole(Receipt),
+    /// The base cannot be listed, for this reason.
+    Unlisted(String),
+}
+
+/// Records what a container had at a timestamp.
+async fn list(client: &Client, container: &Container, at: u64, earlier: &mut Earlier<Input>) -> Result<u64, JobError> {
+    let client = client.for_container_id(container.id);
+    drop(earlier.begin(container.id));
+    let mut digest = Digest::default();
+    let mut token = Some(String::new());
+    while let Some(page_token) = token {
+        let options = ListOptions {
+            page_token,
+            page_size: PAGE_ENTRIES,
+            consistency: Consistency::Strong,
+            at_timestamp: Some(at),
+            ..ListOptions::default()
+        };
+        let page = client.list_documents_with(container.name.as_str(), options).await?;
+        for info in page.documents {
+            digest = digest.with(Digest::of(&info.name, info.version, info.content_hash));
+            earlier.record(&Version { name: parse(&info.name)?, version: info.version })?;
+        }
+        token = Some(page.next_page_token).filter(|next| !next.is_empty());
+    }
+    earlier.end(container.id)?;
+    Ok(digest.0)
+}
+
+impl WriteVolume {
+    async fn write(&self, Context { client, storage, observer }: Context<'_>) -> Result<Wrote, JobError> {
+        let client = patient(client).await?;
+        let compared = if let Known::Stored(chain) = &self.known { Some(storage.open_volumes(chain)?) } else { None };
+        let mut earlier = Earlier::new(compared, &storage.scratch_folder);
+        let mut base_digests = BTreeMap::new();
+        if let Known::Listed { timestamp, containers } = &self.known {
+            for container in self.containers.iter().filter(|container| containers.contains(&container.id)) {
+                match list(&client, container, *timestamp, &mut earlier).await.map_err(Failure::from) {
+                    Ok(digest) => base_digests.insert(container.id, digest),
+                    Err(failure) if failure.is_transient() => return Err(failure.into()),
+                    Err(failure) => return Ok(Wrote::Unlisted(failure.why)),
+                };
+            }
+        }
+        let mut recipients = Recipients::default();
+        self.recipients.iter().try_for_each(|key| recipients.add(key))?;
+        let mut destination = storage.create(&self.path, false)?;
+        let output = recipients.wrap(Measured::new(&mut destination))?;
+        let at = self.source.timestamp;
+        let mut writer = Writer::new(output, Timestamp(at).ms() / 1_000)
+            .with_scratch_folder(&storage.scratch_folder)
+            .for_range(self.range);
+        let mut progress = Progress::new(observer, Stage::Read, 0);
+        let mut pass = Pass {
+            client,
+            at,
+            pin: None,
+            chosen: Instant::now(),
+            is_stale: false,
+            // All volumes have to show the same snapshot.
+            is_fixed: true,
+            renew_after: None,
+            is_mixed: false,
+            changes: &Changes::new(),
+            writer: &mut writer,
+            earlier: &mut earlier,
+            progress: &mut progress,
+        };
+        let mut containers = Vec::new();
+        for container in &self.containers {
+            if let End::Whole { documents, bytes, digest } = pass.add_layer(container).await? {
+                containers.push(Container { documents, bytes, digest, layers: Vec::new(), ..container.clone() });
+            }
+        }
+        progress.report();
+        let (output, manifest) = writer.finish(self.source.clone(), self.since.clone(), containers)?;
+        let stored = output.finish()?;
+        let volume = Volume {
+            file: self.path.file_name().unwrap_or_default().to_string_lossy().into_owned(),
+            range: self.range,
+            bytes: stored.bytes(),
+            sha256: stored.sha256(),
+            manifest_sha256: manifest.sha256(),
+        };
+        destination.publish(observer, storage)?;
+        let receipt = Receipt { volume, containers: Record::of(&manifest, "").containers, base_digests };
+        let text = serde_json::to_vec(&receipt).expect("a receipt has only text and numbers");
+        storage.write(observer, &extended(&self.path, RECEIPT), &text)?;
+        Ok(Wrote::Whole(receipt))
+    }
+}
+
+impl VolumeTask for WriteVolume {
+    const KIND: &'static str = "write";
+
+    type Output = Wrote;
+
+    fn paths(&self) -> Vec<&Path> {
+        let base = if let Known::Stored(chain) = &self.known { chain.as_slice() } else { &[] };
+        // With its directory, because the receipt and the unfinished file are named by extending the path.
+        let written = self.path.ancestors().take(2);
+        [self.plan.as_path()]
+            .into_iter()
+            .chain(written)
+            .chain(base.iter().map(|volume| volume.path.as_path()))
+            .collect()
+    }
+
+    fn needs_secret_keys(&self) -> bool {
+        matches!(&self.known, Known::Stored(chain) if is_encrypted(chain))
+    }
+
+    fn range(&self) -> Option<HashRange> {
+        Some(self.range)
+    }
+
+    fn ends_job(output: &Wrote) -> bool {
+        matches!(output, Wrote::Unlisted(_))
+    }
+
+    fn run<'a>(&'a self, context: Context<'a>) -> BoxFuture<'a, Result<Wrote, JobError>> {
+        Box::pin(self.write(context))
+    }
+}
+
+#[derive(Serialize, Deserialize)]
+pub(crate) struct HashVolume {
+    pub(super) path: PathBuf,
+    pub(super) sha256: String,
+}
+
+impl VolumeTask for HashVolume {
+    const KIND: &'static str = "hash";
+
+    /// What is wrong with the volume.
+    type Output = Option<String>;
+
+    fn paths(&self) -> Vec<&Path> {
+        vec![&self.path]
+    }
+
+    fn ends_job(damage: &Option<String>) -> bool {
+        damage.is_some()
+    }
+
+    fn run<'a>(&'a self, context: Context<'a>) -> BoxFuture<'a, Result<Option<String>, JobError>> {
+        Box::pin(async move { context.storage.volume_damage(&self.path, &self.sha256) })
+    }
+}
