@@ -94,6 +94,8 @@ pub const COMMANDS: &[Row] = &[
     row::<transfer::Cp>("cp", &["ListDocuments", "BeginTransaction", "TransactionExecute", "CommitTransaction"]),
     row::<transfer::Mv>("mv", &["ListDocuments", "BeginTransaction", "TransactionExecute", "CommitTransaction"]),
     row::<query::Query>("query", &["Execute", "Explain", "PrepareBulkUpdate", "RunBulkUpdate"]),
+    // Its calls depend on its input, which the examples do not have.
+    row::<shell::Shell>("shell", &[]),
     row::<transform::Transform>("transform", &["Execute", "ListDocuments"]),
     row::<queries::Queries>("queries", &["ListQueries", "ListQueryStatistics"]),
     row::<kill::Kill>("kill", &["KillQuery"]),
@@ -117,6 +119,7 @@ pub const COMMANDS: &[Row] = &[
     ),
     row::<drill::Drill>("drill", &["GetCluster", "CreateContainer", "PutDocument", "GetDocument", "DeleteContainer"]),
     row::<login::Login>("login", &["WhoAmI"]),
+    row::<logout::Logout>("logout", &[]),
     row::<whoami::WhoAmI>("whoami", &["WhoAmI"]),
     row::<passwd::Passwd>("passwd", &["ChangePassword"]),
     row::<user::User>("user", &["AddUser", "SetUser", "RemoveUser", "ListUsers"]),
@@ -150,6 +153,7 @@ pub const GROUPS: &[(&str, &[&str])] = &[
             "import",
             "export",
             "query",
+            "shell",
             "transform",
             "queries",
             "kill",
@@ -185,7 +189,7 @@ pub const GROUPS: &[(&str, &[&str])] = &[
         ],
     ),
     ("Backup", &["backup", "restore", "restore-node"]),
-    ("Security", &["secure", "login", "whoami", "passwd", "user", "role", "key", "token", "audit"]),
+    ("Security", &["secure", "login", "logout", "whoami", "passwd", "user", "role", "key", "token", "audit"]),
     ("Tools", &["dashboard", "demo", "drill", "context", "completion", "exit-codes"]),
 ];
 
@@ -199,9 +203,9 @@ pub fn grammar() -> clap::Command {
     // clap cannot group subcommands, so the template shows our own listing in place of clap's.
     let header = grammar.get_styles().get_header();
     let options = format!("{header}{GLOBAL_OPTIONS}:{header:#}");
-    let template =
-        ["{about-with-newline}\n{usage-heading} {usage}\n\n{before-help}", options.as_str(), "\n{options}{after-help}"]
-            .concat();
+    // The examples come first, because few readers reach the end of that listing.
+    let top = "{about-with-newline}\n{usage-heading} {usage}{after-help}\n\n{before-help}";
+    let template = [top, options.as_str(), "\n{options}"].concat();
     let listing = grouped_commands(&grammar);
     grammar.before_help(listing).help_template(template)
 }
@@ -278,6 +282,12 @@ mod tests {
             assert!(help.contains(&format!("\n\n{heading}:\n  {} ", names[0])), "{heading}: {help}");
         }
         assert!(help.contains("\n\nGlobal options:\n") && help.contains("--endpoint"), "{help}");
+    }
+
+    #[test]
+    fn the_help_shows_its_examples_on_the_first_screen() {
+        let help = help("pc --help");
+        assert!(help.lines().take(12).any(|line| line == "  phoenixmldb-cluster shell"), "{help}");
     }
 
     #[test]

@@ -18,13 +18,14 @@ use std::time::Duration;
     subcommand_required = true,
     arg_required_else_help = true,
     after_help = "\
-Run 'phoenixmldb-cluster help COMMAND' for the options of a command.
+Run 'phoenixmldb-cluster help COMMAND' for the options of a command, and
+'phoenixmldb-cluster exit-codes' for the exit codes.
 
 Examples:
   phoenixmldb-cluster status
   phoenixmldb-cluster put orders o1.xml order.xml
   phoenixmldb-cluster query \"count(collection('orders')//order)\"
-  phoenixmldb-cluster help exit-codes"
+  phoenixmldb-cluster shell"
 )]
 pub struct Global {
     /// Client addresses of one or more nodes, as host:port [env: PHOENIXMLDB_ENDPOINTS]

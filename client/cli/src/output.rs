@@ -40,6 +40,25 @@ pub enum Output {
     Csv,
 }
 
+impl Output {
+    pub(crate) fn is_table(self) -> bool {
+        matches!(self, Self::Table | Self::Wide)
+    }
+
+    /// The serialization method of a query with this output. A table is made from the rows of CSV.
+    pub(crate) fn method(self) -> &'static str {
+        match self {
+            Self::Text => "text",
+            Self::Json => "json",
+            Self::Xml => "xml",
+            Self::Html => "html",
+            Self::Xhtml => "xhtml",
+            Self::Adaptive => "adaptive",
+            Self::Csv | Self::Table | Self::Wide => "csv",
+        }
+    }
+}
+
 #[derive(Clone, Copy, PartialEq, Eq, Debug, clap::ValueEnum)]
 pub enum Color {
     /// On a terminal, unless `NO_COLOR` is set
@@ -137,7 +156,7 @@ impl Out {
     /// Whether `status` is to be a table and not its usual text.
     #[must_use]
     pub fn tabular(&self) -> bool {
-        matches!(self.kind, Output::Table | Output::Wide)
+        self.kind.is_table()
     }
 
     /// Prints a result, with control characters escaped on a terminal.
@@ -274,6 +293,11 @@ pub fn shown(text: &str) -> Cow<'_, str> {
         if is_obeyed(character) { all.extend(character.escape_unicode()) } else { all.push(character) }
     }
     Cow::from(all)
+}
+
+/// Like [`shown`], for a cell of a table, where a line break or a tab could forge a row or a column.
+pub(crate) fn one_line(text: &str) -> String {
+    shown(text).replace('\n', r"\n").replace('\t', r"\t")
 }
 
 /// Colours the first state of each line: green for healthy, yellow for impaired, red for missing.

@@ -9,3 +9,4 @@ mod local_query;
 mod node;
 mod reference;
 mod scripts;
+mod shell;

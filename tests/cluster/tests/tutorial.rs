@@ -205,6 +205,11 @@ async fn the_queries_guide_shows_the_real_output_of_its_commands() {
 }
 
 #[tokio::test]
+async fn the_shell_guide_shows_the_real_output_of_its_commands() {
+    follow_with_samples("docs/develop/shell.md", 3).await;
+}
+
+#[tokio::test]
 async fn the_import_guide_shows_the_real_output_of_its_commands() {
     follow_with_samples("docs/develop/import-export.md", 6).await;
 }

@@ -31,7 +31,7 @@ trusted, you are asked to confirm the CA's fingerprint.")]
 pub(crate) struct Login {
     /// User name [default: the context's user]
     name: Option<String>,
-    /// Remove the saved credentials from the context
+    /// Remove the saved credentials from the context, like logout
     #[arg(long, conflicts_with = "name")]
     forget: bool,
     /// Trust the cluster's CA if it has this fingerprint, as shown by `secure`
@@ -75,7 +75,7 @@ async fn trusted_authority(
 }
 
 impl Login {
-    fn forget(global: &Global) -> Result<Exit, CliError> {
+    pub(super) fn forget(global: &Global) -> Result<Exit, CliError> {
         let mut contexts = Contexts::load()?;
         let name = global.target()?.1.map_or_else(|| CONTEXT_DEFAULT.to_owned(), |(name, _)| name);
         if let Some(context) = contexts.contexts.get_mut(&name) {

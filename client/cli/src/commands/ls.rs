@@ -54,7 +54,7 @@ impl Command for Ls {
 }
 
 /// Prints each page as it arrives, a line for each document. With `--json` a line is an object.
-async fn list_documents(
+pub(crate) async fn list_documents(
     out: &Out,
     client: &Client,
     container: &str,

@@ -165,6 +165,15 @@ pub(crate) enum Isolation {
     Serializable,
 }
 
+impl From<Isolation> for v1::Isolation {
+    fn from(isolation: Isolation) -> Self {
+        match isolation {
+            Isolation::Snapshot => Self::Snapshot,
+            Isolation::Serializable => Self::Serializable,
+        }
+    }
+}
+
 impl Command for Txn {
     fn aim(&self) -> String {
         match self {
@@ -185,10 +194,7 @@ impl Command for Txn {
         let (out, client) = (&global.out()?, &global.client()?);
         match self {
             Self::Begin { isolation, open_for, read_only, retry_of } => {
-                let isolation = match isolation {
-                    Isolation::Snapshot => v1::Isolation::Snapshot,
-                    Isolation::Serializable => v1::Isolation::Serializable,
-                };
+                let isolation = isolation.into();
                 let timeout = open_for;
                 begin(out, client, TransactionOptions { isolation, timeout, read_only, ..Default::default() }, retry_of)
                     .await

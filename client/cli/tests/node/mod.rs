@@ -60,6 +60,9 @@ fn elsewhere(id: &str) -> PublicError {
 
 static HAS_MODULES_CONTAINER: AtomicBool = AtomicBool::new(false);
 
+/// Notified when the query `'forever'` has begun in a transaction. It never ends.
+pub(crate) static STALLED: tokio::sync::Notify = tokio::sync::Notify::const_new();
+
 /// A container without a quorum: its documents are read stale.
 const CUT_OFF: &str = "cut-off";
 
@@ -331,7 +334,8 @@ impl TransactionServiceStub for DocumentNode {
             deadline_timestamp: BEGUN + (timeout_ms << 18),
             age_ms: 0,
             writes: 0,
-            ..info(NAMED[0].1, "open")
+            // Scripts choose by the timeout whether the transaction will lose a conflict, or expire.
+            ..info(NAMED[[3_000, 4_000].iter().position(|ms| *ms == timeout_ms).map_or(0, |at| at + 2)].1, "open")
         };
         Ok(Response::new(BeginTransactionResponse { transaction: Some(transaction), earlier_commit: None }))
     }
@@ -380,6 +384,10 @@ impl TransactionServiceStub for DocumentNode {
     ) -> Answer<Self::TransactionExecuteStream> {
         let execute = execute.into_inner();
         here(&execute.transaction_id)?;
+        if execute.query == "'forever'" {
+            STALLED.notify_one();
+            std::future::pending::<()>().await;
+        }
         let updates = execute.query.starts_with("delete node");
         let item = ResultItem { text: "12".into(), kind: "xs:integer".into(), ..ResultItem::default() };
         let summary = Some(QuerySummary { documents_changed: u64::from(updates), ..QuerySummary::default() });

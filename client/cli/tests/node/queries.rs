@@ -17,8 +17,18 @@ impl QueryServiceStub for RunningQueries {
     type ExecuteStream = tokio_stream::Once<Result<ExecuteResponse, Status>>;
     type RunBulkUpdateStream = tokio_stream::Once<Result<BulkUpdateProgress, Status>>;
 
-    /// Every query is ended by an operator.
-    async fn execute(&self, _: Request<ExecuteRequest>) -> Result<Response<Self::ExecuteStream>, Status> {
+    /// A query about planets returns its own text, or lacks a context item. Every other one is ended by an operator.
+    async fn execute(&self, request: Request<ExecuteRequest>) -> Result<Response<Self::ExecuteStream>, Status> {
+        let text = request.into_inner().query;
+        if text.starts_with("count(//planet") {
+            let absent = PublicError::new(Code::QueryDynamic, "the context item is absent");
+            return Err(absent.with("xquery_code", "XPDY0002").into());
+        }
+        if text.contains("planet") {
+            let items = vec![ResultItem { text, ..ResultItem::default() }];
+            let answer = ExecuteResponse { items, summary: Some(QuerySummary::default()), ..Default::default() };
+            return Ok(Response::new(tokio_stream::once(Ok(answer))));
+        }
         let killed = PublicError::new(Code::QueryKilled, "an operator ended the query");
         let killed = killed.help("ask whoever runs the cluster before you send it again: it may have held up others");
         Ok(Response::new(tokio_stream::once(Err(killed.into()))))

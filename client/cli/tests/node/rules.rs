@@ -34,6 +34,9 @@ impl RuleServiceStub for DocumentNode {
     async fn set_rules(&self, request: Request<SetRulesRequest>) -> Answer<SetRulesResponse> {
         let SetRulesRequest { container: name, change, create, .. } = request.into_inner();
         let RulesChange { rules, mut schemas, .. } = change.unwrap_or_default();
+        if let Some(missing) = schemas.iter().find(|schema| schema.ends_with("/none.xml")) {
+            return Err(PublicError::new(Code::DocumentNotFound, format!("{missing} does not exist")).into());
+        }
         let rules = rules.map(|rules| ContainerRules { xml_schema: schemas.pop(), ..rules });
         let container = Some(ContainerInfo { name, rules, ..ContainerInfo::default() });
         Ok(Response::new(SetRulesResponse { container, created: create.is_some() }))

@@ -1,8 +1,11 @@
 //! `container`: creates, lists, shows, configures, validates, renames and deletes containers.
 
+mod limits;
+mod local_schema;
 mod mistakes;
 mod purge;
 mod rule_flags;
+mod summary;
 mod validate;
 
 use crate::command::Command;
@@ -13,6 +16,7 @@ use crate::exit::Exit;
 use crate::global::Global;
 use crate::output::Out;
 use crate::table::table;
+use local_schema::with_upload_advice;
 use phoenixmldb_client::Client;
 use phoenixmldb_client::v1::ContainerPlacement;
 use phoenixmldb_client::v1::{
@@ -109,6 +113,7 @@ Examples:
     #[command(after_help = "\
 Examples:
   phoenixmldb-cluster container validate orders
+  phoenixmldb-cluster container validate orders --summary
   phoenixmldb-cluster container validate orders --prefix 2026/ --json")]
     Validate {
         /// Container name
@@ -119,6 +124,9 @@ Examples:
         /// Continue after this document
         #[arg(long, value_name = "NAME")]
         start_after: Option<String>,
+        /// Count the violations of each rule instead of listing them
+        #[arg(long)]
+        summary: bool,
     },
     /// Rename a container without moving its documents
     #[command(after_help = "\
@@ -201,9 +209,11 @@ impl Command for Container {
                     colocate_with: colocate_with.unwrap_or_default(),
                     group: String::new(),
                 };
+                let schemas = rules.schemas.clone();
                 let answer =
                     client.create_placed_container(&name, options.clone(), Some(placement), rules, if_not_exists).await;
-                let answer = answer.map_err(|error| with_index_advice(error, &options.indexes))?;
+                let answer = answer.map_err(|error| with_index_advice(error, &options.indexes));
+                let answer = with_upload_advice(answer, &client, &schemas).await?;
                 if out.json() {
                     out.value("Container", &json!({ "name": name, "created": answer.created }))?;
                 }
@@ -214,9 +224,9 @@ impl Command for Container {
             Self::Ls { deleted: true } => mistakes::list_deleted(&out, &client).await?,
             Self::Ls { deleted: false } => return list_containers(&out, &client, Reads::Auto).await,
             Self::Info { name, shards } => info(&out, &client, &name, shards).await?,
-            Self::Validate { name, prefix, start_after } => {
+            Self::Validate { name, prefix, start_after, summary } => {
                 let (prefix, after) = (prefix.unwrap_or_default(), start_after.unwrap_or_default());
-                return validate::run(&out, &client, &name, &prefix, after).await;
+                return validate::run(&out, &client, &name, &prefix, after, summary.then(Default::default)).await;
             }
             Self::Set { name, history, expire_after, rules, removal } => {
                 mistakes::confirm_expiry(&global, &client, &name, expire_after.unwrap_or(0)).await?;
@@ -259,7 +269,9 @@ async fn set(
     let mut updated = None;
     // The rules come first, because only they can still turn out to be invalid.
     if change != RulesChange::default() {
-        updated = Some(client.set_rules(name, change).await?);
+        let schemas = change.schemas.clone();
+        let answer = client.set_rules(name, change).await.map_err(CliError::from);
+        updated = Some(with_upload_advice(answer, client, &schemas).await?);
     }
     if settings != ContainerSettings::default() {
         updated = Some(client.update_container(name, settings).await?);

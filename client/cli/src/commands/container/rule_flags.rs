@@ -28,14 +28,17 @@ pub(crate) struct RuleFlags {
 #[derive(Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
 enum Language {
     All,
+    // A container has only one of these grammars at a time.
+    #[value(aliases = ["rng", "rnc", "dtd"])]
     Xsd,
     Json,
+    #[value(alias = "sch")]
     Schematron,
 }
 
 #[derive(clap::Args, Default)]
 pub(crate) struct RemovalFlags {
-    /// Remove all schemas, or that of one language
+    /// Remove all schemas, or that of one language; xsd, rng, rnc and dtd each remove the XML Schema, RELAX NG schema or DTD
     #[arg(long, value_name = "LANGUAGE", num_args = 0..=1, require_equals = true, default_missing_value = "all")]
     no_schema: Vec<Language>,
     /// Remove all default namespaces; --namespace PREFIX= removes one

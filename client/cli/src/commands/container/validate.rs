@@ -1,5 +1,6 @@
-//! `container validate`: checks stored documents, and prints the findings as they arrive.
+//! `container validate`: checks stored documents, and prints the findings as they arrive, or their summary.
 
+use super::summary::Summary;
 use crate::error::CliError;
 use crate::exit::Exit;
 use crate::output::{Out, quoted};
@@ -28,6 +29,7 @@ pub(super) async fn run(
     name: &str,
     prefix: &str,
     mut after: String,
+    mut summary: Option<Summary>,
 ) -> Result<Exit, CliError> {
     let client = patient(client).await?;
     let whole = if prefix.is_empty() && after.is_empty() { client.get_container(name).await.ok() } else { None };
@@ -35,11 +37,21 @@ pub(super) async fn run(
     let mut progress = ProgressLine::new(out);
     let (mut checked, mut invalid) = (0, 0);
     loop {
-        let page = client.validate_documents(name, prefix, &after).await.map_err(|error| match checked {
-            0 => CliError::from(error),
-            _ => CliError::from(error).next(format!("repeat the command with --start-after {}", quoted(&after))),
-        })?;
-        progress.suspend(|| page.reports.iter().try_for_each(|report| print(out, report)))?;
+        let page = match client.validate_documents(name, prefix, &after).await {
+            Ok(page) => page,
+            Err(error) if checked == 0 => return Err(error.into()),
+            Err(error) => {
+                // The repeated command counts only the rest.
+                progress.suspend(|| summary.iter().try_for_each(|summary| summary.print(out)))?;
+                return Err(
+                    CliError::from(error).next(format!("repeat the command with --start-after {}", quoted(&after)))
+                );
+            }
+        };
+        match &mut summary {
+            Some(summary) => page.reports.iter().for_each(|report| summary.add(report)),
+            None => progress.suspend(|| page.reports.iter().try_for_each(|report| print(out, report)))?,
+        }
         checked += page.checked;
         invalid += page.reports.iter().filter(|report| !report.violations.is_empty()).count();
         after = page.next_after;
@@ -49,6 +61,9 @@ pub(super) async fn run(
         progress.show(&format!("{checked}{of} documents checked, {invalid} invalid"));
     }
     drop(progress);
+    if let Some(summary) = summary {
+        summary.print(out)?;
+    }
     if out.json() {
         out.value("Validation", &json!({ "container": name, "checked": checked, "invalid": invalid }))?;
     } else {

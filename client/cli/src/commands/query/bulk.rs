@@ -20,7 +20,11 @@ pub(super) type Diagnose = fn(ClientError, &Source) -> Result<Exit, CliError>;
 fn progress_text(progress: &BulkUpdateProgress) -> String {
     let BulkUpdateProgress { documents_processed, documents_changed, documents_remaining, .. } = progress;
     if progress.state() == BulkUpdateState::Selecting {
-        return format!("selecting documents: {documents_remaining} found");
+        // The first report precedes the search, and in a log it may remain the only one.
+        return match documents_remaining {
+            0 => "selecting documents".to_owned(),
+            found => format!("selecting documents: {found} found so far"),
+        };
     }
     let all = documents_processed + documents_remaining;
     format!("{documents_processed} of {all} documents processed, {documents_changed} changed")
@@ -112,6 +116,14 @@ pub(super) async fn run(
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_selection_that_has_just_begun_does_not_claim_to_be_empty() {
+        let begun = BulkUpdateProgress { state: BulkUpdateState::Selecting.into(), ..Default::default() };
+        assert_eq!(progress_text(&begun), "selecting documents");
+        let later = BulkUpdateProgress { documents_remaining: 7, ..begun };
+        assert_eq!(progress_text(&later), "selecting documents: 7 found so far");
+    }
 
     #[test]
     fn a_stopped_update_names_its_last_document_and_its_token() {

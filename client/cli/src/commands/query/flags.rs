@@ -15,6 +15,7 @@ use std::path::{Path, PathBuf};
 #[command(after_help = "\
 Variables: --var n=5 is cast to the type that the query declares for $n;
 --var 'd:=xs:date(\"2024-02-29\")' is evaluated as an expression.
+-o table aligns the rows of -o csv in columns.
 To query a file without a server, name it with --input.
 
 Examples:
@@ -83,7 +84,7 @@ fn delimiter(text: &str) -> Result<char, String> {
 #[derive(clap::Args)]
 #[command(next_help_heading = "Cluster options")]
 pub(crate) struct ClusterFlags {
-    /// Default container for collection() without an argument
+    /// Default container for collection() without an argument, and for paths that begin with /
     #[arg(long, default_value = "", conflicts_with = "local_only")]
     pub(super) container: String,
     /// Query only the shard that holds this shard key, or this document if the container is sharded by name
@@ -168,11 +169,11 @@ impl LocalFlags {
 }
 
 /// The text of a query, and what messages call it.
-pub(super) struct Source {
+pub(crate) struct Source {
     /// Line ends are `\n`, as the engine counts them.
-    pub(super) text: String,
+    pub(crate) text: String,
     /// A file name, `stdin` or `query`.
-    pub(super) name: String,
+    pub(crate) name: String,
 }
 
 impl Query {
@@ -197,15 +198,6 @@ impl Query {
 
     /// The name of the output method, from `--method` or `--output`. `None`: the query declares it.
     pub(super) fn method(&self, output: Option<Output>) -> Option<&str> {
-        let named = output.map(|output| match output {
-            Output::Text | Output::Table | Output::Wide => "text",
-            Output::Json => "json",
-            Output::Xml => "xml",
-            Output::Html => "html",
-            Output::Xhtml => "xhtml",
-            Output::Adaptive => "adaptive",
-            Output::Csv => "csv",
-        });
-        self.method.as_deref().or(named)
+        self.method.as_deref().or(output.map(Output::method))
     }
 }

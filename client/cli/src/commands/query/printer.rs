@@ -1,6 +1,7 @@
 //! Writes the items of a result one after the other. What the query declares about the result as a whole holds here, and
 //! it holds in the same way for a cluster and for this machine: what stands between two items, and which bytes come out.
 
+use super::grid::Grid;
 use crate::output::{shown, shown_result};
 use phoenixmldb_client::v1::OutputForm;
 use phoenixmldb_xdm::serialize::Parameters;
@@ -14,6 +15,8 @@ pub(super) struct Printer {
     separator: Option<String>,
     /// The column names of a CSV result, until they have been written before the first item.
     pub(super) header: Option<String>,
+    /// Takes the lines of a CSV result that is printed as a table, which is always UTF-8.
+    grid: Option<Box<Grid>>,
     is_terminal: bool,
     is_first: bool,
 }
@@ -23,7 +26,7 @@ impl Printer {
     pub(super) fn new(parameters: &Parameters) -> Self {
         let separator = parameters.item_separator.as_ref().map(ToString::to_string);
         let is_terminal = std::io::stdout().is_terminal();
-        Self { parameters: parameters.clone(), separator, header: None, is_terminal, is_first: true }
+        Self { parameters: parameters.clone(), separator, header: None, grid: None, is_terminal, is_first: true }
     }
 
     /// A printer for a result of a cluster, whose first item says how it is written.
@@ -37,8 +40,18 @@ impl Printer {
         Self { header: form.and_then(|form| form.header.clone()), ..Self::new(&parameters) }
     }
 
+    pub(super) fn with_table(self, is_table: bool) -> Self {
+        Self { grid: is_table.then(|| Box::new(Grid::new())), ..self }
+    }
+
     /// The bytes for the next item.
     pub(super) fn item(&mut self, text: &str) -> Vec<u8> {
+        if let Some(grid) = &mut self.grid {
+            if let Some(header) = self.header.take() {
+                grid.set_header(&header);
+            }
+            return grid.row(text).into_bytes();
+        }
         if let Some(header) = self.header.take() {
             return [self.item(&header), self.item(text)].concat();
         }
@@ -54,8 +67,11 @@ impl Printer {
         self.parameters.encode(text, is_first)
     }
 
-    /// The bytes behind the last item: the end of its line, if it has none yet.
-    pub(super) fn end(&self) -> Vec<u8> {
+    /// The bytes behind the last item: the end of its line, if it has none yet, or the rest of a table.
+    pub(super) fn end(&mut self) -> Vec<u8> {
+        if let Some(grid) = &mut self.grid {
+            return grid.flush().into_bytes();
+        }
         let is_open = self.separator.is_some() && !self.is_first;
         self.parameters.encode(if is_open { "\n".to_owned() } else { String::new() }, false)
     }

@@ -208,6 +208,10 @@ impl Job {
         }
     }
 
+    fn is_table(&self) -> bool {
+        self.output.is_some_and(Output::is_table)
+    }
+
     /// The output parameters that the query declares, overridden by the command line.
     fn parameters(&self, query: &Query) -> phoenixmldb_xdm::error::Result<Parameters> {
         let mut parameters = item_parameters(query.static_context(), &*self.files)?;
@@ -217,7 +221,7 @@ impl Job {
         parameters.indent |= self.flags.indent;
         parameters.json_nodes = self.flags.json_nodes;
         parameters.csv.delimiter = self.flags.delimiter.unwrap_or(parameters.csv.delimiter);
-        parameters.csv.escapes_formulas &= !self.flags.no_escape_formulas;
+        parameters.csv.escapes_formulas &= !(self.flags.no_escape_formulas || self.is_table());
         Ok(parameters)
     }
 
@@ -241,7 +245,7 @@ impl Job {
         let (mut items, mut written) = (0_u64, 0_u64);
         let as_item = Parameters { item_separator: None, ..parameters.clone() };
         let table = self.table(result, parameters).map_err(|error| self.problem(&self.of_the_whole(error)))?;
-        let mut printer = Printer::new(parameters);
+        let mut printer = Printer::new(parameters).with_table(self.is_table());
         printer.header = table.as_ref().and_then(csv::Table::header);
         for item in result {
             if items == max {
@@ -261,7 +265,9 @@ impl Job {
             };
             let text = text.map_err(|error| self.problem(&self.of_the_whole(error)))?;
             let bytes = printer.item(&text);
-            written += bytes.len() as u64;
+            // A table holds its rows back, so the limit applies to their text without the padding.
+            let length = if self.is_table() { text.len() + 1 } else { bytes.len() };
+            written += length as u64;
             if let Some(bytes_max) = bytes_max.filter(|max| written > *max) {
                 let bytes_max = bytesize::ByteSize(bytes_max);
                 let error = Limit::ResultBytes.exceeded(format!("the serialized result exceeds {bytes_max}"));
