@@ -3,6 +3,7 @@
 import { ClusterScreen } from "./cluster/screen.js";
 import { DocumentsScreen } from "./documents/screen.js";
 import { visibleEditor } from "./editor/editor.js";
+import { MetricsScreen } from "./metrics/screen.js";
 import { ModulesScreen } from "./modules/screen.js";
 import { QueryScreen } from "./query/screen.js";
 import { ReferenceScreen } from "./reference/screen.js";
@@ -26,6 +27,7 @@ import {
   toasts,
 } from "./shared/widgets.js";
 import { signIn } from "./sign-in.js";
+import { StatisticsScreen } from "./statistics/screen.js";
 
 /** @import { Caller, Screen } from "./shared/types.js" */
 
@@ -35,6 +37,8 @@ const PAGES = [
   { id: "documents", title: "Documents", icon: "database", create: () => new DocumentsScreen() },
   { id: "modules", title: "Modules", icon: "module", create: () => new ModulesScreen() },
   { id: "cluster", title: "Cluster", icon: "cluster", create: () => new ClusterScreen() },
+  { id: "metrics", title: "Metrics", icon: "chart", create: () => new MetricsScreen() },
+  { id: "top-queries", title: "Top queries", icon: "gauge", create: () => new StatisticsScreen() },
   { id: "api", title: "API", icon: "book", create: () => new ReferenceScreen() },
 ];
 

@@ -5,6 +5,10 @@ from urllib.parse import quote, urlencode
 
 from playwright.sync_api import Locator, Page, expect
 
+# Markup, the escape sequence of a terminal, and a character that reverses the text after it.
+HOSTILE = "<img id=injected src=x onerror=alert(1)>\x1b[2J\u202e"
+HOSTILE_SHOWN = r"<img id=injected src=x onerror=alert(1)>\u{1b}[2J\u{202e}"
+
 
 def visit(page: Page, url: str, screen: str, **parameters: str) -> None:
     page.goto(f"{url}/ui/#{screen}{'?' if parameters else ''}{urlencode(parameters)}")
@@ -16,6 +20,10 @@ def button(within: Page | Locator, name: str) -> Locator:
 
 def tab(within: Page | Locator, name: str) -> Locator:
     return within.get_by_role("tab", name=name, exact=True)
+
+
+def region(page: Page, name: str) -> Locator:
+    return page.get_by_role("region", name=name, exact=True)
 
 
 def editor(page: Page) -> Locator:

@@ -5,7 +5,7 @@ from typing import Any
 import pytest
 from playwright.sync_api import Locator, Page, expect
 
-from console.actions import button, visit
+from console.actions import button, region, visit
 from harness import Cluster
 
 NODES = 100
@@ -42,10 +42,6 @@ def status(page: Page, cluster: Cluster) -> dict[str, Any]:
     page.route("**/v1/cluster", lambda route: route.fulfill(json=status))
     visit(page, cluster.url(), "cluster")
     return status
-
-
-def region(page: Page, name: str) -> Locator:
-    return page.get_by_role("region", name=name, exact=True)
 
 
 def first_column(table: Locator) -> Locator:

@@ -3,6 +3,7 @@
 import json
 import subprocess
 import sys
+from pathlib import Path
 
 from playwright.sync_api import Page, expect
 
@@ -126,6 +127,42 @@ def test_copied_curl_and_python_code_gives_the_same_result(page: Page, cluster: 
         code = page.get_by_role("dialog").locator("pre").inner_text()
         output = subprocess.run([interpreter, "-c", code], capture_output=True, text=True, check=True).stdout
         assert output == 'it\'s \\n $HOME """2.5\n'
+
+
+def test_copied_java_code_passes_each_type_of_variable(page: Page, cluster: Cluster, tmp_path: Path) -> None:
+    variables = {
+        "xs:decimal": "1.25",
+        "xs:integer*": "1, 12345678901234567890",
+        "xs:double": "-INF",
+        "xs:dateTime": "2026-01-02T03:04:05Z",
+        "element()": '<a xmlns="urn:a">\\u0041</a>',
+        "map(*)": '{"a": [1.5, null, {"b": "\\n"}]}',
+    }
+    prolog = "".join(f"declare variable $v{number} as {kind} external;\n" for number, kind in enumerate(variables))
+    visit(page, cluster.url(), "query")
+    write(page, prolog + "'''\\u0022 \"\"\" \n', $v0, $v1, $v2, $v3, string($v4), serialize($v5, map{'method':'json'})")
+    for number, value in enumerate(variables.values()):
+        page.get_by_label(f"$v{number}").fill(value)
+    button(page, "Copy as").click()
+    tab(page, "curl").click()
+    expected = subprocess.check_output(["sh", "-c", page.get_by_role("dialog").locator("pre").inner_text()], text=True)
+    assert "12345678901234567890" in expected
+    tab(page, "Java").click()
+    program = tmp_path / "Main.java"
+    program.write_text(page.get_by_role("dialog").locator("pre").inner_text())
+    jar = subprocess.check_output([Path(__file__).parents[3] / "client/java/build.sh", tmp_path], text=True).strip()
+    assert subprocess.check_output(["java", "-cp", jar, program], text=True) == expected
+
+
+def test_the_table_shows_the_elements_of_a_map_by_their_text(page: Page, cluster: Cluster) -> None:
+    cells = results(page).get_by_role("cell")
+    visit(page, cluster.url(), "query")
+    values = '<mass unit="kg">1.5</mass>, <mass/>, "<a>x</a></b>", "<a>&amp;#x110000;</a>"'
+    run(page, f'({values}) ! map {{ "mass": . }}')
+    tab(page, "Table").click()
+    expect(cells).to_have_text(["1", "1.5", "2", "", "3", "<a>x</a></b>", "4", "&#x110000;"])
+    button(page, "Show the markup").click()
+    expect(cells.nth(1)).to_have_text('<mass unit="kg">1.5</mass>')
 
 
 def test_the_keyboard_reaches_the_results_from_the_editor(page: Page, cluster: Cluster) -> None:

@@ -90,8 +90,10 @@ def test_signing_in_to_an_empty_secured_database(page: Page) -> None:
         expect(page.get_by_role("banner")).to_contain_text("rita")
         run(page, 'count(collection("orders"))')
         expect(items(page)).to_have_text(["60"])
-        page.get_by_role("link", name="Cluster", exact=True).click()
-        expect(page.get_by_role("alert")).to_contain_text("PERMISSION_DENIED")
+        for screen in ["Cluster", "Metrics", "Top queries"]:
+            page.get_by_role("link", name=screen, exact=True).click()
+            expect(page.get_by_role("heading", level=1)).to_have_text(screen)
+            expect(page.get_by_role("alert")).to_contain_text("PERMISSION_DENIED")
 
 
 def test_a_limited_user_is_offered_only_what_the_grants_allow(page: Page) -> None:
@@ -118,6 +120,10 @@ def test_a_limited_user_is_offered_only_what_the_grants_allow(page: Page) -> Non
         expect(editor(page)).to_contain_text("<letter/>")
         for name in ["New document", "Upload", "Save", "Delete", "Move or copy", "Format"]:
             expect(button(page, name)).to_have_count(0)
+        button(page, "Settings").click()
+        expect(page.get_by_label("Expiry", exact=True)).to_be_disabled()
+        expect(button(page, "Save settings")).to_have_count(0)
+        page.keyboard.press("Escape")
 
         page.get_by_role("link", name="Modules", exact=True).click()
         expect(page.get_by_text("needs the grant get:xquery-modules")).to_be_visible()

@@ -8,6 +8,7 @@ import { DocumentPane } from "./document.js";
 import { FolderPane } from "./folder.js";
 import { askDeletedName } from "./history.js";
 import { showIndexes } from "./indexes.js";
+import { showSettings } from "./settings.js";
 import { acceptDrops, showUpload } from "./upload.js";
 
 export class ContainerPage {
@@ -33,6 +34,7 @@ export class ContainerPage {
       "row",
       may("query", name) && button("Query", query, { icon: "terminal", kind: "collapsing" }),
       button("Indexes", () => showIndexes(name), { icon: "route", kind: "collapsing" }),
+      button("Settings", () => showSettings(name), { icon: "options", kind: "collapsing" }),
       button("Recover", () => askDeletedName(name, this.list.folder), { icon: "history", kind: "collapsing" }),
       mayWrite && button("Upload", () => upload([]), { icon: "upload", kind: "collapsing" }),
       mayWrite && button("New document", create, { icon: "plus", kind: "primary collapsing" }),

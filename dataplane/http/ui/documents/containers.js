@@ -18,11 +18,13 @@ import {
   input,
   loading,
   numeric,
+  roomy,
   secondary,
   select,
   table,
   toast,
 } from "../shared/widgets.js";
+import { showSettings } from "./settings.js";
 
 /** @import { Container } from "../shared/types.js" */
 
@@ -121,7 +123,7 @@ function placement(isCompact, colocated) {
 }
 
 export function containerList() {
-  const body = h("div", "", loading());
+  const body = h("div", "containers", loading());
   /** @type {Container[]} */
   let containers = [];
   const create = () => createContainer(containers);
@@ -130,16 +132,27 @@ export function containerList() {
   const row = (
     { name, documents, bytes, shardKeyPath, compact, colocated, indexes, historyMs, expireAfterMs, createdMs },
   ) => [
-    h("a", { class: "named", href: route("documents", { container: name }) }, icon("database"), name),
+    h(
+      "a",
+      { class: "named", href: route("documents", { container: name }) },
+      icon("database"),
+      h("span", "", name),
+    ),
     documents === undefined ? "–" : number(documents),
     bytes === undefined ? "–" : size(bytes),
-    shardKeyPath ? h("code", "", shardKeyPath) : h("span", "muted", "Document name"),
+    shardKeyPath ? h("code", { title: shardKeyPath }, shardKeyPath) : h("span", "muted", "Document name"),
     placement(compact ?? false, colocated ?? []),
-    indexes.length > 0 ? indexes.map((index) => h("code", "chip", index)) : h("span", "muted", "None"),
+    indexes.length > 0
+      ? indexes.map((index) => h("code", { class: "chip", title: index }, index))
+      : h("span", "muted", "None"),
     historyMs ? duration(historyMs) : h("span", "muted", "Off"),
     expireAfterMs ? badge(`after ${duration(expireAfterMs)}`, "warn") : h("span", "muted", "Off"),
     time(createdMs),
     [
+      button(`Settings of ${name}`, async () => await showSettings(name) && refresh(), {
+        icon: "options",
+        kind: "quiet icon-only",
+      }),
       RENAME_PERMISSIONS.every((permission) => may(permission, name)) &&
       button(`Rename ${name}`, async () => await renameContainer(name) && refresh(), {
         icon: "pencil",
@@ -160,12 +173,12 @@ export function containerList() {
         "Name",
         numeric("Documents"),
         numeric("Size"),
-        secondary("Shard key"),
-        secondary("Placement"),
-        secondary("Indexes"),
-        secondary("History"),
+        roomy("Shard key"),
+        roomy("Placement"),
+        { title: "Indexes", class: "roomy-only indexes" },
+        roomy("History"),
         secondary("Expiry"),
-        secondary("Created"),
+        { title: "Created", class: "created" },
         { title: "", class: "actions" },
       ];
       fill(

@@ -22,6 +22,8 @@ import {
   MODIFIER_KEY,
   TabList,
   toast,
+  toasts,
+  warningsNotice,
 } from "../shared/widgets.js";
 import { indentXml } from "../shared/xml.js";
 import { preview } from "./binary.js";
@@ -30,7 +32,7 @@ import { MetadataForm } from "./metadata.js";
 import { askTransfer } from "./transfer.js";
 import { TransformView } from "./transform.js";
 
-/** @import { DocumentInfo } from "../shared/types.js" */
+/** @import { DocumentInfo, Violation } from "../shared/types.js" */
 
 /** The content decides between XML and JSON, and the charset overrides an encoding declaration in it. */
 const TEXT_TYPE = "application/octet-stream; charset=utf-8";
@@ -206,10 +208,10 @@ export class DocumentPane {
 
   #history() {
     if (!this.name) return emptyState("history", "No versions yet", "Each save creates a version.");
-    const onRestored = async () => {
-      toast("Restored");
+    const onRestored = async (/** @type {Violation[]} */ warnings) => {
       this.#views.select("Content");
       await this.#load();
+      this.#report("Restored", warnings);
       if (this.element.isConnected) this.listeners.onSaved(this.name);
     };
     return new HistoryView(this, { hasUnsavedChanges: () => this.hasUnsavedChanges(), onRestored }).element;
@@ -239,8 +241,17 @@ export class DocumentPane {
     this.name = this.#info.name;
     this.#renderHeader();
     if (this.#views.selected === "History") this.#renderBody();
-    toast("Saved");
+    this.#report("Saved", this.#info.warnings);
     if (this.element.isConnected) this.listeners.onSaved(this.name);
+  }
+
+  /** Warnings stay until the next write, because they are needed to correct the document. @param {string} outcome @param {Violation[]} warnings */
+  #report(outcome, warnings = []) {
+    if (warnings.length === 0) return toast(outcome);
+    // The user may have opened another document meanwhile.
+    if (!this.element.isConnected) return toast(`${outcome} ${this.name}, with schema warnings`, "warn");
+    fill(toasts);
+    fill(this.#failure, warningsNotice(outcome, warnings, { namesDocuments: false }));
   }
 
   /** @param {string} name @param {Record<string, string>} condition @returns {Promise<DocumentInfo>} */
@@ -248,7 +259,7 @@ export class DocumentPane {
     const metadata = this.#metadata.read();
     const isContentCurrent = "If-Match" in condition && this.#editor.text === this.#saved.text;
     if (this.#info && (this.#editor.isReadOnly || isContentCurrent)) {
-      return await this.#writeMetadata(this.#info, metadata, condition);
+      return await this.#writeMetadata({ ...this.#info, warnings: [] }, metadata, condition);
     }
 
     const header = this.#metadata.fingerprint === this.#saved.metadata ? "" : asciiJson(metadata);
@@ -282,8 +293,8 @@ export class DocumentPane {
     const destination = await askTransfer({ container: this.container, name: this.name });
     if (!destination) return;
     this.name = destination.name;
-    toast(destination.isCopy ? "Copied" : "Moved");
     await this.#load();
+    this.#report(destination.isCopy ? "Copied" : "Moved", destination.warnings);
     if (this.element.isConnected) this.listeners.onSaved(this.name);
   }
 

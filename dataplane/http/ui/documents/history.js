@@ -14,7 +14,7 @@ import { isText } from "./binary.js";
 import { difference } from "./difference.js";
 import { contentAt, metadataAt, restore } from "./versions.js";
 
-/** @import { DocumentVersion } from "../shared/types.js" */
+/** @import { DocumentVersion, Violation } from "../shared/types.js" */
 
 /** A deleted document is not listed, so it is opened by name. @param {string} container @param {string} folder */
 export async function askDeletedName(container, folder) {
@@ -39,7 +39,7 @@ export class HistoryView {
 
   /**
    * @param {{container: string, name: string}} address
-   * @param {{hasUnsavedChanges: () => boolean, onRestored: () => unknown}} editor
+   * @param {{hasUnsavedChanges: () => boolean, onRestored: (warnings: Violation[]) => unknown}} editor
    */
   constructor({ container, name }, editor) {
     this.container = container;
@@ -126,6 +126,8 @@ export class HistoryView {
 
   /** @param {DocumentVersion} version */
   async #restore(version) {
+    /** @type {Violation[]} */
+    let warnings = [];
     const isRestored = await ask({
       title: "Restore this version?",
       content: [
@@ -133,8 +135,8 @@ export class HistoryView {
         this.editor.hasUnsavedChanges() && h("p", "", "Your unsaved edits will be discarded."),
       ],
       action: "Restore version",
-      submit: () => restore(this.container, version, this.#versions[0]),
+      submit: async () => warnings = (await restore(this.container, version, this.#versions[0])).warnings ?? [],
     });
-    if (isRestored) await this.editor.onRestored();
+    if (isRestored) await this.editor.onRestored(warnings);
   }
 }

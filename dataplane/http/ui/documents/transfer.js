@@ -1,9 +1,11 @@
 // The dialog that moves or copies a document.
 
-import { randomId, request } from "../shared/api.js";
+import { randomId, requestJson } from "../shared/api.js";
 import { ask } from "../shared/dialogs.js";
 import { h } from "../shared/dom.js";
 import { checkbox, field, input } from "../shared/widgets.js";
+
+/** @typedef {{name: string, isCopy: boolean, warnings?: import("../shared/types.js").Violation[]}} Destination */
 
 /** The server would decode a percent sign, and find another document. @param {string} container @param {string} name */
 function uriOf(container, name) {
@@ -12,13 +14,13 @@ function uriOf(container, name) {
 
 /**
  * @param {{container: string, name: string}} source
- * @returns {Promise<{name: string, isCopy: boolean} | undefined>} The destination, or undefined if the user cancels.
+ * @returns {Promise<Destination | undefined>} The destination, or undefined if the user cancels.
  */
 export async function askTransfer({ container, name }) {
   const newName = input({ value: name, required: true });
   const keep = h("input", { type: "checkbox" });
   const overwrite = h("input", { type: "checkbox" });
-  /** @type {{name: string, isCopy: boolean} | undefined} */
+  /** @type {Destination | undefined} */
   let destination;
   await ask({
     title: "Move or copy this document",
@@ -38,8 +40,9 @@ export async function askTransfer({ container, name }) {
         to: uriOf(container, wanted.name),
         overwrite: overwrite.checked,
       };
-      await request("POST", "/v1/update", { json: { query, variables }, headers: { "Idempotency-Key": randomId() } });
-      destination = wanted;
+      const headers = { "Idempotency-Key": randomId(), Accept: "application/json" };
+      const { summary } = await requestJson("POST", "/v1/update", { json: { query, variables }, headers });
+      destination = { ...wanted, warnings: summary.warnings };
     },
   });
   return destination;

@@ -1,10 +1,12 @@
 // Stores files from the user's computer as documents.
 
-import { ApiError, ifVersion, path, request } from "../shared/api.js";
+import { ApiError, ifVersion, path, requestJson } from "../shared/api.js";
 import { openDialog } from "../shared/dialogs.js";
 import { fill, h } from "../shared/dom.js";
-import { plural, size } from "../shared/format.js";
+import { number, plural, size } from "../shared/format.js";
 import { icon } from "../shared/icons.js";
+import { SCHEMA_WARNINGS_MAX } from "../shared/limits.js";
+import { violationList } from "../shared/violations.js";
 import { appendPaged, button, checkbox, input, notice } from "../shared/widgets.js";
 import { binaryTypeOf, parsedTypeOf } from "./binary.js";
 
@@ -91,6 +93,9 @@ export function showUpload({ container, folder, files, onStored }) {
     const condition = replace.checked ? {} : ifVersion(undefined);
     /** @type {{name: string, message: string}[]} */
     const failures = [];
+    /** @type {import("../shared/types.js").Violation[]} */
+    const warnings = [];
+    let warnedDocuments = 0;
     fill(outcome, progress);
     // Closing the dialog stops the upload after the files in progress.
     const worker = async () => {
@@ -99,15 +104,19 @@ export function showUpload({ container, folder, files, onStored }) {
         try {
           const mediaType = await binaryTypeOf(file);
           // The raw bytes are sent, so that the server detects their encoding.
-          await request("PUT", path`/v1/containers/${container}/documents/${name}`, {
+          const info = await requestJson("PUT", path`/v1/containers/${container}/documents/${name}`, {
             body: file,
             headers: { "Content-Type": mediaType ?? parsedTypeOf(file), ...condition },
             parameters: { binary: mediaType ? true : undefined },
           });
+          if (!info.warnings) continue;
+          warnedDocuments += 1;
+          warnings.push(...info.warnings.slice(0, SCHEMA_WARNINGS_MAX - warnings.length));
         } catch (error) {
           failures.push({ name, message: ApiError.from(error).message });
+        } finally {
+          progress.value += 1;
         }
-        progress.value += 1;
       }
     };
     await Promise.all(Array.from({ length: CONCURRENT_UPLOADS }, worker));
@@ -116,7 +125,14 @@ export function showUpload({ container, folder, files, onStored }) {
     appendPaged(list, failures, ({ name, message }) => h("p", "", h("strong", "", name), `: ${message}`));
     fill(
       outcome,
-      failures.length > 0 ? notice("bad", `${stored}, ${failures.length} rejected`, list) : notice("good", stored),
+      failures.length > 0 && notice("bad", `${stored}, ${failures.length} rejected`, list),
+      warnings.length > 0 &&
+        notice(
+          "warn",
+          `${stored}, ${number(warnedDocuments)} with schema warnings`,
+          violationList(warnings, { namesDocuments: true }),
+        ),
+      failures.length + warnings.length === 0 && notice("good", stored),
     );
     onStored();
   }

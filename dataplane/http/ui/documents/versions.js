@@ -21,6 +21,7 @@ export function metadataAt(container, { name, version }, signal) {
 /**
  * Stores `wanted` as a new version, unless the document has changed since `newest`.
  * @param {string} container @param {DocumentVersion} wanted @param {DocumentVersion} newest
+ * @returns {Promise<{warnings?: import("../shared/types.js").Violation[]}>}
  */
 export async function restore(container, wanted, newest) {
   const { name, mediaType } = wanted;
@@ -31,9 +32,9 @@ export async function restore(container, wanted, newest) {
   if (header.length > METADATA_HEADER_BYTES_MAX) {
     const content = mediaType ? { contentBase64: await base64Of(response) } : { content: await response.text() };
     const put = { op: "put", container, name, ...content, mediaType, metadata, ifVersion: current ?? "0" };
-    return await request("POST", "/v1/batch", { json: { operations: [put] } });
+    return await requestJson("POST", "/v1/batch", { json: { operations: [put] } });
   }
-  return await request("PUT", path`/v1/containers/${container}/documents/${name}`, {
+  return await requestJson("PUT", path`/v1/containers/${container}/documents/${name}`, {
     parameters: { binary: Boolean(mediaType) },
     body: await response.blob(),
     headers: {

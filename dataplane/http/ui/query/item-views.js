@@ -6,7 +6,7 @@ import { clip, plural } from "../shared/format.js";
 import { HIGHLIGHT_CHARACTERS_MAX, TABLE_COLUMNS_MAX } from "../shared/limits.js";
 import { documentRoute } from "../shared/routes.js";
 import { appendPaged, button, focusWithoutTabStop, numeric, pageEnd, table } from "../shared/widgets.js";
-import { languageOfItem, outline, preview } from "./outline.js";
+import { elementText, languageOfItem, outline, preview } from "./outline.js";
 
 /** @import { Item } from "../shared/types.js" */
 /** @import { Outline } from "./outline.js" */
@@ -81,42 +81,71 @@ export function treeView(items) {
   return list;
 }
 
+/** @param {Outline} node @returns {Outline[]} */
+function members(node) {
+  return node.children.length > 0 ? node.children : [node];
+}
+
 /** Attributes, children and members become columns. Repeated children share a cell. @param {Item} item */
 function record(item) {
   const node = outline(item);
   /** @type {Map<string, string>} */
   const cells = new Map();
-  for (const child of node.children.length > 0 ? node.children : [node]) {
+  /** For the cells that hold only serialized elements, their text. @type {Map<string, string>} */
+  const texts = new Map();
+  for (const child of members(node)) {
     if (child.kind === "comment") continue;
     const column = child.name || (child.kind === "text" ? node.name : "value");
     const earlier = cells.has(column) ? `${cells.get(column)}, ` : "";
     cells.set(column, clip(earlier + preview(child, CELL_CHARACTERS), CELL_CHARACTERS));
+    // Stored JSON has another kind, and cannot contain elements.
+    if (!["map", "array"].includes(item.kind)) continue;
+    const values = members(child).slice(0, CELL_CHARACTERS).map(({ value }) => elementText(value, CELL_CHARACTERS));
+    if (!values.includes(undefined)) texts.set(column, clip(values.filter(Boolean).join(", "), CELL_CHARACTERS));
   }
-  return cells;
+  return { cells, texts };
 }
 
 /**
  * A later page can bring new columns, so the whole table is drawn again.
- * @param {Item[]} items @param {Map<string, string>[]} earlier @returns {HTMLElement}
+ * @param {Item[]} items @param {ReturnType<typeof record>[]} earlier @returns {HTMLElement}
  */
-export function tableView(items, earlier = []) {
+export function tableView(items, earlier = [], showsMarkup = false) {
   const rowCount = pageEnd(items, earlier.length, outlineWeight);
   const records = [...earlier, ...items.slice(earlier.length, rowCount).map(record)];
-  const names = [...new Set(records.flatMap((cells) => [...cells.keys()]))];
+  const names = [...new Set(records.flatMap(({ cells }) => [...cells.keys()]))];
   const shown = names.slice(0, TABLE_COLUMNS_MAX);
-  const isNumeric = (/** @type {string} */ name) =>
-    records.every((cells) => /^(-?[\d.]+(e[+-]?\d+)?)?$/i.test(cells.get(name) ?? ""));
+  // Elements that are all empty say more through their attributes.
+  const unwrapped = showsMarkup ? [] : shown.filter((name) => records.some(({ texts }) => texts.get(name)));
+  const rows = records.map(({ cells, texts }) =>
+    shown.map((name) => (unwrapped.includes(name) ? texts.get(name) : undefined) ?? cells.get(name))
+  );
+  const isNumeric = (/** @type {number} */ column) =>
+    rows.every((row) => /^(-?[\d.]+(e[+-]?\d+)?)?$/i.test(row[column] ?? ""));
   const showMore = () => {
-    const longer = tableView(items, records);
+    const longer = tableView(items, records, showsMarkup);
     view.replaceWith(longer);
     focusWithoutTabStop(longer.querySelectorAll("tr")[rowCount + 1]);
+  };
+  // A string that looks like an element cannot be told from one.
+  const showMarkup = () => {
+    const verbatim = tableView(items, [], true);
+    view.replaceWith(verbatim);
+    focusWithoutTabStop(verbatim);
   };
   const view = h(
     "div",
     "result-table",
+    unwrapped.length > 0 &&
+      h(
+        "div",
+        "bar thin",
+        h("small", "grow muted", "Elements are shown by their text."),
+        button("Show the markup", showMarkup, { kind: "quiet" }),
+      ),
     table(
-      [{ title: "#", class: "item-number" }, ...shown.map((name) => isNumeric(name) ? numeric(name) : name)],
-      records.map((cells, index) => [index + 1, ...shown.map((name) => cells.get(name))]),
+      [{ title: "#", class: "item-number" }, ...shown.map((name, column) => isNumeric(column) ? numeric(name) : name)],
+      rows.map((row, index) => [index + 1, ...row]),
     ),
     names.length > shown.length &&
       h("p", "more muted", `The first ${shown.length} of ${names.length} columns are shown.`),

@@ -2,7 +2,7 @@
 // The input is the server's own well-formed output. DOMParser is ruled out by the content security policy.
 
 import { jsonTokens } from "../shared/json.js";
-import { OUTLINE_CHARACTERS_MAX } from "../shared/limits.js";
+import { CELL_MARKUP_CHARACTERS_MAX, OUTLINE_CHARACTERS_MAX } from "../shared/limits.js";
 import { XML_TOKEN } from "../shared/xml.js";
 
 /** @import { Item } from "../shared/types.js" */
@@ -26,7 +26,8 @@ function node(kind, name = "", value = "") {
 function unescapeXml(text) {
   return text.replace(
     /&(?:#(x[\da-f]+|\d+)|(\w+));/gi,
-    (match, code, name) => code ? String.fromCodePoint(Number(`0${code}`)) : ENTITIES.get(name) ?? match,
+    (match, code, name) =>
+      code && Number(`0${code}`) <= 0x10ffff ? String.fromCodePoint(Number(`0${code}`)) : ENTITIES.get(name) ?? match,
   );
 }
 
@@ -50,6 +51,24 @@ function readXml(text) {
     } else if (token.trim()) children.push(node("text", "", unescapeXml(token)));
   }
   return root.children.length === 1 ? root.children[0] : root;
+}
+
+/**
+ * The text of an element that has been serialized into a string, as those in maps and arrays are.
+ * Undefined for any other string, which can be arbitrary text.
+ * @param {string} text @param {number} length
+ */
+export function elementText(text, length) {
+  if (text.length > CELL_MARKUP_CHARACTERS_MAX || !/^<[^!?/]/.test(text)) return undefined;
+  const tokens = text.match(XML_TOKEN) ?? [];
+  /** @type {(string | undefined)[]} */
+  const open = [];
+  const isElement = tokens.join("") === text && tokens.every((token, index) => {
+    if (token.startsWith("</") && open.pop() !== token.slice(2, -1)) return false;
+    if (/^<[^!?/]/.test(token) && !token.endsWith("/>")) open.push(token.match(/[^\s<>]+/)?.[0]);
+    return (open.length === 0) === (index === tokens.length - 1);
+  });
+  return isElement ? preview(readXml(text), length) : undefined;
 }
 
 /** @param {string} text */

@@ -17,6 +17,7 @@ import {
   table,
   TabList,
   toast,
+  warningsNotice,
 } from "../shared/widgets.js";
 import { tableView, textView, treeView } from "./item-views.js";
 import { languageOfItem } from "./outline.js";
@@ -46,6 +47,7 @@ function statusLine({ state, items, summary }) {
 /** @param {Execution} execution @param {(namespace: string) => void} declareNamespace */
 function notices({ state, error, summary, items, missedName }, declareNamespace) {
   const staleness = `The result shows the data as of ${duration(summary?.read?.staleMs ?? 0)} ago.`;
+  const changed = `${plural(summary?.documentsChanged ?? 0, "document")} changed`;
   return [
     error && errorNotice(error),
     missedName &&
@@ -72,7 +74,8 @@ function notices({ state, error, summary, items, missedName }, declareNamespace)
       h("p", "", "Raise the limit under Options."),
     ),
     summary?.read?.consistency === "stale" && notice("warn", "Stale read", h("p", "", staleness)),
-    summary?.commitTimestamp && notice("good", `${plural(summary.documentsChanged, "document")} changed`),
+    summary?.commitTimestamp &&
+    (summary.warnings ? warningsNotice(changed, summary.warnings, { namesDocuments: true }) : notice("good", changed)),
   ].filter((entry) => entry instanceof HTMLElement);
 }
 

@@ -1,13 +1,14 @@
-// A query as a curl command, and as a program for the Python and C# clients.
+// A query as a curl command, and as a program for the Python, Java and C# clients.
 
 import { nodeUrl, pathPrefix, session } from "../shared/api.js";
 import { shellQuote } from "../shared/format.js";
+import { jsonTokens } from "../shared/json.js";
 
 /** @import { QueryRequest, TypedValue } from "../shared/types.js" */
 /** @typedef {QueryRequest & {timeoutS: number}} SnippetRequest */
 /** @typedef {Record<string, (text: string) => string>} Literals How a language writes a value of each XQuery type. */
 
-/** A JSON string is also a valid Python and C# literal, once the line separators of Unicode are escaped. @param {string} text */
+/** A JSON string is also a valid Python, Java and C# literal, once the line separators of Unicode are escaped. @param {string} text */
 function quote(text) {
   return JSON.stringify(text).replace(
     /[\u0085\u2028\u2029]/g,
@@ -36,6 +37,52 @@ const PYTHON_LITERALS = {
   "json": (text) => `json.loads(${quote(text)}, parse_float=decimal.Decimal)`,
   "element()": (text) => `xml.etree.ElementTree.XML(${quote(text)})`,
   "document-node()": (text) => `xml.etree.ElementTree.ElementTree(xml.etree.ElementTree.XML(${quote(text)}))`,
+};
+
+/** @param {string} text */
+function parseInJava(text) {
+  return `javax.xml.parsers.DocumentBuilderFactory.newDefaultNSInstance().newDocumentBuilder()
+                .parse(new org.xml.sax.InputSource(new java.io.StringReader(${quote(text)})))`;
+}
+
+/** The client takes a JSON object as a map. @param {string[]} tokens Consumed from their end. @returns {string} */
+function javaJson(tokens) {
+  const token = tokens.pop() ?? "null";
+  if (token.startsWith('"')) return quote(JSON.parse(token));
+  if (/^[-\d]/.test(token)) return `new java.math.BigDecimal(${quote(token)})`;
+  if (token !== "{" && token !== "[") return token;
+  const members = [];
+  while (tokens.length > 0 && !["}", "]"].includes(tokens[tokens.length - 1])) members.push(javaJson(tokens));
+  tokens.pop();
+  if (token === "[") return `java.util.Arrays.asList(new Object[] {${members.join(", ")}})`;
+  // Unlike Map.of, this keeps the order and allows null.
+  const puts = members.map((member, index) => index % 2 === 0 ? ` put(${member},` : ` ${member});`);
+  return `new java.util.LinkedHashMap<String, Object>() {{${puts.join("")} }}`;
+}
+
+/** @param {string} text */
+function jsonInJava(text) {
+  try {
+    JSON.parse(text);
+  } catch {
+    return `/* not valid JSON */ ${quote(text)}`;
+  }
+  const literal = javaJson(jsonTokens(text).filter((token) => token !== "," && token !== ":").reverse());
+  return text.trimStart().startsWith("[") ? `/* arrives as a sequence, not as an array */ ${literal}` : literal;
+}
+
+/** @type {Literals} */
+const JAVA_LITERALS = {
+  "xs:boolean": (text) => String(isTrue(text)),
+  "xs:integer": (text) => isShortInteger(text) ? `${text}L` : `new java.math.BigInteger(${quote(text)})`,
+  "xs:decimal": (text) => `new java.math.BigDecimal(${quote(text)})`,
+  "xs:double": (text) => `Double.valueOf(${quote(text.replace("INF", "Infinity"))})`,
+  "xs:date": (text) => `java.time.LocalDate.parse(${quote(text)})`,
+  "xs:dateTime": (text) =>
+    `java.time.${/(Z|[+-]\d\d:\d\d)$/.test(text) ? "Offset" : "Local"}DateTime.parse(${quote(text)})`,
+  "json": jsonInJava,
+  "element()": (text) => `${parseInJava(text)}.getDocumentElement()`,
+  "document-node()": parseInJava,
 };
 
 /** @type {Literals} */
@@ -121,6 +168,37 @@ function python(request, isUpdating) {
 }
 
 /** @param {SnippetRequest} request @param {boolean} isUpdating */
+function java(request, isUpdating) {
+  const { query, container, consistency, jsonNodes, timeoutS } = request;
+  const variables = variableLiterals(request, JAVA_LITERALS, (items) => `java.util.List.of(${items.join(", ")})`);
+  const options = [
+    ...variables.map(([name, value]) => `bind(${name}, ${value})`),
+    container && `container(${quote(container)})`,
+    consistency && !isUpdating && `read(ReadOptions.${consistency === "stale" ? "stale" : "strong"}())`,
+    timeoutS && `timeout(java.time.Duration.ofSeconds(${timeoutS}))`,
+    jsonNodes && !isUpdating && "jsonNodes()",
+  ].filter(Boolean);
+  // A text block drops the whitespace at the end of its lines.
+  const block = query.replaceAll("\\", "\\\\").replaceAll('"""', '\\"\\"\\"').replace(/ (?=\n|$)/g, "\\s")
+    .replace(/\t(?=\n|$)/g, "\\t");
+  return [
+    "import io.phoenixmldb.client.*;",
+    "",
+    "public class Main {",
+    "    public static void main(String[] args) throws Exception {",
+    '        Query query = Query.of("""',
+    ...[...block.split("\n"), '""")'].map((line) => `            ${line}`),
+  ].join("\n") + [
+    options.map((option) => `\n            .${option}`).join("") + ";",
+    `        try (var db = PhoenixmlClient.create(${quote(connectionString())})) {`,
+    isUpdating ? "            db.update(query);" : "            db.query(query).forEach(System.out::println);",
+    "        }",
+    "    }",
+    "}",
+  ].join("\n");
+}
+
+/** @param {SnippetRequest} request @param {boolean} isUpdating */
 function csharp(request, isUpdating) {
   const { query, container, consistency, jsonNodes, timeoutS } = request;
   const variables = variableLiterals(request, CSHARP_LITERALS, (items) => `new object[] { ${items.join(", ")} }`);
@@ -151,4 +229,4 @@ function csharp(request, isUpdating) {
 }
 
 /** @type {Record<string, (request: SnippetRequest, isUpdating: boolean) => string>} */
-export const SNIPPETS = { "curl": curl, "Python": python, "C#": csharp };
+export const SNIPPETS = { "curl": curl, "Python": python, "Java": java, "C#": csharp };

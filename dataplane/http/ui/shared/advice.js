@@ -20,6 +20,7 @@ const PHRASES = [
   [/, or --container orders/, ", or choose a default container under Options"],
   [/create one with phoenixmldb-cluster index create/, "create one on the Documents screen:"],
   [/use put --binary, or \?binary=true in HTTP/, "upload it as a file"],
+  [/container info names the schemas/, "the container's Settings name its schemas"],
   [/^GET \/v1\/\w+ lists the/, "the Modules screen lists the"],
 ];
 

@@ -4,13 +4,17 @@ import { consoleAdvice, reword } from "./advice.js";
 
 /** A failed request: the members of a problem document, or the console's own description of a failure. */
 export class ApiError extends Error {
-  /** @param {{detail: string, code?: string, help?: string, status?: number, metadata?: Record<string, string>}} problem */
+  /**
+   * @param {{detail: string, code?: string, help?: string, status?: number, metadata?: Record<string, string>,
+   *   violations?: import("./types.js").Violation[]}} problem
+   */
   constructor(problem) {
     super(reword(problem.detail));
     this.code = problem.code ?? "";
     this.help = consoleAdvice(this.code, problem.help ?? "");
     this.status = problem.status ?? 0;
     this.metadata = problem.metadata ?? {};
+    this.violations = problem.violations ?? [];
   }
 
   /** @param {unknown} error */

@@ -18,11 +18,12 @@ export function openDialog(title, kind, ...content) {
 }
 
 /**
- * A form that stays open, showing the error, until `submit` succeeds or the user cancels.
- * @param {{title: string, content: Children, action: string, danger?: boolean, submit?: () => unknown}} form
+ * A form that stays open, showing the error, until `submit` succeeds or the user cancels. It also stays open if
+ * `submit` returns false.
+ * @param {{title: string, content: Children, action: string, danger?: boolean, kind?: string, submit?: () => unknown}} form
  * @returns {Promise<boolean>} Whether the form was submitted.
  */
-export function ask({ title, content, action, danger = false, submit }) {
+export function ask({ title, content, action, danger = false, kind = "", submit }) {
   const failure = h("div");
   const confirm = h("button", `button ${danger ? "danger" : "primary"}`, action);
   const form = h(
@@ -32,7 +33,7 @@ export function ask({ title, content, action, danger = false, submit }) {
     failure,
     h("div", "dialog-actions", button("Cancel", () => dialog.close()), confirm),
   );
-  const dialog = openDialog(title, "", form);
+  const dialog = openDialog(title, kind, form);
   return new Promise((resolve) => {
     // A request that is under way takes effect even if the dialog is closed, so its outcome decides.
     dialog.addEventListener("close", () => confirm.ariaBusy || resolve(false));
@@ -41,11 +42,12 @@ export function ask({ title, content, action, danger = false, submit }) {
       if (confirm.ariaBusy) return;
       confirm.ariaBusy = "true";
       try {
-        await submit?.();
+        if (await submit?.() === false) return;
         resolve(true);
         dialog.close();
       } catch (error) {
         fill(failure, errorNotice(error));
+        failure.scrollIntoView({ block: "nearest" });
         if (!dialog.open) resolve(false);
       } finally {
         confirm.ariaBusy = null;

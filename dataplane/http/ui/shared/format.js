@@ -4,6 +4,9 @@ import { LISTED_ENTRIES_MAX } from "./limits.js";
 
 const SIZE_UNITS = ["B", "KiB", "MiB", "GiB", "TiB"];
 
+/** Largest first. @type {[milliseconds: number, noun: string][]} */
+export const PERIOD_UNITS = [[86_400_000, "day"], [3_600_000, "hour"], [60_000, "minute"], [1000, "second"]];
+
 /** @param {number} value */
 export function number(value) {
   return value.toLocaleString("en-US", { maximumFractionDigits: value < 10 ? 1 : 0 });
@@ -22,11 +25,18 @@ export function size(bytes) {
 
 /** @param {number} ms */
 export function duration(ms) {
+  if (ms > 0 && ms < 0.05) return "<0.1 ms";
   if (ms < 1000) return `${number(ms)} ms`;
   if (ms < 120_000) return `${number(ms / 1000)} s`;
   if (ms < 7_200_000) return `${Math.floor(ms / 60_000)} min`;
   if (ms < 172_800_000) return `${Math.floor(ms / 3_600_000)} h`;
   return `${Math.floor(ms / 86_400_000)} days`;
+}
+
+/** A period that a user has set, without rounding. @param {number} ms */
+export function period(ms) {
+  const [unitMs, noun] = PERIOD_UNITS.find(([unitMs]) => ms % unitMs === 0) ?? [1, "millisecond"];
+  return plural(ms / unitMs, noun);
 }
 
 /** The local time, with the date unless it is today. @param {number} epochMs */
@@ -42,6 +52,14 @@ export function time(epochMs) {
 /** @param {string} text @param {number} length */
 export function clip(text, length) {
   return text.length > length ? `${text.slice(0, length)}…` : text;
+}
+
+/** Spells out the characters that would be invisible, or would reorder the text around them. @param {string} text */
+export function visible(text) {
+  return text.replace(
+    /(?![\t\n])[\p{Cc}\p{Bidi_Control}]/gu,
+    (character) => `\\u{${character.charCodeAt(0).toString(16)}}`,
+  );
 }
 
 /** The first entries, followed by the number of the others. @param {string[]} entries */

@@ -18,6 +18,9 @@ export const EXPANSION_CHARACTERS = 200_000;
 /** The tree and table views parse an item on the main thread. Larger items appear as text. */
 export const OUTLINE_CHARACTERS_MAX = 1024 * 1024;
 
+/** Tokenizing arbitrary text as XML can take quadratic time. A longer element in a map is shown as its markup. */
+export const CELL_MARKUP_CHARACTERS_MAX = 10_000;
+
 /** Result items, tree nodes and documents are added to the page in groups of this size. */
 export const PAGE_ITEMS = 100;
 
@@ -72,3 +75,12 @@ export const LIVE_TABLE_ROWS = 10;
 
 /** Longer lists of problems, moves and names are abbreviated, so that they do not push the rest off the screen. */
 export const LISTED_ENTRIES_MAX = 5;
+
+/** The server returns this many warnings of a write, and an upload lists as many. */
+export const SCHEMA_WARNINGS_MAX = 20;
+
+/** The reason for a schema violation can quote a value of any length. */
+export const VIOLATION_CHARACTERS_MAX = 500;
+
+/** Nodes that keep changing their state could otherwise add thousands of rows to the Metrics screen. */
+export const INCIDENTS_MAX = 50;

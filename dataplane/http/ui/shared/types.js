@@ -2,17 +2,23 @@
 
 /**
  * @typedef {{name: string, documents?: number, bytes?: number, shardKeyPath?: string, indexes: string[],
- *   createdMs: number, historyMs?: number, expireAfterMs?: number, compact?: boolean, colocated?: string[]}} Container
+ *   createdMs: number, historyMs?: number, expireAfterMs?: number, compact?: boolean, colocated?: string[],
+ *   preserveWhitespace: boolean, xmlSchema?: string, jsonSchema?: string, schematron?: string, schematronPhase?: string,
+ *   ignoredChecks?: string[], validationMode?: string, namespaces?: Record<string, string>}} Container
+ * @typedef {{historyMs?: number, expireAfterMs?: number, xmlSchema?: string | null, jsonSchema?: string | null,
+ *   schematron?: string | null, schematronPhase?: string | null, ignoredChecks?: string[], validationMode?: string,
+ *   namespaces?: Record<string, string | null>}} ContainerSettings
+ * @typedef {{document: string, path: string, line?: number, reason: string}} Violation
  * @typedef {{type: "put" | "delete", name: string, version: string, modifiedMs: number, bytes: number,
  *   contentHash: string, mediaType?: string}} DocumentVersion
  * @typedef {{name: string, version: string, bytes: number, modifiedMs: number, shard: number,
- *   mediaType?: string}} DocumentInfo
+ *   mediaType?: string, warnings?: Violation[]}} DocumentInfo
  * @typedef {{name: string, definition: string, state: string, failure?: string, automatic?: boolean}} Index
  * @typedef {{kind: string, text: string, document?: string}} Item
  * @typedef {{shard: number, node: string, documents: number, items: number, bytes: number, elapsedUs: number,
  *   foundBy: string}} ShardProfile
  * @typedef {{items: number, truncated: boolean, elapsedUs: number, shardsQueried: number, shardsTotal: number,
- *   shards: ShardProfile[], documentsChanged: number, commitTimestamp?: string,
+ *   shards: ShardProfile[], documentsChanged: number, commitTimestamp?: string, warnings?: Violation[],
  *   read?: {consistency: string, staleMs?: number}}} Summary
  * @typedef {{plan: string, tree?: string, updating: boolean}} Plan
  * @typedef {{type: string, value: string}} TypedValue
@@ -41,6 +47,17 @@
  *   operations?: {kind: string, done: number, all: number, waitsFor: string, estimatedMs?: number,
  *     steps: {group: string, to: string, percent: number}[]}[],
  *   settings: {replicationFactor: number} | null}} Cluster
+ * @typedef {{nodes: number, healthyNodes: number, unhealthyNodes: {name: string, state: string}[],
+ *   unavailableShards: number, leaderChanges: number, readsPerS: number, writesPerS: number, queriesPerS: number,
+ *   readP99Ms: number, writeP99Ms: number}} ClusterFigures
+ * @typedef {{timeMs: number, cluster?: ClusterFigures,
+ *   local: {serverErrors: number, clientErrors: number, p50Us: number, p99Us: number, maxUs: number}}} MetricsSample
+ * @typedef {{node: string, intervalMs: number, samples: MetricsSample[]}} MetricsHistory
+ * @typedef {{endpoint: string, shape: string, calls: number, totalTimeUs: number, maxTimeUs: number,
+ *   documentsRead: number, peakMemoryBytes: number, conflicts: number, errors: number, overloaded: number,
+ *   idleMs: number, shardsVisited: number, advice?: string}} ShapeStatistics
+ * @typedef {{shapes: ShapeStatistics[], totalShapes: number, evictedShapes: number, missingNodes: string[],
+ *   contendedDocuments: {container: string, name: string, conflicts: number}[]}} QueryStatistics
  */
 
 /**

@@ -2,9 +2,10 @@
 
 import { ApiError } from "./api.js";
 import { fill, h } from "./dom.js";
-import { capitalize } from "./format.js";
+import { capitalize, visible } from "./format.js";
 import { icon } from "./icons.js";
 import { PAGE_ITEMS } from "./limits.js";
+import { countWarnings, violationList } from "./violations.js";
 
 /** @import { Attributes, Children } from "./dom.js" */
 /** @import { IconName } from "./icons.js" */
@@ -69,11 +70,21 @@ export function errorNotice(failure, ...actions) {
   const facts = [xqueryCode ?? error.code, line && `line ${line}, column ${column}`].filter(Boolean);
   return notice(
     "bad",
-    error.message,
-    error.help && h("p", "", capitalize(error.help)),
+    visible(error.message),
+    // The message describes the first violation.
+    error.violations.length > 1 && violationList(error.violations, { namesDocuments: true }),
+    error.help && h("p", "", capitalize(visible(error.help))),
     facts.length > 0 && h("p", "notice-code", facts.join(" · ")),
     actions.length > 0 && h("div", "row", ...actions),
   );
+}
+
+/**
+ * Reports a write that has succeeded despite its schema.
+ * @param {string} outcome @param {import("./types.js").Violation[]} warnings @param {{namesDocuments: boolean}} options
+ */
+export function warningsNotice(outcome, warnings, options) {
+  return notice("warn", `${outcome}, with ${countWarnings(warnings)}`, violationList(warnings, options));
 }
 
 /** @param {IconName} iconName @param {string} title @param {string} text @param {Children[]} actions */
@@ -145,6 +156,11 @@ export function numeric(title) {
 /** A column that narrow screens omit. @param {string} title */
 export function secondary(title) {
   return { title, class: "wide-only" };
+}
+
+/** A column that screens of medium width omit too. @param {string} title */
+export function roomy(title) {
+  return { title, class: "roomy-only" };
 }
 
 /** Lets the arrow keys move through a tab list. @param {KeyboardEvent} event */
