@@ -2,7 +2,6 @@
 
 use crate::conditions::EntityTags;
 use crate::media::unsupported;
-use crate::merge_patch::MergePatch;
 use crate::services::Services;
 use crate::write_id;
 use bytes::Bytes;
@@ -10,6 +9,16 @@ use phoenixmldb_proto::problem::Problem;
 use phoenixmldb_proto::v1::{
     DocumentFormat, SchemaViolation, TransactionGetRequest, TransactionGetResponse, TransactionPutRequest, WriteId,
 };
+use phoenixmldb_xquery::merge_patch::{MergePatch, PatchError};
+
+pub(crate) fn rejected(error: &PatchError) -> Problem {
+    let problem = Problem::invalid(error.to_string());
+    match error {
+        PatchError::Malformed(_) | PatchError::Unreadable(_) => problem,
+        PatchError::SingleValue => problem.help("send an object with the members to set, and null for those to remove"),
+        PatchError::TooDeep => problem.help("replace the document with PUT"),
+    }
+}
 
 /// A read and a put in one transaction, whose commit fails if the document has changed between them.
 pub(crate) struct DocumentPatch {
@@ -32,7 +41,7 @@ impl DocumentPatch {
         if let Some(condition) = &self.condition {
             condition.require(found.document.as_ref().map(|document| document.version))?;
         }
-        Ok(self.patch.apply(&String::from_utf8_lossy(&found.content))?.into())
+        Ok(self.patch.apply(&String::from_utf8_lossy(&found.content)).map_err(|error| rejected(&error))?.into())
     }
 
     /// Patches the document in a transaction of the client. Returns the schema warnings.

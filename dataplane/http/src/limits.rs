@@ -20,10 +20,6 @@ pub const PARSED_VALUES_MAX: usize = 250_000;
 /// Most values in the variables of a batch. Each takes about a hundred bytes of memory, however short its text is.
 pub const BATCH_VALUES_MAX: usize = 1_000_000;
 
-/// Deepest nesting of the objects of a merge patch, in levels. Each level takes stack, and reads its part of the document
-/// again.
-pub const MERGE_PATCH_LEVELS_MAX: usize = 32;
-
 /// Longest line of a bulk load, in bytes: a document of 64 MiB in Base64, with its metadata.
 pub const BULK_LINE_BYTES_MAX: usize = 96 << 20;
 

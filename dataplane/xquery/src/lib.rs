@@ -24,6 +24,7 @@ pub mod functions;
 pub mod header_reads;
 pub mod interface;
 pub mod limits;
+pub mod merge_patch;
 mod planned_query;
 mod planner;
 pub mod query;

@@ -50,6 +50,8 @@ const CRYPTO: &str = "hmac 2 3, uuid 0";
 const DATABASE: &str = "metadata 1 2";
 /// Functions that manage documents.
 const MANAGEMENT: &str = "binary-doc 1, containers 0, copy 2 3, delete 1 2, doc-at 2, move 2 3, put 2 3, remove-metadata 2, set-metadata 2 3, validate 2 3, xinclude 1";
+/// Functions that update JSON values.
+const JSON_UPDATES: &str = "json-append 2, json-merge 2, json-remove 1 2, json-set 2 3";
 /// Functions for HTTP endpoints.
 const ENDPOINTS: &str = "http 1, user 0";
 const REST: &str = "base-uri 0, build-absolute-uri 1, uri 0";
@@ -77,6 +79,7 @@ fn the_function_table_is_complete() {
         (phoenixmldb_xquery::context::FN_NAMESPACE, UNPREFIXED),
         (phoenixmldb_xquery::context::DATABASE_NAMESPACE, DATABASE),
         (phoenixmldb_xquery::context::DATABASE_NAMESPACE, MANAGEMENT),
+        (phoenixmldb_xquery::context::DATABASE_NAMESPACE, JSON_UPDATES),
         (phoenixmldb_xquery::context::DATABASE_NAMESPACE, ENDPOINTS),
         (phoenixmldb_xquery::context::REST_NAMESPACE, REST),
         (phoenixmldb_xquery::web::REQUEST_NAMESPACE, REQUEST),

@@ -7,6 +7,7 @@ mod deep;
 mod functions;
 mod hostile;
 mod json;
+mod json_updates;
 mod memory;
 mod mutations;
 mod numbers;

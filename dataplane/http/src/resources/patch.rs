@@ -4,16 +4,16 @@ use crate::auto_commit::{self, AutoCommit, Statement};
 use crate::body::RequestBody;
 use crate::conditions::{EntityTags, set_etag};
 use crate::context::Context;
-use crate::document_patch::DocumentPatch;
+use crate::document_patch::{DocumentPatch, rejected};
 use crate::json;
 use crate::media::{ContentType, JSON, MERGE_PATCH, unsupported};
-use crate::merge_patch::MergePatch;
 use crate::write_id;
 use axum::http::StatusCode;
 use axum::response::Response;
 use phoenixmldb_proto::problem::Problem;
 use phoenixmldb_proto::v1::{Isolation, SchemaViolation};
 use phoenixmldb_proto::violations::with_list;
+use phoenixmldb_xquery::merge_patch::MergePatch;
 
 fn patched(warnings: &[SchemaViolation]) -> Response {
     if !warnings.is_empty() {
@@ -38,7 +38,7 @@ pub(crate) async fn document(context: Context, mut body: RequestBody) -> Result<
     let patch = DocumentPatch {
         container: context.container(),
         name: context.name(),
-        patch: MergePatch::parse(&text)?,
+        patch: MergePatch::parse(&text).map_err(|error| rejected(&error))?,
         condition: EntityTags::required(&context),
     };
     if let Some(transaction_id) = context.transaction()? {

@@ -3,6 +3,7 @@
 use super::Evaluator;
 use super::context::Env;
 use crate::compile::plan::{Catch, Op, Plan};
+use crate::functions::json_updates::check_conflicts;
 use phoenixmldb_xdm::error::{Error, Result};
 use phoenixmldb_xdm::{Atomic, Item, Limit, Sequence};
 
@@ -42,8 +43,12 @@ impl Evaluator {
 
     pub(super) fn try_catch(&mut self, body: &Plan, catches: &[Catch], env: &mut Env) -> Result<Sequence> {
         let (held, focus, pending) = (self.dynamic.budget.held_bytes(), env.focus.clone(), self.pending.len());
+        let primitives = self.pending.primitives().len();
         self.open_tries += 1;
-        let result = self.eval(body, env).and_then(|value| self.pending.check(pending).map(|()| value));
+        let result = self.eval(body, env).and_then(|value| {
+            check_conflicts(&self.pending.primitives()[primitives..])?;
+            self.pending.check(pending).map(|()| value)
+        });
         self.open_tries -= 1;
         let error = match result {
             Ok(value) => return Ok(value),

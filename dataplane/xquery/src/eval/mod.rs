@@ -67,6 +67,7 @@ pub(crate) use stream::{produce, serialize};
 
 use crate::compile::plan::{Op, Plan, Predicate, Program};
 use crate::context::DynamicContext;
+use crate::functions::json_updates::check_conflicts;
 use crate::limits;
 use context::no_context_item;
 use errors::{about_focus, at_plan, with_document_in_message};
@@ -81,6 +82,7 @@ pub(crate) fn run(program: &Arc<Program>, dynamic: &DynamicContext) -> Result<(S
     let mut evaluator = Evaluator::new(Arc::new(dynamic.clone()), program.clone());
     let result = evaluator.run_body(program);
     let value = result.map_err(|error| with_document_in_message(evaluator.placed(error, 0)))?;
+    check_conflicts(evaluator.pending.primitives()).map_err(with_document_in_message)?;
     evaluator.pending.check(0)?;
     Ok((value, evaluator.pending))
 }

@@ -10,6 +10,7 @@ use super::construct::Insertion;
 use super::context::{Env, Focus};
 use crate::compile::plan::{Naming, Plan, Slot, Update as UpdatePlan};
 use crate::context::StaticContext;
+use crate::functions::json_updates::check_conflicts;
 use crate::syntax::ast::InsertPosition;
 use crate::web::{is_own_response, marked};
 use phoenixmldb_xdm::copy::copy_node;
@@ -243,6 +244,7 @@ impl Evaluator {
                 ));
             }
         }
+        check_conflicts(pending.primitives())?;
         let touched =
             copies.iter().filter(|copy| pending.primitives().iter().any(|p| Arc::ptr_eq(copy, &p.target.tree)));
         self.charge(touched.map(|copy| copy.len() as usize).sum())?;

@@ -23,6 +23,7 @@ pub(crate) mod higher_order;
 mod highlight;
 mod host;
 mod json;
+pub(crate) mod json_updates;
 pub mod limits;
 mod lookup;
 mod maps;

@@ -153,6 +153,7 @@ pub static FUNCTIONS: &[&[FunctionEntry]] = &[
     super::higher_order::TABLE,
     super::host::TABLE,
     super::json::TABLE,
+    super::json_updates::TABLE,
     super::lookup::TABLE,
     super::maps::TABLE,
     super::matching::TABLE,

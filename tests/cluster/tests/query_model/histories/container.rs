@@ -228,10 +228,15 @@ impl Container {
                 selected.for_each(|document| document.body += &child);
                 format!("insert node {child} as last into $o")
             }
-            _ => {
+            choice => {
                 let status = self.grammar.one("status");
                 selected.for_each(|document| document.status.clone_from(&status));
-                format!("replace value of node $o/«at»status with '{status}'")
+                // Only JSON containers get here with 4 or 5.
+                match choice {
+                    4 => format!("dbxml:json-set($o, 'status', '{status}')"),
+                    5 => format!("dbxml:json-merge($o, map {{ 'status': '{status}', 'missing': () }})"),
+                    _ => format!("replace value of node $o/«at»status with '{status}'"),
+                }
             }
         };
         self.query(&format!("for $o in {roots} return {action}"))

@@ -1,0 +1,178 @@
+//! Updating functions that set, append, remove and merge JSON values.
+//!
+//! ```text
+//!  value ─► JSON text ─► elements of the XML view (content.rs) ─► replace, insert and delete primitives
+//! ```
+//!
+//! Each primitive concerns one member or item, so changes to different parts of a document combine, and the rest of the
+//! document is never converted.
+
+mod conflicts;
+mod content;
+mod targets;
+mod values;
+
+pub(crate) use conflicts::check_conflicts;
+
+use super::args::Args;
+use super::signature::{Depends, FunctionEntry, function};
+use crate::context::DATABASE_NAMESPACE;
+use crate::eval::CallContext;
+use crate::merge_patch::{Change, Changes, ObjectPatch, PatchError};
+use content::{Place, content};
+use phoenixmldb_xdm::error::{Error, Result, fail};
+use phoenixmldb_xdm::json::key_of;
+use phoenixmldb_xdm::update::Update;
+use phoenixmldb_xdm::{Node, NodeKind, Sequence};
+use targets::{ITEM, Kind, children, element_of, kind_of, name_of, require, single, wrong_target};
+use values::json_text;
+
+// Targets are declared as `item()*`, so that a wrong one gets advice instead of a type error.
+pub(super) const TABLE: &[FunctionEntry] = &[
+    updating("json-set", &["item()*", "item()*"], set_value),
+    updating("json-set", &["item()*", "xs:anyAtomicType", "item()*"], set_member),
+    updating("json-append", &["item()*", "item()*"], append),
+    updating("json-remove", &["item()*"], remove_values),
+    updating("json-remove", &["item()*", "xs:anyAtomicType*"], remove_members),
+    updating("json-merge", &["item()*", "item()*"], merge),
+];
+
+const fn updating(
+    local: &'static str,
+    params: &'static [&'static str],
+    run: fn(&mut CallContext<'_>, Vec<Sequence>) -> Result<Sequence>,
+) -> FunctionEntry {
+    function(DATABASE_NAMESPACE, local, params, "empty-sequence()", run).depends(Depends::Outside).updating()
+}
+
+fn set_value(ctx: &mut CallContext<'_>, args: Vec<Sequence>) -> Result<Sequence> {
+    let args = Args::new(args);
+    let target = single(args.get(0), "to set a member that may be missing, use dbxml:json-set($object, $key, $value)")?;
+    let text = json_text(ctx, args.get(1))?;
+    replace(ctx, target, &text).map(|()| Sequence::Empty)
+}
+
+fn set_member(ctx: &mut CallContext<'_>, args: Vec<Sequence>) -> Result<Sequence> {
+    let args = Args::new(args);
+    let object = single(args.get(0), "to create missing objects, call dbxml:json-merge on an enclosing object")?;
+    require(&object, Kind::Object, "to replace a value or an array item, use dbxml:json-set($node, $value)")?;
+    let text = json_text(ctx, args.get(2))?;
+    let mut changes = Changes::default();
+    changes.add(args.text_or_empty(1)?.to_string(), Change::Set(&text));
+    change_members(ctx, &object, changes).map(|()| Sequence::Empty)
+}
+
+fn append(ctx: &mut CallContext<'_>, args: Vec<Sequence>) -> Result<Sequence> {
+    const ADVICE: &str = "to create an array, use dbxml:json-set($object, $key, [$value])";
+    let args = Args::new(args);
+    let array = single(args.get(0), ADVICE)?;
+    require(&array, Kind::Array, ADVICE)?;
+    let text = json_text(ctx, args.get(1))?;
+    insert(ctx, &array, None, &text).map(|()| Sequence::Empty)
+}
+
+fn remove_values(ctx: &mut CallContext<'_>, args: Vec<Sequence>) -> Result<Sequence> {
+    let args = Args::new(args);
+    for item in args.get(0) {
+        let target = element_of(&item)?;
+        if target.parent().is_none_or(|parent| parent.kind() == NodeKind::Document) {
+            let advice = "pass the keys to remove as a second argument, or delete the document with dbxml:delete";
+            return Err(wrong_target(&target, "is the outermost value, which cannot be removed", advice));
+        }
+        ctx.evaluator.pending.push(target, Update::Delete);
+    }
+    Ok(Sequence::Empty)
+}
+
+fn remove_members(ctx: &mut CallContext<'_>, args: Vec<Sequence>) -> Result<Sequence> {
+    let args = Args::new(args);
+    let keys = args.get(1).atomize()?;
+    for item in args.get(0) {
+        let object = element_of(&item)?;
+        require(&object, Kind::Object, "to remove array items, select them, as in dbxml:json-remove($array/_[1])")?;
+        ctx.charge(keys.len())?;
+        let mut changes = Changes::default();
+        for key in &keys {
+            changes.add(key.to_str().to_string(), Change::Remove);
+        }
+        change_members(ctx, &object, changes)?;
+    }
+    Ok(Sequence::Empty)
+}
+
+fn merge(ctx: &mut CallContext<'_>, args: Vec<Sequence>) -> Result<Sequence> {
+    const ADVICE: &str = "merge into an enclosing object, with a nested map as the patch";
+    let args = Args::new(args);
+    let object = single(args.get(0), ADVICE)?;
+    require(&object, Kind::Object, ADVICE)?;
+    let text = json_text(ctx, args.get(1))?;
+    let Some(patch) = ObjectPatch::new(&text) else {
+        let message = "the patch must be a map or a JSON object; convert JSON text with parse-json(), or replace the \
+                       whole value with dbxml:json-set";
+        return Err(fail("XPTY0004", message));
+    };
+    change_members(ctx, &object, patch.changes().map_err(|error| rejected(&error))?).map(|()| Sequence::Empty)
+}
+
+/// The text of a patch is well-formed here, so only its depth can be at fault.
+fn rejected(error: &PatchError) -> Box<Error> {
+    fail("XQDY0901", format!("{error}; merge into an inner object, or use dbxml:json-set"))
+}
+
+/// Recurses once for each level of a patch, whose depth is limited.
+fn change_members(ctx: &mut CallContext<'_>, object: &Node, mut changes: Changes<'_>) -> Result<()> {
+    let tree = &object.tree;
+    for row in children(tree, object.pre) {
+        ctx.charge(1)?;
+        let Some(change) = changes.take(&key_of(name_of(tree, row))) else { continue };
+        let member = object.at(row);
+        match change {
+            Change::Remove => ctx.evaluator.pending.push(member, Update::Delete),
+            Change::Set(text) => replace(ctx, member, text)?,
+            Change::Merge(patch) if kind_of(&member) == Kind::Object => {
+                change_members(ctx, &member, patch.changes().map_err(|error| rejected(&error))?)?;
+            }
+            Change::Merge(patch) => replace(ctx, member, &new_object(patch)?)?,
+        }
+    }
+    for (key, change) in changes.into_rest() {
+        match change {
+            Change::Remove => {}
+            Change::Set(text) => insert(ctx, object, Some(&key), text)?,
+            Change::Merge(patch) => insert(ctx, object, Some(&key), &new_object(patch)?)?,
+        }
+    }
+    Ok(())
+}
+
+fn new_object(patch: ObjectPatch<'_>) -> Result<String> {
+    let mut text = String::new();
+    patch.write("", &mut text).map_err(|error| rejected(&error))?;
+    Ok(text)
+}
+
+/// Adds a member, or without a key an item, after the existing ones.
+fn insert(ctx: &mut CallContext<'_>, parent: &Node, key: Option<&str>, text: &str) -> Result<()> {
+    let added = content(ctx, &Place { parent, key, replaces_children: false }, text)?;
+    ctx.evaluator.pending.push(parent.clone(), Update::InsertIntoAsLast(added));
+    Ok(())
+}
+
+fn replace(ctx: &mut CallContext<'_>, target: Node, text: &str) -> Result<()> {
+    let Some(parent) = target.parent() else {
+        let message = "the outermost value of a copy cannot be replaced; copy its parent, or set its members by key";
+        return Err(fail("XUDY0009", message));
+    };
+    if parent.kind() == NodeKind::Document && !text.starts_with(['{', '[']) {
+        let advice = "pass a map or an array, or set a member with dbxml:json-set($object, $key, $value)";
+        return Err(wrong_target(&target, "is the root of a document, which must be an object or an array", advice));
+    }
+    let replacement = {
+        let name = name_of(&target.tree, target.pre);
+        let key = (name != ITEM).then(|| key_of(name));
+        let replaces_children = children(&target.tree, target.pre).next().is_some();
+        content(ctx, &Place { parent: &parent, key: key.as_deref(), replaces_children }, text)?
+    };
+    ctx.evaluator.pending.push(target, Update::ReplaceNode(replacement));
+    Ok(())
+}

@@ -1,0 +1,118 @@
+//! Finds the JSON value that an argument means, and explains why any other target is wrong.
+
+use phoenixmldb_xdm::axes::{Axis, walk};
+use phoenixmldb_xdm::error::{Error, Result, fail};
+use phoenixmldb_xdm::{Item, Node, NodeKind, Sequence, Tree};
+
+/// Name of the elements for the items of an array.
+pub(super) const ITEM: &str = "_";
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Kind {
+    Object,
+    Array,
+    String,
+    Number,
+    Boolean,
+    Null,
+}
+
+impl Kind {
+    const fn described(self) -> &'static str {
+        match self {
+            Self::Object => "an object",
+            Self::Array => "an array",
+            Self::String => "a string",
+            Self::Number => "a number",
+            Self::Boolean => "a Boolean",
+            Self::Null => "null",
+        }
+    }
+}
+
+/// The rows of the members or items of a value.
+pub(super) fn children(tree: &Tree, row: u32) -> impl Iterator<Item = u32> {
+    walk(tree, row, Axis::Child).filter(move |child| tree.kind(*child) == NodeKind::Element)
+}
+
+pub(super) fn name_of(tree: &Tree, row: u32) -> &str {
+    tree.names().get(tree.name_id(row)).map_or("", |name| name.local.as_str())
+}
+
+/// A path such as `/map/maker/country`.
+pub(super) fn path_of(element: &Node) -> String {
+    let rows = walk(&element.tree, element.pre, Axis::AncestorOrSelf);
+    let mut names: Vec<&str> = rows.map(|row| name_of(&element.tree, row)).collect();
+    names.reverse();
+    names.join("/")
+}
+
+pub(super) fn kind_of(element: &Node) -> Kind {
+    let tree = &element.tree;
+    if let Some(first) = children(tree, element.pre).next() {
+        return if name_of(tree, first) == ITEM { Kind::Array } else { Kind::Object };
+    }
+    let is_root = element.parent().map_or(tree.len() == 1, |parent| parent.kind() == NodeKind::Document);
+    let declared = match walk(tree, element.pre, Axis::Attribute).find(|row| name_of(tree, *row) == "type") {
+        Some(attribute) => tree.string_value(attribute),
+        // Of an empty root, only the name shows the type.
+        None => {
+            Some(name_of(tree, element.pre)).filter(|name| is_root && matches!(*name, "map" | "array")).unwrap_or("")
+        }
+    };
+    match declared {
+        "map" => Kind::Object,
+        "array" => Kind::Array,
+        "number" => Kind::Number,
+        "boolean" => Kind::Boolean,
+        "null" => Kind::Null,
+        _ => Kind::String,
+    }
+}
+
+pub(super) fn wrong_target(target: &Node, problem: &str, advice: &str) -> Box<Error> {
+    fail("XUTY0008", format!("the target {} {problem}; {advice}", path_of(target))).about(&Item::Node(target.clone()))
+}
+
+/// The element of a JSON value. A document node stands for its root. Error: XUTY0008.
+pub(super) fn element_of(item: &Item) -> Result<Node> {
+    let wrong = |problem: &str| fail("XUTY0008", format!("the target is {problem}")).about(item);
+    match item {
+        Item::Node(node) if node.tree.is_json() => match node.kind() {
+            NodeKind::Element => Ok(node.clone()),
+            NodeKind::Document => {
+                let root = children(&node.tree, node.pre).next().map(|row| node.at(row));
+                root.ok_or_else(|| wrong("a document without a root; copy the original document again"))
+            }
+            NodeKind::Attribute | NodeKind::Text | NodeKind::Comment | NodeKind::ProcessingInstruction => {
+                Err(wrong("only a part of a JSON value; select the element that contains it"))
+            }
+        },
+        Item::Node(_) => Err(wrong("XML, not JSON; change XML with insert node, replace node or delete node")),
+        Item::Atomic(_) => Err(wrong("an atomic value; pass a node of a JSON document, such as doc($uri)")),
+        Item::Function(_) => Err(wrong(
+            "a map, an array or a function, which cannot be updated; pass a node of a JSON document, from doc() \
+             rather than json-doc()",
+        )),
+    }
+}
+
+/// The only target of a call. Errors: XUDY0027 for none, with the advice `if_missing`; XUTY0008.
+pub(super) fn single(targets: &Sequence, if_missing: &str) -> Result<Node> {
+    match targets.single() {
+        Some(item) => element_of(&item),
+        None if targets.is_empty() => Err(fail("XUDY0027", format!("the target is an empty sequence; {if_missing}"))),
+        None => {
+            let count = targets.len();
+            Err(fail("XUTY0008", format!("expected one target, found {count}; update each in a for expression")))
+        }
+    }
+}
+
+/// Error: XUTY0008 unless the target is of the wanted kind.
+pub(super) fn require(target: &Node, wanted: Kind, advice: &str) -> Result<()> {
+    match kind_of(target) {
+        found if found == wanted => Ok(()),
+        found => Err(wrong_target(target, &format!("is {}, not {}", found.described(), wanted.described()), advice)),
+    }
+}
