@@ -8,6 +8,7 @@ mod functions;
 mod hostile;
 mod json;
 mod json_updates;
+mod key_errors;
 mod memory;
 mod mutations;
 mod numbers;

@@ -6,12 +6,12 @@
 use super::nodes::standard_call;
 use crate::compile::plan::{Op, Plan, SortKey};
 use crate::context::{DynamicContext, NoResolver, Options};
-use crate::eval::sorting::sorted_order;
+use crate::eval::sorting::{several_sort_values, sorted_order};
 use crate::functions::ranking::{STATISTICS, arguments_of};
 use crate::query::Query;
 use phoenixmldb_xdm::atomic::compare::Comparison;
 use phoenixmldb_xdm::atomic::{Atomic, AtomicType, Moment};
-use phoenixmldb_xdm::error::{Error, Result, fail};
+use phoenixmldb_xdm::error::{Error, Result};
 use phoenixmldb_xdm::{Item, QName, Sequence};
 use std::cmp::Ordering;
 use std::sync::{Arc, OnceLock};
@@ -82,14 +82,14 @@ pub type SortKeys = Vec<Vec<Atomic>>;
 /// Sorts tuples by the `order by` clause of a query.
 #[derive(Clone, Debug)]
 pub struct Sorting {
-    /// The modifiers of each key, without its expression.
+    /// The modifiers and the position of each key, without its expression.
     keys: Arc<[SortKey]>,
 }
 
 impl Sorting {
     pub(crate) fn new(keys: &[SortKey]) -> Self {
         let modifiers = |key: &SortKey| SortKey {
-            key: Plan::from(Op::Const(Sequence::Empty)),
+            key: Plan { op: Op::Const(Sequence::Empty), span: key.key.span },
             descending: key.descending,
             empty_greatest: key.empty_greatest,
             collation: key.collation.clone(),
@@ -97,6 +97,14 @@ impl Sorting {
             is_list: key.is_list,
         };
         Self { keys: keys.iter().map(modifiers).collect() }
+    }
+
+    /// For the merge of a delivered result, whose errors are reported without the text of the query.
+    pub(crate) fn without_places(mut keys: Vec<SortKey>) -> Self {
+        for key in &mut keys {
+            key.key = Plan::from(Op::Const(Sequence::Empty));
+        }
+        Self::new(&keys)
     }
 
     /// Number of sort keys.
@@ -130,17 +138,17 @@ impl Sorting {
         crate::eval::sorting::order(one, other, key.empty_greatest, &how)
     }
 
-    /// Returns the indexes of the tuples in sorted order. Tuples with equal keys keep their order. Error: XPTY0004,
-    /// without a place, for keys that cannot be compared.
+    /// Returns the indexes of the tuples in sorted order. Tuples with equal keys keep their order. Error: XPTY0004
+    /// for keys that cannot be compared.
     pub fn order(&self, tuples: Vec<SortKeys>, current: Moment) -> Result<Vec<usize>> {
         let mut columns: Vec<Vec<Option<Atomic>>> =
             self.keys.iter().map(|_| Vec::with_capacity(tuples.len())).collect();
         for tuple in tuples {
             let mut keys = tuple.into_iter();
-            for column in &mut columns {
+            for (column, key) in columns.iter_mut().zip(&*self.keys) {
                 let mut values = keys.next().unwrap_or_default();
                 if values.len() > 1 {
-                    return Err(fail("XPTY0004", "a sort key must not have more than one value"));
+                    return Err(several_sort_values(key));
                 }
                 column.push(match values.pop() {
                     Some(Atomic::Untyped(text)) => Some(Atomic::string(text)),
@@ -148,7 +156,7 @@ impl Sorting {
                 });
             }
         }
-        sorted_order(columns, &self.keys, current.zone.unwrap_or(0), &|_| Ok(())).map_err(without_place)
+        sorted_order(columns, &self.keys, current.zone.unwrap_or(0), &|_| Ok(()))
     }
 }
 

@@ -9,6 +9,7 @@ use super::convert::mismatch;
 use super::group_partitions::partitions_of;
 use super::operators::small;
 use super::scan::is_streamed;
+use super::sorting::several_key_values;
 use super::tuple_store::{StoredValue, TupleStore};
 use crate::compile::plan::{Clause, GroupKey, Op, Plan, Slot, Window, WindowCondition};
 use hashbrown::HashMap;
@@ -374,7 +375,7 @@ impl Evaluator {
             let mut values = Vec::with_capacity(keys.len());
             let mut place = Vec::with_capacity(keys.len());
             for (key, how) in keys.iter().zip(&how) {
-                let value = this.optional_atomic(&key.value, env)?;
+                let value = this.key_value(&key.value, env, |_| several_key_values("group by"))?;
                 if let (Some(wanted), Some(value)) = (&key.declared_type, &value) {
                     check_item(&Item::Atomic(value.clone()), wanted)?;
                 }

@@ -8,7 +8,7 @@ use crate::compile::plan::{NodeOp, Op, Plan, SharedCollation};
 use crate::xslt::plan::Operation;
 use phoenixmldb_xdm::atomic::compare::{self, Comparison};
 use phoenixmldb_xdm::atomic::{Integer, arithmetic};
-use phoenixmldb_xdm::error::{Result, fail};
+use phoenixmldb_xdm::error::{Error, Result, fail};
 use phoenixmldb_xdm::item::atomize_node;
 use phoenixmldb_xdm::{Atomic, AtomicType, Item, Node, Sequence, size};
 
@@ -52,6 +52,13 @@ fn whole(op: arithmetic::Op, a: i64, b: i64) -> Option<i64> {
         arithmetic::Op::Mod => a.checked_rem(b),
         arithmetic::Op::Div => None,
     }
+}
+
+/// Makes the error for an operand that has this many values instead of at most one.
+pub(super) type Several = fn(usize) -> Box<Error>;
+
+fn several_values(count: usize) -> Box<Error> {
+    fail("XPTY0004", format!("expected at most one value, found {count}"))
 }
 
 /// An operator and its operands.
@@ -209,6 +216,15 @@ impl Evaluator {
 
     /// The value of an operand that has at most one. Error: XPTY0004 for several values.
     pub(super) fn optional_atomic(&mut self, plan: &Plan, env: &mut Env) -> Result<Option<Atomic>> {
+        self.atomic_unless(plan, env, several_values)
+    }
+
+    /// As [`Self::optional_atomic`] for a key of `order by` or `group by`, at which its errors point.
+    pub(super) fn key_value(&mut self, plan: &Plan, env: &mut Env, several: Several) -> Result<Option<Atomic>> {
+        self.atomic_unless(plan, env, several).map_err(|error| super::at_plan(error, plan))
+    }
+
+    fn atomic_unless(&mut self, plan: &Plan, env: &mut Env, several: Several) -> Result<Option<Atomic>> {
         let at_hand = match &plan.op {
             Op::Const(Sequence::One(Item::Atomic(value))) => Some(value.clone()),
             Op::Local(slot) => match &env.slots[*slot] {
@@ -226,10 +242,10 @@ impl Evaluator {
             return Ok(Some(value));
         }
         let value = self.eval(plan, env)?;
-        self.at_most_one(value)
+        self.at_most_one(value, several)
     }
 
-    fn at_most_one(&mut self, value: Sequence) -> Result<Option<Atomic>> {
+    fn at_most_one(&mut self, value: Sequence, several: Several) -> Result<Option<Atomic>> {
         match value {
             Sequence::Empty => Ok(None),
             Sequence::One(Item::Atomic(value)) => {
@@ -237,7 +253,6 @@ impl Evaluator {
                 Ok(Some(value))
             }
             other => {
-                let several = |count: usize| fail("XPTY0004", format!("expected at most one value, found {count}"));
                 if let Sequence::Range(first, last) = &other
                     && first < last
                 {
@@ -261,7 +276,7 @@ impl Evaluator {
         if let Sequence::One(Item::Node(node)) = &value {
             return Ok(Some(atomize_node(node).unwrap_or_else(required_null)));
         }
-        self.at_most_one(value)
+        self.at_most_one(value, several_values)
     }
 
     pub(super) fn value_compare(

@@ -4,13 +4,25 @@
 //! by numbers with the same order. For texts that means that each different text is hashed once and compared with few
 //! others, whereas sorting the tuples would compare the same texts again and again.
 
+use super::errors::at_plan;
 use super::merge_sort::merge_sort;
 use crate::compile::plan::SortKey;
 use hashbrown::HashMap;
 use phoenixmldb_xdm::Atomic;
 use phoenixmldb_xdm::atomic::{compare, json_number};
-use phoenixmldb_xdm::error::Result;
+use phoenixmldb_xdm::error::{Error, Result, fail};
 use std::cmp::Ordering;
+
+/// The error for a key of `order by` or `group by` with several values. It has no count, because shards send only two.
+pub(super) fn several_key_values(clause: &str) -> Box<Error> {
+    let advice = "select one with [1], as in ($item/name)[1], or combine them with min(), max() or string-join()";
+    fail("XPTY0004", format!("the {clause} key has more than one value; {advice}"))
+}
+
+/// The same for a sort key that was evaluated elsewhere.
+pub(crate) fn several_sort_values(key: &SortKey) -> Box<Error> {
+    at_plan(several_key_values("order by"), &key.key)
+}
 
 /// The indexes of tuples in sorted order; the sort is stable. There is one column for each key, in which untyped values
 /// count as strings. Errors: XPTY0004, and those of `charge`.
@@ -44,7 +56,8 @@ pub(crate) fn sorted_order(
     merge_sort(tuples, |a, b| {
         charge(1)?;
         for ((key, column), how) in keys.iter().zip(&columns).zip(&how) {
-            let order = order(&column[a], &column[b], key.empty_greatest, how)?;
+            let order =
+                order(&column[a], &column[b], key.empty_greatest, how).map_err(|error| at_plan(error, &key.key))?;
             if order.is_ne() {
                 return Ok(if key.descending { order.reverse() } else { order });
             }
