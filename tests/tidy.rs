@@ -43,13 +43,20 @@ const IMPORTS: &[(&str, &[&str])] = &[
     ("xquery", &["xdm"]),
     ("schema", &["xquery", "xdm", "memory"]),
     ("store", &["xdm", "types"]),
+    ("structure", &["xdm"]),
     ("engine", &["store"]),
     ("shard", &["store", "xdm", "types"]),
     ("protocol", &["access", "shard", "store", "xquery", "xdm", "memory", "types"]),
     ("runtime", &["protocol", "xdm", "memory"]),
-    ("coordinator", &["access", "protocol", "runtime", "schema", "shard", "store", "xquery", "xdm", "memory", "types"]),
-    ("columns", &["store", "xquery", "xdm"]),
-    ("executor", &["columns", "protocol", "runtime", "shard", "store", "xquery", "xdm", "memory", "types"]),
+    (
+        "coordinator",
+        &["access", "protocol", "runtime", "schema", "shard", "store", "structure", "xquery", "xdm", "memory", "types"],
+    ),
+    ("columns", &["store", "structure", "xquery", "xdm"]),
+    (
+        "executor",
+        &["columns", "protocol", "runtime", "shard", "store", "structure", "xquery", "xdm", "memory", "types"],
+    ),
     (
         "node",
         &[
@@ -60,6 +67,7 @@ const IMPORTS: &[(&str, &[&str])] = &[
             "runtime",
             "shard",
             "store",
+            "structure",
             "engine",
             "xquery",
             "xdm",

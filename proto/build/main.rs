@@ -34,6 +34,7 @@ fn main() -> Result<(), Box<dyn Error>> {
             ".phoenixmldb.v1.ContainerRules",
             ".phoenixmldb.v1.RulesChange",
             ".phoenixmldb.v1.GetRulesResponse",
+            ".phoenixmldb.v1.DescribeContainerResponse",
         ])
         .type_attribute(".phoenixmldb.admin.v1", "#[derive(serde::Serialize, serde::Deserialize)]")
         .type_attribute(".phoenixmldb.admin.v1", "#[serde(default, rename_all = \"camelCase\")]")

@@ -79,6 +79,7 @@ pub mod problem;
 pub mod rules;
 pub mod states;
 pub mod status;
+mod structure;
 pub mod transform;
 mod unary;
 pub mod violations;

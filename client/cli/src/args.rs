@@ -42,6 +42,7 @@ pub const COMMANDS: &[Row] = &[
             "SetRules",
             "ListDeletedContainers",
             "ValidateDocuments",
+            "DescribeContainer",
         ],
     ),
     row::<index::Index>("index", &["CreateIndex", "DropIndex", "ListIndexes", "RebuildIndexes", "GetCluster"]),

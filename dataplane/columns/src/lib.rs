@@ -16,6 +16,7 @@
 //! | `segment` | loads parts when they are first needed |
 //! | `conditions` | the documents that may satisfy a condition, as a bitmap |
 //! | `evaluate/` | runs a fragment without trees |
+//! | `structure` | summarizes the paths and values of a segment |
 //! | `reassembly` | rebuilds the projection of a document, for a fragment that needs a tree |
 //!
 //! Columns are incomplete by design. Every reader may answer `None`, and the document is then read from its blocks. This crate
@@ -34,6 +35,7 @@ mod parents;
 mod paths;
 mod reassembly;
 mod segment;
+mod structure;
 mod values;
 mod writer;
 

@@ -18,6 +18,7 @@ use crate::operators::projected::{Outcome, Reducer};
 use crate::operators::searched::{over_positions, over_text_index};
 use crate::operators::select::select;
 use crate::operators::stream::stream;
+use crate::operators::structure::send_structure;
 use crate::operators::top_n::{TopN, top_n};
 use crate::plan::{AccessPath, Blocks, Postings, ProjectionState, Words};
 use crate::scale::scaled;
@@ -36,6 +37,9 @@ pub(crate) fn execute(
     ordered: &OrderedShards,
     observer: Option<&dyn AccessObserver>,
 ) -> Result<Vec<Atomic>> {
+    if run.request().output == Output::Structure {
+        return send_structure(run).map(|()| Vec::new());
+    }
     let mut declined = Vec::new();
     loop {
         run.task.checkpoint()?;

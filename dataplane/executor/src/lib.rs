@@ -67,6 +67,8 @@ mod projection_test;
 #[cfg(test)]
 mod search_test;
 #[cfg(test)]
+mod structure_test;
+#[cfg(test)]
 mod values_test;
 #[cfg(test)]
 mod words_test;

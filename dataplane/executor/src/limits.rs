@@ -6,6 +6,9 @@ pub use phoenixmldb_columns::limits::SHREDDED_BYTES_MAX;
 /// the shards of a query, this is the memory that a slow reader occupies. One item may be larger.
 pub const FRAGMENT_BYTES_BUFFERED: usize = 1 << 20;
 
+/// One piece of the summary of a shard's paths, in bytes: several fit into the buffer.
+pub const STRUCTURE_PART_BYTES_MAX: usize = 128 << 10;
+
 /// Text of the items in one part of a fragment's result, in bytes: several parts fit into the buffer. One item may be
 /// larger.
 pub const FRAGMENT_PART_BYTES: usize = 128 << 10;

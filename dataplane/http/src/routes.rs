@@ -5,7 +5,7 @@ use crate::context::Context;
 use crate::parameters::{Parameters, decode, quoted};
 use crate::resources::{
     applications, batch, bulk_update, changes, cluster, containers, deletions, documents, indexes, metadata, patch,
-    queries, query_statistics, rules, sources, transactions, transform,
+    queries, query_statistics, rules, sources, structure, transactions, transform,
 };
 use axum::http::{Method, StatusCode};
 use axum::response::Response;
@@ -30,6 +30,7 @@ const HANDLERS: &[(&str, Handler)] = handlers! {
     "updateContainer" => containers::update,
     "listDeletedContainers" => deletions::list,
     "undeleteContainer" => deletions::undelete,
+    "describeContainer" => structure::describe,
     "getSchemas" => rules::schemas,
     "validateDocuments" => rules::validate,
     "listChanges" => changes::list,

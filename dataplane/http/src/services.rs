@@ -289,6 +289,7 @@ calls! { unary, Single:
         list_indexes "ListIndexes" (v1::ListIndexesRequest) -> v1::ListIndexesResponse;
     }
     data.queries "phoenixmldb.v1.QueryService" {
+        describe_container "DescribeContainer" (v1::DescribeContainerRequest) -> v1::DescribeContainerResponse;
         explain "Explain" (v1::ExplainRequest) -> v1::ExplainResponse;
         kill_query "KillQuery" (v1::KillQueryRequest) -> v1::KillQueryResponse;
         list_queries "ListQueries" (v1::ListQueriesRequest) -> v1::ListQueriesResponse;

@@ -168,6 +168,9 @@ pub enum Output {
     },
     /// Only a summary with the access path and the expected number of documents. Nothing is evaluated or cached.
     Estimate,
+    /// The encoded summary of the paths of all documents, in pieces that are binary values. The fragment is not evaluated.
+    /// Requires `Feature::Structures`.
+    Structure,
 }
 
 /// The part of a query that runs on the shards, the same for all of them.

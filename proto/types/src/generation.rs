@@ -138,4 +138,8 @@ features! {
     SnapshotPins: 14, "pinning a snapshot";
     /// Several [splits](crate::ShardMap::splits) at a time.
     ParallelSplits: 14, "splitting several shards at a time";
+    /// Columns with wildcard paths and summaries of long values.
+    ExtendedColumns: 14, "storing columns for any number of names";
+    /// Fragments that summarize the paths of their documents.
+    Structures: 14, "describing a container";
 }

@@ -30,6 +30,7 @@
 //! | `explain`, `explain_indexes`, `statistics` | the operator tree, with estimates or with what has happened |
 //! | `scaling_advice` | the option that would spare a query most of its shards |
 //! | `cluster_access` | what the shards of this node ask its coordinator for |
+//! | `describe` | lists the paths of a container |
 //! | `interface` | compiles a module without running it |
 //! | `variables` | values of external variables |
 //! | `request`, `batch` | what clients ask, and what they get |
@@ -46,6 +47,7 @@ mod cluster_access;
 pub(crate) mod compiled;
 mod csv;
 mod deep_pages;
+pub(crate) mod describe;
 mod document_parts;
 mod document_updates;
 mod endpoint;

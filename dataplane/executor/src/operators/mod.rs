@@ -9,6 +9,8 @@
 //! | `projected` | the same results from a projection, thousands of documents at a time |
 //! | `columnar` | the same results from columns, with the documents that those leave undecided |
 //! | `searched` | the results of a full-text search from the positions of words |
+//! | `structure` | the summary of all paths, for `container describe` |
+//! | `column_values` | sends values from columns in the order of their documents |
 //! | `join` | the other side of a join |
 //! | `writer` | turns results into the parts of the response |
 //!
@@ -21,5 +23,6 @@ pub(crate) mod projected;
 pub(crate) mod searched;
 pub(crate) mod select;
 pub(crate) mod stream;
+pub(crate) mod structure;
 pub(crate) mod top_n;
 mod writer;

@@ -17,6 +17,7 @@ pub(crate) mod queries;
 pub(crate) mod query_statistics;
 pub(crate) mod rules;
 pub(crate) mod sources;
+pub(crate) mod structure;
 pub(crate) mod transactions;
 pub(crate) mod transform;
 

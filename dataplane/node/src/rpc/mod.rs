@@ -32,6 +32,7 @@ mod attempt;
 mod changes;
 mod containers;
 mod deletions;
+mod describe;
 mod document_batches;
 mod document_streams;
 mod documents;

@@ -1,6 +1,7 @@
 //! `QueryService`. Results arrive as a stream, with the summary in the last message. Operators list and end the running
 //! queries of all nodes.
 
+use super::describe::describe;
 use super::query_limits::QueryLimits;
 use super::query_statistics;
 use super::wire::{consistency_from_wire, for_caller, invalid, note_query, peer_address, read_info};
@@ -16,11 +17,11 @@ use phoenixmldb_proto::PublicError;
 use phoenixmldb_proto::deadline::limit;
 use phoenixmldb_proto::v1::query_service_server::QueryService;
 use phoenixmldb_proto::v1::{
-    BulkUpdate, BulkUpdateProgress, BulkUpdateState, CompileRequest, CompileResponse, ExecuteRequest, ExecuteResponse,
-    ExplainRequest, ExplainResponse, ExternalVariable, ItemRun, KillQueryRequest, KillQueryResponse,
-    ListQueriesRequest, ListQueriesResponse, ListQueryStatisticsRequest, ListQueryStatisticsResponse, OutputForm,
-    PackedItems, PrepareBulkUpdateRequest, PrepareBulkUpdateResponse, QueryOptions, QuerySummary, ResultItem,
-    RunBulkUpdateRequest, RunningQuery, ShardStats, Variable,
+    BulkUpdate, BulkUpdateProgress, BulkUpdateState, CompileRequest, CompileResponse, DescribeContainerRequest,
+    DescribeContainerResponse, ExecuteRequest, ExecuteResponse, ExplainRequest, ExplainResponse, ExternalVariable,
+    ItemRun, KillQueryRequest, KillQueryResponse, ListQueriesRequest, ListQueriesResponse, ListQueryStatisticsRequest,
+    ListQueryStatisticsResponse, OutputForm, PackedItems, PrepareBulkUpdateRequest, PrepareBulkUpdateResponse,
+    QueryOptions, QuerySummary, ResultItem, RunBulkUpdateRequest, RunningQuery, ShardStats, Variable,
 };
 use phoenixmldb_proto::violations;
 use phoenixmldb_protocol::items::Style;
@@ -218,6 +219,7 @@ fn summary_to_wire(summary: Summary, now_ms: u64) -> QuerySummary {
                 items: done.items,
                 bytes: done.bytes,
                 found_by: done.found_by,
+                read_reason: done.read_reason,
                 expected_documents: done.expected_documents,
                 elapsed_us: done.elapsed_us,
             })
@@ -334,6 +336,14 @@ impl QueryService for QueryRpc {
             Ok(Response::new(interface_to_wire(interface)))
         };
         self.counters.observe(Method::Explain, compiled).await
+    }
+
+    async fn describe_container(
+        &self,
+        request: Request<DescribeContainerRequest>,
+    ) -> Result<Response<DescribeContainerResponse>, Status> {
+        let described = describe(&self.coordinator, self.limits, self.clock.wall_ms(), request);
+        self.counters.observe(Method::Container, described).await
     }
 
     async fn list_queries(

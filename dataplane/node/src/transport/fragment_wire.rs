@@ -45,6 +45,7 @@ pub(super) fn start_to_wire(
         // Documents always cross the network encoded, which is all that an update needs.
         Output::Documents { .. } => FragmentOutput::Documents,
         Output::Estimate => FragmentOutput::Estimate,
+        Output::Structure => FragmentOutput::Structure,
     };
     let fragment = Some(request_to_wire(context, ShardId(0), request));
     FragmentsStart { fragment, shards: shards.iter().map(|shard| shard.0).collect(), output: output.into() }
@@ -57,6 +58,7 @@ pub(crate) fn start_from_wire(start: &FragmentsStart) -> Result<FragmentRequest,
         FragmentOutput::Keys => Output::Keys,
         FragmentOutput::Documents => Output::Documents { for_update: false },
         FragmentOutput::Estimate => Output::Estimate,
+        FragmentOutput::Structure => Output::Structure,
     };
     let fragment = start.fragment.as_ref().ok_or_else(|| failed(&"the request has no fragment"))?;
     Ok(FragmentRequest { output, ..request_from_wire(fragment)? })

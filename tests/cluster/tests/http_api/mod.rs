@@ -15,6 +15,7 @@ mod ported;
 mod queries;
 mod revocation;
 mod roles;
+mod structure;
 mod transactions;
 mod transform;
 mod validation;
@@ -102,6 +103,7 @@ async fn documents_queries_and_endpoints_work_over_http() {
     queries::check(&api).await;
     endpoints::check(&api).await;
     Box::pin(numbers::check(&api)).await;
+    Box::pin(structure::check(&api)).await;
     Box::pin(completeness::check(&api)).await;
     Box::pin(changes::check(&api)).await;
     Box::pin(namespaces::check(&api, &client)).await;

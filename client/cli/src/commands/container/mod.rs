@@ -2,6 +2,7 @@
 
 mod limits;
 mod local_schema;
+mod describe;
 mod mistakes;
 mod purge;
 mod rule_flags;
@@ -87,6 +88,19 @@ Examples:
         /// Include the figures of each shard
         #[arg(long)]
         shards: bool,
+    },
+    /// List the paths in a container's documents, with their counts, types and values
+    #[command(after_help = "\
+Examples:
+  phoenixmldb-cluster container describe orders
+  phoenixmldb-cluster container describe orders -o wide
+  phoenixmldb-cluster container describe orders --prefix 2026/ --json")]
+    Describe {
+        /// Container name
+        name: String,
+        /// Describe only documents whose names begin with this
+        #[arg(long)]
+        prefix: Option<String>,
     },
     /// Change a container's schemas, default namespaces, history or expiry
     #[command(after_help = "\
@@ -181,6 +195,7 @@ impl Command for Container {
             Self::Undelete { name, .. } => format!("undelete container {name}"),
             Self::Ls { .. } => "list containers".to_owned(),
             Self::Info { name, .. } => format!("show container {name}"),
+            Self::Describe { name, .. } => format!("describe container {name}"),
             Self::Set { name, .. } => format!("change the settings of container {name}"),
             Self::Validate { name, .. } => format!("validate container {name}"),
             Self::Rename { name, new_name } => format!("rename container {name} to {new_name}"),
@@ -224,6 +239,9 @@ impl Command for Container {
             Self::Ls { deleted: true } => mistakes::list_deleted(&out, &client).await?,
             Self::Ls { deleted: false } => return list_containers(&out, &client, Reads::Auto).await,
             Self::Info { name, shards } => info(&out, &client, &name, shards).await?,
+            Self::Describe { name, prefix } => {
+                describe::show(&out, &client.describe_container(&name, &prefix.unwrap_or_default()).await?)?;
+            }
             Self::Validate { name, prefix, start_after, summary } => {
                 let (prefix, after) = (prefix.unwrap_or_default(), start_after.unwrap_or_default());
                 return validate::run(&out, &client, &name, &prefix, after, summary.then(Default::default)).await;

@@ -1,0 +1,169 @@
+//! `container describe`: the paths of a container, with their counts and values.
+
+use crate::error::CliError;
+use crate::output::{Out, shown};
+use crate::table::table;
+use phoenixmldb_client::v1::{DescribeContainerResponse, HistogramBucket, PathDescription, ValueCount};
+use phoenixmldb_status::format::plural;
+
+/// How much of its values a row shows.
+#[derive(Clone, Copy)]
+struct Room {
+    values: usize,
+    characters: usize,
+}
+
+const NARROW: Room = Room { values: 3, characters: 20 };
+const WIDE: Room = Room { values: usize::MAX, characters: 64 };
+
+fn abridged(value: &str, room: Room) -> String {
+    let mut text: String = value.chars().take(room.characters).collect();
+    if text.len() < value.len() {
+        text.push('…');
+    }
+    shown(&text.replace(['\n', '\r', '\t'], " ")).into_owned()
+}
+
+fn figure(path: &PathDescription, field: &str, number: u64) -> String {
+    if path.estimated.iter().any(|name| name == field) { format!("~{number}") } else { number.to_string() }
+}
+
+fn bars(histogram: &[HistogramBucket]) -> String {
+    let most = histogram.iter().map(|bucket| bucket.count).max().unwrap_or(0).max(1);
+    let bar =
+        |bucket: &HistogramBucket| "·▁▂▃▄▅▆▇█".chars().nth((bucket.count.saturating_mul(8).div_ceil(most)) as usize);
+    histogram.iter().filter_map(bar).collect()
+}
+
+fn frequent(path: &PathDescription, field: &str, all: &[ValueCount], room: Room) -> String {
+    let one = |it: &ValueCount| format!("{} ({})", abridged(&it.value, room), figure(path, field, it.count));
+    Vec::from_iter(all.iter().take(room.values).map(one)).join(", ")
+}
+
+/// A range says most about numbers and dates, and the frequent values about the rest.
+fn values(path: &PathDescription, is_wide: bool) -> String {
+    let room = if is_wide { WIDE } else { NARROW };
+    let mut parts = Vec::new();
+    if !path.names.is_empty() {
+        let distinct = figure(path, "distinctNames", path.distinct_names);
+        parts.push(format!("{distinct} names: {}", frequent(path, "names", &path.names, room)));
+    }
+    let range = path.range.as_ref().filter(|range| range.min != range.max && (is_wide || range.r#type != "string"));
+    if let Some(range) = range {
+        let text =
+            format!("{} to {} {}", abridged(&range.min, room), abridged(&range.max, room), bars(&range.histogram));
+        parts.push(text.trim_end().to_owned());
+    }
+    if !path.values.is_empty() && (is_wide || range.is_none()) {
+        parts.push(frequent(path, "values", &path.values, room));
+    }
+    if path.long_values > 0 {
+        parts.push(format!("{} long", path.long_values));
+    }
+    if path.truncated {
+        parts.push("deeper paths omitted".to_owned());
+    }
+    parts.join("; ")
+}
+
+fn row(path: &PathDescription, is_wide: bool) -> Vec<String> {
+    let step = path.path.rsplit('/').next().unwrap_or_default();
+    let indented = || format!("{}{step}", "  ".repeat(path.depth.saturating_sub(1) as usize));
+    let types = match &path.types[..] {
+        [only] => only.value.clone(),
+        all => Vec::from_iter(all.iter().map(|it| format!("{} {}", it.value, it.count))).join(", "),
+    };
+    vec![
+        shown(&if is_wide { path.path.clone() } else { indented() }).into_owned(),
+        path.count.to_string(),
+        figure(path, "documents", path.documents),
+        match (path.min_per_parent, path.max_per_parent) {
+            (least, most) if least == most => least.to_string(),
+            (least, most) => format!("{least}-{most}"),
+        },
+        if path.distinct_values == 0 { "-".to_owned() } else { figure(path, "distinctValues", path.distinct_values) },
+        types,
+        values(path, is_wide),
+    ]
+}
+
+fn text(description: &DescribeContainerResponse, is_wide: bool) -> String {
+    let DescribeContainerResponse { documents, namespaces, paths, .. } = description;
+    let mut lines = vec![format!("{}, {}", plural(*documents as usize, "document"), plural(paths.len(), "path"))];
+    for (prefix, uri) in namespaces {
+        let uri = uri.replace('&', "&amp;").replace('"', "&quot;").replace('\n', "&#10;");
+        let uri = shown(&uri);
+        lines.push(match prefix.as_str() {
+            "" => format!("declare default element namespace \"{uri}\";"),
+            _ => format!("declare namespace {} = \"{uri}\";", shown(prefix)),
+        });
+    }
+    if !paths.is_empty() {
+        let header = ["PATH", "COUNT", "DOCUMENTS", "PER PARENT", "DISTINCT", "TYPES", "VALUES"].map(str::to_owned);
+        let rows = Vec::from_iter([header.to_vec()].into_iter().chain(paths.iter().map(|path| row(path, is_wide))));
+        lines.push(format!("\n{}", table(&rows).trim_end()));
+    }
+    if paths.iter().any(|path| !path.estimated.is_empty()) {
+        lines.push("\nFigures with ~ are estimates; all others are exact.".to_owned());
+    }
+    lines.join("\n")
+}
+
+pub(super) fn show(out: &Out, description: &DescribeContainerResponse) -> Result<(), CliError> {
+    if out.json() {
+        return out.value("ContainerDescription", &description.to_json());
+    }
+    out.text(&format!("{}\n", text(description, out.wide())))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use phoenixmldb_client::v1::ValueRange;
+
+    fn counts(all: &[(&str, u64)]) -> Vec<ValueCount> {
+        all.iter().map(|(value, count)| ValueCount { value: (*value).to_owned(), count: *count }).collect()
+    }
+
+    #[test]
+    fn the_table_marks_estimates_and_escapes_control_characters() {
+        let histogram = [8, 0, 1].map(|count| HistogramBucket { count, ..HistogramBucket::default() }).to_vec();
+        let mass = PathDescription {
+            path: "/t:planet/mass".to_owned(),
+            depth: 2,
+            count: 10,
+            documents: 9,
+            max_per_parent: 2,
+            types: counts(&[("integer", 9), ("empty", 1)]),
+            distinct_values: 2,
+            range: Some(ValueRange {
+                r#type: "number".to_owned(),
+                min: "1".to_owned(),
+                max: "3".to_owned(),
+                histogram,
+            }),
+            ..PathDescription::default()
+        };
+        let name = PathDescription {
+            path: "/t:planet/@name".to_owned(),
+            types: counts(&[("string", 10)]),
+            values: counts(&[("a\n\u{1b}[2J", 4)]),
+            range: None,
+            estimated: vec!["distinctValues".to_owned(), "values".to_owned()],
+            ..mass.clone()
+        };
+        let namespaces = [("t".to_owned(), "urn:t".to_owned())].into();
+        let description =
+            DescribeContainerResponse { documents: 9, namespaces, paths: vec![name, mass], ..Default::default() };
+        let expected = r#"9 documents, 2 paths
+declare namespace t = "urn:t";
+
+PATH     COUNT  DOCUMENTS  PER PARENT  DISTINCT  TYPES               VALUES
+  @name  10     9          0-2         ~2        string              a \u{1b}[2J (~4)
+  mass   10     9          0-2         2         integer 9, empty 1  1 to 3 █·▁
+
+Figures with ~ are estimates; all others are exact."#;
+        assert_eq!(text(&description, false), expected);
+        assert!(text(&description, true).contains("\n/t:planet/mass "));
+    }
+}

@@ -1,0 +1,158 @@
+//! Summarizes the paths and values of a segment. Each different value is examined once, however many rows have it.
+
+use crate::paths::ROOT;
+use crate::segment::Segment;
+use fixedbitset::FixedBitSet;
+use phoenixmldb_structure::{Content, Path, Repetition, Structure};
+use std::collections::BTreeMap;
+
+/// Stands for the document of a row that is not summarized.
+const OMITTED: u32 = u32::MAX;
+
+/// The rows of one path of the segment.
+struct Rows {
+    path: u32,
+    documents: Vec<u32>,
+    contents: Vec<Content>,
+}
+
+/// A repetition, with the documents that it has counted.
+struct Spread {
+    repetition: Repetition,
+    documents: FixedBitSet,
+}
+
+impl Spread {
+    fn new(documents: usize) -> Self {
+        Self { repetition: Repetition::default(), documents: FixedBitSet::with_capacity(documents) }
+    }
+
+    fn add_parent(&mut self, document: u32, nodes: usize) {
+        self.repetition.documents += u64::from(!self.documents.put(document as usize));
+        self.repetition.add_parent(nodes as u64);
+    }
+}
+
+impl Segment<'_> {
+    /// The summary of some documents, none of which is irregular. `None` if a part of the segment is unreadable.
+    pub fn structure(&self, documents: &[u32]) -> Option<Structure> {
+        let all = self.documents();
+        let mut rows = Rows { path: ROOT, documents: vec![OMITTED; all], contents: vec![Content::Elements; all] };
+        documents.iter().for_each(|document| rows.documents[*document as usize] = *document);
+        let root = self.summarize(&mut [rows])?;
+        self.damage().is_none().then(|| Structure::new(root))
+    }
+
+    /// `twins` are the paths that differ only in prefixes.
+    fn summarize(&self, twins: &mut [Rows]) -> Option<Path> {
+        let mut summary = Path::new(&self.path(twins[0].path).name);
+        // A child element overrides the content that an attribute has declared.
+        for are_attributes in [true, false] {
+            self.add_children(&mut summary, twins, are_attributes)?;
+        }
+        for rows in twins.iter().filter(|rows| rows.documents.iter().any(|document| *document != OMITTED)) {
+            summary.offer_prefix(&self.path(rows.path).name.prefix);
+            self.add_values(&mut summary, rows);
+        }
+        Some(summary)
+    }
+
+    fn add_children(&self, summary: &mut Path, twins: &mut [Rows], are_attributes: bool) -> Option<()> {
+        let mut by_name: BTreeMap<_, Vec<(usize, u32)>> = BTreeMap::new();
+        for (twin, rows) in twins.iter().enumerate() {
+            for &child in
+                self.path(rows.path).children.iter().filter(|it| self.path(**it).is_attribute == are_attributes)
+            {
+                let name = &self.path(child).name;
+                by_name.entry((&name.local, &name.uri)).or_default().push((twin, child));
+            }
+        }
+        if by_name.is_empty() {
+            return Some(());
+        }
+        let mut totals = Vec::from_iter(twins.iter().map(|rows| vec![0_usize; rows.documents.len()]));
+        let mut children = Vec::new();
+        for members in by_name.values() {
+            let mut spread = Spread::new(self.documents());
+            let mut below = Vec::new();
+            for siblings in members.chunk_by(|one, other| one.0 == other.0) {
+                let twin = siblings[0].0;
+                let mut parents = Vec::new();
+                for (_, child) in siblings {
+                    below.push(self.rows_below(&mut twins[twin], *child, &mut parents)?);
+                }
+                parents.sort_unstable();
+                for run in parents.chunk_by(u32::eq) {
+                    spread.add_parent(twins[twin].documents[run[0] as usize], run.len());
+                    totals[twin][run[0] as usize] += run.len();
+                }
+            }
+            if spread.repetition.documents > 0 {
+                let mut child = self.summarize(&mut below)?;
+                child.repetition = spread.repetition;
+                children.push(child);
+            }
+        }
+        let mut any = Spread::new(self.documents());
+        for (rows, totals) in twins.iter().zip(totals) {
+            let parents = rows.documents.iter().zip(totals).filter(|(_, nodes)| *nodes > 0);
+            parents.for_each(|(document, nodes)| any.add_parent(*document, nodes));
+        }
+        summary.set_children(are_attributes, children, any.repetition);
+        Some(())
+    }
+
+    /// Notes what the rows of a child say about the content of their parents, and lists the parent of each that is summarized.
+    fn rows_below(&self, above: &mut Rows, child: u32, parents: &mut Vec<u32>) -> Option<Rows> {
+        let path = self.path(child);
+        let route = self.route(above.path, child)?;
+        let count = path.rows as usize;
+        let mut rows = Rows { path: child, documents: vec![OMITTED; count], contents: vec![Content::Untyped; count] };
+        let may_be_type = path.is_attribute && Content::is_json_type(&path.name);
+        let root = (above.path == ROOT).then_some(&path.name);
+        let of_parent = [false, true].map(|is_json| Content::of_parent(is_json, &path.name));
+        let of_element = [false, true].map(|is_json| Content::of_element(is_json, root));
+        for row in 0..path.rows {
+            let parent = route.up(row);
+            let document = above.documents[parent as usize];
+            if document == OMITTED {
+                continue;
+            }
+            let is_json = self.paths.json.contains(document as usize);
+            if is_json && may_be_type {
+                let values = self.values(child)?;
+                above.contents[parent as usize] = Content::of_json_type(values.dictionary.text(values.entry(row)?));
+                continue;
+            }
+            if !path.is_attribute {
+                above.contents[parent as usize] = of_parent[usize::from(is_json)];
+                rows.contents[row as usize] = of_element[usize::from(is_json)];
+            }
+            rows.documents[row as usize] = document;
+            parents.push(parent);
+        }
+        Some(rows)
+    }
+
+    /// A node without child elements lacks its value only if that is long.
+    fn add_values(&self, summary: &mut Path, rows: &Rows) {
+        let values = rows.contents.iter().any(|content| content.has_text()).then(|| self.values(rows.path)).flatten();
+        let entries = values.map_or(0, |values| values.dictionary.len());
+        // For each kind of content: the rows of each entry, and then those without one.
+        let mut counts = Content::ALL.map(|_| Vec::<u32>::new());
+        for (row, content) in (0..).zip(&rows.contents).filter(|(row, _)| rows.documents[*row as usize] != OMITTED) {
+            let counts = &mut counts[*content as usize];
+            if counts.is_empty() {
+                counts.resize(entries as usize + 1, 0);
+            }
+            let entry = values.filter(|_| content.has_text()).and_then(|values| values.entry(row));
+            counts[entry.unwrap_or(entries) as usize] += 1;
+        }
+        for (content, counts) in Content::ALL.into_iter().zip(counts) {
+            for (entry, count) in (0..).zip(counts).filter(|(_, count)| *count > 0) {
+                let text = values.filter(|_| entry < entries).map(|values| values.dictionary.text(entry));
+                summary.add_nodes(content, text, count.into());
+            }
+        }
+    }
+}

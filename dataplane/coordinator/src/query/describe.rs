@@ -1,0 +1,127 @@
+//! Describes the paths of a container. Each shard summarizes its documents in a fragment, and this node merges the summaries.
+
+use crate::coordinator::Coordinator;
+use crate::query::evaluate::run_engine;
+use crate::query::results::cut_off;
+use crate::running_queries::Beginning;
+use futures::StreamExt;
+use phoenixmldb_protocol::error::CoordinatorError;
+use phoenixmldb_protocol::items::Style;
+use phoenixmldb_protocol::transport::{FragmentRequest, FragmentStream, Output, Read};
+use phoenixmldb_structure::{Description, Structure};
+use phoenixmldb_types::limits::DOCUMENT_NAME_BYTES_MAX;
+use phoenixmldb_types::{ContainerName, Feature, MapContainer, ShardId, Timestamp, boxed};
+use phoenixmldb_xdm::Atomic;
+use phoenixmldb_xdm::atomic::Moment;
+use phoenixmldb_xquery::distribute::documents_variable;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::time::Instant;
+
+#[derive(Clone, Copy, Debug, Default)]
+pub struct DescribeRequest<'a> {
+    pub container: &'a str,
+    /// Only the documents whose names begin with this.
+    pub prefix: &'a str,
+    /// For the list of running queries.
+    pub peer_address: &'a str,
+    pub now_ms: u64,
+}
+
+fn fragment(container: &MapContainer, prefix: &str, read: Read) -> FragmentRequest {
+    FragmentRequest {
+        container: container.id,
+        container_name: container.name.to_string(),
+        folder: prefix.to_owned(),
+        hidden: Arc::default(),
+        read,
+        query: format!("${}", documents_variable()),
+        aggregate: true,
+        sort_keys: 0,
+        names_in_tuples: false,
+        limit_spans_shards: false,
+        output: Output::Structure,
+        joined: Vec::new(),
+        is_join_local: false,
+        variables: Vec::new(),
+        style: Style::default(),
+        current: Moment::DEFAULT,
+    }
+}
+
+/// The encoded summary of a shard.
+async fn receive(shard: ShardId, mut parts: FragmentStream) -> Result<Vec<u8>, CoordinatorError> {
+    let mut bytes = Vec::new();
+    loop {
+        let part = parts.next().await.ok_or_else(|| cut_off(shard))?.map_err(|error| error.for_query(shard))?;
+        for value in &part.values {
+            if let Atomic::Base64Binary(piece) = value {
+                bytes.extend_from_slice(piece);
+            }
+        }
+        phoenixmldb_memory::check()?;
+        if part.summary.is_some() {
+            return Ok(bytes);
+        }
+    }
+}
+
+impl Coordinator {
+    /// Describes the current snapshot, whose timestamp it returns too. It is admitted, listed and canceled as a query is.
+    #[boxed]
+    pub async fn describe(
+        &self,
+        request: DescribeRequest<'_>,
+        limit: Duration,
+    ) -> Result<(Description, Timestamp), CoordinatorError> {
+        let DescribeRequest { container, prefix, peer_address, now_ms } = request;
+        let deadline = Instant::now() + limit;
+        if prefix.len() > DOCUMENT_NAME_BYTES_MAX {
+            let rule = format!("is longer than any document name; give at most {DOCUMENT_NAME_BYTES_MAX} bytes");
+            return Err(CoordinatorError::Field { field: "prefix", rule });
+        }
+        let container = self.find_container(&ContainerName::parse(container)?).await?;
+        self.require(Feature::Structures)?;
+        let text = &format!("container describe {}", container.name);
+        let _slot = self.admit(text, limit).await?;
+        let running = self.running_queries().begin(&Beginning { text, peer_address, transaction: None, now_ms, limit });
+        tokio::select! {
+            biased;
+            () = running.killed() => Err(CoordinatorError::QueryKilled { documents_changed: 0 }),
+            ended = tokio::time::timeout_at(deadline, Box::pin(self.summarize(container, prefix, deadline))) => match ended {
+                Ok(Ok(described)) => Ok(described),
+                // A shard notices the deadline a little earlier than this node.
+                Ok(Err(error)) if Instant::now() + Duration::from_millis(2) < deadline => Err(error),
+                Ok(Err(_)) | Err(_) => Err(CoordinatorError::Deadline { limit }),
+            },
+        }
+    }
+
+    async fn summarize(
+        &self,
+        container: MapContainer,
+        prefix: &str,
+        deadline: Instant,
+    ) -> Result<(Description, Timestamp), CoordinatorError> {
+        let at = self.now(deadline.saturating_duration_since(Instant::now())).await?;
+        let read = Read::Snapshot(at);
+        self.check_snapshot(&container, read, None)?;
+        let request = Arc::new(fragment(&container, prefix, read));
+        let started = self.start_fragments(&self.router().shards_of(container.id)?, &request, deadline).await;
+        let started: Result<Vec<_>, _> =
+            started.into_iter().map(|(shard, parts)| parts.map(|it| (shard, it))).collect();
+        let mut all = Structure::default();
+        for (shard, parts) in started? {
+            let bytes = receive(shard, parts).await?;
+            let merge = move || {
+                all.merge(Structure::from_bytes(&bytes)?);
+                Some(all)
+            };
+            all = run_engine(merge).await?.ok_or_else(|| CoordinatorError::Internal {
+                what: "describing a container",
+                reason: format!("the summary of shard {shard} is unreadable"),
+            })?;
+        }
+        Ok((run_engine(move || all.describe(&container.rules.namespaces)).await?, at))
+    }
+}

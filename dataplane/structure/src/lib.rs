@@ -1,0 +1,37 @@
+//! A bounded, mergeable summary of the paths and values of a set of documents.
+//!
+//! ```text
+//!  events or columns ─► Structure ─► bytes ─► Structure::merge ─► Description
+//!  └──────────── each shard ───────────┘      └──────── coordinator ────────┘
+//! ```
+//!
+//! | where | what |
+//! |---|---|
+//! | `paths` | the tree of paths, and the wildcards and cuts that bound it |
+//! | `values`, `frequent`, `histogram` | what is known about the values of one path |
+//! | `collector` | adds documents from their events |
+//! | `description`, `prefixes` | the list of paths that users see |
+//!
+//! A figure that a description does not call an estimate is exact, in whatever order summaries were merged. This crate is pure.
+
+// Only crates of this workspace use this one. Comments are written where a name does not say enough.
+#![allow(missing_docs)]
+
+mod collector;
+mod description;
+mod frequent;
+mod histogram;
+pub mod limits;
+mod paths;
+mod prefixes;
+mod values;
+
+#[cfg(test)]
+mod structure_test;
+
+pub use collector::Collector;
+pub use description::{Description, PathDescription};
+pub use frequent::Ranking;
+pub use histogram::Bucket;
+pub use paths::{Path, Repetition, Structure};
+pub use values::{Content, ValueRange};
