@@ -24,7 +24,7 @@ use crate::plan::{AccessPath, Blocks, Postings, ProjectionState, Words};
 use crate::scale::scaled;
 use crate::shard_run::ShardRun;
 use crate::survey::Survey;
-use phoenixmldb_protocol::transport::PathCost;
+use phoenixmldb_protocol::transport::{Output, PathCost};
 use phoenixmldb_types::DocumentName;
 use phoenixmldb_xdm::Atomic;
 use phoenixmldb_xquery::distribute::{Needs, Reduction};

@@ -13,6 +13,7 @@ mod control_recovery;
 mod costs;
 mod data_loss;
 mod deletions;
+mod descriptions;
 mod discarded_replicas;
 mod failover;
 mod feed;
