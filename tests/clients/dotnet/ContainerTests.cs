@@ -17,6 +17,20 @@ internal static class ContainerTests
         await ThrowsAsync<ContainerNotFoundException>(() => Client.WaitForIndexAsync("absent", index));
     }
 
+    public static async Task ADescriptionListsPathsWithTheirValues()
+    {
+        await Client.CreateContainerAsync("described-paths");
+        await Client.PutDocumentsAsync(
+            "described-paths", [new NewDocument("x/a", "<a><n>1</n><n>2</n><n>2</n><n/></a>"), new("y/b", "<b/>")]);
+        ContainerDescription description = await Client.DescribeContainerAsync("described-paths", "x/");
+        Check(description is { Documents: 1, Paths: [{ Range: null }, { Path: "/a/n", MaxPerParent: 4 }] });
+        PathDescription path = description.Paths[1];
+        Equal(1L, path.Types["empty"]);
+        Equal(new ValueCount("2", 2), path.Values[0]);
+        Equal(new HistogramBucket(2, 3, 2), path.Range!.Histogram[1]);
+        await ThrowsAsync<ContainerNotFoundException>(() => Client.DescribeContainerAsync("absent"));
+    }
+
     public static async Task AWaitEndsWhenTheBuildIsCancelled()
     {
         var node = new ScriptedNode(ScriptedNode.Ok("""{"indexes":[]}"""), Listing("building"), Listing("cancelled"));

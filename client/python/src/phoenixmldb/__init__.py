@@ -10,6 +10,7 @@ from ._options import ClientOptions
 from ._queries import AsyncResultStream, QueryOptions, UpdateOptions
 from ._result import Result
 from ._rules import ContainerRules
+from ._structure import ContainerDescription, HistogramBucket, PathDescription, ValueRange
 from ._transaction import AsyncTransaction, TransactionOptions
 from .errors import (
     AlreadyExists,
@@ -74,6 +75,7 @@ __all__ = [
     "Client",
     "ClientOptions",
     "Container",
+    "ContainerDescription",
     "ContainerInfo",
     "ContainerNotFound",
     "ContainerRules",
@@ -89,6 +91,7 @@ __all__ = [
     "DocumentVersion",
     "Endpoint",
     "EndpointParameter",
+    "HistogramBucket",
     "Index",
     "IndexScope",
     "InvalidArgument",
@@ -99,6 +102,7 @@ __all__ = [
     "NotFound",
     "OutcomeUnknown",
     "PatchResult",
+    "PathDescription",
     "PermissionDenied",
     "PhoenixmlError",
     "QueryError",
@@ -121,6 +125,7 @@ __all__ = [
     "UniqueViolation",
     "UpdateOptions",
     "ValidationReport",
+    "ValueRange",
     "VersionConflict",
     "Violation",
     "WatchOptions",

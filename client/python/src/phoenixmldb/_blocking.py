@@ -162,6 +162,7 @@ class Container(_Wrapper[AsyncContainer]):
     revert = _blocking(AsyncContainer.revert)
     get_metadata = _blocking(AsyncContainer.get_metadata)
     set_metadata = _blocking(AsyncContainer.set_metadata)
+    structure = _blocking(AsyncContainer.structure)
     indexes = _blocking(AsyncContainer.indexes)
     create_index = _blocking(AsyncContainer.create_index)
     delete_index = _blocking(AsyncContainer.delete_index)

@@ -17,6 +17,7 @@ from ._documents import AsyncDocumentReader, MergePatch, ReadOptions
 from ._history import revert
 from ._http import Request, Response
 from ._retry import Effect
+from ._structure import ContainerDescription, parse_description
 from .errors import DeadlineExceeded, DocumentNotFound, NotFound, PhoenixmlError, SchemaViolation, UniqueViolation
 from .models import (
     Consistency,
@@ -172,6 +173,11 @@ class AsyncContainer:
         From then on, the feed waits out failures of nodes and shards, and raises only errors that a retry cannot fix.
         """
         return await open_feed(self._connection, f"{self._path}/changes", options)
+
+    async def structure(self, prefix: str = "") -> ContainerDescription:
+        """Lists the paths of the documents whose names begin with ``prefix``, with their counts, types and values."""
+        request = Request("GET", f"{self._path}/structure", parameters={"prefix": prefix})
+        return parse_description(await self._connection.json(request))
 
     async def validate(self, prefix: str = "") -> AsyncGenerator[ValidationReport, None]:
         """Checks the stored documents against the container's schemas, and yields those with findings."""

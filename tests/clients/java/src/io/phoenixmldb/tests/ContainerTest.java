@@ -6,12 +6,14 @@ import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertFalse;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
+import io.phoenixmldb.client.ContainerDescription;
 import io.phoenixmldb.client.ContainerInfo;
 import io.phoenixmldb.client.ContainerOptions;
 import io.phoenixmldb.client.ContainerSettings;
 import io.phoenixmldb.client.DeletedContainer;
 import io.phoenixmldb.client.IndexInfo;
 import io.phoenixmldb.client.NewDocument;
+import io.phoenixmldb.client.PathDescription;
 import io.phoenixmldb.client.PhoenixmlClient;
 import io.phoenixmldb.client.Query;
 import io.phoenixmldb.client.ValidationMode;
@@ -44,6 +46,22 @@ final class ContainerTest extends ClusterFixture {
         assertEquals(Optional.empty(), db.updateContainer(container, none.history(Duration.ZERO)).history());
         assertInvalid("at least one second", () -> none.expireAfter(Duration.ofNanos(1)));
         assertInvalid("at least one second", () -> none.history(Duration.ofDays(-1)));
+    }
+
+    @Test
+    void aDescriptionListsPathsWithTheirValues() {
+        db.put(container, "x/a", "<a xmlns='urn:a'><n>1</n><n>2</n><n>2</n><n/></a>");
+        db.put(container, "y/b", "{}");
+        ContainerDescription description = db.describe(container, "x/");
+        assertEquals(1, description.documents());
+        assertEquals(Map.of("a", "urn:a"), description.namespaces());
+        assertEquals(Optional.empty(), description.paths().get(0).range());
+        PathDescription path = description.paths().get(1);
+        assertEquals("/a:a/a:n", path.path());
+        assertEquals(Map.of("integer", 3L, "empty", 1L), path.types());
+        assertEquals(new PathDescription.ValueCount("2", 2), path.values().get(0));
+        assertEquals(new PathDescription.Bucket(2, 3, 2), path.range().orElseThrow().histogram().get(1));
+        assertCode("CONTAINER_NOT_FOUND", () -> db.describe("never-described", ""));
     }
 
     @Test

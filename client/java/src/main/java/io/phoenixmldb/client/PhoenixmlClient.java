@@ -129,6 +129,16 @@ public final class PhoenixmlClient extends DocumentOperations implements AutoClo
     }
 
     /**
+     * Lists the paths of the documents whose names start with a prefix, which may be empty, with their counts, types
+     * and values.
+     */
+    public ContainerDescription describe(String container, String prefix) {
+        Objects.requireNonNull(prefix, "prefix");
+        var request = new Request("GET", Routes.container(container) + "/structure");
+        return sendJson(request.parameter("prefix", prefix), ContainerDescription::from);
+    }
+
+    /**
      * Checks the documents whose names start with a prefix, which may be empty, against the container's schemas, and
      * returns those with findings. The stream fetches a page at a time, and need not be closed.
      */

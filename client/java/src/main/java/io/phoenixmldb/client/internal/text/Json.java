@@ -49,6 +49,10 @@ public final class Json {
         }
     }
 
+    public double number(String name) {
+        return cast(members.get(name), BigDecimal.class, name).doubleValue();
+    }
+
     public OptionalLong optionalInteger(String name) {
         return has(name) ? OptionalLong.of(integer(name)) : OptionalLong.empty();
     }
@@ -83,6 +87,10 @@ public final class Json {
 
     public Map<String, String> strings() {
         return members.keySet().stream().collect(Collectors.toUnmodifiableMap(name -> name, this::text));
+    }
+
+    public Map<String, Long> integers() {
+        return members.keySet().stream().collect(Collectors.toUnmodifiableMap(name -> name, this::integer));
     }
 
     private static <T> T cast(Object value, Class<T> type, String name) {

@@ -1,0 +1,24 @@
+package io.phoenixmldb.client;
+
+import io.phoenixmldb.client.internal.text.Json;
+import java.util.List;
+import java.util.Map;
+
+/**
+ * The paths of a container's XML and JSON documents in one snapshot.
+ *
+ * @param documents the number of documents that are described
+ * @param timestamp the timestamp of the snapshot
+ * @param namespaces the namespace of each prefix in the paths
+ * @param paths each path, followed by its attributes and then by its child elements
+ */
+public record ContainerDescription(
+        long documents, long timestamp, Map<String, String> namespaces, List<PathDescription> paths) {
+    static ContainerDescription from(Json json) {
+        return new ContainerDescription(
+                json.integer("documents"),
+                json.integer("readTimestamp"),
+                json.object("namespaces").strings(),
+                json.list("paths", PathDescription::from));
+    }
+}
