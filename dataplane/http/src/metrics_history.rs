@@ -71,7 +71,6 @@ struct Sample {
 
 #[derive(Default)]
 struct Recorded {
-    /// Oldest first.
     samples: VecDeque<Sample>,
     /// The last known leader of each shard.
     leaders: BTreeMap<u32, String>,
