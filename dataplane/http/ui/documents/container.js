@@ -1,14 +1,15 @@
-// One container: its folders and documents beside the open document, and its indexes.
+// One container: its folders and documents beside the open document, its structure, and its indexes.
 
 import { fill, h } from "../shared/dom.js";
 import { may } from "../shared/permissions.js";
 import { route } from "../shared/routes.js";
-import { button, emptyState } from "../shared/widgets.js";
+import { button, emptyState, TabList } from "../shared/widgets.js";
 import { DocumentPane } from "./document.js";
 import { FolderPane } from "./folder.js";
 import { askDeletedName } from "./history.js";
 import { showIndexes } from "./indexes.js";
 import { showSettings } from "./settings.js";
+import { StructurePane } from "./structure.js";
 import { acceptDrops, showUpload } from "./upload.js";
 
 export class ContainerPage {
@@ -16,6 +17,8 @@ export class ContainerPage {
   #detail = h("div", "detail");
   /** @type {DocumentPane | undefined} */
   #document;
+  /** @type {StructurePane | undefined} */
+  #structure;
 
   /** @param {string} name */
   constructor(name) {
@@ -39,11 +42,20 @@ export class ContainerPage {
       mayWrite && button("Upload", () => upload([]), { icon: "upload", kind: "collapsing" }),
       mayWrite && button("New document", create, { icon: "plus", kind: "primary collapsing" }),
     );
+    this.tabs = new TabList("View", ["Documents", "Structure"], (tab) => {
+      const view = tab === "Structure" ? "structure" : "";
+      const isShown = Boolean(view) === Boolean(this.#structure);
+      // The address decides, because the user may prefer to stay with unsaved changes.
+      this.#selectTab();
+      if (!isShown) location.hash = route("documents", { container: name, folder: this.list.folder, view });
+    });
+    this.browser = h("div", "master-detail", this.list.element, this.#detail);
     this.element = h(
       "div",
       "page filling",
       h("div", "row page-head", this.#breadcrumbs, tools),
-      h("div", "master-detail", this.list.element, this.#detail),
+      may("query", name) && h("div", "container-tabs", this.tabs.element),
+      this.browser,
     );
     if (mayWrite) acceptDrops(this.list.element, upload);
   }
@@ -53,6 +65,11 @@ export class ContainerPage {
     const folder = parameters.get("folder") ?? "";
     const name = parameters.get("name") ?? "";
     this.#showFolder(folder, name);
+    this.close();
+    this.#structure = parameters.get("view") === "structure" ? new StructurePane(this.name, folder) : undefined;
+    this.browser.hidden = Boolean(this.#structure);
+    if (this.#structure) this.element.append(this.#structure.element);
+    this.#selectTab();
     const listeners = {
       onSaved: (/** @type {string} */ saved) => {
         // A filter's list includes subfolders, and stays while the user works through it.
@@ -77,6 +94,15 @@ export class ContainerPage {
 
   hasUnsavedChanges() {
     return this.#document?.hasUnsavedChanges() ?? false;
+  }
+
+  close() {
+    this.#structure?.close();
+    this.#structure?.element.remove();
+  }
+
+  #selectTab() {
+    this.tabs.select(this.#structure ? "Structure" : "Documents");
   }
 
   #closeDocument() {

@@ -13,6 +13,7 @@ export class DocumentsScreen {
   show(parameters) {
     const name = parameters.get("container");
     if (name !== this.#page?.name) {
+      this.#page?.close();
       this.#page = name ? new ContainerPage(name) : undefined;
       fill(this.element, this.#page?.element ?? containerList());
     }
@@ -20,6 +21,7 @@ export class DocumentsScreen {
   }
 
   hide() {
+    this.#page?.close();
     this.#page = undefined;
   }
 

@@ -1,8 +1,9 @@
 // The names that Ctrl+Space offers in XQuery.
 
+import { contextNodes } from "./context-path.js";
 import { KEYWORDS } from "./xquery-mode.js";
 
-/** @import { NodeName } from "../shared/vocabulary.js" */
+/** @import { NodeName, PathNode } from "../shared/vocabulary.js" */
 
 const COMMON_FUNCTIONS = `avg collection concat contains count current-date current-dateTime data dbxml:binary-doc
   dbxml:containers dbxml:copy dbxml:delete dbxml:json-append dbxml:json-merge dbxml:json-remove dbxml:json-set
@@ -31,16 +32,16 @@ function nameTest({ namespace, local, isAttribute }, query) {
   for (const [, prefix, , uri] of query.matchAll(NAMESPACE)) {
     if (prefix || !isAttribute) prefixes.set(prefix ?? "", uri);
   }
-  if (prefixes.get("") === namespace) return local;
+  if (local === "*" || prefixes.get("") === namespace) return local;
   return `${[...prefixes].find(([, uri]) => uri === namespace)?.[0] ?? "*"}:${local}`;
 }
 
 /**
  * @param {string} line The line up to the cursor.
- * @param {{query: string, containers: string[], nodeNames: () => Promise<NodeName[]>}} context
+ * @param {{query: string, containers: string[], pathTrees: () => Promise<Map<string, PathNode>>}} context
  * @returns {Promise<{word: string, names: string[]}>} The names that can take the place of the word before the cursor.
  */
-export async function completions(line, { query, containers, nodeNames }) {
+export async function completions(line, { query, containers, pathTrees }) {
   const before = line.slice(-CONTEXT_CHARACTERS);
   const word = before.match(WORD)?.[0] ?? "";
   const lead = before.slice(0, before.length - word.length);
@@ -48,10 +49,18 @@ export async function completions(line, { query, containers, nodeNames }) {
   const offer = (/** @type {string[]} */ names) => ({ word, names: [...new Set(names)] });
   if (/(collection|doc)\(\s*["']$/.test(lead)) return offer(containers.filter(begins).sort());
   if (lead.endsWith("%")) return offer(ANNOTATIONS.filter(begins));
+  const comparison = lead.match(/\s*(?:!?=|\s(?:eq|ne))\s*(["'])$/);
+  if (comparison) {
+    const [ending, quote] = comparison;
+    const { selected } = contextNodes(lead.slice(0, -ending.length), query, await pathTrees());
+    const values = selected.flatMap(({ values }) => values).filter((value) => !/\p{C}/u.test(value));
+    return offer(values.map((value) => value.replaceAll("&", "&amp;").replaceAll(quote, quote + quote)).filter(begins));
+  }
   const general = [...query.match(/\$[\w:-]+/g) ?? [], ...KEYWORDS, ...COMMON_FUNCTIONS].filter(begins).sort();
   if (!/[/[@]$/.test(lead)) return offer(general);
   const isAttribute = lead.endsWith("@");
-  const steps = (await nodeNames())
+  const { parents } = contextNodes(lead, query, await pathTrees());
+  const steps = [...new Set(parents.flatMap(({ children }) => children))]
     .filter((name) => name.isAttribute === isAttribute)
     .map((name) => ({ local: name.local, test: nameTest(name, query) }))
     .filter(({ local, test }) => begins(test) || (local.startsWith(word) && test !== word))

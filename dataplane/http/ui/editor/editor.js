@@ -8,7 +8,7 @@ import {
   VIEW_LINE_CHARACTERS_MAX,
   VIEW_LINES_MAX,
 } from "../shared/limits.js";
-import { nodeNames } from "../shared/vocabulary.js";
+import { pathTrees } from "../shared/vocabulary.js";
 import { button, MODIFIER_KEY } from "../shared/widgets.js";
 import { completions } from "./completion.js";
 import { enableFolding, FOLD_GUTTER, toggleFold } from "./folding.js";
@@ -332,7 +332,7 @@ export class Editor {
       const { word, names } = await completions(this.#view.getLine(to.line).slice(0, to.ch), {
         query,
         containers: this.containerNames,
-        nodeNames: () => nodeNames({ query, container: this.defaultContainer }),
+        pathTrees: () => pathTrees({ query, container: this.defaultContainer }),
       });
       // The user may have typed on while the names were fetched.
       return { list: query === this.text ? names : [], from: { line: to.line, ch: to.ch - word.length }, to };

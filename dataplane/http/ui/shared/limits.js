@@ -57,7 +57,7 @@ export const REPLACED_CHARACTERS_MAX = 4 * EDITOR_BYTES_MAX;
 /** Each highlighted match is an element of the page. All matches are counted and can be reached. */
 export const SEARCH_MARKS_MAX = 400;
 
-/** Names for completions and hints come from this many documents, so that fetching them is quick in any container. */
+/** Names for hints, and for completions without a description, come from this many documents, so that fetching them is quick in any container. */
 export const VOCABULARY_DOCUMENTS = 20;
 
 /** JSON keys can be data, and then differ in every document. */
@@ -84,3 +84,6 @@ export const VIOLATION_CHARACTERS_MAX = 500;
 
 /** Nodes that keep changing their state could otherwise add thousands of rows to the Metrics screen. */
 export const INCIDENTS_MAX = 50;
+
+/** Paths that the Structure tab shows at first: a row with its links has dozens of elements. */
+export const STRUCTURE_ROWS = 300;

@@ -1,9 +1,11 @@
-// The element and attribute names of a container, as far as its first documents show them.
+// The element and attribute names of a container, from its description or from its first documents.
 
 import { requestJson } from "./api.js";
 import { VOCABULARY_CONTAINERS_MAX, VOCABULARY_DOCUMENTS, VOCABULARY_NAMES_MAX } from "./limits.js";
+import { describe } from "./structure.js";
 
 /** @typedef {{namespace: string, local: string, isAttribute: boolean}} NodeName */
+/** @typedef {NodeName & {parent?: PathNode, children: PathNode[], values: string[]}} PathNode `local` is `*` for any name. */
 
 const CACHED_MS = 60_000;
 
@@ -38,11 +40,55 @@ function namesIn(container) {
   return names;
 }
 
-/** The names in the containers that a query reads. @param {{query: string, container?: string}} request */
-export async function nodeNames({ query, container }) {
+/** @param {{query: string, container?: string}} request */
+function containersOf({ query, container }) {
   const named = [...query.matchAll(/\b(?:collection|doc)\(\s*["']([\w.-]+)/g)].map((match) => match[1]);
-  const containers = [...new Set(container ? [...named, container] : named)].slice(0, VOCABULARY_CONTAINERS_MAX);
-  return (await Promise.all(containers.map(namesIn))).flat();
+  return [...new Set(container ? [...named, container] : named)].slice(0, VOCABULARY_CONTAINERS_MAX);
+}
+
+/** The names in the containers that a query reads. @param {{query: string, container?: string}} request */
+async function nodeNames(request) {
+  return (await Promise.all(containersOf(request).map(namesIn))).flat();
+}
+
+/** @param {string} container @returns {Promise<PathNode>} The document node. */
+async function fetchTree(container) {
+  /** @type {PathNode} */
+  const root = { local: "", namespace: "", isAttribute: false, children: [], values: [] };
+  const description = await describe(container, { parameters: { timeout: "3s" } }).catch(() => undefined);
+  if (!description) {
+    // A sample tells nothing about nesting, so any name may follow any other.
+    root.children.push(...(await namesIn(container)).map((name) => ({ ...root, ...name })));
+    return root;
+  }
+  const open = [root];
+  for (const { name, namespace, attribute, depth, values, names } of description.paths) {
+    const parent = open[depth - 1];
+    const texts = values.map(({ value }) => value);
+    /** @type {PathNode} */
+    const node = { local: name, namespace, isAttribute: attribute, parent, children: [], values: texts };
+    parent.children.push(node, ...names.map(({ value }) => ({ ...node, local: value })));
+    open[depth] = node;
+  }
+  return root;
+}
+
+/** @type {Map<string, Promise<PathNode>>} */
+const trees = new Map();
+
+/** The paths in each container that a query reads. @param {{query: string, container?: string}} request */
+export async function pathTrees(request) {
+  /** @type {Map<string, PathNode>} */
+  const roots = new Map();
+  await Promise.all(
+    containersOf(request).map(async (container) => {
+      const tree = trees.get(container) ?? fetchTree(container);
+      if (!trees.has(container)) setTimeout(() => trees.delete(container), CACHED_MS);
+      trees.set(container, tree);
+      roots.set(container, await tree);
+    }),
+  );
+  return roots;
 }
 
 /**

@@ -1,0 +1,62 @@
+"""The Structure tab of a container, and completions that follow the path."""
+
+import json
+
+import pytest
+from playwright.sync_api import Locator, Page, expect
+
+from console.actions import HOSTILE, HOSTILE_SHOWN, editor, items, put, visit, write
+from harness import Cluster
+
+PLANET = """<system xmlns="urn:s"><name>s{0}</name><planet kind="{1}"><mass>{2}</mass><moon/></planet></system>"""
+
+
+@pytest.fixture
+def systems(page: Page, cluster: Cluster, container: str) -> str:
+    for number, (kind, mass) in enumerate([("gas", 300), ("gas", 90), ("r&quot;ck", 1), ("ice", "")]):
+        put(page, cluster.url(), container, f"{number}.xml", PLANET.format(number, kind, mass))
+    return container
+
+
+def open_structure(page: Page, cluster: Cluster, container: str) -> Locator:
+    visit(page, cluster.url(), "documents", container=container)
+    page.get_by_role("tab", name="Structure").click()
+    return page.get_by_role("region", name="Structure")
+
+
+def test_paths_values_and_bars_link_to_queries(page: Page, cluster: Cluster, systems: str) -> None:
+    structure = open_structure(page, cluster, systems)
+    expect(structure).to_contain_text("6 paths in 4 documents")
+    expect(structure.get_by_role("row").filter(has_text="mass")).to_contain_text(["empty 1"])
+    for link, found in [("ns1:mass", 4), ("gas", 2), ('r"ck', 1), ("300 to below 350", 1)]:
+        open_structure(page, cluster, systems).get_by_role("link", name=link).click()
+        expect(editor(page)).to_contain_text("subsequence")
+        page.keyboard.press("ControlOrMeta+Enter")
+        expect(items(page)).to_have_count(found)
+
+
+def test_paths_are_filtered_and_values_stay_text(page: Page, cluster: Cluster, container: str) -> None:
+    structure = open_structure(page, cluster, container)
+    expect(structure).to_contain_text("There are no XML or JSON documents here.")
+    put(page, cluster.url(), container, "a.json", json.dumps({"note": HOSTILE, "by": {f"k{n}": n for n in range(300)}}))
+    structure.get_by_role("button", name="Refresh").click()
+    expect(structure.get_by_role("row").filter(has_text="note")).to_contain_text(HOSTILE_SHOWN[:10])
+    structure.get_by_label("Filter paths").fill("by/")
+    expect(structure.get_by_role("row")).to_contain_text(["Path", "/map/by/*"])
+    expect(structure.get_by_role("row")).to_have_count(2)
+    expect(structure).to_contain_text("~ marks an estimate")
+
+
+def test_completions_follow_the_path(page: Page, cluster: Cluster, systems: str) -> None:
+    visit(page, cluster.url(), "query")
+    for typed, offered in [
+        ("{}/*:system/", ["*:name", "*:planet"]),
+        ("{}//*:planet[@kind = 'a]']/", ["*:mass", "*:moon"]),
+        ("for $p in {}/*/*:planet return $p/../", ["*:name", "*:planet"]),
+        ("{}//*:planet[*:mass > 1 and @kind = '", ["gas", "ice", 'r"ck']),
+        ("for $a in $a return {}/*:unknown/m", ["*:mass", "*:moon"]),
+    ]:
+        write(page, typed.format(f'collection("{systems}")'))
+        page.keyboard.press("Control+Space")
+        expect(page.locator(".CodeMirror-hint")).to_have_text(offered)
+        page.keyboard.press("Escape")
