@@ -1,12 +1,15 @@
 //! Finds the documents that may satisfy a condition: first the entries of each dictionary, then the rows with their codes.
 
-use crate::paths::ROOT;
-use crate::segment::Segment;
+use crate::long_values::{order, summary_of};
+use crate::paths::{ColumnFormat, ROOT};
+use crate::segment::{NamedRows, Segment};
 use crate::values::{UNKNOWN, ValueKind, Values};
 use fixedbitset::FixedBitSet;
 use phoenixmldb_xdm::ValueRange;
+use phoenixmldb_xdm::names::XML_NAMESPACE;
 use phoenixmldb_xquery::distribute::index_predicates::Condition;
 use phoenixmldb_xquery::distribute::typed_values::{ComparedAs, number_of, tokens};
+use std::cmp::Ordering;
 use std::ops::RangeInclusive;
 
 /// A condition, prepared for any number of segments.
@@ -16,6 +19,8 @@ pub struct ColumnCondition<'a> {
     numbers: Vec<RangeInclusive<f64>>,
     /// The single texts or tokens, sorted for the same reason.
     listed: Vec<&'a str>,
+    /// Those of the long ones among them, sorted.
+    summaries: Vec<String>,
     /// The other ranges of texts.
     ranges: Vec<&'a ValueRange>,
 }
@@ -30,7 +35,9 @@ impl<'a> ColumnCondition<'a> {
         for range in &condition.values {
             match (range, condition.compared_as) {
                 (ValueRange::Numbers(from, to), kind) if !kind.is_searched() => numbers.push(*from..=*to),
-                (ValueRange::Texts(Some(from), Some(to)), ComparedAs::Token | ComparedAs::Untyped) if from == to => {
+                (ValueRange::Texts(Some(from), Some(to)), ComparedAs::Token | ComparedAs::Id | ComparedAs::Untyped)
+                    if from == to =>
+                {
                     listed.push(from.as_str())
                 }
                 (ValueRange::Texts(..), ComparedAs::Untyped) => ranges.push(range),
@@ -38,6 +45,8 @@ impl<'a> ColumnCondition<'a> {
             }
         }
         listed.sort_unstable();
+        let mut summaries: Vec<String> = listed.iter().copied().filter_map(summary_of).collect();
+        summaries.sort_unstable();
         numbers.sort_by(|one, other| one.start().total_cmp(other.start()));
         numbers.dedup_by(|next, before| {
             let overlaps = next.start() <= before.end();
@@ -46,17 +55,37 @@ impl<'a> ColumnCondition<'a> {
             }
             overlaps
         });
-        (!condition.is_metadata).then_some(Self { condition, numbers, listed, ranges })
+        (!condition.is_metadata).then_some(Self { condition, numbers, listed, summaries, ranges })
     }
 
-    fn is_about(&self, segment: &Segment<'_>, path: u32) -> bool {
-        let Condition { name, any_namespace, is_attribute, parents, .. } = self.condition;
+    /// The rows of a path that the condition may be about. `None` if their names cannot be read.
+    fn rows<'s>(&self, segment: &'s Segment<'_>, path: u32) -> Option<NamedRows<'s>> {
+        let Condition { name, any_namespace, is_attribute, parents, compared_as, .. } = self.condition;
         let own = segment.path(path);
-        let ancestors = segment.paths.upwards(path).skip(1).map(|path| &segment.path(path).name);
-        own.is_attribute == *is_attribute
-            && own.name.local == name.local
+        if *compared_as == ComparedAs::Id {
+            let may_be_id = own.is_attribute && own.name.uri == XML_NAMESPACE;
+            return if may_be_id { segment.rows_named(path, "id") } else { Some(NamedRows::None) };
+        }
+        let mut ancestors = segment.paths.upwards(path).skip(1).map(|path| segment.path(path));
+        let is_about = own.is_attribute == *is_attribute
+            && (own.name.local == name.local || own.is_wildcard())
             && (*any_namespace || own.name.uri == name.uri)
-            && ancestors.take(parents.len()).eq(parents)
+            && parents.iter().all(|parent| ancestors.next().is_some_and(|above| above.may_be_named(parent)));
+        if is_about { segment.rows_named(path, &name.local) } else { Some(NamedRows::None) }
+    }
+
+    /// Whether a long value may satisfy the condition.
+    fn accepts_summary(&self, summary: &str) -> bool {
+        let may_be_within = |range: &&ValueRange| {
+            let ValueRange::Texts(from, to) = range else { return true };
+            let order_to = |bound: &Option<String>| order(summary, bound.as_deref()?);
+            order_to(from) != Some(Ordering::Less) && order_to(to) != Some(Ordering::Greater)
+        };
+        self.condition.compared_as != ComparedAs::Untyped
+            || self.condition.is_text_node
+            || !self.numbers.is_empty()
+            || self.summaries.binary_search_by(|listed| listed.as_str().cmp(summary)).is_ok()
+            || self.ranges.iter().any(may_be_within)
     }
 
     /// Comparing a value that is not a number is an error, which the query has to raise.
@@ -99,13 +128,20 @@ impl<'a> ColumnCondition<'a> {
         } else {
             for (entry, text) in entries.iter_mut().zip((0..).map(|entry| dictionary.text(entry))) {
                 *entry = match compared_as {
-                    ComparedAs::Token => tokens(text).any(|token| self.listed.binary_search(&token).is_ok()),
+                    ComparedAs::Token | ComparedAs::Id => {
+                        tokens(text).any(|token| self.listed.binary_search(&token).is_ok())
+                    }
                     _ => self.accepts_number(number_of(text, compared_as).unwrap_or(f64::NAN)),
                 };
             }
         }
         if is_text_node {
             entries.iter_mut().zip(&dictionary.kinds).for_each(|(entry, kind)| *entry |= *kind == ValueKind::Mixed);
+        }
+        for ((at, entry), kind) in (0..).zip(entries).zip(&dictionary.kinds) {
+            if *kind == ValueKind::Long {
+                *entry = self.accepts_summary(dictionary.text(at));
+            }
         }
         codes
     }
@@ -129,12 +165,21 @@ impl<'a> ColumnCondition<'a> {
     pub fn documents(&self, segment: &Segment<'_>) -> Option<FixedBitSet> {
         let takes_any = self.condition.values == [ValueRange::Texts(None, None)];
         let mut found = segment.irregular().clone();
+        if self.condition.compared_as == ComparedAs::Id {
+            (segment.format() == ColumnFormat::Extended).then_some(())?;
+            found.union_with(&segment.paths.declaring_ids);
+        }
         for path in 1..segment.paths.all.len() as u32 {
-            if !self.is_about(segment, path) || self.is_ruled_out(segment, path) {
+            let rows = self.rows(segment, path)?;
+            if matches!(rows, NamedRows::None) || self.is_ruled_out(segment, path) {
                 continue;
             }
             let route = segment.route(ROOT, path)?;
-            let mut add = |row: u32| found.insert(route.up(row) as usize);
+            let mut add = |row: u32| {
+                if rows.contains(row) {
+                    found.insert(route.up(row) as usize);
+                }
+            };
             let Some(values) = (!takes_any).then(|| segment.values(path)).flatten() else {
                 (0..segment.path(path).rows).for_each(add);
                 continue;

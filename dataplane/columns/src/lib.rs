@@ -6,13 +6,15 @@
 //!                                       /o/t    0 1 1      1 1 2        2 1 2    "5" "7"
 //! ```
 //!
-//! The nodes of a path are its *rows*, in document order. The rows of the root path are the documents.
+//! The nodes of a path are its *rows*, in document order. The rows of the root path are the documents. Where names are
+//! data, as the keys of some JSON objects are, a *wildcard* path takes them all, and stores the name of each row.
 //!
 //! | where | what |
 //! |---|---|
 //! | `writer` | takes documents apart |
 //! | `merge` | copies documents from one segment to another |
 //! | `paths`, `parents`, `values`, `filter`, `packing` | the parts of a segment, and their encoding |
+//! | `long_values` | what a dictionary keeps of a long value |
 //! | `segment` | loads parts when they are first needed |
 //! | `conditions` | the documents that may satisfy a condition, as a bitmap |
 //! | `evaluate/` | runs a fragment without trees |
@@ -29,6 +31,7 @@ mod conditions;
 mod evaluate;
 mod filter;
 pub mod limits;
+mod long_values;
 mod merge;
 mod packing;
 mod parents;
@@ -45,6 +48,7 @@ mod segment_test;
 pub use conditions::ColumnCondition;
 pub use evaluate::{Batch, Evaluation, ResultRow, SearchedPath, SegmentEvaluation, TextMatch, TextMatches, TextSource};
 pub use merge::MergeSource;
+pub use paths::ColumnFormat;
 pub use reassembly::{Reassembly, are_equal};
 pub use segment::{Decode, DecodedPart, PartKey, PartSource, Segment};
 pub use writer::{ColumnWriter, EncodedParts};

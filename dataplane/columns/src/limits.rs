@@ -3,8 +3,22 @@
 /// Longest value in a column, in bytes: keys, names, dates and most URIs fit, whereas prose would double the size of the data.
 pub const VALUE_BYTES_MAX: usize = 128;
 
+/// Beginning of a longer value that a column keeps, in bytes: enough to tell most URIs and sentences apart.
+pub const PREFIX_BYTES_MAX: usize = 48;
+
+/// By how much the stored values of a document's mixed content may exceed its text, in bytes: nested elements repeat the same
+/// text at every level.
+pub const REPEATED_BYTES_MAX: usize = 64 << 10;
+
 /// Paths of one segment, in paths: a large TEI corpus needs some hundred, but JSON that is keyed by identifiers has no bound.
 pub const PATHS_MAX: usize = 4_096;
+
+/// Paths from which every new name goes to a wildcard, in paths: the rest is left for the wildcards themselves.
+pub const NAMED_PATHS_MAX: usize = 3_072;
+
+/// Different children from which an element may count as wide, in paths: fewer are the fields of a record, however much is
+/// below them.
+pub const WIDE_CHILDREN_MIN: usize = 32;
 
 /// Longest name with its prefix and namespace, in bytes: a segment may store it once for each path.
 pub const NAME_BYTES_MAX: usize = 512;

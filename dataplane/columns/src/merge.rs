@@ -12,10 +12,13 @@ struct SourceColumn<'s> {
     from_parent: Route<'s>,
     positions: &'s [u32],
     values: Option<&'s Values>,
+    /// Only a wildcard has them.
+    names: Option<&'s Values>,
     /// The number of the path in the new segment, once it has one.
     target: Option<u32>,
     /// For each entry of the dictionary, its code in the new segment, once it has one.
     codes: Vec<u32>,
+    name_codes: Vec<u32>,
     /// The rows of the current document, and where they begin in the new segment.
     rows: Range<u32>,
     target_row: u32,
@@ -35,12 +38,17 @@ impl<'s> MergeSource<'s> {
     pub fn new(segment: &'s Segment<'s>) -> Option<Self> {
         let column = |path: u32| {
             let values = segment.values(path);
+            let names = segment.path(path).is_wildcard().then(|| segment.names(path)).flatten();
+            let untranslated =
+                |values: Option<&Values>| vec![UNKNOWN; values.map_or(0, |values| values.dictionary.len() as usize)];
             Some(SourceColumn {
                 from_parent: segment.route(segment.path(path).parent, path)?,
                 positions: if path == ROOT { &[] } else { segment.positions(path)? },
                 values,
+                names,
                 target: (path == ROOT).then_some(ROOT),
-                codes: vec![UNKNOWN; values.map_or(0, |values| values.dictionary.len() as usize)],
+                codes: untranslated(values),
+                name_codes: untranslated(names),
                 rows: 0..0,
                 target_row: 0,
             })
@@ -49,8 +57,8 @@ impl<'s> MergeSource<'s> {
         segment.damage().is_none().then_some(Self { segment, columns, paths: Vec::new() })
     }
 
-    /// Finds the rows of a document, and returns how many of its paths the writer lacks.
-    fn locate(&mut self, document: u32, writer: &ColumnWriter) -> usize {
+    /// Finds the rows of a document, and returns whether the writer takes all of its paths.
+    fn locate(&mut self, document: u32, writer: &ColumnWriter) -> bool {
         self.columns[ROOT as usize].rows = document..document + 1;
         self.paths.clear();
         self.paths.push(ROOT);
@@ -64,18 +72,24 @@ impl<'s> MergeSource<'s> {
                 column.rows = column.from_parent.down_from(start..end);
                 if !column.rows.is_empty() {
                     column.target = column.target.or_else(|| writer.find_path(target?, self.segment.path(path)));
+                    let is_new_name = column.target.is_none() && column.names.is_none();
+                    if is_new_name && target.map_or_else(|| writer.is_out_of_paths(), |parent| writer.is_closed(parent))
+                    {
+                        return false;
+                    }
                     missing += usize::from(column.target.is_none());
                     self.paths.push(path);
                 }
             }
         }
-        missing
+        writer.paths.all.len() + missing <= PATHS_MAX
     }
 
-    /// Returns false, and adds nothing, if the document is irregular here or would be in the new segment.
+    /// Returns false, and adds nothing, if the document is irregular here, or the new segment would store it differently.
     pub fn copy(&mut self, document: u32, writer: &mut ColumnWriter) -> bool {
         if self.segment.irregular().contains(document as usize)
-            || writer.paths.all.len() + self.locate(document, writer) > PATHS_MAX
+            || self.segment.format() != writer.paths.format
+            || !self.locate(document, writer)
         {
             return false;
         }
@@ -84,6 +98,9 @@ impl<'s> MergeSource<'s> {
         self.columns[ROOT as usize].target_row = number;
         if self.segment.paths.json.contains(document as usize) {
             writer.paths.json.grow_and_insert(number as usize);
+        }
+        if self.segment.paths.declaring_ids.contains(document as usize) {
+            writer.paths.declaring_ids.grow_and_insert(number as usize);
         }
         for &number in &self.paths[1..] {
             let path = self.segment.path(number);
@@ -103,6 +120,9 @@ impl<'s> MergeSource<'s> {
                     None => column.values.push(None),
                 };
                 writer.bytes += NODE_BYTES + value_bytes;
+                if let Some(names) = source.names {
+                    writer.bytes += NODE_BYTES + column.names.copy(names, row, &mut source.name_codes);
+                }
             }
         }
         true

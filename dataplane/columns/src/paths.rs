@@ -16,6 +16,21 @@ const HAS_VALUES: u8 = 4;
 /// The prefix and the namespace follow. Otherwise an element has those of its parent, and an attribute has none.
 const IS_QUALIFIED: u8 = 8;
 const HAS_FILTER: u8 = 16;
+/// In place of the flags of the first path. The documents with declared IDs follow.
+const EXTENSION: u8 = 128;
+
+/// The local name of a wildcard path, which no node can have.
+pub(crate) const WILDCARD: &str = "*";
+
+/// What a segment may contain.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub enum ColumnFormat {
+    /// What generation 13 can read.
+    #[default]
+    Basic,
+    /// Also wildcards, summaries of long values, the values of wrappers, and which documents declare IDs.
+    Extended,
+}
 
 /// Names that differ only in their prefix make different paths.
 #[derive(Clone, Debug, Default)]
@@ -32,8 +47,39 @@ pub(crate) struct Path {
     pub(crate) children: Vec<u32>,
 }
 
+impl Path {
+    /// Its rows have local names of their own.
+    #[inline]
+    pub(crate) fn is_wildcard(&self) -> bool {
+        self.name.local == WILDCARD
+    }
+
+    pub(crate) fn may_be_named(&self, name: &QName) -> bool {
+        self.name == *name || self.is_wildcard() && self.name.uri == name.uri
+    }
+}
+
+fn write_documents(writer: Writer, documents: &FixedBitSet) -> Writer {
+    let numbers: Vec<u32> = documents.ones().map(|document| document as u32).collect();
+    pack_ascending(writer.varint(numbers.len() as u64), &numbers)
+}
+
+fn read_rows(reader: &mut Reader<'_>) -> Result<u32, KvError> {
+    Some(read_u32(reader)?).filter(|rows| *rows <= ROWS_MAX).ok_or_else(damaged)
+}
+
+fn read_documents(reader: &mut Reader<'_>, documents: u32) -> Result<FixedBitSet, KvError> {
+    let count = read_rows(reader)?;
+    let mut set = FixedBitSet::with_capacity(documents as usize);
+    set.extend(unpack_ascending(reader, count, documents as usize)?.into_iter().map(|document| document as usize));
+    Ok(set)
+}
+
 #[derive(Debug, Default)]
 pub(crate) struct Paths {
+    pub(crate) format: ColumnFormat,
+    /// The documents with an ID attribute other than `xml:id`. The basic format does not tell.
+    pub(crate) declaring_ids: FixedBitSet,
     pub(crate) all: Vec<Path>,
     pub(crate) json: FixedBitSet,
     /// The documents that have no rows on any other path.
@@ -43,9 +89,9 @@ pub(crate) struct Paths {
 impl Paths {
     pub(crate) fn encode(&self) -> Vec<u8> {
         let mut writer = Writer::new().varint(self.all[0].rows.into());
-        for documents in [&self.json, &self.irregular] {
-            let numbers: Vec<u32> = documents.ones().map(|document| document as u32).collect();
-            writer = pack_ascending(writer.varint(numbers.len() as u64), &numbers);
+        writer = write_documents(write_documents(writer, &self.json), &self.irregular);
+        if self.format == ColumnFormat::Extended {
+            writer = write_documents(writer.u8(EXTENSION), &self.declaring_ids);
         }
         for path in &self.all[1..] {
             let usual = &self.all[if path.is_attribute { 0 } else { path.parent as usize }].name;
@@ -65,19 +111,17 @@ impl Paths {
     }
 
     pub(crate) fn decode(reader: &mut Reader<'_>) -> Result<Self, KvError> {
-        let read_rows =
-            |reader: &mut Reader<'_>| Some(read_u32(reader)?).filter(|rows| *rows <= ROWS_MAX).ok_or_else(damaged);
         let documents = read_rows(reader)?;
         let mut paths = Self { all: vec![Path { rows: documents, ..Path::default() }], ..Self::default() };
-        for set in [&mut paths.json, &mut paths.irregular] {
-            let count = read_rows(reader)?;
-            set.grow(documents as usize);
-            unpack_ascending(reader, count, documents as usize)?
-                .into_iter()
-                .for_each(|document| set.insert(document as usize));
-        }
+        paths.json = read_documents(reader, documents)?;
+        paths.irregular = read_documents(reader, documents)?;
         while !reader.is_empty() {
             let flags = reader.u8()?;
+            if flags == EXTENSION {
+                paths.format = ColumnFormat::Extended;
+                paths.declaring_ids = read_documents(reader, documents)?;
+                continue;
+            }
             let parent = read_u32(reader)?;
             let rows = read_rows(reader)?;
             let number = paths.all.len() as u32;
@@ -111,6 +155,16 @@ impl Paths {
     /// A path and its ancestors, from the path up to the root.
     pub(crate) fn upwards(&self, path: u32) -> impl Iterator<Item = u32> {
         std::iter::successors(Some(path), |path| (*path != ROOT).then(|| self.all[*path as usize].parent))
+    }
+
+    /// A path as a query would spell it.
+    pub(crate) fn shown(&self, path: u32) -> String {
+        let step = |number: u32| {
+            let path = &self.all[number as usize];
+            format!("/{}{}", if path.is_attribute { "@" } else { "" }, path.name.lexical())
+        };
+        let steps: Vec<String> = self.upwards(path).filter(|path| *path != ROOT).map(step).collect();
+        if steps.is_empty() { "/".to_owned() } else { steps.into_iter().rev().collect() }
     }
 
     pub(crate) fn heap_bytes(&self) -> usize {

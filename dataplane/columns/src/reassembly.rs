@@ -1,11 +1,12 @@
 //! Puts the nodes of a document back together from their columns.
 
 use crate::parents::Route;
-use crate::paths::ROOT;
-use crate::segment::Segment;
-use crate::values::ValueKind;
-use phoenixmldb_xdm::{EventSink, SinkError};
+use crate::paths::{ColumnFormat, ROOT};
+use crate::segment::{NamedRows, Segment};
+use crate::values::{ValueKind, Values};
+use phoenixmldb_xdm::{EventSink, QName, SinkError};
 use phoenixmldb_xquery::distribute::projection::Parts;
+use std::borrow::Cow;
 
 struct KeptPath<'s> {
     number: u32,
@@ -14,6 +15,8 @@ struct KeptPath<'s> {
     has_content: bool,
     route: Route<'s>,
     positions: &'s [u32],
+    /// Only a wildcard has them.
+    names: Option<&'s Values>,
 }
 
 impl<'s> KeptPath<'s> {
@@ -27,6 +30,8 @@ struct KeptNode<'s> {
     position: u32,
     /// An index into the kept paths.
     path: usize,
+    /// For a row of a wildcard.
+    local_name: Option<&'s str>,
     value: Option<(&'s str, ValueKind)>,
 }
 
@@ -36,6 +41,7 @@ pub struct Reassembly<'s> {
     paths: Vec<KeptPath<'s>>,
     nodes: Vec<KeptNode<'s>>,
     is_json: bool,
+    declares_ids: bool,
 }
 
 impl<'s> Reassembly<'s> {
@@ -45,14 +51,17 @@ impl<'s> Reassembly<'s> {
     pub fn new(segment: &'s Segment<'s>, parts: &Parts) -> Option<Self> {
         let all = &segment.paths.all;
         let mut kept: Vec<Option<bool>> = vec![None; all.len()];
+        // A wildcard is kept with all its rows if any of them is wanted.
+        let lists = |names: &[QName], path: u32| {
+            let has_rows = |name: &QName| !matches!(segment.rows_named(path, &name.local), Some(NamedRows::None));
+            names.iter().any(|name| segment.path(path).may_be_named(name) && has_rows(name))
+        };
         for (number, path) in all.iter().enumerate().skip(1).rev() {
             let has_content = match path.is_attribute {
-                true => {
-                    parts.attributes.contains(&path.name) || parts.contents.contains(&all[path.parent as usize].name)
-                }
-                false => parts.contents.contains(&path.name),
+                true => lists(&parts.attributes, number as u32) || lists(&parts.contents, path.parent),
+                false => lists(&parts.contents, number as u32),
             };
-            if has_content || kept[number].is_some() || !path.is_attribute && parts.places.contains(&path.name) {
+            if has_content || kept[number].is_some() || !path.is_attribute && lists(&parts.places, number as u32) {
                 kept[number] = Some(has_content);
                 kept[path.parent as usize] = Some(false);
             }
@@ -72,18 +81,20 @@ impl<'s> Reassembly<'s> {
                 has_content,
                 route: segment.route(ROOT, number)?,
                 positions: segment.positions(number)?,
+                names: if segment.path(number).is_wildcard() { Some(segment.names(number)?) } else { None },
             });
         }
-        Some(Self { segment, paths, nodes: Vec::new(), is_json: false })
+        Some(Self { segment, paths, nodes: Vec::new(), is_json: false, declares_ids: false })
     }
 
     /// Whether the columns have all content of a document's nodes.
     #[must_use]
     pub fn is_complete(&self, document: u32) -> bool {
         let has_texts = |kept: &KeptPath<'s>| {
-            kept.route
-                .down(document)
-                .all(|row| kept.value(self.segment, row).is_some_and(|(_, kind)| kind != ValueKind::Mixed))
+            kept.route.down(document).all(|row| {
+                kept.value(self.segment, row)
+                    .is_some_and(|(_, kind)| !matches!(kind, ValueKind::Mixed | ValueKind::Long))
+            })
         };
         !self.segment.irregular().contains(document as usize)
             && self.paths.iter().filter(|kept| kept.has_content).all(has_texts)
@@ -92,17 +103,25 @@ impl<'s> Reassembly<'s> {
     /// Collects the nodes of a document for [`Self::send`].
     pub fn load(&mut self, document: u32) {
         self.is_json = self.segment.paths.json.contains(document as usize);
+        self.declares_ids = self.segment.paths.declaring_ids.contains(document as usize);
         self.nodes.clear();
         for (path, kept) in self.paths.iter().enumerate() {
             for row in kept.route.down(document) {
                 self.nodes.push(KeptNode {
                     position: kept.positions[row as usize],
                     path,
+                    local_name: kept.names.and_then(|names| names.text_of(row)),
                     value: kept.value(self.segment, row),
                 });
             }
         }
         self.nodes.sort_unstable_by_key(|node| node.position);
+    }
+
+    fn name(&self, node: &KeptNode<'s>) -> Cow<'s, QName> {
+        let name = &self.segment.path(self.paths[node.path].number).name;
+        let named = |local: &str| Cow::Owned(QName::new(name.prefix.clone(), name.uri.clone(), local));
+        node.local_name.map_or(Cow::Borrowed(name), named)
     }
 
     /// Sends the events of the loaded document, without those of its document node and without namespace declarations.
@@ -118,13 +137,13 @@ impl<'s> Reassembly<'s> {
             let path = self.segment.path(number);
             let value = node.value.map_or("", |(value, _)| value);
             if path.is_attribute {
-                sink.attribute(&path.name, value, false)?;
+                sink.attribute(&self.name(node), value, false)?;
                 continue;
             }
             sink.text(std::mem::replace(&mut text, value))?;
             (depth..open).try_for_each(|_| sink.end_element())?;
             open = open.min(depth) + 1;
-            sink.start_element(&path.name)?;
+            sink.start_element(&self.name(node))?;
         }
         sink.text(text)?;
         (0..open).try_for_each(|_| sink.end_element())
@@ -139,7 +158,8 @@ impl<'s> Reassembly<'s> {
                 !path.has_filter || self.segment.filter(kept.number).is_some_and(|filter| filter.may_have_text(text))
             };
             let value = node.value.filter(is_in_filter);
-            (self.is_json, node.position, kept.depth, path.is_attribute, &path.name, &path.name.prefix, value)
+            let document = (self.is_json, self.declares_ids);
+            (document, node.position, kept.depth, path.is_attribute, self.name(node), &path.name.prefix, value)
         })
     }
 }
@@ -152,6 +172,8 @@ pub fn are_equal(stored: &Segment<'_>, documents: &[u32], fresh: &Segment<'_>) -
     (0..).zip(documents).all(|(number, document)| {
         one.load(*document);
         other.load(number);
+        // Which names go to wildcards depends on the other documents, so the paths may run out in only one of the two.
         one.facts().eq(other.facts())
+            || fresh.format() == ColumnFormat::Extended && fresh.irregular().contains(number as usize)
     })
 }

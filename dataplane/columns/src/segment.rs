@@ -4,7 +4,7 @@ use crate::filter::ValueFilter;
 use crate::limits::WORK_PER_NODE_MAX;
 use crate::packing::{damaged, unpack};
 use crate::parents::{Parents, Route};
-use crate::paths::{Path, Paths, ROOT};
+use crate::paths::{ColumnFormat, Path, Paths, ROOT};
 use crate::values::Values;
 use fixedbitset::FixedBitSet;
 use phoenixmldb_store::KvError;
@@ -22,6 +22,7 @@ pub(crate) enum PartKind {
     Parents = 2,
     Paths = 3,
     Filter = 4,
+    Names = 5,
 }
 
 impl PartKind {
@@ -54,6 +55,27 @@ struct Column {
     positions: Lazy<Vec<u32>>,
     values: Lazy<Values>,
     filter: Lazy<ValueFilter>,
+    names: Lazy<Values>,
+}
+
+/// The rows of a path that pass a name test.
+#[derive(Clone, Copy)]
+pub(crate) enum NamedRows<'s> {
+    None,
+    All,
+    /// Those of a wildcard whose name is this entry.
+    WithEntry(&'s Values, u32),
+}
+
+impl NamedRows<'_> {
+    #[inline]
+    pub(crate) fn contains(self, row: u32) -> bool {
+        match self {
+            Self::None => false,
+            Self::All => true,
+            Self::WithEntry(names, entry) => names.entry(row) == Some(entry),
+        }
+    }
 }
 
 pub struct Segment<'a> {
@@ -102,6 +124,10 @@ impl<'a> Segment<'a> {
         &self.paths.irregular
     }
 
+    pub fn format(&self) -> ColumnFormat {
+        self.paths.format
+    }
+
     /// Why a part could not be read. Readers have treated its contents as unknown.
     pub fn damage(&self) -> Option<&KvError> {
         self.damage.get()
@@ -127,6 +153,24 @@ impl<'a> Segment<'a> {
             ))
         };
         self.columns[path as usize].values.get_or_init(read).as_deref()
+    }
+
+    /// The local names of the rows of a wildcard. Every row has one.
+    pub(crate) fn names(&self, path: u32) -> Option<&Values> {
+        let decode = |reader: &mut Reader<'_>| {
+            Some(Values::decode(reader, self.path(path).rows)?).filter(|names| !names.has_unknown).ok_or_else(damaged)
+        };
+        let read = || self.intact(load(self.source, PartKind::Names.key(path), decode, Values::heap_bytes));
+        self.columns[path as usize].names.get_or_init(read).as_deref()
+    }
+
+    /// The rows of a path that have a local name.
+    pub(crate) fn rows_named(&self, path: u32, local: &str) -> Option<NamedRows<'_>> {
+        if !self.path(path).is_wildcard() {
+            return Some(if self.path(path).name.local == local { NamedRows::All } else { NamedRows::None });
+        }
+        let names = self.names(path)?;
+        Some(names.dictionary.find(local).map_or(NamedRows::None, |entry| NamedRows::WithEntry(names, entry)))
     }
 
     pub(crate) fn filter(&self, path: u32) -> Option<&ValueFilter> {

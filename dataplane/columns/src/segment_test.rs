@@ -1,8 +1,8 @@
 //! The stored form of segments. The executor's tests compare queries over them with queries over documents.
 
-use crate::limits::{NAME_BYTES_MAX, PATH_DEPTH_MAX, PATHS_MAX};
+use crate::limits::{NAME_BYTES_MAX, NAMED_PATHS_MAX, PATH_DEPTH_MAX, PATHS_MAX};
 use crate::packing::{pack, unpack};
-use crate::{ColumnWriter, EncodedParts, MergeSource, Segment, are_equal};
+use crate::{ColumnFormat, ColumnWriter, EncodedParts, MergeSource, Segment, are_equal};
 use phoenixmldb_store::EncodedDocument;
 use phoenixmldb_store::codec::{Reader, Writer};
 use phoenixmldb_store::encode::decode_block;
@@ -16,14 +16,29 @@ fn shred(text: &str, writer: &mut ColumnWriter) {
 }
 
 fn shredded(documents: &[&str]) -> EncodedParts {
-    let mut writer = ColumnWriter::default();
+    shredded_as(ColumnFormat::Extended, documents)
+}
+
+/// An element with so many children of different names.
+fn wide(name: &str, prefix: &str, children: usize) -> String {
+    format!(
+        "<{name}>{}</{name}>",
+        String::from_iter((0..children).map(|key| format!("<{prefix}{key}>{key}</{prefix}{key}>")))
+    )
+}
+
+fn shredded_as(format: ColumnFormat, documents: &[&str]) -> EncodedParts {
+    let mut writer = ColumnWriter::new(format);
     documents.iter().for_each(|text| shred(text, &mut writer));
     writer.finish()
 }
 
 #[test]
 fn the_format_is_stable() {
-    let parts = shredded(&["<o><t>7</t></o>", "<o><t>5</t><t>7</t></o>"]);
+    let documents = ["<o><t>7</t></o>", "<o><t>5</t><t>7</t></o>"];
+    let extended = shredded(&documents);
+    assert_eq!(extended.0[&[3, 0, 0]], [2, 0, 0, 128, 0, 6, 0, 2, 1, b'o', 4, 1, 3, 1, b't']);
+    let parts = shredded_as(ColumnFormat::Basic, &documents);
     let expected: [([u8; 3], &[u8]); 5] = [
         ([0, 0, 2], &[2, 2, b'5', b'7', 1, 1, 0, 0, 2, 1, 2]),
         ([1, 0, 1], &[0, 0]),
@@ -43,11 +58,11 @@ fn an_irregular_document_leaves_no_trace_in_the_columns() {
     let deep = "<o>".repeat(PATH_DEPTH_MAX + 1) + &"</o>".repeat(PATH_DEPTH_MAX + 1);
     let long = format!("<o xmlns='{}'/>", "u".repeat(NAME_BYTES_MAX));
     let regular = ["<o><t>1</t></o>", "<o><k7 a='b'/></o>"];
-    let parts = shredded(&[&wide, regular[0], &deep, &long, regular[1]]);
+    let parts = shredded_as(ColumnFormat::Basic, &[&wide, regular[0], &deep, &long, regular[1]]);
     let segment = Segment::open(&parts, 5).unwrap();
     assert_eq!(Vec::from_iter(segment.irregular().ones()), [0, 2, 3]);
     assert_eq!(segment.paths.all.len(), 5);
-    assert!(are_equal(&segment, &[1, 4], &Segment::open(&shredded(&regular), 2).unwrap()));
+    assert!(are_equal(&segment, &[1, 4], &Segment::open(&shredded_as(ColumnFormat::Basic, &regular), 2).unwrap()));
 }
 
 #[test]
@@ -66,16 +81,47 @@ fn a_comparison_finds_other_values_names_and_structure() {
 
 #[test]
 fn a_merge_refuses_a_document_whose_paths_do_not_fit() {
-    let wide = |root: &str| {
-        format!("<{root}>{}</{root}>", String::from_iter((0..PATHS_MAX / 2).map(|key| format!("<k{key}/>"))))
-    };
-    let parts = shredded(&[&wide("a"), &wide("b"), "<a><k7/></a>"]);
+    let half = |root: &str| wide(root, "k", PATHS_MAX / 2);
+    let parts = shredded_as(ColumnFormat::Basic, &[&half("a"), &half("b"), "<a><k7/></a>"]);
     let segment = Segment::open(&parts, 3).unwrap();
     let mut source = MergeSource::new(&segment).unwrap();
-    let mut writer = ColumnWriter::default();
-    shred(&wide("c"), &mut writer);
+    let mut writer = ColumnWriter::new(ColumnFormat::Basic);
+    shred(&half("c"), &mut writer);
     assert_eq!([0, 1, 2].map(|document| source.copy(document, &mut writer)), [false, false, true]);
-    assert_eq!(writer.finish().0, shredded(&[&wide("c"), "<a><k7/></a>"]).0);
+    assert_eq!(writer.finish().0, shredded_as(ColumnFormat::Basic, &[&half("c"), "<a><k7/></a>"]).0);
+    let mut source = MergeSource::new(&segment).unwrap();
+    assert!(!source.copy(2, &mut ColumnWriter::new(ColumnFormat::Extended)), "it lacks what the newer format promises");
+}
+
+#[test]
+fn wide_elements_leave_paths_for_the_rest() {
+    let all = String::from_iter(["a", "b", "c", "d"].map(|name| wide(name, "k", PATHS_MAX)));
+    let parts = shredded(&[&format!("<o>{all}</o>"), "<p><v>1</v></p>"]);
+    let segment = Segment::open(&parts, 2).unwrap();
+    assert!(segment.irregular().is_clear() && segment.paths.all.len() < NAMED_PATHS_MAX);
+    assert_eq!(segment.paths.shown(segment.paths.all.len() as u32 - 1), "/p/v");
+}
+
+#[test]
+fn a_wildcard_keeps_the_names_of_its_rows_through_a_merge() {
+    let late = ["<o><x><y>1</y></x><k7/></o>", "<o><z><y>1</y></z><k7/></o>"];
+    let parts = shredded(&[&wide("o", "k", PATHS_MAX), late[0], late[1]]);
+    let segment = Segment::open(&parts, 3).unwrap();
+    let mut source = MergeSource::new(&segment).unwrap();
+    let mut writer = ColumnWriter::new(ColumnFormat::Extended);
+    assert!(source.copy(1, &mut writer) && source.copy(2, &mut writer));
+    let (merged, named) = (writer.finish(), shredded(&late));
+    let is_like = |documents: &[u32]| {
+        are_equal(&Segment::open(&merged, 2).unwrap(), documents, &Segment::open(&named, 2).unwrap())
+    };
+    assert_eq!([is_like(&[0, 1]), is_like(&[1, 0])], [true, false]);
+}
+
+#[test]
+fn nested_mixed_content_is_not_stored_at_every_level() {
+    let nested = |number: usize| format!("{}{number:066}{}", "<a>x".repeat(60), "</a>".repeat(60));
+    let text = format!("<r>{}</r>", String::from_iter((0..200).map(nested)));
+    assert!(shredded(&[&text]).0.values().map(Vec::len).sum::<usize>() < text.len());
 }
 
 fn document() -> impl Strategy<Value = String> {
@@ -99,7 +145,7 @@ proptest! {
         let segments = [0, 1].map(|source| Segment::open(&parts[source], texts[source].len() as u32).unwrap());
         let mut sources = segments.each_ref().map(|segment| MergeSource::new(segment).unwrap());
         let mut numbers = [0; 3];
-        let mut writer = ColumnWriter::default();
+        let mut writer = ColumnWriter::new(ColumnFormat::Extended);
         let mut kept = Vec::new();
         for (text, source, is_kept) in &documents {
             if *is_kept {

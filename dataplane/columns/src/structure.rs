@@ -1,7 +1,8 @@
 //! Summarizes the paths and values of a segment. Each different value is examined once, however many rows have it.
 
-use crate::paths::ROOT;
+use crate::paths::{ColumnFormat, ROOT};
 use crate::segment::Segment;
+use crate::values::ValueKind;
 use fixedbitset::FixedBitSet;
 use phoenixmldb_structure::{Content, Path, Repetition, Structure};
 use std::collections::BTreeMap;
@@ -34,7 +35,18 @@ impl Spread {
 }
 
 impl Segment<'_> {
-    /// The summary of some documents, none of which is irregular. `None` if a part of the segment is unreadable.
+    /// The documents that [`Self::structure`] cannot take: the irregular ones, and those with nodes on a wildcard. `None` if a
+    /// part of the segment is unreadable.
+    pub fn without_structure(&self) -> Option<FixedBitSet> {
+        let mut documents = self.irregular().clone();
+        for (number, path) in (0..).zip(&self.paths.all).filter(|(_, path)| path.is_wildcard()) {
+            let route = self.route(ROOT, number)?;
+            documents.extend((0..path.rows).map(|row| route.up(row) as usize));
+        }
+        Some(documents)
+    }
+
+    /// The summary of some documents. `None` if a part of the segment is unreadable, or a value is unknown.
     pub fn structure(&self, documents: &[u32]) -> Option<Structure> {
         let all = self.documents();
         let mut rows = Rows { path: ROOT, documents: vec![OMITTED; all], contents: vec![Content::Elements; all] };
@@ -52,7 +64,7 @@ impl Segment<'_> {
         }
         for rows in twins.iter().filter(|rows| rows.documents.iter().any(|document| *document != OMITTED)) {
             summary.offer_prefix(&self.path(rows.path).name.prefix);
-            self.add_values(&mut summary, rows);
+            self.add_values(&mut summary, rows)?;
         }
         Some(summary)
     }
@@ -134,8 +146,7 @@ impl Segment<'_> {
         Some(rows)
     }
 
-    /// A node without child elements lacks its value only if that is long.
-    fn add_values(&self, summary: &mut Path, rows: &Rows) {
+    fn add_values(&self, summary: &mut Path, rows: &Rows) -> Option<()> {
         let values = rows.contents.iter().any(|content| content.has_text()).then(|| self.values(rows.path)).flatten();
         let entries = values.map_or(0, |values| values.dictionary.len());
         // For each kind of content: the rows of each entry, and then those without one.
@@ -150,9 +161,15 @@ impl Segment<'_> {
         }
         for (content, counts) in Content::ALL.into_iter().zip(counts) {
             for (entry, count) in (0..).zip(counts).filter(|(_, count)| *count > 0) {
-                let text = values.filter(|_| entry < entries).map(|values| values.dictionary.text(entry));
+                let value = values.filter(|_| entry < entries).map(|values| values.dictionary.value(entry));
+                // The basic format omits only long values. The extended one may omit short text with a comment in it.
+                if value.is_none() && content == Content::Untyped && self.format() == ColumnFormat::Extended {
+                    return None;
+                }
+                let text = value.filter(|(_, kind)| *kind != ValueKind::Long).map(|(text, _)| text);
                 summary.add_nodes(content, text, count.into());
             }
         }
+        Some(())
     }
 }

@@ -21,6 +21,8 @@ pub(crate) enum ValueKind {
     JsonNull = 2,
     /// The string value of an element with markup in its text.
     Mixed = 3,
+    /// The [summary](crate::long_values) of a text or of mixed content.
+    Long = 4,
 }
 
 #[derive(Debug, Default)]
@@ -51,6 +53,12 @@ impl Dictionary {
         self.kinds.push(kind);
     }
 
+    /// The first entry with a text.
+    pub(crate) fn find(&self, wanted: &str) -> Option<u32> {
+        Some(self.partition_point(|text| text < wanted))
+            .filter(|entry| *entry < self.len() && self.text(*entry) == wanted)
+    }
+
     /// The number of entries at the start for which a test holds.
     pub(crate) fn partition_point(&self, is_before: impl Fn(&str) -> bool) -> u32 {
         let mut rest = 0..self.len();
@@ -79,7 +87,8 @@ impl Values {
             0 => ValueKind::Text,
             1 => ValueKind::JsonNumber,
             2 => ValueKind::JsonNull,
-            _ => ValueKind::Mixed,
+            3 => ValueKind::Mixed,
+            _ => ValueKind::Long,
         };
         let kinds = unpack(reader, entries)?.into_iter().map(kind).collect();
         let codes = unpack(reader, rows)?;
@@ -94,6 +103,11 @@ impl Values {
     #[inline]
     pub(crate) fn entry(&self, row: u32) -> Option<u32> {
         self.codes[row as usize].checked_sub(1)
+    }
+
+    /// The text of a row's entry.
+    pub(crate) fn text_of(&self, row: u32) -> Option<&str> {
+        self.entry(row).map(|entry| self.dictionary.text(entry))
     }
 
     /// An entry as `fn:number` reads it.
@@ -160,7 +174,7 @@ impl ValuesWriter {
         let dictionary = &self.dictionary;
         let is_useful = dictionary.len() >= FILTERED_ENTRIES_MIN
             && !self.codes.contains(&UNKNOWN)
-            && !dictionary.kinds.contains(&ValueKind::Mixed);
+            && !dictionary.kinds.iter().any(|kind| matches!(kind, ValueKind::Mixed | ValueKind::Long));
         is_useful.then(|| ValueFilter::of((0..dictionary.len()).map(|entry| dictionary.text(entry))))
     }
 

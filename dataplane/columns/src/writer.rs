@@ -1,8 +1,12 @@
 //! Takes documents apart into the columns of one segment.
 
-use crate::limits::{NAME_BYTES_MAX, PATH_DEPTH_MAX, PATHS_MAX, VALUE_BYTES_MAX};
+use crate::limits::{
+    NAME_BYTES_MAX, NAMED_PATHS_MAX, PATH_DEPTH_MAX, PATHS_MAX, PREFIX_BYTES_MAX, REPEATED_BYTES_MAX, VALUE_BYTES_MAX,
+    WIDE_CHILDREN_MIN,
+};
+use crate::long_values::summary_of;
 use crate::packing::{damaged, pack, pack_ascending};
-use crate::paths::{Path, Paths, ROOT};
+use crate::paths::{ColumnFormat, Path, Paths, ROOT, WILDCARD};
 use crate::segment::{Decode, DecodedPart, PartKey, PartKind, PartSource};
 use crate::values::{ValueKind, ValuesWriter};
 use hashbrown::HashMap;
@@ -10,6 +14,7 @@ use phoenixmldb_store::KvError;
 use phoenixmldb_store::codec::Writer;
 use phoenixmldb_xdm::atomic::json_number;
 use phoenixmldb_xdm::json_escapes::Unescaper;
+use phoenixmldb_xdm::names::is_xml_id;
 use phoenixmldb_xdm::{EventSink, QName, SinkError, Str};
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -46,6 +51,11 @@ pub(crate) struct Column {
     pub(crate) parents: Vec<u32>,
     pub(crate) positions: Vec<u32>,
     pub(crate) values: ValuesWriter,
+    /// Empty unless the path is a wildcard.
+    pub(crate) names: ValuesWriter,
+    /// How many paths are directly below it, and at any depth.
+    children: usize,
+    descendants: usize,
     /// The path of the node that came next the last time. Documents are alike, so this mostly saves a lookup.
     followed_by: u32,
 }
@@ -53,6 +63,8 @@ pub(crate) struct Column {
 /// A node of the current document. The range is within the texts or the attribute values.
 struct PendingNode {
     path: u32,
+    /// For a row of a wildcard.
+    local_name: Option<Str>,
     value: Option<(Range<usize>, ValueKind)>,
 }
 
@@ -60,7 +72,7 @@ struct OpenElement {
     node: usize,
     text_start: usize,
     kind: ValueKind,
-    has_elements: bool,
+    elements: usize,
     /// One of its own text nodes is more than white space.
     has_words: bool,
 }
@@ -70,12 +82,26 @@ struct OpenElement {
 struct PendingDocument {
     nodes: Vec<PendingNode>,
     open: Vec<OpenElement>,
-    /// Of a long text, only enough to show that it is too long.
     texts: String,
     attribute_values: String,
     unescaper: Unescaper,
     is_json: bool,
     is_irregular: bool,
+    declares_ids: bool,
+}
+
+impl PendingDocument {
+    /// Drops the values of mixed content if they repeat too much of the text.
+    fn bound_repetition(&mut self) {
+        let stored_bytes = |node: &PendingNode| match &node.value {
+            Some((range, ValueKind::Mixed)) if range.len() > VALUE_BYTES_MAX => PREFIX_BYTES_MAX,
+            Some((range, ValueKind::Mixed)) => range.len(),
+            Some(_) | None => 0,
+        };
+        if self.nodes.iter().map(stored_bytes).sum::<usize>() > self.texts.len() + REPEATED_BYTES_MAX {
+            self.nodes.iter_mut().filter(|node| stored_bytes(node) > 0).for_each(|node| node.value = None);
+        }
+    }
 }
 
 /// Takes the events of each document, followed by a call of [`Self::add`].
@@ -89,10 +115,15 @@ pub struct ColumnWriter {
     pub(crate) bytes: usize,
 }
 
-impl Default for ColumnWriter {
-    fn default() -> Self {
+fn name_bytes(name: &QName) -> usize {
+    name.prefix.len() + name.uri.len() + name.local.len()
+}
+
+impl ColumnWriter {
+    #[must_use]
+    pub fn new(format: ColumnFormat) -> Self {
         Self {
-            paths: Paths { all: vec![Path::default()], ..Paths::default() },
+            paths: Paths { format, all: vec![Path::default()], ..Paths::default() },
             numbers: HashMap::new(),
             columns: vec![Column::default()],
             settled_paths: 1,
@@ -100,13 +131,25 @@ impl Default for ColumnWriter {
             bytes: 0,
         }
     }
-}
 
-fn name_bytes(name: &QName) -> usize {
-    name.prefix.len() + name.uri.len() + name.local.len()
-}
+    fn is_extended(&self) -> bool {
+        self.paths.format == ColumnFormat::Extended
+    }
 
-impl ColumnWriter {
+    /// Whether new names get no paths any more, so that another segment would serve further documents better.
+    #[must_use]
+    pub fn is_out_of_paths(&self) -> bool {
+        self.is_extended() && self.paths.all.len() >= NAMED_PATHS_MAX
+    }
+
+    /// Whether a new name below a path goes to a wildcard. A wide element stops at half of the paths that are left, so that
+    /// any number of them leave some for the rest of the document.
+    pub(crate) fn is_closed(&self, parent: u32) -> bool {
+        let Column { children, descendants, .. } = self.columns[parent as usize];
+        let left = NAMED_PATHS_MAX.saturating_sub(self.paths.all.len());
+        self.is_extended() && (left == 0 || children >= WIDE_CHILDREN_MIN && descendants >= left / 2)
+    }
+
     /// Roughly the size of the segment so far.
     #[must_use]
     pub const fn bytes(&self) -> usize {
@@ -121,16 +164,19 @@ impl ColumnWriter {
 
     /// Adds the document whose events have been received. Without any, it is irregular.
     pub fn add(&mut self) {
-        let Self { paths, numbers, columns, settled_paths, document, bytes } = self;
-        let number = paths.all[0].rows as usize;
-        paths.all[0].rows += 1;
-        if std::mem::take(&mut document.is_irregular) || document.nodes.is_empty() {
-            paths.irregular.grow_and_insert(number);
-            document.nodes.clear();
-            columns.truncate(*settled_paths);
-            for path in paths.all.drain(*settled_paths..) {
-                numbers.remove(&PathKey::new(path.parent, &path.name, path.is_attribute));
-            }
+        let number = self.paths.all[0].rows as usize;
+        self.paths.all[0].rows += 1;
+        if std::mem::take(&mut self.document.is_irregular) || self.document.nodes.is_empty() {
+            self.paths.irregular.grow_and_insert(number);
+            self.document.nodes.clear();
+            self.remove_unsettled_paths();
+        }
+        if self.is_extended() {
+            self.document.bound_repetition();
+        }
+        let Self { paths, columns, settled_paths, document, bytes, .. } = self;
+        if std::mem::take(&mut document.declares_ids) {
+            paths.declaring_ids.grow_and_insert(number);
         }
         if std::mem::take(&mut document.is_json) {
             paths.json.grow_and_insert(number);
@@ -145,7 +191,12 @@ impl ColumnWriter {
             let column = &mut columns[node.path as usize];
             column.parents.push(paths.all[parent].rows - 1);
             column.positions.push(position);
-            *bytes += NODE_BYTES + column.values.push(node.value.map(|(range, kind)| (&texts[range], kind)));
+            let value = node.value.map(|(range, kind)| (&texts[range], kind));
+            let summary = value.and_then(|(text, _)| summary_of(text));
+            *bytes += NODE_BYTES + column.values.push(summary.as_deref().map(|text| (text, ValueKind::Long)).or(value));
+            if let Some(name) = node.local_name {
+                *bytes += NODE_BYTES + column.names.push(Some((name.as_str(), ValueKind::Text)));
+            }
         }
         document.open.clear();
         document.texts.clear();
@@ -172,6 +223,7 @@ impl ColumnWriter {
                 path.has_values = true;
                 parts.insert(PartKind::Values.key(number), values);
             }
+            parts.extend(column.names.encode().map(|names| (PartKind::Names.key(number), names)));
         }
         parts.insert(PartKind::Paths.key(ROOT), self.paths.encode());
         EncodedParts(parts)
@@ -184,61 +236,79 @@ impl ColumnWriter {
 
     /// Adds a path that [`Self::find_path`] has not found. No document may be pending.
     pub(crate) fn copy_path(&mut self, parent: u32, path: &Path) -> u32 {
-        let number = self.paths.all.len() as u32;
-        self.numbers.insert(PathKey::new(parent, &path.name, path.is_attribute), number);
-        self.paths.all.push(Path {
-            parent,
-            name: path.name.clone(),
-            is_attribute: path.is_attribute,
-            ..Path::default()
-        });
-        self.columns.push(Column::default());
         self.settled_paths += 1;
         self.bytes += name_bytes(&path.name);
+        self.add_path(PathKey::new(parent, &path.name, path.is_attribute))
+    }
+
+    fn add_path(&mut self, key: PathKey) -> u32 {
+        let number = self.paths.all.len() as u32;
+        let PathKey { parent, is_attribute, .. } = key;
+        self.columns[parent as usize].children += 1;
+        self.paths.upwards(parent).for_each(|above| self.columns[above as usize].descendants += 1);
+        self.paths.all.push(Path { parent, name: key.name.clone(), is_attribute, ..Path::default() });
+        self.columns.push(Column::default());
+        self.numbers.insert(key, number);
         number
     }
 
-    /// The path of the next node. `None`: the document is irregular.
-    fn path_of(&mut self, name: &QName, is_attribute: bool) -> Option<u32> {
-        let Self { paths, numbers, columns, document, .. } = self;
+    fn remove_unsettled_paths(&mut self) {
+        for path in &self.paths.all[self.settled_paths..] {
+            self.numbers.remove(&PathKey::new(path.parent, &path.name, path.is_attribute));
+            self.columns[path.parent as usize].children -= 1;
+            self.paths.upwards(path.parent).for_each(|above| self.columns[above as usize].descendants -= 1);
+        }
+        self.paths.all.truncate(self.settled_paths);
+        self.columns.truncate(self.settled_paths);
+    }
+
+    /// The path for a name, which may be new or a wildcard. `None`: there can be none.
+    fn path_for(&mut self, parent: u32, name: &QName, is_attribute: bool) -> Option<u32> {
+        let mut key = PathKey::new(parent, name, is_attribute);
+        if let Some(known) = self.numbers.get(&key) {
+            return Some(*known);
+        }
+        if name_bytes(name) > NAME_BYTES_MAX || self.document.open.len() == PATH_DEPTH_MAX {
+            return None;
+        }
+        if self.is_closed(parent) {
+            key.name = QName::new(name.prefix.clone(), name.uri.clone(), WILDCARD);
+        }
+        self.numbers.get(&key).copied().or_else(|| (self.paths.all.len() < PATHS_MAX).then(|| self.add_path(key)))
+    }
+
+    /// The next node, without its value. `None`: the document is irregular.
+    fn node_of(&mut self, name: &QName, is_attribute: bool) -> Option<PendingNode> {
+        let document = &self.document;
         if document.is_irregular {
             return None;
         }
         let parent = document.open.last().map_or(ROOT, |open| document.nodes[open.node].path);
         let previous = document.nodes.last().map_or(ROOT, |node| node.path) as usize;
-        let guess = columns[previous].followed_by;
+        let guess = self.columns[previous].followed_by;
         let is_same = |path: &Path| {
             path.parent == parent
                 && path.is_attribute == is_attribute
                 && path.name == *name
                 && path.name.prefix == name.prefix
         };
-        if paths.all.get(guess as usize).is_some_and(is_same) {
-            return Some(guess);
+        if self.paths.all.get(guess as usize).is_some_and(is_same) {
+            return Some(PendingNode { path: guess, local_name: None, value: None });
         }
-        let key = PathKey::new(parent, name, is_attribute);
-        let number = numbers.get(&key).copied().unwrap_or(paths.all.len() as u32);
-        if number as usize == paths.all.len() {
-            if paths.all.len() == PATHS_MAX
-                || name_bytes(name) > NAME_BYTES_MAX
-                || document.open.len() == PATH_DEPTH_MAX
-            {
-                document.is_irregular = true;
-                document.open.clear();
-                return None;
-            }
-            numbers.insert(key, number);
-            paths.all.push(Path { parent, name: name.clone(), is_attribute, ..Path::default() });
-            columns.push(Column::default());
-        }
-        columns[previous].followed_by = number;
-        Some(number)
+        let Some(path) = self.path_for(parent, name, is_attribute) else {
+            self.document.is_irregular = true;
+            self.document.open.clear();
+            return None;
+        };
+        self.columns[previous].followed_by = path;
+        let local_name = self.paths.all[path as usize].is_wildcard().then(|| name.local.clone());
+        Some(PendingNode { path, local_name, value: None })
     }
 
     fn add_markup(&mut self, is_element: bool) -> Result<(), SinkError> {
         if let Some(open) = self.document.open.last_mut() {
             open.kind = ValueKind::Mixed;
-            open.has_elements |= is_element;
+            open.elements += usize::from(is_element);
         }
         Ok(())
     }
@@ -252,25 +322,27 @@ impl EventSink for ColumnWriter {
     }
 
     fn start_element(&mut self, name: &QName) -> Result<(), SinkError> {
-        let Some(path) = self.path_of(name, false) else { return Ok(()) };
+        let Some(node) = self.node_of(name, false) else { return Ok(()) };
         self.add_markup(true)?;
         let PendingDocument { nodes, open, texts, .. } = &mut self.document;
         open.push(OpenElement {
             node: nodes.len(),
             text_start: texts.len(),
             kind: ValueKind::Text,
-            has_elements: false,
+            elements: 0,
             has_words: false,
         });
-        nodes.push(PendingNode { path, value: None });
+        nodes.push(node);
         Ok(())
     }
 
-    fn attribute(&mut self, name: &QName, value: &str, _: bool) -> Result<(), SinkError> {
+    fn attribute(&mut self, name: &QName, value: &str, is_id: bool) -> Result<(), SinkError> {
         if self.document.unescaper.takes(name, value) {
             return Ok(());
         }
-        let Some(path) = self.path_of(name, true) else { return Ok(()) };
+        let Some(node) = self.node_of(name, true) else { return Ok(()) };
+        self.document.declares_ids |= is_id && !is_xml_id(name);
+        let is_stored = value.len() <= VALUE_BYTES_MAX || self.is_extended();
         let PendingDocument { nodes, open, attribute_values, is_json, .. } = &mut self.document;
         if let Some(element) = open.last_mut().filter(|_| *is_json && name.local == "type" && name.uri.is_empty()) {
             element.kind = match value {
@@ -279,26 +351,33 @@ impl EventSink for ColumnWriter {
                 _ => ValueKind::Text,
             };
         }
-        let value = (value.len() <= VALUE_BYTES_MAX).then(|| {
+        let value = is_stored.then(|| {
             attribute_values.push_str(value);
             (attribute_values.len() - value.len()..attribute_values.len(), ValueKind::Text)
         });
-        nodes.push(PendingNode { path, value });
+        nodes.push(PendingNode { value, ..node });
         Ok(())
     }
 
     fn end_element(&mut self) -> Result<(), SinkError> {
+        let is_extended = self.is_extended();
         let PendingDocument { nodes, open, texts, unescaper, is_json, .. } = &mut self.document;
         unescaper.end_element();
         let Some(element) = open.pop() else { return Ok(()) };
         let text = &texts[element.text_start..];
-        let is_stored = text.len() <= VALUE_BYTES_MAX
+        let is_short = text.len() <= VALUE_BYTES_MAX;
+        let is_wrapper = || {
+            let mut children = nodes[element.node + 1..].iter();
+            let child = children.find(|node| !self.paths.all[node.path as usize].is_attribute);
+            is_extended && element.elements == 1 && child.is_some_and(|child| child.value.is_some())
+        };
+        let is_stored = (is_short || is_extended)
             && match element.kind {
-                ValueKind::Text => true,
-                ValueKind::JsonNumber => json_number::is_valid(text),
+                ValueKind::Text | ValueKind::Long => true,
+                ValueKind::JsonNumber => is_short && json_number::is_valid(text),
                 ValueKind::JsonNull => text.is_empty(),
                 // The values of records would only repeat those of their fields.
-                ValueKind::Mixed => !*is_json && (element.has_words || !element.has_elements),
+                ValueKind::Mixed => !*is_json && (element.has_words || element.elements == 0 || is_wrapper()),
             };
         nodes[element.node].value = is_stored.then_some((element.text_start..texts.len(), element.kind));
         Ok(())
@@ -306,10 +385,10 @@ impl EventSink for ColumnWriter {
 
     fn text(&mut self, text: &str) -> Result<(), SinkError> {
         let PendingDocument { open, texts, unescaper, .. } = &mut self.document;
-        if let Some(element) = open.last_mut().filter(|element| texts.len() - element.text_start <= VALUE_BYTES_MAX) {
+        if let Some(element) = open.last_mut() {
             let text = unescaper.text(text);
             element.has_words = element.has_words || !text.trim_ascii_start().is_empty();
-            texts.push_str(&text[..text.ceil_char_boundary(VALUE_BYTES_MAX + 1)]);
+            texts.push_str(&text);
         }
         Ok(())
     }

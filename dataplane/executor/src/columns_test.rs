@@ -3,7 +3,8 @@
 use crate::fixture_test::{PLACE, Replica, first, request, rows, without_indexes};
 use crate::limits::{MERGED_SEGMENTS_MIN, SEGMENT_DOCUMENTS_MAX, STALE_DOCUMENTS_MAX};
 use crate::{check_columns, index_order_test, projection_test};
-use phoenixmldb_columns::limits::{PATHS_MAX, SHREDDED_BYTES_MAX, VALUE_BYTES_MAX};
+use phoenixmldb_columns::ColumnFormat;
+use phoenixmldb_columns::limits::{PATH_DEPTH_MAX, PATHS_MAX, SHREDDED_BYTES_MAX, VALUE_BYTES_MAX};
 use phoenixmldb_protocol::transport::{FragmentRequest, Output, Read};
 use phoenixmldb_shard::ShardCommand;
 use phoenixmldb_shard::columns::ColumnCommand;
@@ -125,6 +126,112 @@ fn only_the_documents_of_the_result_are_read() {
 }
 
 #[test]
+fn equivalent_spellings_read_no_documents() {
+    let replica = orders(&[]);
+    let prolog = "declare variable $m := map { 'S1': true() }; declare variable $a := [true(), false()]; \
+                  declare function local:odd($n as xs:integer) { $n = 1 or $n > 1 and local:odd($n - 2) };";
+    for items in [
+        "$D/o[$m(s)]",
+        "$D/o[$a(xs:integer(l[1]/@q))][s = 'S1']",
+        "$D/o[switch (s) case 'S1' case @none return v case 'S2' return () default return false()]",
+        "$D/o[try { xs:integer(s) = 1 or v = 1 } catch * { true() }][s = 'S1']",
+        "$D/o[try { s[. = 'S1'] } catch * { $err:code }]",
+        "for $o as element(o) in $D/o where $o/s = 'S1' return $o",
+        "$D/o[s = 'S1']/l[position() le 1]",
+        "$D/o[s = 'S1']//l[last() - 1]",
+        "for $o in $D/o, $l at $n in $o/l where $n = 2 and $o/s = 'S1' return $l",
+        "for $r in $D/o ! map { 's': string(s), 'l': [count(l)] } where $r?s = 'S1' return $r?l(1)",
+        "$D/o[s = 'S1'][local:odd(l[1]/@q)]",
+        "$D/o[s = 'S1'][n != ''][n > 'ink'][not(n = 'pen')]",
+    ] {
+        let count = asking(&format!("{prolog} count({items})"));
+        assert_eq!(cost(&replica, &count), by_columns(0), "{items}");
+        assert_eq!(replica.answer(&count, replica.now).result.unwrap(), "200", "{items}");
+    }
+}
+
+#[test]
+fn values_from_segments_and_documents_arrive_in_name_order() {
+    let mut replica = orders(&[]);
+    for round in 0..3 {
+        (round..ORDERS).step_by(7).take(100).for_each(|number| replica.write(number, Some(&order(number + 1))));
+        replica.update_columns();
+    }
+    replica.write(500, Some(&format!("<o id='{}'><l q='9'/></o>", "x".repeat(VALUE_BYTES_MAX + 1))));
+    replica.update_columns();
+    replica.write(999, Some(&order(5)));
+    replica.write(0, None);
+    for (fragment, sort_keys) in [
+        ("$D/o/(@id, l/@q)/string()", 0),
+        ("$D/o ! (data(@id), 1 to 30)", 0),
+        ("$D/o/string(@id) ! [., ()]", 1),
+        ("for $o in $D/o order by $o/s return [$o/s, (string($o/@id), count($o/l))]", 1),
+    ] {
+        assert_eq!(cost(&replica, &FragmentRequest { sort_keys, ..asking(fragment) }), by_columns(2), "{fragment}");
+    }
+}
+
+#[test]
+fn names_that_are_data_cost_no_other_path_its_column() {
+    let cart = |n: usize| {
+        let items = Vec::from_iter((0..6).map(|item| format!(r#""k{}": {{"q": {item}}}"#, n * 5 + item)));
+        format!(r#"{{"items": {{{}}}, "status": {}}}"#, items.join(", "), n % 5)
+    };
+    let replica = Replica::new().covering().with_documents(ORDERS, cart).with_columns();
+    for (fragment, documents) in [
+        ("sum($D/map/status, ())".to_owned(), 0),
+        ("sum($D//q, ())".to_owned(), 0),
+        ("sum($D/map/items/k4500/q, ())".to_owned(), 0),
+        ("count($D//q[parent::k4500][. = 5])".to_owned(), 0),
+        ("count($D/map/items[k4500/q = 5])".to_owned(), 0),
+        ("count($D/map/items/*[last()][self::k4500 or self::k5])".to_owned(), 0),
+        (groups("$D/map/items/*", "substring(name($o), 1, 3)", "count($o)"), 0),
+        ("$D/map[items/k4500]".to_owned(), 2),
+    ] {
+        assert_eq!(cost(&replica, &asking(&fragment)), by_columns(documents), "{fragment}");
+    }
+    assert!(check(&replica));
+}
+
+fn with_long_values(n: usize) -> String {
+    let url = format!("u{n}{}", "x".repeat(if n.is_multiple_of(3) { VALUE_BYTES_MAX } else { 0 }));
+    format!("<o xml:id='k{n}'><url>{url}</url><from> <c>C{}</c></from></o>", n % 100)
+}
+
+#[test]
+fn long_values_are_read_only_where_they_may_match() {
+    let mut replica = Replica::new().covering().with_documents(ORDERS, with_long_values).with_columns();
+    for (items, documents) in [
+        ("$D/o[url = 'u7']".to_owned(), 0),
+        (format!("$D/o[url eq 'u9{}']", "x".repeat(VALUE_BYTES_MAX)), 1),
+        ("$D/o[starts-with(url, 'u99')]".to_owned(), 5),
+        ("$D/o[url != 'u7' and url < 'u5']".to_owned(), 0),
+        ("$D/o[from = ' C7']".to_owned(), 0),
+        ("$D/id('k7 k8 9')".to_owned(), 0),
+    ] {
+        assert_eq!(cost(&replica, &asking(&format!("count({items})"))), by_columns(documents), "{items}");
+    }
+    replica.write(1, Some("<!DOCTYPE o [<!ATTLIST o key ID #IMPLIED>]><o key='k7'/>"));
+    replica.update_columns();
+    assert_eq!(cost(&replica, &asking("count($D/id('k7'))")), by_columns(1));
+}
+
+#[test]
+fn segments_of_the_basic_format_are_read_checked_and_merged() {
+    let mut replica = Replica::new().covering().with_columns();
+    let counts = ["count($D/o[from = ' C1'])", "count($D/id('k1'))"].map(asking);
+    for number in 0..MERGED_SEGMENTS_MIN {
+        replica.write(number, Some(&with_long_values(number)));
+        replica.apply(replica.column_update_as(ColumnFormat::Basic).as_slice());
+    }
+    assert!(check(&replica));
+    assert!(counts.iter().all(|count| cost(&replica, count).1 > 0));
+    replica.update_columns();
+    assert!(check(&replica));
+    assert!(counts.iter().all(|count| cost(&replica, count) == by_columns(0)));
+}
+
+#[test]
 fn an_index_or_a_scan_is_chosen_where_it_is_faster() {
     let replica = orders(&["o/v as number", "s as string"]);
     let top = |filter: &str| first(3, &format!("for $o in $D/o{filter}"), &[("number($o/v[1])", "descending")], "1");
@@ -226,10 +333,8 @@ fn an_estimate_counts_matches_without_reading_them() {
 #[test]
 fn irregular_and_changed_documents_are_read_one_by_one() {
     let mut replica = orders(&[]);
-    replica.write(
-        1,
-        Some(&format!("<o><v>1</v>{}</o>", String::from_iter((0..PATHS_MAX).map(|key| format!("<k{key}/>"))))),
-    );
+    replica
+        .write(1, Some(&format!("<o><v>1</v>{}{}</o>", "<k>".repeat(PATH_DEPTH_MAX), "</k>".repeat(PATH_DEPTH_MAX))));
     replica.write(2, Some(&format!("<o><v>2</v><n>{}</n></o>", "x".repeat(SHREDDED_BYTES_MAX as usize))));
     replica.write(3, Some(&format!("<o><v>{}3</v></o>", "0".repeat(VALUE_BYTES_MAX))));
     replica.write(4, Some("<o><v>4<b>4</b></v></o>"));
@@ -238,6 +343,10 @@ fn irregular_and_changed_documents_are_read_one_by_one() {
     assert_eq!(cost(&replica, &sum), by_columns(4));
     replica.update_columns();
     assert_eq!(cost(&replica, &sum), by_columns(3));
+    assert_eq!(
+        replica.answer(&sum, replica.now).summary.read_reason,
+        "documents exceed the limits of columns; columns lack long or structured values of /o/v"
+    );
     assert!(check(&replica));
 }
 
@@ -419,6 +528,7 @@ fn document() -> impl Strategy<Value = String> {
         index_order_test::document(),
         (value(), value()).prop_map(|(v, w)| format!(r#"{{"o": {{"v": {v}, "w": {w}}}}}"#)),
         regular_document(),
+        Just("<o xml:id='a'><w xml:id='b'><v>1</v></w></o>".to_owned()),
     ]
 }
 
@@ -462,6 +572,11 @@ fn nodes() -> BoxedStrategy<String> {
         "*[position() > 1]",
         "/*/parent::o/@k",
         "self::o/w",
+        "*[last() - 1]",
+        "/*[position() = last()]",
+        "ancestor-or-self::*[position() le 2]/@k",
+        "*[1.0]",
+        "id('a b')/v",
     ];
     select(PATHS).prop_map(|path| format!("$o/{path}")).boxed()
 }
@@ -488,6 +603,12 @@ fn value() -> BoxedStrategy<String> {
         "(X)[1]/name()",
         "local-name((X)[last()])",
         "data((X)[1]) instance of xs:untypedAtomic",
+        "map { '1': 'one' }((X)[1])",
+        "map { 'a': data(X), 'b': [count(Y)] }?a[1]",
+        "(switch ((X)[1]) case '1' case (Y)[1] return 'a' default return (Y)[last()])",
+        "(try { xs:integer(X) } catch * { -1 })",
+        "sum(for $n at $p in X return $p * string-length($n))",
+        "count(for $n as element() in X return $n)",
     ];
     filled(VALUES, nodes(), nodes())
 }
@@ -509,6 +630,9 @@ fn condition() -> BoxedStrategy<String> {
         "(every $n in X satisfies $n = '1')",
         "true()",
         "X contains text '1'",
+        "X > '00'",
+        "starts-with((X)[1], '00')",
+        "(try { X = 1 and Y } catch * { true() })",
     ];
     let test = || filled(TESTS, nodes(), value());
     filled(&["X", "X", "not(X)", "X and Y", "X or Y"], test(), test())
@@ -523,6 +647,7 @@ fn fragment() -> impl Strategy<Value = String> {
             let input = format!("$D//o where {condition}");
             match form {
                 0 => format!("for $o in {input} return {nodes}/string()"),
+                9 => format!("for $o in {input} return {value}"),
                 1 => format!("count(for $o in {input} return {nodes})"),
                 2 => format!("max(for $o in {input} return string({value}))"),
                 3 => distinct(&format!("for $o in {input} return {nodes}")),
@@ -543,11 +668,15 @@ proptest! {
     #[test]
     fn columns_change_no_result_at_any_timestamp(
         documents in prop_oneof![2 => prop::collection::vec(document(), 1..12), 1 => prop::collection::vec(regular_document(), 1..12)],
+        is_wide in prop::bool::weighted(0.3),
         writes in prop::collection::vec((0usize..14, prop::option::weighted(0.8, document()), any::<bool>()), 0..10),
         fragments in prop::collection::vec(fragment(), 50).no_shrink(),
         listed in prop::sample::subsequence([projection_test::fragments(), index_order_test::fragments()].concat(), 10).no_shrink(),
     ) {
-        let mut replica = Replica::new().covering().with_documents(documents.len(), |number| documents[number].clone()).with_columns();
+        // Behind a wide document, the usual names go to wildcards.
+        let wide = String::from_iter((0..PATHS_MAX / 3).map(|key| format!("<k{key}/>")));
+        let text = |number: usize| if is_wide && number == 0 { format!("<o>{wide}</o>") } else { documents[number].clone() };
+        let mut replica = Replica::new().covering().with_documents(documents.len(), text).with_columns();
         let before = replica.now;
         for (number, text, is_flushed) in &writes {
             // The write overtakes the update in the log.

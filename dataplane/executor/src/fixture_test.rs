@@ -184,9 +184,17 @@ impl Replica {
 
     /// The next update of the columns, as the leader would propose it.
     pub(crate) fn column_update(&self) -> Option<ShardCommand> {
+        self.column_update_as(phoenixmldb_columns::ColumnFormat::Extended)
+    }
+
+    pub(crate) fn column_update_as(&self, format: phoenixmldb_columns::ColumnFormat) -> Option<ShardCommand> {
         let view = self.kv.snapshot();
-        let source =
-            SegmentSource { view: &*view, shard: PLACE.0, container: PLACE.1, contents: SegmentContents::Columns };
+        let source = SegmentSource {
+            view: &*view,
+            shard: PLACE.0,
+            container: PLACE.1,
+            contents: SegmentContents::Columns(format),
+        };
         source.next_step(true).unwrap().map(|step| ShardCommand::Columns(ColumnCommand::Update(step.update)))
     }
 

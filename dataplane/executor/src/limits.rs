@@ -92,6 +92,15 @@ pub const PROJECTION_SEGMENTS_MIN: u64 = 128;
 /// access path.
 pub const PROJECTED_ROWS_HELD_MAX: usize = 16_384;
 
+/// Values from columns that a fragment holds in order to send them in the order of their documents, in items: about a megabyte.
+pub const COLUMN_VALUES_HELD_MAX: usize = 8_192;
+
+/// Names that it reads ahead in each segment meanwhile, in documents: a few pages.
+pub const COLUMN_NAMES_AHEAD_MAX: usize = 256;
+
+/// Length from which a summary takes no further reason for reading documents, in bytes: two lines of a terminal.
+pub const READ_REASON_BYTES_MAX: usize = 200;
+
 /// Memory of a segment with the paths and values that queries look up in it, in multiples of its tree.
 pub const PROJECTION_SUMMARY_FACTOR: usize = 2;
 
@@ -273,6 +282,10 @@ pub const SEGMENT_DOCUMENTS_MAX: u64 = 32_768;
 
 /// Text of the documents at which it ends, in bytes: they are read in about a second.
 pub const SEGMENT_READ_BYTES_MAX: u64 = 64 << 20;
+
+/// Share of these limits from which columns also end once they are out of paths, in parts per million: without it, documents
+/// with thousands of different names would get a segment each.
+pub const SEGMENT_FILL_PPM_MIN: u32 = 62_500;
 
 /// Part of an overlong journal that is processed in name order, in entries. The more, the closer together the documents of a
 /// segment are on disk, but each segment scans all these entries.

@@ -3,7 +3,7 @@
 use crate::cache::counts::DocumentsAndBytes;
 use crate::error::Result;
 use crate::fragment::{BoundFragment, Invocation};
-use crate::limits::OPTIONAL_BUILD_MS_MIN;
+use crate::limits::{OPTIONAL_BUILD_MS_MIN, READ_REASON_BYTES_MAX};
 use crate::replica::reader::{Document, ShardReader};
 use crate::schedule::byte_channel::Sender;
 use crate::schedule::task::Task;
@@ -94,6 +94,17 @@ impl<'a> ShardRun<'a> {
             summary.bytes += document.info.text_bytes;
         }
         Ok(())
+    }
+
+    /// Adds to the reasons for which documents are read, unless they are enough to act on.
+    pub(crate) fn note_reason(&self, reason: &str) {
+        let all = &mut self.summary.borrow_mut().read_reason;
+        if all.len() < READ_REASON_BYTES_MAX && !all.split("; ").any(|known| known == reason) {
+            all.extend([
+                if all.is_empty() { "" } else { "; " },
+                &reason[..reason.floor_char_boundary(READ_REASON_BYTES_MAX)],
+            ]);
+        }
     }
 
     pub(crate) fn count_items(&self, items: u64) {

@@ -3,7 +3,9 @@
 use crate::json::without_nulls;
 use axum::http::HeaderValue;
 use axum::response::Response;
-use phoenixmldb_proto::v1::{CommitTransactionResponse, Consistency, DocumentInfo, QuerySummary, ReadInfo, ShardStats};
+use phoenixmldb_proto::v1::{
+    CommitTransactionResponse, Consistency, DocumentInfo, QueryHint, QuerySummary, ReadInfo, ShardStats,
+};
 use phoenixmldb_proto::violations::with_list;
 use serde::Serialize;
 use serde_json::{Value, json};
@@ -62,6 +64,8 @@ struct Shard<'a> {
     found_by: &'a str,
     #[serde(skip_serializing_if = "Option::is_none")]
     expected_documents: Option<u64>,
+    #[serde(skip_serializing_if = "str::is_empty")]
+    read_reason: &'a str,
 }
 
 /// Every query has one, with an entry for each shard, so those are written without building a [`Value`].
@@ -86,7 +90,19 @@ fn shard(stats: &ShardStats) -> Shard<'_> {
         elapsed_us,
         found_by: &stats.found_by,
         expected_documents,
+        read_reason: &stats.read_reason,
     }
+}
+
+fn hint(QueryHint { code, message, help, line, column, namespace }: &QueryHint) -> Value {
+    without_nulls(json!({
+        "code": code,
+        "message": message,
+        "help": help,
+        "line": line,
+        "column": column,
+        "namespace": non_empty(namespace),
+    }))
 }
 
 pub(crate) fn summary(summary: &QuerySummary, commit_timestamp: Option<u64>) -> impl Serialize {
@@ -102,6 +118,7 @@ pub(crate) fn summary(summary: &QuerySummary, commit_timestamp: Option<u64>) -> 
     }));
     let after_shards = without_nulls(json!({
         "documentsChanged": summary.documents_changed,
+        "hints": (!summary.hints.is_empty()).then(|| Value::from_iter(summary.hints.iter().map(hint))),
         "commitTimestamp": commit_timestamp.map(|timestamp| timestamp.to_string()),
     }));
     let after_shards = with_list(after_shards, "warnings", &summary.warnings);

@@ -230,6 +230,8 @@ pub struct FragmentSummary {
     pub bytes: u64,
     /// How the shard found them, in words.
     pub found_by: String,
+    /// Why columns did not spare it reading them, in words. Empty if they did, or were not tried.
+    pub read_reason: String,
     /// How many documents an index or known values have named before any was read.
     pub expected_documents: Option<u64>,
     /// For an estimate: the access paths that the shard has compared.

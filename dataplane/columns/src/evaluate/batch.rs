@@ -1,6 +1,7 @@
 //! The results of some documents, and what collects them.
 
-use super::cells::{Cell, Cells};
+use super::cells::{Cell, Cells, take_member};
+use phoenixmldb_xdm::{Array, Function, Item, Sequence};
 use phoenixmldb_xquery::distribute::SortKeys;
 
 /// A partial group with its first document, a tuple of a page, or a document in which the fragment finds something.
@@ -9,6 +10,8 @@ pub struct ResultRow {
     pub document: u32,
     pub keys: SortKeys,
     pub items: u64,
+    /// The fragment finds no nodes in the document, so [`values`](super::SegmentEvaluation::values) has its result.
+    pub is_plain: bool,
 }
 
 #[derive(Debug, Default)]
@@ -19,6 +22,8 @@ pub struct Batch {
     pub undecided: Vec<u32>,
     /// For a page, a value of each sort key that had any. All others were of the same kind.
     pub kinds: SortKeys,
+    /// A path whose value an undecided document has lacked.
+    pub lacking: Option<String>,
 }
 
 /// Turns the items of each document into the rows of a batch.
@@ -40,9 +45,10 @@ pub(super) struct Matches {
 
 impl Collector for Matches {
     fn add(&mut self, document: u32, items: &[Cell], _: &Cells<'_>) -> Option<()> {
+        let is_plain = !items.iter().any(|item| matches!(item, Cell::Node(_) | Cell::Text(_)));
         let items = items.len() as u64;
         self.missing = self.missing.saturating_sub(items);
-        self.rows.extend((items > 0).then(|| ResultRow { document, keys: SortKeys::new(), items }));
+        self.rows.extend((items > 0).then(|| ResultRow { document, keys: SortKeys::new(), items, is_plain }));
         Some(())
     }
 
@@ -52,5 +58,37 @@ impl Collector for Matches {
 
     fn finish(self, _: &mut Cells<'_>) -> Option<Batch> {
         Some(Batch { rows: self.rows, ..Batch::default() })
+    }
+}
+
+/// Collects what the fragment gives for each document.
+pub(super) struct Results<'r> {
+    /// See [`ColumnPlan::tuple_keys`](phoenixmldb_xquery::distribute::columnar::ColumnPlan::tuple_keys).
+    pub(super) tuple_keys: usize,
+    pub(super) found: &'r mut Vec<(u32, Sequence)>,
+}
+
+impl Collector for Results<'_> {
+    fn add(&mut self, document: u32, mut items: &[Cell], cells: &Cells<'_>) -> Option<()> {
+        let results = if self.tuple_keys == 0 {
+            cells.sequence(items)?
+        } else {
+            let mut tuples = Vec::new();
+            while !items.is_empty() {
+                let members = (0..=self.tuple_keys).map(|_| cells.sequence(take_member(&mut items)));
+                tuples.push(Item::Function(Function::Array(Array::new(members.collect::<Option<_>>()?).into())));
+            }
+            Sequence::from(tuples)
+        };
+        self.found.push((document, results));
+        Some(())
+    }
+
+    fn is_full(&self) -> bool {
+        false
+    }
+
+    fn finish(self, _: &mut Cells<'_>) -> Option<Batch> {
+        Some(Batch::default())
     }
 }

@@ -5,11 +5,14 @@ use crate::paths::ROOT;
 use crate::segment::Segment;
 use crate::values::ValueKind;
 use hashbrown::HashMap;
-use phoenixmldb_xdm::{Atomic, AtomicType, Item, Sequence, Str, size};
+use phoenixmldb_xdm::{Atomic, AtomicType, Function, Item, Sequence, Str, size};
 use phoenixmldb_xquery::distribute::Runner;
 use phoenixmldb_xquery::distribute::columnar::NamePart;
 use std::hash::{Hash, Hasher};
 use std::ops::Range;
+
+/// What a small map or array takes, in bytes.
+const STRUCTURE_BYTES: usize = 256;
 
 /// A row of a path, or an entry of its dictionary. It is one word, so that a cell is passed in two registers.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -56,6 +59,8 @@ pub(super) enum Cell {
     False,
     /// An index into the pool of values.
     Pooled(u64),
+    /// An index into the maps and arrays. Only the engine looks inside them.
+    Structure(u64),
 }
 
 impl Hash for Cell {
@@ -65,7 +70,7 @@ impl Hash for Cell {
             Self::Node(at) | Self::Text(at) | Self::Untyped(at) | Self::JsonNumber(at) | Self::String(at) => {
                 state.write_u64(at.0)
             }
-            Self::Double(bits) | Self::Pooled(bits) => state.write_u64(bits),
+            Self::Double(bits) | Self::Pooled(bits) | Self::Structure(bits) => state.write_u64(bits),
             Self::Integer(number) => state.write_i64(number),
             Self::True | Self::False => state.write_u8(u8::from(*self == Self::True)),
             Self::End => {}
@@ -115,11 +120,14 @@ pub(super) struct Cells<'s> {
     /// Enough documents are evaluated that converting whole dictionaries pays.
     is_dense: bool,
     pool: Vec<Atomic>,
+    structures: Vec<Item>,
     strings: HashMap<Str, u64>,
     names: HashMap<(u32, NamePart), Cell>,
     memos: Vec<Memo>,
     results: Vec<Cell>,
     pub(super) bytes: usize,
+    /// The last path on which a value was missing.
+    pub(super) lacking: std::cell::Cell<Option<u32>>,
 }
 
 impl<'s> Cells<'s> {
@@ -129,20 +137,37 @@ impl<'s> Cells<'s> {
             runner,
             is_dense,
             pool: Vec::new(),
+            structures: Vec::new(),
             strings: HashMap::new(),
             names: HashMap::new(),
             memos: Vec::new(),
             results: Vec::new(),
             bytes: 0,
+            lacking: None.into(),
         }
     }
 
-    /// The dictionary entry of a row.
     #[inline]
-    pub(super) fn entry(&self, row: Address) -> Option<(Address, ValueKind)> {
+    fn stored_entry(&self, row: Address) -> Option<(Address, ValueKind)> {
         let values = self.segment.values(row.path())?;
         let entry = values.entry(row.index())?;
         Some((Address::new(row.path(), entry), values.dictionary.kinds[entry as usize]))
+    }
+
+    /// The dictionary entry that is the whole value of a row.
+    #[inline]
+    pub(super) fn entry(&self, row: Address) -> Option<(Address, ValueKind)> {
+        let found = self.stored_entry(row).filter(|(_, kind)| *kind != ValueKind::Long);
+        if found.is_none() {
+            self.lacking.set(Some(row.path()));
+        }
+        found
+    }
+
+    /// What the column has of a node with a long value.
+    pub(super) fn summary(&self, item: Cell) -> Option<&'s str> {
+        let Cell::Node(row) = item else { return None };
+        self.text(self.stored_entry(row).filter(|(_, kind)| *kind == ValueKind::Long)?.0)
     }
 
     #[inline]
@@ -159,11 +184,14 @@ impl<'s> Cells<'s> {
     /// The typed value of an item, which is empty for a JSON `null`.
     #[inline]
     pub(super) fn atomized(&self, cell: Cell) -> Option<Option<Cell>> {
-        let (Cell::Node(row) | Cell::Text(row)) = cell else { return Some(Some(cell)) };
+        let (Cell::Node(row) | Cell::Text(row)) = cell else {
+            return (!matches!(cell, Cell::Structure(_))).then_some(Some(cell));
+        };
         Some(match self.entry(row)? {
             (entry, ValueKind::Text | ValueKind::Mixed) => Some(Cell::Untyped(entry)),
             (entry, ValueKind::JsonNumber) => Some(Cell::JsonNumber(entry)),
             (_, ValueKind::JsonNull) => None,
+            (_, ValueKind::Long) => return None,
         })
     }
 
@@ -176,6 +204,7 @@ impl<'s> Cells<'s> {
 
     pub(super) fn name(&mut self, node: Option<Cell>, part: NamePart) -> Option<Cell> {
         let path = match node {
+            Some(Cell::Node(row)) if self.segment.path(row.path()).is_wildcard() => return self.own_name(row, part),
             Some(Cell::Node(row)) => row.path(),
             Some(Cell::Text(_)) | None => ROOT,
             Some(_) => return None,
@@ -192,14 +221,23 @@ impl<'s> Cells<'s> {
         Some(cell)
     }
 
+    /// The name of a row of a wildcard.
+    fn own_name(&mut self, row: Address, part: NamePart) -> Option<Cell> {
+        let segment = self.segment;
+        let local = segment.names(row.path())?.text_of(row.index())?;
+        let prefix = &segment.path(row.path()).name.prefix;
+        let is_prefixed = part == NamePart::Lexical && !prefix.is_empty();
+        self.cell(if is_prefixed { Atomic::string(format!("{prefix}:{local}")) } else { Atomic::string(local) })
+    }
+
     pub(super) fn pooled(&self, index: u64) -> &Atomic {
         &self.pool[index as usize]
     }
 
-    /// `None` for a node.
+    /// `None` for a node, a map or an array.
     pub(super) fn value(&self, cell: Cell) -> Option<Atomic> {
         Some(match cell {
-            Cell::End | Cell::Node(_) | Cell::Text(_) => return None,
+            Cell::End | Cell::Node(_) | Cell::Text(_) | Cell::Structure(_) => return None,
             Cell::Untyped(entry) => Atomic::Untyped(self.text(entry)?.into()),
             Cell::JsonNumber(entry) => Atomic::JsonNumber(self.text(entry)?.into()),
             Cell::String(entry) => Atomic::string(self.text(entry)?),
@@ -238,10 +276,18 @@ impl<'s> Cells<'s> {
         Some(Cell::Pooled(next))
     }
 
-    fn sequence(&self, cells: &[Cell]) -> Option<Sequence> {
+    fn item(&self, cell: Cell) -> Option<Item> {
+        match cell {
+            Cell::Structure(index) => Some(self.structures[index as usize].clone()),
+            cell => self.value(cell).map(Item::Atomic),
+        }
+    }
+
+    /// `None` if there is a node.
+    pub(super) fn sequence(&self, cells: &[Cell]) -> Option<Sequence> {
         match cells {
-            [only] => self.value(*only).map(Sequence::from),
-            _ => cells.iter().map(|cell| self.value(*cell).map(Item::Atomic)).collect(),
+            [only] => self.item(*only).map(Sequence::from),
+            _ => cells.iter().map(|cell| self.item(*cell)).collect(),
         }
     }
 
@@ -272,10 +318,20 @@ impl<'s> Cells<'s> {
 
     fn compute(&mut self, call: usize, arguments: Vec<Sequence>) -> Option<Range<usize>> {
         let items = self.runner.call(call, arguments).ok().filter(|items| items.len() <= CALL_ITEMS_MAX)?;
+        if items.iter().any(|item| matches!(item, Item::Function(_))) {
+            // A map may share its contents with others, so only what this call has built is counted.
+            self.bytes += STRUCTURE_BYTES + self.runner.held_bytes() as usize;
+        }
         let start = self.results.len();
         for item in items.iter() {
-            let Item::Atomic(value) = item else { return None };
-            let cell = self.cell(value)?;
+            let cell = match item {
+                Item::Atomic(value) => self.cell(value)?,
+                Item::Function(Function::Map(_) | Function::Array(_)) => {
+                    self.structures.push(item);
+                    Cell::Structure(self.structures.len() as u64 - 1)
+                }
+                Item::Node(_) | Item::Function(Function::Callable(_)) => return None,
+            };
             self.results.push(cell);
             self.bytes += size_of::<Cell>();
         }

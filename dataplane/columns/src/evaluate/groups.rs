@@ -25,6 +25,7 @@ pub(super) struct Groups<'p> {
     /// The last node of each guard.
     guards: Vec<Option<Address>>,
     aggregates: &'p [Aggregate],
+    is_ordered: bool,
     /// In the order of their first tuples.
     groups: Vec<Group>,
     numbers: HashTable<usize>,
@@ -32,11 +33,12 @@ pub(super) struct Groups<'p> {
 }
 
 impl<'p> Groups<'p> {
-    pub(super) fn new(keys: usize, guards: usize, aggregates: &'p [Aggregate]) -> Self {
+    pub(super) fn new(keys: usize, guards: usize, aggregates: &'p [Aggregate], is_ordered: bool) -> Self {
         Self {
             keys,
             guards: vec![None; guards],
             aggregates,
+            is_ordered,
             groups: Vec::new(),
             numbers: HashTable::new(),
             hasher: DefaultHashBuilder::default(),
@@ -64,23 +66,34 @@ impl Collector for Groups<'_> {
         if !self.guards.is_empty() {
             self.check_guards(rows)?;
         }
-        let Self { groups, numbers, hasher, aggregates, .. } = self;
+        let Self { groups, numbers, hasher, aggregates, is_ordered, .. } = self;
         while !rows.is_empty() {
             let keys = take_members(&mut rows, self.keys);
             let hash = hasher.hash_one(keys);
-            let number = numbers.find(hash, |number| *groups[*number].keys == *keys).copied().unwrap_or(groups.len());
+            let known = match is_ordered {
+                true => groups
+                    .last()
+                    .filter(|last| last.document == document && *last.keys == *keys)
+                    .map(|_| groups.len() - 1),
+                false => numbers.find(hash, |number| *groups[*number].keys == *keys).copied(),
+            };
+            let number = known.unwrap_or(groups.len());
             if number == groups.len() {
                 groups.push(Group {
                     document,
                     keys: keys.into(),
                     operands: vec![Operand::default(); aggregates.len()],
                 });
-                numbers.insert_unique(hash, number, |number| hasher.hash_one(&*groups[*number].keys));
+                if !*is_ordered {
+                    numbers.insert_unique(hash, number, |number| hasher.hash_one(&*groups[*number].keys));
+                }
             }
             take_members(&mut rows, self.guards.len());
             for (operand, aggregate) in groups[number].operands.iter_mut().zip(*aggregates) {
                 match (aggregate, take_member(&mut rows)) {
                     (Aggregate::Count | Aggregate::Exists(_), [Cell::Integer(count)]) => operand.count += count,
+                    (Aggregate::First, _) if !operand.values.is_empty() => {}
+                    (Aggregate::Last, values @ [_, ..]) => values.clone_into(&mut operand.values),
                     (_, values) => operand.values.extend_from_slice(values),
                 }
             }
@@ -104,9 +117,10 @@ impl Collector for Groups<'_> {
                     Aggregate::Count => vec![Atomic::integer(operand.count)],
                     Aggregate::Exists(exists) => vec![Atomic::Boolean((operand.count > 0) == exists)],
                     Aggregate::Call(call) => cells.aggregate(call, &operand.values)?,
+                    Aggregate::First | Aggregate::Last => cells.values(operand.values.get(1..).unwrap_or_default())?,
                 });
             }
-            rows.push(ResultRow { document, keys: columns, items: 1 });
+            rows.push(ResultRow { document, keys: columns, items: 1, is_plain: false });
         }
         Some(Batch { rows, ..Batch::default() })
     }

@@ -5,11 +5,12 @@ use super::searches::Searches;
 use super::specialize::SpecializedPlan;
 use super::steps::{Steps, put_in_order};
 use crate::limits::BATCH_WORK_MAX;
-
+use crate::long_values;
+use crate::paths::ColumnFormat;
 use crate::values::ValueKind;
 use phoenixmldb_xdm::atomic::compare;
 use phoenixmldb_xdm::{Atomic, AtomicType, Str};
-use phoenixmldb_xquery::distribute::columnar::Expression;
+use phoenixmldb_xquery::distribute::columnar::{Expression, Focus};
 use std::ops::Range;
 
 /// The constant operand of a comparison.
@@ -20,12 +21,21 @@ enum Comparand {
     Other,
 }
 
+/// Whether a comparison of a long value holds, if its summary tells.
+fn compare_long(summary: &str, op: compare::Op, text: &str) -> Option<bool> {
+    match op {
+        compare::Op::Eq | compare::Op::Ne => (!long_values::may_equal(summary, text)).then_some(op == compare::Op::Ne),
+        _ => long_values::order(summary, text).map(|order| op.holds(Some(order))),
+    }
+}
+
 /// An expression appends its items to the stack, and a variable is a range of the stack.
 pub(super) struct Machine<'b, 's> {
     pub(super) cells: Cells<'b>,
     steps: &'b mut Steps<'s>,
     searches: &'b mut Searches<'s>,
     plan: &'b SpecializedPlan,
+    document: u32,
     stack: Vec<Cell>,
     variables: Vec<Range<usize>>,
     /// By the call that computes them.
@@ -49,6 +59,7 @@ impl<'b, 's> Machine<'b, 's> {
             steps,
             searches,
             plan,
+            document: 0,
             stack: Vec::new(),
             variables,
             comparands: Vec::new(),
@@ -60,6 +71,7 @@ impl<'b, 's> Machine<'b, 's> {
     /// The items of the plan's body for a document, and what they refer to.
     #[inline]
     pub(super) fn run(&mut self, document: u32) -> Option<(&[Cell], &Cells<'b>)> {
+        self.document = document;
         self.stack.clear();
         self.stack.extend(self.plan.singletons.iter().map(|path| Cell::Node(Address::new(*path, document))));
         self.work += 1 + self.stack.len();
@@ -181,6 +193,15 @@ impl<'b, 's> Machine<'b, 's> {
                     this.push(each)
                 });
             }
+            Expression::Numbered { items, focus, is_reverse, each } => {
+                return self.push_numbered(items, *focus, *is_reverse, each);
+            }
+            Expression::NoDeclaredIds => {
+                let paths = &self.cells.segment.paths;
+                let has_none =
+                    paths.format == ColumnFormat::Extended && !paths.declaring_ids.contains(self.document as usize);
+                return has_none.then_some(());
+            }
             Expression::Let(value, variable, body) => {
                 self.variables[*variable] = self.operand(value)?;
                 let results = self.stack.len();
@@ -216,6 +237,25 @@ impl<'b, 's> Machine<'b, 's> {
         self.push_item(item)
     }
 
+    #[inline(never)]
+    fn push_numbered(&mut self, items: &Expression, focus: Focus, is_reverse: bool, each: &Expression) -> Option<()> {
+        let start = self.stack.len();
+        let items = self.operand(items)?;
+        let size = items.len();
+        self.charge(size)?;
+        let numbers = self.stack.len();
+        self.stack.extend([Cell::Integer(0), Cell::Integer(size as i64)]);
+        self.variables[focus.position] = numbers..numbers + 1;
+        self.variables[focus.size] = numbers + 1..numbers + 2;
+        for (index, at) in items.enumerate() {
+            self.stack[numbers] = Cell::Integer(if is_reverse { size - index } else { index + 1 } as i64);
+            self.variables[focus.item] = at..at + 1;
+            self.push(each)?;
+        }
+        self.discard(start..numbers + 2);
+        Some(())
+    }
+
     #[inline]
     fn push_item(&mut self, item: Option<Cell>) -> Option<()> {
         if let Some(item) = item {
@@ -230,9 +270,9 @@ impl<'b, 's> Machine<'b, 's> {
     }
 
     fn count(&mut self, input: &Expression) -> Option<usize> {
-        // Any item has one string value, so its column need not be read.
+        // Any node or value has one string value, so its column need not be read.
         if let Expression::String(item) = input {
-            return self.optional(item).map(|_| 1);
+            return self.optional(item).filter(|item| !matches!(item, Some(Cell::Structure(_)))).map(|_| 1);
         }
         let start = self.stack.len();
         self.push_unordered(input)?;
@@ -252,11 +292,9 @@ impl<'b, 's> Machine<'b, 's> {
         let mut contexts = 0;
         self.flat_map(input, |this, at| {
             let Cell::Node(node) = this.stack[at] else { return None };
-            let before = this.stack.len();
             let targets = this.steps.targets(step, node.path())?;
-            targets.iter().for_each(|target| target.follow(node.index(), &mut this.stack));
+            let visited = targets.iter().map(|target| 1 + target.follow(node.index(), &mut this.stack)).sum();
             contexts += 1;
-            let visited = targets.len() + this.stack.len() - before;
             this.charge(visited)
         })?;
         // Several context nodes may lead to the same node.
@@ -410,7 +448,12 @@ impl<'b, 's> Machine<'b, 's> {
         }
         let mut holds = false;
         for item in self.stack.drain(start..) {
-            let Some(value) = self.cells.atomized(item)? else { continue };
+            let Some(value) = self.cells.atomized(item) else {
+                let Comparand::Text(text) = comparand else { return None };
+                holds |= compare_long(self.cells.summary(item)?, op, text)?;
+                continue;
+            };
+            let Some(value) = value else { continue };
             // Rounding never reverses the order of two numbers, but it can make them equal.
             let strictly = |one: f64, other: &f64| one.partial_cmp(other).filter(|order| order.is_ne());
             let order = match (value, comparand) {

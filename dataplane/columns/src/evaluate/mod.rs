@@ -23,10 +23,11 @@ pub use searches::{SearchedPath, TextMatch, TextMatches, TextSource};
 
 use crate::limits::{BATCH_MEMO_BYTES_MAX, BATCH_WORK_MAX};
 use crate::segment::Segment;
-use batch::{Collector, Matches};
+use batch::{Collector, Matches, Results};
 use cells::Cells;
 use groups::Groups;
 use machine::Machine;
+use phoenixmldb_xdm::Sequence;
 use phoenixmldb_xdm::atomic::Moment;
 use phoenixmldb_xquery::DynamicContext;
 use phoenixmldb_xquery::distribute::columnar::{ColumnPlan, Goal};
@@ -54,6 +55,7 @@ impl<'p> Evaluation<'p> {
         let mut steps = Steps::new(segment, &self.plan.moves);
         SegmentEvaluation {
             goal: &self.plan.goal,
+            tuple_keys: self.plan.tuple_keys,
             reduction: self.reduction,
             runner: &mut self.runner,
             current: self.current,
@@ -68,6 +70,7 @@ impl<'p> Evaluation<'p> {
 /// What the batches of one segment share.
 pub struct SegmentEvaluation<'s> {
     goal: &'s Goal,
+    tuple_keys: usize,
     reduction: &'s Reduction,
     runner: &'s mut Runner,
     current: Moment,
@@ -81,8 +84,8 @@ impl SegmentEvaluation<'_> {
     /// Takes at least one of the documents, whose numbers ascend. Those that cannot matter any more are taken as well.
     pub fn next_batch(&mut self, documents: &mut &[u32]) -> Batch {
         match (self.goal, self.reduction) {
-            (Goal::Group { keys, guards, aggregates }, _) => {
-                self.collect(documents, Groups::new(*keys, *guards, aggregates))
+            (Goal::Group { keys, guards, aggregates, is_ordered }, _) => {
+                self.collect(documents, Groups::new(*keys, *guards, aggregates, *is_ordered))
             }
             (Goal::Rank, Reduction::First(items, sorting)) => {
                 self.collect(documents, Ranking::new(sorting, *items, self.current))
@@ -98,6 +101,16 @@ impl SegmentEvaluation<'_> {
         }
     }
 
+    /// What a fragment with [`Goal::Select`] gives for some documents, whose numbers ascend. Those that are undecided or give
+    /// nodes are left out.
+    pub fn values(&mut self, mut documents: &[u32]) -> Vec<(u32, Sequence)> {
+        let mut found = Vec::new();
+        while !documents.is_empty() {
+            self.collect(&mut documents, Results { tuple_keys: self.tuple_keys, found: &mut found });
+        }
+        found
+    }
+
     fn collect(&mut self, documents: &mut &[u32], mut collector: impl Collector) -> Batch {
         let segment = self.segment;
         let all = *documents;
@@ -105,10 +118,13 @@ impl SegmentEvaluation<'_> {
         let cells = Cells::new(segment, self.runner, is_dense);
         let mut machine = Machine::new(&self.plan, &mut self.steps, &mut self.searches, cells);
         let mut undecided = Vec::new();
+        let mut lacking = None;
         while let Some(&document) = documents.split_off_first() {
             let is_decided = !segment.irregular().contains(document as usize)
                 && machine.run(document).and_then(|(items, cells)| collector.add(document, items, cells)).is_some();
+            let missed = machine.cells.lacking.take();
             if !is_decided {
+                lacking = lacking.or(missed);
                 undecided.push(document);
             }
             if machine.work >= BATCH_WORK_MAX || machine.cells.bytes >= BATCH_MEMO_BYTES_MAX || collector.is_full() {
@@ -120,7 +136,7 @@ impl SegmentEvaluation<'_> {
             undecided.extend(std::mem::take(documents));
         }
         match collector.finish(&mut machine.cells) {
-            Some(batch) => Batch { undecided, ..batch },
+            Some(batch) => Batch { undecided, lacking: lacking.map(|path| segment.paths.shown(path)), ..batch },
             None => Batch { undecided: all[..all.len() - documents.len()].to_vec(), ..Batch::default() },
         }
     }

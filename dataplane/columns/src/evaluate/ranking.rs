@@ -150,12 +150,17 @@ impl Collector for Ranking<'_> {
         self.tuples.sort_unstable_by_key(|tuple| tuple.number);
         let values = |keys: &[Option<Cell>]| keys.iter().map(|key| cells.values(key.as_slice())).collect::<Option<_>>();
         let row = |tuple: &Tuple| {
-            Some(ResultRow { document: tuple.document, keys: values(&tuple.keys)?, items: tuple.items })
+            Some(ResultRow {
+                document: tuple.document,
+                keys: values(&tuple.keys)?,
+                items: tuple.items,
+                is_plain: false,
+            })
         };
         Some(Batch {
             rows: self.tuples.iter().map(row).collect::<Option<_>>()?,
             kinds: values(&self.samples)?,
-            undecided: Vec::new(),
+            ..Batch::default()
         })
     }
 }

@@ -64,11 +64,21 @@ impl<'s> Searches<'s> {
 fn matching_rows(segment: &Segment<'_>, source: &dyn TextSource, search: usize, path: u32) -> Option<MatchingRows> {
     let names =
         |path: u32| segment.paths.upwards(path).filter(|path| *path != ROOT).map(|path| &segment.path(path).name);
+    if segment.paths.upwards(path).any(|path| segment.path(path).is_wildcard()) {
+        return None;
+    }
     let searched =
         SearchedPath { names: names(path).cloned().collect(), is_attribute: segment.path(path).is_attribute };
     let TextMatches { found, mut unknown } = source.matches(search, &searched)?;
-    // An index counts the nodes of paths that differ only in their prefixes together.
-    for twin in (1..segment.paths.all.len() as u32).filter(|twin| *twin != path && names(*twin).eq(names(path))) {
+    // An index counts the nodes of paths that differ only in their prefixes together, and those of a wildcard with them.
+    let is_twin = |twin: &u32| {
+        let mut levels = segment.paths.upwards(*twin).zip(segment.paths.upwards(path));
+        *twin != path
+            && levels.all(|(one, other)| {
+                (one == ROOT) == (other == ROOT) && segment.path(one).may_be_named(&segment.path(other).name)
+            })
+    };
+    for twin in (1..segment.paths.all.len() as u32).filter(is_twin) {
         let route = segment.route(ROOT, twin)?;
         unknown.extend((0..segment.path(twin).rows).map(|row| route.up(row)));
     }

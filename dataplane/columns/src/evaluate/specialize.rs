@@ -1,7 +1,6 @@
 //! Simplifies a plan for one segment. Where every document has exactly one node of a path, the row of that node is the number
 //! of the document, so neither the steps that lead to it nor the loops over it have to run.
 
-use super::cells::{Address, Cell};
 use super::steps::Steps;
 use crate::paths::ROOT;
 use phoenixmldb_xquery::distribute::columnar::{ColumnPlan, DOCUMENT, Expression};
@@ -52,7 +51,11 @@ impl Specializer<'_, '_> {
     /// The path whose only node an expression yields, which the caller has to substitute. Otherwise rewrites the expression.
     fn singleton(&mut self, expression: &mut Expression) -> Option<u32> {
         match expression {
-            Expression::Unknown | Expression::End | Expression::Integer(_) | Expression::Boolean(_) => {}
+            Expression::Unknown
+            | Expression::NoDeclaredIds
+            | Expression::End
+            | Expression::Integer(_)
+            | Expression::Boolean(_) => {}
             Expression::Variable(variable) => return self.bindings[*variable],
             Expression::Ordered(input) | Expression::Last(input) | Expression::Nth(input, 0) => {
                 return self.singleton(input);
@@ -66,7 +69,7 @@ impl Specializer<'_, '_> {
             }
             Expression::Checked(input, occurrence, test) => {
                 let path = self.singleton(input)?;
-                let passes = |step| self.steps.accepts(step, Cell::Node(Address::new(path, 0)));
+                let passes = |step| self.steps.one_to_one(step, path).is_some();
                 if occurrence.accepts(1) && test.is_none_or(passes) {
                     return Some(path);
                 }
@@ -89,6 +92,7 @@ impl Specializer<'_, '_> {
                 *expression =
                     Expression::If(take(condition).into(), node.into(), Expression::Sequence(Vec::new()).into());
             }
+            Expression::Numbered { items, each, .. } => [items, each].into_iter().for_each(|part| self.rewrite(part)),
             Expression::Sequence(parts) | Expression::Call(_, parts) => {
                 parts.iter_mut().for_each(|part| self.rewrite(part))
             }

@@ -3,7 +3,8 @@
 use super::cells::{Address, Cell};
 use crate::parents::Route;
 use crate::paths::ROOT;
-use crate::segment::Segment;
+use crate::segment::{NamedRows, Segment};
+use phoenixmldb_xdm::types::NameTest;
 use phoenixmldb_xquery::distribute::columnar::{Direction, Move, NodeTest};
 
 /// A path that a step reaches from another one.
@@ -11,17 +12,42 @@ pub(super) struct Target<'s> {
     path: u32,
     is_above: bool,
     route: Route<'s>,
+    rows: NamedRows<'s>,
 }
 
 impl Target<'_> {
-    /// Appends the nodes that a row leads to.
+    /// Appends the nodes that a row leads to, and returns how many it has looked at.
     #[inline]
-    pub(super) fn follow(&self, row: u32, nodes: &mut Vec<Cell>) {
-        if self.is_above {
-            return nodes.push(Cell::Node(Address::new(self.path, self.route.up(row))));
+    pub(super) fn follow(&self, row: u32, nodes: &mut Vec<Cell>) -> usize {
+        let reached = if self.is_above {
+            let above = self.route.up(row);
+            above..above + 1
+        } else {
+            self.route.down(row)
+        };
+        for row in reached.clone() {
+            if self.rows.contains(row) {
+                nodes.push(Cell::Node(Address::new(self.path, row)));
+            }
         }
-        for row in self.route.down(row) {
-            nodes.push(Cell::Node(Address::new(self.path, row)));
+        reached.len()
+    }
+}
+
+/// The rows of a path that pass a test. `None` if their names cannot be read.
+fn passing<'s>(segment: &'s Segment<'s>, number: u32, test: &NodeTest) -> Option<NamedRows<'s>> {
+    let path = segment.path(number);
+    let name = match test {
+        NodeTest::Any => return Some(NamedRows::All),
+        NodeTest::Element(name) if number != ROOT && !path.is_attribute => name,
+        NodeTest::Attribute(name) if path.is_attribute => name,
+        NodeTest::Element(_) | NodeTest::Attribute(_) => return Some(NamedRows::None),
+    };
+    match name {
+        NameTest::Name(name) if path.may_be_named(name) => segment.rows_named(number, &name.local),
+        NameTest::Local(local) => segment.rows_named(number, local),
+        NameTest::Name(_) | NameTest::Any | NameTest::Namespace(_) => {
+            Some(if name.accepts(&path.name) { NamedRows::All } else { NamedRows::None })
         }
     }
 }
@@ -49,13 +75,15 @@ impl<'s> Steps<'s> {
     /// The only path that a step reaches, if its rows are those of the path at which it starts.
     pub(super) fn one_to_one(&mut self, step: usize, from: u32) -> Option<u32> {
         let [target] = self.targets(step, from)? else { return None };
-        target.route.0.is_empty().then_some(target.path)
+        (target.route.0.is_empty() && matches!(target.rows, NamedRows::All)).then_some(target.path)
     }
 
     /// Whether an item passes the test of a move that stays where it is.
     pub(super) fn accepts(&mut self, step: usize, item: Cell) -> bool {
         match item {
-            Cell::Node(node) => self.targets(step, node.path()).is_some_and(|targets| !targets.is_empty()),
+            Cell::Node(node) => self
+                .targets(step, node.path())
+                .is_some_and(|targets| targets.iter().any(|target| target.rows.contains(node.index()))),
             item => matches!((item, &self.moves[step].test), (Cell::Text(_), NodeTest::Any)),
         }
     }
@@ -77,20 +105,17 @@ impl<'s> Steps<'s> {
             paths.extend(&segment.path(paths[expanded]).children);
             expanded += 1;
         }
-        paths.retain(|number| {
-            let path = segment.path(*number);
-            match test {
-                NodeTest::Any => true,
-                NodeTest::Element(name) => *number != ROOT && !path.is_attribute && name.accepts(&path.name),
-                NodeTest::Attribute(name) => path.is_attribute && name.accepts(&path.name),
+        let mut targets = Vec::new();
+        for path in paths {
+            let rows = passing(segment, path, test)?;
+            if !matches!(rows, NamedRows::None) {
+                let route = segment.route(path.min(from), path.max(from))?;
+                targets.push(Target { path, is_above: path < from, route, rows });
             }
-        });
-        let target = |path: u32| {
-            Some(Target { path, is_above: path < from, route: segment.route(path.min(from), path.max(from))? })
-        };
+        }
         let known = &mut self.targets[step];
         known.resize_with(known.len().max(from as usize + 1), || None);
-        known[from as usize] = Some(paths.into_iter().map(target).collect::<Option<_>>()?);
+        known[from as usize] = Some(targets.into());
         Some(())
     }
 }

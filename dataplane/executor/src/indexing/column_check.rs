@@ -34,7 +34,7 @@ pub fn check_columns(view: &dyn Snapshot, shard: ShardId, container: ContainerId
         let sample: Vec<u32> = sample
             .filter(|number| !removed.contains(*number) && !stored.irregular().contains(*number as usize))
             .collect();
-        let mut writer = ColumnWriter::default();
+        let mut writer = ColumnWriter::new(stored.format());
         for name in reader.names(&listed, &sample)? {
             let info = newest(&name)?.ok_or_else(|| differs("a segment has a deleted document"))?;
             add_columns(&mut writer, view, &keyspace::document(shard, container, &name), &info)

@@ -2,9 +2,9 @@
 
 use super::segment_plan::{Effort, FULL_PPM};
 use super::stored_postings::{IndexingError, postings_of, undecodable};
-use crate::limits::SWEPT_CACHED_DOCUMENTS_MAX;
+use crate::limits::{SEGMENT_FILL_PPM_MIN, SWEPT_CACHED_DOCUMENTS_MAX};
 use phoenixmldb_columns::limits::{SHREDDED_BYTES_MAX, SHREDDED_NODES_MAX};
-use phoenixmldb_columns::{self as columns, ColumnWriter, Decode, DecodedPart, PartKey, PartSource};
+use phoenixmldb_columns::{self as columns, ColumnFormat, ColumnWriter, Decode, DecodedPart, PartKey, PartSource};
 use phoenixmldb_protocol::indexing::indexer::Indexer;
 use phoenixmldb_protocol::indexing::texts::add_texts;
 use phoenixmldb_runtime::threads::checkpoint;
@@ -24,14 +24,23 @@ use phoenixmldb_store::words::writer::{ANY_TERM, SegmentWriter};
 use phoenixmldb_store::words::{IndexKeys, column_parts};
 use phoenixmldb_store::{Cf, KvError, Snapshot};
 use phoenixmldb_types::limits::DOCUMENT_BYTES_MAX;
-use phoenixmldb_types::{ContainerId, DeclaredIndex, DocumentName, ShardId, Timestamp};
+use phoenixmldb_types::{ClusterMap, ContainerId, DeclaredIndex, DocumentName, Feature, ShardId, Timestamp};
 use phoenixmldb_xquery::fulltext::WORDS_VERSION;
 use std::collections::{BTreeMap, BTreeSet};
 
 #[derive(Clone, Copy)]
 pub enum SegmentContents<'a> {
     Words(&'a DeclaredIndex),
-    Columns,
+    /// In this format if they are written.
+    Columns(ColumnFormat),
+}
+
+impl SegmentContents<'_> {
+    /// Columns in the newest format that all nodes can read.
+    #[must_use]
+    pub fn columns_for(map: &ClusterMap) -> Self {
+        Self::Columns(if map.supports(Feature::ExtendedColumns) { ColumnFormat::Extended } else { ColumnFormat::Basic })
+    }
 }
 
 /// A text index, or the columns of a container, on one shard.
@@ -132,15 +141,21 @@ impl<'a> Draft<'a> {
             blocks: ReadAhead::new(source.view, families, range, caching),
             writer: match source.contents {
                 SegmentContents::Words(index) => Writer::Words(index, SegmentWriter::default()),
-                SegmentContents::Columns => Writer::Columns(ColumnWriter::default(), Vec::new()),
+                SegmentContents::Columns(format) => Writer::Columns(ColumnWriter::new(format), Vec::new()),
             },
             effort: Effort::default(),
             names: Vec::new(),
         }
     }
 
+    fn fill_ppm(&self) -> u32 {
+        let fill_ppm = self.effort.fill_ppm();
+        let is_out_of_paths = matches!(&self.writer, Writer::Columns(writer, _) if writer.is_out_of_paths());
+        if is_out_of_paths && fill_ppm >= SEGMENT_FILL_PPM_MIN { FULL_PPM } else { fill_ppm }
+    }
+
     fn is_full(&self) -> bool {
-        self.effort.fill_ppm() >= FULL_PPM
+        self.fill_ppm() >= FULL_PPM
     }
 
     fn add_content(&mut self, name: &DocumentName, info: &VersionInfo) -> Result<(), DamagedBlock> {
@@ -248,6 +263,7 @@ impl<'a> Draft<'a> {
 
     /// Completes an update, whose manifest still lists the earlier segments.
     pub(super) fn finish(self, mut update: SegmentUpdate, keys: &IndexKeys) -> Result<SegmentUpdate, KvError> {
+        let fill_ppm = self.fill_ppm();
         let mut reader = SegmentReader::new(self.source.view, keys);
         let manifest = &mut update.manifest;
         manifest.revision += 1;
@@ -268,13 +284,7 @@ impl<'a> Draft<'a> {
             }
         };
         if documents > 0 {
-            manifest.segments.push(Segment {
-                id: manifest.revision,
-                documents,
-                removed: 0,
-                inexact,
-                fill_ppm: self.effort.fill_ppm(),
-            });
+            manifest.segments.push(Segment { id: manifest.revision, documents, removed: 0, inexact, fill_ppm });
             update.parts = parts;
         }
         Ok(update)

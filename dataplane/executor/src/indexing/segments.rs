@@ -58,7 +58,7 @@ impl<'a> SegmentSource<'a> {
     fn locate(self) -> Result<(IndexKey, IndexKeys, Option<SegmentState>), KvError> {
         let Self { view, shard, container, contents } = self;
         Ok(match contents {
-            SegmentContents::Columns => {
+            SegmentContents::Columns(_) => {
                 (IndexKey(0), IndexKeys::of_columns(shard, container), columns::get(view, shard, container)?)
             }
             SegmentContents::Words(index) => {

@@ -4,8 +4,9 @@
 //!  conditions, as bitmaps ─► evaluation on the columns ─► projections rebuilt from the columns ─► blocks
 //! ```
 //!
-//! A fragment that returns items only has its documents selected. If too many have to be read, another access path is faster.
+//! A fragment that returns nodes only has its documents selected. If too many have to be read, another access path is faster.
 
+use super::column_values::{PlainDocuments, ValueSender};
 use super::join::JoinedContainers;
 use super::projected::{Outcome, Reducer};
 use crate::access::candidates::Candidates;
@@ -24,10 +25,10 @@ use crate::shard_run::ShardRun;
 use crate::tuples::run_over;
 use fixedbitset::FixedBitSet;
 use phoenixmldb_columns::{Batch, ColumnCondition, Evaluation, Reassembly, Segment};
-use phoenixmldb_protocol::transport::TransportError;
+use phoenixmldb_protocol::transport::{Output, TransportError};
 use phoenixmldb_types::DocumentName;
 use phoenixmldb_xquery::distribute::Reduction;
-use phoenixmldb_xquery::distribute::columnar::Goal;
+use phoenixmldb_xquery::distribute::columnar::{ColumnPlan, Goal};
 use std::collections::BTreeSet;
 
 /// Whether the results are values and keys, rather than items or documents.
@@ -39,6 +40,23 @@ pub(super) fn is_reduced(run: &ShardRun<'_>) -> bool {
         Reduction::Merge | Reduction::Distinct | Reduction::First(..) => true,
     };
     reduces && !fragment.selects_documents && (run.request().joined.is_empty() || fragment.projected().is_some())
+}
+
+/// Whether the items that the plan computes for a document are what the request asks for.
+fn sends_values(run: &ShardRun<'_>, plan: &ColumnPlan) -> bool {
+    let request = run.request();
+    matches!((&plan.goal, &run.fragment.plan.reduction), (Goal::Select, Reduction::None))
+        && request.output == Output::Items
+        && !request.aggregate
+        && request.sort_keys == plan.tuple_keys
+}
+
+/// The documents of the current segment that give values.
+#[derive(Default)]
+struct Plain {
+    documents: FixedBitSet,
+    /// The most items of a document, in any segment.
+    items_max: usize,
 }
 
 /// How many more documents may take the slower stages before another access path wins.
@@ -75,6 +93,8 @@ struct ColumnScan<'a> {
     searches: &'a ColumnSearches<'a>,
     /// `None` for a selection and for an estimate.
     reducer: Option<Reducer<'a>>,
+    /// `None` unless values are sent.
+    plain: Option<Plain>,
     allowance: Allowance,
     /// The documents whose blocks are needed, in any order.
     unread: Vec<DocumentName>,
@@ -92,6 +112,9 @@ pub(crate) fn over_columns(run: &ShardRun<'_>, joined: &JoinedContainers) -> Res
     let in_folder: Vec<FixedBitSet> = segments.iter().map(StoredSegment::in_folder).collect::<Result<_>>()?;
     let documents: usize = in_folder.iter().map(|documents| documents.count_ones(..)).sum();
     let few = scaled(SELECTED_DOCUMENTS_MIN);
+    if !set.stale.is_empty() {
+        run.note_reason("recent changes are not in the columns yet");
+    }
     if set.stale.len() > few.max(documents / SELECTED_PART_MAX as usize) || run.reader.has_folder() && documents <= few
     {
         return Ok(Outcome::Declined);
@@ -120,8 +143,10 @@ pub(crate) fn over_columns(run: &ShardRun<'_>, joined: &JoinedContainers) -> Res
         } else {
             None
         },
+        plain: sends_values(run, plan).then(Plain::default),
         unread: Vec::from_iter(set.stale.iter().cloned()),
     };
+    let mut plain = PlainDocuments::default();
     for (stored, documents) in segments.iter().zip(in_folder).filter(|(_, documents)| !documents.is_clear()) {
         match scan.add_segment(stored, documents, evaluation.as_mut()) {
             Ok(true) => {}
@@ -129,6 +154,9 @@ pub(crate) fn over_columns(run: &ShardRun<'_>, joined: &JoinedContainers) -> Res
             // The documents may be intact although a segment is not.
             Err(TransportError::Failed(_)) if !scan.has_sent() => return Ok(Outcome::Declined),
             Err(error) => return Err(error),
+        }
+        if let Some(found) = &mut scan.plain {
+            plain.add(stored, std::mem::take(&mut found.documents));
         }
     }
     scan.narrow_unread(&view)?;
@@ -144,7 +172,14 @@ pub(crate) fn over_columns(run: &ShardRun<'_>, joined: &JoinedContainers) -> Res
         .filter(|index| used.contains(&index.key) || scan.named.indexes.contains(&index.key));
     run.summary.borrow_mut().found_by =
         names.fold("columns".to_owned(), |all, index| format!("{all} and the index {}", index.definition.name()));
-    scan.finish(&set.stale)
+    let items_max = scan.plain.as_ref().map_or(0, |plain| plain.items_max);
+    match (scan.finish(&set.stale)?, evaluation) {
+        (Outcome::Selected(unread), Some(evaluation)) if !plain.is_empty() => {
+            ValueSender { run, evaluation, searches: &searches, items_max }.send(plain, unread)?;
+            Ok(Outcome::Answered(Vec::new()))
+        }
+        (outcome, _) => Ok(outcome),
+    }
 }
 
 /// Those documents of the tail in which the fragment may find something, or fails.
@@ -193,6 +228,7 @@ impl ColumnScan<'_> {
                 None => Batch { undecided: std::mem::take(&mut rest).to_vec(), ..Batch::default() },
             };
             self.run.task.checkpoint()?;
+            self.explain(segment, &batch);
             goes_on = self.add_undecided(stored, segment, &batch.undecided)? && self.add_rows(stored, batch)?;
         }
         if let Some(error) = opened.as_ref().map_or_else(Some, Segment::damage) {
@@ -202,11 +238,37 @@ impl ColumnScan<'_> {
         Ok(goes_on)
     }
 
+    /// Records why a batch has undecided documents.
+    fn explain(&self, segment: Option<&Segment<'_>>, batch: &Batch) {
+        let run = self.run;
+        let is_irregular =
+            |number: &&u32| segment.is_some_and(|segment| segment.irregular().contains(**number as usize));
+        let irregular = batch.undecided.iter().filter(is_irregular).count();
+        if irregular > 0 {
+            run.note_reason("documents exceed the limits of columns");
+        }
+        if irregular == batch.undecided.len() {
+            return;
+        }
+        match (&batch.lacking, run.fragment.plan.columnar.as_ref().and_then(|plan| plan.obstacle.as_ref())) {
+            _ if segment.is_none_or(|segment| segment.damage().is_some()) => run.note_reason("a column is unreadable"),
+            (Some(path), _) => run.note_reason(&format!("columns lack long or structured values of {path}")),
+            (None, Some(obstacle)) => run.note_reason(&format!("columns cannot evaluate {obstacle}")),
+            (None, None) => run.note_reason("columns cannot evaluate the query for some documents"),
+        }
+    }
+
     fn has_sent(&self) -> bool {
         self.reducer.as_ref().is_some_and(Reducer::has_sent)
     }
 
-    fn add_rows(&mut self, stored: &StoredSegment<'_>, batch: Batch) -> Result<bool> {
+    fn add_rows(&mut self, stored: &StoredSegment<'_>, mut batch: Batch) -> Result<bool> {
+        if let Some(plain) = &mut self.plain {
+            for row in batch.rows.extract_if(.., |row| row.is_plain) {
+                plain.documents.grow_and_insert(row.document as usize);
+                plain.items_max = plain.items_max.max(row.items as usize);
+            }
+        }
         let numbers: Vec<u32> = batch.rows.iter().map(|row| row.document).collect();
         match &mut self.reducer {
             Some(reducer) if self.run.request().aggregate => reducer.add_partial_results(batch.rows),

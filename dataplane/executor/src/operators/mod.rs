@@ -17,6 +17,7 @@
 //! A fragment's `Reduction` says which results the coordinator does not need.
 
 pub(crate) mod aggregate;
+mod column_values;
 pub(crate) mod columnar;
 pub(crate) mod join;
 pub(crate) mod projected;

@@ -27,8 +27,11 @@ impl<'a> Writer<'a> {
 
     /// Adds results of one document: items or, with sort keys, arrays of the keys and the items.
     pub(super) fn add_results(&mut self, tree: &Tree, results: &Sequence) -> Result<()> {
+        self.add_named_results(document_name(tree), results)
+    }
+
+    pub(super) fn add_named_results(&mut self, document: &str, results: &Sequence) -> Result<()> {
         let request = self.run.request();
-        let document = document_name(tree);
         if request.output == Output::Keys {
             if request.sort_keys == 0 {
                 return self.add_keys(document, SortKeys::new(), results.len() as u64);
@@ -45,7 +48,9 @@ impl<'a> Writer<'a> {
             }
             let (keys, items) = tuple(&result, request.sort_keys)?;
             document.clone_into(&mut self.part.document);
-            self.part.tuples.push(Tuple { first: self.part.items.len(), keys: truncated(keys), ..Tuple::default() });
+            let keys = truncated(keys);
+            self.bytes += bytes_of(&keys);
+            self.part.tuples.push(Tuple { first: self.part.items.len(), keys, ..Tuple::default() });
             items.iter().try_for_each(|item| self.add_item(document, &item))?;
             self.flush_if_full()?;
         }
@@ -68,7 +73,7 @@ impl<'a> Writer<'a> {
             document.clone_into(&mut self.part.document);
         }
         self.run.count_items(items);
-        self.bytes += keys.iter().flatten().map(|value| size::of_atomic(value) as usize).sum::<usize>();
+        self.bytes += bytes_of(&keys);
         let document = if is_keys || self.part.document != document { document.to_owned() } else { String::new() };
         self.part.tuples.push(Tuple { first: 0, keys, document, items: if is_keys { items } else { 0 } });
         self.flush_if_full()
@@ -110,6 +115,10 @@ impl<'a> Writer<'a> {
         }
         self.run.send(std::mem::take(&mut self.part), std::mem::take(&mut self.bytes))
     }
+}
+
+fn bytes_of(keys: &SortKeys) -> usize {
+    keys.iter().flatten().map(|value| size::of_atomic(value) as usize).sum()
 }
 
 /// A sort key with two values is already an error, which the coordinator raises.

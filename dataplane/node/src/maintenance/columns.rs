@@ -73,7 +73,7 @@ impl Replicas {
             if !pace.is_due(backlog, is_wanted, Instant::now()) {
                 waiting.insert(container.id, pace);
             } else if let Err(TransportError::Failed(reason)) =
-                Box::pin(self.build_columns_of(shard, container.id, group, token)).await
+                Box::pin(self.build_columns_of(&map, shard, container.id, group, token)).await
             {
                 tracing::warn!(%shard, container = %container.name, "building columns failed and will be retried; queries read documents meanwhile: {reason}");
                 pace = Pace::new(backlog, Instant::now());
@@ -89,6 +89,7 @@ impl Replicas {
     /// Ends when the segments have all that was written before the call.
     async fn build_columns_of(
         &self,
+        map: &ClusterMap,
         shard: ShardId,
         container: ContainerId,
         group: &RaftGroup,
@@ -106,8 +107,13 @@ impl Replicas {
             let turn = self.column_builds.turn(|| is_complete && self.are_columns_in_demand(shard, container)).await;
             let guard = self.state_changes(shard).guard();
             let next_step = || {
-                SegmentSource { view: &*self.kv().snapshot(), shard, container, contents: SegmentContents::Columns }
-                    .next_step(true)
+                SegmentSource {
+                    view: &*self.kv().snapshot(),
+                    shard,
+                    container,
+                    contents: SegmentContents::columns_for(map),
+                }
+                .next_step(true)
             };
             let step = turn.urgency.run(|| catch_panic("building columns", next_step));
             guard.check()?;

@@ -59,7 +59,7 @@ impl Settlement<'_> {
         let extent = erasure.extent_after(erasure.settled);
         self.drop_results(&extent).await?;
         for container in map.stored_containers().filter(|container| extent.contains(container.id)) {
-            self.rewrite(container.id, SegmentContents::Columns).await?;
+            self.rewrite(container.id, SegmentContents::columns_for(&map)).await?;
             for index in container.index_changes.added.iter().filter(|index| index.is_segmented) {
                 self.rewrite(container.id, SegmentContents::Words(index)).await?;
             }
@@ -106,7 +106,7 @@ impl Settlement<'_> {
             })?;
             let Some(update) = update else { return Ok(()) };
             self.propose(match contents {
-                SegmentContents::Columns => ShardCommand::Columns(ColumnCommand::Update(update)),
+                SegmentContents::Columns(_) => ShardCommand::Columns(ColumnCommand::Update(update)),
                 SegmentContents::Words(_) => ShardCommand::UpdateSegments(update),
             })
             .await?;

@@ -10,8 +10,8 @@ use crate::metrics::counters::{Method, NodeCounters};
 use futures::{Stream, StreamExt};
 use phoenixmldb_coordinator::limits::{ENDPOINT_VARIABLES_BYTES_MAX, VARIABLES_BYTES_MAX};
 use phoenixmldb_coordinator::{
-    BulkLimits, BulkProgress, BulkRequest, BulkState, Coordinator, CoordinatorError, QueryRequest, ResultPart, Summary,
-    Value,
+    BulkLimits, BulkProgress, BulkRequest, BulkState, Coordinator, CoordinatorError, Hint, QueryRequest, ResultPart,
+    Summary, Value,
 };
 use phoenixmldb_proto::PublicError;
 use phoenixmldb_proto::deadline::limit;
@@ -21,7 +21,7 @@ use phoenixmldb_proto::v1::{
     DescribeContainerResponse, ExecuteRequest, ExecuteResponse, ExplainRequest, ExplainResponse, ExternalVariable,
     ItemRun, KillQueryRequest, KillQueryResponse, ListQueriesRequest, ListQueriesResponse, ListQueryStatisticsRequest,
     ListQueryStatisticsResponse, OutputForm, PackedItems, PrepareBulkUpdateRequest, PrepareBulkUpdateResponse,
-    QueryOptions, QuerySummary, ResultItem, RunBulkUpdateRequest, RunningQuery, ShardStats, Variable,
+    QueryHint, QueryOptions, QuerySummary, ResultItem, RunBulkUpdateRequest, RunningQuery, ShardStats, Variable,
 };
 use phoenixmldb_proto::violations;
 use phoenixmldb_protocol::items::Style;
@@ -127,6 +127,7 @@ pub(super) fn query_from_wire(
         structured_variables: Vec::new(),
         default_container: options.default_container,
         profile: false,
+        hints: options.hints,
         endpoint: None,
         max_results: options.max_results,
         truncate: options.truncate,
@@ -196,6 +197,10 @@ fn interface_to_wire(interface: Interface) -> CompileResponse {
     }
 }
 
+fn hint_to_wire(Hint { code, message, help, line, column, namespace }: Hint) -> QueryHint {
+    QueryHint { code: code.to_owned(), message, help, line, column, namespace }
+}
+
 fn summary_to_wire(summary: Summary, now_ms: u64) -> QuerySummary {
     QuerySummary {
         plan: summary.plan,
@@ -208,6 +213,7 @@ fn summary_to_wire(summary: Summary, now_ms: u64) -> QuerySummary {
         truncated: summary.truncated,
         documents_changed: summary.documents_changed,
         warnings: violations::to_wire(summary.warnings),
+        hints: summary.hints.into_iter().map(hint_to_wire).collect(),
         elapsed_us: summary.elapsed_us,
         shards: summary
             .shards

@@ -144,6 +144,7 @@ pub(crate) fn part_to_wire(part: FragmentPart) -> FragmentResponse {
         node: summary.node,
         bytes: summary.bytes,
         found_by: summary.found_by,
+        read_reason: summary.read_reason,
         costs: summary
             .costs
             .into_iter()
@@ -195,6 +196,7 @@ pub(crate) fn part_from_wire(part: FragmentResponse) -> Result<FragmentPart, Tra
         node: summary.node,
         bytes: summary.bytes,
         found_by: summary.found_by,
+        read_reason: summary.read_reason,
         costs: summary.costs.into_iter().map(|cost| PathCost { path: cost.path, documents: cost.documents }).collect(),
         expected_documents: summary.expected_documents,
     };

@@ -63,6 +63,12 @@ impl Runner {
         })
     }
 
+    /// The memory that the last run or call holds.
+    #[must_use]
+    pub fn held_bytes(&self) -> u64 {
+        self.evaluator.dynamic.budget.held_bytes()
+    }
+
     /// Evaluates a part of the body that does not read the documents, once for each tuple of the bindings.
     pub(crate) fn evaluate(&mut self, bindings: &[Binding<'_>], plan: &Plan) -> Result<Vec<Sequence>> {
         let program = self.evaluator.program.clone();

@@ -3,6 +3,7 @@
 use crate::table::table;
 use phoenixmldb_client::v1::{QuerySummary, ShardStats};
 use phoenixmldb_status::format::plural;
+use std::collections::BTreeSet;
 
 fn ms(us: u64) -> String {
     format!("{:.1} ms", us as f64 / 1000.0)
@@ -29,7 +30,7 @@ pub(super) fn timing(summary: &QuerySummary) -> String {
     whole(summary) + &summary.shards.iter().map(line).collect::<String>()
 }
 
-/// The operator tree, a row for each shard with the slowest first, and a line for the whole query.
+/// The operator tree, a row for each shard with the slowest first, why columns did not suffice, and a line for the whole query.
 pub(super) fn profile(summary: &QuerySummary) -> String {
     let head =
         ["SHARD", "NODE", "EXPECTED", "SCANNED", "BYTES", "ITEMS", "TIME", "ACCESS PATH"].map(str::to_owned).to_vec();
@@ -50,5 +51,9 @@ pub(super) fn profile(summary: &QuerySummary) -> String {
     let rows: Vec<Vec<String>> = std::iter::once(head).chain(shards.into_iter().map(row)).collect();
     let shards = if summary.shards.is_empty() { String::new() } else { table(&rows) };
     let plan: String = summary.plan.lines().flat_map(|line| [line, "\n"]).collect();
-    plan + &shards + &whole(summary)
+    let reasons: BTreeSet<&str> =
+        summary.shards.iter().flat_map(|shard| shard.read_reason.split_terminator("; ")).collect();
+    let reasons: String =
+        reasons.into_iter().flat_map(|reason| ["documents were read because ", reason, "\n"]).collect();
+    plan + &shards + &reasons + &whole(summary)
 }

@@ -2,7 +2,8 @@
 
 use super::expression::{Expression, NamePart};
 use super::translate::{Translator, is_constant};
-use crate::compile::plan::{Global, Op, Plan, mirrored};
+use crate::compile::expressions::{count_where, simple_map, take};
+use crate::compile::plan::{Builtin, Global, Op, Plan, Program, mirrored};
 use crate::compile::{SearchCall, children_mut};
 use crate::context::FULL_TEXT_NAMESPACE;
 use crate::distribute::document_query::{Compiled, DocumentQuery};
@@ -17,45 +18,50 @@ use phoenixmldb_xdm::types::{ItemType, Occurrence, SequenceType};
 const NATIVE_FUNCTIONS: [&str; 10] =
     ["data", "exactly-one", "head", "local-name", "name", "number", "one-or-more", "root", "string", "zero-or-one"];
 
-/// Whether the result of an operation depends on nothing but its operands, which it evaluates under its own focus.
-fn is_computation(plan: &Plan) -> bool {
-    match &plan.op {
-        Op::CallBuiltin(builtin, arguments, _) => {
-            let takes_nodes = |at: usize| matches!(builtin.param(at).item, ItemType::Kind(_));
-            !(reads_focus(builtin, arguments.len())
-                || (0..arguments.len()).any(takes_nodes)
-                || [Depends::Call, Depends::Outside, Depends::Documents]
-                    .into_iter()
-                    .any(|on| builtin.entry.depends_on(on))
-                || builtin.entry.namespace == FULL_TEXT_NAMESPACE
-                || standard_call(plan).is_some_and(|(name, _)| NATIVE_FUNCTIONS.contains(&name)))
-        }
-        Op::Convert(_, wanted) | Op::TreatAs(_, wanted) | Op::InstanceOf(_, wanted) => {
-            matches!(wanted.item, ItemType::Atomic(_))
-        }
-        op => matches!(
-            op,
-            Op::ValueCompare(..)
-                | Op::GeneralCompare(..)
-                | Op::Range(..)
-                | Op::Arithmetic(..)
-                | Op::Sign(..)
-                | Op::Concat(_)
-                | Op::Join(_)
-                | Op::Cast(..)
-                | Op::Castable(..)
-                | Op::Lookup(..)
-        ),
-    }
+fn depends_on_more_than_arguments(builtin: &Builtin) -> bool {
+    [Depends::Call, Depends::Outside, Depends::Documents].into_iter().any(|on| builtin.entry.depends_on(on))
+}
+
+/// Whether the result of every declared function depends on nothing but its arguments.
+pub(super) fn has_only_pure_functions(program: &Program) -> bool {
+    let is_impure = |plan: &Plan| match &plan.op {
+        Op::CallBuiltin(builtin, ..) => depends_on_more_than_arguments(builtin),
+        op => matches!(op, Op::CallDynamic(..) | Op::FunctionRef(_) | Op::Construct(..) | Op::Update(..)),
+    };
+    program
+        .functions
+        .iter()
+        .all(|function| function.body.as_ref().is_some_and(|body| count_where(body, &is_impure) == 0))
+}
+
+const fn is_atomic(wanted: &SequenceType) -> bool {
+    matches!(wanted.item, ItemType::Atomic(_))
+}
+
+const fn is_connective(op: &Op) -> bool {
+    matches!(op, Op::And(_) | Op::Or(_) | Op::Not(_) | Op::Boolean(_))
 }
 
 /// Whether a computation uses only the typed value of an operand.
 fn atomizes(op: &Op, operand: usize) -> bool {
     match op {
-        Op::CallBuiltin(builtin, ..) => matches!(builtin.param(operand).item, ItemType::Atomic(_)),
-        Op::Lookup(..) => operand == 1,
-        op => !matches!(op, Op::TreatAs(..) | Op::InstanceOf(..)),
+        Op::CallBuiltin(builtin, ..) => is_atomic(builtin.param(operand)),
+        Op::Convert(_, wanted) => is_atomic(wanted),
+        Op::Lookup(..) | Op::CallDynamic(..) => operand == 1,
+        Op::Map(_) => operand.is_multiple_of(2),
+        op => {
+            !matches!(op, Op::TreatAs(..) | Op::InstanceOf(..) | Op::Try(..) | Op::SquareArray(_) | Op::CurlyArray(_))
+        }
     }
+}
+
+/// Fails unless a function is a map or an array. Another one could tell a node from its value, or have effects.
+fn as_map_or_array(function: Plan) -> Plan {
+    let item = || Box::new(Plan::from(Op::ContextItem));
+    let one = |kind: ItemType| SequenceType::new(kind, Occurrence::One);
+    let is_array = Plan::from(Op::InstanceOf(item(), one(ItemType::AnyArray)));
+    let map = Plan::from(Op::TreatAs(item(), one(ItemType::AnyMap)));
+    simple_map(function, Plan::from(Op::If(Box::new(is_array), item(), Box::new(map))))
 }
 
 fn obstacle(op: &Op) -> String {
@@ -65,19 +71,75 @@ fn obstacle(op: &Op) -> String {
         }
         Op::CallBuiltin(builtin, ..) => return format!("{}()", builtin.entry.local),
         Op::Construct(..) => "a node constructor",
-        Op::Map(_) | Op::SquareArray(_) | Op::CurlyArray(_) => "a map or array constructor",
         Op::CallUser(..) | Op::CallDynamic(..) | Op::Closure(..) | Op::FunctionRef(_) => {
             "a function that was not inlined"
         }
-        Op::Position | Op::Last => "position() or last()",
-        Op::Try(..) => "try",
-        Op::Switch(..) | Op::Typeswitch(..) => "switch or typeswitch",
+        Op::Typeswitch(..) => "typeswitch",
         _ => "an operation on the identity or the type of nodes",
     }
     .to_owned()
 }
 
 impl Translator<'_> {
+    /// Whether the result of an operation depends on nothing but its operands, which it evaluates under its own focus.
+    pub(super) fn is_computation(&self, plan: &Plan) -> bool {
+        match &plan.op {
+            Op::CallBuiltin(builtin, arguments, _) => {
+                let takes_nodes = |at: usize| matches!(builtin.param(at).item, ItemType::Kind(_));
+                !(reads_focus(builtin, arguments.len())
+                    || (0..arguments.len()).any(takes_nodes)
+                    || depends_on_more_than_arguments(builtin)
+                    || builtin.entry.namespace == FULL_TEXT_NAMESPACE
+                    || standard_call(plan).is_some_and(|(name, _)| NATIVE_FUNCTIONS.contains(&name)))
+            }
+            Op::CallUser(index, _) => {
+                let parameters = &self.compiled.program.functions[*index].params;
+                self.has_only_pure_functions && parameters.iter().all(|wanted| wanted.as_ref().is_some_and(is_atomic))
+            }
+            Op::CallDynamic(function, arguments) => {
+                matches!(arguments[..], [Some(_)]) && !matches!(function.op, Op::Closure(..) | Op::FunctionRef(_))
+            }
+            Op::Convert(_, wanted) | Op::TreatAs(_, wanted) | Op::InstanceOf(_, wanted) => {
+                matches!(wanted.item, ItemType::Atomic(_) | ItemType::AnyMap | ItemType::AnyArray)
+            }
+            Op::Try(body, catches) => {
+                !matches!(body.op, Op::Try(..))
+                    && (is_connective(&body.op) || self.is_computation(body))
+                    && catches.iter().all(|catch| is_constant(&catch.body))
+            }
+            op => matches!(
+                op,
+                Op::ValueCompare(..)
+                    | Op::GeneralCompare(..)
+                    | Op::Range(..)
+                    | Op::Arithmetic(..)
+                    | Op::Sign(..)
+                    | Op::Concat(_)
+                    | Op::Join(_)
+                    | Op::Cast(..)
+                    | Op::Castable(..)
+                    | Op::Lookup(..)
+                    | Op::Map(_)
+                    | Op::SquareArray(_)
+                    | Op::CurlyArray(_)
+            ),
+        }
+    }
+
+    pub(super) fn call(&mut self, call: Plan, arguments: Vec<Expression>) -> Expression {
+        self.arguments_max = self.arguments_max.max(arguments.len());
+        Expression::Call(self.add_call(call), arguments)
+    }
+
+    /// What stands within a call for an operand of which it uses the typed value.
+    pub(super) fn typed_operand(&mut self, operand: &Plan, arguments: &mut Vec<Expression>) -> Plan {
+        if is_constant(operand) {
+            return self.hoisted(operand);
+        }
+        arguments.push(Expression::Data(self.boxed(operand)));
+        self.parameter(arguments.len() - 1)
+    }
+
     /// Stands for an argument within a call.
     pub(super) fn parameter(&self, position: usize) -> Plan {
         Plan::from(Op::Local(self.compiled.program.slots + position))
@@ -126,17 +188,25 @@ impl Translator<'_> {
                 let call = Plan::from(Op::CallBuiltin(builtin.clone(), vec![self.parameter(0)], context.clone()));
                 Expression::Call(self.add_call(call), vec![self.native("string", None)])
             }
-            (Op::GeneralCompare(op, values, other, None), _) if is_constant(other) && !is_computation(values) => {
+            (Op::GeneralCompare(op, values, other, None), _) if is_constant(other) && !self.is_computation(values) => {
                 self.comparison(values, *op, other)
             }
-            (Op::GeneralCompare(op, other, values, None), _) if is_constant(other) && !is_computation(values) => {
+            (Op::GeneralCompare(op, other, values, None), _) if is_constant(other) && !self.is_computation(values) => {
                 self.comparison(values, mirrored(*op), other)
             }
-            _ if is_computation(plan) => {
+            (Op::CallBuiltin(_, _, context), Some(("id" | "element-with-id", [ids, node @ ..])))
+                if is_constant(ids) =>
+            {
+                let node = match node.first() {
+                    Some(node) => self.expression(node),
+                    None => self.focus(),
+                };
+                self.elements_with_ids(ids, node, context)
+            }
+            _ if self.is_computation(plan) => {
                 let mut arguments = Vec::new();
-                let call = self.parameterized(plan, &mut arguments);
-                self.arguments_max = self.arguments_max.max(arguments.len());
-                Expression::Call(self.add_call(call), arguments)
+                let call = self.parameterized(plan, &mut arguments, false);
+                self.call(call, arguments)
             }
             (op, _) => self.unknown(&obstacle(op)),
         }
@@ -182,24 +252,37 @@ impl Translator<'_> {
         Expression::Search { items, search: self.searches.len() - 1, test: self.add_call(test) }
     }
 
-    /// A copy of a computation, with parameters in place of the operands that read the document.
-    fn parameterized(&mut self, plan: &Plan, arguments: &mut Vec<Expression>) -> Plan {
+    /// A copy of a computation, with parameters in place of the operands that read the document. If errors are caught, it also
+    /// takes in conditions, because an error in an argument would leave the document undecided.
+    fn parameterized(&mut self, plan: &Plan, arguments: &mut Vec<Expression>, is_caught: bool) -> Plan {
+        let is_caught = is_caught || matches!(plan.op, Op::Try(..));
         let mut call = plan.clone();
         let mut position = 0;
         self.depth += 1;
         children_mut(&mut call.op, &mut |operand, _| {
+            let is_inside = self.is_computation(operand) || is_caught && is_connective(&operand.op);
             *operand = if is_constant(operand) {
                 self.hoisted(operand)
-            } else if is_computation(operand) && self.depth < COLUMN_DEPTH_MAX {
-                self.parameterized(operand, arguments)
+            } else if is_inside && self.depth < COLUMN_DEPTH_MAX {
+                self.parameterized(operand, arguments, is_caught)
             } else {
                 let items = self.expression(operand);
-                arguments.push(if atomizes(&plan.op, position) { Expression::Data(items.into()) } else { items });
+                arguments.push(match items {
+                    _ if is_connective(&plan.op) => items.is(true),
+                    _ if atomizes(&plan.op, position) => Expression::Data(items.into()),
+                    Expression::Step(..) | Expression::Text(_) => {
+                        self.unknown_for(items, "a node in a map, an array or a function of any items")
+                    }
+                    _ => items,
+                });
                 self.parameter(arguments.len() - 1)
             };
             position += 1;
         });
         self.depth -= 1;
+        if let Op::CallDynamic(function, _) = &mut call.op {
+            **function = as_map_or_array(take(function));
+        }
         call
     }
 

@@ -14,6 +14,8 @@ pub struct ColumnPlan {
     pub body: Expression,
     /// What its items mean.
     pub goal: Goal,
+    /// Unless it is 0, a fragment with [`Goal::Select`] gives arrays of so many keys and their items, and the body gives rows.
+    pub tuple_keys: usize,
     /// The expressions that the engine evaluates, through [`Runner::call`](crate::distribute::Runner::call).
     pub calls: DocumentQuery,
     /// What each [`Expression::Step`] does.
@@ -43,6 +45,8 @@ pub enum Goal {
         guards: usize,
         /// One for each remaining member.
         aggregates: Vec<Aggregate>,
+        /// The coordinator relies on the order of the tuples, so only consecutive ones of one document may be combined.
+        is_ordered: bool,
     },
 }
 
@@ -55,6 +59,10 @@ pub enum Aggregate {
     Exists(bool),
     /// This call gets all of their values.
     Call(usize),
+    /// The first operand that is not empty, without its first item, which only marks it.
+    First,
+    /// The same for the last one.
+    Last,
 }
 
 /// The axes that columns can follow.
@@ -105,6 +113,17 @@ pub enum NamePart {
     Local,
 }
 
+/// The variables that an [`Expression::Numbered`] binds.
+#[derive(Clone, Copy, Debug)]
+pub struct Focus {
+    /// `.`
+    pub item: usize,
+    /// `position()`
+    pub position: usize,
+    /// `last()`
+    pub size: usize,
+}
+
 /// An expression over one document. The context item is a variable like any other.
 #[derive(Clone, Debug)]
 pub enum Expression {
@@ -132,6 +151,19 @@ pub enum Expression {
     Filter(Box<Self>, usize, Box<Self>),
     /// Binds each item to a variable, and concatenates the results.
     Map(Box<Self>, usize, Box<Self>),
+    /// As [`Self::Map`], but also binds the position of each item and their number.
+    Numbered {
+        /// What is looped over.
+        items: Box<Self>,
+        /// The variables of the loop.
+        focus: Focus,
+        /// Whether positions count from the last item.
+        is_reverse: bool,
+        /// Evaluated for each item.
+        each: Box<Self>,
+    },
+    /// Yields nothing, and leaves the document undecided if it may have ID attributes other than `xml:id`.
+    NoDeclaredIds,
     /// Binds all items to a variable.
     Let(Box<Self>, usize, Box<Self>),
     /// A condition and its two branches, which also expresses `and`, `or` and `not`.

@@ -24,8 +24,8 @@ impl ColumnPlan {
         let (body, goal) =
             translated.unwrap_or_else(|| (translator.unknown("a query of this form or size"), Goal::Select));
         let calls = translator.take_calls();
-        let Translator { moves, searches, variables, obstacle, .. } = translator;
-        Self { body, goal, calls, moves, searches, variables: variables.len(), obstacle }
+        let Translator { moves, searches, variables, obstacle, tuple_keys, .. } = translator;
+        Self { body, goal, tuple_keys, calls, moves, searches, variables: variables.len(), obstacle }
     }
 
     /// Each full-text search of the plan, if the positions of words can answer it.
@@ -51,9 +51,21 @@ impl Translator<'_> {
     fn goal(&mut self, body: &Plan, reduction: &Reduction) -> Option<(Expression, Goal)> {
         match (reduction, &body.op) {
             (Reduction::None, _) if Combine::of(body).is_some() => self.single_group(std::slice::from_ref(body)),
-            (Reduction::None | Reduction::Stop(_), _) => Some((self.expression(body), Goal::Select)),
+            (Reduction::None, _) => Some((self.tuples(body).unwrap_or_else(|| self.expression(body)), Goal::Select)),
+            (Reduction::Stop(_), _) => Some((self.expression(body), Goal::Select)),
             (Reduction::Merge, Op::SquareArray(members)) => self.single_group(members.split_last()?.1),
             (Reduction::Merge, Op::Flwor(clauses, result)) => {
+                if let [Clause::For { slot, declared_type: None, position: None, input, .. }] = &clauses[..]
+                    && matches!(input.op, Op::Local(all) if all == self.compiled.documents)
+                    && matches!(&result.op, Op::Flwor(clauses, _) if clauses.len() > 1)
+                {
+                    self.slots.insert(*slot, DOCUMENT);
+                    let (rows, mut goal) = self.goal(result, reduction)?;
+                    if let Goal::Group { is_ordered, .. } = &mut goal {
+                        *is_ordered = true;
+                    }
+                    return Some((rows, goal));
+                }
                 let (Clause::GroupBy { keys, .. }, before) = clauses.split_last()? else { return None };
                 let Op::SquareArray(members) = &result.op else { return None };
                 let (listed, aggregates) = members.split_last()?.1.split_at_checked(keys.len())?;
@@ -77,7 +89,7 @@ impl Translator<'_> {
                     value,
                     Expression::row([Expression::Variable(value)]).into(),
                 );
-                Some((rows, Goal::Group { keys: 1, guards: 0, aggregates: Vec::new() }))
+                Some((rows, Goal::Group { keys: 1, guards: 0, aggregates: Vec::new(), is_ordered: false }))
             }
             (Reduction::First(_, sorting), Op::Flwor(clauses, result)) => {
                 let Op::SquareArray(members) = &result.op else { return None };
@@ -98,7 +110,7 @@ impl Translator<'_> {
 
     fn single_group(&mut self, members: &[Plan]) -> Option<(Expression, Goal)> {
         let (aggregates, operands) = self.aggregates(members)?;
-        Some((Expression::row(operands), Goal::Group { keys: 0, guards: 0, aggregates }))
+        Some((Expression::row(operands), Goal::Group { keys: 0, guards: 0, aggregates, is_ordered: false }))
     }
 
     fn group_row(&mut self, keys: &[GroupKey], members: &[Plan], goal: &mut Goal) -> Expression {
@@ -108,14 +120,21 @@ impl Translator<'_> {
         let Some((aggregates, operands)) = self.aggregates(members).filter(|_| !members.iter().any(reads_key)) else {
             return self.unknown("this aggregate of a group");
         };
-        let guard = |operand: &Expression| match self.spine(operand) {
+        let spine = |aggregate: &Aggregate, operand: &Expression| match (aggregate, operand) {
+            (Aggregate::First | Aggregate::Last, Expression::Map(picked, ..)) => match &**picked {
+                Expression::Nth(items, _) | Expression::Last(items) => self.spine(items),
+                _ => Spine::Other,
+            },
+            _ => self.spine(operand),
+        };
+        let guard = |(aggregate, operand): (&Aggregate, &Expression)| match spine(aggregate, operand) {
             Spine::Items(_) => None,
             Spine::Subtrees(variable) => Some(variable),
             // This admits one tuple per document.
             Spine::Other => Some(DOCUMENT),
         };
-        let guards: Vec<usize> = operands.iter().filter_map(guard).collect();
-        *goal = Goal::Group { keys: keys.len(), guards: guards.len(), aggregates };
+        let guards: Vec<usize> = aggregates.iter().zip(&operands).filter_map(guard).collect();
+        *goal = Goal::Group { keys: keys.len(), guards: guards.len(), aggregates, is_ordered: false };
         let variables = bound.iter().map(|(_, variable)| *variable).chain(guards);
         let row = Expression::row(variables.map(Expression::Variable).chain(operands));
         bound.into_iter().rfold(row, |body, (value, variable)| Expression::Let(value.into(), variable, body.into()))
@@ -171,16 +190,37 @@ impl Translator<'_> {
         }
     }
 
+    /// `for $item in head(…) return …`, or the same for the last item.
+    fn pick(&mut self, plan: &Plan) -> Option<(Aggregate, Expression)> {
+        let Op::Flwor(clauses, result) = &plan.op else { return None };
+        let (Clause::For { slot, declared_type: None, allowing_empty: false, position: None, input }, later) =
+            clauses.split_first()?
+        else {
+            return None;
+        };
+        let picked = self.expression(input);
+        let aggregate = match picked {
+            Expression::Nth(_, 0) => Aggregate::First,
+            Expression::Last(_) => Aggregate::Last,
+            _ => return None,
+        };
+        let item = self.bind(*slot, true);
+        let values = Expression::Data(self.clauses(later, &mut |this| this.expression(result)).into());
+        let marked = Expression::Sequence(vec![Expression::Integer(0), values]);
+        Some((aggregate, Expression::Map(picked.into(), item, marked.into())))
+    }
+
     /// A partial aggregate, and what each tuple contributes to it.
     fn aggregate(&mut self, plan: &Plan) -> Option<(Aggregate, Expression)> {
         let mut call = plan.clone();
         let (operand, is_numeric) = match (&mut call.op, standard_call(plan)) {
             (Op::Count(operand), _) => return Some((Aggregate::Count, self.count(operand))),
+            (Op::Flwor(..), _) => return self.pick(plan),
             (Op::Exists(operand, exists), _) => return Some((Aggregate::Exists(*exists), self.count(operand))),
             (
                 Op::CallBuiltin(_, arguments, _),
-                Some((name @ ("sum" | "min" | "max" | "distinct-values"), [_, rest @ ..])),
-            ) if rest.iter().all(is_constant) => (&mut arguments[0], name != "distinct-values"),
+                Some((name @ ("sum" | "min" | "max" | "distinct-values" | "data"), [_, rest @ ..])),
+            ) if rest.iter().all(is_constant) => (&mut arguments[0], matches!(name, "sum" | "min" | "max")),
             (Op::Let(slot, None, values, pair), _) => {
                 let is_bound = |plan: &Plan| matches!(plan.op, Op::Local(read) if read == *slot);
                 let Op::Sequence(pair) = &pair.op else { return None };

@@ -11,10 +11,13 @@
 //! Soundness: an evaluation either gives the fragment's result for a document, or leaves the document *undecided*, and the
 //! fragment itself then runs over it. Every error leaves it undecided, so an operand may be evaluated without need.
 
+mod branches;
 mod calls;
 mod expression;
 mod goals;
 mod paths;
+mod positions;
 mod translate;
+mod tuples;
 
-pub use expression::{Aggregate, ColumnPlan, DOCUMENT, Direction, Expression, Goal, Move, NamePart, NodeTest};
+pub use expression::{Aggregate, ColumnPlan, DOCUMENT, Direction, Expression, Focus, Goal, Move, NamePart, NodeTest};

@@ -1,11 +1,18 @@
 //! Translates steps, predicates and the types of nodes.
 
 use super::expression::{DOCUMENT, Direction, Expression, Move, NodeTest};
+use super::positions::counts_positions;
 use super::translate::Translator;
+use crate::compile::expressions::{call, integer, simple_map};
 use crate::compile::plan::{Op, Plan, Predicate, SetOp, Step, StepTest};
-use crate::distribute::nodes::{is_position, name_test};
+use crate::context::StaticContext;
+use crate::distribute::nodes::name_test;
+use phoenixmldb_xdm::atomic::compare;
 use phoenixmldb_xdm::axes::Axis;
-use phoenixmldb_xdm::types::{ItemType, KindTest, Occurrence, SequenceType};
+use phoenixmldb_xdm::names::XML_NAMESPACE;
+use phoenixmldb_xdm::types::{ItemType, KindTest, NameTest, Occurrence, SequenceType};
+use phoenixmldb_xdm::{AtomicType, QName};
+use std::sync::Arc;
 
 /// Whether a step is the one that `//` abbreviates.
 fn is_double_slash(step: &Step) -> bool {
@@ -67,6 +74,37 @@ impl Translator<'_> {
         )
     }
 
+    /// `fn:id` with constant IDs. Others would make a join, for which the engine has a table.
+    pub(super) fn elements_with_ids(
+        &mut self,
+        ids: &Plan,
+        node: Expression,
+        context: &Arc<StaticContext>,
+    ) -> Expression {
+        let item = || Plan::from(Op::ContextItem);
+        let texts = Op::Convert(
+            Box::new(ids.clone()),
+            SequenceType::new(ItemType::Atomic(AtomicType::String), Occurrence::Any),
+        );
+        let tokens = simple_map(Plan::from(texts), call("tokenize", vec![item()], context));
+        let is_name = Plan::from(Op::Castable(Box::new(item()), AtomicType::NcName, false, context.clone()));
+        let names = self.expression(&Plan::from(Op::Filter(Box::new(tokens), vec![Predicate::Condition(is_name)])));
+        let name = self.variable(true);
+        let attribute = self.variable(true);
+        let value = call("normalize-space", vec![self.parameter(0)], context);
+        let is_equal = self.call(
+            Plan::from(Op::ValueCompare(compare::Op::Eq, Box::new(value), Box::new(self.parameter(1)), None)),
+            vec![Expression::Data(Expression::Variable(attribute).into()), Expression::Variable(name)],
+        );
+        let test = NodeTest::Attribute(NameTest::Name(QName::new("xml", XML_NAMESPACE, "id")));
+        let all = Expression::Step(Expression::Variable(DOCUMENT).into(), self.add_move(Direction::Descendant, test));
+        let first = Expression::Nth(Expression::Filter(all.into(), attribute, is_equal.into()).into(), 0);
+        let attributes = Expression::Map(names.into(), name, first.into());
+        let elements = Expression::Step(attributes.into(), self.add_move(Direction::Parent, NodeTest::Any));
+        let found = Expression::Sequence(vec![Expression::NoDeclaredIds, elements]);
+        Expression::Map(self.nodes(node, Occurrence::One).into(), self.variable(true), found.into())
+    }
+
     /// An expression that has to match a type.
     pub(super) fn typed(&mut self, plan: &Plan, wanted: Option<&SequenceType>) -> Expression {
         let Some(wanted) = wanted else { return self.expression(plan) };
@@ -75,7 +113,7 @@ impl Translator<'_> {
             ItemType::Kind(KindTest::Node) => Some(NodeTest::Any),
             ItemType::Kind(KindTest::Element(name, None)) => Some(NodeTest::Element(name.clone())),
             ItemType::Kind(KindTest::Attribute(name, None)) => Some(NodeTest::Attribute(name.clone())),
-            ItemType::Atomic(_) => {
+            ItemType::Atomic(_) | ItemType::AnyMap | ItemType::AnyArray => {
                 // A number from a JSON variable passes for a double, and is then bound as one.
                 let checked = Plan::from(Op::TreatAs(Box::new(plan.clone()), wanted.clone()));
                 return self.expression(&Plan::from(Op::Convert(Box::new(checked), wanted.clone())));
@@ -86,7 +124,7 @@ impl Translator<'_> {
     }
 
     /// Leaves undecided only the documents in which there are items.
-    fn unknown_for(&mut self, items: Expression, obstacle: &str) -> Expression {
+    pub(super) fn unknown_for(&mut self, items: Expression, obstacle: &str) -> Expression {
         Expression::Map(items.into(), self.variable(true), self.unknown(obstacle).into())
     }
 
@@ -99,14 +137,16 @@ impl Translator<'_> {
                 let item = self.variable(true);
                 Expression::Filter(items.into(), item, self.with_focus(item, condition).into())
             }
+            (Predicate::General(condition), _) if counts_positions(predicate) => {
+                self.filtered_by_position(items, condition, is_reverse)
+            }
+            (Predicate::Position(position), _) => self.filtered_by_position(items, &integer(*position), is_reverse),
             (Predicate::General(condition), _) => {
                 let item = self.variable(true);
                 let condition = Expression::NotPositional(self.with_focus(item, condition).into());
                 Expression::Filter(items.into(), item, condition.into())
             }
-            (Predicate::Position(_) | Predicate::Lookup { .. }, _) => {
-                self.unknown_for(items, "this positional predicate")
-            }
+            (Predicate::Lookup { .. }, _) => self.unknown_for(items, "this positional predicate"),
         })
     }
 
@@ -173,7 +213,7 @@ impl Translator<'_> {
             Ok(step) => Expression::Step(from.into(), self.add_move(Direction::Descendant, step.test)),
             Err(obstacle) => return self.unknown_for(from, obstacle),
         };
-        if !predicates.iter().any(is_position) {
+        if !predicates.iter().any(counts_positions) {
             return self.filtered(found, predicates, false);
         }
         let parents = Expression::Step(found.into(), self.add_move(Direction::Parent, NodeTest::Any));
@@ -182,7 +222,7 @@ impl Translator<'_> {
 
     fn step(&mut self, from: Expression, axis: Axis, test: &StepTest, predicates: &[Predicate]) -> Expression {
         // Positions count from each context node.
-        if predicates.iter().any(is_position)
+        if predicates.iter().any(counts_positions)
             && !matches!(from, Expression::Variable(variable) if self.variables[variable])
         {
             let node = self.variable(true);

@@ -1,11 +1,13 @@
 //! Translates variables, conditions and FLWOR expressions.
 
-use super::expression::{DOCUMENT, Expression, Move};
+use super::calls::has_only_pure_functions;
+use super::expression::{DOCUMENT, Expression, Focus, Move};
 use crate::compile::dependencies;
+use crate::compile::expressions::uses_position;
 use crate::compile::plan::{Clause, FocusUse, Global, Op, Plan, SetOp, Slot};
 use crate::distribute::document_query::Compiled;
 use crate::limits::COLUMN_DEPTH_MAX;
-use phoenixmldb_xdm::types::{ItemType, Occurrence};
+use phoenixmldb_xdm::types::{ItemType, Occurrence, SequenceType};
 use phoenixmldb_xdm::{Atomic, AtomicType, Item, Sequence};
 use std::collections::HashMap;
 
@@ -21,6 +23,11 @@ pub(super) struct Translator<'c> {
     pub(super) variables: Vec<bool>,
     pub(super) slots: HashMap<Slot, usize>,
     focus: Option<usize>,
+    /// Set if the position of the context item is known.
+    numbered: Option<Focus>,
+    pub(super) has_only_pure_functions: bool,
+    /// See [`ColumnPlan::tuple_keys`](super::ColumnPlan::tuple_keys).
+    pub(super) tuple_keys: usize,
     pub(super) depth: usize,
     pub(super) obstacle: Option<String>,
 }
@@ -46,6 +53,9 @@ impl<'c> Translator<'c> {
             variables: vec![true],
             slots: HashMap::from([(compiled.documents, DOCUMENT)]),
             focus: None,
+            numbered: None,
+            has_only_pure_functions: has_only_pure_functions(&compiled.program),
+            tuple_keys: 0,
             depth: 0,
             obstacle: None,
         }
@@ -72,9 +82,13 @@ impl<'c> Translator<'c> {
     }
 
     pub(super) fn with_focus(&mut self, variable: usize, plan: &Plan) -> Expression {
-        let outer = self.focus.replace(variable);
+        self.under(variable, None, plan)
+    }
+
+    pub(super) fn under(&mut self, item: usize, numbered: Option<Focus>, plan: &Plan) -> Expression {
+        let outer = (self.focus.replace(item), std::mem::replace(&mut self.numbered, numbered));
         let translated = self.expression(plan);
-        self.focus = outer;
+        (self.focus, self.numbered) = outer;
         translated
     }
 
@@ -114,6 +128,11 @@ impl<'c> Translator<'c> {
             _ if is_constant(plan) => Expression::Call(self.constant_call(plan), Vec::new()),
             Op::Local(slot) => self.slots.get(slot).map_or(Expression::Unknown, |known| Expression::Variable(*known)),
             Op::ContextItem => self.focus(),
+            Op::Position | Op::Last => match self.numbered {
+                Some(focus) if matches!(plan.op, Op::Last) => Expression::Variable(focus.size),
+                Some(focus) => Expression::Variable(focus.position),
+                None => self.unknown("this use of position() or last()"),
+            },
             Op::Root => {
                 let node = self.focus();
                 self.root(node)
@@ -128,6 +147,16 @@ impl<'c> Translator<'c> {
                 let items = this.expression(base);
                 this.filtered(items, predicates, false)
             }),
+            Op::SimpleMap(input, each) if uses_position(each) => {
+                let focus = self.new_focus();
+                let items = self.boxed(input);
+                Expression::Numbered {
+                    items,
+                    focus,
+                    is_reverse: false,
+                    each: self.under(focus.item, Some(focus), each).into(),
+                }
+            }
             Op::SimpleMap(input, each) => {
                 let item = self.variable(true);
                 Expression::Map(self.boxed(input), item, self.with_focus(item, each).into())
@@ -146,6 +175,11 @@ impl<'c> Translator<'c> {
             Op::If(condition, then, otherwise) => {
                 self.expression(condition).choose(self.expression(then), self.expression(otherwise))
             }
+            Op::Switch(operand, cases, default, collation) => {
+                self.nested(cases.len(), |this| this.switch(operand, cases, default, collation))
+            }
+            // Without an error, which leaves the document undecided, no catch clause matters.
+            Op::Try(body, _) if !self.is_computation(plan) => self.expression(body),
             Op::And(parts) => self.connective(parts, true),
             Op::Or(parts) => self.connective(parts, false),
             Op::Not(operand) => self.expression(operand).is(false),
@@ -176,15 +210,24 @@ impl<'c> Translator<'c> {
     pub(super) fn clauses(&mut self, clauses: &[Clause], rest: Rest<'_, 'c>) -> Expression {
         let Some((clause, later)) = clauses.split_first() else { return rest(self) };
         self.nested(1, |this| match clause {
-            Clause::For { slot, declared_type: None, allowing_empty: false, position: None, input } => {
-                Expression::Map(this.boxed(input), this.bind(*slot, true), this.clauses(later, rest).into())
+            Clause::For { slot, declared_type, allowing_empty: false, position, input }
+                if declared_type.as_ref().is_none_or(|declared| declared.occurrence.accepts(1)) =>
+            {
+                let all = declared_type.as_ref().map(|each| SequenceType::new(each.item.clone(), Occurrence::Any));
+                let items = this.typed(input, all.as_ref()).into();
+                let Some(position) = position else {
+                    return Expression::Map(items, this.bind(*slot, true), this.clauses(later, rest).into());
+                };
+                let focus = this.new_focus();
+                this.slots.extend([(*slot, focus.item), (*position, focus.position)]);
+                Expression::Numbered { items, focus, is_reverse: false, each: this.clauses(later, rest).into() }
             }
             Clause::Let { slot, declared_type, value } => {
                 let value = this.typed(value, declared_type.as_ref());
                 Expression::Let(value.into(), this.bind(*slot, false), this.clauses(later, rest).into())
             }
             Clause::Where(condition) => this.expression(condition).choose(this.clauses(later, rest), Expression::EMPTY),
-            Clause::For { .. } => this.unknown("a for clause with a type, a position or allowing empty"),
+            Clause::For { .. } => this.unknown("a for clause with allowing empty"),
             Clause::OrderBy { .. } => this.unknown("an order by clause outside of a page"),
             Clause::GroupBy { .. } => this.unknown("this form of grouping"),
             Clause::Count(_) | Clause::Window(_) | Clause::Join(_) => this.unknown("a count or window clause"),
