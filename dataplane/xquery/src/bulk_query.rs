@@ -11,7 +11,7 @@
 //! has to ensure that a batch changes only its own documents, and reads no others of their container.
 
 use crate::compile::expressions::{each_plan, is_call_of, is_streaming};
-use crate::compile::operators::{Access, Collection, Mode, Scan};
+use crate::compile::operators::{Access, Collection, Scan};
 use crate::compile::plan::{Clause, Global, Op, Plan, Program, Step, Update};
 use crate::compile::{compile_program, dependencies, optimize};
 use crate::context::{DynamicContext, Options, Resolver};
@@ -131,7 +131,7 @@ fn detach_scan(program: &mut Program) -> Option<Plan> {
         plan = looped_operand(plan, &mut bindings)?;
     }
     let Op::Scan(mut scan) = std::mem::replace(&mut plan.op, Op::Root) else { return None };
-    matches!(scan.mode, Mode::Items).then_some(())?;
+    scan.mode.yields_items().then_some(())?;
     let body = std::mem::replace(&mut scan.body, Plan::from(Op::Const(Sequence::Empty)));
     plan.op = Op::Let(scan.slot, None, Box::new(Plan::from(Op::Global(program.globals.len()))), Box::new(body));
     let name = batch_variable();

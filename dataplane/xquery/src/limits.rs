@@ -244,3 +244,6 @@ pub const IGNORED_CHECKS_MAX: usize = 100;
 /// Deepest nesting of the objects of a merge patch, in levels. Each level takes stack, and reads its part of the document
 /// again.
 pub const MERGE_PATCH_LEVELS_MAX: usize = 32;
+
+/// Values of a key of `fn:sort` by which shards rank a page, in values: a longer list is sorted on the coordinator.
+pub(crate) const LIST_SORT_KEYS_MAX: usize = 16;

@@ -288,6 +288,8 @@ impl OperatorTree {
                     Mode::Items if scan.access.keys.is_empty() => ("scan", None),
                     Mode::Items => ("lookup", None),
                     Mode::Partial(Shape::Distinct, remote) => ("distinct values", remote.as_ref()),
+                    Mode::Partial(Shape::Values, remote) => ("values", remote.as_ref()),
+                    Mode::Partial(Shape::Rows(_), remote) => ("rows", remote.as_ref()),
                     Mode::Partial(Shape::Columns(columns), remote)
                         if columns.len() > 1 || columns[0] != crate::shards::Column::Listed =>
                     {

@@ -63,9 +63,13 @@ pub enum Shape {
     Distinct,
     /// Arrays of atomic values, in document order.
     Columns(Vec<Column>),
+    /// Atomic values in document order.
+    Values,
+    /// Arrays with so many members, in document order. Each belongs to one document, and none may be combined with another.
+    Rows(usize),
 }
 
-/// A partial result. All shapes but [`Shape::Columns`] have one column.
+/// A partial result. All shapes but [`Shape::Columns`] and [`Shape::Rows`] have one column.
 pub type Row = Vec<Vec<Atomic>>;
 
 /// The numbers of some partitions of partial groups, for [`Shards::partition`]. No group spans two partitions.

@@ -267,8 +267,18 @@ impl Draft<'_> {
             _ => String::new(),
         };
         let first = self.aggregate(node, entity);
-        let second = match self.random.below(8) {
+        let second = match self.random.below(12) {
             0 => self.output(&format!("{node}[1]"), entity),
+            8 | 9 => {
+                let field = self.random.pick(entity.fields);
+                let end = self.pick(&["[1]", "[last()]"]);
+                format!("string-join({}, ' ')", self.nodes(&format!("{node}{end}"), field))
+            }
+            10 | 11 => {
+                let field = self.random.pick(entity.fields);
+                let nodes = self.nodes(node, field);
+                format!("data(({nodes}){})", self.pick(&["", "[1]", "[last()]"]))
+            }
             1 => format!("count({node}[count(*) > avg({node}/count(*))])"),
             2 => format!("count({node}/{})", self.pick(&["root()", "total/root(.)", "lines/line/ancestor::order"])),
             _ => self.aggregate(node, entity),

@@ -214,7 +214,8 @@ impl Shards for Sharded {
                     rows.extend((!results.is_empty()).then(|| atomized(&[results])).transpose()?);
                     continue;
                 }
-                Shape::Distinct => 1,
+                Shape::Distinct | Shape::Values => 1,
+                Shape::Rows(members) => *members,
                 Shape::Columns(columns) => columns.len(),
             };
             for tuple in results.iter() {

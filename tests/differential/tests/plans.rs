@@ -218,9 +218,38 @@ fn a_page_fetches_only_its_own_documents() {
         "shop:page(for $o in shop:orders() order by $o/@id return $o, 21, 20)",
         "head(for $o in O order by number($o/total) return $o)",
         "subsequence(O, 301, 20)",
+        "sort(O, (), function($o) { $o/total })[position() le 20]",
+        "subsequence(sort(O, (), function($o) { $o/@status[. != 's1'], string($o/@id) }), 71, 20)",
         "(O)[1]",
     ];
     assert_costs(&queries, |cost| cost.documents <= 20);
+}
+
+#[test]
+fn a_page_of_sorted_lists_is_right_even_if_shards_cannot_rank_it() {
+    let queries = [
+        "sort(O, (), function($o) { $o/(@status, note) })[position() le 3]",
+        "sort(O, (), function($o) { $o/@id, if ($o/total > 9) then 1 else 'a' })[position() le 3]",
+        "sort(O, (), function($o) { $o/@id, xs:gYear('2000') })[position() le 3]",
+    ];
+    assert_costs(&queries, |_| true);
+}
+
+#[test]
+fn labels_lists_and_plain_values_fetch_no_documents() {
+    let queries = [
+        "for $o in O group by $k := $o/@status return $o[1]/note || count($o)",
+        "for $o in O group by $k := $o/@status order by $o[last()]/note descending return <g n='{ head($o)/(note, total) }'/>",
+        "for $o in O group by $k := $o/@customer return string(($o/total[. > 390])[1])",
+        "for $o in O group by $k := $o/@status return string-join(distinct-values($o/line/@sku), ' ')",
+        "for $o in O let $n := string($o/note) group by $k := $o/@customer where $o/total[. = 7] return ($n, sum($o/total))",
+        "for $o in O group by $k := $o/total mod 3 return string-join(sort($o/@id))",
+        "for $o in O group by $k := $o/@status where $o[1]/total > 7 return 1",
+        "sort(O/number(total))[200]",
+        "string-join(O/@id)",
+        "string-join(for $o in O order by $o/note descending return string($o/@id))",
+    ];
+    assert_costs(&queries, |cost| cost.documents == 0);
 }
 
 #[test]

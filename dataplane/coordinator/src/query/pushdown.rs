@@ -79,17 +79,23 @@ impl ClusterReader {
             Partials::InMemory(rows)
         } else {
             let columns = if let Shape::Columns(columns) = shape { &columns[..] } else { &[Column::Listed] };
-            let request = FragmentRequest { sort_keys: columns.len(), names_in_tuples: true, ..request };
+            let sort_keys = if let Shape::Rows(members) = shape { *members } else { columns.len() };
+            let request = FragmentRequest { sort_keys, names_in_tuples: true, ..request };
             let merge = Merge::new(self.start(target, request).await?, self.error_mapper(&target.request));
             let columns: Vec<PartialColumn> = columns.iter().copied().map(partial_column).collect();
             let grouping =
                 Grouping { columns: &columns, current: self.scope.current, space: self.coordinator.spill_space() };
             match shape {
                 Shape::Distinct => Partials::InMemory(merge.distinct_values(&mut summary).await?),
+                Shape::Values => Partials::InMemory(vec![vec![merge.values(&mut summary).await?]]),
+                Shape::Rows(_) => Partials::InMemory(merge.rows(&mut summary).await?),
                 _ => merge.partial_groups(grouping, &mut summary).await?,
             }
         };
         let items = match &partials {
+            Partials::InMemory(rows) if *shape == Shape::Values => {
+                rows.iter().flatten().map(Vec::len).sum::<usize>() as u64
+            }
             Partials::InMemory(rows) => rows.len() as u64,
             Partials::Spilled(_) => summary.shards.iter().map(|(_, shard)| shard.items).sum(),
         };

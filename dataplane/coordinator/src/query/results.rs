@@ -223,6 +223,25 @@ impl Merge {
         Ok(in_document_order(found))
     }
 
+    /// The values in the keys of all tuples, from shards that send them in the order of their documents.
+    pub(crate) async fn values(mut self, summary: &mut Summary) -> Result<Vec<Atomic>, CoordinatorError> {
+        let mut found = Vec::new();
+        while let Some(part) = self.next(summary).await? {
+            found.extend(part.tuples.into_iter().flat_map(|tuple| tuple.keys).flatten());
+        }
+        Ok(found)
+    }
+
+    /// The keys of all tuples, in the order of the documents.
+    pub(crate) async fn rows(mut self, summary: &mut Summary) -> Result<Vec<SortKeys>, CoordinatorError> {
+        let mut found = Vec::new();
+        let mut number: u64 = 0;
+        while let Some(part) = self.next(summary).await? {
+            found.extend(partials_of(part, &mut number));
+        }
+        Ok(run_blocking(size_of_val(&found[..]), || in_document_order(found)))
+    }
+
     /// Partial groups, which the caller still has to group. Those with identical keys are folded. When they outgrow their share of
     /// memory, they are partitioned on disk.
     pub(crate) async fn partial_groups(

@@ -109,7 +109,7 @@ impl ClusterShards {
         }
     }
 
-    /// A shard cannot send a QName as a distinct value, and reports it like a sort key that has no order.
+    /// A shard cannot send a QName as a value, and reports it like a sort key that has no order.
     fn pushed_rows(
         &self,
         request: &ShardRequest,
@@ -117,7 +117,11 @@ impl ClusterShards {
         rows: Fetched<PartialResults>,
     ) -> Result<Option<PartialResults>> {
         match rows {
-            Err(CoordinatorError::Query { code, .. }) if *shape == Shape::Distinct && code == "XPTY0004" => Ok(None),
+            Err(CoordinatorError::Query { code, .. })
+                if matches!(shape, Shape::Distinct | Shape::Values | Shape::Rows(_)) && code == "XPTY0004" =>
+            {
+                Ok(None)
+            }
             rows => self.pushed(request, rows),
         }
     }

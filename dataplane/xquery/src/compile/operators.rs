@@ -98,6 +98,13 @@ pub(crate) enum Mode {
     Page(Box<Page>),
 }
 
+impl Mode {
+    /// Whether the scan yields just the items of its body, so that a consumer may take them batch by batch instead.
+    pub(crate) const fn yields_items(&self) -> bool {
+        matches!(self, Self::Items | Self::Partial(Shape::Values, _))
+    }
+}
+
 /// Only the items in a range of positions are used. The scan may yield anything at other positions.
 #[derive(Debug, Clone)]
 pub(crate) struct Page {
@@ -105,6 +112,9 @@ pub(crate) struct Page {
     pub(crate) last: Last,
     /// How the body sorts. If it does, it is evaluated over all of its documents at once.
     pub(crate) order: Vec<SortKey>,
+    /// The body sorts by a list of values, as `fn:sort` does, and `order` has a key for each of them. That gives the same order
+    /// only if the values of each key are of one type and can all be compared.
+    pub(crate) sorts_lists: bool,
     /// Yields the sort keys and the number of items of each tuple.
     pub(crate) remote: Option<Remote>,
 }

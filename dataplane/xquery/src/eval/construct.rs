@@ -6,7 +6,6 @@
 use super::Evaluator;
 use super::builder::{Builder, Open, Reason, collapse, sink};
 use super::context::Env;
-use crate::compile::operators::Mode;
 use crate::compile::plan::{Construct, Global, Naming, Op, Plan};
 use crate::compile::{check_attribute_name, children};
 use crate::context::{StaticContext, is_response_name};
@@ -303,7 +302,7 @@ impl Evaluator {
                 }
                 Ok(())
             }
-            Op::Scan(scan) if matches!(scan.mode, Mode::Items) && builder.keeps_namespaces() => {
+            Op::Scan(scan) if scan.mode.yields_items() && builder.keeps_namespaces() => {
                 let mut add = |this: &mut Self, env: &mut Env| this.content(&scan.body, builder, env).map(|()| true);
                 self.each_batch(scan, usize::MAX, env, &mut add).map(drop).map_err(|error| super::at_plan(error, part))
             }

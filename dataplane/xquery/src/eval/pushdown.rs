@@ -7,6 +7,7 @@ use super::group_partitions::{partitions_value, rows_as_arrays};
 use super::sorting::{several_sort_values, sorted_order};
 use crate::compile::operators::{Access, Delivery, Last, Page, Remote, Scan};
 use crate::compile::plan::{Clause, Op, Plan};
+use crate::distribute::kind_of;
 use crate::functions::placeholders::placeholder;
 use crate::shards::{Column, PartialResults, RankedTuple, Row, Shape, ShardRequest};
 use hashbrown::{HashMap, HashSet};
@@ -46,6 +47,16 @@ fn are_uniform(columns: &[Vec<Option<Atomic>>]) -> bool {
     columns.iter().all(|column| column.iter().flatten().map(kind).collect::<HashSet<_>>().len() <= 1)
 }
 
+/// Whether `order by` orders these keys as `fn:sort` does. The two convert mixed types differently.
+fn are_sorted_alike(columns: &[Vec<Option<Atomic>>]) -> bool {
+    columns.iter().all(|column| column.iter().flatten().map(kind_of).collect::<HashSet<_>>().len() <= 1)
+}
+
+/// Whether the query itself has caused an error. FODC0002 is a failure to reach the shards, which read no resources themselves.
+fn is_of_query(error: &Error) -> bool {
+    Limit::of(error).is_none() && !error.is(ErrorCode("FODC0002"))
+}
+
 impl Evaluator {
     /// The request for an operator's fragment. `None`: the operator is better or only evaluated here.
     fn pushed_request(&mut self, access: &Access, remote: &Remote, env: &mut Env) -> Result<Option<ShardRequest>> {
@@ -63,8 +74,7 @@ impl Evaluator {
     /// The error that a `catch` clause should see for one of the shards. They report only a code and a message for the
     /// client, so the scan is repeated here until it raises the error with its prefix, description and value.
     fn original_error(&mut self, scan: &Scan, reported: Box<Error>, env: &mut Env) -> Box<Error> {
-        // FODC0002 is a failure to reach the shards, which read no resources themselves.
-        if self.open_tries == 0 || Limit::of(&reported).is_some() || reported.is(ErrorCode("FODC0002")) {
+        if self.open_tries == 0 || !is_of_query(&reported) {
             return reported;
         }
         let held = self.dynamic.budget.held_bytes();
@@ -111,7 +121,8 @@ impl Evaluator {
         self.hold_rows(&rows)?;
         Ok(match shape {
             Shape::Columns(columns) => rows_as_arrays(merge_groups(rows, columns)),
-            Shape::Aggregate | Shape::Exists | Shape::Distinct => {
+            Shape::Rows(_) => rows_as_arrays(rows),
+            Shape::Aggregate | Shape::Exists | Shape::Distinct | Shape::Values => {
                 rows.into_iter().flatten().flatten().map(Item::Atomic).collect()
             }
         })
@@ -220,22 +231,30 @@ impl Evaluator {
         let resolver = self.dynamic.resolver.clone();
         let (Some(request), Some(shards)) = (request, resolver.shards()) else { return Ok(None) };
         let tuples = shards.first_tuples(&request, page.order.len(), positions.end.max(1));
+        if page.sorts_lists && tuples.as_ref().is_err_and(|error| is_of_query(error)) {
+            return Ok(None);
+        }
         let Some(tuples) = tuples.map_err(|error| self.original_error(scan, error, env))? else { return Ok(None) };
         let mut columns = vec![Vec::with_capacity(tuples.len()); page.order.len()];
         for tuple in &tuples {
             for ((column, key), sort_key) in columns.iter_mut().zip(&tuple.keys).zip(&page.order) {
                 if key.len() > 1 {
-                    return Err(several_sort_values(sort_key));
+                    return if page.sorts_lists { Ok(None) } else { Err(several_sort_values(sort_key)) };
                 }
                 column.push(key.first().cloned());
             }
         }
-        if !are_uniform(&columns) {
+        if !are_uniform(&columns) || page.sorts_lists && !are_sorted_alike(&columns) {
             return Ok(None);
         }
         let order = match page.order.is_empty() {
             true => (0..tuples.len()).collect(),
-            false => sorted_order(columns, &page.order, self.dynamic.implicit_zone(), &|steps| self.charge(steps))?,
+            false => {
+                match sorted_order(columns, &page.order, self.dynamic.implicit_zone(), &|steps| self.charge(steps)) {
+                    Err(error) if page.sorts_lists && is_of_query(&error) => return Ok(None),
+                    order => order?,
+                }
+            }
         };
         let mut before: Vec<&RankedTuple> = Vec::new();
         let mut inside: Vec<&RankedTuple> = Vec::new();

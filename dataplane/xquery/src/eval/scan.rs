@@ -20,7 +20,7 @@ type PartSink<'s> = &'s mut dyn FnMut(&mut Evaluator, &mut Env, Sequence) -> Res
 pub(super) fn is_streamed(mut plan: &Plan) -> bool {
     loop {
         plan = match &plan.op {
-            Op::Scan(scan) => return matches!(scan.mode, Mode::Items),
+            Op::Scan(scan) => return scan.mode.yields_items(),
             Op::Flwor(clauses, _) => match clauses.first() {
                 Some(Clause::For { input, .. }) => input,
                 _ => return false,
@@ -43,7 +43,7 @@ impl Evaluator {
             Ok(goes_on)
         };
         match &plan.op {
-            Op::Scan(scan) if matches!(scan.mode, Mode::Items) => {
+            Op::Scan(scan) if scan.mode.yields_items() => {
                 self.each_batch(scan, usize::MAX, env, &mut |this, env| pass_on(this, env, &scan.body))
             }
             Op::Flwor(clauses, result) => self

@@ -7,7 +7,6 @@
 use super::Evaluator;
 use super::builder::Builder;
 use super::context::Env;
-use crate::compile::operators::Mode;
 use crate::compile::plan::{Op, Plan, Program};
 use crate::context::DynamicContext;
 use crate::query::{Produced, Receiver};
@@ -120,7 +119,7 @@ impl Evaluator {
                 self.kept_bytes = outer;
                 done.map(|_| ())
             }
-            Op::Scan(scan) if matches!(scan.mode, Mode::Items) => self
+            Op::Scan(scan) if scan.mode.yields_items() => self
                 .each_batch(scan, usize::MAX, env, &mut |this, env| this.push(&scan.body, env, out).map(|()| true))
                 .map(drop),
             Op::Deliver(delivery) if self.deliver(delivery, env)? => Ok(()),

@@ -6,38 +6,28 @@
 //! ```
 //!
 //! Soundness: the tuples distribute over the collection, and after the grouping their variables are used only as the
-//! input of an aggregate's distributive operand, which reads no other variable of the expression. Partial groups are in
+//! input of an aggregate's distributive operand, which reads no other variable of the expression, or as `group_values`
+//! allows. Partial groups are in
 //! document order, so groups keep the order in which they first appear. A partial aggregate may fail for a group that the
 //! query would have skipped, so after an error the original expression is evaluated.
 
 use super::aggregates::Aggregate;
-use super::distributive::{Yields, input_of};
+use super::distributive::input_of;
+use super::extract::{Use, uses_of};
+use super::group_values::Aggregates;
 use super::shipment::Shipment;
 use super::state::Planner;
+use super::static_types::{is_atomic, is_nodes};
 use crate::compile::expressions::{
-    bound_slots, call, first_operand, flwor, for_clause, local, member, take, uses_focus,
+    bound_slots, call, first_operand, flwor, for_clause, is_call_of, local, member, take,
 };
 use crate::compile::operators::{Choice, Mode, Test};
-use crate::compile::plan::{Clause, GroupKey, Op, Plan, Slot, Step};
-use crate::compile::{children_mut, dependencies, reads};
+use crate::compile::plan::{Clause, GroupKey, Op, Plan, Step};
+use crate::compile::{children_mut, reads};
 use crate::context::CODEPOINT_COLLATION;
 use crate::shards::{Column, Shape};
 use crate::stack::deeper;
 use phoenixmldb_xdm::types::{Occurrence, SequenceType};
-use std::collections::HashSet;
-
-/// Collects the aggregates that follow a grouping.
-struct Aggregates {
-    /// The variables that hold the values of all tuples of a group.
-    grouped: Vec<Slot>,
-    /// The variables that hold nodes of the documents.
-    own: Vec<Slot>,
-    /// All variables of the FLWOR expression.
-    bound: HashSet<Slot>,
-    /// Holds the partial groups of a group.
-    parts: Slot,
-    columns: Vec<(Column, Plan)>,
-}
 
 impl Planner {
     pub(super) fn plan_groups(&mut self, plan: &mut Plan) -> bool {
@@ -91,10 +81,17 @@ impl Planner {
         let column =
             |key: &GroupKey| (if key.collation.is_some() { Column::CollatedKey } else { Column::Key }, local(key.slot));
         let columns = keys.iter().map(column).collect();
-        let mut aggregates = Aggregates { grouped, own, bound, parts: self.new_slot(), columns };
+        let looped = |clause: &Clause| match clause {
+            Clause::For { slot, allowing_empty: false, .. } => Some(*slot),
+            _ => None,
+        };
+        let single = before.iter().filter_map(looped).collect();
+        let parts = self.new_slot();
+        let mut aggregates = Aggregates { grouped, own, single, bound, parts, columns, is_ordered: false };
+        aggregates.bound.insert(parts);
         let mut rest = Plan::from(Op::Flwor(behind, result));
-        self.replace_aggregates(&mut rest, &mut aggregates, false);
-        let Aggregates { mut grouped, parts, columns, .. } = aggregates;
+        self.replace_in_operands(&mut rest, &mut aggregates, Use::Items);
+        let Aggregates { mut grouped, columns, is_ordered, .. } = aggregates;
         if grouped.iter().any(|slot| reads(&rest, *slot).0 > 0) {
             return None;
         }
@@ -118,9 +115,17 @@ impl Planner {
             // Tells the shard in which document the group first appears.
             members.push(call("head", vec![local(*slot)], &self.declarations.context));
         }
+        let shape = if is_ordered {
+            let document = self.new_slot();
+            input_of(&mut shipped).op = Op::Local(document);
+            shipped = flwor(vec![for_clause(document, local(detached.documents))], shipped);
+            Shape::Rows(shape.len())
+        } else {
+            Shape::Columns(shape)
+        };
         let shipment = Shipment::computing(detached.documents, Some("merge"));
         let remote = self.remote(&shipped, shipment);
-        let scan = self.scan(detached, Mode::Partial(Shape::Columns(shape), remote));
+        let scan = self.scan(detached, Mode::Partial(shape, remote));
 
         let Op::Flwor(mut behind, mut result) = rest.op else { unreachable!("built above") };
         for clause in &mut behind {
@@ -135,14 +140,12 @@ impl Planner {
     }
 
     /// `is_counted` says that only the number of items of the expression matters.
-    fn replace_aggregates(&mut self, plan: &mut Plan, found: &mut Aggregates, is_counted: bool) {
+    fn replace_aggregates(&mut self, plan: &mut Plan, found: &mut Aggregates, used: Use, is_counted: bool) {
+        if used == Use::Truth && is_nodes(&self.type_of(plan)) && self.is_per_tuple(plan, found) {
+            *plan = Plan { span: plan.span, op: Op::Exists(Box::new(take(plan)), true) };
+        }
         let context = self.context_of(plan);
         let span = plan.span;
-        // A later grouping would have to carry the partial groups along.
-        if matches!(&plan.op, Op::Flwor(clauses, _) if clauses.iter().any(|clause| matches!(clause, Clause::GroupBy { .. })))
-        {
-            return;
-        }
         if let Some((aggregate, operand)) = Aggregate::of(&mut plan.op)
             && self.is_per_tuple(operand, found)
         {
@@ -160,23 +163,40 @@ impl Planner {
                 return;
             }
         }
-        let counts = matches!(plan.op, Op::Count(_));
-        children_mut(&mut plan.op, &mut |child, _| deeper(|| self.replace_aggregates(child, found, counts)));
+        let is_replaced =
+            (used == Use::TypedValue || is_atomic(&self.type_of(plan))) && self.replace_values(plan, found);
+        if !is_replaced {
+            self.replace_in_operands(plan, found, used);
+        }
     }
 
-    /// Whether an operand distributes over one grouped variable, and means the same before the grouping.
-    fn is_per_tuple(&self, operand: &mut Plan, found: &Aggregates) -> bool {
-        let input = |plan: &Plan| match plan.op {
-            Op::Local(slot) if found.grouped.contains(&slot) => {
-                Some(if found.own.contains(&slot) { Yields::OwnNodes } else { Yields::Anything })
+    fn replace_in_operands(&mut self, plan: &mut Plan, found: &mut Aggregates, used: Use) {
+        if let Op::Flwor(clauses, _) = &mut plan.op {
+            // A later grouping would have to carry the partial groups along.
+            if clauses.iter().any(|clause| matches!(clause, Clause::GroupBy { .. })) {
+                return;
             }
-            _ => None,
-        };
-        if self.distributes(operand, &input).is_none() || uses_focus(operand) {
-            return false;
+            let mut replace = |plan: &mut Plan, used| deeper(|| self.replace_aggregates(plan, found, used, false));
+            for clause in clauses {
+                if let Clause::OrderBy { keys, .. } = clause {
+                    keys.iter_mut().for_each(|key| replace(&mut key.key, Use::TypedValue));
+                } else if let Clause::Where(condition) = clause
+                    && matches!(condition.op, Op::Path(..) | Op::Filter(..))
+                {
+                    replace(condition, Use::Truth);
+                }
+            }
         }
-        let Op::Local(slot) = input_of(operand).op else { return false };
-        reads(operand, slot).0 == 1
-            && dependencies(operand).free.iter().all(|free| *free == slot || !found.bound.contains(free))
+        let counts = matches!(plan.op, Op::Count(_));
+        // Nodes have at most one value each, so it makes no difference whether they or their values are reordered.
+        let reorders = (is_call_of(plan, "sort") || is_call_of(plan, "reverse"))
+            && matches!(&plan.op, Op::CallBuiltin(_, arguments, _) if matches!(&arguments[..], [items] if is_nodes(&self.type_of(items))));
+        let uses = uses_of(&plan.op, used);
+        let mut index = 0;
+        children_mut(&mut plan.op, &mut |child, _| {
+            let used = if reorders && used == Use::TypedValue { used } else { uses(index) };
+            index += 1;
+            deeper(|| self.replace_aggregates(child, found, used, counts));
+        });
     }
 }

@@ -156,7 +156,7 @@ impl Planner {
     fn is_repeatable(&self, plan: &Plan) -> bool {
         let traits = self.declarations.traits(plan);
         let is_costly = |plan: &Plan| match &plan.op {
-            Op::Scan(scan) => scan.access.keys.is_empty() || !matches!(scan.mode, Mode::Items),
+            Op::Scan(scan) => scan.access.keys.is_empty() || !scan.mode.yields_items(),
             Op::CallUser(..) => self.declarations.traits(plan).reads_documents,
             _ => false,
         };
@@ -224,7 +224,7 @@ impl Planner {
             .collect();
         // A loop takes the items of a scan batch by batch.
         let input = match (&mut input.op, pass) {
-            (Op::Scan(scan), Pass::Variable(_)) if matches!(scan.mode, Mode::Items) => &mut scan.body,
+            (Op::Scan(scan), Pass::Variable(_)) if scan.mode.yields_items() => &mut scan.body,
             _ => input,
         };
         input.op = Op::Prefetch(Box::new(Prefetch { input: take(input), slot, lookups }));

@@ -7,7 +7,7 @@
 //! |---|---|
 //! | `inline` | replaces calls and global variables that hide a collection or a condition |
 //! | `normalize` | substitutes variables that name a collection, moves other bindings out of the way, and moves steps into `unions` and `sorted` sequences |
-//! | `scans` | chooses an operator for each use of a collection: `delivery`, `pages`, `aggregates`, `keyed_aggregates`, `groups`, `ranking`, `sharing` |
+//! | `scans` | chooses an operator for each use of a collection: `delivery`, `pages`, `aggregates`, `keyed_aggregates`, `groups`, `group_values`, `ranking`, `sharing`, `values` |
 //! | `lookups` | batches the lookups of a loop, which turns nested loops into index nested-loop joins |
 //!
 //! The operators rest on three analyses. `distributive` finds the expression that can be evaluated batch by batch,
@@ -21,6 +21,7 @@ mod delivery;
 mod distributive;
 mod extract;
 mod filters;
+mod group_values;
 mod groups;
 mod inline;
 mod keyed_aggregates;
@@ -36,6 +37,7 @@ mod sorted;
 mod state;
 mod static_types;
 mod unions;
+mod values;
 
 use crate::compile::plan::{FunctionPlan, Op, Plan, Program, SortKey};
 use crate::compile::{children_mut, prune_groups};

@@ -16,11 +16,12 @@ use super::shipment::Shipment;
 use super::state::Planner;
 use crate::compile::dependencies;
 use crate::compile::expressions::{
-    bound_slots, count_where, integer, is_call_of, reads_focus, simple_map, size, take, uses_focus,
+    bound_slots, call, count_where, integer, is_call_of, local, reads_focus, simple_map, size, take, uses_focus,
 };
 use crate::compile::operators::{Last, Mode, Page};
-use crate::compile::plan::{Builtin, Calling, Clause, Op, Plan, Predicate, Slot};
+use crate::compile::plan::{Builtin, Calling, Clause, Op, Plan, Predicate, Slot, SortKey};
 use crate::functions::placeholders;
+use crate::limits::LIST_SORT_KEYS_MAX;
 use crate::stack::deeper;
 use phoenixmldb_xdm::AtomicType;
 use phoenixmldb_xdm::atomic::{arithmetic, compare};
@@ -201,6 +202,29 @@ impl Planner {
             .is_some_and(|bounds| self.page_of(plan, bounds, Some(at), true))
     }
 
+    /// Replaces a sort key that is a list with a key for each value that it is likely to have. The last takes all further values,
+    /// which is an error. Returns the new index of the `order by`, or `None` if its keys are single values already.
+    fn split_list_key(&mut self, plan: &mut Plan, at: usize) -> Option<usize> {
+        let Op::Flwor(clauses, _) = &mut plan.op else { return None };
+        let Clause::OrderBy { keys, bound } = &mut clauses[at] else { return None };
+        let mut list = keys.pop_if(|key| key.is_list)?;
+        list.is_list = false;
+        let Op::Sequence(parts) = &list.key.op else {
+            keys.push(list);
+            return Some(at);
+        };
+        let count = parts.len().clamp(1, LIST_SORT_KEYS_MAX) as i64;
+        let slot = self.new_slot();
+        let context = &self.declarations.context;
+        let value = call("data", vec![take(&mut list.key)], context);
+        let nth = |position| Plan::from(Op::Filter(Box::new(local(slot)), vec![Predicate::Position(position)]));
+        let values = (1..count).map(nth).chain([call("subsequence", vec![local(slot), integer(count)], context)]);
+        keys.extend(values.map(|key| SortKey { key, ..list.clone() }));
+        bound.push(slot);
+        clauses.insert(at, Clause::Let { slot, declared_type: None, value });
+        Some(at + 1)
+    }
+
     /// Replaces a sequence with the scan of a page. `counts_tuples` says that the positions are those of its tuples.
     fn page_of(&mut self, sequence: &mut Plan, bounds: Bounds, sorted_at: Option<usize>, counts_tuples: bool) -> bool {
         let Bounds { mut first, last: Some(mut last) } = bounds else { return false };
@@ -216,6 +240,9 @@ impl Planner {
         }
         let detached = self.detach(take(sequence), None);
         let mut shipped = detached.body.clone();
+        let split_at = sorted_at.and_then(|at| self.split_list_key(&mut shipped, at));
+        let sorts_lists = split_at.is_some();
+        let sorted_at = split_at.or(sorted_at);
         let ones = |items: Plan| match counts_tuples || self.type_of(&items).occurrence == Occurrence::One {
             true => integer(1),
             false => simple_map(items, integer(1)),
@@ -237,7 +264,7 @@ impl Planner {
             }
         };
         let remote = self.remote(&shipped, Shipment::computing(detached.documents, Some("first")));
-        *sequence = self.scan(detached, Mode::Page(Box::new(Page { first, last, order, remote })));
+        *sequence = self.scan(detached, Mode::Page(Box::new(Page { first, last, order, sorts_lists, remote })));
         true
     }
 }

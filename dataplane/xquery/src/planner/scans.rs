@@ -66,7 +66,8 @@ impl Planner {
             if used == Use::TypedValue && !is_atomic(&self.type_of(&detached.body)) {
                 detached.body = call("data", vec![detached.body], &self.declarations.context);
             }
-            *plan = self.scan(detached, Mode::Items);
+            let mode = self.mode_for_values(&detached);
+            *plan = self.scan(detached, mode);
             return;
         }
         match &mut plan.op {
@@ -234,10 +235,12 @@ impl Planner {
             let lookup = Plan { span: key.key.span, ..member(local(tuple), index) };
             call("data", vec![std::mem::replace(&mut key.key, lookup)], &context)
         };
+        let is_single = !self.type_of(result).occurrence.accepts_many();
         let members = keys.iter_mut().enumerate().map(split).chain([take(result)]).collect();
         let detached = self.detach(flwor(std::mem::take(clauses), Plan::from(Op::SquareArray(members))), None);
         let values = member(local(tuple), keys.len());
-        let tuples = for_clause(tuple, self.scan(detached, Mode::Items));
+        let mode = if is_single { self.mode_for_rows(&detached) } else { Mode::Items };
+        let tuples = for_clause(tuple, self.scan(detached, mode));
         plan.op = flwor(vec![tuples, Clause::OrderBy { keys, bound: vec![tuple] }], values).op;
         true
     }

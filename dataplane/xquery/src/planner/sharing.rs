@@ -12,7 +12,7 @@
 
 use super::state::Planner;
 use crate::compile::expressions::{count_where, first_scan, take};
-use crate::compile::operators::{Access, Choice, Mode, Test};
+use crate::compile::operators::{Access, Choice, Test};
 use crate::compile::plan::{Op, Plan};
 use crate::compile::{dependencies, reads};
 
@@ -35,7 +35,7 @@ impl Planner {
         self.plan_binding(slot, value);
         self.scans(body, is_result);
         // With an aggregate or a page in between, the documents are not what the variable holds.
-        let first = first_scan(value).filter(|scan| matches!(scan.mode, Mode::Items));
+        let first = first_scan(value).filter(|scan| scan.mode.yields_items());
         let Some(access) = first.and_then(|scan| self.copy_access(scan.access)) else { return true };
         self.normalize(&mut otherwise);
         self.infer_types(&otherwise);

@@ -37,6 +37,10 @@ const QUERIES: &[(&str, &str)] = &[
     ("count(collection('od%64s'))", "12"),
     ("for $o in collection('odds') order by 1 to 100000 return 1", "XPTY0004"),
     // Over all documents.
+    ("string-join(collection('odds')/odd/@n, ' ')", "0 1 2"),
+    ("count(reverse(collection('odds')/odd/node-name()))", "12"),
+    ("for $o in collection('odds')/odd group by $k := $o/@n mod 2 return string-join($o/@n, ' ')", "0 2 4"),
+    ("for $o in collection('odds')/odd group by $k := $o/@n mod 2 return $o[1]/@n || '-' || $o[last()]/@n", "0-10"),
     ("(collection('orders')//line)[position() = (3, 30, 300)]/sku", "<sku>"),
     ("collection('orders')[7]/order/@id/string()", "O0000006"),
     ("(collection('orders')//line)[1]", "<line"),
