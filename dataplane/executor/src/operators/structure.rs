@@ -63,12 +63,13 @@ fn add_segment(stored: &StoredSegment<'_>, structure: &mut Structure) -> Result<
     let visible = stored.candidates(None, stored.in_folder()?, &[])?;
     if !visible.is_empty()
         && let Ok(segment) = Segment::open(stored, stored.listed.documents)
+        && let Some(unknown) = segment.without_structure()
     {
-        let (irregular, regular): (Vec<u32>, Vec<u32>) =
-            visible.iter().partition(|number| segment.irregular().contains(**number as usize));
-        if let Some(summary) = segment.structure(&regular) {
+        let (unread, known): (Vec<u32>, Vec<u32>) =
+            visible.iter().partition(|number| unknown.contains(**number as usize));
+        if let Some(summary) = segment.structure(&known) {
             structure.merge(summary);
-            return stored.names(&irregular);
+            return stored.names(&unread);
         }
     }
     stored.names(&visible)
