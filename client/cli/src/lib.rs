@@ -40,6 +40,7 @@ pub mod error;
 pub mod exit;
 mod files;
 pub mod global;
+mod hints;
 mod login;
 mod login_flags;
 pub mod output;

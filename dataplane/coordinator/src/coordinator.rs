@@ -8,6 +8,7 @@ use crate::control_plane::ControlPlane;
 use crate::documents::coverage::Coverage;
 use crate::limits::{ELECTION_WAIT_MS_MAX, READ_QUORUM_WAIT_MS};
 use crate::query::compiled::CompiledQuery;
+use crate::query::hints::outline_cache::OutlineCache;
 use crate::query::namespaces::mentions::Mentions;
 use crate::query_cache::QueryCache;
 use crate::query_shape::QueryShape;
@@ -85,6 +86,7 @@ struct Shared {
     stylesheet_cache: Arc<StylesheetCache>,
     fragment_plans: Arc<QueryCache<Arc<FragmentPlan>>>,
     query_mentions: Arc<QueryCache<Arc<Mentions>>>,
+    outline_cache: Arc<OutlineCache>,
     validators: Arc<ValidatorCache>,
     bundle_loads: Arc<tokio::sync::Mutex<()>>,
     /// For Schematron rules that ask for the date.
@@ -113,6 +115,7 @@ impl Coordinator {
             stylesheet_cache: Arc::default(),
             fragment_plans: Arc::default(),
             query_mentions: Arc::default(),
+            outline_cache: Arc::default(),
             validators: Arc::default(),
             bundle_loads: Arc::default(),
             clock: None,
@@ -196,6 +199,10 @@ impl Coordinator {
 
     pub(crate) fn query_mentions(&self) -> &QueryCache<Arc<Mentions>> {
         &self.shared.query_mentions
+    }
+
+    pub(crate) fn outline_cache(&self) -> &OutlineCache {
+        &self.shared.outline_cache
     }
 
     pub(crate) fn validators(&self) -> &ValidatorCache {

@@ -85,6 +85,7 @@ pub use query::bulk::job::BulkRequest;
 pub use query::bulk::run::{BulkLimits, BulkProgress, BulkState};
 pub use query::bulk::start::PreparedBulkUpdate;
 pub use query::describe::DescribeRequest;
+pub use query::hints::finding::Hint;
 pub use query::request::{QueryRequest, ResultPart, Summary};
 pub use query::variables::Value;
 pub use rules::change::{CompiledRules, RulesChange};

@@ -306,6 +306,59 @@ pub const ESTIMATE_MS_MAX: u64 = 2_000;
 /// Expected documents from which a plan says why they are read, in documents: a smaller container may have no columns.
 pub const EXPLAINED_DOCUMENTS_MIN: u64 = 5_000;
 
+/// Cost of a shard's work on columns from which a plan advises an index, in documents read: an index slows down every write, and
+/// saves too little below it.
+pub const ADVISED_COLUMN_COST_MIN: u64 = 128;
+
+/// Hints for one query, in hints: the first mistakes often cause the others.
+pub const HINTS_MAX: usize = 5;
+
+/// Longest query that gets hints, in bytes: longer ones are generated.
+pub const HINTED_QUERY_BYTES_MAX: usize = 64 << 10;
+
+/// Collections and documents of one query that hints cover, in sources: each needs a summary.
+pub const HINTED_SOURCES_MAX: usize = 4;
+
+/// Names that a hint lists, in names: they fit on a line.
+pub const HINTED_NAMES_MAX: usize = 8;
+
+/// Longest part of a query that a hint repeats, in bytes: it fits on a line too.
+pub const HINTED_EXPRESSION_BYTES_MAX: usize = 80;
+
+/// Deepest expression that hints cover, in levels: the analysis is recursive.
+pub const HINT_DEPTH_MAX: usize = 48;
+
+/// Work of the analysis of one query, in paths visited: it runs while the client waits.
+pub const HINT_STEPS_MAX: usize = 1_000_000;
+
+/// How long the summary of a result with items waits for hints, in milliseconds: a person hardly notices it.
+pub const HINT_WAIT_MS: u64 = 250;
+
+/// Time for summarizing a source for hints, and the wait after an error or an empty result, in milliseconds: nobody has asked for
+/// a scan of a large container.
+pub const OUTLINE_MS_MAX: u64 = 2_000;
+
+/// Sources that a node summarizes for hints at the same time, in sources: hints must not compete with queries.
+pub const OUTLINES_AT_ONCE_MAX: usize = 2;
+
+/// Size from which the outline of a source is cached, in documents: a few more documents rarely change it then.
+pub const CACHED_OUTLINE_DOCUMENTS_MIN: u64 = 200;
+
+/// Cost from which the outline of a smaller source is cached, in milliseconds: every query would be noticeably slower.
+pub const CACHED_OUTLINE_MS_MIN: u64 = 100;
+
+/// Shortest life of a cached outline, in milliseconds: that of a series of attempts at one query.
+pub const OUTLINE_LIFETIME_MS_MIN: u64 = 60_000;
+
+/// Life of a cached outline, as a multiple of its cost: renewing it takes a negligible share of the time.
+pub const OUTLINE_LIFETIME_FACTOR: u32 = 300;
+
+/// Memory of the cached outlines, in bytes: several with the most paths fit.
+pub const OUTLINE_CACHE_BYTES: u64 = 16 << 20;
+
+/// Expected size of an outline, in bytes: about a hundred paths.
+pub const OUTLINE_TYPICAL_BYTES: u64 = 16 << 10;
+
 /// Partial results of a group that are combined at once, in values: each combination costs as much as keeping several.
 pub const COMBINED_VALUES_MIN: usize = 4;
 

@@ -75,6 +75,7 @@ pub(crate) fn public_error(error: &CoordinatorError) -> PublicError {
                 None => public,
             }
         }
+        CoordinatorError::Advised { error, help } => public_error(error).help(help.clone()),
         CoordinatorError::SchemaViolation { violations, .. } => {
             public.with_violations(&violations::to_wire(violations.clone()))
         }

@@ -191,6 +191,9 @@ pub enum CoordinatorError {
         /// The namespace of the library module in which the error arose.
         module: Option<String>,
     },
+    /// An error of a query, with advice that its documents suggest. Only the last piece of a result is one.
+    #[error("{error}")]
+    Advised { error: Box<Self>, help: String },
     /// The result has more items than the caller accepts.
     #[error("the result exceeds the item limit of {max}")]
     TooManyResults { max: u64 },
@@ -436,6 +439,7 @@ impl CoordinatorError {
                 let is_static = code.starts_with("XPST") || code.starts_with("XQST");
                 if is_static { Code::QueryStatic } else { Code::QueryDynamic }
             }
+            Self::Advised { error, .. } => error.code(),
             Self::TooManyResults { .. } => Code::TooManyResults,
             Self::QueryLimit { .. } => Code::QueryLimit,
             Self::QueryKilled { .. } => Code::QueryKilled,
@@ -467,7 +471,7 @@ impl CoordinatorError {
             Self::Name(error) => return error.help(),
             Self::KeyPath(error) => return error.help(),
             Self::Denied(denied) => return denied.help(),
-            Self::Control { help, .. } => help,
+            Self::Control { help, .. } | Self::Advised { help, .. } => help,
             Self::BulkUpdate { help, .. } => *help,
             // The message contains the rule, or is shown with the place of the error in the query.
             Self::Field { .. } | Self::Query { .. } => "",

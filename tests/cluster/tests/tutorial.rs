@@ -195,6 +195,11 @@ async fn the_structure_guide_shows_the_real_output_of_its_commands() {
 }
 
 #[tokio::test]
+async fn the_hints_guide_shows_the_real_output_of_its_commands() {
+    follow_with_samples("docs/develop/hints.md", 8).await;
+}
+
+#[tokio::test]
 async fn the_json_guide_shows_the_real_output_of_its_commands() {
     follow_with_samples("docs/develop/json.md", 20).await;
 }

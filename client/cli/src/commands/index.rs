@@ -5,6 +5,7 @@ use crate::command::Command;
 use crate::error::{CliError, with_index_advice};
 use crate::exit::Exit;
 use crate::global::Global;
+use crate::hints::tell_empty_indexes;
 use crate::output::{Out, printable};
 use crate::table::table;
 use phoenixmldb_client::admin_v1::{ClusterSnapshot, OperationView};
@@ -123,8 +124,10 @@ impl Command for Index {
                 let definition = named.unwrap_or(definition);
                 let answer = client.create_index(&container, &definition, if_not_exists).await;
                 let answer = answer.map_err(|error| with_index_advice(error, &[definition]))?;
-                let index = answer.index.into_iter().collect();
-                finish(&out, &client, &container, index, no_wait, global.timeout).await
+                let index = Vec::from_iter(answer.index);
+                let exit = finish(&out, &client, &container, index.clone(), no_wait, global.timeout).await?;
+                Box::pin(tell_empty_indexes(&out, &client, &container, &index)).await;
+                Ok(exit)
             }
             Self::Drop { container, name, if_exists } => {
                 let dropped = client.drop_index(&container, &name, if_exists).await?;
@@ -136,11 +139,13 @@ impl Command for Index {
             Self::Ls { container } => {
                 let indexes = match client.list_all_indexes(&container, true).await {
                     Err(error) if error.code() == Some(Code::NoQuorum) => {
-                        client.list_all_indexes(&container, false).await?
+                        return list(&out, &client.list_all_indexes(&container, false).await?);
                     }
                     counted => counted?,
                 };
-                list(&out, &indexes)
+                let exit = list(&out, &indexes)?;
+                Box::pin(tell_empty_indexes(&out, &client, &container, &indexes)).await;
+                Ok(exit)
             }
             Self::Rebuild { container, columns: true, .. } => {
                 client.rebuild_columns(&container).await?;

@@ -9,6 +9,7 @@ use crate::commands::put::Put;
 use crate::error::CliError;
 use crate::exit::Exit;
 use crate::global::Global;
+use crate::hints::tell_hints;
 use crate::output::{Out, quoted};
 use crate::table::table;
 use crate::values::duration;
@@ -282,10 +283,11 @@ async fn store(out: &Out, client: &Client, id: &str, put: &Put) -> Result<(), Cl
 }
 
 async fn execute(out: &Out, client: &Client, id: &str, query: &str, container: String) -> Result<(), CliError> {
-    let options = QueryOptions { default_container: container, ..QueryOptions::default() };
+    let options = QueryOptions { default_container: container, hints: !out.is_quiet(), ..QueryOptions::default() };
     let result = client.resume(id).execute_with(query, Vec::new(), options).await;
     let result = in_transaction(client, id, result).await?;
     tell_warnings(&result.summary.warnings);
+    tell_hints(out, &result.summary.hints);
     if out.json() {
         let items: Vec<Value> =
             result.items.iter().map(|item| json!({ "text": item.text, "kind": item.kind })).collect();

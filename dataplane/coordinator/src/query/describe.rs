@@ -97,7 +97,7 @@ impl Coordinator {
         }
     }
 
-    async fn summarize(
+    pub(super) async fn summarize(
         &self,
         container: MapContainer,
         prefix: &str,

@@ -4,6 +4,7 @@ use crate::coordinator::Coordinator;
 use crate::limits::{ESTIMATE_MS_MAX, EXPLAINED_DOCUMENTS_MIN};
 use crate::query::compiled::CompiledQuery;
 use crate::query::evaluate::{dynamic_context, run_engine};
+use crate::query::explain_choice::Choice;
 use crate::query::explain_indexes::describe_indexes;
 use crate::query::reader::{ClusterReader, Fetched, ReadScope};
 use crate::query::request::QueryRequest;
@@ -16,6 +17,7 @@ use phoenixmldb_protocol::uris::document_uri;
 use phoenixmldb_types::xquery_module::MODULES_CONTAINER;
 use phoenixmldb_xdm::limits::INDENTED_LEVELS_MAX;
 use phoenixmldb_xdm::{QName, QueryBudget};
+use phoenixmldb_xquery::distribute::Reduction;
 use phoenixmldb_xquery::distribute::columnar::{ColumnPlan, Goal};
 use phoenixmldb_xquery::distribute::projection::Parts;
 use phoenixmldb_xquery::shards::ShardRequest;
@@ -153,21 +155,31 @@ async fn describe_request(reader: &ClusterReader, request: &ShardRequest) -> Fet
     }
     let plan =
         request.fragment.as_ref().and_then(|fragment| reader.coordinator.fragment_plan(&fragment.text(Some(1))).ok());
+    let estimated = estimates(reader, &target).await;
+    let choice = Choice {
+        shards: estimated.as_deref().unwrap_or_default(),
+        counts_matches: plan.as_ref().is_some_and(|plan| {
+            plan.combine.is_none() && matches!(plan.reduction, Reduction::None | Reduction::Stop(_))
+        }),
+    };
     if let Some(plan) = &plan {
         details.extend(
             plan.projected
                 .iter()
-                .filter(|_| target.folder.is_empty())
+                .filter(|_| choice.uses_projection())
                 .map(|projected| format!("projection cached on the shards: {}", list_parts(&projected.parts))),
         );
         details.extend(describe_indexes(
             &target.container,
             plan,
             &plan.conditions(&request.variables, reader.scope.current),
+            choice,
         ));
     }
-    let estimated = estimate(reader, &target, plan.as_ref().and_then(|plan| plan.columnar.as_ref())).await;
-    details.extend(estimated.unwrap_or_else(|error| vec![format!("estimate: not available: {error}")]));
+    match &estimated {
+        Ok(_) => details.extend(describe_estimate(choice, plan.as_ref().and_then(|plan| plan.columnar.as_ref()))),
+        Err(error) => details.push(format!("estimate: not available: {error}")),
+    }
     Ok(details)
 }
 
@@ -183,21 +195,30 @@ fn reason_for_reading(plan: &ColumnPlan, has_matches: bool) -> String {
     }
 }
 
-async fn estimate(reader: &ClusterReader, target: &Target, plan: Option<&ColumnPlan>) -> Fetched<Vec<String>> {
+async fn estimates(reader: &ClusterReader, target: &Target) -> Fetched<Vec<FragmentSummary>> {
     let request = reader.fragment_request(target, Output::Estimate, Some(1));
     let shards = reader.each_part(target, request, |_, _| Ok(())).await?.shards;
-    let paths = access_paths(shards.iter().map(|(_, summary)| summary));
-    let documents: Option<u64> = shards.iter().map(|(_, summary)| summary.expected_documents).sum();
-    let has_matches = shards.iter().any(|(_, summary)| summary.items > 0);
+    Ok(shards.into_iter().map(|(_, summary)| summary).collect())
+}
+
+fn describe_estimate(choice: Choice<'_>, plan: Option<&ColumnPlan>) -> Vec<String> {
+    let shards = choice.shards;
+    let paths = access_paths(shards.iter());
+    let documents: Option<u64> = shards.iter().map(|summary| summary.expected_documents).sum();
     let reason = plan
         .filter(|_| documents >= Some(EXPLAINED_DOCUMENTS_MIN))
-        .map(|plan| format!("reads documents because {}", reason_for_reading(plan, has_matches)));
+        .map(|plan| format!("reads documents because {}", reason_for_reading(plan, choice.matches() > 0)));
     let documents = documents
         .map_or_else(|| "an unknown number of documents".to_owned(), |documents| counted(documents, "document"));
     let by = if paths.is_empty() { paths } else { format!(", by {paths}") };
-    let estimate = format!("estimate: {documents} on {}{by}", counted(shards.len() as u64, "shard"));
-    let costs = compared_costs(shards.iter().map(|(_, summary)| summary));
-    Ok([estimate].into_iter().chain(reason).chain(costs).collect())
+    // Columns find matches without reading them, so the two numbers can be far apart.
+    let matches = choice.is_by_columns().then(|| match choice.matches() {
+        0 => "matches: not known until the query runs".to_owned(),
+        matches => format!("matches: at least {}", counted(matches, "document")),
+    });
+    let to_read = if matches.is_some() { " to read" } else { "" };
+    let estimate = format!("estimate: {documents}{to_read} on {}{by}", counted(shards.len() as u64, "shard"));
+    matches.into_iter().chain([estimate]).chain(reason).chain(compared_costs(shards.iter())).collect()
 }
 
 fn actual(statistics: &OperatorStatistics) -> String {

@@ -7,6 +7,7 @@
 //!  order by @placed: uses index @placed
 //! ```
 
+use crate::query::explain_choice::Choice;
 use phoenixmldb_protocol::indexing::compound::CompoundLookup;
 use phoenixmldb_protocol::indexing::order::{has_values, ordering_index, why_no_index, why_not};
 use phoenixmldb_protocol::indexing::values::indexed_conditions;
@@ -19,8 +20,15 @@ use phoenixmldb_xquery::fulltext::WORDS_VERSION;
 use std::collections::BTreeSet;
 use std::slice::from_ref;
 
+const BY_COLUMNS: &str = "uses columns";
+
 /// One line for each condition of a fragment, and one for the order of its values.
-pub(crate) fn describe_indexes(container: &MapContainer, plan: &FragmentPlan, conditions: &[Condition]) -> Vec<String> {
+pub(super) fn describe_indexes(
+    container: &MapContainer,
+    plan: &FragmentPlan,
+    conditions: &[Condition],
+    choice: Choice<'_>,
+) -> Vec<String> {
     if plan.without_indexes {
         return vec!["no index used: indexes are disabled by a pragma comment in the query".to_owned()];
     }
@@ -29,17 +37,19 @@ pub(crate) fn describe_indexes(container: &MapContainer, plan: &FragmentPlan, co
     // It differs while an index is being built.
     let future = best(&container.all_indexes());
     let uses = |lookup: &CompoundLookup, nodes: &Condition| {
-        format!("{}: uses index {}", definition(nodes), lookup.index.definition.name())
+        format!("{}: {}", definition(nodes), with_index(&lookup.index, choice))
     };
     let mut lines = BTreeSet::from_iter(conditions.iter().enumerate().map(|(position, condition)| match &compound {
         Some(lookup) if lookup.answered.contains(&position) => uses(lookup, condition),
         Some(_) | None => {
-            describe(container, condition, future.as_ref().filter(|lookup| lookup.answered.contains(&position)))
+            describe(container, condition, future.as_ref().filter(|lookup| lookup.answered.contains(&position)), choice)
         }
     }));
     lines.extend(plan.value_order.iter().map(|order| match &compound {
         Some(lookup) if lookup.ordered_group.is_some() => format!("order by {}", uses(lookup, &order.nodes)),
-        Some(_) | None => describe_order(container, order, future.as_ref().filter(|it| it.ordered_group.is_some())),
+        Some(_) | None => {
+            describe_order(container, order, future.as_ref().filter(|it| it.ordered_group.is_some()), choice)
+        }
     }));
     if lines.is_empty() && !container.all_indexes().is_empty() {
         return vec!["no index used: the query has no indexable predicate; see docs/develop/indexes.md".to_owned()];
@@ -53,10 +63,15 @@ fn repaired_indexes(container: &MapContainer) -> Vec<DeclaredIndex> {
     container.all_indexes().into_iter().map(repaired).collect()
 }
 
-fn describe_order(container: &MapContainer, order: &ValueOrder, future: Option<&CompoundLookup>) -> String {
+fn describe_order(
+    container: &MapContainer,
+    order: &ValueOrder,
+    future: Option<&CompoundLookup>,
+    choice: Choice<'_>,
+) -> String {
     let definition = definition(&order.nodes);
     let how = match (ordering_index(&container.complete_indexes(), order), why_no_index(order)) {
-        (Some(index), _) => format!("uses index {}", index.definition.name()),
+        (Some(index), _) => with_index(index, choice),
         (None, Some(why)) => format!("cannot use an index: {why}"),
         (None, None) if let Some(future) = future => why_unfinished(container, &future.index),
         (None, None) if ordering_index(&repaired_indexes(container), order).is_some() => {
@@ -71,6 +86,7 @@ fn describe_order(container: &MapContainer, order: &ValueOrder, future: Option<&
             let wanted = format!("{}{definition}", owner.map(|owner| format!("{owner}/")).unwrap_or_default());
             match unfit {
                 Some((name, why)) => format!("cannot use index {name}: {why}"),
+                None if !choice.gains_from_order() => BY_COLUMNS.to_owned(),
                 None => without_index(container, &wanted),
             }
         }
@@ -88,6 +104,15 @@ fn with_free_name(container: &MapContainer, definition: &str) -> String {
     let stem = parsed.name().replace(|c: char| !c.is_ascii_alphanumeric(), "");
     let name = (2..).map(|number| format!("{stem}{number}")).find(|name| !is_taken(name)).unwrap_or_default();
     format!("{name}: {definition}")
+}
+
+fn with_index(index: &DeclaredIndex, choice: Choice<'_>) -> String {
+    let name = index.definition.name();
+    if choice.prefers_columns() {
+        format!("{BY_COLUMNS}, which cost less here than index {name}")
+    } else {
+        format!("uses index {name}")
+    }
 }
 
 fn without_index(container: &MapContainer, definition: &str) -> String {
@@ -108,21 +133,28 @@ fn why_unfinished(container: &MapContainer, index: &DeclaredIndex) -> String {
     }
 }
 
-fn describe(container: &MapContainer, condition: &Condition, future: Option<&CompoundLookup>) -> String {
+fn describe(
+    container: &MapContainer,
+    condition: &Condition,
+    future: Option<&CompoundLookup>,
+    choice: Choice<'_>,
+) -> String {
     let answers = |index: &&DeclaredIndex| !indexed_conditions(from_ref(*index), from_ref(condition)).is_empty();
     let definition = definition(condition);
+    let is_cached = choice.uses_cached_values() && (condition.is_untyped_node() || !condition.is_indexable());
+    let learned = if is_cached { "; uses values cached by earlier queries" } else { "" };
     if !condition.is_indexable() {
-        return format!("{definition}: cannot use an index; uses values cached by earlier queries");
+        return format!("{definition}: cannot use an index{learned}");
     }
     if let Some(index) = container.complete_indexes().iter().find(answers) {
-        return format!("{definition}: uses index {}", index.definition.name());
+        return format!("{definition}: {}", with_index(index, choice));
     }
     let unfinished = repaired_indexes(container);
     let why = match unfinished.iter().find(answers).or(future.map(|lookup| &lookup.index)) {
         Some(index) => why_unfinished(container, index),
+        None if !choice.gains_from_lookup() => BY_COLUMNS.to_owned(),
         None => without_index(container, &definition),
     };
-    let learned = if condition.is_untyped_node() { "; uses values cached by earlier queries" } else { "" };
     format!("{definition}: {why}{learned}")
 }
 

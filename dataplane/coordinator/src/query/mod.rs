@@ -27,7 +27,8 @@
 //! | `updates`, `document_updates`, `addresses` | turns the updates of a query into writes: of nodes, and of whole documents by URI |
 //! | `update_size` | rejects an update early if it cannot fit into a transaction |
 //! | `bulk`, `batch_scope` | runs an update in resumable batches; what such a batch may read and change |
-//! | `explain`, `explain_indexes`, `statistics` | the operator tree, with estimates or with what has happened |
+//! | `explain`, `explain_choice`, `explain_indexes`, `statistics` | the operator tree, with estimates or with what has happened |
+//! | `hints` | probable mistakes in a query, and advice for its errors |
 //! | `scaling_advice` | the option that would spare a query most of its shards |
 //! | `cluster_access` | what the shards of this node ask its coordinator for |
 //! | `describe` | lists the paths of a container |
@@ -53,11 +54,13 @@ mod document_updates;
 mod endpoint;
 pub(crate) mod evaluate;
 mod explain;
+mod explain_choice;
 mod explain_indexes;
 mod fan_out;
 mod group_spill;
 mod held_documents;
 mod here;
+pub(crate) mod hints;
 mod history;
 mod interface;
 mod joins;

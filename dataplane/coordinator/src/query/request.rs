@@ -1,6 +1,7 @@
 //! What clients ask of a query, and what they get.
 
 use crate::query::batch::ItemBatch;
+use crate::query::hints::finding::Hint;
 use crate::query::spread_read::SpreadRead;
 use phoenixmldb_access::EndpointCall;
 use phoenixmldb_protocol::items::Style;
@@ -39,6 +40,8 @@ pub struct QueryRequest {
     pub style: Style,
     /// Describe the operators and what they have done in the summary.
     pub profile: bool,
+    /// Add hints to the summary, and advice to an error.
+    pub hints: bool,
     /// Wall clock, in milliseconds since 1970.
     pub now_ms: u64,
     /// Address from which the query came, for operators; empty if it is not known.
@@ -72,6 +75,7 @@ pub struct Summary {
     pub documents_changed: u64,
     /// The first schema warnings about them.
     pub warnings: Vec<Violation>,
+    pub hints: Vec<Hint>,
     /// The result was cut off.
     pub truncated: bool,
     pub elapsed_us: u64,

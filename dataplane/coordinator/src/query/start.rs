@@ -190,6 +190,8 @@ impl Coordinator {
         request.at = Some(transaction.read_ts().0);
         request.consistency = ReadConsistency::Strong;
         let mut guard = transaction.lock_open().await?;
+        // The shards know nothing about the writes of an open transaction.
+        request.hints &= guard.buffer().writes.is_empty();
         let calls = &mut guard.buffer().calls;
         if calls.is_done(stamp)? {
             return Err(CoordinatorError::OutcomeForgotten);
@@ -302,6 +304,7 @@ impl Coordinator {
             };
             // The work has ended, however long a slow reader takes for the rest.
             drop(running);
+            let last = if request.hints { Box::pin(run.with_hints(last)).await } else { last };
             // Fails if the reader has gone.
             drop(sender.send(last).await);
         }));

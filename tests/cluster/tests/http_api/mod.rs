@@ -9,6 +9,7 @@ mod cluster_header;
 mod completeness;
 mod documents;
 mod endpoints;
+mod hints;
 mod namespaces;
 mod numbers;
 mod ported;
@@ -104,6 +105,7 @@ async fn documents_queries_and_endpoints_work_over_http() {
     endpoints::check(&api).await;
     Box::pin(numbers::check(&api)).await;
     Box::pin(structure::check(&api)).await;
+    Box::pin(hints::check(&api)).await;
     Box::pin(completeness::check(&api)).await;
     Box::pin(changes::check(&api)).await;
     Box::pin(namespaces::check(&api, &client)).await;

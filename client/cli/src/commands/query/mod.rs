@@ -73,6 +73,7 @@ impl Command for Query {
             collation: self.collation.clone().unwrap_or_default(),
             optimize: self.no_optimize.then_some(false),
             parallel: None,
+            hints: !out.is_quiet() && !self.explain,
         };
         let client = global.client()?;
         check_clocks(&client, self.cluster.at).await?;

@@ -8,6 +8,7 @@ use crate::commands::txn::tell_changed;
 use crate::consistency::tell_age;
 use crate::error::CliError;
 use crate::exit::Exit;
+use crate::hints::tell_hints;
 use crate::output::{Out, Stdout, report};
 use crate::warnings::tell_warnings;
 use phoenixmldb_client::query::{QueryResult, QueryStream};
@@ -150,6 +151,7 @@ impl Remote<'_> {
         bytes.extend(printer.end());
         Stdout::print(&bytes)?;
         tell_warnings(&result.summary.warnings);
+        tell_hints(self.out, &result.summary.hints);
         tell_changed(self.out, result.summary.documents_changed);
         self.tell_cost(&result.summary);
         Ok(Exit::Ok)
@@ -176,6 +178,7 @@ impl Remote<'_> {
             Stdout::print(&printer.end())?;
         }
         let Some(summary) = stream.summary() else { return Ok(Exit::Ok) };
+        tell_hints(out, &summary.hints);
         tell_age(out, &summary.read.clone().unwrap_or_default());
         self.tell_cost(summary);
         if summary.missing_shards.is_empty() {

@@ -122,6 +122,7 @@ impl Session {
             method: output.map(Output::method).unwrap_or_default().to_owned(),
             escape_formulas: is_table.then_some(false),
             indent: *indent,
+            hints: !self.out.is_quiet(),
             max_results: max_results.unwrap_or(0),
             ..QueryOptions::default()
         };
