@@ -135,6 +135,14 @@ impl<R: Read + Seek> Archive<R> {
         Self { volumes: self.manifest.volumes.iter().map(chain).collect(), ..self }
     }
 
+    /// Makes errors about its files name the archive, which is one of many.
+    pub(crate) fn named(mut self, path: &Path) -> Self {
+        for Stored { part, .. } in self.layers.iter_mut().flatten().flatten() {
+            part.file = format!("{} in {}", part.file, path.display());
+        }
+        self
+    }
+
     /// Where the documents are, if the archive does not hold them itself.
     #[must_use]
     pub fn volumes(&self) -> &[VolumeChain] {

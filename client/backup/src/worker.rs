@@ -109,8 +109,10 @@ impl Task {
             let next = "add it to backup.destinations on each node and restart them, or omit --via-nodes";
             return Err(JobError::new(Cause::Refused, why).next(next));
         }
+        let on_node =
+            |error: JobError| JobError { next: format!("on the node, {}; then restart it", error.next), ..error };
         match paths.first() {
-            Some(path) if !storage.is_file(path)? => {
+            Some(path) if !storage.is_file(path).map_err(on_node)? => {
                 let why = format!("{} does not exist on this node, or it may not read it", path.display());
                 let next = "mount the directory at the same path on all nodes, and run the command as their user; \
                             for a bucket, give them the same AWS_ENDPOINT_URL";

@@ -292,6 +292,8 @@ async fn a_bucket_has_whole_backups_or_none() {
     assert!(client.get_document("c", "noise", Consistency::Strong).await.unwrap().content == noise);
     assert_eq!(stored(&client, "c", "new.xml").await.unwrap(), "<a/>");
 
+    let (code, why) = refused(&run(&["backup", "--to", "s3://backups/x.tar", "--via-nodes"]));
+    assert!(code == 8 && why.contains("backup.destinations"), "{why}");
     // The link of the command breaks after a fraction of the backup, which only the node transfers.
     let narrow = flaky_link(minio.address.clone(), 200 << 10, true);
     ok(&via(&narrow, &["backup", "--repository", "s3://backups/nodes", "--via-nodes"]).output().unwrap()).clear();
@@ -316,7 +318,6 @@ async fn a_bucket_has_whole_backups_or_none() {
     for (output, reason) in [
         (run(&["backup", "--to", object]), "one.tar exists"),
         (run(&["backup", "--to", "s3://backups/"]), "--repository"),
-        (run(&["backup", "--to", "s3://backups/x.tar", "--via-nodes"]), "backup.destinations"),
         (run(&["backup", "--to", "s3://absent/x.tar"]), "create the bucket"),
         (run(&["restore", "--from", "s3://backups/none.tar"]), "does not exist"),
         (verify().env("AWS_SECRET_ACCESS_KEY", "test-wrong-key").output().unwrap(), "SignatureDoesNotMatch"),

@@ -81,8 +81,9 @@ async fn a_chain_of_volumes_follows_moves_splits_and_retention() {
     std::fs::remove_file(&volumes_of(&full)[0]).unwrap();
     for flags in [&["--identity", &key][..], &["--identity", &key, "--via-nodes"]] {
         let (code, why) = refused(&verify(flags));
-        assert!(code == 1 && why.contains("-0001-"), "{why}");
+        assert!(code == 1 && why.contains("-0001-") && why.contains("is missing"), "{why}");
     }
+    assert!(ok(&cli(&[], &["backup", "ls", &repository, "--json"])).contains("is missing or has changed"));
     let full = json(&backup(&["--via-nodes"]));
     assert_eq!(full["incremental"], false);
 
@@ -108,17 +109,19 @@ async fn a_backup_survives_a_node_and_is_resumed_after_a_failure() {
     let client = formed(&mut cluster).await;
     fill(&client).await;
     let expected = contents(&client, None).await;
-    let file = format!("{shared}/backup.tar");
+    let repository = format!("{shared}/repository");
     let at = cluster.endpoints();
-    let backup = ["backup", "--to", &file, "--via-nodes", "--resume", "--json"];
+    let backup = ["backup", "--repository", &repository, "--via-nodes", "--resume", "--json"];
+    ok(&cli(&at, &backup)).clear();
 
     // A frozen node holds up its volume for seconds, in which a file takes the name of the archive.
     signal("STOP", &[cluster.node("node3").unwrap().pid().unwrap()]);
-    let failing = cli_command(&at[..1], &backup).stderr(Stdio::piped()).spawn().unwrap();
-    until("the backup has begun", || async { !files(&shared, ".plan").is_empty() }).await;
+    let failing = cli_command(&at[..1], &backup).arg("--full").stderr(Stdio::piped()).spawn().unwrap();
+    until("the backup has begun", || async { !files(&repository, ".plan").is_empty() }).await;
+    let file = files(&repository, ".plan")[0].with_extension("").with_extension("").display().to_string();
     std::fs::write(&file, "").unwrap();
     let (_, why) = refused(&failing.wait_with_output().unwrap());
-    assert!(why.contains("backup.tar exists"), "{why}");
+    assert!(why.contains("full.tar exists"), "{why}");
     std::fs::remove_file(&file).unwrap();
     let finished = files(format!("{file}.volumes"), ".tar");
     std::fs::remove_file(&finished[0]).unwrap();
@@ -128,7 +131,7 @@ async fn a_backup_survives_a_node_and_is_resumed_after_a_failure() {
     let taken = json(&cli(&at, &backup));
     assert!(volumes_of(&taken).len() == 6 && volumes_of(&taken)[1..] == finished[1..], "{:?}", volumes_of(&taken));
     delete_containers(&client).await;
-    ok(&cli(&at, &["restore", "--from", &file, "--via-nodes"])).clear();
+    ok(&cli(&at, &["restore", "--from", &repository, "--via-nodes"])).clear();
     assert!(contents(&client, None).await == expected, "the resumed backup has the first snapshot");
 }
 
@@ -161,6 +164,21 @@ async fn nodes_use_only_their_destinations_and_the_rights_of_the_caller() {
     ok(&via("anna", &["backup", "--to", &changes, "--since", &whole])).clear();
     let restore = ["restore", "--from", &changes, "--base", &whole, "--container", "accounts", "--as", "copy"];
     assert_eq!(json(&via("anna", &restore))["documents"], 39);
+
+    let moved = path("allowed/moved.tar");
+    std::fs::rename(&changes, &moved).unwrap();
+    let (code, why) = refused(&via("anna", &["backup", "--to", &changes]));
+    assert!(code == 8 && why.contains("volumes of another backup"), "{why}");
+    let [stranded, home] = [changes, moved.clone()].map(|archive| format!("{archive}.volumes"));
+    std::fs::rename(stranded, &home).unwrap();
+    let verify = ["backup", "verify", &moved, "--base", &whole];
+    ok(&via("anna", &verify)).clear();
+    let damaged = volumes_of(&taken).pop().unwrap();
+    let mut bytes = std::fs::read(&damaged).unwrap();
+    bytes[520] ^= 1;
+    std::fs::write(&damaged, bytes).unwrap();
+    let (_, why) = refused(&via("anna", &verify));
+    assert!(why.contains(&format!("{} is corrupt", damaged.display())), "{why}");
 
     let volume = volumes_of(&taken)[0].display().to_string();
     for (output, reason) in [

@@ -87,7 +87,8 @@ impl Storage {
                     why: "unfinished; delete it unless a command is still writing it".to_owned(),
                 });
             } else if parse_plan(&file.name).is_some() {
-                let why = "unfinished; unless it is still running, continue it with --resume".to_owned();
+                let why = "unfinished; unless it is still running or a later backup exists, continue it with --resume"
+                    .to_owned();
                 refused.push(UnusableFile { name: file.name, why });
             } else if dated.is_some_and(|name| !restorable.contains_key(&name.time_ms)) {
                 refused
@@ -115,8 +116,17 @@ impl Storage {
                 }
             }
         }
-        found.sort_by(|a, b| (a.record.timestamp, &a.name).cmp(&(b.record.timestamp, &b.name)));
+        let mut whole = Vec::new();
+        for backup in found {
+            let path = folder.join(&backup.name);
+            // The volumes are beside the target of a link.
+            match self.lacking_volume(&path.canonicalize().unwrap_or(path), &backup.record.volumes)? {
+                Some(why) => refused.push(UnusableFile { name: backup.name, why }),
+                None => whole.push(backup),
+            }
+        }
+        whole.sort_by(|a, b| (a.record.timestamp, &a.name).cmp(&(b.record.timestamp, &b.name)));
         refused.sort();
-        Ok(Some(Inventory { found, refused }))
+        Ok(Some(Inventory { found: whole, refused }))
     }
 }

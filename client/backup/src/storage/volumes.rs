@@ -12,17 +12,21 @@ const KEEP_TOGETHER: &str =
     "keep the directory of volumes beside its archive, under the archive's name followed by .volumes";
 
 impl Storage {
+    /// Error: the volume is missing.
+    pub(crate) fn check_volume(&self, path: &Path) -> Result<(), JobError> {
+        let missing = || JobError::new(Cause::Failed, format!("{} is missing", path.display())).next(KEEP_TOGETHER);
+        self.is_file(path)?.then_some(()).ok_or_else(missing)
+    }
+
     fn open_volume(&self, volume: &VolumeFile) -> Result<Archive<Input>, JobError> {
+        self.check_volume(&volume.path)?;
         let path = volume.path.display();
-        if !self.is_file(&volume.path)? {
-            return Err(JobError::new(Cause::Failed, format!("the volume {path} is missing")).next(KEEP_TOGETHER));
-        }
         let archive =
             self.open(&volume.path).map_err(|error| JobError { why: format!("{path}: {}", error.why), ..error })?;
         if archive.sha256() != volume.manifest_sha256 {
             return Err(BackupError::damaged(&path.to_string(), "it is not the volume that the backup lists").into());
         }
-        Ok(archive)
+        Ok(archive.named(&volume.path))
     }
 
     /// The documents of one range, with all changes applied.
@@ -62,6 +66,9 @@ impl Storage {
 
     /// A volume that is missing or has another size.
     pub(crate) fn lacking_volume(&self, archive: &Path, volumes: &[Volume]) -> Result<Option<String>, JobError> {
+        if volumes.is_empty() {
+            return Ok(None);
+        }
         let files = self.volume_files(archive)?;
         let is_there =
             |volume: &&Volume| files.iter().any(|file| file.name == volume.file && file.bytes == volume.bytes);

@@ -4,6 +4,7 @@
 //! file that it would replace may be the only copy of the data.
 
 use crate::job::{Cause, JobError};
+use crate::volume::Volume;
 use crate::{Archive, BackupError, Input, Manifest};
 use phoenixmldb_client::admin_v1::ClusterSnapshot;
 use phoenixmldb_status::format::plural;
@@ -61,8 +62,8 @@ impl<'a> Existing<'a> {
         }
     }
 
-    pub(super) fn has_volumes(&self) -> bool {
-        !self.manifest.volumes.is_empty()
+    pub(super) fn volumes(&self) -> Vec<Volume> {
+        self.manifest.volumes.clone()
     }
 
     fn refusal(&self, reason: &str) -> JobError {

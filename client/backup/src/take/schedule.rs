@@ -107,12 +107,16 @@ enum Expiry {
 pub(super) async fn run(backup: &Backup<'_>, folder: &Path, retention: &Retention) -> Result<Taken, JobError> {
     let Backup { client, storage, options: what, observer } = *backup;
     let repository = open(storage, folder)?;
-    let runs = match what.workers {
+    let mut runs = match what.workers {
         Workers::Nodes => Box::pin(unfinished_runs(backup.context(), &repository)).await?,
         Workers::Here => Vec::new(),
     };
+    let is_full = |run: &unfinished::Run| run.plan.purpose.base.is_none();
+    runs.retain(|run| is_full(run) || !retention.full);
     let snapshot = Box::pin(unfinished::snapshot(backup.context(), what, &runs)).await?;
+    let resumes_full = runs.iter().any(|run| run.plan.purpose.timestamp == snapshot.at && is_full(run));
     let full_reason = (retention.full || what.stale).then_some("it was requested");
+    let full_reason = full_reason.or(resumes_full.then_some("it was begun as one"));
     let mut run = Run { observer, repository, what, retention, snapshot, full_reason };
     let taken = Box::pin(run.take()).await?;
     let (taken, failure) = match run.expire(&taken.written).await {
@@ -231,7 +235,7 @@ impl Run<'_> {
         publish().map_err(|error| JobError { why: format!("the backup failed: {}", error.why), ..error })?;
         self.repository.catalog.add(&name.to_string(), written.file_bytes);
         if !record.volumes.is_empty() {
-            volumes::tidy(self.context(), &path, &record.volumes);
+            volumes::tidy(self.context(), &path, &record.volumes, &[]);
         }
         Ok(Ok(Taken { path, written, expired: None, failure: None }))
     }

@@ -112,7 +112,12 @@ pub(super) async fn run(backup: &Backup<'_>, to: &Path, base: Option<Archive<Inp
     }
     let mut destination = storage.create(to, what.overwrite)?;
     let replaced = existing(storage, to, what)?;
-    let runs = if what.resume { volumes::runs_of(storage, to)? } else { Vec::new() };
+    let mut runs = Vec::new();
+    if has_volumes {
+        volumes::check_folder(storage, to, &replaced.as_ref().map(Existing::volumes).unwrap_or_default())?;
+        runs = volumes::runs_of(storage, to)?;
+        runs.retain(|run| run.plan.purpose.base.as_deref() == base.as_ref().map(Archive::sha256));
+    }
     let snapshot = Box::pin(unfinished::snapshot(backup.context(), what, &runs)).await?;
     let base = match base {
         Some(archive) => Some(Box::pin(based_on(archive, &snapshot, what)).await?),
@@ -125,13 +130,13 @@ pub(super) async fn run(backup: &Backup<'_>, to: &Path, base: Option<Archive<Inp
         Box::pin(write(observer, &snapshot, &mut destination, inputs)).await?
     };
     let replaced = existing(storage, to, what)?;
-    let had_volumes = replaced.as_ref().is_some_and(Existing::has_volumes);
+    let replaced_volumes = replaced.as_ref().map(Existing::volumes).unwrap_or_default();
     if let Some(replaced) = replaced {
         check_replacement(client, replaced, what, &written).await?;
     }
     destination.publish(observer, storage)?;
-    if has_volumes || had_volumes {
-        volumes::tidy(backup.context(), to, &written.manifest.volumes);
+    if has_volumes || !replaced_volumes.is_empty() {
+        volumes::tidy(backup.context(), to, &written.manifest.volumes, &replaced_volumes);
     }
     Ok(Taken { path: to.to_owned(), written, expired: None, failure: None })
 }

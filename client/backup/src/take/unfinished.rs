@@ -132,6 +132,9 @@ pub(super) async fn snapshot(context: Context<'_>, what: &Options, runs: &[Run])
             return Snapshot::resumed(context.client, what, purpose.timestamp).await;
         }
     }
-    context.observer.note("no unfinished backup can be resumed; taking a new one");
+    context.observer.note(match runs {
+        [] => "there is no unfinished backup to resume; taking a new one",
+        _ => "the unfinished backup has expired, or has other containers or keys; taking a new one",
+    });
     Snapshot::choose(context.client, what).await
 }

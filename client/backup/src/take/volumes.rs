@@ -12,7 +12,7 @@ use crate::job::{Cause, JobError, Stage};
 use crate::manifest::SavedRules;
 use crate::storage::Storage;
 use crate::storage::locations::{Destination, address};
-use crate::storage::new_file::create_folder;
+use crate::storage::new_file::{PARTIAL, create_folder};
 use crate::tasks::{Attempt, Context, Tasks, Workers};
 use crate::volume::{ENCRYPTED, Volume, folder_of, run_of};
 use crate::{Container, Measured, Since, Source, Writer};
@@ -247,12 +247,35 @@ pub(super) async fn write(
     Ok(Ok(Written { manifest, cluster, file_bytes: stored.bytes(), file_sha256: stored.sha256() }))
 }
 
-/// Removes all that a published archive does not list: receipts, plans, and the volumes of failed attempts and replaced backups.
-pub(super) fn tidy(Context { storage, observer, .. }: Context<'_>, archive: &Path, volumes: &[Volume]) {
+/// The runs whose files a new archive may remove: the unfinished ones, and that of the archive which it replaces.
+fn replaceable(runs: &[Run], replaced: &[Volume]) -> BTreeSet<String> {
+    let finished = replaced.iter().filter_map(|volume| run_of(&volume.file).map(str::to_owned));
+    runs.iter().map(|run| run.name.clone()).chain(finished).collect()
+}
+
+/// Error: the directory of volumes belongs to an archive that has been moved without it.
+pub(super) fn check_folder(storage: &Storage, archive: &Path, replaced: &[Volume]) -> Result<(), JobError> {
+    let known = replaceable(&runs_of(storage, archive)?, replaced);
+    let is_foreign = |file: &str| !file.ends_with(PARTIAL) && run_of(file).is_some_and(|run| !known.contains(run));
+    if !storage.volume_files(archive)?.iter().any(|file| is_foreign(&file.name)) {
+        return Ok(());
+    }
+    let why = format!("{} has the volumes of another backup", folder_of(archive).display());
+    let next =
+        "if its archive was moved, move the directory likewise; otherwise delete it, or choose another name for --to";
+    Err(JobError::new(Cause::Refused, why).next(next))
+}
+
+/// Removes what a published archive has made obsolete: receipts, plans, and the volumes of failed attempts and of its predecessor.
+pub(super) fn tidy(context: Context<'_>, archive: &Path, volumes: &[Volume], replaced: &[Volume]) {
+    let Context { storage, observer, .. } = context;
     let listed = BTreeSet::from_iter(volumes.iter().map(|volume| volume.file.as_str()));
     let remove = || {
-        storage.remove_volumes(archive, |file| !listed.contains(file))?;
-        runs_of(storage, archive)?.iter().try_for_each(|run| run.remove_plan(storage))
+        let runs = runs_of(storage, archive)?;
+        let known = replaceable(&runs, replaced);
+        let is_obsolete = |file: &str| !listed.contains(file) && run_of(file).is_some_and(|run| known.contains(run));
+        storage.remove_volumes(archive, is_obsolete)?;
+        runs.iter().try_for_each(|run| run.remove_plan(storage))
     };
     if let Err(JobError { why, .. }) = remove() {
         observer.warn(&format!("warning: the backup is complete, but its working files were not removed: {why}"));

@@ -78,15 +78,15 @@ fn request<T: VolumeTask>(context: Context<'_>, task: &T) -> Result<RunVolumeTas
 
 type Responses = BoxStream<'static, Result<RunVolumeTaskResponse, ClientError>>;
 
-/// Returns the outcome, in JSON.
-async fn follow(mut responses: Responses, observer: impl Observer, zero: Tally) -> Result<String, JobError> {
-    while let Some(RunVolumeTaskResponse { documents, bytes, outcome, .. }) = responses.try_next().await? {
+/// Returns the outcome in JSON, unless the stream breaks off.
+async fn follow(mut responses: Responses, observer: impl Observer, zero: Tally) -> Option<String> {
+    while let Some(Ok(RunVolumeTaskResponse { documents, bytes, outcome, .. })) = responses.next().await {
         if !outcome.is_empty() {
-            return Ok(outcome);
+            return Some(outcome);
         }
         observer.progress(Tally { documents, bytes, ..zero });
     }
-    Err(JobError::new(Cause::Unhealthy, "the task ended without a result").next("see the log of the node"))
+    None
 }
 
 impl Node {
@@ -117,8 +117,11 @@ impl Node {
             let unreadable = |error| JobError::new(Cause::Failed, format!("its result is unreadable: {error}"));
             serde_json::from_str::<Result<T::Output, Failure>>(&outcome).map_err(unreadable)
         };
-        // However a stream breaks off, the node has failed and not the task.
-        let outcome = outcome.map_err(|error| Failure { kind: Kind::Unavailable, ..Failure::from(error) });
+        let outcome = outcome.ok_or_else(|| Failure {
+            kind: Kind::Unavailable,
+            why: "the node has stopped, or its connection was lost".to_owned(),
+            next: "see the log of the node".to_owned(),
+        });
         match outcome.and_then(|outcome| parse(outcome)?) {
             Ok(output) => End::Finished(output),
             Err(failure) => End::Failed(failure),
@@ -181,7 +184,10 @@ pub(super) async fn run<T: VolumeTask>(
         if refusals.len() == nodes.len() || active_at.elapsed() > context.client.options().request_timeout {
             let silence =
                 || JobError::new(Cause::Timeout, "no data node has accepted a task").next("phoenixmldb-cluster status");
-            return Err(refusals.pop().or(last_failure).map_or_else(silence, JobError::from));
+            let last = refusals.pop().or(last_failure);
+            refusals.retain(|other| last.as_ref().is_none_or(|last| last.next != other.next));
+            warn_of(context.observer, refusals);
+            return Err(last.map_or_else(silence, JobError::from));
         }
         let (place, attempt, end) = tokio::select! {
             Some(ended) = running.next() => ended,
@@ -216,14 +222,23 @@ pub(super) async fn run<T: VolumeTask>(
             }
             End::TurnedAway(error) => match node.named(explained(error)) {
                 failure if failure.is_transient() => last_failure = Some(failure),
-                failure => refusals.extend(load.rests_until.take().map(|_| failure)),
+                failure => {
+                    // A file that this process cannot see either is not the fault of the node.
+                    task(attempt).paths().first().map(|path| context.storage.check_volume(path)).transpose()?;
+                    refusals.extend(load.rests_until.take().map(|_| failure));
+                }
             },
         }
         load.rests_until = load.rests_until.map(|_| Instant::now() + Duration::from_millis(NODE_REST_MS));
-        queue.push(waiting(repeated));
+        // At the front, so that a lasting fault ends the job before every other volume has met it too.
+        queue.insert(0, waiting(repeated));
     }
-    for Failure { why, next, .. } in refusals {
-        context.observer.warn(&format!("warning: a node took no part: {why}; {next}"));
-    }
+    warn_of(context.observer, refusals);
     Ok(outputs)
+}
+
+fn warn_of(observer: &dyn Observer, refusals: Vec<Failure>) {
+    for Failure { why, next, .. } in refusals {
+        observer.warn(&format!("warning: a node took no part: {why}; {next}"));
+    }
 }

@@ -12,6 +12,7 @@ pub(crate) enum Kind {
     /// The node could not use the directory or the bucket.
     Storage,
     Auth,
+    Refused,
     /// The cluster no longer has the versions of the snapshot.
     Expired,
     #[serde(other)]
@@ -35,6 +36,7 @@ impl Failure {
 fn kind_of(error: &ClientError) -> Kind {
     match error.code() {
         Some(Code::Unauthenticated | Code::PermissionDenied) => Kind::Auth,
+        Some(Code::Refused) => Kind::Refused,
         Some(Code::TimestampTooOld) => Kind::Expired,
         Some(code) if code.retry() == Retry::Never && code != Code::DeadlineExceeded => Kind::Failed,
         Some(_) | None => Kind::Unavailable,
@@ -55,7 +57,8 @@ impl From<JobError> for Failure {
             Cause::Unhealthy | Cause::Timeout => Kind::Unavailable,
             Cause::Storage => Kind::Storage,
             Cause::Auth => Kind::Auth,
-            Cause::Archive(_) | Cause::Invalid | Cause::Refused | Cause::Failed => Kind::Failed,
+            Cause::Refused => Kind::Refused,
+            Cause::Archive(_) | Cause::Invalid | Cause::Failed => Kind::Failed,
         };
         Self { kind, why, next }
     }
@@ -67,6 +70,7 @@ impl From<Failure> for JobError {
             Kind::Unavailable if next.is_empty() => (Cause::Unhealthy, "phoenixmldb-cluster status".to_owned()),
             Kind::Unavailable => (Cause::Unhealthy, next),
             Kind::Storage => (Cause::Storage, next),
+            Kind::Refused => (Cause::Refused, next),
             Kind::Auth => (Cause::Auth, next),
             Kind::Expired => {
                 (Cause::Failed, "take a backup of a later time; a full disk also releases a pinned snapshot".to_owned())
