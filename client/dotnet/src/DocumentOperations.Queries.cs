@@ -94,6 +94,7 @@ public abstract partial class DocumentOperations
             ["limit"] = options?.Limit,
             ["offset"] = options?.Offset,
             ["jsonNodes"] = options is { JsonNodes: true } ? true : null,
+            ["hints"] = options is { Hints: true } ? true : null,
             ["allowPartial"] = options is { AllowPartial: true } ? true : null,
         };
         return request.With(options).WithHeader("Accept", accept) with

@@ -31,6 +31,16 @@ internal static class ContainerTests
         await ThrowsAsync<ContainerNotFoundException>(() => Client.DescribeContainerAsync("absent"));
     }
 
+    public static async Task HintsArriveOnlyOnRequest()
+    {
+        await Client.CreateContainerAsync("hinted");
+        await Client.PutDocumentsAsync("hinted", [new NewDocument("a", "<a><name/></a>")]);
+        const string query = "collection('hinted')/a/nmae";
+        Equal(0, (await Client.QueryAsync(query)).Summary.Hints.Count);
+        QueryResult result = await Client.QueryAsync(query, new QueryOptions { Hints = true });
+        Check(result.Summary.Hints is [{ Code: "NO_MATCH", Help: "did you mean name?", Line: 1, Column: 24 }]);
+    }
+
     public static async Task AWaitEndsWhenTheBuildIsCancelled()
     {
         var node = new ScriptedNode(ScriptedNode.Ok("""{"indexes":[]}"""), Listing("building"), Listing("cancelled"));

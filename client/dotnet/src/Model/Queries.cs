@@ -28,6 +28,9 @@ public sealed record QueryOptions : ReadOptions
     /// <summary>Returns stored JSON as items of the kind <c>json</c> with JSON text, instead of as XML.</summary>
     public bool JsonNodes { get; init; }
 
+    /// <summary>Fills <see cref="QuerySummary.Hints"/>, and adds advice to errors.</summary>
+    public bool Hints { get; init; }
+
     /// <summary>Skips unreachable shards, and lists them in <see cref="QuerySummary.MissingShards"/>.</summary>
     public bool AllowPartial { get; init; }
 
@@ -42,6 +45,22 @@ public sealed record QueryOptions : ReadOptions
     /// with an apostrophe. By default it is, unless the query declares otherwise.
     /// </summary>
     public bool? EscapeFormulas { get; init; }
+}
+
+/// <summary>A probable mistake in a query that has succeeded.</summary>
+/// <param name="Code">The kind, such as <c>NO_MATCH</c>.</param>
+/// <param name="Message">What is wrong.</param>
+/// <param name="Help">What to write instead.</param>
+/// <param name="Line">The line in the query, from 1.</param>
+/// <param name="Column">The column, from 1.</param>
+public sealed record QueryHint(string Code, string Message, string Help, int Line, int Column)
+{
+    internal static QueryHint From(JsonElement json) => new(
+        json.Text("code"),
+        json.Text("message"),
+        json.Text("help"),
+        json.GetProperty("line").GetInt32(),
+        json.GetProperty("column").GetInt32());
 }
 
 /// <summary>Describes how a query ran.</summary>
@@ -64,6 +83,9 @@ public sealed record QuerySummary(
     /// <summary>The first 20 schema warnings about the changed documents.</summary>
     public IReadOnlyList<SchemaViolation> Warnings { get; init; } = [];
 
+    /// <summary>Probable mistakes in the query, if <see cref="QueryOptions.Hints"/> has asked for them.</summary>
+    public IReadOnlyList<QueryHint> Hints { get; init; } = [];
+
     /// <summary>The shards that <see cref="QueryOptions.AllowPartial"/> has skipped.</summary>
     public IReadOnlyList<int> MissingShards { get; init; } = [];
 
@@ -80,6 +102,7 @@ public sealed record QuerySummary(
             read?.Optional("staleMs") is { } staleMs ? TimeSpan.FromMilliseconds(staleMs.GetInt64()) : null)
         {
             Warnings = SchemaViolation.ListOf(json, "warnings"),
+            Hints = json.Optional("hints") is null ? [] : json.List("hints", QueryHint.From),
             // The shared empty array keeps the summaries of complete results equal.
             MissingShards = json.Optional("missingShards")?.GetArrayLength() > 0
                 ? json.List("missingShards", shard => shard.GetInt32())

@@ -46,6 +46,8 @@ class UpdateOptions(TypedDict, total=False):
     """Overrides the client's timeout, in seconds."""
     json_nodes: bool
     """Return stored JSON as ``dict``, ``list`` and typed scalars instead of XML elements."""
+    hints: bool
+    """Look for probable mistakes: fill ``summary.hints``, and add advice to errors."""
 
 
 class QueryOptions(UpdateOptions, total=False):
@@ -80,9 +82,11 @@ def query_request(
         raise TypeError(f"unknown option {unknown[0]!r}; pass the values of external variables as a dict")
     members = {_MEMBERS.get(name, name): value for name, value in options.items() if value is not None}
     timeout_s = members.pop("timeout", None)
-    # Servers before version 0.4.0 reject the member, even if it is false.
+    # Servers from before these options reject them, even if they are false.
     if members.pop("json_nodes", False):
         members["jsonNodes"] = True
+    if members.pop("hints", False):
+        members["hints"] = True
     if "at" in members:
         members["at"] = str(members["at"])
     if variables:

@@ -228,6 +228,19 @@ class Item:
 
 
 @dataclass(frozen=True)
+class Hint:
+    """A probable mistake in a query that has succeeded."""
+
+    code: str
+    """The kind, such as ``NO_MATCH``."""
+    message: str
+    help: str
+    """What to write instead."""
+    line: int
+    column: int
+
+
+@dataclass(frozen=True)
 class Summary:
     """How a query was executed."""
 
@@ -244,6 +257,8 @@ class Summary:
     """The age of that snapshot, if the read was stale."""
     warnings: tuple[Violation, ...] = ()
     """The first 20 schema warnings about the changed documents."""
+    hints: tuple[Hint, ...] = ()
+    """Empty unless the query was run with ``hints=True``."""
 
 
 @dataclass(frozen=True)
@@ -497,4 +512,8 @@ def parse_summary(members: Mapping[str, Any]) -> Summary:
         timestamp=int(read["timestamp"]) if "timestamp" in read else None,
         stale_ms=read.get("staleMs", 0) if read.get("consistency") == "stale" else None,
         warnings=parse_violations(members, "warnings"),
+        hints=tuple(
+            Hint(hint["code"], hint["message"], hint["help"], hint["line"], hint["column"])
+            for hint in members.get("hints", ())
+        ),
     )

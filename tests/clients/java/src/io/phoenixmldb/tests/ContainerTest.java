@@ -65,6 +65,14 @@ final class ContainerTest extends ClusterFixture {
     }
 
     @Test
+    void hintsArriveOnlyOnRequest() {
+        db.put(container, "a", "<a><name/></a>");
+        Query query = Query.of("collection('" + container + "')/a/nmae");
+        assertTrue(db.query(query).hints().isEmpty());
+        assertEquals("did you mean name?", db.query(query.hints()).hints().get(0).help());
+    }
+
+    @Test
     void schemasRejectWarnAndReportStoredDocuments() {
         db.put(container, "n.json", "{\"required\":[\"n\"]}");
         String checked = container + "-checked";

@@ -64,6 +64,11 @@ public final class Query {
         return with("jsonNodes", true);
     }
 
+    /** Looks for probable mistakes: fills {@link QueryResult#hints}, and adds advice to errors. */
+    public Query hints() {
+        return with("hints", true);
+    }
+
     /** Selects the snapshot and the shard key. */
     public Query read(ReadOptions options) {
         return new Query(members, variables, Objects.requireNonNull(options, "options"), timeout);

@@ -16,6 +16,7 @@ import java.util.OptionalLong;
  * @param readTimestamp the snapshot, for {@link ReadOptions#at} and {@link WatchOptions#since}
  * @param staleness the age of the snapshot, if the read was stale
  * @param warnings after an update, the violations that the schemas tolerate
+ * @param hints probable mistakes in the query, if {@link Query#hints} has asked for them
  */
 public record QueryResult(
         List<Item> items,
@@ -23,7 +24,8 @@ public record QueryResult(
         long documentsChanged,
         OptionalLong readTimestamp,
         Optional<Duration> staleness,
-        List<SchemaViolation> warnings)
+        List<SchemaViolation> warnings,
+        List<QueryHint> hints)
         implements Iterable<Item> {
     /**
      * Returns the only item.
@@ -50,6 +52,7 @@ public record QueryResult(
                 summary.integer("documentsChanged"),
                 read.map(json -> json.optionalInteger("timestamp")).orElse(OptionalLong.empty()),
                 read.filter(json -> json.has("staleMs")).map(json -> Duration.ofMillis(json.integer("staleMs"))),
-                SchemaViolation.list(summary, "warnings"));
+                SchemaViolation.list(summary, "warnings"),
+                QueryHint.list(summary));
     }
 }
