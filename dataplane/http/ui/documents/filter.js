@@ -69,6 +69,13 @@ async function run(json, signal) {
   }
 }
 
+/** Why a condition may have matched nothing. @param {Filter} filter @returns {Promise<import("../shared/types.js").Hint | undefined>} */
+export async function firstHint(filter) {
+  const json = { ...queryRequest(filter, (documents) => `if (false()) then ${documents} else ()`), hints: true };
+  const answer = await requestJson("POST", "/v1/query", { json }).catch(() => undefined);
+  return answer?.summary.hints?.[0];
+}
+
 /** @param {Filter} filter @param {AbortSignal} signal @returns {Promise<{count: number, at?: string}>} With its snapshot. */
 export async function countHits(filter, signal) {
   const { items, summary } = await run(queryRequest(filter, (documents) => `count(${documents})`), signal);

@@ -7,9 +7,8 @@ import { icon } from "../shared/icons.js";
 import { PAGE_ITEMS } from "../shared/limits.js";
 import { may } from "../shared/permissions.js";
 import { route } from "../shared/routes.js";
-import { missedNamespace } from "../shared/vocabulary.js";
 import { button, emptyState, errorNotice, input, loading, select } from "../shared/widgets.js";
-import { countHits, findHits, folderUri, needsQuery } from "./filter.js";
+import { countHits, findHits, firstHint, needsQuery } from "./filter.js";
 import { Selection } from "./selection.js";
 
 /** @import { Filter, Hit } from "./filter.js" */
@@ -65,19 +64,17 @@ async function hits(filter, signal) {
 }
 
 /** @param {Filter} filter */
-async function nothingFound({ container, folder, mode, text, order }) {
+async function nothingFound(filter) {
+  const { mode, text, order } = filter;
   if (!text.trim() && order === "name") return emptyState("folder", "No documents", "This folder is empty.");
   if (mode === "name" && order === "name") {
     return emptyState("file", "No match", "No name in this folder starts with that text.");
   }
-  const missed = mode === "xpath" &&
-    await missedNamespace({ query: text, container: folderUri({ container, folder }) });
+  const hint = mode === "xpath" && await firstHint(filter);
   return emptyState(
     "search",
     "No match",
-    missed
-      ? `The element <${missed.local}> is in the namespace ${missed.namespace}. Write *:${missed.local} to match it.`
-      : "No XML or JSON document in this folder or below it matches.",
+    hint ? `${hint.message}; ${hint.help}` : "No XML or JSON document in this folder or below it matches.",
   );
 }
 

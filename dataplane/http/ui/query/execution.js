@@ -2,7 +2,6 @@
 
 import { ApiError, jsonLines, randomId, request, requestJson, unreachable } from "../shared/api.js";
 import { RESULT_CHARACTERS_MAX } from "../shared/limits.js";
-import { missedNamespace } from "../shared/vocabulary.js";
 
 /** @import { Item, Plan, QueryRequest, Summary } from "../shared/types.js" */
 
@@ -16,8 +15,6 @@ export class Execution {
   summary;
   /** @type {ApiError | undefined} */
   error;
-  /** A likely reason why the query found nothing. @type {import("../shared/vocabulary.js").NodeName | undefined} */
-  missedName;
   /** @type {"idle" | "running" | "confirming" | "updating" | "done" | "cancelled" | "oversized"} */
   state = "idle";
   /** @type {Promise<Plan> | undefined} */
@@ -51,14 +48,6 @@ export class Execution {
     if (this.error?.code === "DEADLINE_EXCEEDED") this.error.help = "raise the timeout under Options";
     if (this.isActive) this.state = "done";
     this.onProgress();
-    if (!this.#foundNothing()) return;
-    this.missedName = await missedNamespace(this.query);
-    if (this.missedName) this.onProgress();
-  }
-
-  #foundNothing() {
-    const isEmpty = this.items.length <= 1 && ["", "0", "false"].includes(this.items[0]?.text ?? "");
-    return isEmpty && this.summary !== undefined && !this.summary.documentsChanged;
   }
 
   /** Closing the connection cancels a query. An update might commit all the same, so it is left to finish. */
@@ -91,7 +80,7 @@ export class Execution {
     // An update reads in its own transaction, and takes no consistency level.
     const json = state === "updating" ? { ...this.query, consistency: undefined } : this.query;
     const response = await request("POST", target, {
-      json,
+      json: { ...json, hints: true },
       parameters: this.parameters,
       headers: { Accept: "application/x-ndjson", ...headers },
       signal: this.#controller.signal,

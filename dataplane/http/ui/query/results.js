@@ -45,21 +45,18 @@ function statusLine({ state, items, summary }) {
 }
 
 /** @param {Execution} execution @param {(namespace: string) => void} declareNamespace */
-function notices({ state, error, summary, items, missedName }, declareNamespace) {
+function notices({ state, error, summary, items }, declareNamespace) {
   const staleness = `The result shows the data as of ${duration(summary?.read?.staleMs ?? 0)} ago.`;
   const changed = `${plural(summary?.documentsChanged ?? 0, "document")} changed`;
   return [
     error && errorNotice(error),
-    missedName &&
-    notice(
-      "info",
-      `The element <${missedName.local}> is in a namespace`,
-      h(
-        "p",
-        "",
-        `A name without a prefix does not match it. Declare ${missedName.namespace}, or write *:${missedName.local}.`,
-      ),
-      h("div", "row", button("Declare the namespace", () => declareNamespace(missedName.namespace))),
+    ...(summary?.hints ?? []).map(({ message, help, line, namespace }) =>
+      notice(
+        "warn",
+        `Line ${line}: ${message}`,
+        h("p", "", help),
+        namespace && h("div", "row", button("Declare the namespace", () => declareNamespace(namespace))),
+      )
     ),
     state === "oversized" &&
     notice(

@@ -19,7 +19,8 @@
  *   foundBy: string}} ShardProfile
  * @typedef {{items: number, truncated: boolean, elapsedUs: number, shardsQueried: number, shardsTotal: number,
  *   shards: ShardProfile[], documentsChanged: number, commitTimestamp?: string, warnings?: Violation[],
- *   read?: {consistency: string, staleMs?: number}}} Summary
+ *   hints?: Hint[], read?: {consistency: string, staleMs?: number}}} Summary
+ * @typedef {{code: string, message: string, help: string, line: number, namespace?: string}} Hint
  * @typedef {{plan: string, tree?: string, updating: boolean}} Plan
  * @typedef {{type: string, value: string}} TypedValue
  * @typedef {{query: string, variables?: Record<string, TypedValue | TypedValue[]>, container?: string,

@@ -46,11 +46,6 @@ function containersOf({ query, container }) {
   return [...new Set(container ? [...named, container] : named)].slice(0, VOCABULARY_CONTAINERS_MAX);
 }
 
-/** The names in the containers that a query reads. @param {{query: string, container?: string}} request */
-async function nodeNames(request) {
-  return (await Promise.all(containersOf(request).map(namesIn))).flat();
-}
-
 /** @param {string} container @returns {Promise<PathNode>} The document node. */
 async function fetchTree(container) {
   /** @type {PathNode} */
@@ -89,20 +84,4 @@ export async function pathTrees(request) {
     }),
   );
   return roots;
-}
-
-/**
- * An element that the query names without a prefix, although the documents have it only in an undeclared namespace.
- * @param {{query: string, container?: string}} request
- * @returns {Promise<NodeName | undefined>}
- */
-export async function missedNamespace(request) {
-  if (/\bdefault\s+element\s+namespace\b/.test(request.query)) return undefined;
-  const steps = request.query.replace(/"[^"]*"|'[^']*'/g, "").matchAll(
-    /(?:^|[/[]|::)\s*([\p{L}_][\p{L}\p{N}_.:(-]*)/gu,
-  );
-  const used = new Set([...steps].map((match) => match[1]));
-  const elements = used.size > 0 ? (await nodeNames(request)).filter(({ isAttribute }) => !isAttribute) : [];
-  const plain = new Set(elements.filter(({ namespace }) => !namespace).map(({ local }) => local));
-  return elements.find(({ local }) => used.has(local) && !plain.has(local));
 }
