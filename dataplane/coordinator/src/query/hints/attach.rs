@@ -123,12 +123,17 @@ impl Analysis {
         }
         let text = &self.subject.text;
         let report = self.examine(Outlines::new()).await?;
-        let (span, help) = if code == "FODC0002" {
+        let (offset, help) = if code == "FODC0002" {
             let is_missing = |name: &str| CoordinatorError::ContainerNotFound { name: name.to_owned() }.to_string();
             let (source, span) = report.sources.iter().find(|(it, _)| message.contains(&is_missing(&it.container)))?;
             let map = self.coordinator.visible_map().ok()?;
             let near = nearest(&source.container, map.containers.iter(), |known| known.name.as_str());
-            (*span, near.map(|near| format!("did you mean {}?", near.name)).unwrap_or_default())
+            // Inside the quotes, so that clients underline the name.
+            let is_quoted = text.get(span.start as usize..).is_some_and(|rest| rest.starts_with(['"', '\'']));
+            (
+                span.start + u32::from(is_quoted),
+                near.map(|near| format!("did you mean {}?", near.name)).unwrap_or_default(),
+            )
         } else {
             let offset = place.map(|place| byte_offset(text, place));
             let finding = cause(self.findings(report).await?.all, code, message, offset)?;
@@ -138,9 +143,9 @@ impl Analysis {
             };
             let example = example.map(|uri| format!(", such as in {}", without_scheme(&uri))).unwrap_or_default();
             let method = if code == "SENR0001" { ", and use the json output method" } else { "" };
-            (finding.span, format!("{}{example}; {}{method}", finding.message, finding.help))
+            (finding.span.start, format!("{}{example}; {}{method}", finding.message, finding.help))
         };
-        let place = Some(line_and_column(text, span.start));
+        let place = Some(line_and_column(text, offset));
         let error = CoordinatorError::Query { code: code.clone(), message: message.clone(), place, module: None };
         Some(CoordinatorError::Advised { error: Box::new(error), help })
     }

@@ -116,7 +116,7 @@ fn an_error_is_explained_by_the_use_that_can_cause_it() {
         ("for $p in $P return avg($p/mass)", "FORG0001", "write $p/mass[. castable as xs:double]"),
         ("sum($M/tags)", "FORG0001", "tags is a JSON array"),
         ("map { 'a': 1, 'names': ('a', 'b') }", "SERE0023", "the value of \"names\" is a sequence"),
-        ("$P/map { 'id': @id, 'names': name }", "SERE0023", "the value of \"names\" is a sequence"),
+        ("$P/map { 'id': @id, 'names': name/string() }", "SERE0023", "the value of \"names\" is a sequence"),
         ("replace value of node $P/yaer with 1", "XUDY0027", "did you mean year?"),
     ] {
         let found = cause(findings(query), code, "xs:double", None).map(|it| format!("{}; {}", it.message, it.help));

@@ -98,7 +98,7 @@ pub(super) struct Walk<'a> {
 impl<'a> Walk<'a> {
     pub(super) fn operand(&self, value: &Value<'a>, span: Span) -> Option<Operand<'a>> {
         let Value::Nodes(nodes) = value else { return None };
-        let text = self.subject.text.get(span.start as usize..span.end as usize).filter(|text| {
+        let text = self.subject.text.get(span.start as usize..span.end as usize).map(str::trim_end).filter(|text| {
             // A span lacks the parentheses at its ends.
             let is_whole = text.matches('(').count() == text.matches(')').count();
             is_whole && text.len() <= HINTED_EXPRESSION_BYTES_MAX && !text.contains('\n')

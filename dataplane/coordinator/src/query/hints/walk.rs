@@ -207,7 +207,10 @@ impl<'a> Walk<'a> {
                 let nodes = below.map(|paths| Nodes { paths, is_named: false, ..nodes.clone() });
                 current = nodes.map(Value::Nodes).unwrap_or_default();
             }
-            current = self.value(&step.expr, &current.item()).with(|nodes| nodes.is_several |= is_several);
+            current = match self.value(&step.expr, &current.item()) {
+                Value::Unknown if is_several => Value::Several,
+                value => value.with(|nodes| nodes.is_several |= is_several),
+            };
         }
         current
     }
