@@ -45,7 +45,10 @@ pub const COMMANDS: &[Row] = &[
             "DescribeContainer",
         ],
     ),
-    row::<index::Index>("index", &["CreateIndex", "DropIndex", "ListIndexes", "RebuildIndexes", "GetCluster"]),
+    row::<index::Index>(
+        "index",
+        &["CreateIndex", "DropIndex", "ListIndexes", "RebuildIndexes", "GetCluster", "Execute"],
+    ),
     row::<put::Put>("put", &["PutDocument"]),
     row::<get::Get>("get", &["GetDocument"]),
     row::<metadata::Metadata>(

@@ -69,7 +69,10 @@ async function run(json, signal) {
   }
 }
 
-/** Why a condition may have matched nothing. @param {Filter} filter @returns {Promise<import("../shared/types.js").Hint | undefined>} */
+/**
+ * Why a condition may have matched nothing.
+ * @param {Filter} filter @returns {Promise<import("../shared/types.js").Hint | undefined>}
+ */
 export async function firstHint(filter) {
   const json = { ...queryRequest(filter, (documents) => `if (false()) then ${documents} else ()`), hints: true };
   const answer = await requestJson("POST", "/v1/query", { json }).catch(() => undefined);

@@ -28,7 +28,7 @@ pub(super) async fn check(api: &Api) {
         ("avg(collection('moons')/moon/mass)", "[. castable as xs:double]"),
         ("count(collection('mons'))", "did you mean moons?"),
     ] {
-        let error = run("query", 400, json!({ "query": query, "hints": true })).await;
+        let error = run("query", 422, json!({ "query": query, "hints": true })).await;
         assert!(error.to_string().contains(advice), "{error}");
     }
 }

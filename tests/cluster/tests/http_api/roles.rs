@@ -47,7 +47,7 @@ async fn calls(grpc: &Client) -> Vec<(&'static str, &'static str, &'static str, 
         ),
         ("GET /v1/containers/orders/indexes", "", "", verdict(grpc.list_indexes("orders").await)),
         ("POST /v1/query", XQUERY, QUERY, query),
-        ("GET /v1/containers/orders/structure", "", "", query),
+        ("GET /v1/containers/orders/structure", "", "", verdict(grpc.describe_container("orders", "").await)),
         ("GET /app/count", "", "", query),
         ("POST /v1/explain", XQUERY, QUERY, explain),
         ("POST /v1/update", XQUERY, UPDATE, verdict(Box::pin(grpc.execute(UPDATE)).await)),
@@ -63,6 +63,7 @@ async fn calls(grpc: &Client) -> Vec<(&'static str, &'static str, &'static str, 
 
 pub(super) async fn check(api: &Api, open: &Client) {
     api.container("orders").await;
+    expect(201, api.put(&format!("{}/a.xml", api.container("payroll").await), "<salary/>").await);
     expect(201, api.put("/v1/endpoints/count", QUERY).await);
     open.add_user("root", Some(PASSWORD), vec!["admin".into()]).await.unwrap();
     let admin = client(api, Some(Credentials::Password { user: "root".into(), password: PASSWORD.into() }));
@@ -88,6 +89,12 @@ pub(super) async fn check(api: &Api, open: &Client) {
             let code = if page.status < 300 { "OK".into() } else { json(page.status, page)["code"].clone() };
             assert_eq!(code, expected, "{role}: {line}");
             verdicts.insert(expected);
+        }
+        for query in ["if (false()) then collection('payroll')/salry else ()", "collection('payrol')"] {
+            let answer = request("POST /v1/query?hints=true").body(XQUERY, query);
+            let answer = answer.header("Accept", JSON).send().await.body;
+            let may_query = ["admin", "writer", "reader"].contains(&role);
+            assert_eq!(answer.contains("did you mean"), may_query, "{role}: {answer}");
         }
         if role == "analyst" {
             assert_eq!(json(200, request("GET /v1/endpoints").send().await)["endpoints"], serde_json::json!([]));

@@ -43,7 +43,7 @@ pub(super) struct Path {
     pub(super) local: String,
     pub(super) uri: String,
     pub(super) parent: usize,
-    /// With the attributes.
+    /// Its attributes are among them.
     pub(super) children: Vec<usize>,
     pub(super) counts: Counts,
     pub(super) is_attribute: bool,
