@@ -45,9 +45,8 @@ impl<'a> Prefixes<'a> {
         let of_name = if is_word { path.local.to_ascii_lowercase() } else { String::new() };
         let numbered = (self.used.len() + 1..).map(|number| format!("ns{number}"));
         let is_free = |prefix: &String| {
-            !(prefix.is_empty() || prefix.starts_with("xml"))
-                && !self.used.contains_key(prefix)
-                && !self.declared.contains_key(prefix)
+            let is_taken = self.used.contains_key(prefix) || self.declared.contains_key(prefix);
+            !(prefix.is_empty() || prefix.starts_with("xml") || is_taken)
         };
         let prefix = declared.map(|(prefix, _)| prefix.clone());
         let prefix = prefix.or_else(|| [path.prefix.clone(), of_name].into_iter().chain(numbered).find(is_free));

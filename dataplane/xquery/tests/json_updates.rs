@@ -219,6 +219,13 @@ fn a_wrong_target_is_rejected_with_advice() {
 }
 
 #[test]
+fn appending_to_the_items_of_an_array_names_the_step_to_remove() {
+    for document in [r#"{"a":[1]}"#, r#"{"a":[1,2]}"#] {
+        fails(document, &[("~append($m/a/_, 3)", "XUTY0008", "remove the step /_")]);
+    }
+}
+
+#[test]
 fn a_value_that_json_cannot_represent_is_rejected_with_advice() {
     fails(
         "{}",

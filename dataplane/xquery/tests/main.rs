@@ -2,6 +2,7 @@
 
 #![allow(clippy::unwrap_used)] // a step that fails is a failed test
 
+mod advice;
 mod basex;
 mod deep;
 mod functions;

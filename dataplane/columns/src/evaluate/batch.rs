@@ -63,7 +63,7 @@ impl Collector for Matches {
 
 /// Collects what the fragment gives for each document.
 pub(super) struct Results<'r> {
-    /// See [`ColumnPlan::tuple_keys`](phoenixmldb_xquery::distribute::columnar::ColumnPlan::tuple_keys).
+    /// The number of keys that precede the items of each tuple; 0 if the fragment gives no tuples.
     pub(super) tuple_keys: usize,
     pub(super) found: &'r mut Vec<(u32, Sequence)>,
 }

@@ -3,7 +3,7 @@
 use super::plan::{FunctionPlan, FunctionRef, Op, OpenArgs, Plan};
 use super::{Compiler, builtins, types};
 use crate::context::Dialect;
-use crate::context::{FN_NAMESPACE, FULL_TEXT_NAMESPACE, StaticContext, XQUERY_NAMESPACE};
+use crate::context::{DATABASE_NAMESPACE, FN_NAMESPACE, FULL_TEXT_NAMESPACE, StaticContext, XQUERY_NAMESPACE};
 use crate::foreign;
 use crate::functions::fulltext::takes_options;
 use crate::syntax::WITH_OPTIONS;
@@ -156,6 +156,9 @@ impl Compiler {
             "is not declared".to_owned()
         };
         let advice = foreign::prefix_of(&resolved.uri).and_then(|prefix| self.advice(prefix, &resolved.local));
+        let ours = QName { uri: DATABASE_NAMESPACE.into(), ..resolved.clone() };
+        let lacks_prefix = !known && name.qualifier == ast::Qualifier::None && builtins::exists(&ours);
+        let advice = advice.or_else(|| lacks_prefix.then(|| format!("; did you mean dbxml:{name}?")));
         Err(fail("XPST0017", format!("function {name} {what}{}", advice.unwrap_or_default())))
     }
 

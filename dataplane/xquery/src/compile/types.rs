@@ -26,7 +26,8 @@ pub(crate) fn resolve(name: &ast::Name, default: &str, context: &StaticContext) 
 pub(crate) fn prefix_uri(prefix: &str, context: &StaticContext) -> Result<Str> {
     let uri = context.namespaces.get(prefix).filter(|uri| !uri.is_empty());
     // Outside of function names, prefixes such as `db` and `html` more likely stand for a vocabulary.
-    let advice = || foreign::module_advice(prefix).filter(|_| prefix == "exist").unwrap_or_default();
+    let declare = || format!("; begin the query with: declare namespace {prefix} = \"URI\";");
+    let advice = || foreign::module_advice(prefix).filter(|_| prefix == "exist").unwrap_or_else(declare);
     uri.cloned().ok_or_else(|| unbound(prefix, &advice()))
 }
 

@@ -6,7 +6,7 @@
 use super::nodes::standard_call;
 use crate::compile::plan::{Op, Plan, SortKey};
 use crate::context::{DynamicContext, NoResolver, Options};
-use crate::eval::sorting::{several_sort_values, sorted_order};
+use crate::eval::sorting::{kind_of, several_sort_values, sorted_order};
 use crate::functions::ranking::{STATISTICS, arguments_of};
 use crate::query::Query;
 use phoenixmldb_xdm::atomic::compare::Comparison;
@@ -157,16 +157,6 @@ impl Sorting {
             }
         }
         sorted_order(columns, &self.keys, current.zone.unwrap_or(0), &|_| Ok(()))
-    }
-}
-
-/// The kind of a sort key, for [`Kinds`]. Keys of one kind can be compared with each other, and need no conversion for
-/// that.
-#[must_use]
-pub fn kind_of(value: &Atomic) -> AtomicType {
-    match value {
-        Atomic::Untyped(_) | Atomic::String(..) | Atomic::AnyUri(_) => AtomicType::String,
-        other => other.type_of().primitive(),
     }
 }
 

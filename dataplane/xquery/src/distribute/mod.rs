@@ -43,7 +43,8 @@ pub mod value_order;
 mod variables;
 
 pub use crate::eval::Runner;
-pub use combine::{Combine, Kinds, SortKeys, Sorting, kind_of};
+pub use crate::eval::sorting::kind_of;
+pub use combine::{Combine, Kinds, SortKeys, Sorting};
 pub use document_query::DocumentQuery;
 pub use fragment_plan::FragmentPlan;
 pub use needs::{Counting, Needs};

@@ -111,7 +111,12 @@ pub(crate) fn convert(value: Sequence, wanted: &SequenceType) -> Result<Sequence
                 items.push(Item::Atomic(convert_atomic(atomic, *target, wanted)?));
             }
             if !wanted.occurrence.accepts(items.len()) {
-                return Err(fail("XPTY0004", format!("expected {wanted}, found a sequence of length {}", items.len())));
+                let length = items.len();
+                let advice = if length > 1 { "; select one item with [1], or process each with for" } else { "" };
+                return Err(fail(
+                    "XPTY0004",
+                    format!("expected {wanted}, found a sequence of length {length}{advice}"),
+                ));
             }
             Ok(Sequence::from(items))
         }

@@ -40,6 +40,10 @@ impl Evaluator {
                         parts.push(array_member(array, key)?);
                     }
                 }
+                (Item::Node(_), _) => {
+                    let message = "the lookup operator requires a map or an array; select from a node with /, also in a JSON document";
+                    return Err(fail("XPTY0004", message));
+                }
                 _ => return Err(fail("XPTY0004", "the lookup operator requires a map or an array")),
             }
         }

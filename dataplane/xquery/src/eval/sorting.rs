@@ -8,9 +8,9 @@ use super::errors::at_plan;
 use super::merge_sort::merge_sort;
 use crate::compile::plan::SortKey;
 use hashbrown::HashMap;
-use phoenixmldb_xdm::Atomic;
 use phoenixmldb_xdm::atomic::{compare, json_number};
 use phoenixmldb_xdm::error::{Error, Result, fail};
+use phoenixmldb_xdm::{Atomic, AtomicType};
 use std::cmp::Ordering;
 
 /// The error for a key of `order by` or `group by` with several values. It has no count, because shards send only two.
@@ -169,6 +169,15 @@ fn of_texts(column: &[Option<Atomic>]) -> Option<Vec<Option<u64>>> {
         ranks[number] = rank as u64 + 1;
     }
     Some(number_of.into_iter().map(|number| number.map(|number| ranks[number])).collect())
+}
+
+/// The kind of a sort key. Keys of one kind can be compared with each other without a conversion.
+#[must_use]
+pub fn kind_of(value: &Atomic) -> AtomicType {
+    match value {
+        Atomic::Untyped(_) | Atomic::String(..) | Atomic::AnyUri(_) => AtomicType::String,
+        other => other.type_of().primitive(),
+    }
 }
 
 #[cfg(test)]

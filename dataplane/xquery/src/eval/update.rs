@@ -28,7 +28,14 @@ fn single(value: &Sequence, code: &'static str, wanted: &str, accepts: fn(NodeKi
     }
     match value.single() {
         Some(Item::Node(node)) if accepts(node.kind()) => Ok(node),
-        _ => Err(fail(code, format!("the target must be {wanted}"))),
+        None => {
+            let count = value.len();
+            Err(fail(
+                code,
+                format!("the target must be {wanted}, but has {count} items; update each in a for expression"),
+            ))
+        }
+        Some(_) => Err(fail(code, format!("the target must be {wanted}"))),
     }
 }
 

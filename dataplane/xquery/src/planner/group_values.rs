@@ -141,7 +141,8 @@ impl Planner {
         let values = self.new_slot();
         let all = self.new_slot();
         let (end, delimited, range) = if is_last {
-            let start = Op::Arithmetic(arithmetic::Op::Subtract, Box::new(count_of(all)), Box::new(last_of(local(all))));
+            let start =
+                Op::Arithmetic(arithmetic::Op::Subtract, Box::new(count_of(all)), Box::new(last_of(local(all))));
             (last_of(items), vec![local(values), count_of(values)], [Plan::from(start), last_of(local(all))])
         } else {
             let length = call("head", vec![local(all)], &context);

@@ -1,8 +1,8 @@
 //! `container`: creates, lists, shows, configures, validates, renames and deletes containers.
 
+mod describe;
 mod limits;
 mod local_schema;
-mod describe;
 mod mistakes;
 mod purge;
 mod rule_flags;

@@ -127,7 +127,11 @@ impl Remote<'_> {
                 }
                 self.progress.may_commit.set(true);
                 // Run again in a transaction of its own, which is applied exactly once, even if an answer is lost.
-                self.print_result(&self.client.execute_with(text, variables, options).await?)
+                let result = self.client.execute_with(text, variables, options).await?;
+                if result.summary.documents_changed == 0 && result.items.is_empty() {
+                    self.out.note("0 documents changed");
+                }
+                self.print_result(&result)
             }
             started => self.print_stream(started?).await,
         }

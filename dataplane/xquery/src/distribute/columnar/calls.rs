@@ -1,14 +1,14 @@
 //! Cuts out the largest expressions that only compute with values, and leaves them to the engine.
 
 use super::expression::{Expression, NamePart};
+use super::purity::depends_on_more_than_arguments;
 use super::translate::{Translator, is_constant};
-use crate::compile::expressions::{count_where, simple_map, take};
-use crate::compile::plan::{Builtin, Global, Op, Plan, Program, mirrored};
+use crate::compile::expressions::{simple_map, take};
+use crate::compile::plan::{Global, Op, Plan, mirrored};
 use crate::compile::{SearchCall, children_mut};
 use crate::context::FULL_TEXT_NAMESPACE;
 use crate::distribute::document_query::{Compiled, DocumentQuery};
 use crate::distribute::nodes::{function_conversion, reads_focus, standard_call};
-use crate::functions::signature::Depends;
 use crate::limits::COLUMN_DEPTH_MAX;
 use phoenixmldb_xdm::QName;
 use phoenixmldb_xdm::atomic::compare;
@@ -17,22 +17,6 @@ use phoenixmldb_xdm::types::{ItemType, Occurrence, SequenceType};
 /// The functions that columns evaluate themselves, because they take nodes or cost less than remembering their result.
 const NATIVE_FUNCTIONS: [&str; 10] =
     ["data", "exactly-one", "head", "local-name", "name", "number", "one-or-more", "root", "string", "zero-or-one"];
-
-fn depends_on_more_than_arguments(builtin: &Builtin) -> bool {
-    [Depends::Call, Depends::Outside, Depends::Documents].into_iter().any(|on| builtin.entry.depends_on(on))
-}
-
-/// Whether the result of every declared function depends on nothing but its arguments.
-pub(super) fn has_only_pure_functions(program: &Program) -> bool {
-    let is_impure = |plan: &Plan| match &plan.op {
-        Op::CallBuiltin(builtin, ..) => depends_on_more_than_arguments(builtin),
-        op => matches!(op, Op::CallDynamic(..) | Op::FunctionRef(_) | Op::Construct(..) | Op::Update(..)),
-    };
-    program
-        .functions
-        .iter()
-        .all(|function| function.body.as_ref().is_some_and(|body| count_where(body, &is_impure) == 0))
-}
 
 const fn is_atomic(wanted: &SequenceType) -> bool {
     matches!(wanted.item, ItemType::Atomic(_))

@@ -17,6 +17,7 @@ mod expression;
 mod goals;
 mod paths;
 mod positions;
+mod purity;
 mod translate;
 mod tuples;
 

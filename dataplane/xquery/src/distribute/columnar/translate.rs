@@ -1,7 +1,7 @@
 //! Translates variables, conditions and FLWOR expressions.
 
-use super::calls::has_only_pure_functions;
 use super::expression::{DOCUMENT, Expression, Focus, Move};
+use super::purity::has_only_pure_functions;
 use crate::compile::dependencies;
 use crate::compile::expressions::uses_position;
 use crate::compile::plan::{Clause, FocusUse, Global, Op, Plan, SetOp, Slot};

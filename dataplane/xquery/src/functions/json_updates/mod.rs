@@ -23,7 +23,7 @@ use content::{Place, content};
 use phoenixmldb_xdm::error::{Error, Result, fail};
 use phoenixmldb_xdm::json::key_of;
 use phoenixmldb_xdm::update::Update;
-use phoenixmldb_xdm::{Node, NodeKind, Sequence};
+use phoenixmldb_xdm::{Item, Node, NodeKind, Sequence};
 use targets::{ITEM, Kind, children, element_of, kind_of, name_of, require, single, wrong_target};
 use values::json_text;
 
@@ -65,6 +65,12 @@ fn set_member(ctx: &mut CallContext<'_>, args: Vec<Sequence>) -> Result<Sequence
 fn append(ctx: &mut CallContext<'_>, args: Vec<Sequence>) -> Result<Sequence> {
     const ADVICE: &str = "to create an array, use dbxml:json-set($object, $key, [$value])";
     let args = Args::new(args);
+    // A path to the items, as a comparison needs it.
+    let is_item =
+        |item: &Item| element_of(item).is_ok_and(|it| name_of(&it.tree, it.pre) == ITEM && kind_of(&it) != Kind::Array);
+    if let Some(Item::Node(item)) = args.get(0).first().filter(is_item) {
+        return Err(wrong_target(&item, "is an item of an array", "to append to that array, remove the step /_"));
+    }
     let array = single(args.get(0), ADVICE)?;
     require(&array, Kind::Array, ADVICE)?;
     let text = json_text(ctx, args.get(1))?;

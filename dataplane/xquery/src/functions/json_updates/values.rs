@@ -33,7 +33,7 @@ fn check(ctx: &CallContext<'_>, value: &Sequence) -> Result<()> {
             Err(fail(code, format!("the value{within} {problem}")))
         };
         if value.len() > 1 {
-            let advice = "put array { } around them, or call the function once for each";
+            let advice = "put array { } around them to store one nested array, or call the function once for each";
             return wrong("SERE0023", &format!("has {} items instead of one; {advice}", value.len()));
         }
         let before = left.len();

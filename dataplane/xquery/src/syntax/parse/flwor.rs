@@ -163,6 +163,9 @@ impl Cursor<'_> {
             } else {
                 None
             };
+            if value.is_none() && self.sees("/")? {
+                return Err(self.error("XPST0003", "group by requires a variable; write group by $key := PATH"));
+            }
             let collation = self.collation()?;
             specs.push(GroupSpec { variable, declared_type, value, collation });
             if !self.eat(",")? {
