@@ -51,6 +51,8 @@ pub(crate) struct ResultSender {
     /// The rows of a CSV result that have been counted but not sent.
     pub(crate) csv: Option<Box<CsvRows>>,
     pub(crate) summary: Summary,
+    /// The only item so far is 0.
+    pub(crate) is_zero: bool,
     /// What operators see of the result.
     pub(crate) sent: Arc<Sent>,
 }
@@ -85,6 +87,9 @@ impl ResultSender {
             });
         }
         self.summary.items += count;
+        if let Some((text, _)) = batch.items().next() {
+            self.is_zero = self.summary.items == 1 && text == "0";
+        }
         self.summary.truncated |= full;
         let gone = if has_rows(&batch) {
             self.csv.get_or_insert_with(|| CsvRows::new(self.form.as_deref())).add(&batch)?;
@@ -485,6 +490,7 @@ mod tests {
             form: None,
             csv: None,
             summary,
+            is_zero: false,
             sent: Arc::default(),
         };
         let space = Arc::new(SpillSpace::new(std::env::temp_dir(), u64::MAX));

@@ -246,7 +246,16 @@ impl Coordinator {
         let items_max = if is_single { 1 } else { items_max };
         let (truncate, form) = (request.truncate, parameters.as_ref().and_then(OutputForm::of));
         let sent = running.sent().clone();
-        let mut output = ResultSender { sender: sender.clone(), items_max, truncate, form, csv: None, summary, sent };
+        let mut output = ResultSender {
+            sender: sender.clone(),
+            items_max,
+            truncate,
+            form,
+            csv: None,
+            summary,
+            is_zero: false,
+            sent,
+        };
         let this = self.for_reads(request.consistency);
         // A query that another node has forwarded has no account yet.
         let account = phoenixmldb_memory::current().unwrap_or_default();
@@ -304,7 +313,7 @@ impl Coordinator {
             };
             // The work has ended, however long a slow reader takes for the rest.
             drop(running);
-            let last = if request.hints { Box::pin(run.with_hints(last)).await } else { last };
+            let last = if request.hints { Box::pin(run.with_hints(last, output.is_zero)).await } else { last };
             // Fails if the reader has gone.
             drop(sender.send(last).await);
         }));

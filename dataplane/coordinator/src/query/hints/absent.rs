@@ -66,10 +66,23 @@ impl Absent<'_> {
         if let Some(index) = namesakes.find(|index| self.path(**index).is_attribute == self.is_attribute) {
             return Some(self.in_other_namespace(*index, &message));
         }
+        if let Some(help) = self.literal() {
+            return Some(Finding::new(Kind::NoMatch { is_routine: false }, self.span, message, help));
+        }
         let suggestion = if self.is_optional { Some(self.misspelled()?) } else { self.suggestion() };
         let kind = Kind::NoMatch { is_routine: suggestion.is_none() && self.context.source.is_document() };
         let help = suggestion.map_or_else(|| self.alternatives(), |path| format!("did you mean {path}?"));
         Some(Finding::new(kind, self.span, message, help))
+    }
+
+    /// In XQuery, the literals of JSON are names of elements.
+    fn literal(&self) -> Option<String> {
+        match self.local {
+            _ if self.is_attribute || self.has_prefix => None,
+            "true" | "false" => Some(format!("write {}() for the Boolean value", self.local)),
+            "null" => Some("write () for no value, and MEMBER/@type = \"null\" to test for a JSON null".to_owned()),
+            _ => None,
+        }
     }
 
     fn in_other_namespace(&self, index: usize, message: &str) -> Finding {

@@ -44,9 +44,11 @@ struct Findings {
 }
 
 impl QueryRun<'_> {
+    /// `is_zero`: the result is the number 0, as from counting what a wrong path selects.
     pub(crate) async fn with_hints(
         &self,
         last: Result<ResultPart, CoordinatorError>,
+        is_zero: bool,
     ) -> Result<ResultPart, CoordinatorError> {
         // An outline is that of the present documents, and needs a quorum.
         let is_present =
@@ -56,9 +58,10 @@ impl QueryRun<'_> {
         }
         match last {
             Ok(ResultPart::Summary(summary)) if !summary.served.stale && summary.missing.is_empty() => {
-                let wait_ms = if summary.items == 0 { OUTLINE_MS_MAX } else { HINT_WAIT_MS };
-                let analysis = self.analysis(wait_ms);
-                let hints = timeout_at(analysis.until, analysis.hints(&summary)).await;
+                let is_empty = summary.items == 0 || is_zero;
+                let analysis = self.analysis(if is_empty { OUTLINE_MS_MAX } else { HINT_WAIT_MS });
+                let has_found_nothing = is_empty && summary.documents_changed == 0;
+                let hints = timeout_at(analysis.until, analysis.hints(has_found_nothing)).await;
                 let hints = hints.ok().flatten().unwrap_or_default();
                 Ok(ResultPart::Summary(Summary { hints, ..summary }))
             }
@@ -103,9 +106,8 @@ impl QueryRun<'_> {
 }
 
 impl Analysis {
-    async fn hints(&self, summary: &Summary) -> Option<Vec<Hint>> {
+    async fn hints(&self, has_found_nothing: bool) -> Option<Vec<Hint>> {
         let Findings { all, are_current } = self.findings(self.examine(Outlines::new()).await?).await?;
-        let has_found_nothing = summary.items == 0 && summary.documents_changed == 0;
         let is_credible = |finding: &Finding| {
             let is_routine = finding.kind == Kind::NoMatch { is_routine: true };
             has_found_nothing || !is_routine && (are_current || !finding.claims_absence())

@@ -24,7 +24,9 @@ pub(super) enum Kind {
     },
     /// With the default element namespace that would help, if any.
     Namespace(String),
+    PositionZero,
     JsonAsText,
+    JsonCounted,
     JsonOverwritten,
     JsonBoolean,
     StringOrder,
@@ -56,9 +58,10 @@ impl Finding {
 
     pub(super) fn into_hint(self, query: &str) -> Option<Hint> {
         let code = match self.kind {
-            Kind::NoMatch { .. } => "NO_MATCH",
+            Kind::NoMatch { .. } | Kind::PositionZero => "NO_MATCH",
             Kind::Namespace(_) => "NAMESPACE",
             Kind::JsonAsText => "JSON_AS_TEXT",
+            Kind::JsonCounted => "JSON_COUNTED",
             Kind::JsonOverwritten => "JSON_OVERWRITTEN",
             Kind::JsonBoolean => "JSON_BOOLEAN",
             Kind::StringOrder => "STRING_ORDER",
@@ -71,13 +74,13 @@ impl Finding {
 
     fn may_cause(&self, code: &str, message: &str) -> bool {
         match self.kind {
-            Kind::NoMatch { .. } | Kind::Namespace(_) => code == "XUDY0027",
+            Kind::NoMatch { .. } | Kind::Namespace(_) | Kind::PositionZero => code == "XUDY0027",
             Kind::JsonAsText => code == "FORG0001",
             Kind::NotNumeric(_) => {
                 code == "FORG0001" && ["xs:double", "xs:decimal", "xs:int"].iter().any(|name| message.contains(name))
             }
             Kind::SequenceInMap => code == "SERE0023" || code == "SENR0001" && message.starts_with("a map"),
-            Kind::JsonOverwritten | Kind::JsonBoolean | Kind::StringOrder => false,
+            Kind::JsonCounted | Kind::JsonOverwritten | Kind::JsonBoolean | Kind::StringOrder => false,
         }
     }
 }

@@ -56,23 +56,45 @@ impl Operand<'_> {
         }
     }
 
+    /// The expression with `/step` where it selects the parts: before a position, which is meant for them.
+    fn with_step(&self, step: &str) -> String {
+        let is_position = |inside: &str| inside == "last()" || inside.trim().parse::<u64>().is_ok();
+        let position = self.text.strip_suffix(']').and_then(|text| text.rsplit_once('['));
+        match position {
+            Some((base, inside)) if is_position(inside) => format!("{base}/{step}[{inside}]"),
+            // As in `tags[. = "a"]` and `tags/string()`, where the step belongs to the enclosing path.
+            _ if self.text == "." || self.text.ends_with("()") => {
+                format!("{0}/{step} instead of {0}", self.nodes.name())
+            }
+            _ => format!("{}/{step}", self.text),
+        }
+    }
+
     /// `is_searched`: the query looks for a part of the text, which is a reasonable way to search an object.
     pub(super) fn as_text(&self, is_searched: bool) -> Option<Finding> {
         let (shape, fact) = self.shape()?;
         let joined = self.nodes.iter().find(|path| self.joins_values(path))?;
-        let text = &self.text;
         let (parts, help) = match shape {
             Shape::Array if self.is_mixed() => {
-                ("items", format!("write {text}/(_, .[not(_)]) for the items and the single values"))
+                ("items", format!("write {} for the items and the single values", self.with_step("(_, .[not(_)])")))
             }
-            Shape::Array => ("items", format!("write {text}/_ for the items")),
+            Shape::Array => ("items", format!("write {} for the items", self.with_step("_"))),
             Shape::Object if is_searched => return None,
             Shape::Object => {
                 let member = &self.nodes.outline.paths[joined.children[0]].local;
-                ("members", format!("select a member, such as {text}/{member}"))
+                ("members", format!("select one member, such as {member}, or write {} for all", self.with_step("*")))
             }
         };
         Some(self.finding(Kind::JsonAsText, format!("{fact}, so its {parts} are joined into one string"), help))
+    }
+
+    /// As the argument of `count`. Over many documents, that counts those that have the member, which may be intended.
+    pub(super) fn counted(&self) -> Option<Finding> {
+        let (shape, fact) =
+            self.shape().filter(|_| !self.nodes.is_several && !self.is_mixed() && !self.nodes.is_filtered)?;
+        let help = format!("write count({}) for its length", self.with_step("_"));
+        (shape == Shape::Array)
+            .then(|| self.finding(Kind::JsonCounted, format!("{fact}, and counts as one item"), help))
     }
 
     /// As the target of `replace value of node`.
@@ -99,7 +121,7 @@ impl Operand<'_> {
             let message =
                 format!("{} is a JSON Boolean, and this condition also holds where it is false", nodes.name());
             let help =
-                format!("write {0} = true() to test the value, or exists({0}) to test for the member", self.text);
+                format!("write {0} = true() or {0} = false() for the value, or exists({0}) for the member", self.text);
             self.finding(Kind::JsonBoolean, message, help)
         })
     }

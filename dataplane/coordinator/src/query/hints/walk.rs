@@ -219,6 +219,12 @@ impl<'a> Walk<'a> {
         for predicate in predicates {
             value = value.item();
             self.condition(predicate, &value);
+            let text = self.subject.text.get(predicate.span.start as usize..predicate.span.end as usize);
+            if text.map(str::trim) == Some("0") {
+                let message = "position 0 matches nothing".to_owned();
+                let help = "write [1] for the first item".to_owned();
+                self.report.findings.push(Finding::new(Kind::PositionZero, predicate.span, message, help));
+            }
             if !matches!(predicate.kind, ExprKind::Integer(_)) {
                 value = value.with(|nodes| {
                     nodes.is_filtered = true;
@@ -362,6 +368,10 @@ impl<'a> Walk<'a> {
                     self.sort(&key, &format!("sort({}, (), number#1)", key.text));
                 }
                 input.clone()
+            }
+            ("count", [input]) => {
+                self.report.findings.extend(self.operand(input, span).and_then(|operand| operand.counted()));
+                Value::Unknown
             }
             ("tokenize", _) => Value::Several,
             _ => Value::Unknown,
