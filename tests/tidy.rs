@@ -84,7 +84,10 @@ const IMPORTS: &[(&str, &[&str])] = &[
     ("bucket", &[]),
     ("drills", &["client", "status", "types"]),
     ("http", &["access", "memory", "proto", "status", "types", "xdm", "xquery"]),
-    ("server", &["allocator", "http", "node", "process", "proto", "runtime", "types", "usage"]),
+    (
+        "server",
+        &["allocator", "backup", "client", "http", "memory", "node", "process", "proto", "runtime", "types", "usage"],
+    ),
     ("status", &["proto", "types"]),
     ("local", &["client", "status"]),
     ("tui", &["client", "status", "types", "usage"]),

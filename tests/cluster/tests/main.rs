@@ -11,6 +11,7 @@ mod backup;
 mod backup_disasters;
 mod backup_repositories;
 mod backup_secrets;
+mod backup_volumes;
 mod bulk_updates;
 mod changes;
 mod client;
