@@ -133,6 +133,17 @@ final class ContainerTest extends ClusterFixture {
     }
 
     @Test
+    void aPartialResultNamesTheMissingShards() throws IOException {
+        String summary = "{\"summary\":{\"truncated\":false,\"documentsChanged\":0,\"missingShards\":[7]}}\n";
+        Query partial = Query.of("()").allowPartial();
+        try (var node = new RawNode(RawNode.ok(summary));
+                PhoenixmlClient client = node.client().build()) {
+            assertEquals(List.of(7L), client.query(partial).missingShards());
+        }
+        assertEquals(List.of(), db.query(partial).missingShards());
+    }
+
+    @Test
     void aWaitEndsWhenItTimesOutOrTheBuildIsCancelled() throws IOException {
         Function<String, RawNode.Answer> listing = state ->
                 RawNode.ok("{\"indexes\":[{\"name\":\"i\",\"definition\":\"a\",\"state\":\"" + state + "\"}]}");

@@ -69,6 +69,11 @@ public final class Query {
         return with("hints", true);
     }
 
+    /** Leaves out unavailable shards instead of failing, and lists them in {@link QueryResult#missingShards}. */
+    public Query allowPartial() {
+        return with("allowPartial", true);
+    }
+
     /** Selects the snapshot and the shard key. */
     public Query read(ReadOptions options) {
         return new Query(members, variables, Objects.requireNonNull(options, "options"), timeout);

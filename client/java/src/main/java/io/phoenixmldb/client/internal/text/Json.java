@@ -85,6 +85,11 @@ public final class Json {
         return items.stream().map(item -> cast(item, String.class, name)).toList();
     }
 
+    public List<Long> numbers(String name) {
+        List<?> items = cast(members.get(name), List.class, name);
+        return items.stream().map(item -> cast(item, BigDecimal.class, name).longValue()).toList();
+    }
+
     public Map<String, String> strings() {
         return members.keySet().stream().collect(Collectors.toUnmodifiableMap(name -> name, this::text));
     }
