@@ -109,6 +109,14 @@ fn text(description: &DescribeContainerResponse, is_wide: bool) -> String {
     lines.join("\n")
 }
 
+/// Removes the paths below `depth`, and marks their parents. A path directly precedes those below it.
+pub(super) fn prune(paths: &mut Vec<PathDescription>, depth: u32) {
+    for next in 1..paths.len() {
+        paths[next - 1].truncated |= paths[next].depth > depth;
+    }
+    paths.retain(|path| path.depth <= depth);
+}
+
 pub(super) fn show(out: &Out, description: &DescribeContainerResponse) -> Result<(), CliError> {
     if out.json() {
         return out.value("ContainerDescription", &description.to_json());
@@ -123,6 +131,13 @@ mod tests {
 
     fn counts(all: &[(&str, u64)]) -> Vec<ValueCount> {
         all.iter().map(|(value, count)| ValueCount { value: (*value).to_owned(), count: *count }).collect()
+    }
+
+    #[test]
+    fn pruning_marks_the_paths_that_lose_their_children() {
+        let mut paths = [1, 2, 3, 4, 2, 2, 3].map(|depth| PathDescription { depth, ..Default::default() }).to_vec();
+        prune(&mut paths, 2);
+        assert_eq!(Vec::from_iter(paths.iter().map(|path| path.truncated)), [false, true, false, true]);
     }
 
     #[test]

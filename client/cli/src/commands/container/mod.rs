@@ -101,6 +101,9 @@ Examples:
         /// Describe only documents whose names begin with this
         #[arg(long)]
         prefix: Option<String>,
+        /// Show only paths of at most this many steps
+        #[arg(long, value_name = "STEPS", value_parser = clap::value_parser!(u32).range(1..))]
+        depth: Option<u32>,
     },
     /// Change a container's schemas, default namespaces, history or expiry
     #[command(after_help = "\
@@ -239,8 +242,10 @@ impl Command for Container {
             Self::Ls { deleted: true } => mistakes::list_deleted(&out, &client).await?,
             Self::Ls { deleted: false } => return list_containers(&out, &client, Reads::Auto).await,
             Self::Info { name, shards } => info(&out, &client, &name, shards).await?,
-            Self::Describe { name, prefix } => {
-                describe::show(&out, &client.describe_container(&name, &prefix.unwrap_or_default()).await?)?;
+            Self::Describe { name, prefix, depth } => {
+                let mut description = client.describe_container(&name, &prefix.unwrap_or_default()).await?;
+                depth.into_iter().for_each(|depth| describe::prune(&mut description.paths, depth));
+                describe::show(&out, &description)?;
             }
             Self::Validate { name, prefix, start_after, summary } => {
                 let (prefix, after) = (prefix.unwrap_or_default(), start_after.unwrap_or_default());
