@@ -19,6 +19,7 @@ use phoenixmldb_protocol::uris::without_scheme;
 use phoenixmldb_types::limits::DOCUMENT_NAME_BYTES_MAX;
 use phoenixmldb_types::{ContainerName, Feature, MapContainer};
 use phoenixmldb_xdm::{Atomic, Function, Item};
+use phoenixmldb_xquery::syntax::ast::Span;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
@@ -125,17 +126,23 @@ impl Analysis {
         }
         let text = &self.subject.text;
         let report = self.examine(Outlines::new()).await?;
-        let (offset, help) = if code == "FODC0002" {
+        // Inside the quotes, so that clients underline the name.
+        let name_start = |span: &Span| {
+            span.start + u32::from(text.get(span.start as usize..).is_some_and(|rest| rest.starts_with(['"', '\''])))
+        };
+        let lacks_document = |source: &Source| message.starts_with(&format!("document {source} does not exist"));
+        let (offset, help) = if let Some((source, span)) = report.sources.iter().find(|(it, _)| lacks_document(it)) {
+            let container = &source.container;
+            (
+                name_start(span),
+                format!("uri-collection(\"{container}\") lists the names, and doc-available() tests for one"),
+            )
+        } else if code == "FODC0002" {
             let is_missing = |name: &str| CoordinatorError::ContainerNotFound { name: name.to_owned() }.to_string();
             let (source, span) = report.sources.iter().find(|(it, _)| message.contains(&is_missing(&it.container)))?;
             let map = self.coordinator.visible_map().ok()?;
             let near = nearest(&source.container, map.containers.iter(), |known| known.name.as_str());
-            // Inside the quotes, so that clients underline the name.
-            let is_quoted = text.get(span.start as usize..).is_some_and(|rest| rest.starts_with(['"', '\'']));
-            (
-                span.start + u32::from(is_quoted),
-                near.map(|near| format!("did you mean {}?", near.name)).unwrap_or_default(),
-            )
+            (name_start(span), near.map(|near| format!("did you mean {}?", near.name)).unwrap_or_default())
         } else {
             let offset = place.map(|place| byte_offset(text, place));
             let finding = cause(self.findings(report).await?.all, code, message, offset)?;
