@@ -1,5 +1,8 @@
 //! Bounds of the coordinator, each with its unit and reason.
 
+/// How much earlier than this node a shard may notice a deadline, in milliseconds. Its error then counts as that deadline.
+pub const DEADLINE_SLACK_MS: u64 = 2;
+
 /// Rows of a CSV result that determine its header, in rows: all rows of a result within the default limit.
 pub const CSV_HEADER_ROWS_MAX: usize = 10_000;
 

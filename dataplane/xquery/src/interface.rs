@@ -201,8 +201,7 @@ impl AnnotatedFunction {
 
 /// Compiles a library through a query that only imports it.
 fn compile_library(library: &WithLibrary<'_>) -> Result<Query> {
-    let literal = library.namespace.replace('&', "&amp;").replace('"', "&quot;");
-    let importer = format!("import module \"{literal}\"; ()");
+    let importer = format!("import module {}; ()", crate::syntax::string_literal(library.namespace));
     Query::compile(&importer, &Options::default(), library).map_err(|mut error| {
         if let Some(location) = &mut error.location {
             location.module.take_if(|module| *module == LIBRARY_LOCATION);

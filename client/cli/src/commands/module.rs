@@ -14,7 +14,7 @@ use phoenixmldb_xdm::{EventSink, Node, ParseOptions, QName, SinkError, parse_xml
 use phoenixmldb_xquery::NoResolver;
 use phoenixmldb_xquery::interface::Interface;
 use phoenixmldb_xquery::syntax::ast::{DeclarationKind, ModuleKind};
-use phoenixmldb_xquery::syntax::parse_module;
+use phoenixmldb_xquery::syntax::{parse_module, string_literal};
 use serde_json::json;
 use std::path::{Path, PathBuf};
 
@@ -159,8 +159,8 @@ async fn put_as_document(client: &Client, name: &str, library: &Library) -> Resu
 
 /// The static error of a query that imports a stored module.
 async fn import_error(client: &Client, namespace: &str) -> Option<ClientError> {
-    let literal = namespace.replace('&', "&amp;").replace('"', "&quot;");
-    let plan = client.explain(&format!("import module \"{literal}\"; ()"), Vec::new(), QueryOptions::default()).await;
+    let literal = string_literal(namespace);
+    let plan = client.explain(&format!("import module {literal}; ()"), Vec::new(), QueryOptions::default()).await;
     plan.err().filter(|error| error.code() == Some(Code::QueryStatic))
 }
 

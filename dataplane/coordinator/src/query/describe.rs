@@ -1,6 +1,7 @@
 //! Describes the paths of a container. Each shard summarizes its documents in a fragment, and this node merges the summaries.
 
 use crate::coordinator::Coordinator;
+use crate::limits::DEADLINE_SLACK_MS;
 use crate::query::evaluate::run_engine;
 use crate::query::results::cut_off;
 use crate::running_queries::Beginning;
@@ -90,8 +91,7 @@ impl Coordinator {
             () = running.killed() => Err(CoordinatorError::QueryKilled { documents_changed: 0 }),
             ended = tokio::time::timeout_at(deadline, Box::pin(self.summarize(container, prefix, deadline))) => match ended {
                 Ok(Ok(described)) => Ok(described),
-                // A shard notices the deadline a little earlier than this node.
-                Ok(Err(error)) if Instant::now() + Duration::from_millis(2) < deadline => Err(error),
+                Ok(Err(error)) if Instant::now() + Duration::from_millis(DEADLINE_SLACK_MS) < deadline => Err(error),
                 Ok(Err(_)) | Err(_) => Err(CoordinatorError::Deadline { limit }),
             },
         }

@@ -4,7 +4,7 @@
 //! lock on the transaction while its plan is evaluated.
 
 use crate::coordinator::Coordinator;
-use crate::limits::{MAX_RESULTS_DEFAULT, RESULT_PIECES_BUFFERED, SLOW_READER_POLL_MS};
+use crate::limits::{DEADLINE_SLACK_MS, MAX_RESULTS_DEFAULT, RESULT_PIECES_BUFFERED, SLOW_READER_POLL_MS};
 use crate::query::compiled::{CompiledQuery, plan, with_line_ends};
 use crate::query::endpoint::{is_single_json, not_single};
 use crate::query::evaluate::{RUNNING, run_engine};
@@ -305,7 +305,7 @@ impl Coordinator {
                 Ok(Err(error @ CoordinatorError::QueryKilled { .. })) => Err(error),
                 Ok(Err(CoordinatorError::TooManyResults { .. })) if is_single => Err(engine_error(&not_single(), "")),
                 // The error of a shard that noticed the deadline a little earlier than this node.
-                Ok(Err(_)) if Instant::now() + Duration::from_millis(2) >= deadline => {
+                Ok(Err(_)) if Instant::now() + Duration::from_millis(DEADLINE_SLACK_MS) >= deadline => {
                     Err(CoordinatorError::Deadline { limit })
                 }
                 Ok(Err(error)) => Err(error),

@@ -10,6 +10,7 @@ use crate::compile::plan::FunctionRef;
 use crate::compile::plan::Program;
 use crate::context::{DynamicContext, Options};
 use crate::limits::LOADED_BYTES_PER_TEXT_BYTE;
+use crate::syntax::string_literal;
 use phoenixmldb_xdm::error::{Error, Result, fail};
 use phoenixmldb_xdm::function::Map;
 use phoenixmldb_xdm::{Atomic, ErrorCode, Function, Item, QName, Sequence, Str};
@@ -29,11 +30,6 @@ pub(crate) struct ModuleRequest {
     pub(crate) variables: HashMap<QName, Sequence>,
     /// Base URI of the caller.
     pub(crate) base_uri: Option<Str>,
-}
-
-/// Writes a text as a string literal.
-fn literal(text: &str) -> String {
-    format!("\"{}\"", text.replace('&', "&amp;").replace('"', "&quot;"))
 }
 
 impl Evaluator {
@@ -95,9 +91,9 @@ impl Evaluator {
         if !found.is_ok_and(|found| !found.is_empty()) {
             return Err(fail("FOQM0002", format!("no module found for namespace {}", request.uri)));
         }
-        let mut text = format!("import module {}", literal(&request.uri));
+        let mut text = format!("import module {}", string_literal(&request.uri));
         for (index, hint) in request.hints.iter().enumerate() {
-            let _ = write!(text, " {} {}", if index == 0 { "at" } else { "," }, literal(hint));
+            let _ = write!(text, " {} {}", if index == 0 { "at" } else { "," }, string_literal(hint));
         }
         text.push_str("; ()");
         let options = Options { base_uri: request.base_uri.clone(), ..Options::default() };

@@ -5,6 +5,7 @@ use crate::output::{Out, shown};
 use crate::table::table;
 use phoenixmldb_client::v1::{DescribeContainerResponse, HistogramBucket, PathDescription, ValueCount};
 use phoenixmldb_status::format::plural;
+use phoenixmldb_xquery::syntax::string_literal;
 
 /// How much of its values a row shows.
 #[derive(Clone, Copy)]
@@ -91,11 +92,11 @@ fn text(description: &DescribeContainerResponse, is_wide: bool) -> String {
     let DescribeContainerResponse { documents, namespaces, paths, .. } = description;
     let mut lines = vec![format!("{}, {}", plural(*documents as usize, "document"), plural(paths.len(), "path"))];
     for (prefix, uri) in namespaces {
-        let uri = uri.replace('&', "&amp;").replace('"', "&quot;").replace('\n', "&#10;");
+        let uri = string_literal(uri).replace('\n', "&#10;");
         let uri = shown(&uri);
         lines.push(match prefix.as_str() {
-            "" => format!("declare default element namespace \"{uri}\";"),
-            _ => format!("declare namespace {} = \"{uri}\";", shown(prefix)),
+            "" => format!("declare default element namespace {uri};"),
+            _ => format!("declare namespace {} = {uri};", shown(prefix)),
         });
     }
     if !paths.is_empty() {

@@ -244,7 +244,9 @@ impl Command for Container {
             Self::Info { name, shards } => info(&out, &client, &name, shards).await?,
             Self::Describe { name, prefix, depth } => {
                 let mut description = client.describe_container(&name, &prefix.unwrap_or_default()).await?;
-                depth.into_iter().for_each(|depth| describe::prune(&mut description.paths, depth));
+                if let Some(depth) = depth {
+                    describe::prune(&mut description.paths, depth);
+                }
                 describe::show(&out, &description)?;
             }
             Self::Validate { name, prefix, start_after, summary } => {

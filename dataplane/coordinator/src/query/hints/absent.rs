@@ -4,6 +4,7 @@ use crate::limits::HINTED_NAMES_MAX;
 use crate::query::hints::finding::{Finding, Kind};
 use crate::query::hints::outline::{DOCUMENT, Nodes, Path};
 use phoenixmldb_xquery::syntax::ast::Span;
+use phoenixmldb_xquery::syntax::string_literal;
 use std::collections::BTreeSet;
 
 pub(super) struct Absent<'a> {
@@ -97,13 +98,11 @@ impl Absent<'_> {
         let mut ancestors = std::iter::successors(Some(index), |index| Some(self.path(*index).parent))
             .take_while(|index| *index != DOCUMENT);
         let suits_default = !self.has_prefix && !self.is_attribute && ancestors.all(|it| self.path(it).uri == *uri);
-        let literal = uri.replace('&', "&amp;").replace('"', "&quot;");
+        let literal = string_literal(uri);
         let help = if suits_default {
-            format!("{wildcard}, or begin the query with: declare default element namespace \"{literal}\";")
+            format!("{wildcard}, or begin the query with: declare default element namespace {literal};")
         } else {
-            format!(
-                "{wildcard}, or write {axis}ns:{local} and begin the query with: declare namespace ns = \"{literal}\";"
-            )
+            format!("{wildcard}, or write {axis}ns:{local} and begin the query with: declare namespace ns = {literal};")
         };
         let kind = Kind::Namespace(if suits_default { uri.clone() } else { String::new() });
         Finding::new(kind, self.span, format!("{message}, where it is in the namespace {uri}"), help)

@@ -4,6 +4,7 @@ use crate::query::hints::finding::{Finding, Kind};
 use crate::query::hints::outline::{Nodes, Path};
 use phoenixmldb_protocol::uris::document_uri;
 use phoenixmldb_xquery::syntax::ast::Span;
+use phoenixmldb_xquery::syntax::string_literal;
 
 /// An expression that yields stored nodes.
 pub(super) struct Operand<'a> {
@@ -151,12 +152,12 @@ impl Operand<'_> {
             counts.numbers < counts.all
         };
         let steps = nodes.outline.steps(&[], *nodes.paths.iter().find(is_unfit)?);
-        let uri = document_uri(&nodes.source.container, &nodes.source.prefix).replace('&', "&amp;");
+        let uri = string_literal(&document_uri(&nodes.source.container, &nodes.source.prefix));
         let function = if nodes.source.is_document() { "doc" } else { "collection" };
         // The documents decide the namespaces, whatever defaults their container has.
         let example = format!(
             "declare default element namespace \"\"; \
-             head({function}(\"{uri}\")[{steps}[not(. castable as xs:double)]]) ! document-uri(.)"
+             head({function}({uri})[{steps}[not(. castable as xs:double)]]) ! document-uri(.)"
         );
         let what = if others == nodes.sum(|counts| counts.empty) { "empty" } else { "not a number" };
         let message = format!("{} is {what} in {others} of {all} places", nodes.name());
