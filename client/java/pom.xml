@@ -5,7 +5,7 @@
 
   <groupId>io.phoenixmldb</groupId>
   <artifactId>phoenixmldb-client</artifactId>
-  <version>0.5.0</version>
+  <version>0.6.0</version>
 
   <name>PhoenixmlDb Cluster client</name>
   <description>A client for PhoenixmlDb Cluster, with failover and exactly-once retries</description>

@@ -8,7 +8,7 @@
 use crate::encoding::{decode, encode};
 use crate::group::RaftGroup;
 use crate::limits::{APPLY_WAIT_MS_MAX, TRANSFER_ASK_MS};
-use crate::transport::{Kind, Lane, TransportError, UNKNOWN_KIND};
+use crate::transport::{Kind, Lane};
 use bytes::Bytes;
 use openraft::async_runtime::WatchReceiver;
 use std::io;
@@ -21,9 +21,7 @@ impl RaftGroup {
         let call = self.transport().call(&peer, Lane::Urgent, self.id(), Kind::HasApplied, encode(&index));
         match tokio::time::timeout(Duration::from_millis(TRANSFER_ASK_MS + APPLY_WAIT_MS_MAX), call).await {
             Ok(Ok(body)) => decode("apply progress", &body).unwrap_or(false),
-            // An earlier release cannot tell, and has to be able to lead during a rolling upgrade.
-            Ok(Err(TransportError::Refused { reason, .. })) => reason.starts_with(UNKNOWN_KIND),
-            Ok(Err(TransportError::Unreachable { .. })) | Err(_) => false,
+            Ok(Err(_)) | Err(_) => false,
         }
     }
 

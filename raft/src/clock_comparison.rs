@@ -20,9 +20,6 @@ use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
-/// How release 0.3.0 refuses the request, on a data node and on a controller.
-const UNSUPPORTED: [&str; 2] = ["the request for timestamps is malformed", "this node handles no requests"];
-
 /// The other nodes whose clocks count. The members of the oracle come first, because its leader can always reach one.
 fn witnesses(map: &ClusterMap, own: u64) -> Vec<Peer> {
     let is_oracle = |node: &MapNode| map.shards.clock.iter().any(|replica| replica.raft_id == node.raft_id);
@@ -109,9 +106,6 @@ impl Groups {
                     latest: offset_ms(system_ms, sent),
                     agreed: (confirmed_ms > 0).then(|| offset_ms(confirmed_ms, received)),
                 }
-            }
-            Err(TransportError::Refused { reason, .. }) if UNSUPPORTED.iter().any(|text| reason.contains(text)) => {
-                Reading::Unsupported
             }
             Err(TransportError::Refused { .. } | TransportError::Unreachable { .. }) => Reading::Silent,
         }

@@ -26,8 +26,6 @@ pub(crate) enum Reading {
         /// The offset that the node has itself agreed on.
         agreed: Option<i64>,
     },
-    /// The node runs a release that does not report its time.
-    Unsupported,
     Silent,
 }
 
@@ -50,7 +48,6 @@ fn agree(own: i64, readings: &[Reading], previous: Option<i64>, is_sole_oracle: 
                 votes.push(own.clamp(earliest, latest));
                 previous = previous.or(agreed);
             }
-            Reading::Unsupported => {}
             Reading::Silent => silent += 1,
         }
     }
@@ -64,9 +61,8 @@ fn agree(own: i64, readings: &[Reading], previous: Option<i64>, is_sole_oracle: 
     }
     votes.sort_unstable();
     match votes[..] {
-        // The oracle can have a quorum without any node that reports its time, and must not wait for one then.
-        [_] => (is_sole_oracle || readings.contains(&Reading::Unsupported))
-            .then_some(Agreement { offset: SYSTEM, is_confirmed: false }),
+        // An oracle with one replica has a quorum without any other node, and must not wait for one.
+        [_] => is_sole_oracle.then_some(Agreement { offset: SYSTEM, is_confirmed: false }),
         // Timestamps can catch up with a later time, but never return to an earlier one.
         [earlier, later] => {
             Some(Agreement { offset: earlier, is_confirmed: later.abs_diff(earlier) <= CLOCK_DISPUTE_MS })
@@ -137,7 +133,7 @@ impl Clock for ClusterClock {
 
 #[cfg(test)]
 mod tests {
-    use super::Reading::{Silent, Unsupported};
+    use super::Reading::Silent;
     use super::*;
     use phoenixmldb_types::clock::ManualClock;
 
@@ -186,8 +182,6 @@ mod tests {
             (RIGHT, vec![told(BEHIND), Silent], guess(BEHIND)),
             (BEHIND, vec![experienced, Silent], confirmed(RIGHT)),
             (RIGHT, vec![slow, Silent], confirmed(RIGHT)),
-            (RIGHT, vec![Unsupported, Silent], guess(SYSTEM)),
-            (RIGHT, vec![Unsupported, Unsupported], confirmed(SYSTEM)),
         ];
         for (own, readings, expected) in cases {
             assert_eq!(agree(own, &readings, None, false), expected, "{own} {readings:?}");

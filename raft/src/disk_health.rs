@@ -16,11 +16,6 @@ use tokio::time::Instant;
 /// The reason with which a replica rejects entries and snapshots.
 pub(crate) const DISK_FULL: &str = "this node's disk is full";
 
-/// Whether a replica has rejected a request for lack of disk space. Earlier releases use the second wording.
-pub(crate) fn is_disk_full_reason(reason: &str) -> bool {
-    [DISK_FULL, "the disk of this node is full"].contains(&reason)
-}
-
 /// What a leader knows about a member that is short of disk space, from the mildest state to the worst.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub enum DiskState {

@@ -8,7 +8,29 @@ use phoenixmldb_types::GroupId;
 use std::sync::Arc;
 
 /// Called once when a group cannot go on. The process should end with an error.
-pub type OnFatal = Arc<dyn Fn(GroupId, String) + Send + Sync>;
+pub type OnFatal = Arc<dyn Fn(GroupId, Fatal) + Send + Sync>;
+
+/// Why a replica or a node cannot go on.
+#[derive(Clone, Debug, thiserror::Error)]
+#[error("{reason}")]
+pub struct Fatal {
+    pub reason: String,
+    /// As in [`StateFault`].
+    pub is_corruption: bool,
+}
+
+impl Fatal {
+    /// A failure that is not known to come from corrupt data.
+    pub fn new(reason: impl std::fmt::Display) -> Self {
+        Self { reason: reason.to_string(), is_corruption: false }
+    }
+}
+
+impl From<StateFault> for Fatal {
+    fn from(fault: StateFault) -> Self {
+        Self { reason: fault.to_string(), is_corruption: fault.is_corruption }
+    }
+}
 
 /// A disk failure or damaged data while applying entries. It stops the replica.
 #[derive(Clone, Debug, thiserror::Error)]
@@ -16,11 +38,19 @@ pub type OnFatal = Arc<dyn Fn(GroupId, String) + Send + Sync>;
 pub struct StateFault {
     pub what: String,
     pub reason: String,
+    /// Stored data has failed one of our checksums or decoders. RocksDB reports its own findings only in `reason`.
+    pub is_corruption: bool,
 }
 
 impl StateFault {
     pub fn new(what: impl Into<String>, reason: impl std::fmt::Display) -> Self {
-        Self { what: what.into(), reason: reason.to_string() }
+        Self { what: what.into(), reason: reason.to_string(), is_corruption: false }
+    }
+
+    /// Records whether corrupt data has caused the fault.
+    #[must_use]
+    pub fn with_corruption(self, is_corruption: bool) -> Self {
+        Self { is_corruption, ..self }
     }
 }
 

@@ -3,7 +3,7 @@
 //! Together they are still a majority of their old groups, so they could elect a leader and overwrite the logs of the
 //! replicas that have continued without them. Their requests are therefore rejected, and the first rejection stops them.
 
-use crate::error::OnFatal;
+use crate::error::{Fatal, OnFatal};
 use crate::transport::TransportError;
 use parking_lot::RwLock;
 use phoenixmldb_types::{GroupId, RaftId};
@@ -42,7 +42,7 @@ impl Fence {
 
     pub(crate) fn stop(&self, group: GroupId) {
         if !self.has_stopped.swap(true, Ordering::Relaxed) {
-            (self.on_fatal)(group, ABANDONED.to_owned());
+            (self.on_fatal)(group, Fatal::new(ABANDONED));
         }
     }
 }

@@ -4,7 +4,7 @@
 
 use crate::cluster_clock::ClusterClock;
 use crate::disk_health::DiskHealth;
-use crate::error::{OnFatal, StateFault};
+use crate::error::{Fatal, OnFatal, StateFault};
 use crate::fence::Fence;
 use crate::group::RaftGroup;
 use crate::heartbeat;
@@ -160,11 +160,6 @@ impl Groups {
         self.tuning.set(tuning);
     }
 
-    /// Lets leases grow with the election timeout. Call it once every node understands that.
-    pub fn use_long_promises(&self) {
-        self.lease_policy.allow_long_promises();
-    }
-
     #[must_use]
     pub fn distance(&self) -> std::time::Duration {
         self.transport.distance()
@@ -243,7 +238,7 @@ impl Groups {
             supervised.set_ended();
             if let Some(reason) = reason {
                 tracing::error!(group = %id, reason, "the group stopped unexpectedly");
-                on_fatal(id, reason);
+                on_fatal(id, Fatal { reason, is_corruption: supervised.machine().has_found_corruption() });
             }
         });
         Ok(group)

@@ -75,7 +75,7 @@ async fn follower(log: Arc<dyn LogEngine>) -> (Arc<Groups>, RaftGroup, Counter, 
         purge_margin_entries: crate::limits::PURGE_MARGIN_ENTRIES,
         log_bytes_max: crate::limits::LOG_BYTES_MAX,
         runtime: tokio::runtime::Handle::current(),
-        on_fatal: Arc::new(move |_, reason| heard.lock().push(reason)),
+        on_fatal: Arc::new(move |_, reason| heard.lock().push(reason.to_string())),
     };
     let groups = Groups::new(config, log, SimNetwork::new(0).transport("test", 1));
     let counter = Counter::default();

@@ -3,7 +3,7 @@
 //!
 //! All times are of the runtime clock, which stands still while this process cannot run: `runtime_clock.rs`.
 
-use crate::disk_health::{DiskState, is_disk_full_reason};
+use crate::disk_health::{DISK_FULL, DiskState};
 use crate::quorum::is_majority;
 use crate::renewal::{Renewal, RenewedTime};
 use crate::runtime_clock::RuntimeClock;
@@ -135,7 +135,7 @@ impl LastContact {
     /// Notes a failed request, if the member has rejected it because its disk is full or its log is lost.
     pub(crate) fn request_failed(&self, member: u64, error: &TransportError) {
         let TransportError::Refused { reason, .. } = error else { return };
-        if is_disk_full_reason(reason) {
+        if reason == DISK_FULL {
             self.state.lock().disks.insert(member, DiskState::Rejecting);
         } else if reason == LOG_LOST {
             self.state.lock().lost_logs.insert(member);

@@ -19,8 +19,6 @@ pub(crate) struct LeasePolicy {
     runtime_clock: Arc<RuntimeClock>,
     /// The operator trusts this machine's clock.
     is_allowed: bool,
-    /// No node can be rolled back to a release that would forget a long promise.
-    allows_long_promises: AtomicBool,
     has_begun_marking: AtomicBool,
     /// The log engine has stored that this node gives long promises, so it keeps them after a restart with any timeouts.
     is_marked: Arc<AtomicBool>,
@@ -28,14 +26,7 @@ pub(crate) struct LeasePolicy {
 
 impl LeasePolicy {
     pub(crate) fn new(clock: LeaseClock, runtime_clock: Arc<RuntimeClock>, is_allowed: bool) -> Self {
-        Self {
-            clock,
-            runtime_clock,
-            is_allowed,
-            allows_long_promises: AtomicBool::new(false),
-            has_begun_marking: AtomicBool::new(false),
-            is_marked: Arc::default(),
-        }
+        Self { clock, runtime_clock, is_allowed, has_begun_marking: AtomicBool::new(false), is_marked: Arc::default() }
     }
 
     pub(crate) fn now(&self) -> Duration {
@@ -47,10 +38,6 @@ impl LeasePolicy {
         self.is_allowed && timing.election_timeout_min_ms >= timing.heartbeat_ms + PROMISE_MS
     }
 
-    pub(crate) fn allow_long_promises(&self) {
-        self.allows_long_promises.store(true, Ordering::Relaxed);
-    }
-
     /// The promise that this node gives now. A follower refuses votes for as long anyway.
     pub(crate) fn promise(&self, timing: Timing, engine: &dyn LogEngine) -> Option<Promise> {
         if !self.uses_leases(timing) {
@@ -60,7 +47,7 @@ impl LeasePolicy {
         if wanted == Promise::SHORTEST || self.is_marked.load(Ordering::Acquire) {
             return Some(wanted);
         }
-        if self.allows_long_promises.load(Ordering::Relaxed) && !self.has_begun_marking.swap(true, Ordering::Relaxed) {
+        if !self.has_begun_marking.swap(true, Ordering::Relaxed) {
             let is_marked = self.is_marked.clone();
             let done = move |stored: std::io::Result<()>| is_marked.store(stored.is_ok(), Ordering::Release);
             engine.submit(GroupId::NODE, LogOp::Vote(encode(&Promise::LONGEST)), Box::new(done));

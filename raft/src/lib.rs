@@ -169,7 +169,7 @@ mod watermark;
 
 pub use addresses::Addresses;
 pub use cluster_clock::ClusterClock;
-pub use error::{GroupError, StateFault};
+pub use error::{Fatal, GroupError, StateFault};
 pub use fence::ABANDONED;
 pub use group::{LeaderToken, RaftGroup};
 pub use groups::{Groups, GroupsConfig, RequestHandler};

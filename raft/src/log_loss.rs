@@ -89,7 +89,7 @@ impl Groups {
         if group.has_lost_log() {
             if let Err(error) = group.log().recover(upto).await {
                 // openraft writes nothing until the replica is readmitted, so it would not notice the failed disk.
-                (self.config().on_fatal)(id, error.to_string());
+                (self.config().on_fatal)(id, crate::Fatal::new(&error));
                 return Err(error.to_string());
             }
             let index = upto.map_or(0, |upto| upto.index);

@@ -111,6 +111,8 @@ struct Inner {
     disk: Arc<DiskHealth>,
     is_flush_due: bool,
     closed: bool,
+    /// Kept here because openraft reduces the error that stops a group to text.
+    has_found_corruption: bool,
 }
 
 fn fault(fault: StateFault) -> io::Error {
@@ -139,7 +141,15 @@ impl Machine {
         };
         // All of the state that was just opened is on the disk.
         let durable = position.clone();
-        let inner = Arc::new(Mutex::new(Inner { state, position, durable, disk, is_flush_due: false, closed: false }));
+        let inner = Arc::new(Mutex::new(Inner {
+            state,
+            position,
+            durable,
+            disk,
+            is_flush_due: false,
+            closed: false,
+            has_found_corruption: false,
+        }));
         Ok(Self {
             inner,
             meter,
@@ -152,6 +162,11 @@ impl Machine {
     /// Notes that the group is open. From now on openraft requests snapshots to send them.
     pub(crate) fn started(&self) {
         self.started.store(true, Ordering::Release);
+    }
+
+    /// Whether corrupt data has stopped the state machine.
+    pub(crate) fn has_found_corruption(&self) -> bool {
+        blocking(|| self.inner.lock().has_found_corruption)
     }
 
     /// Waits until no task uses the state, and keeps all tasks away from it. Tasks of openraft may outlive their group.
@@ -198,6 +213,8 @@ fn catch_panic<R>(what: &str, inner: &mut Inner, work: impl FnOnce(&mut Inner) -
         Err(io::Error::other(format!("{what} panicked: {text}")))
     });
     inner.closed = done.is_err();
+    let fault = done.as_ref().err().and_then(|error| error.get_ref()?.downcast_ref::<StateFault>());
+    inner.has_found_corruption = fault.is_some_and(|fault| fault.is_corruption);
     done
 }
 

@@ -147,7 +147,10 @@ impl SnapshotReader for Spooled {
         if self.chunk == self.chunks {
             return Ok(None);
         }
-        let chunk = self.read().map_err(|error| StateFault::new("reading a received snapshot", error))?;
+        let chunk = self.read().map_err(|error| {
+            StateFault::new("reading a received snapshot", &error)
+                .with_corruption(matches!(error, SpoolError::Damaged { .. }))
+        })?;
         self.chunk += 1;
         Ok(Some(chunk))
     }

@@ -103,7 +103,6 @@ async fn between_continents() -> (Sim, usize) {
     let timing = Timing { election_timeout_min_ms: 1_000, election_timeout_max_ms: 2_000, heartbeat_ms: 250 };
     for groups in (0..3).map(|at| sim.groups(at)) {
         groups.tune(Tuning { timing, ..groups.tuning() });
-        groups.use_long_promises();
     }
     sim.net.set_weather(Weather { delay_ms: (80, 80), ..Weather::default() });
     pass(10_000).await;

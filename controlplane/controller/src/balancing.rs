@@ -96,6 +96,23 @@ pub(crate) struct FailedMove {
     pub(crate) back: Relocation,
 }
 
+/// Why the nodes stay uneven although balancing is free to run.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) enum Standstill {
+    LacksSpace,
+    FailedMove,
+    PinnedLeaders,
+    LeadersReturning,
+}
+
+/// How even the nodes are.
+#[derive(Default)]
+pub(crate) struct Balance {
+    pub(crate) view: BalanceView,
+    /// What `view.waits_for` describes, if it is one of these.
+    pub(crate) standstill: Option<Standstill>,
+}
+
 pub(crate) struct Balancer<'a> {
     pub(crate) state: &'a ClusterState,
     pub(crate) heartbeats: &'a Heartbeats,
@@ -437,7 +454,7 @@ impl Balancer<'_> {
     }
 
     /// How even the nodes are, what is left to do, and why it does not begin. `most` steps are listed.
-    pub(crate) fn view(&self, most: usize) -> BalanceView {
+    pub(crate) fn assess(&self, most: usize) -> Balance {
         let (mut shards, threshold) = (self.shards(), self.state.settings.rebalance_threshold);
         let (state, is_running) = match self.state.balancing {
             Balancing::Automatic => (BalanceStatus::Automatic, false),
@@ -450,6 +467,7 @@ impl Balancer<'_> {
         let is_idle = moves.is_empty() && self.leaders(&shards).is_empty();
         let uneven = self.unevenness(&shards);
         let begins = is_running || self.cause(&shards).is_some();
+        let mut standstill = None;
         let waits_for = if is_even {
             String::new()
         } else if let Some(obstacle) = self.obstacle() {
@@ -457,7 +475,9 @@ impl Balancer<'_> {
         } else if self.state.balancing == Balancing::Paused {
             "rebalancing was paused by an operator".to_owned()
         } else if is_idle {
-            self.what_stays(&shards)
+            let (cause, text) = self.what_stays(&shards);
+            standstill = Some(cause);
+            text
         } else if begins {
             String::new()
         } else {
@@ -477,7 +497,7 @@ impl Balancer<'_> {
             steps.extend(leaders.iter().take(most - moves.len()).map(step));
         }
         let Imbalance { copies, leaders, bytes } = uneven;
-        BalanceView {
+        let view = BalanceView {
             balanced: is_even && !is_running && self.state.moves.is_empty(),
             state: state.to_string(),
             waits_for,
@@ -487,7 +507,8 @@ impl Balancer<'_> {
             requests_percent: rounded(requests.unwrap_or(0.0)),
             threshold_percent: rounded(threshold),
             steps,
-        }
+        };
+        Balance { view, standstill }
     }
 
     /// The copies of each shard, that of its present leader first. After a failure or a move that can be another one than the
@@ -511,18 +532,19 @@ impl Balancer<'_> {
     }
 
     /// What keeps the nodes uneven although nothing can move.
-    fn what_stays(&self, shards: &Shards) -> String {
+    fn what_stays(&self, shards: &Shards) -> (Standstill, String) {
         let wanted = self.moves(shards, true, 1).into_iter().next();
         if let Some(one) = wanted.filter(|one| !shards.capacity.fits(&one.to.node, shards.bytes[one.shard])) {
-            return format!("{} {LACKS_SPACE} for more replicas; enlarge its disk or remove the node", one.to.node);
+            let text = format!("{} {LACKS_SPACE} for more replicas; enlarge its disk or remove the node", one.to.node);
+            return (Standstill::LacksSpace, text);
         }
         if let Some((to, group, reason)) = self.failed.stuck().next() {
-            return format!("{} cannot move to {to}: {reason}", subject(group));
+            return (Standstill::FailedMove, format!("{} cannot move to {to}: {reason}", subject(group)));
         }
         if !self.even_leaders(&shards.refs(), &|_| false).is_empty() {
-            return crate::pins::describe(self.state, self.now_ms);
+            return (Standstill::PinnedLeaders, crate::pins::describe(self.state, self.now_ms));
         }
-        crate::pins::LEADERS_RETURNING.to_owned()
+        (Standstill::LeadersReturning, crate::pins::LEADERS_RETURNING.to_owned())
     }
 
     fn copy_step(&self, one: &CopyMove, shards: &Shards) -> BalanceStep {

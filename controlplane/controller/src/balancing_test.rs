@@ -142,7 +142,7 @@ impl Cluster {
 
     fn view(&self) -> BalanceView {
         let (state, heartbeats, failed) = (&self.state, &self.heartbeats, &self.failed);
-        Balancer { state, heartbeats, failed, now: self.now, now_ms: self.now_ms() }.view(100)
+        Balancer { state, heartbeats, failed, now: self.now, now_ms: self.now_ms() }.assess(100).view
     }
 
     /// Copies and preferred leaderships of each node.

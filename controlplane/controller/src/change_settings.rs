@@ -1,13 +1,11 @@
 //! Operators change settings of the running cluster.
 
 use crate::controller::Controller;
-use crate::generation::require;
 use phoenixmldb_proto::PublicError;
 use phoenixmldb_proto::admin::{ChangeSettingsRequest, ChangeSettingsResponse, ClusterSetting};
 use phoenixmldb_state::ClusterState;
 use phoenixmldb_state::Command;
 use phoenixmldb_state::settings::{Read, SETTINGS, Setting, check, shown};
-use phoenixmldb_types::Feature;
 use phoenixmldb_types::{Code, Settings, boxed};
 use std::collections::BTreeSet;
 
@@ -31,7 +29,6 @@ fn changed(old: &Settings, request: &ChangeSettingsRequest) -> Result<Settings, 
 }
 
 fn check_leader_zone(state: &ClusterState, zone: &str) -> Result<(), PublicError> {
-    require(state, Feature::LeaderZone)?;
     let zones = BTreeSet::from_iter(state.staying().map(|node| node.zone.as_str()).filter(|zone| !zone.is_empty()));
     if zones.contains(zone) {
         return Ok(());
@@ -72,14 +69,6 @@ impl Controller {
             let message = format!("sharding.shardCount is the initial number of shards, and stays {}", old.shard_count);
             let help = format!("to add shards: phoenixmldb-cluster split-shard --total {}", new.shard_count);
             return Err(PublicError::new(Code::InvalidArgument, message).help(help));
-        }
-        // A controller of an earlier release would drop the setting.
-        if new.max_shard_bytes != old.max_shard_bytes {
-            require(&state, Feature::ShardSplits)?;
-        }
-        let scrub = |settings: &Settings| (settings.scrub_interval_ms, settings.scrub_bytes_per_s);
-        if scrub(&new) != scrub(&old) {
-            require(&state, Feature::Scrub)?;
         }
         if new.leader_zone != old.leader_zone && !new.leader_zone.is_empty() {
             check_leader_zone(&state, &new.leader_zone)?;

@@ -1,7 +1,7 @@
 //! The control group on a node with the controller role: proposals, heartbeats, and the cluster as its leader sees it.
 
 use crate::absentees::{Absentees, Recall};
-use crate::balancing::{Balancer, FailedMoves};
+use crate::balancing::{Balance, Balancer, FailedMoves};
 use crate::cluster_view::{Viewpoint, snapshot};
 use crate::heartbeats::{Heartbeat, Heartbeats};
 use crate::limits::{
@@ -321,7 +321,7 @@ impl Controller {
                 balance: &balance,
                 now: viewpoint.now,
             });
-            cluster.balance = Some(BalanceView { steps: Vec::new(), ..balance });
+            cluster.balance = Some(BalanceView { steps: Vec::new(), ..balance.view });
             cluster.operations.extend(self.ask_splitter(&state, |splitter| splitter.operation(viewpoint.wall_ms)));
         }
         crate::cluster_view::note_leader_changes(&mut cluster);
@@ -363,8 +363,8 @@ impl Controller {
     }
 
     /// How even the nodes are, with the next steps, `most` at the most.
-    pub(crate) fn balance(&self, state: &ClusterState, most: usize) -> BalanceView {
-        self.ask_balancer(state, |balancer| balancer.view(most))
+    pub(crate) fn balance(&self, state: &ClusterState, most: usize) -> Balance {
+        self.ask_balancer(state, |balancer| balancer.assess(most))
     }
 
     /// Why no move may begin now that only evens out the nodes.

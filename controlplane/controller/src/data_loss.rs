@@ -7,7 +7,7 @@ use phoenixmldb_proto::PublicError;
 use phoenixmldb_proto::admin::{AcceptDataLossResponse, ShardLeft};
 use phoenixmldb_state::limits::RECOVERY_TIMESTAMP_MARGIN_MS;
 use phoenixmldb_state::{ClusterState, Command, Loss};
-use phoenixmldb_types::{Code, Feature, GroupId, MapNode, ShardId, Timestamp, boxed};
+use phoenixmldb_types::{Code, GroupId, MapNode, ShardId, Timestamp, boxed};
 
 impl Controller {
     /// Restarts groups from one replica, and says where. A repeated or refused call changes nothing. Errors: there is no such
@@ -38,13 +38,6 @@ impl Controller {
     }
 
     async fn restart_groups(&self, state: &ClusterState, accepted: &Acceptance, loss: Loss) -> Result<(), PublicError> {
-        // The earlier command keeps a held upgrade reversible.
-        if !state.supports(Feature::Timelines) && loss.oracle.is_none() {
-            return self
-                .propose(&Command::AcceptDataLoss { shards: loss.restarts, now_ms: self.now_ms() })
-                .await
-                .map(drop);
-        }
         let issued = if loss.oracle.is_none() { self.timestamp(state).await } else { None };
         let resumed_at = match issued {
             Some(now) => now,

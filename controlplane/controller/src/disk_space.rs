@@ -6,11 +6,7 @@ use phoenixmldb_proto::admin::NodeLoad;
 /// Free bytes of a disk, and all that it has for programs. Blocks that are reserved for the system count as used, as in
 /// `df`. `None`: the node does not say.
 pub(crate) fn room(load: &NodeLoad) -> Option<(u64, u64)> {
-    let free = match load.wall_ms {
-        // Older releases say only how much is used.
-        0 => load.disk_total_bytes.saturating_sub(load.disk_used_bytes),
-        _ => load.disk_free_bytes,
-    };
+    let free = load.disk_free_bytes;
     (load.disk_total_bytes > 0).then_some((free, load.disk_used_bytes + free))
 }
 

@@ -6,40 +6,15 @@ use crate::upgrade::{due_generation, outdated};
 use phoenixmldb_proto::PublicError;
 use phoenixmldb_state::{ClusterState, Command};
 use phoenixmldb_types::generation::COMPLETE_UPGRADE;
-use phoenixmldb_types::{Code, Feature, GENERATION, NodeName, RaftId, boxed};
-
-fn refusal(feature: Feature) -> PublicError {
-    PublicError::new(Code::Refused, feature.refusal()).help(COMPLETE_UPGRADE)
-}
-
-/// Fails unless every member understands the feature.
-pub(crate) fn require(state: &ClusterState, feature: Feature) -> Result<(), PublicError> {
-    if state.supports(feature) { Ok(()) } else { Err(refusal(feature)) }
-}
+use phoenixmldb_types::{Code, GENERATION, NodeName, RaftId, boxed};
 
 impl Controller {
     /// Fails for a command that would stop a controller, or end the possibility of a rollback as a side effect.
     pub(crate) fn check_generation(&self, command: &Command) -> Result<(), PublicError> {
-        let state = self.state.borrow().clone();
-        let Some(feature) = command.feature().filter(|feature| feature.generation() > state.generation) else {
-            return Ok(());
-        };
-        // Without the oracle an upgrade could never be finalized, so its restart cannot wait for that, nor for lost controllers.
-        if !matches!(command, Command::RecordLoss { loss, .. } if loss.oracle.is_some()) {
-            return Err(refusal(feature));
+        match command.feature().filter(|feature| feature.generation() > self.state.borrow().generation) {
+            Some(feature) => Err(PublicError::new(Code::Refused, feature.refusal()).help(COMPLETE_UPGRADE)),
+            None => Ok(()),
         }
-        let heartbeats = self.heartbeats.lock();
-        let would_stop = |name: &&NodeName| {
-            heartbeats.health(name, self.clock.monotonic()) != Health::Down
-                && heartbeats.get(name).is_none_or(|last| last.command_generation < feature.generation())
-        };
-        let controllers = state.nodes.iter().filter(|(_, record)| record.node.controller);
-        let Some(outdated) = controllers.map(|(name, _)| name).find(would_stop) else { return Ok(()) };
-        let message =
-            format!("{outdated} runs an older version, or has not been seen since {} became leader", self.own);
-        let help =
-            format!("upgrade {outdated} to the version of the other nodes; see: phoenixmldb-cluster members -o wide");
-        Err(PublicError::new(Code::Refused, message).help(help))
     }
 
     /// Raises the generation as soon as that is due, because a member that is lost later could no longer report its release.

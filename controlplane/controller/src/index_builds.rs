@@ -112,7 +112,6 @@ mod tests {
     use crate::heartbeats::Heartbeat;
     use crate::operations::{Operations, operations};
     use crate::stalls::Stalls;
-    use phoenixmldb_proto::admin::BalanceView;
     use phoenixmldb_proto::internal::ContainerCount;
     use phoenixmldb_state::{Command, Outcome, apply};
     use phoenixmldb_types::{ContainerName, IndexChange, IndexDefinition};
@@ -190,7 +189,8 @@ mod tests {
     fn a_build_says_how_many_documents_are_looked_at() {
         let mut state = building();
         let seen = |state: &ClusterState| {
-            let (heartbeats, stalls, balance) = (heard(state, 4, false), Stalls::default(), BalanceView::default());
+            let (heartbeats, stalls, balance) =
+                (heard(state, 4, false), Stalls::default(), crate::balancing::Balance::default());
             let known = Operations {
                 state,
                 heartbeats: &heartbeats,

@@ -123,11 +123,11 @@ impl Controller {
 
     /// The present balance, with the steps that `rebalance` would take after releasing the pinned leaders.
     pub(crate) fn rebalance_plan(&self, state: &ClusterState) -> BalanceView {
-        let mut view = self.balance(state, PLAN_STEPS_MAX);
+        let mut view = self.balance(state, PLAN_STEPS_MAX).view;
         if pins::release(state, self.clock.wall_ms()).is_some() {
             let mut released = state.clone();
             released.pinned.clear();
-            view.steps = self.balance(&released, PLAN_STEPS_MAX).steps;
+            view.steps = self.balance(&released, PLAN_STEPS_MAX).view.steps;
         }
         view
     }

@@ -11,7 +11,7 @@ use phoenixmldb_proto::internal::GroupReport;
 use phoenixmldb_state::{Arrangement, Loss};
 use phoenixmldb_types::planted::{self, Bug};
 use phoenixmldb_types::shard_map::Replica;
-use phoenixmldb_types::{Code, Feature, GroupId, NodeName, ShardId, Timestamp};
+use phoenixmldb_types::{Code, GroupId, NodeName, ShardId, Timestamp};
 use std::collections::BTreeSet;
 
 /// What an operator gives up.
@@ -194,12 +194,9 @@ impl Observations<'_> {
         let is_wanted = accepted.oracle || loses_voter && self.lacks_majority(GroupId::CLOCK);
         if is_wanted && !self.is_restarted(GroupId::CLOCK) && !planted::on(Bug::LossWithoutOracle) {
             loss.oracle = Some(self.last_replica(GroupId::CLOCK)?);
-            // Together, the lost replicas could issue timestamps again. Earlier releases take this for a recovered control group.
-            if self.state.supports(Feature::Timelines) {
-                let lost =
-                    accepted.nodes().filter(|node| self.is_down(node)).filter_map(|node| self.state.nodes.get(node));
-                loss.abandoned = lost.map(|record| record.node.raft_id).collect();
-            }
+            // Together, the lost replicas could issue timestamps again.
+            let lost = accepted.nodes().filter(|node| self.is_down(node)).filter_map(|node| self.state.nodes.get(node));
+            loss.abandoned = lost.map(|record| record.node.raft_id).collect();
         }
         Ok(loss)
     }

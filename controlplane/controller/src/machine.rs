@@ -25,7 +25,8 @@ impl ControlMachine {
         let fault = |reason: String| StateFault::new(format!("reading {file}"), reason);
         let (state, position) = match file.read().map_err(|error| fault(error.to_string()))? {
             Some(bytes) => {
-                let (position, state) = split(&bytes).ok_or_else(|| fault("the file is corrupt".to_owned()))?;
+                let (position, state) =
+                    split(&bytes).ok_or_else(|| fault("the file is corrupt".to_owned()).with_corruption(true))?;
                 let state = ClusterState::from_bytes(state).map_err(|error| fault(error.to_string()))?;
                 (state, Some(Bytes::copy_from_slice(position)))
             }

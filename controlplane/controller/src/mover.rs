@@ -3,6 +3,7 @@
 //! The mover remembers nothing, so that the next control leader can continue from the replicated state and heartbeats.
 //! It runs beside the leader's other duties, because data nodes may be slow to answer.
 
+use crate::balancing::{Balance, Standstill};
 use crate::controller::Controller;
 use crate::copies::{Change, Steps, steps};
 use crate::limits::{BALANCING_MOVES_MAX, CALL_TIMEOUT_MS, COPIES_INTERVAL_MS, PLAN_STEPS_MAX};
@@ -62,7 +63,7 @@ impl Controller {
         }
         let (balancing, text) = if pause || resume {
             if is_paused == pause {
-                return Ok(self.balance(&state, PLAN_STEPS_MAX));
+                return Ok(self.balance(&state, PLAN_STEPS_MAX).view);
             }
             let resumed = (Balancing::Automatic, "rebalancing is resumed");
             if pause { (Balancing::Paused, "rebalancing is paused") } else { resumed }
@@ -72,12 +73,12 @@ impl Controller {
                 return Err(error.help("phoenixmldb-cluster rebalance --resume"));
             }
             self.failed_moves.lock().forget();
-            let view = self.balance(&state, PLAN_STEPS_MAX);
+            let Balance { view, standstill } = self.balance(&state, PLAN_STEPS_MAX);
             if let Some(obstacle) = self.balancing_obstacle(&state).filter(|_| !view.balanced) {
                 return Err(PublicError::new(Code::Refused, obstacle).help("phoenixmldb-cluster status"));
             }
             let was_pinned = self.release_pins(&state).await?;
-            let can_improve = !view.balanced && (was_pinned || view.waits_for == crate::pins::LEADERS_RETURNING);
+            let can_improve = !view.balanced && (was_pinned || standstill == Some(Standstill::LeadersReturning));
             if view.steps.is_empty() && !can_improve {
                 return Ok(view);
             }
@@ -87,7 +88,7 @@ impl Controller {
         let (text, by, now_ms) = (text.to_owned(), "operator".to_owned(), self.clock.wall_ms());
         self.propose(&Command::SetBalancing { balancing, text, by, now_ms }).await?;
         let state = self.state.borrow().clone();
-        Ok(self.balance(&state, PLAN_STEPS_MAX))
+        Ok(self.balance(&state, PLAN_STEPS_MAX).view)
     }
 
     /// Returns whether the command was carried out.

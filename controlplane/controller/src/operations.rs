@@ -4,7 +4,7 @@
 //! same ones. The reasons are those of the code that acts: `copies.rs`, `balancing.rs`, `votes.rs`, and the answers of groups
 //! that did not change (`stalls.rs`).
 
-use crate::capacity::LACKS_SPACE;
+use crate::balancing::{Balance, Standstill};
 use crate::copies::{PlacedGroup, Planner};
 use crate::event_text::{self, EventKind};
 use crate::heartbeats::{Health, Heartbeats, has_vote};
@@ -13,7 +13,7 @@ use crate::limits::OPERATION_STEPS_MAX;
 use crate::problems::subject;
 use crate::stalls::Stalls;
 use crate::votes::vote_steps;
-use phoenixmldb_proto::admin::{BalanceView, OperationStep, OperationView};
+use phoenixmldb_proto::admin::{OperationStep, OperationView};
 use phoenixmldb_proto::states::{OperationKind, OperationStatus};
 use phoenixmldb_raft::GroupStatus;
 use phoenixmldb_state::{Balancing, ClusterState, Event, Move, NodeRecord, node_of_lost_disk};
@@ -28,7 +28,7 @@ pub(crate) struct Operations<'a> {
     pub(crate) stalls: &'a Stalls,
     pub(crate) control: &'a GroupStatus,
     /// With the next steps, if balancing runs: [`OPERATION_STEPS_MAX`] at the most.
-    pub(crate) balance: &'a BalanceView,
+    pub(crate) balance: &'a Balance,
     pub(crate) now: Duration,
 }
 
@@ -269,9 +269,9 @@ impl View<'_> {
 
     /// The nodes are being evened out, or they stay uneven because of a pause or a lack of disk space.
     fn rebalance(&self) -> Option<OperationView> {
-        let Operations { state, balance, .. } = *self.known;
+        let Operations { state, balance: Balance { view: balance, standstill }, .. } = *self.known;
         let begun = match state.balancing {
-            Balancing::Automatic if balance.waits_for.contains(LACKS_SPACE) => None,
+            Balancing::Automatic if *standstill == Some(Standstill::LacksSpace) => None,
             Balancing::Automatic => return None,
             Balancing::Paused if balance.waits_for.is_empty() => return None,
             Balancing::Paused => self.event("control", |kind| kind == EventKind::RebalancingPaused),

@@ -4,6 +4,7 @@ use super::*;
 use crate::balancing::FailedMoves;
 use crate::fixture::{WALL_MS, cluster, control, current_heartbeat, join, name};
 use crate::heartbeats::Heartbeat;
+use phoenixmldb_proto::admin::BalanceView;
 use phoenixmldb_proto::internal::GroupReport;
 use phoenixmldb_state::{Command, Outcome, apply};
 use phoenixmldb_types::{Epoch, Settings};
@@ -29,6 +30,7 @@ fn heard(state: &ClusterState, nodes: &[u64], voters: &[u64]) -> Heartbeats {
 }
 
 fn seen(state: &ClusterState, heartbeats: &Heartbeats, stalls: &Stalls, balance: &BalanceView) -> Vec<OperationView> {
+    let balance = &Balance { view: balance.clone(), standstill: None };
     operations(&Operations { state, heartbeats, stalls, control: &control(), balance, now: NOW })
 }
 

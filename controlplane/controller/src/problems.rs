@@ -15,7 +15,7 @@ use phoenixmldb_proto::admin::{DataLossView, NodeLoad, Problem};
 use phoenixmldb_proto::internal::LinkFault;
 use phoenixmldb_state::{ClusterState, Event, NodeRecord, NodeState};
 use phoenixmldb_types::shard_map::{DataLoss, Replica};
-use phoenixmldb_types::{DirectoryState, Feature, GroupId, NodeName, RaftId, ShardMap};
+use phoenixmldb_types::{DirectoryState, GroupId, NodeName, RaftId, ShardMap};
 use std::time::Duration;
 
 /// Separates the two parts of the reason why a node is down: how long it has been silent, and what may have stopped it.
@@ -255,8 +255,7 @@ impl Observations<'_> {
     }
 
     fn unrepaired_loss(&self) -> Option<Problem> {
-        let is_repairing = self.state.shards.awaits_repair() && self.state.supports(Feature::Timelines);
-        is_repairing.then(|| {
+        self.state.shards.awaits_repair().then(|| {
             let text = "name directories are being repaired after a loss of data".to_owned();
             let next = "this needs all shards; wait for it: phoenixmldb-cluster status --wait healthy".to_owned();
             problem("data-loss", "warn", GroupId::CONTROL, text, next)

@@ -24,7 +24,7 @@ impl Controller {
         call_id: Option<CallId>,
     ) -> Result<Outcome, PublicError> {
         self.wait_for_heartbeats().await;
-        let at = self.change_timestamp().await;
+        let at = Some(self.change_timestamp().await);
         let command = Command::RenameContainer { name, new_name, at, call_id, now_ms: self.now_ms() };
         let outcome = self.propose_and_publish(&command).await?;
         let state = self.state().borrow().clone();

@@ -46,12 +46,12 @@ impl Controller {
                 self.propose(&create).await?
             }
             ContainerChange::Delete { if_exists } => {
-                let at = self.change_timestamp().await;
+                let at = Some(self.change_timestamp().await);
                 self.propose(&Command::DeleteContainer { name, if_exists, at, call_id, now_ms }).await?
             }
             ContainerChange::Rename(new_name) => self.rename_container(name, new_name, call_id).await?,
             ContainerChange::Retention(change) => {
-                let at = self.change_timestamp().await;
+                let at = Some(self.change_timestamp().await);
                 self.propose_and_publish(&Command::UpdateContainer { name, change, at, call_id, now_ms }).await?
             }
             ContainerChange::Rules(update) => {

@@ -11,7 +11,6 @@ use phoenixmldb_proto::admin::{OperationStep, OperationView, Problem};
 use phoenixmldb_proto::internal::{GroupReport, SplitReport};
 use phoenixmldb_proto::states::OperationKind;
 use phoenixmldb_state::{ClusterState, Command, PlannedSplit, SplitGoal, Splitting};
-use phoenixmldb_types::generation::COMPLETE_UPGRADE;
 use phoenixmldb_types::limits::{SHARDS_MAX, SPLIT_CHILDREN_MAX};
 use phoenixmldb_types::placement::Extent;
 use phoenixmldb_types::xquery_module::is_system_container;
@@ -56,9 +55,6 @@ impl Splitter<'_> {
     pub(crate) fn obstacle(&self, shard: ShardId) -> Option<Obstacle> {
         let state = self.state;
         let obstacle = |reason: String, next: &str| Some(Obstacle { reason, next: next.to_owned() });
-        if !state.supports(Feature::ShardSplits) {
-            return obstacle(Feature::ShardSplits.refusal().to_owned(), COMPLETE_UPGRADE);
-        }
         if let Some((name, _)) = state.nodes.iter().find(|(_, record)| record.draining) {
             return obstacle(format!("{name} is being removed"), "wait for that; see: phoenixmldb-cluster ops ls");
         }
@@ -209,10 +205,7 @@ impl Splitter<'_> {
         let cancel = |reason| Command::CancelSplit { shard, by_operator: false, reason, now_ms };
         let full = self.nodes_of(split.parent).find(|node| is_full(self.heartbeats, node));
         if let Some(node) = full.filter(|_| !split.is_canceled) {
-            let reason = format!("{node} {LACKS_SPACE}");
-            let give_up = Command::GiveUpSplit { reason: reason.clone(), now_ms };
-            let is_known = self.state.supports(Feature::AbandonedSplits);
-            return Some(if is_known { give_up } else { cancel(reason) });
+            return Some(Command::GiveUpSplit { reason: format!("{node} {LACKS_SPACE}"), now_ms });
         }
         // Repairs and removals have to move replicas, and are more urgent. The request stays.
         let trouble = |node: &NodeName| match self.state.nodes.get(node) {

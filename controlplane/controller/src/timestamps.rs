@@ -7,7 +7,7 @@ use futures::stream::FuturesUnordered;
 use phoenixmldb_proto::internal::shard_service_client::ShardServiceClient;
 use phoenixmldb_proto::internal::{GrantRequest, RequestContext};
 use phoenixmldb_state::ClusterState;
-use phoenixmldb_types::{Feature, Timestamp};
+use phoenixmldb_types::Timestamp;
 use std::time::Duration;
 
 impl Controller {
@@ -41,13 +41,10 @@ impl Controller {
             .fold(Timestamp::from_ms(self.now_ms()), Timestamp::max)
     }
 
-    /// The timestamp at which a container changes its name or settings, or is deleted. `None` until the cluster is upgraded.
-    pub(crate) async fn change_timestamp(&self) -> Option<Timestamp> {
+    /// The timestamp at which a container changes its name or settings, or is deleted.
+    pub(crate) async fn change_timestamp(&self) -> Timestamp {
         let state = self.state.borrow().clone();
-        if !state.supports(Feature::Undeletion) {
-            return None;
-        }
         let issued = if self.group.leadership().is_some() { self.timestamp(&state).await } else { None };
-        Some(issued.unwrap_or_else(|| self.estimated_timestamp(&state)))
+        issued.unwrap_or_else(|| self.estimated_timestamp(&state))
     }
 }

@@ -13,8 +13,7 @@ fn holding<'a>(state: &'a ClusterState, heartbeats: &'a Heartbeats) -> impl Iter
     state.nodes.keys().filter(|name| heartbeats.get(name).is_some_and(|last| last.holds_generation))
 }
 
-/// A cluster without a generation is new, and has no earlier release to return to. Nor has one in which
-/// a recovery needed a command of this release.
+/// A cluster without a generation is new, and has no earlier release to return to.
 fn is_held(state: &ClusterState, heartbeats: &Heartbeats) -> bool {
     state.cluster_generation() > 0 && state.generation < GENERATION && holding(state, heartbeats).next().is_some()
 }

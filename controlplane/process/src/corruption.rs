@@ -8,6 +8,8 @@ use crate::error::REPLACE_DATA;
 use crate::limits::CORRUPTION_REPORT_MS_MAX;
 use crate::verify::LOG_DATABASE;
 use parking_lot::{Condvar, Mutex};
+use phoenixmldb_raft::Fatal;
+use phoenixmldb_types::ROCKSDB_CORRUPTION;
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 use std::time::Duration;
@@ -37,10 +39,9 @@ pub struct Corruption {
     reported: Condvar,
 }
 
-/// Whether the text of a storage error describes corrupt data. RocksDB, openraft and the replicas pass errors on as text.
-pub(crate) fn is_corruption(reason: &str) -> bool {
-    // A path or a name may contain the word too, but not followed by a colon or a space.
-    ["Corruption:", "corrupt ", "is corrupt"].iter().any(|sign| reason.contains(sign))
+/// Whether corrupt data has stopped a replica.
+pub(crate) fn is_corruption(fatal: &Fatal) -> bool {
+    fatal.is_corruption || fatal.reason.contains(ROCKSDB_CORRUPTION)
 }
 
 impl Corruption {
@@ -87,7 +88,7 @@ impl Corruption {
     /// Forgets a finding of RocksDB after all table files of the document database have passed a verification. Other findings
     /// concern what the checksums of those files cannot show.
     pub(crate) fn forget_unconfirmed(&self) {
-        if self.reason().is_some_and(|reason| reason.contains("Corruption:") && reason.contains("checksum")) {
+        if self.reason().is_some_and(|reason| reason.contains(ROCKSDB_CORRUPTION) && reason.contains("checksum")) {
             self.forget_replaced();
         }
     }
@@ -123,6 +124,13 @@ mod tests {
             corruption.forget_replaced();
             assert_eq!([corruption.reason().is_some(), Corruption::load(dir).reason().is_some()], [is_kept; 2]);
         }
+    }
+
+    #[test]
+    fn a_name_in_a_message_does_not_make_a_failure_corruption() {
+        let fault = phoenixmldb_raft::StateFault::new("writing /srv/corrupt copies/datadb", "No space left on device");
+        assert!(!is_corruption(&fault.clone().into()));
+        assert!(is_corruption(&fault.with_corruption(true).into()));
     }
 
     #[test]

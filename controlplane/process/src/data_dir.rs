@@ -18,7 +18,7 @@ use crate::error::StartError;
 use crate::predecessor::acquire_when_released;
 use fs_err as fs;
 use phoenixmldb_raft::durable_file::write_durably;
-use phoenixmldb_types::generation::BASELINE_GENERATION;
+use phoenixmldb_types::generation::FIRST_PUBLISHED_GENERATION;
 use phoenixmldb_types::intent::{BootstrapIntent, INTENT_FILE};
 use phoenixmldb_types::{GENERATION, NodeName, RaftId};
 use serde::{Deserialize, Serialize};
@@ -157,7 +157,7 @@ impl DataDir {
     /// Records the cluster's generation, so that an earlier release refuses to start on this directory. Call it before
     /// anything uses that generation.
     pub fn mark_generation(&self, generation: u32) -> Result<(), StartError> {
-        if generation < BASELINE_GENERATION {
+        if generation < FIRST_PUBLISHED_GENERATION {
             return Ok(());
         }
         match self.read::<Identity>(IDENTITY_FILE)? {

@@ -60,7 +60,9 @@ use phoenixmldb_proto::admin::access_service_server::AccessServiceServer;
 use phoenixmldb_proto::admin::cluster_service_server::ClusterServiceServer;
 use phoenixmldb_proto::internal::NodeDescription;
 use phoenixmldb_raft::limits::{LOG_BYTES_MAX, PURGE_MARGIN_ENTRIES};
-use phoenixmldb_raft::{Addresses, ClusterClock, Groups, GroupsConfig, LogEngine, Peer, Ticker, rpc, watch_links};
+use phoenixmldb_raft::{
+    Addresses, ClusterClock, Fatal, Groups, GroupsConfig, LogEngine, Peer, Ticker, rpc, watch_links,
+};
 use phoenixmldb_tls::TlsError;
 use phoenixmldb_types::clock::{Clock, SystemClock};
 use phoenixmldb_types::drill::DRILL_FILE;
@@ -295,7 +297,7 @@ impl Process {
     pub fn open_groups(
         &self,
         membership: &Membership,
-        on_fatal: Arc<dyn Fn(String) + Send + Sync>,
+        on_fatal: Arc<dyn Fn(Fatal) + Send + Sync>,
     ) -> Result<Arc<Groups>, StartError> {
         let settings = self.settings(membership)?;
         let log = crate::log_database::open(&self.dir, self.descriptors.for_logs());
@@ -313,7 +315,9 @@ impl Process {
             purge_margin_entries: PURGE_MARGIN_ENTRIES,
             log_bytes_max: LOG_BYTES_MAX,
             runtime: self.config.raft_runtime.clone(),
-            on_fatal: Arc::new(move |group, reason| on_fatal(format!("Raft group {group} stopped: {reason}"))),
+            on_fatal: Arc::new(move |group, fatal| {
+                on_fatal(Fatal { reason: format!("Raft group {group} stopped: {fatal}"), ..fatal })
+            }),
             allows_leases: self.config.uses_leases,
             lease_clock: Arc::new(phoenixmldb_raft::host::boot_time),
             ticker: Ticker::aligned(SystemClock.wall_ms()),

@@ -7,6 +7,7 @@ use crate::json_log;
 use crate::log_queue::{LogQueue, queue_standard_error, standard_error};
 use crate::signals::end;
 use clap::{ArgMatches, Command};
+use phoenixmldb_raft::Fatal;
 use phoenixmldb_usage::NothingToRun;
 use std::backtrace::{Backtrace, BacktraceStatus};
 use std::fs::{File, OpenOptions};
@@ -142,13 +143,14 @@ pub fn finish(program: &str, ended: Result<(), StartError>) -> ! {
 
 /// Handles a replica that cannot go on: the process ends, because the replica could differ from the others.
 #[must_use]
-pub fn end_on_fatal(corruption: Arc<Corruption>) -> Arc<dyn Fn(String) + Send + Sync> {
-    Arc::new(move |reason| {
-        tracing::error!(%reason, next = storage_help(&reason), "a replica cannot continue; exiting");
-        if !is_corruption(&reason) {
+pub fn end_on_fatal(corruption: Arc<Corruption>) -> Arc<dyn Fn(Fatal) + Send + Sync> {
+    Arc::new(move |fatal| {
+        let reason = &fatal.reason;
+        tracing::error!(%reason, next = storage_help(reason), "a replica cannot continue; exiting");
+        if !is_corruption(&fatal) {
             end(1);
         }
-        corruption.record(&reason);
+        corruption.record(reason);
         // The replica has stopped, and the heartbeat that tells operators why may need the calling thread.
         let corruption = corruption.clone();
         let exit = std::thread::Builder::new().spawn(move || {

@@ -1,7 +1,7 @@
-//! Keeps this release from running beside one that precedes [`BASELINE_GENERATION`].
+//! Keeps this release from running beside another in a cluster that has not reached [`BASELINE_GENERATION`].
 //!
-//! Such a peer would stop at the log entries that this node writes. Greetings of releases before 0.5.0 carry no generation,
-//! so the cluster map decides for them: it has published one since 0.3.0.
+//! A peer that precedes the baseline would stop at the log entries that this node writes. A peer of the baseline's release
+//! is refused too while its own upgrade is held, because it could still be rolled back.
 
 use crate::error::StartError;
 use crate::forming::greeting::hello_to_wire;
@@ -11,8 +11,8 @@ use crate::process::Process;
 use crate::verify::MAP_FILE;
 use futures::future::join_all;
 use phoenixmldb_controller::membership::Membership;
-use phoenixmldb_types::ClusterMap;
 use phoenixmldb_types::generation::BASELINE_GENERATION;
+use phoenixmldb_types::{ClusterMap, GENERATION};
 use std::collections::BTreeSet;
 use std::time::Duration;
 
@@ -56,8 +56,7 @@ impl Process {
         let greeting = hello_to_wire(&self.greeting_state.lock());
         let answers = hello_each(&addresses, &greeting).await;
         let members = answers.into_iter().flatten().filter(|answer| answer.incarnation == membership.incarnation);
-        let Some(peer) = members.filter_map(|answer| answer.sender).find(|peer| peer.generation < BASELINE_GENERATION)
-        else {
+        let Some(peer) = members.filter_map(|answer| answer.sender).find(|peer| peer.generation < GENERATION) else {
             return Ok(());
         };
         // This node may have been down while the others were upgraded.

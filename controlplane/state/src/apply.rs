@@ -15,7 +15,7 @@ use crate::{
     access, balancing, certificates, controllers, deletions, indexes, lost_disks, maintenance, moving, nodes, placing,
     renames, restores, retention, rules, settings, splitting,
 };
-use phoenixmldb_types::generation::{BASELINE_GENERATION, Feature};
+use phoenixmldb_types::generation::{FIRST_PUBLISHED_GENERATION, Feature};
 use phoenixmldb_types::xquery_module::is_system_container;
 use phoenixmldb_types::{ContainerId, ContainerOptions, GroupId, IndexChanges, MapContainer, Settings};
 
@@ -32,7 +32,7 @@ pub fn apply(state: &mut ClusterState, command: &Command) -> Outcome {
         state.generation = state.generation.max(command.generation());
     }
     // Earlier releases do not count a new generation as a change of the map, and all replicas have to agree.
-    if state.cluster_generation() > generation.max(BASELINE_GENERATION - 1) {
+    if state.cluster_generation() > generation.max(FIRST_PUBLISHED_GENERATION - 1) {
         state.version += 1;
     }
     if let (Some(id), Outcome::Container(_, true) | Outcome::ContainerDeleted(Some(_))) = (call_id, &outcome) {
@@ -102,7 +102,7 @@ fn change(state: &mut ClusterState, command: &Command) -> Result<Outcome, Refusa
             let id = ContainerId(state.next_container);
             let ContainerOptions { strip_whitespace, shard_key_path, indexes, placement } = options;
             let (name, created_ms) = (name.clone(), *now_ms);
-            let extends_first = !indexes.is_empty() && state.cluster_generation() >= BASELINE_GENERATION;
+            let extends_first = !indexes.is_empty() && state.cluster_generation() >= FIRST_PUBLISHED_GENERATION;
             let covers_first = extends_first && state.supports(Feature::CoveringIndexes);
             let first_are_exhaustive = extends_first && state.supports(Feature::ExhaustiveIndexes);
             let index_changes =

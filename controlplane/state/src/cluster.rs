@@ -8,7 +8,7 @@ use crate::node_state::{Level, NodeState};
 use crate::outcome::Outcome;
 use crate::refusal::Refusal;
 use crate::split_goal::SplitGoal;
-use phoenixmldb_types::generation::{BASELINE_GENERATION, Feature};
+use phoenixmldb_types::generation::{BASELINE_GENERATION, FIRST_PUBLISHED_GENERATION, Feature};
 use phoenixmldb_types::planted::{self, Bug};
 use phoenixmldb_types::shard_map::Replica;
 use phoenixmldb_types::{
@@ -242,7 +242,9 @@ impl ClusterState {
             security: self.security.clone(),
             access: self.access.clone(),
             // Earlier generations are reached without a new version of the map.
-            generation: Some(self.cluster_generation()).filter(|reached| *reached >= BASELINE_GENERATION).unwrap_or(0),
+            generation: Some(self.cluster_generation())
+                .filter(|reached| *reached >= FIRST_PUBLISHED_GENERATION)
+                .unwrap_or(0),
         })
     }
 

@@ -49,7 +49,7 @@ impl Command {
             | Self::RenameContainer { at: Some(_), .. }
             | Self::UpdateContainer { at: Some(_), .. }
             | Self::UndeleteContainer { .. }
-            | Self::PurgeContainers { .. } => With(Feature::Undeletion),
+            | Self::PurgeContainers { .. } => In(13),
             Self::CreateContainer { placement, .. } if !placement.is_default() => With(Feature::Placement),
             Self::BeginSplit { cuts, .. } if !cuts.is_empty() => With(Feature::Placement),
             Self::ChangeIndexes { change: IndexChange::Create { definition, .. }, .. }
@@ -59,15 +59,13 @@ impl Command {
             }
             Self::ChangeIndexes { change: IndexChange::Advance(_), .. } => With(Feature::ValueDirectories),
             Self::CancelSplit { shard: Some(_), .. } => With(Feature::ParallelSplits),
-            Self::GiveUpSplit { .. } => With(Feature::AbandonedSplits),
-            Self::RecordLoss { .. } | Self::RecordRepair { .. } => With(Feature::Timelines),
-            Self::BeginRestore { restore, .. } | Self::EndRestore { restore, .. } if restore.is_atomic => {
-                With(Feature::AtomicRestores)
-            }
-            Self::UpdateContainer { .. } => With(Feature::Retention),
-            Self::SetRules { .. } => With(Feature::ContainerRules),
+            Self::GiveUpSplit { .. } => In(13),
+            Self::RecordLoss { .. } | Self::RecordRepair { .. } => In(13),
+            Self::BeginRestore { restore, .. } | Self::EndRestore { restore, .. } if restore.is_atomic => In(12),
+            Self::UpdateContainer { .. } => In(12),
+            Self::SetRules { .. } => In(12),
             Self::RequestSplit { .. } | Self::BeginSplit { .. } | Self::CancelSplit { .. } | Self::EndSplit { .. } => {
-                With(Feature::ShardSplits)
+                In(12)
             }
             Self::Form { .. }
             | Self::Register { .. }

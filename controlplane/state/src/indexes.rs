@@ -11,7 +11,7 @@ use crate::node_state::Level;
 use crate::outcome::Outcome;
 use crate::refusal::Refusal;
 use crate::value_directories;
-use phoenixmldb_types::generation::BASELINE_GENERATION;
+use phoenixmldb_types::generation::FIRST_PUBLISHED_GENERATION;
 use phoenixmldb_types::limits::INDEXES_MAX;
 use phoenixmldb_types::{ContainerName, DirectoryState, Feature, IndexChange, MapContainer};
 
@@ -22,7 +22,7 @@ pub(crate) fn change(
     change: &IndexChange,
     now_ms: u64,
 ) -> Result<Outcome, Refusal> {
-    let extends = state.cluster_generation() >= BASELINE_GENERATION;
+    let extends = state.cluster_generation() >= FIRST_PUBLISHED_GENERATION;
     let covers = state.supports(Feature::CoveringIndexes);
     let segments = state.supports(Feature::TextSegments);
     let repairs = state.supports(Feature::ExhaustiveIndexes);

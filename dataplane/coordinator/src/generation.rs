@@ -9,16 +9,11 @@ use phoenixmldb_types::{Code, Feature, GENERATION};
 impl Coordinator {
     /// Fails unless every node understands the feature.
     pub fn require(&self, feature: Feature) -> Result<(), CoordinatorError> {
-        self.require_or(feature, Code::Refused)
-    }
-
-    /// As [`Self::require`], for a call whose clients expect another error code.
-    pub(crate) fn require_or(&self, feature: Feature, code: Code) -> Result<(), CoordinatorError> {
         if self.router().map()?.supports(feature) {
             return Ok(());
         }
         Err(CoordinatorError::Control {
-            code,
+            code: Code::Refused,
             message: feature.refusal().to_owned(),
             help: COMPLETE_UPGRADE.to_owned(),
         })

@@ -6,7 +6,7 @@ use crate::coordinator::Coordinator;
 use crate::limits::LOCAL_READ_PREPARATION_MS_MAX;
 use phoenixmldb_protocol::error::CoordinatorError;
 use phoenixmldb_protocol::transport::{Read, TransportError};
-use phoenixmldb_types::{Feature, MapNode, NodeName, ShardId, Timestamp};
+use phoenixmldb_types::{MapNode, NodeName, ShardId, Timestamp};
 use std::collections::BTreeMap;
 use std::time::Duration;
 use tokio::time::Instant;
@@ -27,7 +27,7 @@ impl Coordinator {
 
     /// Counts a round trip of a snapshot, and prepares the followers if it has made several.
     pub(crate) fn record_remote_read(&self, at: Timestamp) {
-        if !self.remote_reads().record(at) || !self.router().map().is_ok_and(|map| map.supports(Feature::LocalReads)) {
+        if !self.remote_reads().record(at) {
             return;
         }
         let mut by_leader: BTreeMap<NodeName, (MapNode, Vec<ShardId>)> = BTreeMap::new();

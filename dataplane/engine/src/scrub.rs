@@ -271,6 +271,16 @@ mod tests {
     }
 
     #[test]
+    fn rocksdb_describes_corruption_in_the_words_that_nodes_recognize() {
+        let folder = tempfile::tempdir().unwrap();
+        let (engine, table) = filled(folder.path());
+        flip_a_bit(&table);
+        let view = engine.snapshot();
+        let reason = (0..KEYS).find_map(|number| view.get(Cf::Block, &key(number)).err()).unwrap().to_string();
+        assert!(reason.contains(phoenixmldb_types::ROCKSDB_CORRUPTION) && reason.contains("checksum"), "{reason}");
+    }
+
+    #[test]
     fn erasing_removes_a_damaged_file_and_spares_open_snapshots() {
         let folder = tempfile::tempdir().unwrap();
         let (engine, table) = filled(folder.path());

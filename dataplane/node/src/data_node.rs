@@ -37,7 +37,7 @@ use phoenixmldb_proto::v1::restore_service_server::RestoreServiceServer;
 use phoenixmldb_proto::v1::rule_service_server::RuleServiceServer;
 use phoenixmldb_proto::v1::transaction_service_server::TransactionServiceServer;
 use phoenixmldb_raft::host::{anonymous_bytes, memory_bytes, refresh_memory_bytes};
-use phoenixmldb_raft::{Groups, StateFault, raise_priority};
+use phoenixmldb_raft::{Fatal, Groups, StateFault, raise_priority};
 use phoenixmldb_runtime::governor::{self, Host};
 use phoenixmldb_types::clock::Clock;
 use phoenixmldb_types::{ClusterId, ClusterMap, NodeName, boxed};
@@ -73,7 +73,7 @@ pub struct DataNodeConfig {
     /// For the endpoints that other nodes forward here.
     pub media_type_of: crate::rpc::MediaTypeOf,
     /// Called once, when a replica has failed for good. The process has to end.
-    pub on_fatal: Arc<dyn Fn(String) + Send + Sync>,
+    pub on_fatal: Arc<dyn Fn(Fatal) + Send + Sync>,
 }
 
 /// Starts a permanent task, and starts it again after a panic.
@@ -198,7 +198,7 @@ impl DataNode {
             let timestamps = timestamps.clone();
             Box::new(move |replicas| {
                 let on_fatal = on_fatal.clone();
-                replicas.run(timestamps.clone()).unwrap_or_else(move |fault| on_fatal(fault.to_string())).boxed()
+                replicas.run(timestamps.clone()).unwrap_or_else(move |fault| on_fatal(fault.into())).boxed()
             })
         });
         supervise("schema preloading", {

@@ -19,7 +19,7 @@ use tonic::Status;
 
 /// A storage error that stops the replica; `what` says what the replica was doing.
 pub(crate) fn storage_fault(what: &'static str) -> impl Fn(KvError) -> StateFault {
-    move |error| StateFault::new(what, error)
+    move |error| StateFault::new(what, &error).with_corruption(matches!(error, KvError::Damaged { .. }))
 }
 
 /// An internal error of this replica, in the words of its cause.

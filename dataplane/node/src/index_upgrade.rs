@@ -54,8 +54,8 @@ impl Job for IndexUpgrade {
         let mut outcome = Ok(Next::Later);
         let containers = replicas.map().map_or(0, |map| map.containers.len());
         for at in 0..containers {
-            // Read anew for each container, because other nodes make the same requests meanwhile. A node of an earlier
-            // release could not fill the index.
+            // Read anew for each container, because other nodes make the same requests meanwhile. Until the control leader
+            // has raised the generation of old data, a rebuilt index would be no better.
             let Some(map) = replicas.map().filter(|map| map.supports(Feature::ExhaustiveIndexes)) else { break };
             let Some(container) = map.containers.get(at).filter(|_| !replicas.is_disk_full()) else { break };
             let Some(change) = next_rebuild(container, is_worth_covering(replicas, container)) else { continue };

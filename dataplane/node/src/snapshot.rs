@@ -83,7 +83,7 @@ const FRAME_BYTES_MAX: u32 = 1 << 30;
 
 fn file_fault(path: &Path) -> impl Fn(io::Error) -> StateFault {
     let what = format!("a pending snapshot in {}", path.display());
-    move |error| StateFault::new(what.clone(), error)
+    move |error| StateFault::new(what.clone(), &error).with_corruption(error.kind() == io::ErrorKind::InvalidData)
 }
 
 /// A frame is a length, a checksum and that many bytes.

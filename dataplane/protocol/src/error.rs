@@ -595,8 +595,7 @@ impl CoordinatorError {
             Self::TransactionTooLarge { .. } => {
                 return format!("{USE_BATCHES}; or commit the changes made so far and continue in a new transaction");
             }
-            // RocksDB's word for a checksum mismatch. It crosses the network as text.
-            Self::Internal { reason, .. } if reason.contains("Corruption:") => {
+            Self::Internal { reason, .. } if reason.contains(phoenixmldb_types::ROCKSDB_CORRUPTION) => {
                 "retry while the damaged replica is repaired; see: phoenixmldb-cluster status"
             }
             Self::Internal { .. } => "please report this bug and include the node's log",

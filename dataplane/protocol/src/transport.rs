@@ -212,7 +212,7 @@ pub struct FragmentRequest {
 pub struct RefreshRequest<'a> {
     pub txn: TxnId,
     pub reads: &'a ReadSet,
-    /// Fragments that depend only on the documents that satisfy their conditions. Requires `Feature::SelectionValidation`.
+    /// Fragments that depend only on the documents that satisfy their conditions.
     pub selections: &'a [Arc<FragmentRequest>],
     pub commit_ts: Timestamp,
 }
@@ -499,7 +499,6 @@ pub trait ShardTransport: Send + Sync + 'static {
         limit: Duration,
     ) -> Result<(Option<(Stored, Option<EncodedDocument>)>, Served), TransportError>;
 
-    /// The caller has to check that every node understands `Feature::BatchReads`.
     async fn get_many(
         &self,
         node: &MapNode,

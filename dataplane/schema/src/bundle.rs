@@ -123,14 +123,6 @@ impl Bundle {
         Ok(Self { roots, sources: sources.into_texts() })
     }
 
-    /// Whether it has RELAX NG or a mapped web address, which release 0.4 cannot compile.
-    #[must_use]
-    pub fn is_extended(&self) -> bool {
-        let mut frozen = |uri: &str| self.read(uri);
-        let mut sources = Sources::new(&mut frozen);
-        self.roots.load(&mut sources).is_err() || sources.is_extended
-    }
-
     /// Whether it has something that release 0.5 cannot compile: a DTD, ignored checks, large code lists, or a relative name that
     /// a catalog maps.
     #[must_use]

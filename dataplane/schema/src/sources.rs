@@ -30,9 +30,7 @@ pub(crate) struct Sources<'a> {
     has_mapped: bool,
     /// The main document of the schema that is being loaded. Its catalogs apply after those of the referring document.
     main: String,
-    /// Something has been loaded that release 0.4 would reject.
-    pub(crate) is_extended: bool,
-    /// The same for release 0.5.
+    /// Something has been loaded that release 0.5 would reject.
     pub(crate) has_additions: bool,
 }
 
@@ -75,7 +73,6 @@ impl<'a> Sources<'a> {
             unfrozen_catalogs: Vec::new(),
             has_mapped: false,
             main: String::new(),
-            is_extended: false,
             has_additions: false,
         }
     }
@@ -102,7 +99,6 @@ impl<'a> Sources<'a> {
         self.has_mapped |= matches!(found, Ok(Some(_)));
         // Once one catalog matters, all are frozen, so that every lookup has the same result in the bundle.
         if self.has_mapped {
-            self.is_extended = true;
             for (uri, content) in std::mem::take(&mut self.unfrozen_catalogs) {
                 self.peeked = Some((uri.clone(), content));
                 self.text(&uri)?;

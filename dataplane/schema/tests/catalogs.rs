@@ -25,7 +25,6 @@ fn every_language_finds_its_copy_or_shows_the_entry_to_add() {
         let catalog = catalog(&format!("<group xml:base='copies/'>{entry}</group>"));
         let others = [("catalog.xml", catalog.as_str()), ("copies/part", part)];
         finds(&compile(&main, &others).unwrap(), document, expected);
-        assert!(gather(Roots::default(), main.as_bytes(), &others).unwrap().is_extended());
     }
 }
 
@@ -63,7 +62,7 @@ fn a_bad_catalog_is_rejected_only_when_it_is_needed() {
         let others: [(&str, &str); 1] = [("catalog.xml", &catalog(entries))];
         rejected(&including(), &others, expected);
         let bundle = gather(Roots::default(), ORDER_XSD.as_bytes(), &others).unwrap();
-        assert!(!bundle.is_extended() && bundle.sources().keys().eq([&format!("{HOME}main")]));
+        assert!(bundle.sources().keys().eq([&format!("{HOME}main")]));
     }
 }
 
@@ -99,7 +98,7 @@ fn an_optional_reference_survives_any_catalog() {
     for unrelated in [catalog("<uri"), catalog(""), catalog(&" ".repeat(17 << 20))] {
         for main in [&xlink, &rules] {
             let bundle = gather(Roots::default(), main.as_bytes(), &[("catalog.xml", &unrelated)]).unwrap();
-            assert!(bundle.sources().len() == 1 && !bundle.is_extended());
+            assert_eq!(bundle.sources().len(), 1);
         }
     }
 }

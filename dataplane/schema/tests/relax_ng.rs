@@ -109,7 +109,6 @@ fn a_schematron_schema_replaces_the_embedded_rules() {
     let rules = sch("xslt2", "<pattern><rule context='/*'><assert test='@year = 1600'/></rule></pattern>");
     let roots = Roots::default().with(Language::Schematron, &format!("{HOME}rules"));
     let bundle = gather(roots, main.as_bytes(), &[("play", &broken), ("rules", &rules)]).unwrap();
-    assert!(bundle.is_extended());
     finds(&Validator::compile(&bundle).unwrap(), PLAY, "/play (line 1): @year = 1600 is false [assert]");
 }
 

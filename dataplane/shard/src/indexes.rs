@@ -62,7 +62,7 @@ pub struct IndexPage {
     pub version: u64,
     /// Those whose entries are all replaced.
     pub documents: Vec<IndexedDocument>,
-    /// Those that keep their entries, with the ones of the new indexes. Needs `Feature::CoveringIndexes`.
+    /// Those that keep their entries, with the ones of the new indexes.
     pub additions: Vec<IndexedDocument>,
     /// How many the leader has looked at.
     pub looked_at: u64,

@@ -306,7 +306,6 @@ fn fingerprints_and_idempotent_commits_keep_their_bytes() {
     assert_eq!(Outcome::from_bytes(&outcome.to_bytes()).unwrap(), outcome);
     let decision = ShardCommand::Transaction(TxnCommand::DecideOnce { txn: TXN, commit, stamp });
     check(&decision, &format!("01 05 0C {TXN_BYTES} {commit_bytes} 01 07 {STAMP_BYTES} {fingerprint}"));
-    assert_eq!(decision.feature(), Some(phoenixmldb_types::Feature::StoredResults));
 }
 
 #[test]

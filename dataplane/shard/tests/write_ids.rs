@@ -8,7 +8,7 @@ use phoenixmldb_shard::{
 };
 use phoenixmldb_store::kv::Overlay;
 use phoenixmldb_store::{Batch, Kv, MemoryKv};
-use phoenixmldb_types::{ContainerId, DocumentName, Epoch, Feature, SessionId, ShardId, Timestamp, TxnId};
+use phoenixmldb_types::{ContainerId, DocumentName, Epoch, SessionId, ShardId, Timestamp, TxnId};
 
 const SHARD: ShardId = ShardId(1);
 const REUSED: Outcome = Outcome::Refused(Refusal::Reused);
@@ -132,7 +132,6 @@ fn of_two_prepared_attempts_only_the_first_decision_commits() {
     assert_eq!(shard.apply(&decide(11, 20)), committed(20), "the decision is repeated after a lost response");
     assert_eq!(shard.recall(1), Outcome::Committed(commit_at(20)));
     assert_eq!(shard.recall(2), REUSED);
-    assert_eq!(decide(10, 21).feature(), Some(Feature::StoredResults));
 }
 
 #[test]

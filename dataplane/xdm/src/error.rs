@@ -30,6 +30,17 @@ pub struct Location {
     pub column: u32,
 }
 
+/// What callers need to know about a static error, beyond its code.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub enum Cause {
+    /// The text has only whitespace and comments.
+    EmptyQuery,
+    /// The text ends inside a comment, a literal or a similar construct, at whose start the error is reported.
+    Unclosed,
+    /// No variable, or no function of that arity, has this name, which is given as it was written.
+    Undeclared(crate::Str),
+}
+
 /// The error that ends a query or that `try … catch` handles.
 #[derive(Clone, Debug)]
 pub struct Error {
@@ -48,6 +59,8 @@ pub struct Error {
     /// The text that is no value of the wanted type. [`Self::about`] finds the document that contains it.
     pub(crate) text: Option<crate::Str>,
     concerns_documents: bool,
+    /// Set where the code alone is too general for a caller to act on.
+    pub cause: Option<Cause>,
 }
 
 /// The result of evaluation.
@@ -71,6 +84,7 @@ impl Error {
             document: None,
             text: None,
             concerns_documents: true,
+            cause: None,
         }
     }
 
@@ -99,6 +113,13 @@ impl Error {
     #[must_use]
     pub fn about_no_document(mut self: Box<Self>) -> Box<Self> {
         self.concerns_documents = false;
+        self
+    }
+
+    /// Sets the [`Cause`].
+    #[must_use]
+    pub fn because(mut self: Box<Self>, cause: Cause) -> Box<Self> {
+        self.cause = Some(cause);
         self
     }
 

@@ -216,8 +216,7 @@ impl BulkQuery {
                 if !program.updating {
                     return Ok(Err(Obstacle::NotUpdating));
                 }
-                let mut declarations = Declarations::of(&program);
-                declarations.shards_search = options.shards_search;
+                let declarations = Declarations::of(&program);
                 if declarations.traits(&program.body).generates_ids {
                     return Ok(Err(Obstacle::GeneratesIds));
                 }

@@ -64,8 +64,6 @@ pub struct Options {
     /// Whether plans are rewritten to run faster. Results stay the same; some errors may not be raised any more (XQuery
     /// 3.1 §2.3.4).
     pub optimize: bool,
-    /// Whether shards may evaluate full-text functions. Those of an earlier release find other words.
-    pub shards_search: bool,
 }
 
 impl Default for Options {
@@ -81,7 +79,6 @@ impl Default for Options {
             variables: Vec::new(),
             context_item_type: None,
             optimize: true,
-            shards_search: true,
         }
     }
 }

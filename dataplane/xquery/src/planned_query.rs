@@ -103,8 +103,7 @@ impl PlannedQuery {
         guarded(|| {
             for_tree(|| {
                 let mut program = compile_program(text, &Options { optimize: false, ..options.clone() }, resolver)?;
-                let mut declarations = Declarations::of(&program);
-                declarations.shards_search = options.shards_search;
+                let declarations = Declarations::of(&program);
                 let without_indexes = !options.optimize || is_without_indexes(text);
                 let document_parts = if without_indexes { None } else { document_parts(&program).map(Arc::new) };
                 let sources = sources(&program, &declarations);
@@ -457,14 +456,11 @@ mod tests {
     }
 
     #[test]
-    fn shards_search_only_when_all_find_the_same_words() {
-        for shards_search in [true, false] {
-            let query = "count(collection('c')/p[. contains text 'word'])";
-            let options = Options { shards_search, ..Options::default() };
-            let planned = PlannedQuery::compile(query, &options, &NoResolver).unwrap();
-            let lines = planned.operators(&DynamicContext::new(Moment::DEFAULT, Arc::new(NoResolver))).unwrap();
-            let mut details = lines.iter().filter_map(|line| line.operator.as_ref()).flat_map(|line| &line.details);
-            assert_eq!(details.any(|detail| detail.contains("select(")), shards_search, "{lines:?}");
-        }
+    fn shards_evaluate_full_text_conditions() {
+        let query = "count(collection('c')/p[. contains text 'word'])";
+        let planned = PlannedQuery::compile(query, &Options::default(), &NoResolver).unwrap();
+        let lines = planned.operators(&DynamicContext::new(Moment::DEFAULT, Arc::new(NoResolver))).unwrap();
+        let mut details = lines.iter().filter_map(|line| line.operator.as_ref()).flat_map(|line| &line.details);
+        assert!(details.any(|detail| detail.contains("select(")), "{lines:?}");
     }
 }

@@ -186,6 +186,10 @@ codes! {
     UniqueViolation = "UNIQUE_VIOLATION", Retry::Never;
 }
 
+/// How RocksDB begins its reports of corrupt data, which pass through openraft and the network as text. A test of the
+/// engine checks the wording.
+pub const ROCKSDB_CORRUPTION: &str = "Corruption:";
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -8,10 +8,11 @@
 /// The generation of this release. A feature that ships in a later release takes the next number.
 pub const GENERATION: u32 = 14;
 
-/// The generation of release 0.3.0, the oldest that can run beside this one. Its features need no gate.
-///
-/// Replicated rules depend on this number: it is also the first generation that the cluster map publishes.
-pub const BASELINE_GENERATION: u32 = 11;
+/// The generation of release 0.5.0, the oldest that can run beside this one. Senders do not check for its features.
+pub const BASELINE_GENERATION: u32 = 13;
+
+/// The first generation that cluster maps and data directories record. Replicated rules depend on this number.
+pub const FIRST_PUBLISHED_GENERATION: u32 = 11;
 
 /// The next step when a feature is not available yet.
 pub const COMPLETE_UPGRADE: &str = "upgrade all nodes; then, if the upgrade is held, run: phoenixmldb-cluster finalize";
@@ -46,40 +47,13 @@ macro_rules! features {
 }
 
 features! {
-    /// Document names with `:` or `%`, written or read.
-    ColonAndPercentNames: 12, "a document name with ':' or '%'";
-    /// Query fragments that write the nodes of JSON documents as JSON.
-    JsonNodes: 12, "writing JSON nodes as JSON on the shards";
-    /// The third full-text tokenizer, with its search options and scores, in query fragments.
-    WordsVersion3: 12, "a full-text search on the shards";
-    /// Commits that store the result of their request under its write id.
-    StoredResults: 12, "a result that is stored with its commit";
-    /// Abandoned writes whose outcome records when they were abandoned.
-    DatedConflicts: 12, "retrying an idempotency key after a conflict";
+    // Up to the baseline, a feature is listed only if it changes the effect of a control command. Old logs depend on that.
     /// [Covering](crate::DeclaredIndex::is_covering) indexes, and index builds that rewrite no block.
     CoveringIndexes: 12, "a covering index";
-    /// Bulk updates, whose progress the leaders of shards keep for longer than other sessions.
-    BulkUpdates: 12, "a bulk update";
     /// Text indexes that are kept in [segments](crate::DeclaredIndex::is_segmented).
     TextSegments: 12, "a text index with word positions";
-    /// Document counts that replicas store and keep up to date.
-    StoredTallies: 12, "storing document counts";
-    /// Comparisons of replicas at a log entry, and the settings of the scrub.
-    Scrub: 12, "the scrub";
-    /// Shards that are split while they serve.
-    ShardSplits: 12, "splitting a shard";
     /// Requests for the versions of a container in commit order, for its digest, and for the versions of one document.
     Changes: 12, "listing changes or versions";
-    /// The history and expiry of containers.
-    Retention: 12, "history or expiry";
-    /// Roles that allow calling endpoints.
-    CallGrants: 12, "a call grant";
-    /// The schemas and default namespaces of containers, and puts that carry a schema revision.
-    ContainerRules: 12, "a schema or default namespace";
-    /// Requests for several documents of a shard.
-    BatchReads: 12, "reading several documents in one call";
-    /// Containers that are hidden until their restore has finished.
-    AtomicRestores: 12, "an atomic restore";
     /// Registrations that leave the vote of a member unchanged.
     KeptVotes: 12, "keeping a vote across a restart";
     /// [Exhaustive](crate::DeclaredIndex::is_exhaustive) indexes, and index builds with the fourth tokenizer.
@@ -88,30 +62,6 @@ features! {
     Timelines: 13, "recording a loss of data";
     /// Deleted containers that are retained, and histories that are erased on request.
     Undeletion: 13, "undeleting or purging";
-    /// Tombstones that tell expiry from deletion.
-    ExpiryMarks: 13, "marking a deletion as an expiry";
-    /// Segments with a column for every path.
-    Columns: 13, "storing columns";
-    /// Requests that reserve documents for a transaction.
-    Reservations: 13, "reading a document for update";
-    /// The `ReadIndexes` call, after which followers serve a snapshot.
-    LocalReads: 13, "reading a snapshot from a follower";
-    /// Lease promises whose length follows the election timeout.
-    LongPromises: 13, "a long leader lease";
-    /// The setting `sharding.leaderZone`.
-    LeaderZone: 13, "sharding.leaderZone";
-    /// Write ids that are stored by the entry that commits, on a shard that the transaction chooses.
-    DelegatedWriteIds: 13, "storing a write id on another shard";
-    /// Serializable reads that are validated by the conditions of their fragments.
-    SelectionValidation: 13, "validating a query by its conditions";
-    /// Schemas in RELAX NG, and schemas whose web addresses stand for stored documents.
-    ExtendedSchemas: 13, "a schema that uses RELAX NG or needs a catalog";
-    /// Applications that were written for BaseX.
-    BaseXApplications: 13, "an application in the BaseX dialect";
-    /// Splits that are not retried after running out of disk space.
-    AbandonedSplits: 13, "abandoning a split";
-    /// Container changes that are sent as a [`ControlRequest`](crate::ControlRequest).
-    ControlCall: 13, "the general control call";
     /// The commands that follow a purge, and stored results that name their containers.
     Erasure: 14, "erasing purged data from the files";
     /// Fragments that leave out the documents which their transaction has changed.

@@ -34,8 +34,7 @@ pub enum IndexChange {
         #[serde(default, skip_serializing_if = "is_no_version")]
         words_version: u32,
         /// Set when a node converts an outdated index: the key of that index. Every node asks from its own copy of the map,
-        /// so the request does nothing if the index has been replaced or a build was canceled. Needs
-        /// `Feature::CoveringIndexes`.
+        /// so the request does nothing if the index has been replaced or a build was canceled.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         converts: Option<IndexKey>,
     },

@@ -64,7 +64,7 @@ pub use access::Access;
 pub use cluster_map::{
     ClusterMap, ContainerOptions, DeletedContainer, Deletions, MapContainer, MapNode, Settings, UnfinishedRestore,
 };
-pub use code::{Code, Retry};
+pub use code::{Code, ROCKSDB_CORRUPTION, Retry};
 pub use connection::{Connection, Identity, NEWCOMER, is_near};
 pub use control_request::{ContainerChange, ContainerRequest, ControlRequest, ControlResponse};
 pub use declared_index::{

@@ -3,7 +3,6 @@
 //!
 //! Every error contains the rule, so that nobody has to look it up.
 
-use crate::Feature;
 use crate::limits::{CONTAINER_NAME_BYTES_MAX, DOCUMENT_NAME_BYTES_MAX};
 use serde::{Deserialize, Serialize};
 use std::borrow::Cow;
@@ -272,12 +271,6 @@ impl DocumentName {
     #[must_use]
     pub fn is_plain(&self) -> bool {
         self.0.chars().all(is_plain_char)
-    }
-
-    /// What every node must understand before the name is used.
-    #[must_use]
-    pub fn feature(&self) -> Option<Feature> {
-        self.0.contains([':', '%']).then_some(Feature::ColonAndPercentNames)
     }
 }
 

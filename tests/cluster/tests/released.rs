@@ -12,7 +12,7 @@ use phoenixmldb_client::Client;
 use phoenixmldb_client::v1::Consistency;
 use phoenixmldb_cluster_tests::{LONG_TIMEOUTS, cli, client, formed, ok, turn, until, until_copies_are_equal};
 use phoenixmldb_local::LocalCluster;
-use phoenixmldb_types::GENERATION;
+use phoenixmldb_types::generation::{BASELINE_GENERATION, GENERATION};
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -111,7 +111,7 @@ async fn data_and_backups_of_the_second_release_open_whole() {
     let mut release = Release::unpack("dd45701");
     release.cluster.nodes[..2].iter_mut().for_each(|node| node.start().unwrap());
     step(old_data_is_served_by_a_majority_and_closed_to_its_release(&release)).await;
-    step(an_old_text_index_is_rebuilt_once_all_nodes_are_upgraded(&mut release.cluster)).await;
+    step(an_old_text_index_is_rebuilt(&mut release.cluster)).await;
     release.check_data(&client(release.cluster.endpoints())).await;
     release.check_backups().await;
 }
@@ -129,9 +129,8 @@ async fn data_and_backups_of_the_third_release_open_whole() {
 async fn data_and_backups_of_the_fourth_release_open_whole() {
     let _turn = turn().await;
     let mut release = Release::unpack("ea7ccefd");
-    release.cluster.nodes.iter_mut().for_each(|node| node.set_variable("PHOENIXMLDB_HOLD_GENERATION", "true"));
-    let client = formed(&mut release.cluster).await;
-    step(incomplete_indexes_are_unused_until_the_upgrade_has_rebuilt_them(&client)).await;
+    step(incomplete_indexes_are_unused_until_the_upgrade_has_rebuilt_them(&mut release.cluster)).await;
+    let client = client(release.cluster.endpoints());
     release.check_data(&client).await;
     let restored = release.check_backups().await;
     until("the restored indexes are used", || is_repaired(&restored.client)).await;
@@ -143,9 +142,12 @@ async fn old_data_is_served_by_a_majority_and_closed_to_its_release(release: &Re
         .await;
     client.delete_document("orders", "new order.xml", false).await.unwrap();
     let identity = release.identity("node1");
-    assert!(identity.contains(r#""generation": 11"#), "{identity}");
+    assert!(identity.contains(&format!(r#""generation": {BASELINE_GENERATION}"#)), "{identity}");
     until("the cluster reaches the baseline", || async {
-        client.get_cluster().await.is_ok_and(|seen| seen.upgrade.is_some_and(|upgrade| upgrade.generation == 11))
+        client
+            .get_cluster()
+            .await
+            .is_ok_and(|seen| seen.upgrade.is_some_and(|upgrade| upgrade.generation == BASELINE_GENERATION))
     })
     .await;
 }
@@ -180,14 +182,17 @@ async fn is_repaired(client: &Client) -> bool {
     check_repaired(client).await >= REPAIRED.len() - 1 && totals.state == "complete" && totals.unfit == Some(1)
 }
 
-async fn incomplete_indexes_are_unused_until_the_upgrade_has_rebuilt_them(client: &Client) {
-    let at = client.nodes();
-    assert_eq!(check_repaired(client).await, 0);
-    let plan = ok(&cli(&at, &["query", "--explain", REPAIRED[0].0]));
-    assert!(plan.contains("will be rebuilt once the upgrade is finalized"), "{plan}");
+async fn incomplete_indexes_are_unused_until_the_upgrade_has_rebuilt_them(cluster: &mut LocalCluster) {
+    // A minority answers queries, but cannot rebuild anything.
+    cluster.nodes[0].start().unwrap();
+    let minority = client(cluster.endpoints()[..1].to_vec());
+    until("one node answers queries", || async { minority.query(REPAIRED[0].0).await.is_ok() }).await;
+    assert_eq!(check_repaired(&minority).await, 0);
+    let plan = ok(&cli(&minority.nodes(), &["query", "--explain", REPAIRED[0].0]));
+    assert!(plan.contains("it will be rebuilt in the background"), "{plan}");
 
-    drop(ok(&cli(&at, &["finalize", "--yes"])));
-    until("the rebuilt indexes are used", || is_repaired(client)).await;
+    let all = formed(cluster).await;
+    until("the rebuilt indexes are used", || is_repaired(&all)).await;
 }
 
 /// Searches `books/large.xml`, which takes dozens of blocks. Its 12,000 paragraphs read "The runner number N was running
@@ -215,15 +220,12 @@ async fn check_searches(client: &Client, when: &str) {
     }
 }
 
-async fn an_old_text_index_is_rebuilt_once_all_nodes_are_upgraded(cluster: &mut LocalCluster) {
+async fn an_old_text_index_is_rebuilt(cluster: &mut LocalCluster) {
     let index = async |client: &Client| client.list_indexes("books").await.unwrap().remove(0);
 
-    // While the third node is down, the cluster cannot know that it has been upgraded, and leaves the index alone.
     let majority = client(cluster.endpoints()[..2].to_vec());
     until("two nodes answer queries", || async { majority.query("count(collection('books'))").await.is_ok() }).await;
-    check_searches(&majority, "before the rebuild").await;
-    let released = index(&majority).await;
-    assert_eq!((released.definition.as_str(), released.version), ("p as text in en", 1));
+    check_searches(&majority, "without the third node").await;
 
     let all = formed(cluster).await;
     until("searches use the index", || async {
@@ -234,7 +236,7 @@ async fn an_old_text_index_is_rebuilt_once_all_nodes_are_upgraded(cluster: &mut 
     .await;
     until("the index is listed as rebuilt", || async {
         let rebuilt = index(&all).await;
-        rebuilt.version > released.version && rebuilt.state == "complete"
+        rebuilt.definition == "p as text in en" && rebuilt.version > 1 && rebuilt.state == "complete"
     })
     .await;
     check_searches(&all, "after the rebuild").await;

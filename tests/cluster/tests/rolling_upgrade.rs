@@ -8,7 +8,8 @@ use phoenixmldb_cluster_tests::{
 };
 use phoenixmldb_drills::load::{Load, Shape, lost};
 use phoenixmldb_local::{LocalCluster, LocalNode, sibling};
-use std::path::PathBuf;
+use phoenixmldb_types::generation::BASELINE_GENERATION;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
@@ -40,7 +41,7 @@ async fn round(client: &Client, names: &[String; 2], number: u64) -> Result<(), 
 /// Documents that `export` and `backup` read in one batch, on every shard.
 const ARCHIVED_DOCUMENTS: usize = 100;
 
-/// Exports and backs up through each node, which may not know batch reads, or may ask a shard that does not.
+/// Exports and backs up through each node, whose release may differ from that of the shards.
 fn check_bulk_reads(endpoints: &[String]) {
     for endpoint in endpoints.chunks(1) {
         let folder = tempfile::tempdir().unwrap();
@@ -82,14 +83,18 @@ fn released_server(version: &str) -> Option<PathBuf> {
     Some(PathBuf::from(directory).join(version).join("phoenixmldb-server"))
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_rolling_upgrade_from_0_3_fails_no_call() {
-    upgrade_under_load("0.3.0", None).await;
+fn restart(node: &mut LocalNode, program: &Path) {
+    tokio::task::block_in_place(|| node.stop().unwrap());
+    node.set_program(program.to_owned());
+    node.start().unwrap();
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_rolling_upgrade_from_0_4_fails_no_call() {
-    upgrade_under_load("0.4.0", None).await;
+async fn until_refused(node: &mut LocalNode, folder: &Path) {
+    until("the node has exited", || std::future::ready(node.ended().is_some())).await;
+    let log = std::fs::read_to_string(folder.join(format!("{}.log", node.name))).unwrap();
+    assert!(log.contains("rolling upgrades require a cluster that has reached 0.5.0"), "{log}");
+    assert!(log.contains("stop all nodes and start them with this version"), "{log}");
+    assert!(log.contains("upgrade every node to 0.5.0, and run: phoenixmldb-cluster finalize"), "{log}");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -98,23 +103,13 @@ async fn a_rolling_upgrade_from_0_5_fails_no_call() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_held_upgrade_from_0_3_is_rolled_back_and_finalized_unnoticed() {
-    upgrade_under_load("0.3.0", Some(11)).await;
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_held_upgrade_from_0_4_is_rolled_back_and_finalized_unnoticed() {
-    upgrade_under_load("0.4.0", Some(12)).await;
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_held_upgrade_from_0_5_is_rolled_back_and_finalized_unnoticed() {
     upgrade_under_load("0.5.0", Some(13)).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_rolling_upgrade_from_0_2_is_refused_with_steps_that_work() {
-    let Some(previous) = released_server("0.2.0") else { return };
+async fn a_rolling_upgrade_from_0_4_is_refused_with_steps_that_work() {
+    let Some(previous) = released_server("0.4.0") else { return };
     let current = sibling("phoenixmldb-server").unwrap();
     let _turn = alone().await;
     let folder = tempfile::tempdir().unwrap();
@@ -123,19 +118,8 @@ async fn a_rolling_upgrade_from_0_2_is_refused_with_steps_that_work() {
     let client = formed(&mut cluster).await;
     client.create_container("orders", ContainerOptions::default(), false).await.unwrap();
     client.put_document("orders", "old.xml", "<old/>").await.unwrap();
-    let restart = |node: &mut LocalNode, program: &PathBuf| {
-        tokio::task::block_in_place(|| node.stop().unwrap());
-        node.set_program(program.clone());
-        node.start().unwrap();
-    };
-    let until_refused = async |node: &mut LocalNode| {
-        until("the node has exited", || std::future::ready(node.ended().is_some())).await;
-        let log = std::fs::read_to_string(folder.path().join(format!("{}.log", node.name))).unwrap();
-        assert!(log.contains("rolling upgrades require a cluster that has reached 0.3.0"), "{log}");
-        assert!(log.contains("stop all nodes and start them with this version"), "{log}");
-    };
     restart(&mut cluster.nodes[0], &current);
-    until_refused(&mut cluster.nodes[0]).await;
+    until_refused(&mut cluster.nodes[0], folder.path()).await;
     // The refusal has left the data directory as it was.
     restart(&mut cluster.nodes[0], &previous);
     healthy(&client).await;
@@ -145,17 +129,48 @@ async fn a_rolling_upgrade_from_0_2_is_refused_with_steps_that_work() {
     restart(&mut cluster.nodes[1], &current);
     let identity = folder.path().join("node2/node.json");
     until("the node has passed its check", || async {
-        std::fs::read_to_string(&identity).unwrap().contains("generation")
+        std::fs::read_to_string(&identity).unwrap().contains(&format!(r#""generation": {BASELINE_GENERATION}"#))
     })
     .await;
     restart(&mut cluster.nodes[2], &previous);
-    until_refused(&mut cluster.nodes[1]).await;
+    until_refused(&mut cluster.nodes[1], folder.path()).await;
 
     cluster.stop().unwrap();
     cluster.nodes.iter_mut().for_each(|node| node.set_program(current.clone()));
     let client = formed(&mut cluster).await;
     assert_eq!(stored(&client, "orders", "old.xml").await.as_deref(), Some("<old/>"));
     client.put_document("orders", "new.xml", "<new/>").await.unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_upgrade_from_0_4_goes_on_from_0_5_only_after_it_is_finalized() {
+    let Some((oldest, previous)) = released_server("0.4.0").zip(released_server("0.5.0")) else { return };
+    let current = sibling("phoenixmldb-server").unwrap();
+    let _turn = alone().await;
+    let folder = tempfile::tempdir().unwrap();
+    let mut cluster = LocalCluster::combined(folder.path(), 3, LONG_TIMEOUTS).unwrap();
+    for node in &mut cluster.nodes {
+        node.set_program(oldest.clone());
+        node.set_variable("PHOENIXMLDB_HOLD_GENERATION", "true");
+    }
+    let client = formed(&mut cluster).await;
+    client.create_container("orders", ContainerOptions::default(), false).await.unwrap();
+    client.put_document("orders", "old.xml", "<old/>").await.unwrap();
+    for node in &mut cluster.nodes {
+        restart(node, &previous);
+        healthy(&client).await;
+    }
+    restart(&mut cluster.nodes[0], &current);
+    until_refused(&mut cluster.nodes[0], folder.path()).await;
+
+    restart(&mut cluster.nodes[0], &previous);
+    healthy(&client).await;
+    drop(ok(&cli(&cluster.endpoints(), &["finalize", "--yes"])));
+    for node in &mut cluster.nodes {
+        restart(node, &current);
+        healthy(&client).await;
+    }
+    assert_eq!(stored(&client, "orders", "old.xml").await.as_deref(), Some("<old/>"));
 }
 
 /// `held_at` is the generation of the earlier release, if the upgrade is to be held and rolled back first.
@@ -212,9 +227,7 @@ async fn upgrade_under_load(version: &str, held_at: Option<u32>) {
         for node in &mut cluster.nodes {
             tokio::task::block_in_place(|| check_bulk_reads(&endpoints));
             tokio::task::block_in_place(|| check_container_changes(&endpoints));
-            tokio::task::block_in_place(|| node.stop().unwrap());
-            node.set_program(program.clone());
-            node.start().unwrap();
+            restart(node, &program);
             healthy(&client).await;
             serve_rounds().await;
         }
@@ -236,20 +249,16 @@ async fn upgrade_under_load(version: &str, held_at: Option<u32>) {
         serve_rounds().await;
 
         roll_out(previous).await;
-        // Release 0.3.0 lacks the command.
-        if version != "0.3.0" {
-            assert!(ok(&run(&["finalize", "--yes"])).starts_with("nothing to finalize"));
-        }
+        assert!(ok(&run(&["finalize", "--yes"])).starts_with("nothing to finalize"));
         roll_out(current).await;
         until_upgrade_is("held").await;
         assert_eq!(index().await, released);
         assert!(ok(&run(&["finalize", "--yes"])).starts_with("the upgrade is finalized"));
     }
     until_upgrade_is("finalized").await;
-    let is_outdated = ["0.3.0", "0.4.0"].contains(&version);
-    until("the index is current", || async {
+    until("the index is complete, and has not been rebuilt", || async {
         let current = index().await;
-        (current.version > released.version) == is_outdated && current.state == "complete"
+        current.version == released.version && current.state == "complete"
     })
     .await;
     // Features behind the generation gate become available during these rounds.

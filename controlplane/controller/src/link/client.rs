@@ -13,13 +13,10 @@ use phoenixmldb_proto::internal::{
     ControlCallRequest, HeartbeatRequest, HeartbeatResponse, NodeDescription, RegisterRequest, WatchMapRequest,
     WatchMapResponse,
 };
-use phoenixmldb_types::{
-    CallId, ClusterMap, Code, ContainerChange, ControlRequest, ControlResponse, Feature, RaftId, boxed,
-};
+use phoenixmldb_types::{CallId, ClusterMap, Code, ContainerChange, ControlRequest, ControlResponse, RaftId, boxed};
 use std::error::Error as _;
 use std::future::Future;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 use tokio::time::Instant;
 use tonic::{Response, Status, Streaming};
@@ -104,8 +101,6 @@ pub struct ControlClient {
     addresses: Mutex<Vec<String>>,
     leader: Mutex<Option<String>>,
     last_answer: Mutex<Instant>,
-    /// The latest map has [`Feature::ControlCall`].
-    has_general_call: AtomicBool,
     dialer: Arc<dyn Dialer>,
     new_call_id: Box<dyn Fn() -> CallId + Send + Sync>,
 }
@@ -125,7 +120,6 @@ impl ControlClient {
             addresses: Mutex::new(addresses),
             leader: Mutex::new(None),
             last_answer: Mutex::new(Instant::now()),
-            has_general_call: AtomicBool::new(false),
             dialer,
             new_call_id,
         }
@@ -137,9 +131,8 @@ impl ControlClient {
             .max_encoding_message_size(MESSAGE_BYTES_MAX))
     }
 
-    /// Takes the addresses of the controllers and the generation from a new map.
+    /// Takes the addresses of the controllers from a new map.
     pub fn update(&self, map: &ClusterMap) {
-        self.has_general_call.store(map.supports(Feature::ControlCall), Ordering::Relaxed);
         let known: Vec<String> =
             map.nodes.iter().filter(|node| node.controller).map(|node| node.peer_address.clone()).collect();
         if !known.is_empty() {
@@ -254,9 +247,6 @@ impl ControlClient {
             container.call_id.get_or_insert_with(&self.new_call_id);
             let sets_rules = matches!(container.change, ContainerChange::Rules(_));
             timeouts = if sets_rules { Timeouts::PUBLICATION } else { Timeouts::USUAL };
-            if !self.has_general_call.load(Ordering::Relaxed) {
-                return self.legacy_call(container, timeouts).await;
-            }
         }
         let request = json::encode("a request", &request)?;
         json::decode("a response", &ask!(self, call(ControlCallRequest { request }), timeouts)?.response)

@@ -4,7 +4,7 @@
 //! |---|---|
 //! | `node_link` | registers the node, follows the cluster map and sends heartbeats |
 //! | `reporter` | what the link needs from its process, and what it tells it |
-//! | `client`, `admin_calls`, `legacy_calls` | finds the control leader, and calls it |
+//! | `client`, `admin_calls` | finds the control leader, and calls it |
 //! | `own_controller` | starts and stops the node's controller as the map says |
 //! | `recall` | the control leader calls silent members |
 //! | `recovery` | restarts the control group after the permanent loss of its quorum |
@@ -14,7 +14,6 @@
 mod admin_calls;
 mod client;
 mod hand_over;
-mod legacy_calls;
 mod node_link;
 mod own_controller;
 mod raft_settings;

@@ -126,7 +126,7 @@ impl OwnController {
                 self.start().await
             };
             if let Err(fault) = changed {
-                return (self.config.groups.config().on_fatal)(GroupId::CONTROL, fault.to_string());
+                return (self.config.groups.config().on_fatal)(GroupId::CONTROL, fault.into());
             }
         }
     }

@@ -2,7 +2,7 @@
 
 use crate::limits::SETTINGS_SPREAD_MS;
 use phoenixmldb_raft::{Groups, Timing, Tuning};
-use phoenixmldb_types::{ClusterMap, Feature, Settings, boxed};
+use phoenixmldb_types::{ClusterMap, Settings, boxed};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 use tokio::sync::watch;
@@ -32,9 +32,6 @@ pub async fn follow_settings(groups: Weak<Groups>, mut map: watch::Receiver<Opti
         let Some(present) = groups.upgrade().map(|groups| groups.tuning()) else { return };
         if let Some((map, groups)) = map.borrow().as_ref().zip(groups.upgrade()) {
             groups.shut_out(&map.shards.abandoned);
-            if map.supports(Feature::LongPromises) {
-                groups.use_long_promises();
-            }
         }
         if let Some(wanted) = wanted.filter(|wanted| *wanted != present) {
             let tune = |tuning| groups.upgrade().map(|groups| groups.tune(tuning));

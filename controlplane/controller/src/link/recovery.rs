@@ -169,9 +169,6 @@ impl Controller {
         let mut control = ControlServiceClient::new(channel.clone()).max_decoding_message_size(MESSAGE_BYTES_MAX);
         let described = match timeout(SURVEY_LIMIT, control.survey(request)).await {
             Ok(Ok(answer)) if answer.get_ref().raft_id == node.raft_id.0 => answer.into_inner(),
-            Ok(Err(status)) if status.code() == tonic::Code::Unimplemented => {
-                return (Answer::Failed("it runs an earlier version".to_owned()), None);
-            }
             // A process with an empty or another disk may have the address now.
             Ok(Ok(_) | Err(_)) | Err(_) => return (Answer::Silent, None),
         };

@@ -2,7 +2,6 @@
 
 use super::caller::{check_sender, invalid};
 use super::identities::Identities;
-use super::legacy_calls::LegacyCall;
 use super::restore_marks::mark_command;
 use crate::cluster_view::events;
 use crate::controller::Controller;
@@ -21,15 +20,11 @@ use phoenixmldb_proto::internal::control_service_server::{ControlService, Contro
 use phoenixmldb_proto::internal::{
     AnnounceRequest, AnnounceResponse, BalanceRequest, BalanceResponse, CertifyRequest, CertifyResponse,
     CertifyUserRequest, CertifyUserResponse, ChangeAccessRequest, ChangeAccessResponse, ControlAcceptDataLossRequest,
-    ControlAcceptDataLossResponse, ControlCallRequest, ControlCallResponse, ControlChangeIndexesRequest,
-    ControlChangeIndexesResponse, ControlChangeSettingsRequest, ControlChangeSettingsResponse,
-    ControlCreateContainerRequest, ControlCreateContainerResponse, ControlDeleteContainerRequest,
-    ControlDeleteContainerResponse, ControlMarkRestoreRequest, ControlMarkRestoreResponse,
-    ControlPostponeRebuildRequest, ControlPostponeRebuildResponse, ControlRenameContainerRequest,
-    ControlRenameContainerResponse, ControlSetRulesRequest, ControlSetRulesResponse, ControlUpdateContainerRequest,
-    ControlUpdateContainerResponse, GetSnapshotRequest, GetSnapshotResponse, Greeting, HeartbeatRequest,
-    HeartbeatResponse, InviteRequest, InviteResponse, ReadEventsRequest, ReadEventsResponse, RecallRequest,
-    RecallResponse, RecordBackupRequest, RecordBackupResponse, RecordCheckRequest, RecordCheckResponse,
+    ControlAcceptDataLossResponse, ControlCallRequest, ControlCallResponse, ControlChangeSettingsRequest,
+    ControlChangeSettingsResponse, ControlMarkRestoreRequest, ControlMarkRestoreResponse,
+    ControlPostponeRebuildRequest, ControlPostponeRebuildResponse, GetSnapshotRequest, GetSnapshotResponse, Greeting,
+    HeartbeatRequest, HeartbeatResponse, InviteRequest, InviteResponse, ReadEventsRequest, ReadEventsResponse,
+    RecallRequest, RecallResponse, RecordBackupRequest, RecordBackupResponse, RecordCheckRequest, RecordCheckResponse,
     RecordVerbRequest, RecordVerbResponse, RegisterRequest, RegisterResponse, RemoveRequest, RemoveResponse,
     ReplaceDiskRequest, ReplaceDiskResponse, SecureRequest, SecureResponse, SetMaintenanceRequest,
     SetMaintenanceResponse, ShardFinding, ShareAuthoritiesRequest, ShareAuthoritiesResponse, TransferControlRequest,
@@ -191,60 +186,6 @@ impl ControlService for ControlRpc {
         let controller = self.controller(&request.cluster_id, &request.incarnation)?;
         let response = controller.execute(serde_json::from_slice(&request.request).map_err(invalid)?).await?;
         Ok(Response::new(ControlCallResponse { response: json::encode("a response", &response)? }))
-    }
-
-    async fn create_container(
-        &self,
-        request: Request<ControlCreateContainerRequest>,
-    ) -> Result<Response<ControlCreateContainerResponse>, Status> {
-        let controller = self.controller(&request.get_ref().cluster_id, &request.get_ref().incarnation)?;
-        let done = LegacyCall::create(request.into_inner())?.execute(&controller).await?;
-        Ok(Response::new(ControlCreateContainerResponse { container: done.container, created: done.is_changed }))
-    }
-
-    async fn delete_container(
-        &self,
-        request: Request<ControlDeleteContainerRequest>,
-    ) -> Result<Response<ControlDeleteContainerResponse>, Status> {
-        let controller = self.controller(&request.get_ref().cluster_id, &request.get_ref().incarnation)?;
-        let done = LegacyCall::delete(request.into_inner()).execute(&controller).await?;
-        Ok(Response::new(ControlDeleteContainerResponse { container: done.deleted_id, deleted: done.is_changed }))
-    }
-
-    async fn rename_container(
-        &self,
-        request: Request<ControlRenameContainerRequest>,
-    ) -> Result<Response<ControlRenameContainerResponse>, Status> {
-        let controller = self.controller(&request.get_ref().cluster_id, &request.get_ref().incarnation)?;
-        let done = LegacyCall::rename(request.into_inner())?.execute(&controller).await?;
-        Ok(Response::new(ControlRenameContainerResponse { container: done.container }))
-    }
-
-    async fn update_container(
-        &self,
-        request: Request<ControlUpdateContainerRequest>,
-    ) -> Result<Response<ControlUpdateContainerResponse>, Status> {
-        let controller = self.controller(&request.get_ref().cluster_id, &request.get_ref().incarnation)?;
-        let done = LegacyCall::retention(request.into_inner()).execute(&controller).await?;
-        Ok(Response::new(ControlUpdateContainerResponse { container: done.container }))
-    }
-
-    async fn set_rules(
-        &self,
-        request: Request<ControlSetRulesRequest>,
-    ) -> Result<Response<ControlSetRulesResponse>, Status> {
-        let controller = self.controller(&request.get_ref().cluster_id, &request.get_ref().incarnation)?;
-        let done = LegacyCall::rules(request.into_inner())?.execute(&controller).await?;
-        Ok(Response::new(ControlSetRulesResponse { container: done.container, applied: done.is_changed }))
-    }
-
-    async fn change_indexes(
-        &self,
-        request: Request<ControlChangeIndexesRequest>,
-    ) -> Result<Response<ControlChangeIndexesResponse>, Status> {
-        let controller = self.controller(&request.get_ref().cluster_id, &request.get_ref().incarnation)?;
-        let done = LegacyCall::indexes(request.into_inner())?.execute(&controller).await?;
-        Ok(Response::new(ControlChangeIndexesResponse { container: done.container, changed: done.is_changed }))
     }
 
     async fn get_snapshot(

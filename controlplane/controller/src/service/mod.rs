@@ -3,7 +3,6 @@
 mod caller;
 mod handlers;
 mod identities;
-mod legacy_calls;
 mod restore_marks;
 
 pub use caller::proven;

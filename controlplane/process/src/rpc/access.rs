@@ -8,7 +8,7 @@ use crate::gate::keys::{new_key, random};
 use crate::gate::passwords::Hashing;
 use crate::limits::MAP_WAIT_MS_MAX;
 use crate::view::View;
-use phoenixmldb_access::{AccessError, Call, Grant, names, roles};
+use phoenixmldb_access::{AccessError, Call, names, roles};
 use phoenixmldb_proto::PublicError;
 use phoenixmldb_proto::admin::access_service_server::AccessService;
 use phoenixmldb_proto::admin::{
@@ -24,8 +24,7 @@ use phoenixmldb_state::access::{changed, left_out};
 use phoenixmldb_state::{AccessChange, AccessRefusal};
 use phoenixmldb_types::access::{Access, Hidden, Key};
 use phoenixmldb_types::clock::Clock;
-use phoenixmldb_types::generation::COMPLETE_UPGRADE;
-use phoenixmldb_types::{Code, Feature, NodeName};
+use phoenixmldb_types::{Code, NodeName};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
@@ -70,11 +69,6 @@ impl AccessRpc {
         if let Some(call) = call {
             call.note(change.about());
         }
-        if has_call_grant(&change)
-            && !self.view.map.borrow().as_ref().is_some_and(|map| map.supports(Feature::CallGrants))
-        {
-            return Err(PublicError::new(Code::Unsupported, Feature::CallGrants.refusal()).help(COMPLETE_UPGRADE));
-        }
         let done = self.view.client.change_access(&change, user.as_deref().unwrap_or("operator")).await?;
         let mut map = self.view.map.clone();
         let is_known = map.wait_for(|map| map.as_ref().is_some_and(|map| map.version >= done.map_version));
@@ -86,13 +80,6 @@ impl AccessRpc {
         }
         Ok(missing)
     }
-}
-
-/// Controllers of earlier releases would refuse such a change, while the others apply it.
-fn has_call_grant(change: &AccessChange) -> bool {
-    let any = |grants: &Vec<String>| grants.iter().any(|text| Grant::parse(text).is_ok_and(|it| it.is_for_endpoints()));
-    matches!(change, AccessChange::SetRole { grants, .. } if any(grants))
-        || matches!(change, AccessChange::Import { access } if access.roles.values().any(any))
 }
 
 #[phoenixmldb_types::boxed]

@@ -100,9 +100,6 @@ pub(super) async fn fetch(map: &ClusterMap, name: &str) -> Result<GetNodeMetrics
         let mut client = MetricsServiceClient::new(channel).max_decoding_message_size(PAGE_BYTES_MAX);
         match client.scrape(ScrapeRequest { raft_id: node.raft_id.0 }).await {
             Ok(answer) => Ok(with_cluster_settings(answer.into_inner(), map)),
-            Err(status) if status.code() == tonic::Code::Unimplemented => {
-                Err(failed(Code::Unsupported, "this node runs an older release"))
-            }
             Err(status) => Err(failed(Code::Refused, status.message())),
         }
     };

@@ -209,7 +209,6 @@ impl Coordinator {
                 }
             }
         }
-        self.check_names(&seen)?;
         if let Some(first) = prepared.first() {
             self.claim_key(DocumentRef { container, name: &first.name }, stamp, deadline).await?;
         }

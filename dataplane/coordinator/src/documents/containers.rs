@@ -179,7 +179,6 @@ impl Coordinator {
     pub async fn rebuild_columns(&self, container: &str, limit: Duration) -> Result<(), CoordinatorError> {
         let deadline = Instant::now() + limit;
         let rebuild = |container: MapContainer| async move {
-            self.require(Feature::Columns)?;
             let command = &ShardCommand::Columns(ColumnCommand::Build(container.id));
             self.ask_every_shard(FAN_OUT_MAX, |shard| self.send_idempotent(shard, command, deadline)).await.map(drop)
         };
@@ -239,7 +238,6 @@ impl Coordinator {
     pub async fn digest(&self, name: &str, at: Timestamp, limit: Duration) -> Result<Digest, CoordinatorError> {
         let deadline = Instant::now() + limit;
         let container = self.find_container(&ContainerName::parse(name)?).await?;
-        self.require(Feature::Changes)?;
         self.check_given_timestamp(at.0, ReadConsistency::Strong, limit).await?;
         self.clone().with_given_timestamp(Some(at.0)).check_snapshot(&container, Read::At(at), None)?;
         let transport = self.transport();

@@ -55,7 +55,6 @@ impl Coordinator {
         let name = ContainerName::parse(name)?;
         self.call().note(name.as_str());
         self.call().caller.check_container_right(name.as_str(), self.call().needed)?;
-        self.require(Feature::Undeletion)?;
         self.check_majority_side().await?;
         self.control().refresh().await?;
         let map = self.router().map()?;
@@ -168,7 +167,6 @@ impl Coordinator {
             Purged::Prefix(prefix) => (Vec::new(), Some(prefix.to_owned())),
         };
         let purge = |container: MapContainer| async move {
-            self.require(Feature::Undeletion)?;
             let until = self.now(limit).await?;
             // The directory comes first, so that no entry ever leads to a version that is gone.
             for id in container.is_keyed().then_some(container.id.directory()).into_iter().chain([container.id]) {

@@ -14,15 +14,10 @@ use phoenixmldb_protocol::limits::CONFLICT_REPLAYED_MS;
 use phoenixmldb_shard::{Outcome, Refusal, SessionStamp, ShardCommand};
 use phoenixmldb_types::idempotency::IdempotencyKey;
 use phoenixmldb_types::shard_map::session_hash;
-use phoenixmldb_types::{Feature, SessionId, Timestamp, boxed};
+use phoenixmldb_types::{SessionId, Timestamp, boxed};
 use tokio::time::Instant;
 
 impl Coordinator {
-    /// The key of the request, if a conflict may expire for it.
-    pub(crate) fn retryable_key(&self) -> Option<IdempotencyKey> {
-        self.idempotency_key().filter(|_| self.router().map().is_ok_and(|map| map.supports(Feature::DatedConflicts)))
-    }
-
     /// Records the fingerprint of a put under its key, unless the shard of `document` is certain to notice a reuse.
     ///
     /// Error: [`CoordinatorError::WriteIdReused`].
@@ -57,7 +52,7 @@ impl Coordinator {
         hash: u64,
         deadline: Instant,
     ) -> Result<Option<SessionStamp>, CoordinatorError> {
-        match (stamp, self.retryable_key()) {
+        match (stamp, self.idempotency_key()) {
             (Some(stamp), Some(key)) => self.skip_expired_conflicts(stamp, key, hash, deadline).await.map(Some),
             _ => Ok(stamp),
         }

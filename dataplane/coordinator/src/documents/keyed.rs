@@ -31,7 +31,7 @@ use phoenixmldb_protocol::transport::{ContentWanted, Read, ReadRequest, Stored};
 use phoenixmldb_shard::{Change, Outcome, Precondition, Refusal, Written};
 use phoenixmldb_store::{EncodedDocument, Placement};
 use phoenixmldb_types::limits::BATCH_BYTES_MAX;
-use phoenixmldb_types::{DocumentName, Feature, MapContainer, Timestamp};
+use phoenixmldb_types::{DocumentName, MapContainer, Timestamp};
 use std::collections::BTreeMap;
 use std::future::Future;
 use std::sync::Arc;
@@ -269,11 +269,8 @@ impl Coordinator {
             if container.is_keyed() { (container.id.directory(), BATCH_BYTES_MAX) } else { (container.id, 0) };
         let name_hash = |key: &DocumentKey| (key.name.clone(), DocumentRef { container, name: &key.name }.name_hash());
         let read = || self.read_by_hash(id, keys.iter().map(name_hash).collect(), bytes_max, Read::At(at), deadline);
-        let stored = match self.require(Feature::BatchReads) {
-            Ok(()) => Some(follow_splits(read).await?),
-            Err(_) => None,
-        };
-        let known = |document: DocumentRef<'_>| match stored.as_ref()?.get(document.name) {
+        let stored = follow_splits(read).await?;
+        let known = |document: DocumentRef<'_>| match stored.get(document.name) {
             None => Some((None, None)),
             Some(found) if container.is_keyed() => Some((found.content.as_ref()?.placement, None)),
             Some(Located { stored, .. }) => {

@@ -256,12 +256,6 @@ impl Coordinator {
         deadline: Instant,
     ) -> Result<(Option<(Stored, Option<EncodedDocument>)>, Served, ShardId), CoordinatorError> {
         let transport = self.transport();
-        // The shard is still asked, for a name that it accepts, because the answer has to say how the read was served.
-        let stand_in = self.is_premature_name(request.name).await?.then(|| DocumentName::nearest("absent"));
-        let request = match &stand_in {
-            Some(name) => ReadRequest { name, content: ContentWanted::Nothing, ..request },
-            None => request,
-        };
         follow_splits(|| async {
             let shard = self.router().locate_hash(hash)?.id;
             if let Some(at) = self.snapshot_of(request.read)
@@ -275,7 +269,7 @@ impl Coordinator {
             };
             let (found, served) = self.ask_nearest(shard, deadline, request.read, get).await?;
             let served = Served { stale: request.read.is_stale(), ..served };
-            Ok((found.filter(|_| stand_in.is_none()), served, shard))
+            Ok((found, served, shard))
         })
         .await
     }

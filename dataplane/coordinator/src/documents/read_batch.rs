@@ -10,7 +10,7 @@ use phoenixmldb_protocol::error::CoordinatorError;
 use phoenixmldb_protocol::transport::{BatchReadRequest, Read, ReadConsistency, Served, Stored};
 use phoenixmldb_store::EncodedDocument;
 use phoenixmldb_types::limits::{BATCH_BYTES_MAX, BATCH_DOCUMENTS_MAX};
-use phoenixmldb_types::{Code, ContainerId, ContainerName, DocumentName, Feature, MapContainer, ShardId, boxed};
+use phoenixmldb_types::{ContainerId, ContainerName, DocumentName, MapContainer, ShardId, boxed};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use tokio::time::Instant;
@@ -61,8 +61,6 @@ impl Coordinator {
         request: GetManyRequest<'a>,
         limit: Duration,
     ) -> Result<(Vec<BatchEntry>, Served), CoordinatorError> {
-        // Clients fall back to single reads on this code, as they do for a node that lacks the call.
-        self.require_or(Feature::BatchReads, Code::Unsupported)?;
         let GetManyRequest { mut consistency, at, .. } = request;
         let deadline = Instant::now() + limit;
         let this = &self.for_reads(consistency).with_given_timestamp(at);
@@ -141,9 +139,7 @@ impl Coordinator {
         let bytes_per_name = (bytes_max / hashes.len().max(1)) as u64;
         let mut by_shard: BTreeMap<ShardId, Vec<DocumentName>> = BTreeMap::new();
         for (name, hash) in hashes {
-            if !self.is_premature_name(&name).await? {
-                by_shard.entry(self.router().locate_hash(hash)?.id).or_default().push(name);
-            }
+            by_shard.entry(self.router().locate_hash(hash)?.id).or_default().push(name);
         }
         let transport = self.transport();
         let reads = futures::stream::iter(by_shard).map(|(shard, names)| async move {

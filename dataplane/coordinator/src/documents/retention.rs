@@ -12,8 +12,7 @@ use phoenixmldb_types::planted::{self, Bug};
 use phoenixmldb_types::retention::check_period;
 use phoenixmldb_types::xquery_module::{ENDPOINTS_CONTAINER, MODULES_CONTAINER};
 use phoenixmldb_types::{
-    CallId, Code, ContainerChange, ContainerName, DocumentName, Feature, MapContainer, RetentionChange, Timestamp,
-    boxed,
+    CallId, Code, ContainerChange, ContainerName, DocumentName, MapContainer, RetentionChange, Timestamp, boxed,
 };
 use std::time::Duration;
 use tokio::time::Instant;
@@ -41,7 +40,6 @@ impl Coordinator {
                 return Err(CoordinatorError::Field { field: "expire_after_ms", rule });
             }
         }
-        self.require(Feature::Retention)?;
         self.check_majority_side().await?;
         let change = ContainerChange::Retention(change);
         let updated = tokio::time::timeout(limit, self.control().change_container(&name, change, call_id)).await;
@@ -70,11 +68,9 @@ impl Coordinator {
         let precondition =
             if planted::on(Bug::ExpireWithoutVersion) { Precondition::Any } else { Precondition::Version(version) };
         let write = SingleWrite { document: DocumentRef { container, name }, precondition, stamp: None };
-        let deletion =
-            if self.router().map()?.supports(Feature::ExpiryMarks) { Change::Expire } else { Change::Delete };
         match container.has_directories() {
-            true => self.delete_with_directories(write, deletion, deadline).await.map(drop),
-            false => self.write_document(write, deletion, deadline).await.map(drop),
+            true => self.delete_with_directories(write, Change::Expire, deadline).await.map(drop),
+            false => self.write_document(write, Change::Expire, deadline).await.map(drop),
         }
     }
 }

@@ -29,7 +29,7 @@ use phoenixmldb_store::EncodedDocument;
 use phoenixmldb_store::encode::decode_block;
 use phoenixmldb_store::references::{BlockReferences, BlockSource};
 use phoenixmldb_types::limits::{DOCUMENT_BYTES_MAX, STREAMED_DOCUMENT_BYTES_MAX};
-use phoenixmldb_types::{ContainerName, DocumentName, MediaType, Metadata, ShardId, Timestamp, boxed};
+use phoenixmldb_types::{ContainerName, MediaType, Metadata, ShardId, Timestamp, boxed};
 use phoenixmldb_xdm::pieces::PieceParser;
 use std::cell::OnceCell;
 use std::collections::VecDeque;
@@ -57,7 +57,6 @@ impl Coordinator {
     ) -> Result<DocumentInfo, CoordinatorError> {
         let deadline = Instant::now() + limit;
         let container = self.find_container(&ContainerName::parse(request.container)?).await?;
-        self.check_names([&DocumentName::parse(request.name)?])?;
         let name = self.meant_name(&container, request.name, deadline).await?;
         let document = DocumentRef { container: &container, name: &name };
         let PutMetadata { metadata, based_on } = self.metadata_of_put(document, &request, deadline).await?;

@@ -8,7 +8,7 @@ use crate::shards::splits::follow_splits;
 use phoenixmldb_protocol::error::CoordinatorError;
 use phoenixmldb_protocol::transport::{ShardVersions, ShardVersionsRequest, Version};
 use phoenixmldb_types::planted::{self, Bug};
-use phoenixmldb_types::{ContainerName, Feature, MapContainer, Timestamp, boxed};
+use phoenixmldb_types::{ContainerName, MapContainer, Timestamp, boxed};
 use std::time::Duration;
 use tokio::time::Instant;
 
@@ -62,12 +62,8 @@ impl Coordinator {
         let count = page_size("limit", request.count)?;
         let transport = self.transport();
         let list = |container: MapContainer| async move {
-            self.require(Feature::Changes)?;
             let name = self.meant_name(&container, request.name, deadline).await?;
             let at = self.now(limit).await?.min(request.before.unwrap_or(Timestamp::MAX).prev());
-            if self.is_premature_name(&name).await? {
-                return Ok(page_of(Vec::new(), at, count as usize));
-            }
             let wanted = &ShardVersionsRequest { container: container.id, name, at, count: count + 1 };
             let ask = |shard| {
                 self.ask_leader(shard, deadline, RequestKind::Read, move |node, left| async move {

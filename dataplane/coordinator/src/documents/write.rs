@@ -269,7 +269,7 @@ impl Coordinator {
         // Without a stamp no copies are sent, and the last attempt has ended.
         let Some(session) = write.stamp else { return Ok(outcome) };
         if let Outcome::Refused(Refusal::GivenUp { at, .. }) = &mut outcome {
-            *at = self.retryable_key().map(|_| Timestamp::ZERO);
+            *at = self.idempotency_key().map(|_| Timestamp::ZERO);
         }
         let open = |error| self.may_still_happen(place.hash, error);
         let (container, name, at) = (place.container, write.document.name.clone(), Timestamp::ZERO);

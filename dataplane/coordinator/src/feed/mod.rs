@@ -20,7 +20,7 @@ use phoenixmldb_protocol::error::{CoordinatorError, utc_text};
 use phoenixmldb_protocol::transport::{Position, ReadConsistency, ShardChangesRequest, Version};
 use phoenixmldb_store::EncodedDocument;
 use phoenixmldb_types::limits::DOCUMENT_NAME_BYTES_MAX;
-use phoenixmldb_types::{Code, ContainerName, Feature, MapContainer, ShardId, Timestamp, boxed};
+use phoenixmldb_types::{Code, ContainerName, MapContainer, ShardId, Timestamp, boxed};
 use std::time::Duration;
 use tokio::time::{Instant, sleep_until};
 
@@ -136,7 +136,6 @@ impl Coordinator {
         let name = ContainerName::parse(request.container)?;
         let Cursor { feed, position: after } = self.first_cursor(&name, request.start, limit).await?;
         let container = self.followed_container(feed, &name).await?;
-        self.require(Feature::Changes)?;
         let selection = Selection::new(request.filter, &container.rules.namespaces, request.with_content).await?;
         let prefix = request.prefix.to_owned();
         let mut wanted = ShardChangesRequest { container: container.id, prefix, after, until: Timestamp::MAX, count };

@@ -27,8 +27,6 @@ pub(crate) struct CompiledQuery {
     pub(crate) modules: Arc<[ModuleVersion]>,
     /// The digest of the modules of an endpoint, which did not come from their container.
     pub(crate) endpoint_code: Option<[u8; 32]>,
-    /// As in [`Options`]. It becomes true at the end of a rolling upgrade.
-    pub(crate) shards_search: bool,
     /// The default namespaces of its containers.
     pub(crate) namespaces: Arc<DefaultNamespaces>,
 }

@@ -127,7 +127,7 @@ fn why_unfinished(container: &MapContainer, index: &DeclaredIndex) -> String {
         let rebuild = format!("phoenixmldb-cluster index rebuild {}", container.name);
         format!("cannot use index {name}, whose build was canceled; {rebuild}")
     } else if index.since <= container.index_changes.built {
-        format!("cannot use index {name}, which will be rebuilt once the upgrade is finalized")
+        format!("cannot use index {name}, which an earlier release has built; it will be rebuilt in the background")
     } else {
         format!("cannot use index {name}, which is being built")
     }

@@ -29,7 +29,6 @@ use phoenixmldb_protocol::items::{ItemKind, OutputForm, ResultItem, Style, seria
 use phoenixmldb_protocol::time::utc;
 use phoenixmldb_protocol::transport::{FragmentRequest, Output, Read, ReadConsistency};
 use phoenixmldb_runtime::threads::yielding_budget;
-use phoenixmldb_types::Feature;
 use phoenixmldb_xdm::budget::out_of_memory;
 use phoenixmldb_xdm::error::fail;
 use phoenixmldb_xdm::serialize::auto;
@@ -134,9 +133,6 @@ impl QueryRun<'_> {
         let resolver =
             Arc::new(ClusterResolver::new(coordinator.clone(), scope).for_endpoint(request.invocation.clone()));
         if self.may_respond() {
-            resolver.shards.may_deliver.store(false, Ordering::Relaxed);
-        }
-        if request.style.json_nodes && !coordinator.router().map()?.supports(Feature::JsonNodes) {
             resolver.shards.may_deliver.store(false, Ordering::Relaxed);
         }
         let ended = self.produce(&resolver, &mut guard, output).await;

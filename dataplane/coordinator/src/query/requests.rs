@@ -189,7 +189,6 @@ impl ClusterReader {
         let depends_on_content = |plan: Arc<FragmentPlan>| plan.needs == Needs::Content && !plan.selects_all;
         let is_selection = self.scope.transaction.as_ref().is_some_and(|transaction| transaction.is_serializable())
             && !request.joined.contains(&request.container_name)
-            && self.coordinator.router().map().is_ok_and(|map| map.supports(Feature::SelectionValidation))
             && self.coordinator.fragment_plan(&request.query).is_ok_and(depends_on_content);
         if is_selection {
             let request = FragmentRequest { hidden: Arc::default(), ..FragmentRequest::clone(request) };

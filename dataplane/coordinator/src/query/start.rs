@@ -26,7 +26,7 @@ use phoenixmldb_runtime::blocking::catch_panic_async;
 use phoenixmldb_runtime::threads::Runtime;
 use phoenixmldb_shard::SessionStamp;
 use phoenixmldb_types::limits::REQUEST_DEADLINE_MS_DEFAULT;
-use phoenixmldb_types::{Code, Feature, TxnHandle, boxed};
+use phoenixmldb_types::{Code, TxnHandle, boxed};
 use phoenixmldb_xquery::NoResolver;
 use phoenixmldb_xquery::Options;
 use phoenixmldb_xquery::functions::parsing::has_parameter_document;
@@ -101,12 +101,10 @@ impl Coordinator {
         }
         let modules = self.modules(request, deadline);
         let endpoint_code = modules.endpoint_code.as_ref().map(|code| code.digest);
-        let shards_search = self.router().map().is_ok_and(|map| map.supports(Feature::WordsVersion3));
         let defaults = self.default_namespaces(request).await?;
         let key = defaults.cache_key(&request.text);
         let options = Options {
             main_namespaces: defaults.bindings.clone(),
-            shards_search,
             default_collation: request.collation.as_deref().map(Into::into),
             optimize: !request.skips_optimizer,
             ..Options::default()
@@ -116,7 +114,6 @@ impl Coordinator {
         if is_cacheable
             && let Some(known) = self.compiled_queries().get(&key)
             && known.namespaces.bindings == defaults.bindings
-            && known.shards_search == shards_search
             && known.endpoint_code == endpoint_code
             && modules.are_current(&known.modules).await
         {
@@ -132,7 +129,6 @@ impl Coordinator {
                 planned,
                 modules: modules.versions.into_inner().into(),
                 endpoint_code,
-                shards_search,
                 namespaces: defaults.into(),
             })
         };

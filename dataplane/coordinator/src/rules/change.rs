@@ -204,7 +204,6 @@ impl Coordinator {
                 format!("{name} is a system container; set rules on a container of data"),
             ));
         }
-        self.require(Feature::ContainerRules)?;
         let mut rules = existing.map(|container| (*container.rules).clone()).unwrap_or_default();
         rules.revision += 1;
         if change.clears_namespaces {
@@ -261,7 +260,6 @@ impl Coordinator {
     ) -> Result<Option<Bundle>, CoordinatorError> {
         let slot = self.admit("container set", sources.time_left()).await?;
         let this = self.clone();
-        let extension = self.require(Feature::ExtendedSchemas);
         let additions = self.require(Feature::PublishingSchemas);
         run_engine(move || {
             let _slot = slot;
@@ -269,7 +267,6 @@ impl Coordinator {
             let bundle = sources.failure.map_or(gathered, Err)?;
             if let Some(bundle) = &bundle {
                 this.validators().compile(bundle).map_err(invalid_schema)?;
-                extension.or_else(|error| if bundle.is_extended() { Err(error) } else { Ok(()) })?;
                 additions.or_else(|error| if bundle.has_additions() { Err(error) } else { Ok(()) })?;
             }
             Ok(bundle)

@@ -6,7 +6,7 @@ use crate::coordinator::Coordinator;
 use crate::limits::SPARE_TIMESTAMP_AGE_MS_MAX;
 use phoenixmldb_shard::ShardCommand;
 use phoenixmldb_shard::txn::reservation::ReservationCommand;
-use phoenixmldb_types::{Feature, MapNode, ShardId, Timestamp, TxnHandle};
+use phoenixmldb_types::{MapNode, ShardId, Timestamp, TxnHandle};
 use std::time::Duration;
 use tokio::time::Instant;
 
@@ -25,7 +25,7 @@ impl Coordinator {
         let NextAttempt { priority, shard, .. } = self.next_attempt(failed)?;
         let shard = shard?;
         let leader = self.router().leader(shard).filter(|leader| leader != self.router().own())?;
-        let map = self.router().map().ok().filter(|map| map.supports(Feature::Reservations))?;
+        let map = self.router().map().ok()?;
         let documents = priority.documents.into_iter().map(|placed| (placed.key.container, placed.key.name)).collect();
         let reserve = ReservationCommand::Reserve { reservation: priority.reservation, documents, snapshot: None };
         Some((map.node(&leader)?.clone(), RetryTransfer { shard, reservation: ShardCommand::Reservation(reserve) }))

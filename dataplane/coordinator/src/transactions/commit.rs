@@ -15,6 +15,7 @@ use futures::{FutureExt, StreamExt, TryStreamExt};
 use phoenixmldb_protocol::error::CoordinatorError;
 use phoenixmldb_protocol::transport::Read;
 use phoenixmldb_shard::limits::COMMIT_PHASE_MS;
+use phoenixmldb_shard::txn::reservation::Claim;
 use phoenixmldb_shard::{Committed, Outcome, SessionStamp, Written};
 use phoenixmldb_store::Placement;
 use phoenixmldb_types::{Code, MapContainer, Timestamp, TxnHandle, TxnId, boxed};
@@ -145,7 +146,6 @@ impl Coordinator {
     ) -> Result<CommitDriver, CoordinatorError> {
         let phase_ms = commit_phase_ms(buffer.writes.len(), buffer.bytes(), limit);
         let deadline = Instant::now() + limit.min(Duration::from_millis(phase_ms));
-        self.check_names(buffer.writes.keys().map(|key| &key.name))?;
         let start_ts = transaction.read_ts();
         let validated = if transaction.is_serializable() { &buffer.reads } else { &buffer.locked };
         let documents = buffer.writes.keys().chain(validated.documents.keys());
@@ -205,7 +205,7 @@ impl Coordinator {
             findings: Arc::default(),
             claim: match &*transaction.attempt.lock() {
                 Some(attempt) => Some(attempt.priority.reservation.claim),
-                None => self.exempt_claim().filter(|_| transaction.is_exempt.load(Ordering::Relaxed)),
+                None => transaction.is_exempt.load(Ordering::Relaxed).then_some(Claim::EXEMPT),
             },
         })
     }
@@ -290,7 +290,7 @@ impl Coordinator {
             commit_stamp: None,
             result: Vec::new(),
             findings: findings.clone(),
-            claim: self.exempt_claim(),
+            claim: Some(Claim::EXEMPT),
         };
         let (sender, receiver) = oneshot::channel();
         // Fails if the caller has gone. The client can repeat the write with the same stamp.

@@ -110,11 +110,9 @@ impl Coordinator {
         (!container.is_keyed()).then_some(Delegation { hash, at: UNRECORDED })
     }
 
-    /// Makes the commit of a transaction with a write id store `result`, provided that every replica can decode it.
+    /// Makes the commit of a transaction with a write id store `result`.
     pub fn store_with_commit(&self, handle: TxnHandle, result: Vec<u8>) {
-        if self.require(Feature::StoredResults).is_ok()
-            && let Ok(transaction) = self.active_transaction(handle)
-        {
+        if let Ok(transaction) = self.active_transaction(handle) {
             *transaction.result.lock() = match self.require(Feature::Erasure) {
                 Ok(()) => phoenixmldb_shard::stored_result::labeled(&transaction.containers.used(), result),
                 Err(_) => result,
@@ -181,11 +179,7 @@ impl Coordinator {
             (Some(known), _) if now.ms_since(known.at) < DELEGATION_AGE_MS_MAX => return Ok(known.hash),
             (Some(known), _) => known.hash,
             // Shards never merge, so the delegation and the answer stay apart.
-            (None, Some(range))
-                if !(range.first..=range.last).contains(&home) && map.supports(Feature::DelegatedWriteIds) =>
-            {
-                range.first
-            }
+            (None, Some(range)) if !(range.first..=range.last).contains(&home) => range.first,
             (None, _) => return Ok(home),
         };
         let outcome =

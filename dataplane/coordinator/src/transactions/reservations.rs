@@ -15,18 +15,14 @@ use crate::transactions::attempt::{Attempt, NextAttempt, PlacedDocument, Priorit
 use futures::FutureExt;
 use phoenixmldb_access::{Permission, Permissions};
 use phoenixmldb_protocol::error::CoordinatorError;
-use phoenixmldb_shard::txn::reservation::{Claim, ReservationCommand};
+use phoenixmldb_shard::txn::reservation::ReservationCommand;
 use phoenixmldb_shard::{Outcome, Refusal, ShardCommand};
-use phoenixmldb_types::{ContainerId, DocumentName, Feature, ShardId, Timestamp, TxnHandle};
+use phoenixmldb_types::{ContainerId, DocumentName, ShardId, Timestamp, TxnHandle};
 use std::collections::BTreeSet;
 use std::time::Duration;
 use tokio::time::Instant;
 
 impl Coordinator {
-    pub(crate) fn exempt_claim(&self) -> Option<Claim> {
-        self.router().map().ok()?.supports(Feature::Reservations).then_some(Claim::EXEMPT)
-    }
-
     /// Those of some containers in which the caller may delay other writers.
     fn writable(&self, mut containers: BTreeSet<ContainerId>) -> BTreeSet<ContainerId> {
         let may = |name: &str, needed: Permission| {

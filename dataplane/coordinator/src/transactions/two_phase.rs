@@ -28,7 +28,7 @@ use phoenixmldb_shard::{Change, Committed, Outcome, Refusal, SessionStamp, Shard
 use phoenixmldb_store::EncodedDocument;
 use phoenixmldb_types::limits::LEADER_WAIT_MS;
 use phoenixmldb_types::planted::{self, Bug};
-use phoenixmldb_types::{Epoch, Feature, ShardId, Timestamp, TxnHandle, TxnId};
+use phoenixmldb_types::{Epoch, ShardId, Timestamp, TxnHandle, TxnId};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
@@ -155,7 +155,6 @@ impl CommitDriver {
         self.plan.reads.is_empty()
             && self.stamp.is_none()
             && !self.coordinator.router().has_lost_quorum(self.txn.anchor)
-            && (self.commit_stamp.is_none() || self.coordinator.require(Feature::DelegatedWriteIds).is_ok())
     }
 
     fn last_step(&self, epoch: Epoch, participants: &[ShardId]) -> TxnCommand {

@@ -19,7 +19,7 @@ use phoenixmldb_shard::{Change, SessionStamp};
 use phoenixmldb_store::EncodedDocument;
 use phoenixmldb_types::DocumentName;
 use phoenixmldb_types::limits::DOCUMENT_BYTES_MAX;
-use phoenixmldb_types::{ContainerName, Feature, MapContainer, Metadata, ShardId, Timestamp, TxnHandle, boxed};
+use phoenixmldb_types::{ContainerName, MapContainer, Metadata, ShardId, Timestamp, TxnHandle, boxed};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
@@ -85,8 +85,7 @@ impl Coordinator {
             let rule = format!("{ms} ms is not between 1 ms and {} minutes", TRANSACTION_TIMEOUT_MS_MAX / 60_000);
             return Err(CoordinatorError::Field { field: "timeout", rule });
         }
-        let may_queue =
-            retry != Retry::Unannounced && !request.read_only && self.router().map()?.supports(Feature::Reservations);
+        let may_queue = retry != Retry::Unannounced && !request.read_only;
         let next = match retry {
             Retry::Of(failed) if may_queue => self.next_attempt(failed).inspect(|_| self.forget_retry(failed)),
             Retry::Of(_) | Retry::Announced | Retry::Unannounced => None,
@@ -270,8 +269,7 @@ impl Coordinator {
         })
     }
 
-    /// Reserves a document, which need not exist, and has the commit check that it is unchanged. The caller has checked
-    /// [`Feature::Reservations`].
+    /// Reserves a document, which need not exist, and has the commit check that it is unchanged.
     ///
     /// Error: [`CoordinatorError::TransactionConflict`] if it is taken or has changed, which ends the transaction.
     #[boxed]

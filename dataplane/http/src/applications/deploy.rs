@@ -28,9 +28,8 @@ use phoenixmldb_proto::v1::{
     ApplicationFile, DeleteDocumentRequest, DeployResponse, DeploymentChange, Isolation, ListDocumentsRequest,
     ListDocumentsResponse, Obstacle, PutDocumentRequest, TransactionDeleteRequest, TransactionPutRequest,
 };
-use phoenixmldb_types::generation::COMPLETE_UPGRADE;
 use phoenixmldb_types::xquery_module::{ENDPOINTS_CONTAINER, MODULES_CONTAINER};
-use phoenixmldb_types::{Access, Code, Feature, MediaType, Timestamp};
+use phoenixmldb_types::{Access, Code, MediaType, Timestamp};
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::sync::Arc;
 
@@ -385,9 +384,6 @@ impl Author {
         self.require_deploy()?;
         let folder = Arc::new(compiling(move || Folder::read(&name, files)).await??);
         let is_basex = folder.settings.dialect.is_some();
-        if is_basex && !self.catalog.supports(Feature::BaseXApplications) {
-            return Err(Problem::new(Code::Unsupported, Feature::BaseXApplications.refusal()).help(COMPLETE_UPGRADE));
-        }
         let mut response = retrying(|| self.deploy_once(&folder, is_dry_run)).await?;
         if (is_basex || is_dry_run) && response.missing_files.is_empty() {
             match self.survey(folder).await {

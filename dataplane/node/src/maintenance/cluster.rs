@@ -8,7 +8,7 @@ use crate::replicas::Replicas;
 use phoenixmldb_coordinator::{Coordinator, CoordinatorError};
 use phoenixmldb_runtime::jobs::{Failure, Job, Next};
 use phoenixmldb_types::planted::{self, Bug};
-use phoenixmldb_types::{ClusterMap, ContainerId, ControlRequest, DeletedContainer, Feature, MapContainer};
+use phoenixmldb_types::{ClusterMap, ContainerId, ControlRequest, DeletedContainer, MapContainer};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
@@ -63,9 +63,7 @@ impl LossRepair {
 impl Job for LossRepair {
     async fn step(&mut self) -> Result<Next, Failure> {
         let Self { replicas, repair } = self;
-        let is_due = |map: &Arc<ClusterMap>| {
-            map.shards.awaits_repair() && map.supports(Feature::Timelines) && replicas.leads_oracle()
-        };
+        let is_due = |map: &Arc<ClusterMap>| map.shards.awaits_repair() && replicas.leads_oracle();
         let Some(map) = replicas.map().filter(is_due) else { return Ok(Next::Later) };
         if repair.timeline != map.shards.timeline() {
             *repair = Repair { timeline: map.shards.timeline(), ..Repair::default() };

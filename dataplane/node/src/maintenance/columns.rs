@@ -15,7 +15,7 @@ use phoenixmldb_shard::columns::ColumnCommand;
 use phoenixmldb_store::words::IndexKeys;
 use phoenixmldb_store::words::manifest::{Manifest, Segment};
 use phoenixmldb_store::{KvError, Snapshot, columns, tally};
-use phoenixmldb_types::{ClusterMap, ContainerId, Feature, MapContainer, ShardId};
+use phoenixmldb_types::{ClusterMap, ContainerId, MapContainer, ShardId};
 use std::collections::BTreeMap;
 use tokio::time::Instant;
 
@@ -49,7 +49,7 @@ impl Replicas {
 
     /// Works on the containers that are due. Returns whether none had a backlog.
     pub(crate) async fn build_columns(&self, shard: ShardId, group: &RaftGroup, token: LeaderToken) -> bool {
-        let Some(map) = self.map().filter(|map| map.supports(Feature::Columns)) else { return true };
+        let Some(map) = self.map() else { return true };
         let ColumnBuilds { documents_min, paces, .. } = &self.column_builds;
         let Some(claim) = self.jobs.claim(COLUMNS_JOB, shard.0) else { return false };
         let earlier = paces.lock().remove(&shard);

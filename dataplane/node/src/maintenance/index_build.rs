@@ -28,25 +28,17 @@ use phoenixmldb_store::kv::Caching;
 use phoenixmldb_store::posting::Posting;
 use phoenixmldb_store::visible::VisibleVersions;
 use phoenixmldb_store::{Cf, Snapshot, index_state, keyspace, mvcc};
-use phoenixmldb_types::{ContainerId, DeclaredIndex, Feature, IndexKey, MapContainer, ShardId, Timestamp};
+use phoenixmldb_types::{ContainerId, DeclaredIndex, IndexKey, MapContainer, ShardId, Timestamp};
 use std::time::Duration;
 use tokio::time::Instant;
 
-#[derive(Clone, Copy)]
-struct PageOptions {
-    /// All replicas can add the entries of new indexes to those that a version has.
-    may_add: bool,
-    /// Short requests are arriving, which wait while a page is applied.
-    is_yielding: bool,
-}
-
 /// The next documents, with entries for those that lack some. `None`: nothing is left to build, or the shard does not know the
-/// indexes of the map yet.
+/// indexes of the map yet. `is_yielding`: short requests are arriving, which wait while a page is applied.
 fn next_page(
     view: &dyn Snapshot,
     shard: ShardId,
     container: &MapContainer,
-    PageOptions { may_add, is_yielding }: PageOptions,
+    is_yielding: bool,
 ) -> Result<Option<IndexPage>, IndexingError> {
     let divisor = if is_yielding { YIELDING_PAGE_FACTOR } else { 1 };
     let version = container.index_changes.version;
@@ -88,7 +80,7 @@ fn next_page(
             continue;
         }
         // An entry that matches every condition stands in for values that its writer did not look for, and has to go.
-        let adds = may_add && !present.entries.iter().any(Posting::is_any);
+        let adds = !present.entries.iter().any(Posting::is_any);
         let (postings, read_bytes) =
             match postings_of(&view, &document, &info, if adds { &mut of_new } else { &mut of_all }) {
                 Ok(found) => found,
@@ -107,7 +99,7 @@ fn next_command(
     view: &dyn Snapshot,
     shard: ShardId,
     container: &MapContainer,
-    options: PageOptions,
+    is_yielding: bool,
     resting: &mut Vec<IndexKey>,
 ) -> Result<Option<ShardCommand>, IndexingError> {
     let may_build = !container.index_changes.is_cancelled;
@@ -126,7 +118,7 @@ fn next_command(
     }
     // A split waits with the postings of older documents; the children continue where the parent has stopped.
     let may_build = may_build && SplitState::load(view, shard)?.is_none();
-    let page = if may_build { next_page(view, shard, container, options)? } else { None };
+    let page = if may_build { next_page(view, shard, container, is_yielding)? } else { None };
     Ok(page.map(ShardCommand::IndexDocuments))
 }
 
@@ -211,9 +203,8 @@ impl Replicas {
                 return Err(BuildError::Failed(TransportError::ReadOnly("the disk is full".to_owned())));
             }
             let guard = self.state_changes(shard).guard();
-            let may_add = self.map().is_some_and(|map| map.supports(Feature::CoveringIndexes));
-            let options = PageOptions { may_add, is_yielding: self.foreground.is_active() };
-            let read = || next_command(&*self.kv().snapshot(), shard, &container, options, &mut resting);
+            let is_yielding = self.foreground.is_active();
+            let read = || next_command(&*self.kv().snapshot(), shard, &container, is_yielding, &mut resting);
             // Without a build, the work is in the journals of text indexes, which every search reads.
             let urgency = if container.index_changes.is_building() { Urgency::Background } else { Urgency::Prompt };
             let command = urgency.run(read);
@@ -239,7 +230,7 @@ impl Replicas {
             served_outcome(&reply).map_err(BuildError::Interrupted)?;
             self.index_builds().retain_failures(shard, |other| other != container.id);
             // Pages are applied on the threads that serve other nodes, and must leave them time for short requests.
-            if options.is_yielding {
+            if is_yielding {
                 tokio::time::sleep(begun.elapsed().min(Duration::from_millis(YIELDING_PAUSE_MS_MAX))).await;
             }
         }
@@ -302,10 +293,6 @@ mod tests {
 
     #[test]
     fn a_shard_builds_page_by_page_and_is_complete_after_the_last_one() {
-        [false, true].into_iter().for_each(builds_page_by_page);
-    }
-
-    fn builds_page_by_page(may_add: bool) {
         let index = DeclaredIndex::new(IndexDefinition::parse("v").unwrap(), IndexKey(1), 1);
         let container = MapContainer {
             name: ContainerName::parse("c").unwrap(),
@@ -333,8 +320,7 @@ mod tests {
             let (epoch, container, commit_ts) = (Epoch(0), container.id, Timestamp(number + 1));
             carry_out(&kv, &ShardCommand::Write { epoch, container, commit_ts, session: None, ops: vec![put] });
         }
-        let next =
-            || next_page(&*kv.snapshot(), SHARD, &container, PageOptions { may_add, is_yielding: false }).unwrap();
+        let next = || next_page(&*kv.snapshot(), SHARD, &container, false).unwrap();
         assert_eq!(next(), None, "the shard does not know the index");
         let indexes = container.all_indexes().iter().map(listed).collect();
         let list = IndexList { container: container.id, version: 1, indexes, dropped: vec![] };
@@ -346,7 +332,7 @@ mod tests {
         let mut pages = 0;
         while let Some(page) = next() {
             assert!(!is_usable(u64::MAX));
-            assert_eq!((page.documents.is_empty(), page.additions.is_empty()), (may_add, !may_add));
+            assert_eq!((page.documents.is_empty(), page.additions.is_empty()), (true, false));
             carry_out(&kv, &ShardCommand::IndexDocuments(page));
             pages += 1;
         }

@@ -5,16 +5,14 @@
 
 use super::Replicas;
 use crate::limits::RESOLVED_INTERVAL_MS;
-use phoenixmldb_types::{ClusterMap, ControlRequest, Feature, ShardId};
+use phoenixmldb_types::{ClusterMap, ControlRequest, ShardId};
 use std::sync::Arc;
 
 impl Replicas {
     /// Call it before any replica is opened.
     pub(super) fn hold_lost_logs(&self, map: &ClusterMap) {
         let lost = self.placed_groups(map).into_iter().filter(|group| self.groups.has_accepted_loss(*group));
-        if map.supports(Feature::Timelines) {
-            *self.unreported_losses.lock() = lost.filter_map(|group| group.as_shard()).collect();
-        }
+        *self.unreported_losses.lock() = lost.filter_map(|group| group.as_shard()).collect();
     }
 
     pub(super) async fn report_lost_logs(self: Arc<Self>) {

@@ -85,7 +85,7 @@ use phoenixmldb_shard::clock::TimestampAllocator;
 use phoenixmldb_store::Kv;
 use phoenixmldb_types::clock::Clock;
 use phoenixmldb_types::shard_map::{Replica, Shard};
-use phoenixmldb_types::{ClusterMap, Epoch, Feature, GroupId, NodeName, RaftId, ShardId};
+use phoenixmldb_types::{ClusterMap, Epoch, GroupId, NodeName, RaftId, ShardId};
 use std::collections::{BTreeSet, HashMap};
 use std::path::PathBuf;
 use std::sync::{Arc, OnceLock};
@@ -259,11 +259,6 @@ impl Replicas {
     /// then.
     pub(crate) fn incarnation(&self) -> String {
         self.map.borrow().as_ref().map(|map| map.incarnation.clone()).unwrap_or_default()
-    }
-
-    /// Whether every node understands a feature, according to the map.
-    pub(crate) fn supports(&self, feature: Feature) -> bool {
-        self.map.borrow().as_ref().is_some_and(|map| map.supports(feature))
     }
 
     /// Whether this disk is that of a controller.

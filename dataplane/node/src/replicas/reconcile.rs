@@ -23,7 +23,7 @@ use phoenixmldb_shard::split::SplitCommand;
 use phoenixmldb_shard::{ShardCommand, containers, meta, schema_fence};
 use phoenixmldb_store::tally;
 use phoenixmldb_types::shard_map::{Replica, Shard};
-use phoenixmldb_types::{ClusterMap, Epoch, Feature, GroupId, ShardId};
+use phoenixmldb_types::{ClusterMap, Epoch, GroupId, ShardId};
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -272,12 +272,12 @@ impl Replicas {
             if list.is_applied(&*view, shard) == Ok(false) {
                 commands.push(ShardCommand::of_containers(list));
             }
-            if map.supports(Feature::StoredTallies) && tally::are_kept(&*view, shard) == Ok(false) {
+            if tally::are_kept(&*view, shard) == Ok(false) {
                 commands.push(ShardCommand::StartTallies);
             }
             let changed = map.containers.iter().filter(|one| {
                 retention::is_outdated(&*view, shard, one) == Ok(true)
-                    || map.supports(Feature::Columns) && retention::is_needed_by_indexes(&*view, shard, one) == Ok(true)
+                    || retention::is_needed_by_indexes(&*view, shard, one) == Ok(true)
             });
             commands.extend(changed.map(|one| ShardCommand::SetRetention(ContainerRetention::of(one))));
             for (container, revision) in map.containers.iter().map(|one| (one.id, one.rules.schema_revision)) {

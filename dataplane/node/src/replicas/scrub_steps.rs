@@ -8,7 +8,7 @@ use phoenixmldb_proto::internal::{ScrubRequest, ScrubResponse, ScrubStep};
 use phoenixmldb_protocol::transport::TransportError;
 use phoenixmldb_raft::RaftGroup;
 use phoenixmldb_shard::ShardCommand;
-use phoenixmldb_types::{Feature, GroupId};
+use phoenixmldb_types::GroupId;
 use std::time::Duration;
 
 impl Replicas {
@@ -39,9 +39,6 @@ impl Replicas {
     }
 
     async fn mark_comparison(&self, group: &RaftGroup) -> Result<u64, TransportError> {
-        if !self.supports(Feature::Scrub) {
-            return Err(failed(&"the cluster has not been upgraded yet"));
-        }
         let token = group.leadership().ok_or(TransportError::NotLeader { leader: None })?;
         let reply = group.propose_as(token, Bytes::from(ShardCommand::Compare.to_bytes())).await;
         let reply = reply.map_err(|error| self.group_error(group, &error))?;

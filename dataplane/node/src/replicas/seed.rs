@@ -50,9 +50,6 @@ impl LeaderStream {
         let mut client = SeedServiceClient::new(channel).max_decoding_message_size(MESSAGE_BYTES_MAX);
         let responses = match tokio::time::timeout(IDLE_MAX, client.fetch(ReceiverStream::new(queued))).await {
             Ok(Ok(responses)) => responses.into_inner(),
-            Ok(Err(status)) if status.code() == tonic::Code::Unimplemented => {
-                return Err("it runs an earlier version".to_owned());
-            }
             Ok(Err(status)) => return Err(PublicError::from(&status).message),
             Err(_) => return Err("no response".to_owned()),
         };

@@ -266,10 +266,6 @@ impl TransactionService for ForwardingRpc {
 
     async fn transaction_get(&self, request: Request<TransactionGetRequest>) -> Answer<TransactionGetResponse> {
         let answer = async {
-            // A coordinator of an earlier release would ignore the field.
-            if request.get_ref().for_update {
-                self.local.coordinator.require(Feature::Reservations).map_err(status)?;
-            }
             match self.remote(&request.get_ref().transaction_id) {
                 Some(remote) => self.forward_or_redirect(&remote, "TransactionGet", &request).await,
                 None => self.local.get(request).await,

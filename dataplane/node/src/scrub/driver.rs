@@ -9,11 +9,11 @@ use crate::metrics::counters::increment;
 use crate::replicas::Replicas;
 use phoenixmldb_engine::{Engine, TableError};
 use phoenixmldb_raft::durable_file::write_durably;
-use phoenixmldb_raft::{StateFault, blocking};
+use phoenixmldb_raft::{Fatal, StateFault, blocking};
 use phoenixmldb_store::Cf;
 use phoenixmldb_types::clock::Clock;
 use phoenixmldb_types::planted::{self, Bug};
-use phoenixmldb_types::{ClusterMap, Feature, GroupId, NodeName, ShardId};
+use phoenixmldb_types::{ClusterMap, GroupId, NodeName, ShardId};
 use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
@@ -78,7 +78,7 @@ fn name(group: GroupId) -> String {
 }
 
 fn is_on(map: &ClusterMap) -> bool {
-    map.supports(Feature::Scrub) && map.settings.scrub_interval_ms > 0
+    map.settings.scrub_interval_ms > 0
 }
 
 impl Scrubber {
@@ -122,7 +122,7 @@ impl Scrubber {
     }
 
     /// Runs until the node stops.
-    pub(crate) async fn run(mut self, on_fatal: Arc<dyn Fn(String) + Send + Sync>) {
+    pub(crate) async fn run(mut self, on_fatal: Arc<dyn Fn(Fatal) + Send + Sync>) {
         // Otherwise every restart would postpone the first pass.
         if !self.file.exists() {
             self.save_or_warn();
@@ -136,7 +136,7 @@ impl Scrubber {
             }
         };
         tokio::select! {
-        fault = self.work() => on_fatal(fault.to_string()),
+        fault = self.work() => on_fatal(fault.into()),
         () = quarantine => {}
         }
     }

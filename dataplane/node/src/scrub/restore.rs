@@ -3,24 +3,21 @@
 use super::comparison::{Comparer, Urgency};
 use super::verdict::{check_size, sources};
 use crate::replicas::Replicas;
-use phoenixmldb_types::{ClusterMap, Feature, GroupId, ShardId};
+use phoenixmldb_raft::Fatal;
+use phoenixmldb_types::{ClusterMap, GroupId, ShardId};
 use std::sync::Arc;
 use tokio::sync::Mutex;
 
 pub(crate) struct ReplicaRestorer {
     replicas: Arc<Replicas>,
     comparer: Comparer,
-    on_fatal: Arc<dyn Fn(String) + Send + Sync>,
+    on_fatal: Arc<dyn Fn(Fatal) + Send + Sync>,
     /// One step at a time, so that a repeated request does not discard a replica twice.
     turn: Mutex<()>,
 }
 
 impl ReplicaRestorer {
-    pub(crate) fn new(
-        replicas: Arc<Replicas>,
-        comparer: Comparer,
-        on_fatal: Arc<dyn Fn(String) + Send + Sync>,
-    ) -> Self {
+    pub(crate) fn new(replicas: Arc<Replicas>, comparer: Comparer, on_fatal: Arc<dyn Fn(Fatal) + Send + Sync>) -> Self {
         Self { replicas, comparer, on_fatal, turn: Mutex::default() }
     }
 
@@ -29,8 +26,7 @@ impl ReplicaRestorer {
     pub(crate) async fn step(&self, shard: ShardId) -> Result<bool, String> {
         let _turn = self.turn.lock().await;
         let group = GroupId::shard(shard);
-        let map = self.replicas.map().filter(|map| map.supports(Feature::Scrub));
-        let map = map.ok_or("the cluster has not been upgraded yet")?;
+        let map = self.replicas.map().ok_or("the node has no cluster map yet")?;
         if !self.replicas.placed_groups(&map).contains(&group) {
             // It has moved away.
             return Ok(true);
@@ -66,7 +62,7 @@ impl ReplicaRestorer {
             Ok(true) => Ok(()),
             Ok(false) => Err("replicas are being moved".to_owned()),
             Err(fault) => {
-                (self.on_fatal)(fault.to_string());
+                (self.on_fatal)(fault.clone().into());
                 Err(fault.to_string())
             }
         }

@@ -72,7 +72,6 @@ pub(crate) struct Syntax {
 
 impl Syntax {
     pub(crate) fn load(uri: &str, sources: &mut Sources<'_>) -> Result<Self, SchemaError> {
-        sources.is_extended = true;
         let mut reader = Reader { sources, state: State::default() };
         let start = reader.document(uri, &Str::new(), Reader::pattern)?;
         let State { roots, definitions, names, datatypes, .. } = reader.state;

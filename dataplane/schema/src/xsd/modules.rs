@@ -59,7 +59,6 @@ fn copy_of(import: &Element, sources: &mut Sources<'_>) -> Result<Option<Element
         && let Some(content) = sources.peek(&uri)
         && Element::parse(&uri, content).is_ok_and(|root| root.attribute("targetNamespace") == namespace)
     {
-        sources.is_extended = true;
         return sources.xml(&uri).map(Some);
     }
     if is_built_in {

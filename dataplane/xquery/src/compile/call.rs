@@ -9,7 +9,7 @@ use crate::functions::fulltext::takes_options;
 use crate::syntax::WITH_OPTIONS;
 use crate::syntax::ast::{self, Argument, ArrowTarget, Expr, Span};
 use phoenixmldb_xdm::atomic::SCHEMA_NAMESPACE;
-use phoenixmldb_xdm::error::{ERROR_NAMESPACE, Result, fail};
+use phoenixmldb_xdm::error::{Cause, ERROR_NAMESPACE, Result, fail};
 use phoenixmldb_xdm::{AtomicType, QName, Sequence};
 use std::collections::HashSet;
 use std::sync::Arc;
@@ -28,7 +28,10 @@ impl Compiler {
             return Ok(Op::Const(Sequence::Empty));
         }
         let known = self.seen(self.variables.get(&resolved));
-        known.map(Op::Global).ok_or_else(|| fail("XPST0008", format!("variable ${name} is not declared")))
+        known.map(Op::Global).ok_or_else(|| {
+            fail("XPST0008", format!("variable ${name} is not declared"))
+                .because(Cause::Undeclared(name.to_string().into()))
+        })
     }
 
     pub(super) fn open_args(&mut self, args: &[Argument]) -> Result<OpenArgs> {
@@ -159,7 +162,8 @@ impl Compiler {
         let ours = QName { uri: DATABASE_NAMESPACE.into(), ..resolved.clone() };
         let lacks_prefix = !known && name.qualifier == ast::Qualifier::None && builtins::exists(&ours);
         let advice = advice.or_else(|| lacks_prefix.then(|| format!("; did you mean dbxml:{name}?")));
-        Err(fail("XPST0017", format!("function {name} {what}{}", advice.unwrap_or_default())))
+        Err(fail("XPST0017", format!("function {name} {what}{}", advice.unwrap_or_default()))
+            .because(Cause::Undeclared(name.to_string().into())))
     }
 
     pub(super) fn inline_function(&mut self, function: &ast::InlineFunction) -> Result<Op> {

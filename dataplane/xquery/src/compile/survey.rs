@@ -7,7 +7,7 @@ use crate::foreign;
 use crate::limits::SURVEY_FINDINGS_MAX;
 use crate::syntax::ast::{DeclarationKind, Module};
 use crate::syntax::parse_leniently;
-use phoenixmldb_xdm::error::{Error, Result};
+use phoenixmldb_xdm::error::{Cause, Error, Result};
 use std::sync::Arc;
 
 impl Compiler {
@@ -89,8 +89,8 @@ pub(crate) fn survey(
     }
     own.module.body().map(|body| compiler.standalone(body)).transpose()?;
     let uses_missing = |error: &Error| {
-        let name = error.message.strip_prefix("function ").or(error.message.strip_prefix("variable $"));
-        name.and_then(|name| name.split_once(':')).is_some_and(|(prefix, _)| missing.iter().any(|it| it == prefix))
+        let Some(Cause::Undeclared(name)) = &error.cause else { return false };
+        name.split_once(':').is_some_and(|(prefix, _)| missing.iter().any(|it| it == prefix))
     };
     findings.extend(compiler.findings.into_iter().flatten().filter(|error| !uses_missing(error)));
     Ok((own.module, own.context))

@@ -93,8 +93,6 @@ pub(crate) struct Declarations {
     /// The static context of the main module, which fragments have too.
     pub(super) context: Arc<StaticContext>,
     pub(super) span_shifts: Vec<u32>,
-    /// As in [`crate::Options`].
-    pub(crate) shards_search: bool,
     /// Whether any part of the program can call `fn:generate-id` or `dbxml:uuid`, perhaps through a function item.
     pub(super) generates_ids: bool,
     /// Those of the functions, then those of the variables.
@@ -108,7 +106,6 @@ impl Declarations {
             globals: program.globals.clone(),
             context: program.context.clone(),
             span_shifts: program.span_shifts(),
-            shards_search: true,
             generates_ids: false,
             traits: vec![Traits::default(); program.functions.len() + program.globals.len()],
         };

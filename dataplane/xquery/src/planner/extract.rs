@@ -19,7 +19,6 @@ use crate::compile::expressions::{
 use crate::compile::operators::{Parameter, Remote};
 use crate::compile::plan::{Construct, FunctionPlan, FunctionRef, Naming, Op, Plan, Slot, shifted};
 use crate::compile::{Scope, children_mut, dependencies};
-use crate::context::FULL_TEXT_NAMESPACE;
 use crate::functions::signature::Depends;
 use crate::limits::JOINED_CONTAINERS_MAX;
 use crate::stack::deeper;
@@ -178,8 +177,7 @@ impl Extraction<'_> {
         }
         match &mut plan.op {
             Op::CallBuiltin(builtin, ..) | Op::FunctionRef(FunctionRef::Builtin(builtin, ..))
-                if builtin.entry.depends_on(Depends::Documents)
-                    || builtin.entry.namespace == FULL_TEXT_NAMESPACE && !self.planner.declarations.shards_search =>
+                if builtin.entry.depends_on(Depends::Documents) =>
             {
                 return None;
             }

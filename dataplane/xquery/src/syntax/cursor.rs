@@ -6,7 +6,7 @@
 use super::ast::{Name, Qualifier, Span};
 use crate::limits;
 use phoenixmldb_xdm::Str;
-use phoenixmldb_xdm::error::{Error, Location, Result, fail};
+use phoenixmldb_xdm::error::{Cause, Error, Location, Result, fail};
 use phoenixmldb_xdm::names::{is_name_char, is_name_start, is_xml_char};
 
 /// The parser's position in the text.
@@ -158,7 +158,7 @@ impl<'a> Cursor<'a> {
                 }
                 (0, _) if self.at_end() => {
                     self.pos = start;
-                    return Err(self.error("XPST0003", "unterminated comment"));
+                    return Err(self.error("XPST0003", "unterminated comment").because(Cause::Unclosed));
                 }
                 _ => self.pos += 1,
             }
@@ -355,7 +355,7 @@ impl<'a> Cursor<'a> {
             let rest = self.rest();
             let Some(stop) = rest.bytes().position(|b| b == quote || b == b'&' && self.xpath_span.is_none()) else {
                 self.pos = start;
-                return Err(self.error("XPST0003", "unterminated string literal"));
+                return Err(self.error("XPST0003", "unterminated string literal").because(Cause::Unclosed));
             };
             value.push_str(&rest[..stop]);
             self.pos += stop;

@@ -138,7 +138,7 @@ impl World {
             auto_index: true,
             query_limits: Default::default(),
             media_type_of: phoenixmldb_http::media_type_of,
-            on_fatal: Arc::new(on_fault),
+            on_fatal: Arc::new(move |fatal| on_fault(fatal.reason)),
         };
         let data_node = DataNode::start(config, self.environment(at, has_ended.subscribe()));
         let mut peer_services = RoutesBuilder::default();

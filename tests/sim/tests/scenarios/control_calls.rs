@@ -1,16 +1,16 @@
-//! Container changes have the same results through the general control call and through the calls of earlier releases.
+//! Container changes through the general control call, also when they are repeated.
 
 use crate::operated::{nodes, operate};
 use phoenixmldb_types::{
-    CallId, ClusterMap, Code, ContainerChange, ContainerName, ContainerOptions, ControlRequest, ControlResponse,
-    Feature, Index, IndexChange, IndexDefinition, RetentionChange, ShardKeyPath,
+    CallId, Code, ContainerChange, ContainerName, ContainerOptions, ControlRequest, ControlResponse, Index,
+    IndexChange, IndexDefinition, RetentionChange, ShardKeyPath,
 };
 
-fn check_container_changes(generation: u32) {
+#[test]
+fn the_general_call_changes_containers() {
     operate(nodes(3), async move |cluster| {
         let client = &cluster.world.operator;
         let call = async |name: &str, change: ContainerChange, id| {
-            client.update(&ClusterMap { generation, ..ClusterMap::clone(&cluster.world.map()) });
             client
                 .call(ControlRequest::container(
                     &ContainerName::parse(name).unwrap(),
@@ -50,14 +50,4 @@ fn check_container_changes(generation: u32) {
         assert_eq!(call("second", delete(true), 9).await.unwrap(), ControlResponse::Done);
         assert_eq!(call("second", delete(false), 10).await.unwrap_err().code, Code::ContainerNotFound);
     });
-}
-
-#[test]
-fn the_general_call_changes_containers() {
-    check_container_changes(Feature::ControlCall.generation());
-}
-
-#[test]
-fn the_calls_of_earlier_releases_change_containers() {
-    check_container_changes(Feature::ControlCall.generation() - 1);
 }

@@ -4,6 +4,7 @@ use super::{LIMIT, coordinator, eventually, put, shard_of, text, with_cluster};
 use phoenixmldb_coordinator::{BeginRequest, Begun, Coordinator, Isolation, RequestIdentity, Retry};
 use phoenixmldb_shard::SessionStamp;
 use phoenixmldb_sim::world::CONTAINER;
+use phoenixmldb_types::generation::{BASELINE_GENERATION, GENERATION};
 use phoenixmldb_types::{GroupId, SessionId, Timestamp};
 use std::sync::Arc;
 use std::time::Duration;
@@ -86,7 +87,7 @@ fn a_patch_is_applied_once_while_nodes_know_different_generations() {
             response.headers()["etag"].clone()
         };
         send(0, "PUT", "application/json", "put").await;
-        for generation in [11, 13] {
+        for generation in [BASELINE_GENERATION, GENERATION] {
             world.nodes[1].map.send_modify(|map| Arc::make_mut(map.as_mut().unwrap()).generation = generation);
             for round in 0..12 {
                 let key = format!("{generation} {round}");

@@ -5,14 +5,11 @@
 
 use super::limits::STATEMENT_BYTES_MAX;
 use crate::error::CliError;
+use phoenixmldb_xdm::error::Cause;
 use phoenixmldb_xquery::syntax::{normalize_lines, parse_module};
 
 /// Commands that need no backslash, because users of other shells type them. Alone, none is a query that could succeed.
 const BARE_COMMANDS: [&str; 6] = ["begin", "commit", "rollback", "help", "quit", "exit"];
-
-/// How the parser's errors begin when it has searched in vain for the end of something, and reports its start.
-const UNCLOSED: [&str; 5] =
-    ["unterminated ", "expected \"-->\"", "expected \"?>\"", "expected \"]]>\"", "expected \"#)\""];
 
 #[derive(PartialEq, Eq, Debug)]
 pub(super) enum Statement {
@@ -34,13 +31,13 @@ pub(super) struct Statements {
 fn end_of_xquery(text: &str) -> Option<usize> {
     let Err(error) = parse_module(text, None) else { return Some(text.len()) };
     let Some((start, _)) = error.span else { return Some(text.len()) };
-    let is_unclosed = UNCLOSED.iter().any(|beginning| error.message.starts_with(beginning));
+    let is_unclosed = error.cause == Some(Cause::Unclosed);
     Some(start as usize).filter(|start| !is_unclosed && text.get(*start..).is_some_and(|rest| !rest.trim().is_empty()))
 }
 
 /// Whether the text has only whitespace and comments.
 fn is_blank(text: &str) -> bool {
-    parse_module(text, None).is_err_and(|error| error.message.starts_with("expected a query or a module"))
+    parse_module(text, None).is_err_and(|error| error.cause == Some(Cause::EmptyQuery))
 }
 
 fn is_command(line: &str) -> bool {

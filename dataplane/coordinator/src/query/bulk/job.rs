@@ -15,7 +15,7 @@ use phoenixmldb_protocol::error::{CoordinatorError, engine_error};
 use phoenixmldb_protocol::time::utc;
 use phoenixmldb_protocol::transport::{Read, ReadConsistency};
 use phoenixmldb_runtime::threads::yielding_budget;
-use phoenixmldb_types::{ContainerName, DocumentName, Feature, MapContainer, Timestamp};
+use phoenixmldb_types::{ContainerName, DocumentName, MapContainer, Timestamp};
 use phoenixmldb_xquery::bulk_query::{BulkQuery, Obstacle, OtherSource};
 use phoenixmldb_xquery::{DynamicContext, Options};
 use std::sync::Arc;
@@ -121,7 +121,7 @@ impl Coordinator {
         }
         let modules = self.modules(request, deadline);
         // Every node that knows bulk updates also has the current tokenizer.
-        let options = Options { shards_search: true, main_namespaces: defaults.bindings.clone(), ..Options::default() };
+        let options = Options { main_namespaces: defaults.bindings.clone(), ..Options::default() };
         let compiled = run_engine(move || BulkQuery::compile(&text, &options, &modules)).await?;
         compiled.map_err(|error| defaults.explain(engine_error(&error, &request.text)))?.map_err(obstacle_error)
     }
@@ -133,7 +133,6 @@ impl Coordinator {
         at: Timestamp,
         deadline: Instant,
     ) -> Result<Job, CoordinatorError> {
-        self.require(Feature::BulkUpdates)?;
         let BulkRequest { query, encoded_variables, start_after } = request;
         if !start_after.is_empty() {
             let invalid = |error| CoordinatorError::Field { field: "start_after", rule: format!("{error}") };

@@ -4,7 +4,7 @@ use crate::syntax::ast::{
     AttributePart, ContentPart, DirectAttribute, DirectElement, DirectNamespace, Expr, ExprKind, Name,
 };
 use crate::syntax::cursor::{Cursor, collapse};
-use phoenixmldb_xdm::error::Result;
+use phoenixmldb_xdm::error::{Cause, Result};
 use phoenixmldb_xdm::names::{XML_NAMESPACE, XMLNS_NAMESPACE, is_xml_char};
 
 impl Cursor<'_> {
@@ -31,7 +31,9 @@ impl Cursor<'_> {
     /// Reads the text up to a mark, and skips the mark.
     fn until(&mut self, mark: &str) -> Result<String> {
         let rest = self.rest();
-        let Some(end) = rest.find(mark) else { return Err(self.expected(&format!("{mark:?}"))) };
+        let Some(end) = rest.find(mark) else {
+            return Err(self.expected(&format!("{mark:?}")).because(Cause::Unclosed));
+        };
         let text = &rest[..end];
         if let Some(at) = text.find(|c| !is_xml_char(c)) {
             self.pos += at;

@@ -5,7 +5,7 @@
 
 use crate::syntax::ast::{ArrowTarget, BinaryOp, Expr, ExprKind, Pragma, Sign, ValidationMode};
 use crate::syntax::cursor::Cursor;
-use phoenixmldb_xdm::error::Result;
+use phoenixmldb_xdm::error::{Cause, Result};
 
 /// The precedence of `contains text`, which is not among the infix operators: only comparisons and what binds less may stand around
 /// it without parentheses.
@@ -344,7 +344,7 @@ impl Cursor<'_> {
             let name = self.name()?;
             let spaced = matches!(self.byte(), b' ' | b'\t' | b'\n');
             let rest = self.rest();
-            let end = rest.find("#)").ok_or_else(|| self.expected("\"#)\" after a pragma"))?;
+            let end = rest.find("#)").ok_or_else(|| self.expected("\"#)\" after a pragma").because(Cause::Unclosed))?;
             let content = rest[..end].trim_start();
             if !content.is_empty() && !spaced {
                 return Err(self.expected("whitespace after the pragma name"));

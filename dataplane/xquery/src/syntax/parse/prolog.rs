@@ -7,7 +7,7 @@ use crate::syntax::ast::{
 };
 use crate::syntax::cursor::Cursor;
 use phoenixmldb_xdm::Str;
-use phoenixmldb_xdm::error::{Result, fail};
+use phoenixmldb_xdm::error::{Cause, Result, fail};
 use phoenixmldb_xdm::names::{XML_NAMESPACE, XMLNS_NAMESPACE};
 
 /// A declaration that may occur once, with the error code for a second one.
@@ -25,7 +25,9 @@ impl Cursor<'_> {
         if self.at_end() && version.is_none() {
             let found =
                 if self.pos == 0 { "the input is empty" } else { "the input contains only whitespace and comments" };
-            return Err(self.error("XPST0003", format!("expected a query or a module: {found}")));
+            return Err(self
+                .error("XPST0003", format!("expected a query or a module: {found}"))
+                .because(Cause::EmptyQuery));
         }
         let start = self.pos;
         if self.eat_words(&["module", "namespace"])? {
