@@ -16,9 +16,11 @@ import io.phoenixmldb.client.NewDocument;
 import io.phoenixmldb.client.PathDescription;
 import io.phoenixmldb.client.PhoenixmlClient;
 import io.phoenixmldb.client.Query;
+import io.phoenixmldb.client.QueryResult;
 import io.phoenixmldb.client.ValidationMode;
 import io.phoenixmldb.client.ValidationReport;
 import java.io.IOException;
+import java.lang.reflect.RecordComponent;
 import java.time.Duration;
 import java.util.List;
 import java.util.Map;
@@ -26,6 +28,7 @@ import java.util.Optional;
 import java.util.OptionalLong;
 import java.util.function.Function;
 import java.util.stream.IntStream;
+import java.util.stream.Stream;
 import org.junit.jupiter.api.Test;
 
 /** The settings, schemas, indexes and deletion of containers. */
@@ -68,8 +71,9 @@ final class ContainerTest extends ClusterFixture {
     void hintsArriveOnlyOnRequest() {
         db.put(container, "a", "<a><name/></a>");
         Query query = Query.of("collection('" + container + "')/a/nmae");
-        assertTrue(db.query(query).hints().isEmpty());
-        assertEquals("did you mean name?", db.query(query.hints()).hints().get(0).help());
+        assertTrue(db.queryWithReport(query).hints().isEmpty());
+        assertEquals("did you mean name?", db.queryWithReport(query.hints()).hints().get(0).help());
+        assertEquals("did you mean name?", db.updateWithReport(query.hints()).hints().get(0).help());
     }
 
     @Test
@@ -132,15 +136,23 @@ final class ContainerTest extends ClusterFixture {
         assertInvalid("cannot be empty", () -> db.dropIndex(container, ".."));
     }
 
+    /** Another component would break the record patterns of programs written for 0.5.0. */
+    @Test
+    void aQueryResultKeepsItsReleasedComponents() {
+        assertEquals(
+                List.of("items", "truncated", "documentsChanged", "readTimestamp", "staleness", "warnings"),
+                Stream.of(QueryResult.class.getRecordComponents()).map(RecordComponent::getName).toList());
+    }
+
     @Test
     void aPartialResultNamesTheMissingShards() throws IOException {
         String summary = "{\"summary\":{\"truncated\":false,\"documentsChanged\":0,\"missingShards\":[7]}}\n";
         Query partial = Query.of("()").allowPartial();
         try (var node = new RawNode(RawNode.ok(summary));
                 PhoenixmlClient client = node.client().build()) {
-            assertEquals(List.of(7L), client.query(partial).missingShards());
+            assertEquals(List.of(7L), client.queryWithReport(partial).missingShards());
         }
-        assertEquals(List.of(), db.query(partial).missingShards());
+        assertEquals(List.of(), db.queryWithReport(partial).missingShards());
     }
 
     @Test

@@ -9,12 +9,12 @@ import java.util.Optional;
 
 /** Runs an updating query in a transaction that the server begins and commits, which takes one request. */
 final class Autocommit {
-    private record Answer(QueryResult result, boolean isOmitted) {}
+    private record Answer(QueryReport report, boolean isOmitted) {}
 
     private Autocommit() {}
 
     /** Returns nothing if the update has changed nothing and never will, and an explicit transaction may succeed. */
-    static Optional<QueryResult> attempt(PhoenixmlClient client, Query query) {
+    static Optional<QueryReport> attempt(PhoenixmlClient client, Query query) {
         Settings settings = client.transport.settings();
         // Without retries, only a transaction ID can reveal the outcome after a lost response.
         if (settings.maxRetries() == 0) {
@@ -38,10 +38,10 @@ final class Autocommit {
             client.transport.pause(Backoff.respectingOverload(0, e.problem()));
             return Optional.empty();
         }
-        if (answer.isOmitted() && answer.result().documentsChanged() > 0) {
+        if (answer.isOmitted() && answer.report().result().documentsChanged() > 0) {
             throw PhoenixmlException.of(Problem.resultLost(), null);
         }
-        return answer.isOmitted() ? Optional.empty() : Optional.of(answer.result());
+        return answer.isOmitted() ? Optional.empty() : Optional.of(answer.report());
     }
 
     /** An explicit transaction is retried after a timeout, runs on any server, and may have a result of any size. */

@@ -211,6 +211,11 @@ public abstract sealed class DocumentOperations permits PhoenixmlClient, Transac
      * @throws QueryException if the query is invalid or fails
      */
     public QueryResult query(Query query) {
+        return queryWithReport(query).result();
+    }
+
+    /** Like {@link #query(Query)}, and also returns hints and missing shards. */
+    public QueryReport queryWithReport(Query query) {
         return send(query.request("/v1/query"), ResultReader::readAll);
     }
 
@@ -246,7 +251,12 @@ public abstract sealed class DocumentOperations permits PhoenixmlClient, Transac
      *
      * @throws QueryException if the query is invalid or fails
      */
-    public abstract QueryResult update(Query query);
+    public QueryResult update(Query query) {
+        return updateWithReport(query).result();
+    }
+
+    /** Like {@link #update(Query)}, and also returns hints. */
+    public abstract QueryReport updateWithReport(Query query);
 
     /**
      * Returns a resolver with which an XSLT processor reads {@code phoenixmldb:/CONTAINER/NAME}, and references

@@ -250,15 +250,15 @@ public final class PhoenixmlClient extends DocumentOperations implements AutoClo
     }
 
     @Override
-    public QueryResult update(Query query) {
-        Optional<QueryResult> committed = Autocommit.attempt(this, query);
+    public QueryReport updateWithReport(Query query) {
+        Optional<QueryReport> committed = Autocommit.attempt(this, query);
         if (committed.isPresent()) {
             return committed.get();
         }
         // The transaction has to outlast its query.
         Settings settings = transport.settings();
         Duration timeout = Arguments.capped(query.timeoutIn(settings).plus(settings.requestTimeout()));
-        return callInTransaction(TransactionOptions.defaults().timeout(timeout), txn -> txn.update(query));
+        return callInTransaction(TransactionOptions.defaults().timeout(timeout), txn -> txn.updateWithReport(query));
     }
 
     /** Begins a transaction that the caller commits and closes. It is not retried. */

@@ -64,12 +64,12 @@ public final class Query {
         return with("jsonNodes", true);
     }
 
-    /** Looks for probable mistakes: fills {@link QueryResult#hints}, and adds advice to errors. */
+    /** Looks for probable mistakes: fills {@link QueryReport#hints}, and adds advice to errors. */
     public Query hints() {
         return with("hints", true);
     }
 
-    /** Leaves out unavailable shards instead of failing, and lists them in {@link QueryResult#missingShards}. */
+    /** Leaves out unavailable shards instead of failing, and lists them in {@link QueryReport#missingShards}. */
     public Query allowPartial() {
         return with("allowPartial", true);
     }

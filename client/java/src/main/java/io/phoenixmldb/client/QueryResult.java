@@ -16,8 +16,6 @@ import java.util.OptionalLong;
  * @param readTimestamp the snapshot, for {@link ReadOptions#at} and {@link WatchOptions#since}
  * @param staleness the age of the snapshot, if the read was stale
  * @param warnings after an update, the violations that the schemas tolerate
- * @param hints probable mistakes in the query, if {@link Query#hints} has asked for them
- * @param missingShards the shards that {@link Query#allowPartial} has left out
  */
 public record QueryResult(
         List<Item> items,
@@ -25,21 +23,8 @@ public record QueryResult(
         long documentsChanged,
         OptionalLong readTimestamp,
         Optional<Duration> staleness,
-        List<SchemaViolation> warnings,
-        List<QueryHint> hints,
-        List<Long> missingShards)
+        List<SchemaViolation> warnings)
         implements Iterable<Item> {
-    /** Creates a complete result without hints. */
-    public QueryResult(
-            List<Item> items,
-            boolean truncated,
-            long documentsChanged,
-            OptionalLong readTimestamp,
-            Optional<Duration> staleness,
-            List<SchemaViolation> warnings) {
-        this(items, truncated, documentsChanged, readTimestamp, staleness, warnings, List.of(), List.of());
-    }
-
     /**
      * Returns the only item.
      *
@@ -65,8 +50,6 @@ public record QueryResult(
                 summary.integer("documentsChanged"),
                 read.map(json -> json.optionalInteger("timestamp")).orElse(OptionalLong.empty()),
                 read.filter(json -> json.has("staleMs")).map(json -> Duration.ofMillis(json.integer("staleMs"))),
-                SchemaViolation.list(summary, "warnings"),
-                QueryHint.list(summary),
-                summary.has("missingShards") ? summary.numbers("missingShards") : List.of());
+                SchemaViolation.list(summary, "warnings"));
     }
 }

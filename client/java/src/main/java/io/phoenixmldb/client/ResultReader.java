@@ -34,13 +34,13 @@ final class ResultReader {
         lines = new BufferedReader(new InputStreamReader(body, UTF_8));
     }
 
-    static QueryResult readAll(Response response) throws IOException, ProblemException {
+    static QueryReport readAll(Response response) throws IOException, ProblemException {
         var reader = new ResultReader(response);
         List<Item> items = new ArrayList<>();
         for (Item item = reader.next(); item != null; item = reader.next()) {
             items.add(item);
         }
-        return QueryResult.from(items, reader.summary);
+        return new QueryReport(items, reader.summary);
     }
 
     static String readCsv(Response response) throws IOException, ProblemException {

@@ -49,7 +49,7 @@ public final class Transaction extends DocumentOperations implements AutoCloseab
     }
 
     @Override
-    public QueryResult update(Query query) {
+    public QueryReport updateWithReport(Query query) {
         return send(query.request("/v1/update").writes(Effect.UPDATE, session), ResultReader::readAll);
     }
 
