@@ -17,7 +17,7 @@ from urllib.parse import urlencode
 
 ROOT = Path(__file__).resolve().parents[2]
 DOCUMENTS = 1_000
-ROUNDS = 20
+ROUNDS = 10
 REQUESTS_PER_ROUND = 200
 
 VIEW = """module namespace view = "urn:bench:view";

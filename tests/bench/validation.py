@@ -15,7 +15,7 @@ from pathlib import Path
 
 ROOT = Path(__file__).resolve().parents[2]
 DOCUMENTS_DEFAULT = 50_000
-ROUNDS = 5
+ROUNDS = 3
 
 
 def order(number: int) -> str:

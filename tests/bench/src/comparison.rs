@@ -1,9 +1,7 @@
-//! Compares our figures with those of a peer, and sums up the result.
+//! Compares our figures with those of a peer.
 
 use crate::markdown::figure;
-
-/// Two figures count as level unless one exceeds the other by this factor.
-const MARGIN: f64 = 1.1;
+use anyhow::{Context, Result};
 
 pub(crate) struct Case {
     pub(crate) name: String,
@@ -28,26 +26,16 @@ impl Case {
     }
 }
 
-/// Says how often PhoenixmlDb is faster and slower than a peer, and where the peer's lead is largest.
-pub(crate) fn verdict(peer: &str, cases: &[Case]) -> String {
-    let faster = cases.iter().filter(|case| case.speedup > MARGIN).count();
-    let slower = cases.iter().filter(|case| case.speedup < 1.0 / MARGIN).count();
-    let total = cases.len();
-    let level = total - faster - slower;
-    let counts = format!("PhoenixmlDb is faster than {peer} in {faster} of {total} cases");
-    let counts = match (level, slower) {
-        (0, 0) => format!("{counts}."),
-        _ if slower == total => format!("PhoenixmlDb is slower than {peer} in every case."),
-        (0, _) => format!("{counts} and slower in {slower}."),
-        (_, 0) => format!("{counts} and within 10% in {level}."),
-        _ => format!("{counts}, within 10% in {level} and slower in {slower}."),
-    };
-    match cases.iter().min_by(|a, b| a.speedup.total_cmp(&b.speedup)) {
-        Some(Case { name, speedup, .. }) if slower > 0 => {
-            format!("{counts} {peer} leads by up to a factor of {} ({name}).", figure(1.0 / *speedup))
-        }
-        _ => counts,
-    }
+/// Sums up times that have no chart. The worst case is named, because a mean can hide a loss.
+pub(crate) fn relative_times(peer: &str, cases: &[Case]) -> Result<String> {
+    let worst = cases.iter().min_by(|a, b| a.speedup.total_cmp(&b.speedup)).context("there are no cases")?;
+    let ratios: Vec<f64> = cases.iter().map(|case| case.own / case.peer).collect();
+    Ok(format!(
+        "PhoenixmlDb's time divided by {peer}'s has a geometric mean of {}, and is at most {} ({}).",
+        figure(geometric_mean(&ratios)),
+        figure(worst.own / worst.peer),
+        worst.name
+    ))
 }
 
 pub(crate) fn geometric_mean(values: &[f64]) -> f64 {
@@ -59,14 +47,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_comparison_follows_the_figures() {
-        let case = |name: &str, speedup: f64| Case::of_rates(name, speedup, 1.0);
-        assert_eq!(verdict("X", &[case("a", 2.0), case("b", 3.0)]), "PhoenixmlDb is faster than X in 2 of 2 cases.");
-        assert!(verdict("X", &[case("a", 0.5)]).starts_with("PhoenixmlDb is slower than X in every case. X leads"));
+    fn a_summary_names_the_worst_case() {
+        let cases = [Case::of_times("a", 1.0, 8.0), Case::of_times("b", 2.0, 1.0)];
         assert_eq!(
-            verdict("X", &[case("a", 2.0), case("b", 0.95), case("c", 0.25), case("d", 0.5)]),
-            "PhoenixmlDb is faster than X in 1 of 4 cases, within 10% in 1 and slower in 2. \
-             X leads by up to a factor of 4.00 (c)."
+            relative_times("X", &cases).unwrap(),
+            "PhoenixmlDb's time divided by X's has a geometric mean of 0.50, and is at most 2.00 (b)."
         );
     }
 }

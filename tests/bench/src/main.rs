@@ -205,6 +205,9 @@ struct Args {
     /// Print the benchmarks page for the results that tests/bench/run has stored, without measuring
     #[arg(long, value_name = "FILE")]
     render: Option<PathBuf>,
+    /// For --render: the conclusions with which the sections begin
+    #[arg(long, value_name = "FILE", requires = "render", default_value = "tests/bench/src/page/conclusions.md")]
+    conclusions: PathBuf,
     /// For --render: write the charts to this directory
     #[arg(long, value_name = "DIRECTORY", requires = "render")]
     charts: Option<PathBuf>,
@@ -264,7 +267,9 @@ async fn main() -> Result<()> {
     if let Some(file) = &args.render {
         let stored = std::fs::read_to_string(file).with_context(|| format!("reading {}", file.display()))?;
         let results: serde_json::Value = serde_json::from_str(&stored).context("parsing the results")?;
-        let page = page::render(&results)?;
+        let reading = || format!("reading {}", args.conclusions.display());
+        let written = std::fs::read_to_string(&args.conclusions).with_context(reading)?;
+        let page = page::render(&results, &page::Conclusions::parse(&written).with_context(reading)?)?;
         if let Some(directory) = &args.charts {
             for (name, svg) in &page.charts {
                 let file = directory.join(name);

@@ -13,9 +13,6 @@ use std::process::Command;
 /// What `--systems` calls it.
 pub(crate) const NAME: &str = "postgresql";
 
-/// Runs after the first one, of which the median counts. Each parses all documents, and takes seconds.
-pub(crate) const RUNS: usize = 3;
-
 /// The programs of the newest version that Debian's packages have installed.
 fn programs() -> Option<PathBuf> {
     let versions =
@@ -96,10 +93,10 @@ pub(crate) fn measure(folder: &Path, documents: u32, queries: &[&str]) -> Result
         Measured { load_ms: server.timed("\\copy orders from orders.tsv", 1)?.0[0], ..Measured::default() };
     server.timed("vacuum analyze orders", 1)?;
     for query in queries {
-        let (mut took, result) = server.timed(query, 1 + RUNS)?;
-        measured.first_ms.push(took.remove(0));
-        took.sort_unstable_by(f64::total_cmp);
-        measured.query_ms.push(took[RUNS / 2]);
+        // Every run parses all documents and takes seconds, so a third one would show nothing new.
+        let (took, result) = server.timed(query, 2)?;
+        measured.first_ms.push(took[0]);
+        measured.query_ms.push(took[1]);
         measured.results.push(result);
     }
     let data = server.home.join("data");

@@ -47,6 +47,11 @@ const QUERIES: [(&str, &str, &str); 8] = [
     ("folder of the small container", "folder", "collection('sample/' || $value)/article/string(title)"),
 ];
 
+/// Whether the query with this name searches for words.
+pub(crate) fn is_full_text(name: &str) -> bool {
+    QUERIES.iter().any(|query| query.0 == name && query.2.contains("contains text"))
+}
+
 /// The word with this rank by frequency.
 fn word(rank: u32) -> String {
     let base = SYLLABLES.len() as u32;

@@ -3,8 +3,7 @@
 use super::report::{Phase, Report, Row, Step, System};
 use super::section::wall_s;
 use crate::chart::Chart;
-use crate::comparison::{Case, verdict};
-use crate::markdown::paragraph;
+use crate::comparison::Case;
 use anyhow::{Context, Result};
 
 fn is_first_scan(row: &Row) -> bool {
@@ -37,17 +36,12 @@ impl Report {
             })?,
             chart("large-writes", "Queries with indexes, under writes (ms)", |row| row.phase == Phase::Writes)?,
         ];
+        if self.figures.iter().any(|figure| figure.system == System::DuckDb) {
+            let title = "Queries without an index, first run, beside DuckDB's typed columns (ms)";
+            let cases = self.cases(System::DuckDb, is_first_scan)?;
+            charts.push(Chart { name: "large-duckdb", title, peer: "DuckDB", cases });
+        }
         charts.retain(|chart| !chart.cases.is_empty());
         Ok(charts)
-    }
-
-    pub(crate) fn against_duckdb(&self) -> Result<Option<String>> {
-        if self.figures.iter().all(|figure| figure.system != System::DuckDb) {
-            return Ok(None);
-        }
-        let verdict = verdict("DuckDB", &self.cases(System::DuckDb, is_first_scan)?);
-        Ok(Some(paragraph(&format!(
-            "DuckDB, with typed columns, shows the limit for first runs without an index. {verdict}"
-        ))))
     }
 }

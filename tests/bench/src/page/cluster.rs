@@ -199,13 +199,13 @@ pub(super) fn idle(report: &Value) -> Result<Section> {
     let own = |line: &Value| row(format!("PhoenixmlDb, {} shards", whole(number(line, "/shards")?)), line);
     let mut rows = items(report, "/idle")?.iter().map(own).collect::<Result<Vec<_>>>()?;
     rows.push(row("etcd".to_owned(), &report["etcd"]).context("etcd was not measured")?);
-    let rounds = number(report, "/rounds")?;
-    let seconds = number(report, "/seconds")?;
+    let (rounds, seconds) = (number(report, "/rounds")?, number(report, "/seconds")?);
+    let figures = match rounds > 1.0 {
+        true => format!("Figures are medians of {rounds} rounds of {seconds} s."),
+        false => format!("Each figure is one measurement of {seconds} s."),
+    };
     Ok(Section::from(vec![
-        paragraph(&format!(
-            "Three nodes store some documents, and then receive no requests. Figures are medians of {rounds} rounds of \
-             {seconds} s."
-        )),
+        paragraph(&format!("Three nodes store some documents, and then receive no requests. {figures}")),
         table(&["System", "CPU of all nodes (% of one core)", "Peak memory of the largest node (MB)"], 1, &rows),
     ]))
 }

@@ -4,11 +4,14 @@
 //! is a part, with the `command` that was run and the `report` that it printed. A missing part has no section.
 
 mod cluster;
+mod conclusions;
 mod loading;
 mod queries;
 mod section;
+mod shop;
 
-use crate::comparison::verdict;
+pub(crate) use conclusions::Conclusions;
+
 use crate::markdown::{figure, list, paragraph, whole};
 use anyhow::{Context, Result};
 use section::{Section, number, text};
@@ -19,7 +22,8 @@ use std::collections::BTreeMap;
 type Renderer = fn(&Value) -> Result<Section>;
 
 /// The name of each part, its heading and its renderer.
-const SECTIONS: [(&str, &str, Renderer); 17] = [
+const SECTIONS: [(&str, &str, Renderer); 19] = [
+    ("everyday", "Everyday requests", shop::everyday),
     ("throughput", "Write and read throughput", cluster::throughput),
     ("failover", "Failover time", cluster::failover),
     ("failover256", "Failover time with 256 shards", cluster::failover_with_many_shards),
@@ -27,6 +31,7 @@ const SECTIONS: [(&str, &str, Renderer); 17] = [
     ("contention", "Contention", cluster::contention),
     ("distance", "Round trips between zones", cluster::distance),
     ("scaling", "Horizontal scaling", cluster::scaling),
+    ("scaleout", "Cost by cluster size", shop::scaleout),
     ("idle", "Idle cost", cluster::idle),
     ("large", "Large containers", queries::large),
     ("applications", "Application queries", queries::applications),
@@ -46,18 +51,18 @@ pub(crate) struct Page {
     pub(crate) charts: BTreeMap<String, String>,
 }
 
-pub(crate) fn render(results: &Value) -> Result<Page> {
+pub(crate) fn render(results: &Value, conclusions: &Conclusions) -> Result<Page> {
     let mut blocks = introduction(results)?;
     let mut charts = BTreeMap::new();
     for (name, heading, renderer) in SECTIONS {
         let Some(part) = results.get(name) else { continue };
         let section = renderer(&part["report"]).with_context(|| format!("rendering the part {name}"))?;
         blocks.push(format!("## {heading}"));
+        blocks.extend(conclusions.blocks(name, text(results, "/run/commit")?)?);
         blocks.extend(section.before);
         for chart in section.charts {
             let file = format!("{}.svg", chart.name);
             blocks.push(format!("![{}](../images/benchmarks/{file})", chart.title));
-            blocks.push(paragraph(&verdict(chart.peer, &chart.cases)));
             charts.insert(file, chart.svg().with_context(|| format!("drawing the chart {}", chart.name))?);
         }
         blocks.extend(section.after);
@@ -67,7 +72,8 @@ pub(crate) fn render(results: &Value) -> Result<Page> {
 
 fn introduction(results: &Value) -> Result<Vec<String>> {
     let machine = SECTIONS.iter().find_map(|section| results[section.0]["report"].get("machine"));
-    let machine = machine.context("no part of the results describes the machine")?;
+    let machine =
+        machine.context("no part of the results describes the machine; measure one that does, such as idle")?;
     let run = &results["run"];
     let (version, commit, date) = (text(run, "/version")?, text(run, "/commit")?, text(run, "/date")?);
     let (cores, cpu, kernel) = (number(machine, "/cores")?, text(machine, "/cpu")?, text(machine, "/kernel")?);
@@ -97,8 +103,8 @@ fn introduction(results: &Value) -> Result<Vec<String>> {
              vary widely between runs. The bars of the charts are logarithmic.",
         ),
         paragraph(
-            "All systems must return the same query results. PhoenixmlDb is queried over gRPC, whereas BaseX is embedded \
-             in the client process.",
+            "All systems must return the same query results. PhoenixmlDb is queried over gRPC unless a section names \
+             another client, whereas BaseX is embedded in the client process.",
         ),
     ])
 }
@@ -109,7 +115,25 @@ mod tests {
 
     /// Made-up figures in the form that `tests/bench/run` stores.
     fn results() -> Value {
-        serde_json::from_str(include_str!("../../fixtures/results.json")).unwrap()
+        let mut results: Value = serde_json::from_str(include_str!("../../fixtures/results.json")).unwrap();
+        let lines = results["everyday"]["report"]["results"].as_array_mut().unwrap();
+        let systems = [1, 3].map(|nodes| ["phoenixmldb", "postgresql", "mongodb"].map(|system| (system, nodes)));
+        for (column, (system, nodes)) in (1..).zip(systems.concat()) {
+            for request in ["get", "lookup", "page", "put", "patch", "transaction"] {
+                lines.extend([1, 16].map(|clients| {
+                    serde_json::json!({
+                        "system": system, "nodes": nodes, "request": request, "clients": clients,
+                        "p50_ms": column * clients, "per_second": 100 * column * clients,
+                        "server_cpu_ms": 0.5, "client_cpu_ms": 0.25,
+                    })
+                }));
+            }
+        }
+        results
+    }
+
+    fn render(results: &Value) -> Result<Page> {
+        super::render(results, &Conclusions::parse(include_str!("conclusions.md"))?)
     }
 
     /// The page and the labels of its charts without line breaks, so that expectations do not depend on wrapping.
@@ -127,6 +151,7 @@ mod tests {
         assert!(SECTIONS.iter().all(|section| results.get(section.0).is_some()));
         let page = render(&results).unwrap();
         assert_eq!(page.markdown, read("reference/benchmarks.md"), "run tests/bench/run --render");
+        assert!(!page.markdown.contains(conclusions::NEEDS_REVIEW), "review tests/bench/src/page/conclusions.md");
         assert!(page.markdown.lines().all(|line| line.starts_with('|') || line.len() <= 132));
         for (file, svg) in page.charts {
             assert_eq!(svg, read(&format!("images/benchmarks/{file}")), "run tests/bench/run --render");
@@ -148,22 +173,35 @@ mod tests {
             "| put | 3.0 | 1.0 | n/a | n/a |",
             "| `export` | 2.00 | 500 |",
             "lookup 2,000 800 2.50×",
-            "etcd leads by up to a factor of 2.00 (put, 64 clients).",
+            "## Idle cost **This conclusion needs a review.**",
+            "| Median latency (ms), 1 client | PhoenixmlDb ×1 | PostgreSQL ×1 | MongoDB ×1 | PhoenixmlDb ×3 |",
+            "| Patch | 1.00 | 2.00 | 3.00 | 4.00 | 5.00 | 6.00 |",
+            "| Patch | 1,600 | 3,200 | 4,800 | 6,400 | 8,000 | 9,600 |",
+            "| put | CPU (ms) | 2.00 | 3.00 | | | Shard requests | 1.0 | 1.0 | | | Raft messages | 2.0 | 2.5 |",
+            "| none, per second | CPU (ms) | 20.0 | 200 |",
             "| SIGKILL | Led by the stopped node | 32 | 300 | 340 | 450 |",
             "| snapshot | 1 | 2 | 80 | 12.0 | 20.0 |",
             "a 1.00 0.25 4.00×",
-            "PhoenixmlDb is faster than BaseX in 4 of 5 cases and slower in 1.",
-            "BaseX leads by up to a factor of 4.00 (a).",
+            "a 400 100 4.00×",
             "Q02 (peer timed out) 3.00 20,000",
-            "BaseX leads by up to a factor of 2.00 (Q02).",
-            "latency divided by BaseX's is 0.50. Peak memory is 200 MB in PhoenixmlDb and 300 MB in BaseX.",
-            "phrase 2.00 5.00 2.50×",
+            "and is at most 2.00 (Q02).",
+            "mean of 0.50, and is at most 1.00 (lookup). Peak memory is 200 MB in PhoenixmlDb and 300 MB in BaseX.",
+            "phrase, titles 2.00 5.00 2.50×",
+            "full-text queries is 2.00 ms in PhoenixmlDb and 5.00 ms in BaseX. With the folder queries, it is 4.00 ms",
             "0.50 ms through a resource function, 0.60 ms through a main module",
             "800 documents per second with an XML Schema and at 1,000 without",
             "| `total` | 60.0 | 1.50 | 2.00 |",
         ] {
             assert!(page.contains(expected), "{expected}\n{page}");
         }
+    }
+
+    #[test]
+    fn an_everyday_peer_is_not_left_out_of_its_tables() {
+        let mut results = results();
+        results["everyday"]["report"]["results"].as_array_mut().unwrap().retain(|line| line["system"] != "mongodb");
+        let error = format!("{:#}", render(&results).unwrap_err());
+        assert!(error.contains("mongodb on 1 has no get"), "{error}");
     }
 
     #[test]

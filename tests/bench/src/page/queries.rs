@@ -2,11 +2,10 @@
 
 use super::section::{Section, items, number, text};
 use crate::chart::Chart;
-use crate::comparison::{Case, geometric_mean, verdict};
+use crate::comparison::{Case, geometric_mean, relative_times};
 use crate::markdown::{figure, list, paragraph, whole};
 use crate::measured::RUNS;
-use crate::postgresql;
-use crate::search::{BODY_WORDS, FOLDER_DOCUMENTS, SAMPLE_DOCUMENTS, VOCABULARY};
+use crate::search::{BODY_WORDS, FOLDER_DOCUMENTS, SAMPLE_DOCUMENTS, VOCABULARY, is_full_text};
 use anyhow::{Context, Result};
 use serde_json::Value;
 
@@ -21,8 +20,7 @@ fn latencies(report: &Value, peer: &str, run: &str) -> Result<Vec<Case>> {
 
 pub(super) fn large(report: &Value) -> Result<Section> {
     let report: crate::large::Report = serde_json::from_value(report.clone())?;
-    let after = report.against_duckdb()?.into_iter().chain(report.sizes()).collect();
-    Ok(Section { before: report.preface(), charts: report.charts()?, after })
+    Ok(Section { before: report.preface(), charts: report.charts()?, after: report.sizes().into_iter().collect() })
 }
 
 pub(super) fn applications(report: &Value) -> Result<Section> {
@@ -33,11 +31,9 @@ pub(super) fn applications(report: &Value) -> Result<Section> {
          indexes. BaseX has its default indexes. Latencies are medians of {RUNS} runs, each with another parameter value.",
         whole(number(report, "/documents")?)
     );
-    let ratios: Vec<f64> = cases.iter().map(|case| case.own / case.peer).collect();
     let totals = format!(
-        "The geometric mean of PhoenixmlDb's latency divided by BaseX's is {}. Peak memory is {} MB in PhoenixmlDb and {} \
-         MB in BaseX.",
-        figure(geometric_mean(&ratios)),
+        "{} Peak memory is {} MB in PhoenixmlDb and {} MB in BaseX.",
+        relative_times("BaseX", &cases)?,
         memory("phoenixmldb")?,
         memory("basex")?
     );
@@ -55,8 +51,23 @@ pub(super) fn search(report: &Value) -> Result<Section> {
         whole(f64::from(SAMPLE_DOCUMENTS))
     );
     let cases = latencies(report, "basex", "query_ms")?;
+    let means = |cases: &[&Case]| {
+        let mean = |time: fn(&Case) -> f64| geometric_mean(&cases.iter().map(|case| time(case)).collect::<Vec<_>>());
+        format!(
+            "{} ms in PhoenixmlDb and {} ms in BaseX",
+            figure(mean(|case| case.own)),
+            figure(mean(|case| case.peer))
+        )
+    };
+    let all: Vec<&Case> = cases.iter().collect();
+    let searches: Vec<&Case> = cases.iter().filter(|case| is_full_text(&case.name)).collect();
+    let totals = format!(
+        "The geometric mean of the full-text queries is {}. With the folder queries, it is {}.",
+        means(&searches),
+        means(&all)
+    );
     let chart = Chart { name: "search", title: "Full-text and folder queries (ms)", peer: "BaseX", cases };
-    Ok(Section { before: vec![paragraph(&method)], charts: vec![chart], after: Vec::new() })
+    Ok(Section { before: vec![paragraph(&method)], charts: vec![chart], after: vec![paragraph(&totals)] })
 }
 
 pub(super) fn collection(report: &Value) -> Result<Section> {
@@ -64,14 +75,12 @@ pub(super) fn collection(report: &Value) -> Result<Section> {
         "Each system stores {} XML orders of about 1 KB: PhoenixmlDb on one node without a declared index, BaseX with its \
          default indexes, and PostgreSQL in an unindexed `xml` column. The queries run in the order shown, so a first run \
          can benefit from [caches](../concepts/query-execution.md#caching) that earlier queries filled. Repeated latency \
-         is the median of {RUNS} runs after a warm-up (for PostgreSQL, of {} runs).",
-        whole(number(report, "/documents")?),
-        postgresql::RUNS
+         is the median of {RUNS} runs after a warm-up (for PostgreSQL, the second run).",
+        whole(number(report, "/documents")?)
     );
     let load = |system: &str| number(report, &format!("/{system}/load_ms")).map(|ms| figure(ms / 1e3));
     let findings = [
-        format!("**First runs:** {}", verdict("BaseX", &latencies(report, "basex", "first_ms")?)),
-        format!("**Repeated runs:** {}", verdict("PostgreSQL", &latencies(report, "postgresql", "query_ms")?)),
+        format!("**Repeated runs:** {}", relative_times("PostgreSQL", &latencies(report, "postgresql", "query_ms")?)?),
         format!(
             "**Load time:** {} s in PhoenixmlDb, {} s in BaseX and {} s in PostgreSQL.",
             load("phoenixmldb")?,
@@ -79,9 +88,13 @@ pub(super) fn collection(report: &Value) -> Result<Section> {
             load("postgresql")?
         ),
     ];
-    let cases = latencies(report, "basex", "query_ms")?;
-    let chart = Chart { name: "collection", title: "Repeated collection queries (ms)", peer: "BaseX", cases };
-    Ok(Section { before: vec![paragraph(&method)], charts: vec![chart], after: vec![list(&findings)] })
+    let chart =
+        |name, title, run| latencies(report, "basex", run).map(|cases| Chart { name, title, peer: "BaseX", cases });
+    let charts = vec![
+        chart("collection-first", "Collection queries, first run (ms)", "first_ms")?,
+        chart("collection", "Repeated collection queries (ms)", "query_ms")?,
+    ];
+    Ok(Section { before: vec![paragraph(&method)], charts, after: vec![list(&findings)] })
 }
 
 /// A query that exceeded the time limit on the peer counts as taking that long.
@@ -105,8 +118,8 @@ pub(super) fn xmark(report: &Value) -> Result<Section> {
     let method = format!(
         "XMark queries one auction document, here of {} MB. The document and the queries were written from the published \
          description, so the figures are not comparable with other XMark results. Each engine holds the document in \
-         memory and runs without a server, so ours has no profile-guided optimization. Each query repeats for {} s and can \
-         reuse the caches of its first run. See the [method](../internals/benchmarking.md#xquery-benchmarks).",
+         memory and runs without a server. Each query repeats for {} s and can reuse the caches of its first run. \
+         See the [method](../internals/benchmarking.md#xquery-benchmarks).",
         figure(number(report, "/document_bytes")? / 1e6),
         number(report, "/budget_ms")? / 1e3
     );
@@ -119,7 +132,7 @@ pub(super) fn xmark(report: &Value) -> Result<Section> {
             peer: "Saxon-HE",
             cases,
         }],
-        after: vec![paragraph(&verdict("BaseX", &xmark_times(report, "basex")?))],
+        after: vec![paragraph(&relative_times("BaseX", &xmark_times(report, "basex")?)?)],
     })
 }
 

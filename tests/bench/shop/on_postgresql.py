@@ -1,0 +1,131 @@
+"""The shop on PostgreSQL, in `jsonb` columns and through psycopg, which prepares the statements that it repeats."""
+
+import contextlib
+import functools
+import os
+import shutil
+import signal
+import subprocess
+import tempfile
+from collections.abc import Iterator, Mapping
+from pathlib import Path
+from typing import Any
+
+import psycopg
+from psycopg import sql
+from psycopg.types.json import Jsonb
+
+from harness import free_ports, wait_until
+from measuring import BenchmarkError
+from orders import PAGE_ORDERS, Document
+from system import Servers, peer_process
+
+PUT = "insert into orders values (%s, %s) on conflict (name) do update set doc = excluded.doc"
+# With the limit as a parameter, PostgreSQL could not keep one plan for all requests.
+PAGE = f"""select doc from orders where doc->>'customer' = %s
+order by (doc->'placed')::bigint desc limit {PAGE_ORDERS}"""
+
+
+def programs() -> Path:
+    installed = Path("/usr/lib/postgresql").glob("*/bin/postgres")
+    if (newest := max(installed, key=lambda path: float(path.parts[-3]), default=None)) is None:
+        raise BenchmarkError("PostgreSQL is missing; install it as root: apt-get install postgresql")
+    return newest.parent
+
+
+def _connect(port: int) -> psycopg.Connection[tuple[Any, ...]]:
+    return psycopg.connect(host="127.0.0.1", port=port, user="bench", dbname="postgres", autocommit=True)
+
+
+class PostgreSqlSession:
+    def __init__(self, port: int) -> None:
+        self._connection = _connect(port)
+        # This is snapshot isolation, as in the other two systems.
+        self._connection.isolation_level = psycopg.IsolationLevel.REPEATABLE_READ
+
+    def _documents(self, query: str | sql.Composed, *values: object) -> list[Document]:
+        return [row[0] for row in self._connection.execute(query, values)]
+
+    def load(self, container: str, documents: Mapping[str, Document]) -> None:
+        table = sql.Identifier(container)
+        self._connection.execute(sql.SQL("create table {} (name text primary key, doc jsonb)").format(table))
+        with self._connection.cursor().copy(sql.SQL("copy {} from stdin").format(table)) as copy:
+            for name, document in documents.items():
+                copy.write_row((name, Jsonb(document)))
+
+    def create_indexes(self) -> None:
+        self._connection.execute("create index on orders ((doc->>'id'))")
+        self._connection.execute("create index on orders ((doc->>'customer'), ((doc->'placed')::bigint))")
+        self._connection.execute("vacuum analyze orders, customers")
+
+    def get(self, name: str) -> Document:
+        return self._documents("select doc from orders where name = %s", name)[0]
+
+    def lookup(self, order_id: str) -> list[Document]:
+        return self._documents("select doc from orders where doc->>'id' = %s", order_id)
+
+    def page(self, customer_id: str) -> list[Document]:
+        return self._documents(PAGE, customer_id)
+
+    def put(self, name: str, order: Document) -> None:
+        self._connection.execute(PUT, (name, Jsonb(order)))
+
+    def patch(self, name: str, revision: int) -> None:
+        changes = Jsonb({"revision": revision})
+        self._connection.execute("update orders set doc = doc || %s where name = %s", (changes, name))
+
+    def place(self, customer_name: str, name: str, order: Document) -> Document:
+        with self._connection.transaction():
+            customer = self._documents("select doc from customers where name = %s", customer_name)[0]
+            counted = Jsonb(customer | {"orders": customer["orders"] + 1})
+            self._connection.execute("update customers set doc = %s where name = %s", (counted, customer_name))
+            self.put(name, order)
+        return customer
+
+    def get_many(self, container: str, names: list[str]) -> list[Document]:
+        query = sql.SQL("select doc from {} where name = any(%s) order by name")
+        return self._documents(query.format(sql.Identifier(container)), names)
+
+    def close(self) -> None:
+        self._connection.close()
+
+
+def _accepts(port: int) -> bool:
+    try:
+        _connect(port).close()
+    except psycopg.OperationalError:
+        return False
+    return True
+
+
+@contextlib.contextmanager
+def start(nodes: int) -> Iterator[Servers]:
+    """A primary and its standbys. A commit waits until it is durable on a majority of them."""
+    tools, ports = programs(), free_ports(nodes)
+    pids: list[int] = []
+    with contextlib.ExitStack() as stack:
+        home = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="phoenixmldb-bench-")))
+        options: dict[str, Any] = {"cwd": home}
+        # PostgreSQL refuses to run as root.
+        if os.geteuid() == 0:
+            shutil.chown(home, "postgres")
+            options["user"] = "postgres"
+        settings = ["--listen_addresses=127.0.0.1", "--unix_socket_directories=", "--shared_buffers=512MB"]
+        settings += ["--jit=off", "--random_page_cost=1.1"]
+        settings += [f"--synchronous_standby_names=ANY {nodes // 2} (*)"] if nodes > 1 else []
+        primary = [f"{tools}/initdb", "--auth=trust", "--locale=C", "--encoding=UTF8"]
+        standby = [f"{tools}/pg_basebackup", "-R", "--checkpoint=fast", "--host=127.0.0.1", f"--port={ports[0]}"]
+        for port in ports:
+            data = f"{home}/{port}"
+            create = [*(standby if pids else primary), "--no-sync", "--username=bench", "-D", data]
+            if (created := subprocess.run(create, capture_output=True, text=True, check=False, **options)).returncode:
+                raise BenchmarkError(f"{create[0]} has failed: {created.stderr}")
+            command = [f"{tools}/postgres", "-D", data, f"--port={port}", *settings]
+            is_ready = functools.partial(_accepts, port)
+            # SIGQUIT skips the checkpoint, but still ends the children.
+            server = peer_process(command, home / f"{port}.log", is_ready, signal.SIGQUIT, **options)
+            pids.append(stack.enter_context(server))
+        with _connect(ports[0]) as connection:
+            standbys = "select from pg_stat_replication where sync_state = 'quorum'"
+            wait_until(lambda: connection.execute(standbys).rowcount == nodes - 1, "the standbys of PostgreSQL")
+        yield Servers(pids, functools.partial(PostgreSqlSession, ports[0]))
