@@ -261,7 +261,7 @@ fn features(selection: &str) -> BTreeSet<String> {
 fn testing_one_crate_rebuilds_no_dependency() {
     let workspace = features("--workspace");
     let missing: Vec<_> = workspace.difference(&features("--package=phoenixmldb-features")).cloned().collect();
-    assert!(missing.is_empty(), "add these, with their features, to tests/features/Cargo.toml: {missing:#?}");
+    assert!(missing.is_empty(), "add these, with their features, to tests/support/features/Cargo.toml: {missing:#?}");
 }
 
 /// With `autotests = false`, cargo silently ignores a file that `main.rs` does not declare.
@@ -311,10 +311,13 @@ fn every_command_occurs_in_the_simulation_or_the_query_model() {
 #[test]
 fn every_test_that_is_left_to_ci_exists() {
     let sources: Vec<String> = files(".rs").iter().map(|path| fs::read_to_string(path).unwrap()).collect();
-    let list = fs::read_to_string(root().join("tests/scale/ci-only.txt")).unwrap();
+    let list = fs::read_to_string(root().join("tests/support/scale/ci-only.txt")).unwrap();
     for test in list.lines().filter(|line| !line.is_empty() && !line.starts_with('#')) {
         let declaration = format!("fn {}(", test.rsplit("::").next().unwrap());
-        assert!(sources.iter().any(|source| source.contains(&declaration)), "tests/scale/ci-only.txt names {test}");
+        assert!(
+            sources.iter().any(|source| source.contains(&declaration)),
+            "tests/support/scale/ci-only.txt names {test}"
+        );
     }
 }
 

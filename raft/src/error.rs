@@ -15,7 +15,7 @@ pub type OnFatal = Arc<dyn Fn(GroupId, Fatal) + Send + Sync>;
 #[error("{reason}")]
 pub struct Fatal {
     pub reason: String,
-    /// As in [`StateFault`].
+    /// Our own checks have found corrupt data, which operators have to hear of before the process ends.
     pub is_corruption: bool,
 }
 

@@ -104,6 +104,7 @@ impl Cluster {
                 if let Some(free_bytes) = self.fourth_free_bytes.filter(|_| record.node.raft_id.0 == 4) {
                     load.disk_total_bytes = 1 << 30;
                     load.disk_used_bytes = (1 << 30) - free_bytes + self.bytes * state.copies_on(name) as u64;
+                    load.disk_free_bytes = load.disk_total_bytes.saturating_sub(load.disk_used_bytes);
                 }
                 let epoch = Epoch(u64::MAX);
                 let heartbeat = Heartbeat { at: self.now, groups, epoch, load, ..current_heartbeat() };

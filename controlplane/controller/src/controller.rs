@@ -564,7 +564,12 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let controller = alone(folder.path(), Settings::default()).await;
         register(&controller, "c1", 1).await;
-        let newest = Command::CancelSplit { shard: None, by_operator: true, reason: String::new(), now_ms: 3 };
+        let newest = Command::CancelSplit {
+            shard: Some(phoenixmldb_types::ShardId(0)),
+            by_operator: true,
+            reason: String::new(),
+            now_ms: 3,
+        };
         let held_at = newest.feature().unwrap().generation() - 1;
         let earlier = Command::raise_generation(held_at, 2);
         controller.propose(&earlier).await.unwrap();

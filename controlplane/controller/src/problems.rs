@@ -454,8 +454,6 @@ mod tests {
             (disk(GIB / 2, 40 << 20), Some("disk 92% full, 40 MiB left")),
             (disk(GIB / 2, 0), Some("disk full, 0 MiB left")),
             (NodeLoad::default(), None),
-            // A release that tells no more than this.
-            (NodeLoad { wall_ms: 0, disk_free_bytes: 0, ..disk(100 * GIB, 50 * GIB) }, None),
         ];
         for (load, expected) in cases {
             assert_eq!(full(&load).or_else(|| filling(&load)).as_deref(), expected, "{load:?}");

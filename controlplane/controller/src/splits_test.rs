@@ -128,10 +128,6 @@ fn every_obstacle_says_why_and_what_to_do() {
     assert_eq!(reason(&|_| {}), None);
     let check = |change: &dyn Fn(&mut Cluster), expected: &str| assert_eq!(reason(change).as_deref(), Some(expected));
     check(
-        &|cluster| cluster.state.index_generation = 11,
-        "splitting a shard is unavailable until the upgrade is finalized",
-    );
-    check(
         &|cluster| cluster.heartbeats.expect_newcomer(name(2), NOW),
         "shard 0 has a replica on node2, which is not responding",
     );

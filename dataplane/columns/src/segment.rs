@@ -9,7 +9,7 @@ use crate::values::Values;
 use fixedbitset::FixedBitSet;
 use phoenixmldb_store::KvError;
 use phoenixmldb_store::codec::Reader;
-pub use phoenixmldb_store::words::column_parts::PartKey;
+pub use phoenixmldb_store::segments::column_parts::PartKey;
 use std::any::Any;
 use std::cell::OnceCell;
 use std::sync::Arc;

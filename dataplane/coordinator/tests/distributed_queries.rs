@@ -55,8 +55,6 @@ struct Script {
     scanned: AtomicU64,
     /// The fragments that the shards were asked to run.
     fragments: Mutex<Vec<String>>,
-    /// The shards are on another node, of the previous release.
-    is_previous_release: bool,
 }
 
 fn gone<T>() -> Result<T, TransportError> {
@@ -100,18 +98,14 @@ impl ShardTransport for Shards {
         &self,
         _: &MapNode,
         _: ShardId,
-        request: ReadRequest<'_>,
+        _: ReadRequest<'_>,
         _: Duration,
     ) -> Result<(Option<(Stored, Option<EncodedDocument>)>, Served), TransportError> {
         if let Some(hoard) = &self.0.hoard {
             hoard.lock().unwrap().push(vec![1; MIB]);
             return Ok((None, Served::default()));
         }
-        if !self.0.is_previous_release {
-            return gone();
-        }
-        assert!(!request.name.as_str().contains([':', '%']), "the previous release cannot parse this name");
-        Ok((None, Served::default()))
+        gone()
     }
 
     async fn get_many(
@@ -415,12 +409,8 @@ fn map() -> ClusterMap {
 }
 
 fn coordinator(script: &Arc<Script>) -> Coordinator {
-    let (own, map) = match script.is_previous_release {
-        true => ("node2", ClusterMap { generation: phoenixmldb_types::generation::BASELINE_GENERATION, ..map() }),
-        false => ("node1", map()),
-    };
     let router =
-        Arc::new(Router::new(NodeName::parse(own).unwrap(), watch::Sender::new(Some(Arc::new(map))).subscribe()));
+        Arc::new(Router::new(NodeName::parse("node1").unwrap(), watch::Sender::new(Some(Arc::new(map()))).subscribe()));
     Coordinator::new(router, Arc::new(Shards(script.clone())), Arc::new(NoControl))
 }
 
@@ -478,15 +468,6 @@ async fn a_panic_is_an_error_of_its_query() {
 async fn results_of_all_shards_are_sorted_by_their_keys() {
     let sorted = ask(&Arc::default(), "for $b in collection()/a/b order by -$b return ($b, $b)").await.unwrap().0;
     assert_eq!(sorted, ["3a", "3b", "2a", "2b", "1a", "1b", "0a", "0b"]);
-}
-
-#[tokio::test]
-async fn a_name_that_the_previous_release_cannot_store_is_missing() {
-    let coordinator = coordinator(&Arc::new(Script { is_previous_release: true, ..Script::default() }));
-    for name in ["a:b.xml", "100%.xml"] {
-        let read = coordinator.get_document("bank", name, ReadConsistency::Strong, None, true, Duration::from_secs(30));
-        assert_eq!(read.await.unwrap().document, None, "{name}");
-    }
 }
 
 #[tokio::test]

@@ -8,9 +8,9 @@ use phoenixmldb_columns::limits::{PATH_DEPTH_MAX, PATHS_MAX, SHREDDED_BYTES_MAX,
 use phoenixmldb_protocol::transport::{FragmentRequest, Output, Read};
 use phoenixmldb_shard::ShardCommand;
 use phoenixmldb_shard::columns::ColumnCommand;
-use phoenixmldb_store::words::IndexKeys;
-use phoenixmldb_store::words::manifest::Manifest;
-use phoenixmldb_store::words::reader::SegmentReader;
+use phoenixmldb_store::segments::IndexKeys;
+use phoenixmldb_store::segments::manifest::Manifest;
+use phoenixmldb_store::segments::reader::SegmentReader;
 use phoenixmldb_store::{Batch, Cf, Kv, keyspace};
 use phoenixmldb_types::{ContainerId, Timestamp};
 use phoenixmldb_xdm::atomic::Moment;

@@ -3,7 +3,7 @@
 use crate::containers::is_dropped;
 use phoenixmldb_store::codec::{Reader, Writer};
 use phoenixmldb_store::kv::Overlay;
-use phoenixmldb_store::words::update::SegmentUpdate;
+use phoenixmldb_store::segments::update::SegmentUpdate;
 use phoenixmldb_store::{KvError, columns};
 use phoenixmldb_types::{ContainerId, ShardId};
 

@@ -19,7 +19,7 @@ use crate::txn::reservation::ReservationCommand;
 use crate::uploads::UploadCommand;
 use phoenixmldb_store::KvError;
 use phoenixmldb_store::codec::{Reader, Writer};
-use phoenixmldb_store::words::update::SegmentUpdate;
+use phoenixmldb_store::segments::update::SegmentUpdate;
 use phoenixmldb_types::{ContainerId, DocumentName, Epoch, HashRange, SessionId, Timestamp};
 use std::collections::BTreeSet;
 

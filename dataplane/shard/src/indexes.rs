@@ -18,9 +18,9 @@ use phoenixmldb_store::index_state::{
 use phoenixmldb_store::keyspace::{self, MetaTag};
 use phoenixmldb_store::kv::Overlay;
 use phoenixmldb_store::posting::{self, Attachment, Postings};
-use phoenixmldb_store::words::IndexKeys;
-use phoenixmldb_store::words::journal::Journal;
-use phoenixmldb_store::words::update::SegmentUpdate;
+use phoenixmldb_store::segments::IndexKeys;
+use phoenixmldb_store::segments::journal::Journal;
+use phoenixmldb_store::segments::update::SegmentUpdate;
 use phoenixmldb_store::{Cf, KvError};
 use phoenixmldb_types::{ContainerId, DocumentName, IndexKey, ShardId, Timestamp};
 
@@ -32,7 +32,7 @@ pub struct ListedIndex {
     pub since: u64,
     /// Whether it has values of the documents' metadata.
     pub of_metadata: bool,
-    /// Whether it is kept in [segments](phoenixmldb_store::words).
+    /// Whether it is kept in [segments](phoenixmldb_store::segments).
     pub is_segmented: bool,
 }
 

@@ -1,15 +1,15 @@
 //! What a shard knows of the columns of a container.
 //!
-//! Columns are kept like a [text index](crate::words): in segments, with a manifest and a journal. Nobody declares them, so the
+//! Columns are kept like a [text index](crate::segments): in segments, with a manifest and a journal. Nobody declares them, so the
 //! leader of each shard decides when they begin. The crate `phoenixmldb-columns` defines their contents.
 
 use crate::codec::{Reader, Writer};
 use crate::keyspace::{self, FORMAT};
 use crate::kv::{Cf, KvError, Overlay, Snapshot};
-use crate::words::IndexKeys;
-use crate::words::journal::Journal;
-use crate::words::manifest::{Manifest, Segment};
-use crate::words::update::SegmentUpdate;
+use crate::segments::IndexKeys;
+use crate::segments::journal::Journal;
+use crate::segments::manifest::{Manifest, Segment};
+use crate::segments::update::SegmentUpdate;
 use phoenixmldb_types::{ContainerId, IndexKey, ShardId};
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]

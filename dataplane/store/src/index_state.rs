@@ -15,9 +15,9 @@ use crate::keyspace::{self, FORMAT};
 use crate::kv::{Cf, KvError, Overlay, Snapshot};
 use crate::mvcc::{self, Record, VersionInfo};
 use crate::posting::{self, Attachment, Posting, Postings};
+use crate::segments::IndexKeys;
+use crate::segments::journal::Journal;
 use crate::version_gc::unneeded_postings;
-use crate::words::IndexKeys;
-use crate::words::journal::Journal;
 use phoenixmldb_types::planted::{self, Bug};
 use phoenixmldb_types::{ContainerId, DocumentName, IndexKey, ShardId, Timestamp};
 use std::collections::{BTreeMap, BTreeSet};
@@ -32,7 +32,7 @@ pub struct KnownIndex {
     pub of_metadata: bool,
     /// Readers at or above this timestamp may use it; `None` while it is being built.
     pub usable_from: Option<Timestamp>,
-    /// Present if the index is kept in [segments](crate::words) instead of postings.
+    /// Present if the index is kept in [segments](crate::segments) instead of postings.
     pub journal: Option<Journal>,
 }
 

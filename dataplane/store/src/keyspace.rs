@@ -8,7 +8,7 @@
 //! | `blk` | container, name, version (u64), label (u32) | one block |
 //! | `index` | container, index (u32), value, name | none, or a [copy of a cover](crate::inline_cover) |
 //! | `index` | container, 0 (u32), attachment (u8), name, commit timestamp | see [`crate::posting::Attachment`] |
-//! | `index` | container, index (u32), part of a text index | see [`crate::words`] |
+//! | `index` | container, index (u32), part of a text index | see [`crate::segments`] |
 //! | `index` | container, 0 (u32), 255 (u8), part of the columns | see [`crate::columns`] |
 //! | `txn` | part (u8), start timestamp (u64) | see [`TxnPart`] |
 //! | `session` | session (u128), number of a write (u64) | outcome of the write |

@@ -31,7 +31,7 @@
 //! | `metadata`, [`posting`] | the blocks with a document's metadata and with its index entries |
 //! | [`inline_cover`] | the values of postings: when they were retired, and the covers that release 0.4 writes |
 //! | [`columns`] | whether a container has columns, and their journal |
-//! | [`words`] | text indexes: the positions of words, in segments |
+//! | [`segments`] | text indexes and columns, in immutable segments |
 //! | [`tally`] | the number and size of a container's documents |
 //! | [`index_state`] | which indexes a shard has completed; entries of documents that are older than an index |
 //! | [`statistics`], [`verify`] | scans that measure a container, and that check every version of a shard |
@@ -73,6 +73,7 @@ pub mod posting;
 pub mod projector;
 pub mod references;
 pub mod resident;
+pub mod segments;
 pub mod statistics;
 pub mod tally;
 pub mod text;
@@ -83,7 +84,6 @@ pub mod verify;
 mod version;
 pub mod version_gc;
 pub mod visible;
-pub mod words;
 
 pub use block::DecodeError;
 pub use document::{EncodedDocument, Placement};

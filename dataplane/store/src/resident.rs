@@ -9,7 +9,7 @@
 
 use crate::kv::{Batch, Caching, Cf, Cursor, Kv, KvError, Scan, Snapshot, Write};
 use crate::limits::{RESIDENT_REGION_BYTES_MAX, RESIDENT_SHARD_BYTES_MAX};
-use crate::{posting, words};
+use crate::{posting, segments};
 use bytes::Bytes;
 use phoenixmldb_types::planted::{self, Bug};
 use std::collections::BTreeMap;
@@ -90,7 +90,7 @@ fn prefix(cf: Cf, key: &[u8]) -> Option<&[u8]> {
     let prefix = key.get(..prefix_bytes(cf)?)?;
     let is_resident = match (cf, prefix) {
         (Cf::Index, [.., 0, 0, 0, 0, _]) => false,
-        (Cf::Index, [.., kind]) => posting::is_exceptional_kind(*kind) || *kind == words::MANIFEST,
+        (Cf::Index, [.., kind]) => posting::is_exceptional_kind(*kind) || *kind == segments::MANIFEST,
         _ => true,
     };
     is_resident.then_some(prefix)

@@ -10,7 +10,7 @@ use crate::keyspace;
 use crate::kv::{Cf, KvError, Overlay, Snapshot};
 use crate::mvcc::{self, Record};
 use crate::posting::{self, Attachment, Postings};
-use crate::words::journal::Journal;
+use crate::segments::journal::Journal;
 use phoenixmldb_types::{ContainerId, IndexKey, ShardId, Timestamp};
 
 /// A version without its blocks.

@@ -21,8 +21,8 @@ use phoenixmldb_raft::testing::{Glance, SimWrite, glance, is_bound_to, unchallen
 use phoenixmldb_raft::{RaftGroup, position_index};
 use phoenixmldb_shard::{meta, snapshot};
 use phoenixmldb_store::keyspace::{self, MetaTag};
-use phoenixmldb_store::words::IndexKeys;
-use phoenixmldb_store::words::manifest::Manifest;
+use phoenixmldb_store::segments::IndexKeys;
+use phoenixmldb_store::segments::manifest::Manifest;
 use phoenixmldb_store::{Cf, KvError};
 use phoenixmldb_types::GroupId;
 use std::sync::Arc;

@@ -34,6 +34,9 @@ pub(crate) struct Queries {
     /// With --top, the maximum number of rows
     #[arg(long, value_name = "ROWS", requires = "top", default_value_t = 20, value_parser = clap::value_parser!(u32).range(1..=10_000))]
     limit: u32,
+    /// With --top, add a column with the number of shards that an execution asks
+    #[arg(long, requires = "top")]
+    shards: bool,
 }
 
 impl Command for Queries {
@@ -45,7 +48,7 @@ impl Command for Queries {
         let (out, client) = (global.out()?, global.client()?);
         if self.top {
             let order = order_named(&self.sort).unwrap_or_default();
-            top_queries::show(&out, &client.list_query_statistics(order, self.limit).await?)?;
+            top_queries::show(&out, &client.list_query_statistics(order, self.limit).await?, self.shards)?;
             return Ok(Exit::Ok);
         }
         let running = client.list_queries().await?;

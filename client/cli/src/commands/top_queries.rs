@@ -10,11 +10,11 @@ use phoenixmldb_tui::format::cut;
 /// Columns of a shape, unless all of it is asked for.
 const SHAPE_COLUMNS: usize = 60;
 
-pub(super) fn show(out: &Out, statistics: &ListQueryStatisticsResponse) -> Result<(), CliError> {
+pub(super) fn show(out: &Out, statistics: &ListQueryStatisticsResponse, with_shards: bool) -> Result<(), CliError> {
     if out.json() {
         out.value("QueryStatistics", &to_json(statistics))?;
     } else {
-        out.text(&(shapes(out, &statistics.shapes) + &contended_documents(statistics)))?;
+        out.text(&(shapes(out, &statistics.shapes, with_shards) + &contended_documents(statistics)))?;
         for shape in &statistics.shapes {
             advice(shape)
                 .iter()
@@ -37,12 +37,21 @@ pub(super) fn show(out: &Out, statistics: &ListQueryStatisticsResponse) -> Resul
     Ok(())
 }
 
-fn shapes(out: &Out, shapes: &[ShapeStatistics]) -> String {
-    let head = out.wide().then_some("ID").into_iter().chain(HEADINGS).chain(["QUERY"]);
+fn shapes(out: &Out, shapes: &[ShapeStatistics], with_shards: bool) -> String {
+    // The last figure is shown only on request, because scripts find the query by its position.
+    let count = HEADINGS.len() - usize::from(!with_shards);
+    let head = out.wide().then_some("ID").into_iter().chain(HEADINGS.into_iter().take(count)).chain(["QUERY"]);
     let mut rows = vec![head.map(str::to_owned).collect::<Vec<_>>()];
     for shape in shapes {
         let text = if out.wide() { label(shape) } else { cut(&label(shape), SHAPE_COLUMNS) };
-        rows.push(out.wide().then(|| shape.id.clone()).into_iter().chain(figures(shape)).chain([text]).collect());
+        rows.push(
+            out.wide()
+                .then(|| shape.id.clone())
+                .into_iter()
+                .chain(figures(shape).into_iter().take(count))
+                .chain([text])
+                .collect(),
+        );
     }
     table(&rows)
 }

@@ -11,7 +11,7 @@ use crate::limits::LISTED_HITS_MAX;
 use crate::replica::reader::View;
 use crate::shard_run::ShardRun;
 use phoenixmldb_columns::{SearchedPath, TextMatch, TextMatches, TextSource};
-use phoenixmldb_store::words::texts::{PathStep, Texts};
+use phoenixmldb_store::segments::texts::{PathStep, Texts};
 use phoenixmldb_types::{DeclaredIndex, DocumentName, IndexKey};
 use phoenixmldb_xquery::distribute::index_predicates::Condition;
 use phoenixmldb_xquery::distribute::text_search::compared_words;

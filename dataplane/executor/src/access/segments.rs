@@ -4,10 +4,10 @@ use crate::error::{Result, failed};
 use crate::limits::STALE_DOCUMENTS_MAX;
 use crate::replica::reader::View;
 use phoenixmldb_store::Snapshot;
-use phoenixmldb_store::words::IndexKeys;
-use phoenixmldb_store::words::journal::{self, Journal};
-use phoenixmldb_store::words::manifest::{Manifest, Segment};
-use phoenixmldb_store::words::reader::SegmentReader;
+use phoenixmldb_store::segments::IndexKeys;
+use phoenixmldb_store::segments::journal::{self, Journal};
+use phoenixmldb_store::segments::manifest::{Manifest, Segment};
+use phoenixmldb_store::segments::reader::SegmentReader;
 use phoenixmldb_types::DocumentName;
 use std::collections::BTreeSet;
 

@@ -4,9 +4,9 @@ use super::draft::{StoredParts, add_columns};
 use crate::limits::CHECKED_COLUMN_DOCUMENTS_MAX;
 use phoenixmldb_columns::{ColumnWriter, Segment, are_equal};
 use phoenixmldb_shard::read;
-use phoenixmldb_store::words::manifest::Manifest;
-use phoenixmldb_store::words::reader::SegmentReader;
-use phoenixmldb_store::words::{IndexKeys, journal};
+use phoenixmldb_store::segments::manifest::Manifest;
+use phoenixmldb_store::segments::reader::SegmentReader;
+use phoenixmldb_store::segments::{IndexKeys, journal};
 use phoenixmldb_store::{KvError, Snapshot, columns, keyspace, tally};
 use phoenixmldb_types::{ContainerId, ShardId, Timestamp};
 

@@ -4,7 +4,7 @@
 //! small segments, and a document is copied a logarithmic number of times.
 
 use crate::limits::{MERGED_SEGMENTS_MIN, SEGMENT_BYTES_MAX, SEGMENT_DOCUMENTS_MAX, SEGMENT_READ_BYTES_MAX};
-use phoenixmldb_store::words::manifest::Segment;
+use phoenixmldb_store::segments::manifest::Segment;
 use std::collections::BTreeMap;
 
 pub(super) const FULL_PPM: u32 = 1_000_000;

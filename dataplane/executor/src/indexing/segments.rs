@@ -10,10 +10,10 @@ use crate::limits::{
     COMPACTION_JOURNAL_ENTRIES_MAX, JOURNAL_WINDOW_ENTRIES_MAX, SEGMENT_DOCUMENTS_MAX, STALE_DOCUMENTS_MAX,
 };
 use phoenixmldb_store::columns::{self, SegmentState};
-use phoenixmldb_store::words::IndexKeys;
-use phoenixmldb_store::words::journal::{self, Journal};
-use phoenixmldb_store::words::manifest::{Manifest, Segment, Window};
-use phoenixmldb_store::words::update::SegmentUpdate;
+use phoenixmldb_store::segments::IndexKeys;
+use phoenixmldb_store::segments::journal::{self, Journal};
+use phoenixmldb_store::segments::manifest::{Manifest, Segment, Window};
+use phoenixmldb_store::segments::update::SegmentUpdate;
 use phoenixmldb_store::{KvError, index_state};
 use phoenixmldb_types::IndexKey;
 

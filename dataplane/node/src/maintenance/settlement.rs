@@ -12,7 +12,7 @@ use phoenixmldb_runtime::threads::run_in_background;
 use phoenixmldb_shard::columns::ColumnCommand;
 use phoenixmldb_shard::erasure::{DROPPED_CONTAINERS, Erasure, ErasureCommand, Extent};
 use phoenixmldb_shard::{Outcome, ShardCommand, containers, session};
-use phoenixmldb_store::words::update::SegmentUpdate;
+use phoenixmldb_store::segments::update::SegmentUpdate;
 use phoenixmldb_types::{ContainerId, ShardId, boxed};
 use tokio::time::Instant;
 

@@ -26,8 +26,8 @@ use phoenixmldb_shard::schema_fence;
 use phoenixmldb_shard::{meta, retention, snapshot};
 use phoenixmldb_store::keyspace::{self, MetaTag};
 use phoenixmldb_store::mvcc::{self, VersionInfo};
+use phoenixmldb_store::segments::{self, IndexKeys};
 use phoenixmldb_store::statistics::ContainerStatistics;
-use phoenixmldb_store::words::{self, IndexKeys};
 use phoenixmldb_store::{EncodedDocument, KvError, Snapshot, content, posting, tally};
 use phoenixmldb_types::folders::Folders;
 use phoenixmldb_types::planted::{self, Bug};
@@ -510,7 +510,7 @@ impl Replicas {
         let view = self.kv.snapshot();
         let count = |index: &IndexKey| {
             let (unfit, unspecific) = posting::unfit(&*view, &keyspace::container(shard, container), *index)?;
-            Ok((unfit, unspecific + words::reader::unspecific(&*view, &IndexKeys::new(shard, container, *index))?))
+            Ok((unfit, unspecific + segments::reader::unspecific(&*view, &IndexKeys::new(shard, container, *index))?))
         };
         blocking(|| indexes.iter().map(count).collect::<Result<_, KvError>>()).map_err(|error| failed(&error))
     }

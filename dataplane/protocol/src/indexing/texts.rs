@@ -2,8 +2,8 @@
 
 use crate::indexing::values::{IndexTerms, is_at};
 use crate::limits::POSITIONED_TEXT_BYTES_MAX;
-use phoenixmldb_store::words::texts::{PathStep, ROOT_PATH};
-use phoenixmldb_store::words::writer::SegmentWriter;
+use phoenixmldb_store::segments::texts::{PathStep, ROOT_PATH};
+use phoenixmldb_store::segments::writer::SegmentWriter;
 use phoenixmldb_types::{DeclaredIndex, DocumentName};
 use phoenixmldb_xdm::axes::{Axis, NodeTest, step};
 use phoenixmldb_xdm::{Node, NodeKind, QName, Tree};
