@@ -29,6 +29,7 @@ from orders import ORDERS_PER_CUSTOMER, Document, order, order_name
 from shopper import Shop, Shopper
 
 SHARDS_PER_NODE = 4
+LOAD_BATCH = 1_000
 
 # With the default, the heartbeats of many nodes on one machine would hide the cost of the requests.
 HEARTBEAT_MS = 250
@@ -92,15 +93,21 @@ def usage(cluster: Cluster, request: Callable[[], None], seconds: float, idle: F
 
 def load(client: phoenixmldb.Client, orders: list[Document]) -> None:
     """Stores the same orders in three containers, which differ in how a lookup finds its shard."""
-    documents = {order_name(number): each for number, each in enumerate(orders)}
+    documents = [(order_name(number), each) for number, each in enumerate(orders)]
     for name, index, shard_key in (
         ("orders", ID_INDEX, None),
         ("indexed", f"{ID_INDEX} global", None),
         ("keyed", ID_INDEX, "/map/id"),
     ):
+        begun = time.monotonic()
         container = client.create_container(name, shard_key_path=shard_key)
-        expect(container.put_many(documents), [], "a load")
+        # With many shards, building a global index after the load takes far longer.
         expect(container.create_index("id", index, wait=True).state, "complete", "an index build")
+        indexed = time.monotonic()
+        # One batch at a time, because each can be a transaction on all shards.
+        for first in range(0, len(documents), LOAD_BATCH):
+            expect(container.put_many(documents[first : first + LOAD_BATCH]), [], "a load")
+        say(f"{name}: indexed in {indexed - begun:.0f} s, and loaded in {time.monotonic() - indexed:.0f} s")
 
 
 def measure_size(shop: Shop, nodes: int, seconds: float) -> dict[str, Any]:
