@@ -5,7 +5,8 @@
 //! metadata, a deleted container, and transactions that were open at the end. That of dd45701 adds typed and full-text
 //! indexes, shared blocks, a stored module, a user, and a full and an incremental backup. That of bd79c76 adds a binary
 //! document, imported CSV rows, a renamed container and a stored endpoint. That of ea7ccefd is a separate, smaller set with
-//! a split shard, history, expiry, a schema, and the incomplete indexes that [`REPAIRED`] describes.
+//! a split shard, history, expiry, a schema, and the incomplete indexes that [`REPAIRED`] describes. That of 8a11daa7 is another
+//! small set, with a RELAX NG schema, a purged document and a deleted container that is retained.
 
 use crate::shared::{Servers, step, texts};
 use phoenixmldb_client::Client;
@@ -134,6 +135,16 @@ async fn data_and_backups_of_the_fourth_release_open_whole() {
     release.check_data(&client).await;
     let restored = release.check_backups().await;
     until("the restored indexes are used", || is_repaired(&restored.client)).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn data_of_the_fifth_release_opens_whole() {
+    let _turn = turn().await;
+    let mut release = Release::unpack("8a11daa7");
+    let client = formed(&mut release.cluster).await;
+    release.check_data(&client).await;
+    let rejected = client.put_document("grammar", "two.xml", "<other/>").await.unwrap_err();
+    assert_eq!(rejected.code(), Some(phoenixmldb_types::Code::SchemaViolation), "{rejected}");
 }
 
 async fn old_data_is_served_by_a_majority_and_closed_to_its_release(release: &Release) {

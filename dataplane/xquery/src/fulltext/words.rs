@@ -293,6 +293,11 @@ mod tests {
     use super::*;
 
     #[test]
+    fn another_version_of_unicode_needs_another_version_of_words() {
+        assert_eq!((WORDS_VERSION, unicode_segmentation::UNICODE_VERSION), (4, (17, 0, 0)));
+    }
+
+    #[test]
     fn punctuation_ends_a_word_except_inside_a_number() {
         let of = |text| words(text).collect::<Vec<_>>();
         assert_eq!(of("Don't: noise-canceling, 3.5 mm!"), ["Don", "t", "noise", "canceling", "3.5", "mm"]);
