@@ -81,6 +81,7 @@
 //! | file | what is in it |
 //! |---|---|
 //! | `network`, `inbound` | sends messages to other nodes; receives theirs |
+//! | `role_watch` | waits for a replica's role or members to change |
 //! | `overlap` | sends several appends at once to a distant follower |
 //! | `commit_notices` | saves messages that only tell the commit index |
 //! | `type_config`, `openraft_errors` | types; errors |
@@ -150,6 +151,7 @@ mod read_barrier;
 mod renewal;
 mod repetitions;
 mod resign;
+mod role_watch;
 mod round_trips;
 pub mod rpc;
 mod runtime;

@@ -6,8 +6,8 @@ use crate::group::RaftGroup;
 use crate::limits::{TRANSFER_ASK_MS, TRANSFER_LAG_ENTRIES_MAX};
 use crate::peer::Peer;
 use crate::quorum::is_majority;
+use crate::role_watch::RoleWatch;
 use crate::type_config::C;
-use futures::FutureExt;
 use openraft::ServerState;
 use openraft::async_runtime::WatchReceiver;
 use std::collections::{BTreeMap, BTreeSet};
@@ -223,17 +223,12 @@ impl RaftGroup {
         metrics.membership_config.membership().get_node(&metrics.current_leader?).cloned()
     }
 
-    /// Waits until something about the group changes, for `limit` at most. A change just before the call may be missed,
+    /// Waits until the role, the leader or the members change, for `limit` at most. A change just before the call may be missed,
     /// so `limit` should be short. A group that has stopped does not change. Cancel safe.
     pub async fn changed(&self, limit: Duration) {
-        let mut metrics = self.raft().server_metrics();
-        // A new receiver reports everything since the group was opened as a change.
-        let mut gone = metrics.changed().now_or_never().is_some_and(|news| news.is_err());
+        let mut role = RoleWatch::new(self.raft().server_metrics());
         let change = async {
-            if !gone {
-                gone = metrics.changed().await.is_err();
-            }
-            if gone {
+            if !role.changed().await {
                 std::future::pending::<()>().await;
             }
         };

@@ -10,6 +10,7 @@ use crate::group::RaftGroup;
 use crate::limits::{PURGE_BATCH_ENTRIES, PURGE_HELD_BYTES_FACTOR, PURGE_HELD_ENTRIES_MAX, SUPERVISOR_PAUSE_MS};
 use crate::meter::{Election, count};
 use crate::openraft_errors::stopped;
+use crate::role_watch::RoleWatch;
 use openraft::ServerState;
 use openraft::async_runtime::WatchReceiver;
 use std::collections::BTreeSet;
@@ -132,7 +133,9 @@ impl RaftGroup {
     /// Dropping the future does not stop the group.
     pub(crate) async fn supervise(&self, bounds: LogBounds) -> Option<String> {
         let mut metrics = self.raft().metrics();
-        let mut server_metrics = self.raft().server_metrics();
+        let mut role = RoleWatch::new(self.raft().server_metrics());
+        // The role may have changed before the watch began.
+        self.outdate_heartbeats();
         let (mut leader_seen, mut snapshot_seen) = (None, None);
         let (mut tracker, mut requests) = (ElectionTracker::default(), SnapshotRequests::default());
         let mut finishing: Option<JoinHandle<()>> = None;
@@ -175,11 +178,14 @@ impl RaftGroup {
                 tokio::time::sleep(Duration::from_millis(SUPERVISOR_PAUSE_MS)).await;
                 metrics.changed().await
             };
-            let changed = tokio::select! {
-                changed = server_metrics.changed() => changed.inspect(|()| self.outdate_heartbeats()),
-                changed = log_changed => changed,
+            let is_running = tokio::select! {
+                is_running = role.changed() => {
+                    self.outdate_heartbeats();
+                    is_running
+                }
+                changed = log_changed => changed.is_ok(),
             };
-            if changed.is_err() {
+            if !is_running {
                 // A core that panics does not report it. Its last metrics say that it runs.
                 let panicked = || self.fault().unwrap_or_else(|| "the Raft core panicked".to_owned());
                 return (!self.is_closing()).then(panicked);

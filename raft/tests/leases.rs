@@ -80,6 +80,24 @@ async fn repeated_heartbeats_keep_the_leader_and_its_lease() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn writes_do_not_interrupt_repeated_heartbeats_or_the_lease() {
+    let (sim, leader) = with_leases().await;
+    // One missed heartbeat would end the lease at this distance.
+    sim.net.set_weather(Weather { delay_ms: (12, 12), ..Weather::default() });
+    pass(1_000).await;
+    let full_before = sim.net.requests(Kind::LeaseHeartbeat);
+    for _ in 0..40 {
+        sim.write("x").await;
+        for _ in 0..20 {
+            pass(5).await;
+            assert!(sim.group(leader).is_confirmed());
+        }
+    }
+    let full = sim.net.requests(Kind::LeaseHeartbeat) - full_before;
+    assert!(full <= 12, "{full} full heartbeats");
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_replica_that_was_closed_renews_no_lease() {
     let (sim, leader) = with_leases().await;
     sim.net.isolate(&[sim.nodes[(leader + 1) % 3].id]);
