@@ -1,6 +1,6 @@
 //! Admits queries on a node, before they take a timestamp, a thread or memory. Their fragments need no further admission.
 //!
-//! A query that finds no place waits in a [fair queue](queue), and is rejected when it has waited too long.
+//! A query that finds no place waits in a fair queue, and is rejected when it has waited too long.
 
 mod queue;
 

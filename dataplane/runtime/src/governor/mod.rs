@@ -1,6 +1,6 @@
-//! Watches the real memory use of the process against its limit, and carries out the decisions of [`policy`].
+//! Watches the real memory use of the process against its limit, and carries out the decisions of `policy`.
 //!
-//! It has a thread of its own, which the allocator wakes whenever requests have grown by a step. Beside it, [`concurrency`]
+//! It has a thread of its own, which the allocator wakes whenever requests have grown by a step. Beside it, `concurrency`
 //! decides how many queries run.
 
 mod concurrency;
