@@ -471,6 +471,13 @@ async fn results_of_all_shards_are_sorted_by_their_keys() {
 }
 
 #[tokio::test]
+async fn an_invalid_name_is_reported_before_a_missing_container() {
+    let coordinator = coordinator(&Arc::default());
+    let refused = coordinator.delete_document("missing", "", None, false, None, Duration::from_secs(30)).await;
+    assert!(matches!(refused, Err(CoordinatorError::Name(_))), "{refused:?}");
+}
+
+#[tokio::test]
 async fn a_query_fetches_no_more_than_its_memory_holds() {
     let script = Arc::new(Script { large_bytes: Some(MIB), ..Script::default() });
     let query = ask(&script, "reverse(collection('bank'))");

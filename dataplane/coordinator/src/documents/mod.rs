@@ -71,7 +71,7 @@ use crate::documents::write::SingleWrite;
 use crate::fingerprint::stamped;
 use phoenixmldb_protocol::error::CoordinatorError;
 use phoenixmldb_shard::{Change, Precondition, SessionStamp};
-use phoenixmldb_types::{ContainerName, MapContainer, Timestamp, boxed};
+use phoenixmldb_types::{ContainerName, DocumentName, MapContainer, Timestamp, boxed};
 use std::time::Duration;
 use tokio::time::Instant;
 
@@ -86,6 +86,8 @@ impl Coordinator {
     ) -> Result<DocumentInfo, CoordinatorError> {
         let deadline = Instant::now() + limit;
         let container = ContainerName::parse(request.container)?;
+        // An invalid name is reported before anything else can fail.
+        DocumentName::parse(request.name)?;
         let stamp = stamped(request.stamp, || request.fingerprint().content(request.content).finish());
         let request = &PutRequest { stamp, ..request };
         let put = |container: MapContainer| async move {
@@ -150,6 +152,8 @@ impl Coordinator {
         let request = DeleteRequest { container, name, if_version, if_exists, stamp };
         let stamp = stamped(stamp, || request.fingerprint());
         let container = &ContainerName::parse(container)?;
+        // An invalid name is reported before anything else can fail.
+        DocumentName::parse(name)?;
         let precondition = match (if_version, if_exists) {
             (Some(version), _) => Precondition::Version(Timestamp(version)),
             (None, true) => Precondition::Any,

@@ -120,7 +120,6 @@ impl Coordinator {
             return Err(CoordinatorError::TooLarge { what: "the query", bytes: text.len(), max: QUERY_BYTES_MAX });
         }
         let modules = self.modules(request, deadline);
-        // Every node that knows bulk updates also has the current tokenizer.
         let options = Options { main_namespaces: defaults.bindings.clone(), ..Options::default() };
         let compiled = run_engine(move || BulkQuery::compile(&text, &options, &modules)).await?;
         compiled.map_err(|error| defaults.explain(engine_error(&error, &request.text)))?.map_err(obstacle_error)
