@@ -10,91 +10,22 @@
 //! `--explain` show what this file decides.
 
 use crate::capacity::{Capacity, LACKS_SPACE, Purpose, is_full};
+use crate::failed_moves::{FailedMove, FailedMoves, MoveFailure};
 use crate::heartbeats::{Health, Heartbeats, has_vote, retained_bytes};
-use crate::limits::{
-    FAILED_MOVE_KEPT_MS, FAILED_MOVES_MAX, MOVE_BYTES_PER_MS_MIN, MOVE_MS_MIN, MOVE_SILENT_MS_MAX, OPERATION_STEPS_MAX,
-};
+use crate::limits::{MOVE_BYTES_PER_MS_MIN, MOVE_MS_MIN, MOVE_SILENT_MS_MAX, OPERATION_STEPS_MAX};
 use crate::move_slots::{MoveSlots, default_balancing};
-use crate::problems::{problem, size, subject};
+use crate::problems::{size, subject};
 use phoenixmldb_placement::{
     CopyMove, Imbalance, PlacedShard, PlacementNode, Reason, Relief, Requests, Rules, even_leaders, imbalance,
     rebalance, relieve, spread_clock,
 };
-use phoenixmldb_proto::admin::{BalanceStep, BalanceView, Problem};
+use phoenixmldb_proto::admin::{BalanceStep, BalanceView};
 use phoenixmldb_proto::states::BalanceStatus;
 use phoenixmldb_state::{Arrangement, Balancing, ClusterState, Command, Move, Relocation};
 use phoenixmldb_types::shard_map::Replica;
 use phoenixmldb_types::{GroupId, NodeName};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
-
-/// Moves that have failed lately, in the memory of the control leader: a new one tries them again.
-#[derive(Clone, Debug, Default)]
-pub(crate) struct FailedMoves(BTreeMap<(NodeName, GroupId), Failures>);
-
-/// Why a group could not get a copy on a node, and when.
-#[derive(Clone, Debug, Default)]
-struct Failures {
-    reason: String,
-    at: BTreeSet<Duration>,
-}
-
-impl FailedMoves {
-    pub(crate) fn record(&mut self, group: GroupId, to: &NodeName, reason: &str, now: Duration) {
-        let oldest = now.saturating_sub(Duration::from_millis(FAILED_MOVE_KEPT_MS));
-        self.0.values_mut().for_each(|failures| failures.at.retain(|at| *at >= oldest));
-        self.0.retain(|_, failures| !failures.at.is_empty());
-        let failures = self.0.entry((to.clone(), group)).or_default();
-        reason.clone_into(&mut failures.reason);
-        failures.at.insert(now);
-    }
-
-    /// Lets everything be tried again.
-    pub(crate) fn forget(&mut self) {
-        self.0.clear();
-    }
-
-    /// Whether a group is not to get a copy on a node: that has failed too often, or moves of other groups to this node
-    /// have. A node that was away for a while lets several moves fail at once, which counts once.
-    fn is_stuck(&self, group: GroupId, to: &NodeName) -> bool {
-        let is_often = |times: usize| times >= FAILED_MOVES_MAX;
-        let here = || self.0.iter().filter(|((node, _), _)| node == to).map(|(_, failures)| &failures.at);
-        let times: BTreeSet<&Duration> = here().flatten().collect();
-        let own = self.0.get(&(to.clone(), group)).map_or(0, |failures| failures.at.len());
-        is_often(own) || (is_often(here().count()) && is_often(times.len()))
-    }
-
-    fn stuck(&self) -> impl Iterator<Item = (&NodeName, GroupId, &str)> {
-        let all = self.0.iter().map(|((to, group), failures)| (to, *group, failures.reason.as_str()));
-        all.filter(|(to, group, _)| self.is_stuck(*group, to))
-    }
-
-    /// The moves that are not tried any more, for operators: one problem for each node that gets no copies.
-    pub(crate) fn problems(&self) -> Vec<Problem> {
-        let mut found: BTreeMap<&NodeName, (Vec<String>, &str)> = BTreeMap::new();
-        for (to, group, reason) in self.stuck() {
-            let (groups, why) = found.entry(to).or_default();
-            groups.push(subject(group));
-            *why = reason;
-        }
-        let stuck = found.into_iter().map(|(to, (groups, why))| {
-            let text = format!(
-                "copies stuck moving to this node after {FAILED_MOVES_MAX} attempts: {}: {why}",
-                groups.join(", ")
-            );
-            let next = "fix the cause, then run: phoenixmldb-cluster rebalance".to_owned();
-            problem("copies", "notice", to, text, next)
-        });
-        stuck.collect()
-    }
-}
-
-/// A move that has failed, with the plan that turns it back.
-pub(crate) struct FailedMove {
-    pub(crate) to: NodeName,
-    pub(crate) reason: String,
-    pub(crate) back: Relocation,
-}
 
 /// Why the nodes stay uneven although balancing is free to run.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -432,13 +363,13 @@ impl Balancer<'_> {
             let is_advancing = self.heartbeats.backlog(*group, &to.node).is_some_and(|one| one.is_advancing(self.now));
             let leaves = self.state.nodes.get(&to.node).is_none_or(|record| record.draining);
             let reason = if leaves {
-                format!("{} is being removed", to.node)
+                MoveFailure::TargetLeaves
             } else if self.heartbeats.silent_ms(&to.node, self.now) >= MOVE_SILENT_MS_MAX {
-                format!("{} is down", to.node)
+                MoveFailure::TargetDown
             } else if is_full(self.heartbeats, &to.node) {
-                format!("{} {LACKS_SPACE}", to.node)
+                MoveFailure::TargetFull
             } else if self.now_ms.saturating_sub(*since_ms) > limit_ms && !is_advancing {
-                "the new replica is not catching up".to_owned()
+                MoveFailure::NotCatchingUp
             } else {
                 return None;
             };
@@ -539,7 +470,8 @@ impl Balancer<'_> {
             return (Standstill::LacksSpace, text);
         }
         if let Some((to, group, reason)) = self.failed.stuck().next() {
-            return (Standstill::FailedMove, format!("{} cannot move to {to}: {reason}", subject(group)));
+            let cause = if reason == MoveFailure::TargetFull { Standstill::LacksSpace } else { Standstill::FailedMove };
+            return (cause, format!("{} cannot move to {to}: {}", subject(group), reason.describe(to)));
         }
         if !self.even_leaders(&shards.refs(), &|_| false).is_empty() {
             return (Standstill::PinnedLeaders, crate::pins::describe(self.state, self.now_ms));

@@ -124,7 +124,7 @@ impl Cluster {
         }
         steps.command.iter().for_each(|command| self.apply(command));
         for (group, to, reason) in &steps.failed {
-            self.failed.record(*group, to, reason, self.now);
+            self.failed.record(*group, to, *reason, self.now);
         }
         steps.command.is_some() || !steps.changes.is_empty()
     }
@@ -141,9 +141,13 @@ impl Cluster {
         panic!("it does not end: {:?}", self.events());
     }
 
-    fn view(&self) -> BalanceView {
+    fn balance(&self) -> Balance {
         let (state, heartbeats, failed) = (&self.state, &self.heartbeats, &self.failed);
-        Balancer { state, heartbeats, failed, now: self.now, now_ms: self.now_ms() }.assess(100).view
+        Balancer { state, heartbeats, failed, now: self.now, now_ms: self.now_ms() }.assess(100)
+    }
+
+    fn view(&self) -> BalanceView {
+        self.balance().view
     }
 
     /// Copies and preferred leaderships of each node.
@@ -319,4 +323,20 @@ fn moves_to_a_node_whose_disk_fills_up_are_cancelled() {
     assert_eq!(cluster.load()[3], (0, 0));
     let events = cluster.events();
     assert!(events.iter().any(|text| text.contains("node4 does not have enough free disk space")), "{events:?}");
+}
+
+#[test]
+fn moves_that_a_full_disk_has_stopped_count_as_a_lack_of_space() {
+    for (reason, expected) in
+        [(MoveFailure::TargetFull, Standstill::LacksSpace), (MoveFailure::TargetDown, Standstill::FailedMove)]
+    {
+        let mut cluster = Cluster::new(0.1);
+        cluster.join(4);
+        for shard in &cluster.state.shards.shards {
+            let at = cluster.now + Duration::from_millis(u64::from(shard.id.0));
+            cluster.failed.record(GroupId::shard(shard.id), &name(4), reason, at);
+        }
+        cluster.settle();
+        assert_eq!(cluster.balance().standstill, Some(expected), "{:?}", cluster.view());
+    }
 }

@@ -1,8 +1,9 @@
 //! The control group on a node with the controller role: proposals, heartbeats, and the cluster as its leader sees it.
 
 use crate::absentees::{Absentees, Recall};
-use crate::balancing::{Balance, Balancer, FailedMoves};
+use crate::balancing::{Balance, Balancer};
 use crate::cluster_view::{Viewpoint, snapshot};
+use crate::failed_moves::FailedMoves;
 use crate::heartbeats::{Heartbeat, Heartbeats};
 use crate::limits::{
     HEARTBEAT_POLL_MS, HEARTBEAT_WAIT_MS, LEADER_SEARCH_MS, OPERATION_STEPS_MAX, SHARED_VIEW_AGE_MS_MAX,

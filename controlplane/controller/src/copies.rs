@@ -11,8 +11,9 @@
 //! copy only after it has agreed on members without it. When every group has all copies, `balancing.rs` may even out the
 //! nodes.
 
-use crate::balancing::{Balancer, FailedMove, FailedMoves};
+use crate::balancing::Balancer;
 use crate::capacity::{Capacity, LACKS_SPACE, Purpose, is_full};
+use crate::failed_moves::{FailedMove, FailedMoves, MoveFailure};
 use crate::heartbeats::{Health, Heartbeats, has_vote, retained_bytes};
 use crate::move_slots::MoveSlots;
 use phoenixmldb_placement::{
@@ -42,7 +43,7 @@ pub(crate) struct Steps {
     pub(crate) changes: Vec<Change>,
     pub(crate) command: Option<Command>,
     /// Moves that the command turns back because they have failed: the group, the node of the new copy, and why.
-    pub(crate) failed: Vec<(GroupId, NodeName, String)>,
+    pub(crate) failed: Vec<(GroupId, NodeName, MoveFailure)>,
 }
 
 pub(crate) fn steps(
@@ -70,9 +71,9 @@ pub(crate) fn steps(
 }
 
 /// Turns moves back that have failed for the same reason as the first of them.
-fn turn_back(found: Vec<FailedMove>, now_ms: u64) -> (Option<Command>, Vec<(GroupId, NodeName, String)>) {
-    let Some(why) = found.first().map(|one| one.reason.clone()) else { return (None, Vec::new()) };
-    let alike = found.into_iter().filter(|one| one.reason == why);
+fn turn_back(found: Vec<FailedMove>, now_ms: u64) -> (Option<Command>, Vec<(GroupId, NodeName, MoveFailure)>) {
+    let Some(why) = found.first().map(|one| one.reason.describe(&one.to)) else { return (None, Vec::new()) };
+    let alike = found.into_iter().filter(|one| one.reason.describe(&one.to) == why);
     let (moves, failed) = alike.map(|one| (one.back.clone(), (one.back.group, one.to, one.reason))).unzip();
     (Some(Command::BeginMoves { moves, reason: format!("the moves failed: {why}"), now_ms }), failed)
 }

@@ -47,7 +47,7 @@ pub(crate) fn incoming(balancer: &Balancer<'_>, control: &GroupStatus, node: &No
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::balancing::FailedMoves;
+    use crate::failed_moves::FailedMoves;
     use crate::fixture::{Beat, WALL_MS, cluster, control, join, name};
     use crate::heartbeats::Heartbeats;
     use phoenixmldb_state::{Balancing, ClusterState, Command, apply};

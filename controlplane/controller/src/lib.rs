@@ -33,6 +33,7 @@
 //! | `operations`, `stalls` | what operators have begun, how far it is, and why it waits; pure |
 //! | `votes`, `control_votes` | who votes in the control group, pure; and how the group agrees on it |
 //! | `balancing`, `request_rates` | when copies and leaders move to even out the nodes, and how busy each shard is; pure |
+//! | `failed_moves` | the moves that balancing has stopped trying, and why; pure |
 //! | [`heartbeats`], [`trends`] | the last heartbeat of each node, and what only several of them show; pure |
 //! | `backlogs`, `incoming` | whether replicas keep up with applying their logs; whether a node has yet to receive replicas; pure |
 //! | [`cluster_view`], [`problems`] | what operators see, and what needs them; pure |
@@ -61,6 +62,7 @@ mod data_loss;
 mod deletions;
 pub mod disk_space;
 mod event_text;
+mod failed_moves;
 #[cfg(test)]
 mod fixture;
 mod generation;

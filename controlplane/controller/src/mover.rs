@@ -38,7 +38,7 @@ impl Controller {
             {
                 let mut moves = self.failed_moves.lock();
                 for (group, to, reason) in &failed {
-                    moves.record(*group, to, reason, now);
+                    moves.record(*group, to, *reason, now);
                 }
             }
         }

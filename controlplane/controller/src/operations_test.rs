@@ -1,7 +1,7 @@
 //! Every reason why an operation waits, and how far operations are.
 
 use super::*;
-use crate::balancing::FailedMoves;
+use crate::failed_moves::FailedMoves;
 use crate::fixture::{WALL_MS, cluster, control, current_heartbeat, join, name};
 use crate::heartbeats::Heartbeat;
 use phoenixmldb_proto::admin::BalanceView;
