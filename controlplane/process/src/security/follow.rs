@@ -129,15 +129,7 @@ impl Follower {
             if confirmed_ms.is_some() && !(begins_ms..ends_ms).contains(&now_ms) {
                 return Err(fault(&"the control leader issued one that is not valid now; check its clock"));
             }
-            // A control leader of an earlier release omits the additional names. Installing its certificate at every
-            // attempt would reopen all connections to other nodes each time.
-            if is_due || !self.security.has_hosts(&issued.pair.certificate().hosts) {
-                self.install(issued)?;
-            } else {
-                tracing::warn!(
-                    "the control leader issued a certificate without the names in --tls-name; upgrade the controllers"
-                );
-            }
+            self.install(issued)?;
         }
         let others = map.nodes.iter().map(|node| node.peer_address.clone()).collect();
         encrypt_the_rest(&others).await;
