@@ -227,8 +227,10 @@ impl Api {
         self.unary(self.deletions().purge_history(self.request(request))).await.map(drop)
     }
 
-    pub async fn update_container(&self, name: &str, settings: v1::ContainerSettings) -> Result<()> {
-        let request = v1::UpdateContainerRequest { name: name.to_owned(), settings: Some(settings), call_id: None };
+    /// All attempts need the same call ID. Otherwise, one that has timed out can arrive late and undo the next change.
+    pub async fn update_container(&self, name: &str, settings: v1::ContainerSettings, call_id: u128) -> Result<()> {
+        let call_id = Some(Bytes::copy_from_slice(&call_id.to_be_bytes()));
+        let request = v1::UpdateContainerRequest { name: name.to_owned(), settings: Some(settings), call_id };
         self.unary(self.containers().update_container(self.request(request))).await.map(drop)
     }
 

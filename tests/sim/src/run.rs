@@ -149,6 +149,7 @@ async fn history_of(seed: u64, config: RunConfig) -> Report {
         answered: AtomicU64::new(0),
         feed_events: AtomicU64::new(0),
         updates: AtomicU64::new(0),
+        settings_calls: AtomicU64::new(0),
         rejected_serials: Default::default(),
         pause_ms_max,
         stop: AtomicBool::new(false),

@@ -204,7 +204,9 @@ impl Custodian {
     async fn keep_history(&mut self, history_ms: u64) -> Option<()> {
         let history = ContainerSettings { history_ms: Some(history_ms), expire_after_ms: None };
         for container in SWAPPED {
-            self.until_done("history", |api| async move { api.update_container(container, history).await }).await?;
+            let call = self.clients.next_settings_call();
+            let update = |api: Api| async move { api.update_container(container, history, call).await };
+            self.until_done("history", update).await?;
         }
         Some(())
     }

@@ -56,9 +56,10 @@ async fn list(api: &Api, container: &str, at: Option<Timestamp>) -> Result<State
 impl Clients {
     /// Repeats the change until it is acknowledged.
     pub(super) async fn set_retention(&self, container: &str, change: ContainerSettings, dice: &mut Dice) {
+        let call = self.next_settings_call();
         loop {
             if let Some(api) = self.random_node(dice)
-                && api.update_container(container, change).await.is_ok()
+                && api.update_container(container, change, call).await.is_ok()
             {
                 return;
             }

@@ -76,6 +76,8 @@ pub struct Clients {
     pub answered: AtomicU64,
     pub feed_events: AtomicU64,
     pub updates: AtomicU64,
+    /// Calls that have changed the settings of a container.
+    pub settings_calls: AtomicU64,
     /// The serial numbers of the writes that a unique index has rejected.
     pub rejected_serials: parking_lot::Mutex<std::collections::BTreeSet<u64>>,
     /// Longest pause between two operations of a client, in milliseconds.
@@ -131,6 +133,12 @@ impl Clients {
     /// `None`: every node is down.
     pub(crate) fn first_node(&self) -> Option<Api> {
         (0..self.world.nodes.len()).find(|at| self.world.is_up(*at)).map(|at| Api::new(&self.world, at))
+    }
+
+    fn next_settings_call(&self) -> u128 {
+        u128::from(self.world.seed()) << 64
+            | 0x5E77 << 40
+            | u128::from(self.settings_calls.fetch_add(1, Ordering::Relaxed))
     }
 
     pub(crate) async fn pause(&self, dice: &mut Dice) {

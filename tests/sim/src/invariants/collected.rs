@@ -1,6 +1,7 @@
 //! Old versions that no read can see are removed. When nobody writes any more, each document has one version left.
 
 use crate::world::World;
+use phoenixmldb_shard::retention;
 use phoenixmldb_store::version_gc;
 use phoenixmldb_types::Timestamp;
 use std::time::Duration;
@@ -19,9 +20,13 @@ pub async fn check(world: &World) -> Result<(), String> {
                 let view = running.replicas.kv().snapshot();
                 let found = version_gc::find(&*view, shard.id, Timestamp::MAX, None, (1, usize::MAX));
                 let found = found.map_err(|error| error.to_string())?;
-                let Some((_, name)) = found.documents.first() else { break };
+                let Some((container, name)) = found.documents.first() else { break };
                 if Instant::now() > deadline {
-                    return Err(format!("old versions of {name} are left in shard {} on {}", shard.id, replica.node));
+                    let retention = retention::get(&*view, shard.id, container.base());
+                    return Err(format!(
+                        "old versions of {name} are left in shard {} on {}, under {retention:?}",
+                        shard.id, replica.node
+                    ));
                 }
                 tokio::time::sleep(Duration::from_millis(100)).await;
             }

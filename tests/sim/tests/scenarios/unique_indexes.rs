@@ -133,7 +133,7 @@ fn a_value_is_free_again_after_a_purge_and_after_expiry() {
         store(here, "b", USER).await.unwrap();
 
         let expiry = ContainerSettings { history_ms: None, expire_after_ms: Some(2_000) };
-        Api::new(&cluster.world, 0).update_container("sim", expiry).await.unwrap();
+        Api::new(&cluster.world, 0).update_container("sim", expiry, 1).await.unwrap();
         eventually(|| async { text(here, "sim", "b").await.unwrap().is_none().then_some(()) }).await;
         store(here, "c", USER).await.unwrap();
     });
