@@ -41,7 +41,8 @@ impl World {
         let world = self.clone();
         tokio::spawn(async move {
             let mut polls = 0;
-            while polls < CAUGHT_UP_POLLS_MIN {
+            // A node whose removal completes meanwhile never catches up, and no group needs it to.
+            while polls < CAUGHT_UP_POLLS_MIN && world.nodes[at].is_used() {
                 tokio::time::sleep(Duration::from_millis(POLL_MS)).await;
                 polls = if world.has_caught_up(at) { polls + 1 } else { 0 };
             }
