@@ -13,9 +13,6 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// The reason with which a replica rejects entries and snapshots.
-pub(crate) const DISK_FULL: &str = "this node's disk is full";
-
 /// What a leader knows about a member that is short of disk space, from the mildest state to the worst.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub enum DiskState {

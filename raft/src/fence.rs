@@ -4,14 +4,12 @@
 //! replicas that have continued without them. Their requests are therefore rejected, and the first rejection stops them.
 
 use crate::error::{Fatal, OnFatal};
+use crate::rejection::{ABANDONED, Rejection};
 use crate::transport::TransportError;
 use parking_lot::RwLock;
 use phoenixmldb_types::{GroupId, RaftId};
 use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicBool, Ordering};
-
-/// Why an abandoned node is rejected. Senders recognize the text, so it must not change.
-pub const ABANDONED: &str = "this node was declared lost with recover-quorum, and the cluster has continued without it";
 
 pub(crate) struct Fence {
     abandoned: RwLock<BTreeSet<RaftId>>,
@@ -35,7 +33,7 @@ impl Fence {
 
     /// Stops this process if a peer says that it is abandoned.
     pub(crate) fn note_failure(&self, group: GroupId, error: &TransportError) {
-        if matches!(error, TransportError::Refused { reason, .. } if reason.contains(ABANDONED)) {
+        if matches!(error, TransportError::Refused { reason: Rejection::Abandoned, .. }) {
             self.stop(group);
         }
     }

@@ -5,7 +5,6 @@
 //!  snapshot ─► spool ─► check ──────────► openraft ─► vote
 //! ```
 
-use crate::disk_health::DISK_FULL;
 use crate::election::HAS_LEADER;
 use crate::format::{AppendReply, Format, VoteRequest};
 use crate::group::RaftGroup;
@@ -13,9 +12,10 @@ use crate::groups::Groups;
 use crate::last_contact::Leadership;
 use crate::leadership_transfer::is_question;
 use crate::network::MUST_CATCH_UP;
+use crate::rejection::Rejection;
 use crate::resign::RESIGNED;
 use crate::snapshot::{SnapshotData, SnapshotReader, Spool, SpoolError};
-use crate::transport::{Kind, LOG_LOST};
+use crate::transport::Kind;
 use crate::type_config::{C, LogId, Snapshot, SnapshotMeta, Vote, command_bytes};
 use bytes::Bytes;
 use openraft::raft::{AppendEntriesRequest, TransferLeaderRequest};
@@ -83,11 +83,18 @@ impl Groups {
         chunks: Box<dyn SnapshotReader>,
     ) -> Result<Bytes, String> {
         self.check_recipient(cluster_id, to)?;
-        if self.disk().is_full() {
-            return Err(DISK_FULL.to_owned());
-        }
+        self.admit_snapshot(group, vote)?;
+        self.open_group(group)?.install_snapshot(vote, meta, chunks).await
+    }
+
+    /// Fails if the sender is abandoned, or if the snapshot is that of a shard and the disk is full. The control group and
+    /// the clock group are small, and everybody needs them.
+    pub(crate) fn admit_snapshot(&self, group: GroupId, vote: &[u8]) -> Result<(), String> {
         self.admit_sender(vote)?;
-        self.open_group(group)?.receive_snapshot(vote, meta, chunks).await
+        if group.as_shard().is_some() && self.disk().is_full() {
+            return Err(Rejection::DiskFull.to_string());
+        }
+        Ok(())
     }
 
     /// Every request of openraft begins with its sender's vote. One that does not is rejected when it is decoded.
@@ -105,7 +112,7 @@ impl RaftGroup {
         let raft = self.raft();
         let text = |error: &dyn std::fmt::Display| error.to_string();
         if self.has_lost_log() {
-            return Err(LOG_LOST.to_owned());
+            return Err(Rejection::LogLost.to_string());
         }
         match kind {
             Kind::HasApplied => self.answer_has_applied(body).await.map_err(|error| text(&error)),
@@ -127,7 +134,7 @@ impl RaftGroup {
                 // The control group and the clock group write little, and everybody needs them.
                 let bytes: usize = request.entries.iter().map(command_bytes).sum();
                 if self.id().as_shard().is_some() && !self.disk().admits(bytes) {
-                    return Err(DISK_FULL.to_owned());
+                    return Err(Rejection::DiskFull.to_string());
                 }
                 let reply = AppendReply::from(raft.append_entries(request).await.map_err(|error| text(&error))?);
                 if let AppendReply::HigherVote(vote) = &reply {
@@ -185,14 +192,15 @@ impl RaftGroup {
         }
     }
 
-    pub(crate) async fn receive_snapshot(
+    /// Private, so that no transport can bypass the checks of [`Groups::receive_snapshot`].
+    async fn install_snapshot(
         &self,
         vote: &[u8],
         meta: &[u8],
         chunks: Box<dyn SnapshotReader>,
     ) -> Result<Bytes, String> {
         if self.has_lost_log() {
-            return Err(LOG_LOST.to_owned());
+            return Err(Rejection::LogLost.to_string());
         }
         let vote = Vote::decode("snapshot sender's vote", vote).map_err(|error| error.to_string())?;
         let meta = SnapshotMeta::decode("snapshot position", meta).map_err(|error| error.to_string())?;

@@ -2,6 +2,7 @@
 
 #![allow(clippy::unwrap_used)]
 
+use crate::addresses::Addresses;
 use crate::encoding::{decode, encode};
 use crate::error::StateFault;
 use crate::format::{AppendReply, Format, VoteRequest};
@@ -14,16 +15,18 @@ use crate::log_engine::{Done, LogEngine, LogHead, LogOp};
 use crate::machine::{CommittedEntry, ReplicatedState};
 use crate::memory_log::MemoryLog;
 use crate::peer::Peer;
+use crate::rejection::Rejection;
+use crate::rpc::{GrpcTransport, raft_service};
 use crate::snapshot::SnapshotReader;
 use crate::testing::{Dice, SimLog, SimNetwork};
-use crate::transport::Kind;
+use crate::transport::{Kind, Transport};
 use crate::tuning::Tuning;
 use crate::type_config::{C, Command, CommittedLeader, Entry, LogId, Membership, SnapshotMeta, Vote};
 use bytes::Bytes;
 use openraft::EntryPayload;
 use openraft::raft::{AppendEntriesRequest, VoteResponse};
 use parking_lot::Mutex;
-use phoenixmldb_types::GroupId;
+use phoenixmldb_types::{GroupId, RaftId};
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::ops::RangeInclusive;
@@ -239,14 +242,14 @@ async fn a_refused_vote_does_not_prevent_promises() {
 
 #[tokio::test]
 async fn a_snapshot_waits_for_the_appends_before_it() {
-    let (_groups, group, counter, fatal) = follower(Arc::new(MemoryLog::default())).await;
+    let (groups, group, counter, fatal) = follower(Arc::new(MemoryLog::default())).await;
     let (first, second) = prepare(&group).await;
     let (meta, chunks) = snapshot_at(2, 200);
     let (vote, meta) = (Vote::new_committed(2, 3).encode(), meta.encode());
     let (first, second, installed) = tokio::join!(
         group.receive(Kind::Append, &first),
         group.receive(Kind::Append, &second),
-        group.receive_snapshot(&vote, &meta, chunks),
+        groups.receive_snapshot("test", 1, GROUP, &vote, &meta, chunks),
     );
     assert!(is_success(&first) && is_success(&second) && installed.is_ok(), "{first:?} {second:?} {installed:?}");
     group.wait_applied(200, Duration::from_secs(5)).await.unwrap();
@@ -260,7 +263,7 @@ async fn a_snapshot_waits_for_the_appends_before_it() {
 async fn hammer(seed: u64) -> Option<String> {
     let mut dice = Dice::new(seed);
     let log = SimLog::new(seed, (0, dice.between(0, 5)));
-    let (_groups, group, _, fatal) = follower(Arc::new(log)).await;
+    let (groups, group, _, fatal) = follower(Arc::new(log)).await;
     // All entries are of term 1 and committed, and the follower has a part of them. Each leader sends pieces.
     let log_end = 400;
     let has = dice.between(60, log_end);
@@ -280,12 +283,13 @@ async fn hammer(seed: u64) -> Option<String> {
     }
     let mut tasks = Vec::new();
     for frame in frames {
+        let groups = groups.clone();
         let group = group.clone();
         tasks.push(tokio::spawn(async move {
             match frame {
                 Ok(body) => drop(group.receive(Kind::Append, &body).await),
                 Err((vote, (meta, chunks))) => {
-                    drop(group.receive_snapshot(&vote.encode(), &meta.encode(), chunks).await);
+                    drop(groups.receive_snapshot("test", 1, GROUP, &vote.encode(), &meta.encode(), chunks).await);
                 }
             }
         }));
@@ -362,6 +366,36 @@ async fn a_message_for_another_group_cluster_or_identity_is_refused() {
     assert!(receive("test", 1, GroupId(99)).await.unwrap_err().contains("not open"));
     assert_eq!(groups.rejected_total(), 2);
     assert_eq!(groups.incoming_snapshots.available_permits(), SNAPSHOTS_ARRIVING_MAX);
+}
+
+#[tokio::test]
+async fn the_port_admits_no_snapshot_of_a_lost_leader_or_to_a_full_disk() {
+    let (groups, _, shard, _) = follower(Arc::new(MemoryLog::default())).await;
+    let control = Counter::default();
+    groups.open(GroupId::CONTROL, Box::new(control.clone())).await.unwrap();
+    let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let peer = Peer { address: listener.local_addr().unwrap().to_string(), ..groups.config().own.clone() };
+    let server = tonic::transport::Server::builder().add_service(raft_service(groups.clone()));
+    tokio::spawn(server.serve_with_incoming(tonic::transport::server::TcpIncoming::from(listener)));
+    let send = async |leader: u64, group: GroupId| {
+        let runtime = tokio::runtime::Handle::current();
+        let transport = GrpcTransport::new("test".to_owned(), leader, Addresses::default(), runtime);
+        let (meta, chunks) = snapshot_at(2, 9);
+        let vote = Vote::new_committed(2, leader).encode();
+        transport.send_snapshot(&peer, group, vote, meta.encode(), chunks).await.map_err(|error| error.to_string())
+    };
+
+    groups.shut_out(&[RaftId(4)].into());
+    assert!(send(4, GROUP).await.unwrap_err().ends_with(&Rejection::Abandoned.to_string()));
+    groups.set_disk_full(true, false);
+    assert!(send(3, GROUP).await.unwrap_err().ends_with(&Rejection::DiskFull.to_string()));
+    assert_eq!(*shard.0.lock(), 0);
+
+    send(3, GroupId::CONTROL).await.unwrap();
+    assert_eq!(*control.0.lock(), 10, "the control group is small, and catches up on a full disk");
+    groups.set_disk_full(false, false);
+    send(3, GROUP).await.unwrap();
+    assert_eq!(*shard.0.lock(), 10);
 }
 
 #[tokio::test]

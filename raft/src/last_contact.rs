@@ -3,11 +3,12 @@
 //!
 //! All times are of the runtime clock, which stands still while this process cannot run: `runtime_clock.rs`.
 
-use crate::disk_health::{DISK_FULL, DiskState};
+use crate::disk_health::DiskState;
 use crate::quorum::is_majority;
+use crate::rejection::Rejection;
 use crate::renewal::{Renewal, RenewedTime};
 use crate::runtime_clock::RuntimeClock;
-use crate::transport::{LOG_LOST, TransportError};
+use crate::transport::TransportError;
 use parking_lot::Mutex;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -135,9 +136,9 @@ impl LastContact {
     /// Notes a failed request, if the member has rejected it because its disk is full or its log is lost.
     pub(crate) fn request_failed(&self, member: u64, error: &TransportError) {
         let TransportError::Refused { reason, .. } = error else { return };
-        if reason == DISK_FULL {
+        if *reason == Rejection::DiskFull {
             self.state.lock().disks.insert(member, DiskState::Rejecting);
-        } else if reason == LOG_LOST {
+        } else if *reason == Rejection::LogLost {
             self.state.lock().lost_logs.insert(member);
         }
     }

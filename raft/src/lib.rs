@@ -74,6 +74,7 @@
 //! | `seed` | a new replica starts from a state that was installed before it was opened |
 //! | `only_member` | a copy goes on without the others, which are lost |
 //! | `fence` | rejects and stops nodes that were declared lost |
+//! | `rejection` | the reasons for which a peer rejects a request, and their texts on the wire |
 //! | `supervisor` | decides when a group needs a snapshot, purges its log, and notices when it ends |
 //!
 //! **Connection to openraft**
@@ -148,6 +149,7 @@ mod propose;
 mod quorum;
 mod reachability;
 mod read_barrier;
+mod rejection;
 mod renewal;
 mod repetitions;
 mod resign;
@@ -172,7 +174,6 @@ mod watermark;
 pub use addresses::Addresses;
 pub use cluster_clock::ClusterClock;
 pub use error::{Fatal, GroupError, StateFault};
-pub use fence::ABANDONED;
 pub use group::{LeaderToken, RaftGroup};
 pub use groups::{Groups, GroupsConfig, RequestHandler};
 pub use incidents::{Incident, Incidents};
@@ -186,6 +187,7 @@ pub use memory_log::MemoryLog;
 pub use meter::{Election, GroupMetrics, Histogram, LATENCY_BOUNDS_US, Latencies, PeerTraffic};
 pub use peer::Peer;
 pub use priority::{lower_priority, raise_priority};
+pub use rejection::{ABANDONED, Rejection};
 pub use snapshot::{SnapshotReader, Spool};
 pub use status::{GroupStatus, Role};
 pub use ticker::Ticker;

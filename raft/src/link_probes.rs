@@ -13,6 +13,7 @@ use crate::limits::{
 use crate::link_health::{LinkFault, Outcome, Placement, View};
 use crate::peer::Peer;
 use crate::quorum::is_majority;
+use crate::rejection::Rejection;
 use crate::transport::{Kind, Lane, TransportError};
 use bytes::Bytes;
 use futures::future::join_all;
@@ -150,7 +151,7 @@ async fn exchange(groups: &Weak<Groups>, peer: &Peer, lane: Lane, padding: &'sta
             }
             true
         }
-        Err(TransportError::Refused { reason, .. }) => reason.starts_with(crate::transport::UNKNOWN_KIND),
+        Err(TransportError::Refused { reason, .. }) => matches!(reason, Rejection::UnknownKind(_)),
         Err(TransportError::Unreachable { .. }) => false,
     }
 }

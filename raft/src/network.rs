@@ -202,7 +202,7 @@ impl Link {
     }
 
     fn refusal(&self, reason: &str) -> RPCError<C> {
-        let error = TransportError::Refused { peer: self.peer.to_string(), reason: reason.to_owned() };
+        let error = TransportError::Refused { peer: self.peer.to_string(), reason: reason.to_owned().into() };
         RPCError::Unreachable(unreachable(&error))
     }
 
@@ -433,7 +433,7 @@ impl openraft::network::v2::RaftNetworkV2<C> for Link {
     ) -> Result<SnapshotResponse<C>, StreamingError<C>> {
         let meta = snapshot.meta.encode();
         let Some(chunks) = snapshot.snapshot.take() else {
-            let error = TransportError::Refused { peer: self.peer.name.clone(), reason: "no chunks".to_owned() };
+            let error = TransportError::Refused { peer: self.peer.name.clone(), reason: "no chunks".to_owned().into() };
             return Err(StreamingError::Unreachable(unreachable(&error)));
         };
         let network = &self.network;

@@ -20,9 +20,10 @@ use crate::machine::blocking;
 use crate::meter::PeerTraffic;
 use crate::peer::Peer;
 use crate::peer_connection::connect;
+use crate::rejection::Rejection;
 use crate::round_trips::RoundTrips;
 use crate::snapshot::{SnapshotReader, SpoolError};
-use crate::transport::{Kind, Lane, Transport, TransportError, UNKNOWN_KIND};
+use crate::transport::{Kind, Lane, Transport, TransportError};
 use bytes::Bytes;
 use futures::stream::FuturesUnordered;
 use futures::{Stream, StreamExt};
@@ -245,7 +246,7 @@ impl Pump {
                             drop(reply.send(if frame.kind == ANSWERED {
                                 Ok(frame.body)
                             } else {
-                                let reason = String::from_utf8_lossy(&frame.body).into_owned();
+                                let reason = Rejection::from(String::from_utf8_lossy(&frame.body).into_owned());
                                 Err(TransportError::Refused { peer: self.peer.to_string(), reason })
                             }));
                         }
@@ -390,7 +391,7 @@ fn certified<T>(request: &Request<T>) -> Option<u64> {
 async fn answer(groups: Arc<Groups>, cluster_id: Arc<str>, to: u64, frame: Frame) -> Frame {
     let result = match Kind::from_wire(frame.kind) {
         Some(kind) => groups.receive(&cluster_id, to, GroupId(frame.group), kind, &frame.body).await,
-        None => Err(format!("{UNKNOWN_KIND} {}", frame.kind)),
+        None => Err(Rejection::UnknownKind(frame.kind).to_string()),
     };
     let (kind, body) = match result {
         Ok(body) => (ANSWERED, body),
@@ -473,7 +474,10 @@ impl RaftService for RaftRpc {
         if caller.is_some_and(|caller| caller != header.from) {
             return Err(Status::permission_denied("the certificate belongs to another node"));
         }
-        let group = self.groups.open_group(GroupId(header.group)).map_err(Status::not_found)?;
+        let group = GroupId(header.group);
+        // These checks are repeated after the transfer. Here they keep a snapshot that would be rejected off the disk.
+        self.groups.open_group(group).map_err(Status::not_found)?;
+        self.groups.admit_snapshot(group, &header.vote).map_err(Status::aborted)?;
         let full = |_| Status::resource_exhausted("other snapshots are being received; retry later");
         let _place = self.groups.incoming_snapshots.clone().try_acquire_owned().map_err(full)?;
         let mut spool = blocking(|| self.groups.spool()).map_err(spool_status)?;
@@ -482,7 +486,8 @@ impl RaftService for RaftRpc {
                 Part::Chunk(chunk) => blocking(|| spool.push(&chunk.data, chunk.digest)).map_err(spool_status)?,
                 Part::End(end) => {
                     let chunks = blocking(|| spool.finish(end.chunks, end.digest)).map_err(spool_status)?;
-                    let vote = group.receive_snapshot(&header.vote, &header.meta, chunks).await;
+                    let SnapshotHeader { cluster_id, to, vote, meta, .. } = &header;
+                    let vote = self.groups.receive_snapshot(cluster_id, *to, group, vote, meta, chunks).await;
                     return Ok(Response::new(SnapshotReply { vote: vote.map_err(Status::aborted)? }));
                 }
                 Part::Header(_) => return Err(Status::invalid_argument("a snapshot must have only one header")),

@@ -5,16 +5,11 @@
 
 use crate::meter::PeerTraffic;
 use crate::peer::Peer;
+use crate::rejection::Rejection;
 use crate::snapshot::SnapshotReader;
 use async_trait::async_trait;
 use bytes::Bytes;
 use phoenixmldb_types::GroupId;
-
-/// How the reason begins with which a node rejects a [`Kind`] of a later release.
-pub(crate) const UNKNOWN_KIND: &str = "unknown frame kind";
-
-/// The reason with which a replica rejects requests until it is readmitted.
-pub(crate) const LOG_LOST: &str = "this replica has lost part of its write-ahead log";
 
 /// What a request is about. The numbers are those on the wire.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -82,7 +77,7 @@ pub enum TransportError {
     Unreachable { peer: String, reason: String },
     /// The peer does not have this group, has another Raft identity, or belongs to another cluster.
     #[error("{peer} rejected the request: {reason}")]
-    Refused { peer: String, reason: String },
+    Refused { peer: String, reason: Rejection },
 }
 
 /// Implemented by gRPC in [`crate::rpc`], and by simulated networks in tests.

@@ -275,7 +275,7 @@ struct SimTransport {
 
 impl SimTransport {
     fn refused(peer: &Peer, reason: impl ToString) -> TransportError {
-        TransportError::Refused { peer: peer.to_string(), reason: reason.to_string() }
+        TransportError::Refused { peer: peer.to_string(), reason: reason.to_string().into() }
     }
 }
 
