@@ -1,7 +1,7 @@
 //! The cluster as operators see it, made of the replicated state and heartbeats. Pure.
 
 use crate::backlogs::applied_position;
-use crate::event_text::{self, EventKind};
+use crate::event_text;
 use crate::heartbeats::{Health, Heartbeats, has_vote};
 use crate::limits::{DATABASE_AHEAD_MS, DOWN_AFTER_MS, HEARTBEAT_INTERVAL_MS, LAGGING_ENTRIES};
 use crate::problems::{Observations, cause, data_losses, full, problems};
@@ -319,15 +319,10 @@ fn left_on(state: &ClusterState, record: &NodeRecord) -> String {
     }
 }
 
-/// When the removal of a node began. If that event has expired, the removal is older than every remaining event.
+/// When the removal of a node began. If that is not known, the removal is older than every remaining event.
 fn draining_since_ms(state: &ClusterState, record: &NodeRecord) -> u64 {
-    let name = record.node.name.as_str();
-    let begun = state.events.iter().rev().find(|event| match event_text::kind(&event.text) {
-        EventKind::RemovalStarted { .. } => event.subject == name,
-        EventKind::DiskReplaced { former, .. } => former == name,
-        _ => false,
-    });
-    begun.or(state.events.front()).map_or(record.since_ms, |event| event.time_ms)
+    let oldest_ms = || state.events.front().map_or(record.since_ms, |event| event.time_ms);
+    event_text::removal(state, record).map_or_else(oldest_ms, |removal| removal.since_ms)
 }
 
 /// When a node that is suspect or down was last heard from, in milliseconds since 1970.

@@ -3,6 +3,8 @@
 //! The stored text of an event is part of the replicated state, so every release must produce the same bytes. This file
 //! alone knows those texts: it classifies them, and shows them in today's terms.
 
+use phoenixmldb_state::{ClusterState, NodeRecord, Removal};
+
 /// The events that the control leader looks back on.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum EventKind<'a> {
@@ -111,6 +113,21 @@ pub(crate) fn kind(stored: &str) -> EventKind<'_> {
     } else {
         EventKind::Other
     }
+}
+
+/// How the removal of a draining node began. One that an earlier release began is known only until its event expires.
+pub(crate) fn removal(state: &ClusterState, record: &NodeRecord) -> Option<Removal> {
+    let name = record.node.name.as_str();
+    record.removal.or_else(|| {
+        state.events.iter().rev().find_map(|event| {
+            let begun = |replicas, is_lost_disk| Some(Removal { since_ms: event.time_ms, replicas, is_lost_disk });
+            match kind(&event.text) {
+                EventKind::RemovalStarted { replicas } if event.subject == name => begun(replicas, false),
+                EventKind::DiskReplaced { replicas, former } if former == name => begun(replicas, true),
+                _ => None,
+            }
+        })
+    })
 }
 
 fn filled(template: &str, values: &[&str]) -> String {

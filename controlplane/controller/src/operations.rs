@@ -142,18 +142,13 @@ impl View<'_> {
     /// A node is being removed, or the copies of its lost disk are made again.
     fn removal(&self, record: &NodeRecord) -> OperationView {
         let (state, name) = (self.known.state, &record.node.name);
-        let replaced = |node| self.event(node, |kind| matches!(kind, EventKind::DiskReplaced { .. }));
-        let removed = || self.event(name.as_str(), |kind| matches!(kind, EventKind::RemovalStarted { .. }));
-        let (kind, node, begun) = match node_of_lost_disk(name).and_then(|node| Some((node, replaced(node)?))) {
-            Some((node, event)) => (OperationKind::Rebuild, node, Some(event)),
-            None => (OperationKind::Remove, name.as_str(), removed()),
-        };
-        let first = match begun.map(|event| event_text::kind(&event.text)) {
-            Some(EventKind::DiskReplaced { replicas, .. } | EventKind::RemovalStarted { replicas }) => replicas,
-            _ => 0,
+        let begun = event_text::removal(state, record);
+        let (kind, node) = match node_of_lost_disk(name).filter(|_| begun.is_some_and(|begun| begun.is_lost_disk)) {
+            Some(node) => (OperationKind::Rebuild, node),
+            None => (OperationKind::Remove, name.as_str()),
         };
         let left = state.copies_on(name);
-        let all = left.max(first);
+        let all = left.max(begun.map_or(0, |begun| begun.replicas));
         let without_place = self.planner.without_place(&self.placed, name);
         let step = |one: &PlacedGroup<'_>| {
             let from = name.as_str();
@@ -181,7 +176,7 @@ impl View<'_> {
             id: format!("{kind}-{node}"),
             kind: kind.to_string(),
             node: node.to_owned(),
-            since_ms: begun.map_or(0, |event| event.time_ms),
+            since_ms: begun.map_or(0, |begun| begun.since_ms),
             done: count(all - left),
             all: count(all),
             ..OperationView::default()

@@ -6,8 +6,9 @@ use crate::fixture::{WALL_MS, cluster, control, current_heartbeat, join, name};
 use crate::heartbeats::Heartbeat;
 use phoenixmldb_proto::admin::BalanceView;
 use phoenixmldb_proto::internal::GroupReport;
-use phoenixmldb_state::{Command, Outcome, apply};
-use phoenixmldb_types::{Epoch, Settings};
+use phoenixmldb_state::limits::EVENTS_MAX;
+use phoenixmldb_state::{Command, Level, Outcome, apply};
+use phoenixmldb_types::{Epoch, GENERATION, MapNode, RaftId, Settings};
 
 const NOW: Duration = Duration::from_secs(10);
 
@@ -115,6 +116,30 @@ fn a_lost_disk_is_rebuilt_under_the_name_of_its_node() {
     let found = seen(&state, &heard(&state, &[1, 2, 4], &[1, 2, 3]), &Stalls::default(), &BalanceView::default());
     let one = &found[0];
     assert_eq!((one.id.as_str(), one.node.as_str(), one.all, one.since_ms), ("rebuild-node3", "node3", 3, 5));
+}
+
+#[test]
+fn removals_and_lost_disks_outlast_their_events() {
+    let mut state = cluster();
+    done(&mut state, &Command::raise_generation(GENERATION, 1));
+    (4..=5).for_each(|n| join(&mut state, n, false));
+    let former = NodeName::parse("node3-old").unwrap();
+    done(&mut state, &Command::ReplaceDisk { node: name(3), former: former.clone(), now_ms: 5 });
+    done(&mut state, &Command::Drain { node: name(2), now_ms: 6 });
+    for _ in 0..EVENTS_MAX {
+        let (subject, text, by) = ("shard 0".to_owned(), "busy".to_owned(), "control".to_owned());
+        done(&mut state, &Command::Record { level: Level::Info, subject, text, by, now_ms: 7 });
+    }
+    let mut state = ClusterState::from_bytes(&state.to_bytes()).unwrap();
+
+    let found = seen(&state, &heard(&state, &[1, 2, 4, 5], &[1, 2, 3]), &Stalls::default(), &BalanceView::default());
+    let found = Vec::from_iter(found.iter().map(|one| (one.id.as_str(), one.since_ms)));
+    assert_eq!(found, [("remove-node2", 6), ("rebuild-node3", 5)]);
+    assert_eq!(Vec::from_iter(state.awaited_nodes()), [&name(3)]);
+
+    let node = MapNode { name: name(3), raft_id: RaftId(33), ..state.nodes[&former].node.clone() };
+    done(&mut state, &Command::Register { node, version: String::new(), now_ms: 8 });
+    assert_eq!((state.awaited_nodes().count(), state.lost_disk_of(&former)), (0, Some("node3")));
 }
 
 #[test]

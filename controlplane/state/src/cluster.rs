@@ -53,10 +53,24 @@ pub struct NodeRecord {
     /// The node is being removed: its copies move to other nodes first.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub draining: bool,
+    /// Meaningful only while the node is draining. `None` if that began before [`Feature::RecordedRemovals`].
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub removal: Option<Removal>,
     /// Since when the node is in maintenance, in milliseconds since 1970. Others lead what it would lead, and it gets no
     /// new copies.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub maintenance_since_ms: Option<u64>,
+}
+
+/// How the removal of a node began.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct Removal {
+    /// In milliseconds since 1970.
+    pub since_ms: u64,
+    /// The replicas that the node had at that time.
+    pub replicas: usize,
+    /// Whether the record stands for the lost disk of a node, rather than for the node itself.
+    pub is_lost_disk: bool,
 }
 
 /// The leader of a group in a term.
@@ -132,6 +146,9 @@ pub struct ClusterState {
     /// 1970.
     #[serde(default)]
     pub announced: BTreeMap<NodeName, u64>,
+    /// The announced nodes that have lost a disk since [`Feature::RecordedRemovals`].
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub awaited: BTreeSet<NodeName>,
     /// Disks of removed nodes, with the names of these nodes. They may not come back.
     #[serde(default)]
     pub removed: BTreeMap<RaftId, NodeName>,
@@ -369,6 +386,9 @@ impl ClusterState {
         }
         if let Some(name) = self.announced.keys().find(|name| self.nodes.contains_key(*name)) {
             return Err(format!("node {name} is both announced and a member"));
+        }
+        if let Some(name) = self.awaited.iter().find(|name| !self.announced.contains_key(*name)) {
+            return Err(format!("node {name} is awaited but not announced"));
         }
         if let Some(disk) = disks.iter().find(|disk| self.removed.contains_key(disk)) {
             return Err(format!("disk {disk} belongs to a member but is marked as removed"));

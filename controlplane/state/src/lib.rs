@@ -84,7 +84,7 @@ pub use access_change::{AccessChange, AccessRefusal};
 pub use apply::apply;
 pub use automatic_indexes::is_ageing_due;
 pub use balancing_mode::Balancing;
-pub use cluster::{ClusterState, Event, Inconsistency, Leading, Move, NodeRecord, SplitRequest, Splitting};
+pub use cluster::{ClusterState, Event, Inconsistency, Leading, Move, NodeRecord, Removal, SplitRequest, Splitting};
 pub use command::{Arrangement, Backup, Command, CompleteIndexes, Finding, LeaderChange, Loss, Relocation};
 pub use encoding::DecodeError;
 pub use indexes::change_container;

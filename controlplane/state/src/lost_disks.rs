@@ -10,7 +10,7 @@ use crate::refusal::Refusal;
 use phoenixmldb_types::shard_map::Replica;
 use phoenixmldb_types::{Feature, GroupId, NodeName, Timestamp};
 
-/// Begins the event of a node whose disk is given up.
+/// Begins the event of a node whose disk is given up. Before [`Feature::RecordedRemovals`], only the event says so.
 pub(crate) const DISK_LOST: &str = "its disk is lost";
 
 /// The node whose lost disk has this name: `node3` for `node3-old` and `node3-old2`.
@@ -24,7 +24,11 @@ impl ClusterState {
     /// The node whose lost disk has this name. `None`: it is the name of a node, even if it looks like that of a lost disk.
     #[must_use]
     pub fn lost_disk_of<'a>(&self, name: &'a NodeName) -> Option<&'a str> {
-        let node = node_of_lost_disk(name).filter(|_| self.nodes.get(name).is_some_and(|record| record.draining))?;
+        let node = node_of_lost_disk(name)?;
+        let record = self.nodes.get(name).filter(|record| record.draining)?;
+        if let Some(removal) = record.removal {
+            return removal.is_lost_disk.then_some(node);
+        }
         let is_awaited = self.announced.keys().any(|known| known.as_str() == node);
         let told = format!("and {name} is removed");
         let was_lost = self.events.iter().any(|event| event.subject == node && event.text.ends_with(&told));
@@ -38,7 +42,10 @@ impl ClusterState {
                 self.events.iter().filter(|event| event.time_ms == since_ms && event.subject == node.as_str());
             events.any(|event| event.text.starts_with(DISK_LOST))
         };
-        self.announced.iter().filter(move |(node, since_ms)| was_lost(node, **since_ms)).map(|(node, _)| node)
+        self.announced
+            .iter()
+            .filter(move |(node, since_ms)| self.awaited.contains(*node) || was_lost(node, **since_ms))
+            .map(|(node, _)| node)
     }
 
     /// Nodes that have not come back with another disk yet, and whose lost disk has a vote in the control group.

@@ -9,14 +9,14 @@
 //! The map says which copies a group is to have, and the group itself agrees on who votes. So a group never has fewer
 //! copies than before the move, and any control leader can continue a move from these two.
 
-use crate::cluster::{ClusterState, Move, subject};
+use crate::cluster::{ClusterState, Move, Removal, subject};
 use crate::command::Relocation;
 use crate::node_state::Level;
 use crate::outcome::Outcome;
 use crate::placing::{added, check_replicas};
 use crate::refusal::Refusal;
 use phoenixmldb_types::shard_map::{Replica, Shard};
-use phoenixmldb_types::{GroupId, NodeName};
+use phoenixmldb_types::{Feature, GroupId, NodeName};
 use std::collections::BTreeSet;
 
 /// Checks a plan against the state and turns it into a move. Error: the broken rule.
@@ -127,11 +127,16 @@ pub(crate) fn begin_or_cancel_draining(
             return Err(Refusal::NowhereToGo { name: node.to_string(), copies, others });
         }
     }
+    let replicas = state.copies_on(node);
     let text = match draining {
-        true => format!("is to go: {} copies move to other nodes first", state.copies_on(node)),
+        true => format!("is to go: {replicas} copies move to other nodes first"),
         false => "is to stay".to_owned(),
     };
-    state.nodes.entry(node.clone()).and_modify(|record| record.draining = draining);
+    let is_recorded = draining && state.supports(Feature::RecordedRemovals);
+    if let Some(record) = state.nodes.get_mut(node) {
+        record.draining = draining;
+        record.removal = is_recorded.then_some(Removal { since_ms: now_ms, replicas, is_lost_disk: false });
+    }
     state.record(now_ms, Level::Info, node.as_str(), &text, "operator");
     Ok(Outcome::Done)
 }

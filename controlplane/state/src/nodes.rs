@@ -1,6 +1,6 @@
 //! Commands about nodes: names are reserved, nodes register, go down, come back and are removed.
 
-use crate::cluster::{ClusterState, NodeRecord, shorten};
+use crate::cluster::{ClusterState, NodeRecord, Removal, shorten};
 use crate::limits::{ADDRESS_BYTES_MAX, NODES_MAX, REMOVED_MAX};
 use crate::lost_disks::DISK_LOST;
 use crate::node_state::{Level, NodeState};
@@ -46,6 +46,7 @@ pub(crate) fn announce(state: &mut ClusterState, node: &NodeName, now_ms: u64) -
 
 pub(crate) fn forget(state: &mut ClusterState, node: &NodeName, now_ms: u64) -> Result<Outcome, Refusal> {
     if state.announced.remove(node).is_some() {
+        state.awaited.remove(node);
         state.record(now_ms, Level::Info, node.as_str(), "will not join", "operator");
         return Ok(Outcome::Deleted(true));
     }
@@ -99,6 +100,7 @@ pub(crate) fn register(
         reason: String::new(),
         state_since_ms: now_ms,
         draining: false,
+        removal: None,
         maintenance_since_ms: None,
     };
     let text = match state.nodes.get(&node.name) {
@@ -126,6 +128,7 @@ pub(crate) fn register(
         state.record(now_ms, Level::Info, node.name.as_str(), &text, "control");
     }
     state.announced.remove(&node.name);
+    state.awaited.remove(&node.name);
     state.nodes.insert(node.name.clone(), record);
     state.version += 1;
     Ok(Outcome::Done)
@@ -148,6 +151,11 @@ pub(crate) fn replace_disk(
     };
     record.node.name.clone_from(former);
     record.draining = true;
+    let replicas = state.copies_on(node);
+    if state.supports(Feature::RecordedRemovals) {
+        record.removal = Some(Removal { since_ms: now_ms, replicas, is_lost_disk: true });
+        state.awaited.insert(node.clone());
+    }
     state.nodes.insert(former.clone(), record);
     state.announced.insert(node.clone(), now_ms);
     let children = state.shards.splits.iter_mut().flat_map(|split| &mut split.children);
@@ -157,7 +165,7 @@ pub(crate) fn replace_disk(
         copy.node.clone_from(former);
     }
     state.version += 1;
-    let text = format!("{DISK_LOST}: {} copies are made again, and {former} is removed", state.copies_on(former));
+    let text = format!("{DISK_LOST}: {replicas} copies are made again, and {former} is removed");
     state.record(now_ms, Level::Warn, node.as_str(), &text, "operator");
     Ok(Outcome::Done)
 }

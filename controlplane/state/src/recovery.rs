@@ -146,6 +146,7 @@ fn catch_up(state: &mut ClusterState, map: &ClusterMap, now_ms: u64) {
     state.nodes = nodes.into_iter().map(|node| (node.name.clone(), record_of(state, node, now_ms))).collect();
     state.removed = removed;
     state.announced.retain(|name, _| !state.nodes.contains_key(name));
+    state.awaited.retain(|name| state.announced.contains_key(name));
     // Without its move, a group with one replica too many shrinks like any other.
     state.moves.retain(|group, _| {
         state.shards.epoch_of(*group) == shards.epoch_of(*group) && state.shards.copies(*group) == shards.copies(*group)
@@ -178,6 +179,7 @@ fn record_of(state: &ClusterState, node: MapNode, now_ms: u64) -> NodeRecord {
             reason: String::new(),
             state_since_ms: now_ms,
             draining: false,
+            removal: None,
             maintenance_since_ms: None,
         },
     }

@@ -92,4 +92,6 @@ features! {
     ExtendedColumns: 14, "storing columns for any number of names";
     /// Fragments that summarize the paths of their documents.
     Structures: 14, "describing a container";
+    /// Removals and lost disks that the control state records, so that they outlast their events.
+    RecordedRemovals: 14, "recording a removal";
 }
