@@ -54,10 +54,15 @@ pub enum ErrorClass {
     InvalidIndexDefinition,
     /// Within `QUERY_DYNAMIC`: a query has tried to access a file or URL outside the database.
     ResourceAccessDenied,
+    /// Within `QUERY_DYNAMIC`: an expression needs the context item, and there is none.
+    ContextItemAbsent,
+    /// Within `QUERY_DYNAMIC`: the output method cannot serialize a map.
+    MapNotSerializable,
 }
 
 impl ErrorClass {
-    const ALL: [Self; 2] = [Self::InvalidIndexDefinition, Self::ResourceAccessDenied];
+    const ALL: [Self; 4] =
+        [Self::InvalidIndexDefinition, Self::ResourceAccessDenied, Self::ContextItemAbsent, Self::MapNotSerializable];
 
     /// The value of `error_class` in the metadata. It never changes.
     #[must_use]
@@ -65,6 +70,8 @@ impl ErrorClass {
         match self {
             Self::InvalidIndexDefinition => "INVALID_INDEX_DEFINITION",
             Self::ResourceAccessDenied => "RESOURCE_ACCESS_DENIED",
+            Self::ContextItemAbsent => "CONTEXT_ITEM_ABSENT",
+            Self::MapNotSerializable => "MAP_NOT_SERIALIZABLE",
         }
     }
 }

@@ -5,6 +5,7 @@
 
 use crate::output::shown;
 use miette::{Diagnostic, GraphicalReportHandler, GraphicalTheme, LabeledSpan, NamedSource, SourceCode};
+use phoenixmldb_client::ErrorClass;
 use phoenixmldb_status::format::is_obeyed;
 use phoenixmldb_xquery::syntax::locate;
 use std::fmt;
@@ -128,9 +129,9 @@ impl Problem {
 
 /// What to type next after an error of a query, where the command line has a flag for it; otherwise empty.
 #[must_use]
-pub fn hint(code: &str, message: &str) -> &'static str {
-    match code {
-        "SENR0001" if message.starts_with("a map") => "add -o json",
+pub const fn hint(class: Option<ErrorClass>) -> &'static str {
+    match class {
+        Some(ErrorClass::MapNotSerializable) => "add -o json",
         _ => "",
     }
 }

@@ -31,5 +31,10 @@ pub(crate) fn query_error(error: Box<phoenixmldb_xdm::Error>) -> TransportError 
     } else {
         format!("Q{{{}}}{}", error.code.uri, error.code.local)
     };
-    TransportError::Query { code, offset: error.span.map(|(start, _)| start), message: error.message }
+    TransportError::Query {
+        code,
+        offset: error.span.map(|(start, _)| start),
+        message: error.message,
+        cause: error.cause,
+    }
 }

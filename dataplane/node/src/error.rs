@@ -14,6 +14,7 @@ use phoenixmldb_raft::StateFault;
 use phoenixmldb_runtime::limits::CANCELED_BYTES_MIN;
 use phoenixmldb_store::KvError;
 use phoenixmldb_types::NameError;
+use phoenixmldb_xdm::error::Cause;
 use phoenixmldb_xquery::context::DATABASE_NAMESPACE;
 use tonic::Status;
 
@@ -57,11 +58,16 @@ pub(crate) fn public_error(error: &CoordinatorError) -> PublicError {
         CoordinatorError::Name(
             NameError::Index { .. } | NameError::IndexDefinition { .. } | NameError::IndexPrefix { .. },
         ) => public.with_class(ErrorClass::InvalidIndexDefinition),
-        CoordinatorError::Query { code, message, place, module } => {
+        CoordinatorError::Query { code, message, place, module, cause } => {
             let mut public = public.with("xquery_code", code);
-            // The standard prescribes the same codes as for a missing document.
+            // The standard prescribes the same codes as for a missing document. The text, unlike a cause, survives when a
+            // query catches the error and raises it again, and released programs get the class in that case too.
             if message.contains(ACCESS_DENIED) {
                 public = public.with_class(ErrorClass::ResourceAccessDenied);
+            } else if code == "XPDY0002" && *cause == Some(Cause::AbsentContextItem) {
+                public = public.with_class(ErrorClass::ContextItemAbsent);
+            } else if code == "SENR0001" && *cause == Some(Cause::UnserializableMap) {
+                public = public.with_class(ErrorClass::MapNotSerializable);
             }
             if let Some(module) = module {
                 public = public.with("module", module);

@@ -7,7 +7,7 @@ use phoenixmldb_memory::Shortage;
 use phoenixmldb_types::xquery_module::{MODULES_CONTAINER, namespace_of};
 use phoenixmldb_types::{Code, ContainerId, Epoch, KeyPathError, NameError, ShardId, Timestamp, TxnHandle, Violation};
 use phoenixmldb_xdm::atomic::{Atomic, AtomicType};
-use phoenixmldb_xdm::error::Location;
+use phoenixmldb_xdm::error::{Cause, Location};
 use phoenixmldb_xdm::{Limit, ParseError};
 use phoenixmldb_xquery::syntax::locate;
 use std::time::Duration;
@@ -190,6 +190,7 @@ pub enum CoordinatorError {
         place: Option<(u32, u32)>,
         /// The namespace of the library module in which the error arose.
         module: Option<String>,
+        cause: Option<Cause>,
     },
     /// An error of a query, with advice that its documents suggest. Only the last piece of a result is one.
     #[error("{error}")]
@@ -368,7 +369,7 @@ pub fn engine_error(error: &phoenixmldb_xdm::Error, query: &str) -> CoordinatorE
     } else {
         format!("Q{{{}}}{}", error.code.uri, error.code.local)
     };
-    CoordinatorError::Query { code, message: error.message.clone(), place, module }
+    CoordinatorError::Query { code, message: error.message.clone(), place, module, cause: error.cause.clone() }
 }
 
 /// Clients can show a place in the query's text, but do not have that of a module.

@@ -4,6 +4,7 @@ use crate::error::CoordinatorError;
 use phoenixmldb_memory::Shortage;
 use phoenixmldb_types::{ContainerId, Epoch, NodeName, ShardId, Timestamp};
 use phoenixmldb_xdm::Limit;
+use phoenixmldb_xdm::error::Cause;
 
 /// Why a replica did not answer a request.
 #[derive(Clone, Debug, thiserror::Error)]
@@ -64,6 +65,7 @@ pub enum TransportError {
         message: String,
         /// Where in the text of the fragment, in bytes.
         offset: Option<u32>,
+        cause: Option<Cause>,
     },
 }
 
@@ -71,7 +73,9 @@ impl From<Shortage> for TransportError {
     fn from(shortage: Shortage) -> Self {
         let message = shortage.to_string();
         match shortage {
-            Shortage::TooLarge { .. } => Self::Query { code: Limit::Memory.code().to_owned(), message, offset: None },
+            Shortage::TooLarge { .. } => {
+                Self::Query { code: Limit::Memory.code().to_owned(), message, offset: None, cause: None }
+            }
             Shortage::Crowded { .. } => Self::Overloaded(message),
         }
     }
@@ -81,7 +85,9 @@ impl TransportError {
     /// The error of a query that failed on a shard, without a position in the query's text.
     pub fn for_query(self, shard: ShardId) -> CoordinatorError {
         match self {
-            Self::Query { code, message, .. } => CoordinatorError::Query { code, message, place: None, module: None },
+            Self::Query { code, message, cause, .. } => {
+                CoordinatorError::Query { code, message, place: None, module: None, cause }
+            }
             Self::TooOld { safe_point } => CoordinatorError::TooOld { safe_point: safe_point.0 },
             Self::Erased => CoordinatorError::erased(),
             Self::ContainerDropped(container) => CoordinatorError::ContainerDropped { container },

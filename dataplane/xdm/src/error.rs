@@ -30,7 +30,7 @@ pub struct Location {
     pub column: u32,
 }
 
-/// What callers need to know about a static error, beyond its code.
+/// What callers need to know about an error, beyond its code.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Cause {
     /// The text has only whitespace and comments.
@@ -39,6 +39,16 @@ pub enum Cause {
     Unclosed,
     /// No variable, or no function of that arity, has this name, which is given as it was written.
     Undeclared(crate::Str),
+    /// An expression needs the context item, and there is none.
+    AbsentContextItem,
+    /// The output method cannot serialize a map.
+    UnserializableMap,
+    /// A text that is not a number was cast to a numeric type.
+    NotANumber,
+    /// No document has this address, in the form `container/name`.
+    MissingDocument(crate::Str),
+    /// No container has this name.
+    MissingContainer(crate::Str),
 }
 
 /// The error that ends a query or that `try … catch` handles.

@@ -3,7 +3,7 @@
 //! A fragment is XQuery text, printed from the plan, so that nodes of different releases can run each other's fragments.
 
 use crate::syntax::ast::Span;
-use phoenixmldb_xdm::error::{ERROR_NAMESPACE, Error};
+use phoenixmldb_xdm::error::{Cause, ERROR_NAMESPACE, Error};
 use phoenixmldb_xdm::{QName, Str};
 use std::borrow::Cow;
 
@@ -24,12 +24,14 @@ pub struct KeyPath {
 
 /// An error whose code is written as `FORG0001` or `Q{uri}local`.
 #[must_use]
-pub fn error_with_code(code: &str, message: String) -> Box<Error> {
+pub fn error_with_code(code: &str, message: String, cause: Option<Cause>) -> Box<Error> {
     let code = match code.strip_prefix("Q{").and_then(|rest| rest.rsplit_once('}')) {
         Some((uri, local)) => QName::new("", uri, local),
         None => QName::new("err", ERROR_NAMESPACE, code),
     };
-    Box::new(Error::named(code, message))
+    let mut error = Error::named(code, message);
+    error.cause = cause;
+    Box::new(error)
 }
 
 /// The text of a fragment, and the way back from positions in it to the query.
@@ -65,8 +67,8 @@ impl Fragment {
 
     /// The error of the query for one that a shard reports at an offset in the fragment.
     #[must_use]
-    pub fn error(&self, code: &str, message: String, offset: Option<u32>) -> Box<Error> {
-        let error = error_with_code(code, message);
+    pub fn error(&self, code: &str, message: String, cause: Option<Cause>, offset: Option<u32>) -> Box<Error> {
+        let error = error_with_code(code, message, cause);
         let origin = offset.and_then(|offset| self.origins.iter().find(|(start, _)| *start >= offset as usize));
         match origin {
             Some((_, span)) => error.at(span.start, span.end),

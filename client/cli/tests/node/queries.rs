@@ -1,8 +1,8 @@
 //! The query service of a node on which two queries run. One node of its cluster does not answer.
 
 use super::BEGUN_MS;
-use phoenixmldb_proto::PublicError;
 use phoenixmldb_proto::v1::*;
+use phoenixmldb_proto::{ErrorClass, PublicError};
 use phoenixmldb_types::Code;
 use tonic::{Request, Response, Status};
 
@@ -22,7 +22,7 @@ impl QueryServiceStub for RunningQueries {
         let text = request.into_inner().query;
         if text.starts_with("count(//planet") {
             let absent = PublicError::new(Code::QueryDynamic, "the context item is absent");
-            return Err(absent.with("xquery_code", "XPDY0002").into());
+            return Err(absent.with("xquery_code", "XPDY0002").with_class(ErrorClass::ContextItemAbsent).into());
         }
         if text.contains("planet") {
             let items = vec![ResultItem { text, ..ResultItem::default() }];

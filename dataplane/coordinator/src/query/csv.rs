@@ -27,6 +27,7 @@ fn refused(error: &Error) -> CoordinatorError {
         message: error.message.to_string(),
         place: None,
         module: None,
+        cause: error.cause.clone(),
     }
 }
 

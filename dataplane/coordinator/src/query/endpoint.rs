@@ -39,7 +39,13 @@ impl Coordinator {
                 return Ok(());
             }
             let message = "the code of the endpoint has changed".to_owned();
-            Err(CoordinatorError::Query { code: OUTDATED_CODE.to_owned(), message, place: None, module: None })
+            Err(CoordinatorError::Query {
+                code: OUTDATED_CODE.to_owned(),
+                message,
+                place: None,
+                module: None,
+                cause: None,
+            })
         };
         let mut checks = Vec::new();
         for version in &invocation.code.versions {

@@ -33,10 +33,9 @@ use phoenixmldb_store::limits::UNCHANGED_BLOCKS_MIN;
 use phoenixmldb_types::xquery_module::{MODULES_CONTAINER, namespace_of};
 use phoenixmldb_types::{ContainerName, DocumentName, MapContainer, ShardId, Timestamp, Violation};
 use phoenixmldb_xdm::atomic::Moment;
-use phoenixmldb_xdm::error::{Error, Location, Result, fail};
+use phoenixmldb_xdm::error::{Cause, Error, Location, Result, fail};
 use phoenixmldb_xdm::{Node, Tree};
 use phoenixmldb_xquery::distribute::projection::TreeProjector;
-use phoenixmldb_xquery::fragment::error_with_code;
 use std::collections::HashMap;
 use std::sync::atomic::{AtomicBool, AtomicU64};
 use std::sync::{Arc, OnceLock};
@@ -185,7 +184,10 @@ impl ClusterReader {
         if matches!(error, CoordinatorError::BinaryDocument { .. }) {
             return fail("FODC0002", format!("{error}; {}", error.help()));
         }
-        let shown = fail("FODC0002", error.to_string());
+        let mut shown = fail("FODC0002", error.to_string());
+        if let CoordinatorError::ContainerNotFound { name } = &error {
+            shown = shown.because(Cause::MissingContainer(name.as_str().into()));
+        }
         // A wrong name is the query's mistake. But if the client has restricted the query by a key, the container has
         // to exist, or the key names no shard.
         let is_mistake = match &error {
@@ -202,12 +204,10 @@ impl ClusterReader {
     /// `module` if there is one.
     pub(crate) fn placed_error(
         &self,
-        code: &str,
-        message: String,
+        mut error: Box<Error>,
         place: Option<(u32, u32)>,
         module: Option<String>,
     ) -> Box<Error> {
-        let mut error = error_with_code(code, message);
         if let Some((module, (line, column))) = module.zip(place) {
             error.location = Some(Location { module: Some(module.into()), line, column });
             return error;
@@ -421,7 +421,7 @@ impl ClusterReader {
             "{container}/{name} is a document, not a folder; read it with doc(), or append a slash to select a folder \
              of that name"
         );
-        Err(CoordinatorError::Query { code: "FODC0002".to_owned(), message, place: None, module: None })
+        Err(CoordinatorError::Query { code: "FODC0002".to_owned(), message, place: None, module: None, cause: None })
     }
 
     /// The name of the container that the URI of a collection means.

@@ -242,8 +242,8 @@ impl ClusterReader {
     pub(crate) fn error_mapper(&self, request: &ShardRequest) -> ErrorMapper {
         let (fragment, query) = (request.fragment.clone(), self.scope.query.clone());
         Arc::new(move |shard, error| match (error, &fragment, &query) {
-            (TransportError::Query { code, message, offset }, Some(fragment), Some(query)) => {
-                engine_error(&query.planned.locate(fragment.error(&code, message, offset)), &query.text)
+            (TransportError::Query { code, message, offset, cause }, Some(fragment), Some(query)) => {
+                engine_error(&query.planned.locate(fragment.error(&code, message, cause, offset)), &query.text)
             }
             (error, ..) => error.for_query(shard),
         })

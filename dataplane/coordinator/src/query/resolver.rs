@@ -18,7 +18,7 @@ use phoenixmldb_protocol::transport::{FragmentRequest, Output, Read, ReadConsist
 use phoenixmldb_protocol::uris::{document_uri, require_internal};
 use phoenixmldb_schema::QuerySchemas;
 use phoenixmldb_types::{ContainerName, MediaType, content_type};
-use phoenixmldb_xdm::error::{Result, fail};
+use phoenixmldb_xdm::error::{Cause, Result, fail};
 use phoenixmldb_xdm::input::decode_text;
 use phoenixmldb_xdm::json::JsonWriter;
 use phoenixmldb_xdm::serialize::xml::document_to_xml;
@@ -167,7 +167,9 @@ impl Resolver for ClusterResolver {
             let restriction = reader.scope.shard_key.as_ref().map_or_else(String::new, |key| {
                 format!(" in the shard of key {key}, to which the query is restricted")
             });
-            return Err(fail("FODC0002", format!("document {container}/{name} does not exist{restriction}")));
+            let address = format!("{container}/{name}");
+            let error = fail("FODC0002", format!("document {address} does not exist{restriction}"));
+            return Err(error.because(Cause::MissingDocument(address.into())));
         };
         self.scout.iter().for_each(|scout| scout.remember(&node));
         reader.held.pin(&node);

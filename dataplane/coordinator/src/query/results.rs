@@ -84,6 +84,7 @@ impl ResultSender {
                 message,
                 place: None,
                 module: None,
+                cause: None,
             });
         }
         self.summary.items += count;

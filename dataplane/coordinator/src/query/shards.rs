@@ -18,6 +18,7 @@ use phoenixmldb_protocol::transport::Output;
 use phoenixmldb_xdm::error::Result;
 use phoenixmldb_xdm::{Atomic, Limit, Node, Tree};
 use phoenixmldb_xquery::Sources;
+use phoenixmldb_xquery::fragment::error_with_code;
 use phoenixmldb_xquery::shards::{
     DocumentAddress, DocumentStream, PartialResults, RankedTuple, Row, Shape, ShardRequest, Shards,
 };
@@ -102,8 +103,8 @@ impl ClusterShards {
         let is_join = request.fragment.as_ref().is_some_and(|fragment| !fragment.joined().is_empty());
         match result {
             Err(error @ CoordinatorError::Query { .. }) if is_join || is_static_error(&error) => Ok(None),
-            Err(CoordinatorError::Query { code, message, place, module }) => {
-                Err(self.reader.placed_error(&code, message, place, module))
+            Err(CoordinatorError::Query { code, message, place, module, cause }) => {
+                Err(self.reader.placed_error(error_with_code(&code, message, cause), place, module))
             }
             result => result.map(Some).map_err(|error| self.reader.query_error(error)),
         }

@@ -43,6 +43,7 @@ fn needs_transaction() -> CoordinatorError {
         message: "an updating query requires a transaction: begin one, execute the query in it, and commit".to_owned(),
         place: None,
         module: None,
+        cause: None,
     }
 }
 

@@ -115,8 +115,8 @@ impl Round {
             TransportError::ContainerDropped(container) => Err(CoordinatorError::ContainerDropped { container }),
             TransportError::TooOld { safe_point } => Err(CoordinatorError::TooOld { safe_point: safe_point.0 }),
             TransportError::Erased => Err(CoordinatorError::erased()),
-            TransportError::Query { code, message, .. } => {
-                Err(CoordinatorError::Query { code, message, place: None, module: None })
+            TransportError::Query { code, message, cause, .. } => {
+                Err(CoordinatorError::Query { code, message, place: None, module: None, cause })
             }
             TransportError::NoQuorum { since_ms } => {
                 self.cut_off_ms = Some(self.cut_off_ms.map_or(since_ms, |known| known.min(since_ms)));

@@ -98,7 +98,7 @@ impl JsonKey {
 
 /// After this error the coordinator evaluates the join itself, and finds out what is wrong.
 fn not_joined(message: String) -> TransportError {
-    TransportError::Query { code: "FODC0002".to_owned(), message, offset: None }
+    TransportError::Query { code: "FODC0002".to_owned(), message, offset: None, cause: None }
 }
 
 impl JoinedContainers {

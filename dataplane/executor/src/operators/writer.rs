@@ -92,7 +92,12 @@ impl<'a> Writer<'a> {
             written.document = format!("{}/{}", facts.container, facts.name);
         }
         if let Some(message) = item_size::refusal(written.text.len()) {
-            return Err(TransportError::Query { code: item_size::ERROR_CODE.to_owned(), message, offset: None });
+            return Err(TransportError::Query {
+                code: item_size::ERROR_CODE.to_owned(),
+                message,
+                offset: None,
+                cause: None,
+            });
         }
         if self.part.items.is_empty() {
             document.clone_into(&mut self.part.document);

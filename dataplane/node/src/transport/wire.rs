@@ -17,9 +17,17 @@ use phoenixmldb_shard::Outcome;
 use phoenixmldb_store::outline::WantedNames;
 use phoenixmldb_types::planted::{self, Bug};
 use phoenixmldb_types::{Code, ContainerId, DocumentName, Epoch, NodeName, ShardId, Timestamp, TxnHandle, TxnId};
+use phoenixmldb_xdm::error::Cause;
 use std::time::Duration;
 use tonic::Status;
 use tonic_types::StatusExt;
+
+/// The causes that the error of a fragment can have, by their names on the wire.
+const FRAGMENT_CAUSES: [(&str, Cause); 3] = [
+    ("absent_context_item", Cause::AbsentContextItem),
+    ("not_a_number", Cause::NotANumber),
+    ("unserializable_map", Cause::UnserializableMap),
+];
 
 /// An error of a replica; [`error_from_wire`] reads it.
 pub(crate) fn error_to_wire(error: TransportError) -> PublicError {
@@ -46,8 +54,11 @@ pub(crate) fn error_to_wire(error: TransportError) -> PublicError {
         TransportError::Unreachable(reason) => PublicError::new(Code::ShardUnavailable, reason),
         TransportError::Lost(reason) => PublicError::new(Code::ShardUnavailable, reason).with("lost", true),
         TransportError::Failed(reason) => PublicError::new(Code::Internal, reason),
-        TransportError::Query { code, message, offset } => {
-            let error = PublicError::new(Code::QueryDynamic, message).with("xquery_code", code);
+        TransportError::Query { code, message, offset, cause } => {
+            let mut error = PublicError::new(Code::QueryDynamic, message).with("xquery_code", code);
+            if let Some((name, _)) = FRAGMENT_CAUSES.iter().find(|(_, known)| Some(known) == cause.as_ref()) {
+                error = error.with("cause", name);
+            }
             offset.into_iter().fold(error, |error, offset| error.with("offset", offset))
         }
     }
@@ -99,6 +110,10 @@ pub(super) fn error_from_wire(status: &Status) -> TransportError {
         Code::QueryDynamic => TransportError::Query {
             code: error.get("xquery_code").unwrap_or_default().to_owned(),
             offset: error.get("offset").and_then(|offset| offset.parse().ok()),
+            cause: FRAGMENT_CAUSES
+                .into_iter()
+                .find(|(name, _)| error.get("cause") == Some(name))
+                .map(|(_, cause)| cause),
             message: error.message,
         },
         Code::Internal => TransportError::Failed(error.message),
@@ -295,6 +310,20 @@ mod tests {
     async fn write_to(address: &str) -> TransportError {
         let request = ShardWriteRequest { context: None, shard: 0, command: Bytes::from_static(COMMAND) };
         Peers::default().at(address).unwrap().write(request).await.expect_err("nobody answers")
+    }
+
+    #[test]
+    fn the_error_of_a_fragment_keeps_its_cause() {
+        for cause in [None, Some(Cause::AbsentContextItem), Some(Cause::NotANumber), Some(Cause::UnserializableMap)] {
+            let sent = TransportError::Query {
+                code: "X".to_owned(),
+                message: String::new(),
+                offset: None,
+                cause: cause.clone(),
+            };
+            let received = error_from_wire(&error_to_wire(sent).into());
+            assert!(matches!(&received, TransportError::Query { cause: found, .. } if *found == cause), "{received:?}");
+        }
     }
 
     #[tokio::test]

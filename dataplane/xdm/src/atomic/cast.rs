@@ -4,7 +4,7 @@ use super::compare::to_float;
 use super::dates::{MomentKind, Unreadable};
 use super::{Atomic, AtomicType, Decimal, Duration, Integer, Moment, NotDecimal, json_number};
 use crate::Str;
-use crate::error::{Error, Result, fail, quoted};
+use crate::error::{Cause, Error, Result, fail, quoted};
 use crate::limits::NUMBER_DIGITS_MAX;
 use crate::names::{QName, is_name_char, is_name_start, is_ncname};
 use std::sync::Arc;
@@ -186,6 +186,7 @@ fn collapse(text: &str) -> String {
 fn wrong(text: &str, target: AtomicType) -> Box<Error> {
     let mut error = fail("FORG0001", format!("{} is not a valid lexical form of {target}", quoted(text)));
     error.text = Some(Str::from(text));
+    error.cause = target.is_numeric().then_some(Cause::NotANumber);
     error
 }
 

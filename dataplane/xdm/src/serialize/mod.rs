@@ -26,7 +26,7 @@ pub use markup::UNESCAPED_TARGET;
 use parameters::Part;
 pub use parameters::{Method, Parameters};
 
-use crate::error::{Error, Result, fail};
+use crate::error::{Cause, Error, Result, fail};
 use crate::function::Function;
 use crate::item::Item;
 use crate::json_markup::with_escapes;
@@ -142,11 +142,13 @@ enum Piece {
 /// The error for a function item where text is to be written. For a map it suggests the JSON method.
 #[must_use]
 pub fn no_text(function: &Function) -> Box<Error> {
-    let message = match function {
-        Function::Map(_) => "a map cannot be serialized with this output method: use the json output method",
-        Function::Array(_) | Function::Callable(_) => "a function item cannot be serialized",
-    };
-    fail("SENR0001", message)
+    match function {
+        Function::Map(_) => {
+            fail("SENR0001", "a map cannot be serialized with this output method: use the json output method")
+                .because(Cause::UnserializableMap)
+        }
+        Function::Array(_) | Function::Callable(_) => fail("SENR0001", "a function item cannot be serialized"),
+    }
 }
 
 /// Adds text to the text before it. Errors: those of the budget.

@@ -13,7 +13,7 @@ use crate::fulltext::search::{Search, SearchKey};
 use crate::functions::regex::XPathRegex;
 use crate::limits;
 use crate::xslt::{self, RecentStylesheets};
-use phoenixmldb_xdm::error::{Result, fail};
+use phoenixmldb_xdm::error::{Cause, Result, fail};
 use phoenixmldb_xdm::update::PendingUpdates;
 use phoenixmldb_xdm::{Atomic, Function, Item, Limit, Node, QName, Sequence, Str, Tree, TreeBuilder, size};
 use std::cell::Cell;
@@ -330,4 +330,5 @@ impl CallContext<'_> {
 /// The error for a missing context item: XPDY0002.
 pub(crate) fn no_context_item() -> Box<phoenixmldb_xdm::Error> {
     fail("XPDY0002", "the context item is absent: start the path with its input, as in collection()//order")
+        .because(Cause::AbsentContextItem)
 }

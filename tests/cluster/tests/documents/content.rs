@@ -122,7 +122,15 @@ pub(super) async fn ids_and_links_lead_to_stored_documents(servers: &Servers) {
         let error = client.query(&format!("{function}('file:///no/such/file')")).await.unwrap_err();
         assert_eq!(error.class(), Some(phoenixmldb_client::ErrorClass::ResourceAccessDenied), "{function}: {error}");
     }
-    assert_eq!(client.query("doc('c/missing.xml')").await.unwrap_err().class(), None);
+    for (query, class) in [
+        ("doc('c/missing.xml')", None),
+        ("//title", Some(phoenixmldb_client::ErrorClass::ContextItemAbsent)),
+        ("serialize(map { 1: 2 })", Some(phoenixmldb_client::ErrorClass::MapNotSerializable)),
+        ("collection('c') ! serialize(map { 1: . })", Some(phoenixmldb_client::ErrorClass::MapNotSerializable)),
+        ("error(xs:QName('err:XPDY0002'), 'the context item is absent')", None),
+    ] {
+        assert_eq!(client.query(query).await.unwrap_err().class(), class, "{query}");
+    }
     client.put_document("c", "one.xml", "<one/>").await.unwrap();
     let error = client.query("collection('c/one.xml')").await.unwrap_err().to_string();
     assert!(error.contains("is a document, not a folder"), "{error}");

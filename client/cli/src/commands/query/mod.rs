@@ -19,14 +19,14 @@ use crate::exit::Exit;
 use crate::global::Global;
 use crate::output::Output;
 use phoenixmldb_backup::job::check_clocks;
-use phoenixmldb_client::ClientError;
 use phoenixmldb_client::v1::{Consistency, QueryOptions};
+use phoenixmldb_client::{ClientError, ErrorClass};
 use remote::{Failure, Mode, Progress, Remote, Style};
 
 pub(crate) use flags::{Query, Source};
 
-/// What to do about an error with this code and message, if the server has no advice; otherwise empty.
-pub(super) type Hint = fn(&str, &str) -> &'static str;
+/// What to do about an error of this class, if the server has no advice; otherwise empty.
+pub(super) type Hint = fn(Option<ErrorClass>) -> &'static str;
 
 impl Command for Query {
     fn aim(&self) -> String {
@@ -100,16 +100,11 @@ impl Command for Query {
     }
 }
 
-/// Whether a query has failed because it needs a context item.
-pub(super) fn lacks_context_item(code: &str, message: &str) -> bool {
-    code == "XPDY0002" && message.starts_with("the context item is absent")
-}
-
-fn cluster_hint(code: &str, message: &str) -> &'static str {
-    if lacks_context_item(code, message) {
+fn cluster_hint(class: Option<ErrorClass>) -> &'static str {
+    if class == Some(ErrorClass::ContextItemAbsent) {
         "with --container NAME, a path that begins with / searches that container"
     } else {
-        hint(code, message)
+        hint(class)
     }
 }
 
@@ -126,7 +121,7 @@ fn refused(error: ClientError, source: &Source, hint: Hint) -> Result<Exit, CliE
     let ClientError::Refused { error: public, .. } = &error else { return Err(error.into()) };
     let Some(code) = public.get("xquery_code") else { return Err(error.into()) };
     let number = |name: &str| public.get(name).and_then(|value| value.parse().ok());
-    let help = if public.help.is_empty() { hint(code, &public.message) } else { public.help.as_str() };
+    let help = if public.help.is_empty() { hint(public.class()) } else { public.help.as_str() };
     let mut problem = Problem::new(code, public.message.as_str()).help(help);
     if let (Some(line), Some(column), None) = (number("line"), number("column"), public.get("module")) {
         problem = problem.at(&source.name, &source.text, line, column);

@@ -5,15 +5,14 @@ use super::statements::Statement;
 use super::transaction::{State, is_fatal};
 use crate::commands::ls::{list_containers, list_documents};
 use crate::commands::query::remote::{Failure, Mode, Progress, Remote, Style};
-use crate::commands::query::{Source, diagnosed, lacks_context_item};
+use crate::commands::query::{Source, diagnosed};
 use crate::consistency::Reads;
-use crate::diagnostic::hint;
 use crate::error::CliError;
 use crate::exit::Exit;
 use crate::output::{Out, Output, complain, report};
 use phoenixmldb_client::documents::ListOptions;
 use phoenixmldb_client::v1::QueryOptions;
-use phoenixmldb_client::{Client, ClientError};
+use phoenixmldb_client::{Client, ClientError, ErrorClass};
 use tokio::time::Instant;
 
 pub(super) struct Settings {
@@ -38,11 +37,11 @@ pub(super) struct Session {
     pub(super) has_quit: bool,
 }
 
-/// Like [`hint`], with the commands of the shell in place of flags.
-fn shell_hint(code: &str, message: &str) -> &'static str {
-    match code {
-        "SENR0001" if !hint(code, message).is_empty() => "type \\output json or \\output table",
-        _ if lacks_context_item(code, message) => {
+/// Like [`hint`](crate::diagnostic::hint), with the commands of the shell in place of flags.
+const fn shell_hint(class: Option<ErrorClass>) -> &'static str {
+    match class {
+        Some(ErrorClass::MapNotSerializable) => "type \\output json or \\output table",
+        Some(ErrorClass::ContextItemAbsent) => {
             "after \\use CONTAINER, a path that begins with / searches that container"
         }
         _ => "",

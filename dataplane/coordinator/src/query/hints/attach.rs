@@ -4,7 +4,7 @@ use crate::coordinator::Coordinator;
 use crate::limits::{HINT_WAIT_MS, HINTED_QUERY_BYTES_MAX, HINTS_MAX, OUTLINE_MS_MAX};
 use crate::query::evaluate::run_engine;
 use crate::query::hints::absent::nearest;
-use crate::query::hints::finding::{Finding, Hint, Kind, cause};
+use crate::query::hints::finding::{Finding, Hint, Kind, explanation};
 use crate::query::hints::outline::{Outline, Source};
 use crate::query::hints::outline_cache::Key;
 use crate::query::hints::state::{Outlines, Report, Subject};
@@ -18,6 +18,7 @@ use phoenixmldb_protocol::transport::ReadConsistency;
 use phoenixmldb_protocol::uris::without_scheme;
 use phoenixmldb_types::limits::DOCUMENT_NAME_BYTES_MAX;
 use phoenixmldb_types::{ContainerName, Feature, MapContainer};
+use phoenixmldb_xdm::error::Cause;
 use phoenixmldb_xdm::{Atomic, Function, Item};
 use phoenixmldb_xquery::syntax::ast::Span;
 use std::collections::BTreeSet;
@@ -120,7 +121,7 @@ impl Analysis {
 
     /// The error with advice, and at the place that the advice is about.
     async fn advised(&self, error: &CoordinatorError) -> Option<CoordinatorError> {
-        let CoordinatorError::Query { code, message, place, module: None } = error else { return None };
+        let CoordinatorError::Query { code, message, place, module: None, cause } = error else { return None };
         if !EXPLAINED_CODES.contains(&code.as_str()) {
             return None;
         }
@@ -130,7 +131,7 @@ impl Analysis {
         let name_start = |span: &Span| {
             span.start + u32::from(text.get(span.start as usize..).is_some_and(|rest| rest.starts_with(['"', '\''])))
         };
-        let lacks_document = |source: &Source| message.starts_with(&format!("document {source} does not exist"));
+        let lacks_document = |source: &Source| *cause == Some(Cause::MissingDocument(source.to_string().into()));
         let (offset, help) = if let Some((source, span)) = report.sources.iter().find(|(it, _)| lacks_document(it)) {
             let container = &source.container;
             (
@@ -138,14 +139,14 @@ impl Analysis {
                 format!("uri-collection(\"{container}\") lists the names, and doc-available() tests for one"),
             )
         } else if code == "FODC0002" {
-            let is_missing = |name: &str| CoordinatorError::ContainerNotFound { name: name.to_owned() }.to_string();
-            let (source, span) = report.sources.iter().find(|(it, _)| message.contains(&is_missing(&it.container)))?;
+            let Some(Cause::MissingContainer(missing)) = cause else { return None };
+            let (source, span) = report.sources.iter().find(|(it, _)| it.container == missing.as_str())?;
             let map = self.coordinator.visible_map().ok()?;
             let near = nearest(&source.container, map.containers.iter(), |known| known.name.as_str());
             (name_start(span), near.map(|near| format!("did you mean {}?", near.name)).unwrap_or_default())
         } else {
             let offset = place.map(|place| byte_offset(text, place));
-            let finding = cause(self.findings(report).await?.all, code, message, offset)?;
+            let finding = explanation(self.findings(report).await?.all, code, cause.as_ref(), offset)?;
             let example = match &finding.kind {
                 Kind::NotNumeric(query) if !message.contains(" (in ") => self.first_item(query).await,
                 _ => None,
@@ -155,7 +156,13 @@ impl Analysis {
             (finding.span.start, format!("{}{example}; {}{method}", finding.message, finding.help))
         };
         let place = Some(line_and_column(text, offset));
-        let error = CoordinatorError::Query { code: code.clone(), message: message.clone(), place, module: None };
+        let error = CoordinatorError::Query {
+            code: code.clone(),
+            message: message.clone(),
+            place,
+            module: None,
+            cause: cause.clone(),
+        };
         Some(CoordinatorError::Advised { error: Box::new(error), help })
     }
 

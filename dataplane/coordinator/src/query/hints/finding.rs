@@ -1,6 +1,7 @@
 //! What the analysis finds, and which finding explains an error.
 
 use phoenixmldb_protocol::error::line_and_column;
+use phoenixmldb_xdm::error::Cause;
 use phoenixmldb_xquery::syntax::ast::Span;
 
 /// A probable mistake in a query that has succeeded.
@@ -72,22 +73,25 @@ impl Finding {
         Some(Hint { code, message: self.message, help: self.help, line, column, namespace })
     }
 
-    fn may_cause(&self, code: &str, message: &str) -> bool {
+    fn may_cause(&self, code: &str, cause: Option<&Cause>) -> bool {
         match self.kind {
             Kind::NoMatch { .. } | Kind::Namespace(_) | Kind::PositionZero => code == "XUDY0027",
             Kind::JsonAsText => code == "FORG0001",
-            Kind::NotNumeric(_) => {
-                code == "FORG0001" && ["xs:double", "xs:decimal", "xs:int"].iter().any(|name| message.contains(name))
-            }
-            Kind::SequenceInMap => code == "SERE0023" || code == "SENR0001" && message.starts_with("a map"),
+            Kind::NotNumeric(_) => code == "FORG0001" && cause == Some(&Cause::NotANumber),
+            Kind::SequenceInMap => code == "SERE0023" || cause == Some(&Cause::UnserializableMap),
             Kind::JsonCounted | Kind::JsonOverwritten | Kind::JsonBoolean | Kind::StringOrder => false,
         }
     }
 }
 
 /// The finding that explains an error at `offset`: that of the innermost operation there, or else the only candidate.
-pub(super) fn cause(findings: Vec<Finding>, code: &str, message: &str, offset: Option<u32>) -> Option<Finding> {
-    let mut candidates = Vec::from_iter(findings.into_iter().filter(|finding| finding.may_cause(code, message)));
+pub(super) fn explanation(
+    findings: Vec<Finding>,
+    code: &str,
+    cause: Option<&Cause>,
+    offset: Option<u32>,
+) -> Option<Finding> {
+    let mut candidates = Vec::from_iter(findings.into_iter().filter(|finding| finding.may_cause(code, cause)));
     if candidates.len() > 1 && candidates[0].kind != Kind::SequenceInMap {
         candidates.retain(|it| offset.is_some_and(|offset| (it.operation.start..it.operation.end).contains(&offset)));
         candidates.sort_by_key(|finding| finding.operation.end.saturating_sub(finding.operation.start));

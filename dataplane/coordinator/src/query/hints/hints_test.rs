@@ -1,10 +1,11 @@
 //! Which queries get a hint, and which must not.
 
-use crate::query::hints::finding::{Finding, cause};
+use crate::query::hints::finding::{Finding, explanation};
 use crate::query::hints::outline::{Outline, Source};
 use crate::query::hints::state::Subject;
 use crate::query::hints::walk::examine;
 use phoenixmldb_structure::Collector;
+use phoenixmldb_xdm::error::Cause;
 use phoenixmldb_xdm::{ParseOptions, json, parse_into};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -127,10 +128,15 @@ fn an_error_is_explained_by_the_use_that_can_cause_it() {
         ("$P/map { 'id': @id, 'names': name/string() }", "SERE0023", "the value of \"names\" is a sequence"),
         ("replace value of node $P/yaer with 1", "XUDY0027", "did you mean year?"),
     ] {
-        let found = cause(findings(query), code, "xs:double", None).map(|it| format!("{}; {}", it.message, it.help));
+        let found = explanation(findings(query), code, Some(&Cause::NotANumber), None)
+            .map(|it| format!("{}; {}", it.message, it.help));
         assert!(found.as_ref().is_some_and(|found| found.contains(expected)), "{query}: {found:?}");
     }
-    assert!(cause(findings("map { 'a': 1 }"), "SENR0001", "a map", None).is_none());
+    assert!(explanation(findings("map { 'a': 1 }"), "SENR0001", Some(&Cause::UnserializableMap), None).is_none());
+    assert!(
+        explanation(findings("$P[mass > 10]"), "FORG0001", None, None).is_none(),
+        "another kind of cast has failed"
+    );
 }
 
 #[test]

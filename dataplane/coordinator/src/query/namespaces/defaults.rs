@@ -48,7 +48,7 @@ fn common_uri<'a>(containers: impl Iterator<Item = &'a Namespaces>, prefix: &str
 }
 
 fn ambiguity(message: String) -> CoordinatorError {
-    CoordinatorError::Query { code: "XPST0081".to_owned(), message, place: None, module: None }
+    CoordinatorError::Query { code: "XPST0081".to_owned(), message, place: None, module: None, cause: None }
 }
 
 impl DefaultNamespaces {

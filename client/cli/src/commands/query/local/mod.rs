@@ -19,8 +19,9 @@ use crate::exit::Exit;
 use crate::files::read_input;
 use crate::output::{Output, Stdout, report};
 use files::{Files, file_uri};
+use phoenixmldb_client::ErrorClass;
 use phoenixmldb_status::format::plural;
-use phoenixmldb_xdm::error::Error;
+use phoenixmldb_xdm::error::{Cause, Error};
 use phoenixmldb_xdm::input::decode_text;
 use phoenixmldb_xdm::json::parse_document;
 use phoenixmldb_xdm::serialize::{Method, Parameters, csv, sequence_within};
@@ -297,7 +298,7 @@ impl Job {
             Some(Limit::Stack) => "raise --limit-stack, or use tail recursion",
             Some(Limit::Deadline) => "raise --timeout",
             Some(Limit::Fuel | Limit::Cancelled | Limit::ResultItems | Limit::ResultBytes | Limit::NodeMemory) => "",
-            None => hint(&error.code.local, &error.message),
+            None => hint((error.cause == Some(Cause::UnserializableMap)).then_some(ErrorClass::MapNotSerializable)),
         };
         self.problem_with(error, help)
     }
