@@ -111,6 +111,7 @@ spelled! {
         Index = "index",
         Split = "split",
         Erase = "erase",
+        Migrate = "migrate",
     }
 }
 

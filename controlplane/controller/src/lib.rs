@@ -27,6 +27,7 @@
 //! | `timestamps` | asks the timestamp oracle for the present |
 //! | `quorum_loss` | whether and from which controller the control group may restart without its majority; pure |
 //! | `upgrade`, `generation` | whether an upgrade is complete or held, pure; and how the generation is raised |
+//! | `migrations` | how far the nodes are with rebuilding outdated data after an upgrade; pure |
 //! | `security`, `security_view` | operators close the cluster, or open it again; what nodes tell of certificates and callers, pure |
 //! | `maintenance` | operators take nodes out of service for a while |
 //! | `verbs` | what operators have asked for becomes an event |
@@ -81,6 +82,7 @@ mod lost_groups;
 pub mod machine;
 mod maintenance;
 pub mod membership;
+mod migrations;
 mod move_slots;
 mod mover;
 mod operations;

@@ -10,6 +10,7 @@ use crate::event_text::{self, EventKind};
 use crate::heartbeats::{Health, Heartbeats, has_vote};
 use crate::index_builds;
 use crate::limits::OPERATION_STEPS_MAX;
+use crate::migrations;
 use crate::problems::subject;
 use crate::stalls::Stalls;
 use crate::votes::vote_steps;
@@ -50,6 +51,7 @@ pub(crate) fn operations(known: &Operations<'_>) -> Vec<OperationView> {
         .chain(view.rebalance())
         .chain(view.copies())
         .chain(indexes)
+        .chain(migrations::view(known.state, known.heartbeats).map(|(operation, steps)| with_steps(operation, steps)))
         .chain(view.erasure())
         .collect()
 }

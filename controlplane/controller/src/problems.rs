@@ -170,7 +170,11 @@ fn failed_indexes(state: &ClusterState) -> impl Iterator<Item = Problem> {
         let directories = container.index_changes.directories.iter();
         directories.filter(|directory| matches!(directory.state, DirectoryState::Failed(_))).map(|directory| {
             let name = &container.name;
-            let text = format!("index {} has failed, and is only a local index", directory.definition.name());
+            let index = directory.definition.name();
+            let text = match directory.stays_enforced {
+                true => format!("existing documents violate the unique index {index}; correct them, and rebuild it"),
+                false => format!("index {index} has failed, and is only a local index"),
+            };
             problem("index", "notice", name, text, format!("phoenixmldb-cluster index ls {name}"))
         })
     })

@@ -7,6 +7,7 @@
 use crate::cluster::{ClusterState, Inconsistency, Leading, shorten, subject};
 use crate::command::{Command, Finding, LeaderChange};
 use crate::limits::{CALLS_MAX, CONTAINERS_MAX};
+use crate::migrations::IndexRules;
 use crate::node_state::Level;
 use crate::outcome::Outcome;
 use crate::refusal::Refusal;
@@ -15,7 +16,8 @@ use crate::{
     access, balancing, certificates, controllers, deletions, indexes, lost_disks, maintenance, moving, nodes, placing,
     renames, restores, retention, rules, settings, splitting,
 };
-use phoenixmldb_types::generation::{FIRST_PUBLISHED_GENERATION, Feature};
+use phoenixmldb_types::generation::FIRST_PUBLISHED_GENERATION;
+use phoenixmldb_types::migrations::IndexFormat;
 use phoenixmldb_types::xquery_module::is_system_container;
 use phoenixmldb_types::{ContainerId, ContainerOptions, GroupId, IndexChanges, MapContainer, Settings};
 
@@ -102,11 +104,9 @@ fn change(state: &mut ClusterState, command: &Command) -> Result<Outcome, Refusa
             let id = ContainerId(state.next_container);
             let ContainerOptions { strip_whitespace, shard_key_path, indexes, placement } = options;
             let (name, created_ms) = (name.clone(), *now_ms);
-            let extends_first = !indexes.is_empty() && state.cluster_generation() >= FIRST_PUBLISHED_GENERATION;
-            let covers_first = extends_first && state.supports(Feature::CoveringIndexes);
-            let first_are_exhaustive = extends_first && state.supports(Feature::ExhaustiveIndexes);
-            let index_changes =
-                IndexChanges { extends_first, covers_first, first_are_exhaustive, ..IndexChanges::default() };
+            let rules = IndexRules::new(state.cluster_generation());
+            let first_format = if indexes.is_empty() { IndexFormat::default() } else { rules.first_format() };
+            let index_changes = IndexChanges { first_format, ..IndexChanges::default() };
             let container = MapContainer {
                 name: name.clone(),
                 id,

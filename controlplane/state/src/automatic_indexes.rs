@@ -4,8 +4,9 @@
 //! step. Restarts and failovers therefore do not reset it, and a shutdown of any length counts as one hour.
 
 use crate::index_list::{add, remove};
+use crate::migrations::IndexRules;
 use phoenixmldb_types::limits::{AUTOMATIC_INDEX_IDLE_HOURS_MAX, DECLINED_INDEXES_MAX};
-use phoenixmldb_types::{DeclaredIndex, DeclinedIndex, IndexDefinition, IndexKey, IndexPath, IndexType, MapContainer};
+use phoenixmldb_types::{DeclaredIndex, DeclinedIndex, IndexDefinition, IndexKey, IndexPath, MapContainer};
 
 const HOUR_MS: u64 = 3_600_000;
 
@@ -43,7 +44,7 @@ fn has_ages(container: &MapContainer) -> bool {
 pub(crate) fn create(
     container: &mut MapContainer,
     wanted: &[IndexDefinition],
-    words_version: u32,
+    rules: IndexRules,
     now_ms: u64,
 ) -> Vec<String> {
     let mut names = Vec::new();
@@ -56,9 +57,7 @@ pub(crate) fn create(
         {
             start_ageing(container, now_ms);
             names.push(definition.name().to_owned());
-            let index = add(container, definition, words_version);
-            index.is_extended = true;
-            index.idle_hours = Some(0);
+            add(container, definition, rules).idle_hours = Some(0);
         }
     }
     names
@@ -71,12 +70,9 @@ pub(crate) fn mark_used(container: &mut MapContainer, used: &[IndexKey]) {
 }
 
 /// Makes way for an index that a user declares. Returns true if an automatic index has become that index.
-pub(crate) fn hand_over(container: &mut MapContainer, declared: &IndexDefinition, words_version: u32) -> bool {
-    let has_words = matches!(declared.value_type(), IndexType::Text { .. });
+pub(crate) fn hand_over(container: &mut MapContainer, declared: &IndexDefinition, rules: IndexRules) -> bool {
     let is_same = |index: &&mut DeclaredIndex| {
-        index.is_automatic()
-            && index.definition.has_same_entries(declared)
-            && (!has_words || index.words_version == words_version)
+        index.is_automatic() && index.definition.has_same_entries(declared) && rules.may_take_over(index)
     };
     let changes = &mut container.index_changes;
     let same = changes.added.iter_mut().find(is_same);
@@ -117,7 +113,7 @@ fn unneeded(container: &MapContainer) -> Vec<DeclaredIndex> {
     }
     let is_unneeded = |index: &&DeclaredIndex| {
         let replaces = |other: &DeclaredIndex| {
-            !other.is_automatic() && other.is_extended && other.definition.covers(&index.definition)
+            !other.is_automatic() && other.format.displaces_automatic() && other.definition.covers(&index.definition)
         };
         let is_over = |hours: u32| hours >= AUTOMATIC_INDEX_IDLE_HOURS_MAX || changes.added.iter().any(replaces);
         index.idle_hours.is_some_and(is_over)

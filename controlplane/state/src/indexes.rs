@@ -6,12 +6,12 @@
 use crate::automatic_indexes;
 use crate::cluster::ClusterState;
 use crate::command::CompleteIndexes;
-use crate::index_list::{add, keep_replaced, release_replaced, remove};
+use crate::index_list::{add, remove};
+use crate::migrations::{IndexRules, release_replaced};
 use crate::node_state::Level;
 use crate::outcome::Outcome;
 use crate::refusal::Refusal;
 use crate::value_directories;
-use phoenixmldb_types::generation::FIRST_PUBLISHED_GENERATION;
 use phoenixmldb_types::limits::INDEXES_MAX;
 use phoenixmldb_types::{ContainerName, DirectoryState, Feature, IndexChange, MapContainer};
 
@@ -22,34 +22,24 @@ pub(crate) fn change(
     change: &IndexChange,
     now_ms: u64,
 ) -> Result<Outcome, Refusal> {
-    let extends = state.cluster_generation() >= FIRST_PUBLISHED_GENERATION;
-    let covers = state.supports(Feature::CoveringIndexes);
-    let segments = state.supports(Feature::TextSegments);
-    let repairs = state.supports(Feature::ExhaustiveIndexes);
+    let generation = state.cluster_generation();
+    let rules = IndexRules::of_change(generation, change);
     let Some(container) = state.containers.get_mut(name) else {
         return Err(Refusal::ContainerNotFound(name.to_string()));
     };
     let before = container.index_changes.clone();
     let complete = container.complete_indexes();
     let listed = container.all_indexes();
-    let text = change_container(container, change, now_ms)?;
-    if repairs && matches!(change, IndexChange::Rebuild { .. }) {
-        // Listings and exports show the order, so a repair must not change it.
-        let added = &mut container.index_changes.added;
-        added.sort_by_key(|index| listed.iter().position(|old| old.definition == index.definition));
-    }
-    if let IndexChange::Rebuild { words_version, .. } = change
-        && covers
-    {
-        keep_replaced(container, complete, *words_version, repairs);
+    let text = change_container(container, change, generation, now_ms)?;
+    if matches!(change, IndexChange::Rebuild { .. }) {
+        if rules.keeps_order() {
+            // Listings and exports show the order, so a rebuild must not change it.
+            let added = &mut container.index_changes.added;
+            added.sort_by_key(|index| listed.iter().position(|old| old.definition == index.definition));
+        }
+        rules.keep_replaced(container, complete);
     }
     release_replaced(container);
-    for index in container.index_changes.added.iter_mut().filter(|index| index.since > before.version) {
-        index.is_extended |= extends;
-        index.is_covering |= covers;
-        index.is_exhaustive |= repairs;
-        index.is_segmented |= segments && index.definition.has_word_positions();
-    }
     let changed = container.clone();
     if text.is_some() || changed.index_changes != before {
         state.version += 1;
@@ -74,8 +64,10 @@ pub(crate) fn change(
 pub fn change_container(
     container: &mut MapContainer,
     change: &IndexChange,
+    generation: u32,
     now_ms: u64,
 ) -> Result<Option<String>, Refusal> {
+    let rules = IndexRules::of_change(generation, change);
     let (all, name) = (container.all_indexes(), container.name.to_string());
     let named = |wanted: &str| all.iter().find(|index| index.definition.name() == wanted).cloned();
     let missing = |wanted: &str| Refusal::IndexNotFound {
@@ -85,7 +77,7 @@ pub fn change_container(
     };
     let was_building = container.index_changes.is_building_declared();
     let text = match change {
-        IndexChange::Create { definition, if_not_exists, words_version } => {
+        IndexChange::Create { definition, if_not_exists, .. } => {
             match named(definition.name()).filter(|known| !known.is_automatic()) {
                 Some(known) if *if_not_exists && known.definition == *definition => return Ok(None),
                 Some(known) => {
@@ -99,11 +91,11 @@ pub fn change_container(
                 }
                 None => {}
             }
-            value_directories::create(container, definition, now_ms);
-            if automatic_indexes::hand_over(container, definition, *words_version) {
+            value_directories::create(container, definition, rules, now_ms);
+            if automatic_indexes::hand_over(container, definition, rules) {
                 format!("index {} of {name} replaces an automatic index", definition.name())
             } else {
-                add(container, definition.clone(), *words_version);
+                add(container, definition.clone(), rules);
                 format!("index {} of {name} is to be built", definition.name())
             }
         }
@@ -125,7 +117,7 @@ pub fn change_container(
         {
             return Ok(None);
         }
-        IndexChange::Rebuild { name: wanted, words_version, .. } => {
+        IndexChange::Rebuild { name: wanted, converts, .. } => {
             let chosen = match wanted {
                 Some(wanted) => vec![named(wanted).ok_or_else(|| missing(wanted))?],
                 None => container.declared_indexes(),
@@ -136,10 +128,13 @@ pub fn change_container(
             let built = container.index_changes.built;
             let goes_on = container.index_changes.is_cancelled && chosen.iter().any(|index| index.since > built);
             if !goes_on {
-                value_directories::rebuild(container, wanted.as_deref(), now_ms);
+                value_directories::rebuild(container, wanted.as_deref(), rules, now_ms);
                 for index in &chosen {
                     remove(container, index);
-                    add(container, index.definition.clone(), *words_version).idle_hours = index.idle_hours;
+                    add(container, index.definition.clone(), rules).idle_hours = index.idle_hours;
+                }
+                if converts.is_some() && rules.tracks_rebuilds() {
+                    container.index_changes.converted = container.index_changes.version;
                 }
             }
             match wanted {
@@ -154,9 +149,9 @@ pub fn change_container(
             container.index_changes.is_cancelled = true;
             return Ok(Some(format!("the building of indexes of {name} is cancelled")));
         }
-        IndexChange::Observe { wanted, used, words_version } => {
+        IndexChange::Observe { wanted, used, .. } => {
             automatic_indexes::mark_used(container, used);
-            let names = automatic_indexes::create(container, wanted, *words_version, now_ms);
+            let names = automatic_indexes::create(container, wanted, rules, now_ms);
             if names.is_empty() {
                 return Ok(None);
             }
@@ -219,7 +214,8 @@ pub(crate) fn complete(state: &mut ClusterState, all: &[CompleteIndexes], known_
 mod tests {
     use super::*;
     use phoenixmldb_types::limits::{AUTOMATIC_INDEX_IDLE_HOURS_MAX, AUTOMATIC_INDEXES_MAX};
-    use phoenixmldb_types::{ContainerId, Index, IndexDefinition};
+    use phoenixmldb_types::value_directory::{BuildFailure, DirectoryStep};
+    use phoenixmldb_types::{ContainerId, GENERATION, Index, IndexDefinition, Timestamp};
 
     fn orders() -> MapContainer {
         MapContainer {
@@ -249,7 +245,7 @@ mod tests {
     }
 
     fn done(container: &mut MapContainer, change: &IndexChange) -> bool {
-        change_container(container, change, 7).unwrap().is_some()
+        change_container(container, change, GENERATION, 7).unwrap().is_some()
     }
 
     /// The names of indexes that queries use.
@@ -265,18 +261,18 @@ mod tests {
         assert_eq!((used(&container), container.index_changes.is_building()), (vec!["total".to_owned()], true));
         container.index_changes.built = container.index_changes.version;
         assert_eq!(used(&container), ["total", "prices"]);
-        let other = change_container(&mut container, &create("prices: price"), 7).unwrap_err();
+        let other = change_container(&mut container, &create("prices: price"), GENERATION, 7).unwrap_err();
         assert!(matches!(other, Refusal::IndexExists { .. }), "{other}");
     }
 
     #[test]
-    fn an_outdated_index_serves_until_its_successor_is_complete() {
+    fn earlier_generations_keep_an_index_until_its_successor_is_built() {
         let keys =
             |indexes: Vec<phoenixmldb_types::DeclaredIndex>| Vec::from_iter(indexes.iter().map(|index| index.key));
         let mut container = orders();
         let old = container.complete_indexes();
         assert!(done(&mut container, &IndexChange::Rebuild { name: None, words_version: 0, converts: None }));
-        keep_replaced(&mut container, old.clone(), 0, false);
+        IndexRules::new(Feature::CoveringIndexes.generation()).keep_replaced(&mut container, old.clone());
         release_replaced(&mut container);
         let new = keys(container.all_indexes());
         assert_eq!(
@@ -305,7 +301,7 @@ mod tests {
         assert!(!container.index_changes.is_building() && container.all_indexes().is_empty());
         assert_eq!(container.index_changes.dropped, [Index::parse("total").unwrap().first_key()]);
         assert!(!done(&mut container, &drop("total", true)));
-        let missing = change_container(&mut container, &drop("total", false), 7).unwrap_err();
+        let missing = change_container(&mut container, &drop("total", false), GENERATION, 7).unwrap_err();
         assert!(matches!(missing, Refusal::IndexNotFound { .. }), "{missing}");
     }
 
@@ -343,6 +339,35 @@ mod tests {
         assert_eq!(used(&container), ["total"]);
     }
 
+    #[test]
+    fn a_unique_index_stays_enforced_if_its_conversion_fails() {
+        let finish = |container: &mut MapContainer, state| {
+            let known = &container.index_changes.directories[0];
+            let step =
+                DirectoryStep { number: known.number, revision: known.revision, documents_done: 0, next: Some(state) };
+            assert!(done(container, &IndexChange::Advance(step)));
+        };
+        let seen = |container: &MapContainer| {
+            let directory = &container.index_changes.directories[0];
+            (directory.is_current(), directory.is_maintained())
+        };
+        let failed = || DirectoryState::Failed(BuildFailure::default());
+        for (before, is_enforced) in [(DirectoryState::Complete(Timestamp(1)), true), (failed(), false)] {
+            let mut container = orders();
+            change_container(&mut container, &create("tags unique"), GENERATION - 1, 7).unwrap();
+            finish(&mut container, before);
+            assert_eq!(seen(&container), (false, is_enforced));
+            let conversion = IndexChange::conversion(&container.index_changes.added[0]);
+            assert!(done(&mut container, &conversion) && container.index_changes.added[0].is_current());
+            assert_eq!(seen(&container), (false, true));
+            for _ in 0..2 {
+                finish(&mut container, failed());
+                assert_eq!(seen(&container), (true, is_enforced));
+                assert!(done(&mut container, &IndexChange::rebuild(None)));
+            }
+        }
+    }
+
     const HOUR_MS: u64 = 3_600_000;
 
     /// Reports wanted indexes, and completes their build.
@@ -355,7 +380,8 @@ mod tests {
 
     fn pass_hours(container: &mut MapContainer, hours: u32) {
         for _ in 0..hours {
-            change_container(container, &IndexChange::Age, container.index_changes.aged_ms + HOUR_MS).unwrap();
+            change_container(container, &IndexChange::Age, GENERATION, container.index_changes.aged_ms + HOUR_MS)
+                .unwrap();
         }
     }
 
@@ -401,7 +427,6 @@ mod tests {
         let mut container = orders();
         observe(&mut container, &["o/@id as string"]);
         done(&mut container, &create("@id"));
-        container.index_changes.added[1].is_extended = true;
         assert!(!done(&mut container, &IndexChange::Age), "the declared index is incomplete");
         container.index_changes.built = container.index_changes.version;
         assert!(done(&mut container, &IndexChange::Age));
@@ -435,7 +460,7 @@ mod tests {
         let mut container = orders();
         observe(&mut container, &["a", "b"]);
         for now_ms in [HOUR_MS / 2, 10_000 * HOUR_MS, 10_000 * HOUR_MS + 1] {
-            change_container(&mut container, &IndexChange::Age, now_ms).unwrap();
+            change_container(&mut container, &IndexChange::Age, GENERATION, now_ms).unwrap();
         }
         assert_eq!(container.index_changes.added[0].idle_hours, Some(1), "a long shutdown counts as one hour");
         pass_hours(&mut container, AUTOMATIC_INDEX_IDLE_HOURS_MAX - 2);

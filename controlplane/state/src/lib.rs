@@ -35,6 +35,7 @@
 //! | `balancing_mode` | whether that happens |
 //! | [`cluster`], [`node_state`] | the state itself, and the rules that always hold |
 //! | [`settings`], `units` | one table row for each setting; how durations and shares are written |
+//! | `migrations` | the rules for indexes in each generation, which old logs need |
 //! | `encoding`, [`limits`] | JSON with a version; bounds |
 //!
 //! No clock, no I/O: time comes in the command. Commands and snapshots are JSON with a version, because they are few
@@ -60,6 +61,7 @@ mod indexes;
 pub mod limits;
 mod lost_disks;
 mod maintenance;
+mod migrations;
 mod moving;
 pub mod node_state;
 mod nodes;

@@ -3,6 +3,7 @@
 
 use crate::cluster::{ClusterState, subject};
 use crate::command::{Arrangement, Loss};
+use crate::migrations::IndexRules;
 use crate::node_state::Level;
 use crate::outcome::Outcome;
 use crate::placing::check_replicas;
@@ -125,9 +126,10 @@ pub(crate) fn restart_oracle(state: &mut ClusterState, replica: &Replica, floor:
 pub(crate) fn record_repair(state: &mut ClusterState, timeline: u64, now_ms: u64) -> Outcome {
     if state.shards.timeline() == timeline && state.shards.awaits_repair() {
         state.shards.losses.iter_mut().for_each(|loss| loss.is_repaired = true);
+        let rules = IndexRules::new(state.cluster_generation());
         let deleted = state.deleted.containers.iter_mut().map(|deleted| &mut deleted.container);
         for container in state.containers.values_mut().chain(deleted) {
-            crate::value_directories::rebuild(container, None, now_ms);
+            crate::value_directories::rebuild(container, None, rules, now_ms);
         }
         state.version += 1;
         state.record(

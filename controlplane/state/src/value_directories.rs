@@ -1,5 +1,6 @@
 //! The steps of [value directories](phoenixmldb_types::value_directory).
 
+use crate::migrations::IndexRules;
 use phoenixmldb_types::value_directory::DirectoryStep;
 use phoenixmldb_types::{DirectoryState, IndexDefinition, IndexScope, MapContainer, Timestamp, ValueDirectory};
 use std::sync::Arc;
@@ -26,27 +27,23 @@ fn change(container: &mut MapContainer, now_ms: u64, next: impl Fn(&ValueDirecto
     }
 }
 
-pub(crate) fn create(container: &mut MapContainer, definition: &IndexDefinition, now_ms: u64) {
+pub(crate) fn create(container: &mut MapContainer, definition: &IndexDefinition, rules: IndexRules, now_ms: u64) {
     if definition.scope() != IndexScope::Local {
-        let revision = fence(container, now_ms);
-        let definition = definition.clone();
-        let directory = ValueDirectory {
-            number: revision,
-            definition,
-            state: DirectoryState::Building,
-            revision,
-            documents_done: 0,
-        };
-        container.index_changes.directories.push(directory);
+        let directory = ValueDirectory::new(definition.clone(), fence(container, now_ms));
+        container.index_changes.directories.push(ValueDirectory { format: rules.directory_format(), ..directory });
     }
 }
 
 /// Builds the directory of one index again, or all of them.
-pub(crate) fn rebuild(container: &mut MapContainer, index: Option<&str>, now_ms: u64) {
-    change(container, now_ms, |directory| {
-        let is_chosen = directory.is_listed() && index.is_none_or(|name| name == directory.definition.name());
-        is_chosen.then_some(DirectoryState::Building)
-    });
+pub(crate) fn rebuild(container: &mut MapContainer, index: Option<&str>, rules: IndexRules, now_ms: u64) {
+    let is_chosen = |directory: &ValueDirectory| {
+        directory.is_listed() && index.is_none_or(|name| name == directory.definition.name())
+    };
+    for directory in container.index_changes.directories.iter_mut().filter(|directory| is_chosen(directory)) {
+        let is_enforced = directory.is_unique() && matches!(directory.state, DirectoryState::Complete(_));
+        directory.stays_enforced |= is_enforced && rules.tracks_rebuilds();
+    }
+    change(container, now_ms, |directory| is_chosen(directory).then_some(DirectoryState::Building));
 }
 
 pub(crate) fn retire(container: &mut MapContainer, index: &str, now_ms: u64) {
@@ -73,9 +70,14 @@ pub(crate) fn advance(container: &mut MapContainer, step: &DirectoryStep, now_ms
         Some(_) => "is no longer used".to_owned(),
         None => "is deleted".to_owned(),
     };
+    if matches!(step.next, Some(DirectoryState::Complete(_) | DirectoryState::Failed(_))) {
+        let format = container.format_after_build(&container.index_changes.directories[position]);
+        container.index_changes.directories[position].format = format;
+    }
     match &step.next {
         Some(state @ DirectoryState::Complete(_)) => {
-            container.index_changes.directories[position].state = state.clone()
+            let directory = &mut container.index_changes.directories[position];
+            (directory.state, directory.stays_enforced) = (state.clone(), false);
         }
         Some(state) => change(container, now_ms, |known| is_reported(known).then(|| state.clone())),
         None => drop(container.index_changes.directories.remove(position)),

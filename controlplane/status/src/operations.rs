@@ -15,6 +15,7 @@ pub fn progress(operation: &OperationView) -> String {
     match operation.kind() {
         OperationKind::Maintenance => format!("{} transferred", of("leader")),
         OperationKind::Index => of("document"),
+        OperationKind::Migrate => of("container"),
         OperationKind::Split => format!("{} added", of("shard")),
         _ => of("replica"),
     }

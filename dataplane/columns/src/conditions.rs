@@ -1,7 +1,7 @@
 //! Finds the documents that may satisfy a condition: first the entries of each dictionary, then the rows with their codes.
 
 use crate::long_values::{order, summary_of};
-use crate::paths::{ColumnFormat, ROOT};
+use crate::paths::ROOT;
 use crate::segment::{NamedRows, Segment};
 use crate::values::{UNKNOWN, ValueKind, Values};
 use fixedbitset::FixedBitSet;
@@ -166,7 +166,6 @@ impl<'a> ColumnCondition<'a> {
         let takes_any = self.condition.values == [ValueRange::Texts(None, None)];
         let mut found = segment.irregular().clone();
         if self.condition.compared_as == ComparedAs::Id {
-            (segment.format() == ColumnFormat::Extended).then_some(())?;
             found.union_with(&segment.paths.declaring_ids);
         }
         for path in 1..segment.paths.all.len() as u32 {

@@ -48,7 +48,6 @@ mod segment_test;
 pub use conditions::ColumnCondition;
 pub use evaluate::{Batch, Evaluation, ResultRow, SearchedPath, SegmentEvaluation, TextMatch, TextMatches, TextSource};
 pub use merge::MergeSource;
-pub use paths::ColumnFormat;
 pub use reassembly::{Reassembly, are_equal};
 pub use segment::{Decode, DecodedPart, PartKey, PartSource, Segment};
 pub use writer::{ColumnWriter, EncodedParts};

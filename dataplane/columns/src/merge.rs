@@ -87,10 +87,7 @@ impl<'s> MergeSource<'s> {
 
     /// Returns false, and adds nothing, if the document is irregular here, or the new segment would store it differently.
     pub fn copy(&mut self, document: u32, writer: &mut ColumnWriter) -> bool {
-        if self.segment.irregular().contains(document as usize)
-            || self.segment.format() != writer.paths.format
-            || !self.locate(document, writer)
-        {
+        if self.segment.irregular().contains(document as usize) || !self.locate(document, writer) {
             return false;
         }
         let number = writer.paths.all[ROOT as usize].rows;

@@ -22,16 +22,6 @@ const EXTENSION: u8 = 128;
 /// The local name of a wildcard path, which no node can have.
 pub(crate) const WILDCARD: &str = "*";
 
-/// What a segment may contain.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
-pub enum ColumnFormat {
-    /// What generation 13 can read.
-    #[default]
-    Basic,
-    /// Also wildcards, summaries of long values, the values of wrappers, and which documents declare IDs.
-    Extended,
-}
-
 /// Names that differ only in their prefix make different paths.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Path {
@@ -77,8 +67,7 @@ fn read_documents(reader: &mut Reader<'_>, documents: u32) -> Result<FixedBitSet
 
 #[derive(Debug, Default)]
 pub(crate) struct Paths {
-    pub(crate) format: ColumnFormat,
-    /// The documents with an ID attribute other than `xml:id`. The basic format does not tell.
+    /// The documents with an ID attribute other than `xml:id`.
     pub(crate) declaring_ids: FixedBitSet,
     pub(crate) all: Vec<Path>,
     pub(crate) json: FixedBitSet,
@@ -90,7 +79,8 @@ impl Paths {
     pub(crate) fn encode(&self) -> Vec<u8> {
         let mut writer = Writer::new().varint(self.all[0].rows.into());
         writer = write_documents(write_documents(writer, &self.json), &self.irregular);
-        if self.format == ColumnFormat::Extended {
+        // A segment of irregular documents alone is readable by every release.
+        if self.all.len() > 1 {
             writer = write_documents(writer.u8(EXTENSION), &self.declaring_ids);
         }
         for path in &self.all[1..] {
@@ -118,7 +108,6 @@ impl Paths {
         while !reader.is_empty() {
             let flags = reader.u8()?;
             if flags == EXTENSION {
-                paths.format = ColumnFormat::Extended;
                 paths.declaring_ids = read_documents(reader, documents)?;
                 continue;
             }

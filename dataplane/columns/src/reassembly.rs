@@ -1,7 +1,7 @@
 //! Puts the nodes of a document back together from their columns.
 
 use crate::parents::Route;
-use crate::paths::{ColumnFormat, ROOT};
+use crate::paths::ROOT;
 use crate::segment::{NamedRows, Segment};
 use crate::values::{ValueKind, Values};
 use phoenixmldb_xdm::{EventSink, QName, SinkError};
@@ -173,7 +173,6 @@ pub fn are_equal(stored: &Segment<'_>, documents: &[u32], fresh: &Segment<'_>) -
         one.load(*document);
         other.load(number);
         // Which names go to wildcards depends on the other documents, so the paths may run out in only one of the two.
-        one.facts().eq(other.facts())
-            || fresh.format() == ColumnFormat::Extended && fresh.irregular().contains(number as usize)
+        one.facts().eq(other.facts()) || fresh.irregular().contains(number as usize)
     })
 }

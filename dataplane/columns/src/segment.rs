@@ -4,7 +4,7 @@ use crate::filter::ValueFilter;
 use crate::limits::WORK_PER_NODE_MAX;
 use crate::packing::{damaged, unpack};
 use crate::parents::{Parents, Route};
-use crate::paths::{ColumnFormat, Path, Paths, ROOT};
+use crate::paths::{Path, Paths, ROOT};
 use crate::values::Values;
 use fixedbitset::FixedBitSet;
 use phoenixmldb_store::KvError;
@@ -122,10 +122,6 @@ impl<'a> Segment<'a> {
     /// The documents about which the columns say nothing.
     pub fn irregular(&self) -> &FixedBitSet {
         &self.paths.irregular
-    }
-
-    pub fn format(&self) -> ColumnFormat {
-        self.paths.format
     }
 
     /// Why a part could not be read. Readers have treated its contents as unknown.

@@ -2,7 +2,7 @@
 
 use crate::limits::{NAME_BYTES_MAX, NAMED_PATHS_MAX, PATH_DEPTH_MAX, PATHS_MAX};
 use crate::packing::{pack, unpack};
-use crate::{ColumnFormat, ColumnWriter, EncodedParts, MergeSource, Segment, are_equal};
+use crate::{ColumnWriter, EncodedParts, MergeSource, Segment, are_equal};
 use phoenixmldb_store::EncodedDocument;
 use phoenixmldb_store::codec::{Reader, Writer};
 use phoenixmldb_store::encode::decode_block;
@@ -15,10 +15,6 @@ fn shred(text: &str, writer: &mut ColumnWriter) {
     writer.add();
 }
 
-fn shredded(documents: &[&str]) -> EncodedParts {
-    shredded_as(ColumnFormat::Extended, documents)
-}
-
 /// An element with so many children of different names.
 fn wide(name: &str, prefix: &str, children: usize) -> String {
     format!(
@@ -27,8 +23,8 @@ fn wide(name: &str, prefix: &str, children: usize) -> String {
     )
 }
 
-fn shredded_as(format: ColumnFormat, documents: &[&str]) -> EncodedParts {
-    let mut writer = ColumnWriter::new(format);
+fn shredded(documents: &[&str]) -> EncodedParts {
+    let mut writer = ColumnWriter::default();
     documents.iter().for_each(|text| shred(text, &mut writer));
     writer.finish()
 }
@@ -36,15 +32,14 @@ fn shredded_as(format: ColumnFormat, documents: &[&str]) -> EncodedParts {
 #[test]
 fn the_format_is_stable() {
     let documents = ["<o><t>7</t></o>", "<o><t>5</t><t>7</t></o>"];
-    let extended = shredded(&documents);
-    assert_eq!(extended.0[&[3, 0, 0]], [2, 0, 0, 128, 0, 6, 0, 2, 1, b'o', 4, 1, 3, 1, b't']);
-    let parts = shredded_as(ColumnFormat::Basic, &documents);
+    assert_eq!(shredded(&[]).0[&[3, 0, 0]], [0, 0, 0], "every release reads a segment without paths");
+    let parts = shredded(&documents);
     let expected: [([u8; 3], &[u8]); 5] = [
         ([0, 0, 2], &[2, 2, b'5', b'7', 1, 1, 0, 0, 2, 1, 2]),
         ([1, 0, 1], &[0, 0]),
         ([1, 0, 2], &[1, 1, 2]),
         ([2, 0, 2], &[0, 1, 0]),
-        ([3, 0, 0], &[2, 0, 0, 2, 0, 2, 1, b'o', 4, 1, 3, 1, b't']),
+        ([3, 0, 0], &[2, 0, 0, 128, 0, 6, 0, 2, 1, b'o', 4, 1, 3, 1, b't']),
     ];
     assert_eq!(parts.0, expected.map(|(key, bytes)| (key, bytes.to_vec())).into());
     // Number n of a block is in lane n mod 4.
@@ -54,15 +49,14 @@ fn the_format_is_stable() {
 
 #[test]
 fn an_irregular_document_leaves_no_trace_in_the_columns() {
-    let wide = format!("<o>{}</o>", String::from_iter((0..PATHS_MAX).map(|key| format!("<k{key}/>"))));
     let deep = "<o>".repeat(PATH_DEPTH_MAX + 1) + &"</o>".repeat(PATH_DEPTH_MAX + 1);
     let long = format!("<o xmlns='{}'/>", "u".repeat(NAME_BYTES_MAX));
     let regular = ["<o><t>1</t></o>", "<o><k7 a='b'/></o>"];
-    let parts = shredded_as(ColumnFormat::Basic, &[&wide, regular[0], &deep, &long, regular[1]]);
+    let parts = shredded(&[&deep, regular[0], &deep, &long, regular[1]]);
     let segment = Segment::open(&parts, 5).unwrap();
     assert_eq!(Vec::from_iter(segment.irregular().ones()), [0, 2, 3]);
     assert_eq!(segment.paths.all.len(), 5);
-    assert!(are_equal(&segment, &[1, 4], &Segment::open(&shredded_as(ColumnFormat::Basic, &regular), 2).unwrap()));
+    assert!(are_equal(&segment, &[1, 4], &Segment::open(&shredded(&regular), 2).unwrap()));
 }
 
 #[test]
@@ -81,16 +75,14 @@ fn a_comparison_finds_other_values_names_and_structure() {
 
 #[test]
 fn a_merge_refuses_a_document_whose_paths_do_not_fit() {
-    let half = |root: &str| wide(root, "k", PATHS_MAX / 2);
-    let parts = shredded_as(ColumnFormat::Basic, &[&half("a"), &half("b"), "<a><k7/></a>"]);
-    let segment = Segment::open(&parts, 3).unwrap();
+    let parts = shredded(&["<a><new/></a>", "<a><k7/></a>"]);
+    let segment = Segment::open(&parts, 2).unwrap();
     let mut source = MergeSource::new(&segment).unwrap();
-    let mut writer = ColumnWriter::new(ColumnFormat::Basic);
-    shred(&half("c"), &mut writer);
-    assert_eq!([0, 1, 2].map(|document| source.copy(document, &mut writer)), [false, false, true]);
-    assert_eq!(writer.finish().0, shredded_as(ColumnFormat::Basic, &[&half("c"), "<a><k7/></a>"]).0);
-    let mut source = MergeSource::new(&segment).unwrap();
-    assert!(!source.copy(2, &mut ColumnWriter::new(ColumnFormat::Extended)), "it lacks what the newer format promises");
+    let mut writer = ColumnWriter::default();
+    let full = wide("a", "k", PATHS_MAX);
+    shred(&full, &mut writer);
+    assert_eq!([0, 1].map(|document| source.copy(document, &mut writer)), [false, true]);
+    assert_eq!(writer.finish().0, shredded(&[&full, "<a><k7/></a>"]).0);
 }
 
 #[test]
@@ -108,7 +100,7 @@ fn a_wildcard_keeps_the_names_of_its_rows_through_a_merge() {
     let parts = shredded(&[&wide("o", "k", PATHS_MAX), late[0], late[1]]);
     let segment = Segment::open(&parts, 3).unwrap();
     let mut source = MergeSource::new(&segment).unwrap();
-    let mut writer = ColumnWriter::new(ColumnFormat::Extended);
+    let mut writer = ColumnWriter::default();
     assert!(source.copy(1, &mut writer) && source.copy(2, &mut writer));
     let (merged, named) = (writer.finish(), shredded(&late));
     let is_like = |documents: &[u32]| {
@@ -145,7 +137,7 @@ proptest! {
         let segments = [0, 1].map(|source| Segment::open(&parts[source], texts[source].len() as u32).unwrap());
         let mut sources = segments.each_ref().map(|segment| MergeSource::new(segment).unwrap());
         let mut numbers = [0; 3];
-        let mut writer = ColumnWriter::new(ColumnFormat::Extended);
+        let mut writer = ColumnWriter::default();
         let mut kept = Vec::new();
         for (text, source, is_kept) in &documents {
             if *is_kept {

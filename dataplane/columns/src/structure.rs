@@ -1,6 +1,6 @@
 //! Summarizes the paths and values of a segment. Each different value is examined once, however many rows have it.
 
-use crate::paths::{ColumnFormat, ROOT};
+use crate::paths::ROOT;
 use crate::segment::Segment;
 use crate::values::ValueKind;
 use fixedbitset::FixedBitSet;
@@ -162,8 +162,8 @@ impl Segment<'_> {
         for (content, counts) in Content::ALL.into_iter().zip(counts) {
             for (entry, count) in (0..).zip(counts).filter(|(_, count)| *count > 0) {
                 let value = values.filter(|_| entry < entries).map(|values| values.dictionary.value(entry));
-                // The basic format omits only long values. The extended one may omit short text with a comment in it.
-                if value.is_none() && content == Content::Untyped && self.format() == ColumnFormat::Extended {
+                // Columns may omit short text with a comment in it.
+                if value.is_none() && content == Content::Untyped {
                     return None;
                 }
                 let text = value.filter(|(_, kind)| *kind != ValueKind::Long).map(|(text, _)| text);

@@ -6,7 +6,7 @@ use crate::limits::{
 };
 use crate::long_values::summary_of;
 use crate::packing::{damaged, pack, pack_ascending};
-use crate::paths::{ColumnFormat, Path, Paths, ROOT, WILDCARD};
+use crate::paths::{Path, Paths, ROOT, WILDCARD};
 use crate::segment::{Decode, DecodedPart, PartKey, PartKind, PartSource};
 use crate::values::{ValueKind, ValuesWriter};
 use hashbrown::HashMap;
@@ -119,11 +119,10 @@ fn name_bytes(name: &QName) -> usize {
     name.prefix.len() + name.uri.len() + name.local.len()
 }
 
-impl ColumnWriter {
-    #[must_use]
-    pub fn new(format: ColumnFormat) -> Self {
+impl Default for ColumnWriter {
+    fn default() -> Self {
         Self {
-            paths: Paths { format, all: vec![Path::default()], ..Paths::default() },
+            paths: Paths { all: vec![Path::default()], ..Paths::default() },
             numbers: HashMap::new(),
             columns: vec![Column::default()],
             settled_paths: 1,
@@ -131,15 +130,13 @@ impl ColumnWriter {
             bytes: 0,
         }
     }
+}
 
-    fn is_extended(&self) -> bool {
-        self.paths.format == ColumnFormat::Extended
-    }
-
+impl ColumnWriter {
     /// Whether new names get no paths any more, so that another segment would serve further documents better.
     #[must_use]
     pub fn is_out_of_paths(&self) -> bool {
-        self.is_extended() && self.paths.all.len() >= NAMED_PATHS_MAX
+        self.paths.all.len() >= NAMED_PATHS_MAX
     }
 
     /// Whether a new name below a path goes to a wildcard. A wide element stops at half of the paths that are left, so that
@@ -147,7 +144,7 @@ impl ColumnWriter {
     pub(crate) fn is_closed(&self, parent: u32) -> bool {
         let Column { children, descendants, .. } = self.columns[parent as usize];
         let left = NAMED_PATHS_MAX.saturating_sub(self.paths.all.len());
-        self.is_extended() && (left == 0 || children >= WIDE_CHILDREN_MIN && descendants >= left / 2)
+        left == 0 || children >= WIDE_CHILDREN_MIN && descendants >= left / 2
     }
 
     /// Roughly the size of the segment so far.
@@ -171,9 +168,7 @@ impl ColumnWriter {
             self.document.nodes.clear();
             self.remove_unsettled_paths();
         }
-        if self.is_extended() {
-            self.document.bound_repetition();
-        }
+        self.document.bound_repetition();
         let Self { paths, columns, settled_paths, document, bytes, .. } = self;
         if std::mem::take(&mut document.declares_ids) {
             paths.declaring_ids.grow_and_insert(number);
@@ -342,7 +337,6 @@ impl EventSink for ColumnWriter {
         }
         let Some(node) = self.node_of(name, true) else { return Ok(()) };
         self.document.declares_ids |= is_id && !is_xml_id(name);
-        let is_stored = value.len() <= VALUE_BYTES_MAX || self.is_extended();
         let PendingDocument { nodes, open, attribute_values, is_json, .. } = &mut self.document;
         if let Some(element) = open.last_mut().filter(|_| *is_json && name.local == "type" && name.uri.is_empty()) {
             element.kind = match value {
@@ -351,16 +345,13 @@ impl EventSink for ColumnWriter {
                 _ => ValueKind::Text,
             };
         }
-        let value = is_stored.then(|| {
-            attribute_values.push_str(value);
-            (attribute_values.len() - value.len()..attribute_values.len(), ValueKind::Text)
-        });
+        attribute_values.push_str(value);
+        let value = Some((attribute_values.len() - value.len()..attribute_values.len(), ValueKind::Text));
         nodes.push(PendingNode { value, ..node });
         Ok(())
     }
 
     fn end_element(&mut self) -> Result<(), SinkError> {
-        let is_extended = self.is_extended();
         let PendingDocument { nodes, open, texts, unescaper, is_json, .. } = &mut self.document;
         unescaper.end_element();
         let Some(element) = open.pop() else { return Ok(()) };
@@ -369,16 +360,15 @@ impl EventSink for ColumnWriter {
         let is_wrapper = || {
             let mut children = nodes[element.node + 1..].iter();
             let child = children.find(|node| !self.paths.all[node.path as usize].is_attribute);
-            is_extended && element.elements == 1 && child.is_some_and(|child| child.value.is_some())
+            element.elements == 1 && child.is_some_and(|child| child.value.is_some())
         };
-        let is_stored = (is_short || is_extended)
-            && match element.kind {
-                ValueKind::Text | ValueKind::Long => true,
-                ValueKind::JsonNumber => is_short && json_number::is_valid(text),
-                ValueKind::JsonNull => text.is_empty(),
-                // The values of records would only repeat those of their fields.
-                ValueKind::Mixed => !*is_json && (element.has_words || element.elements == 0 || is_wrapper()),
-            };
+        let is_stored = match element.kind {
+            ValueKind::Text | ValueKind::Long => true,
+            ValueKind::JsonNumber => is_short && json_number::is_valid(text),
+            ValueKind::JsonNull => text.is_empty(),
+            // The values of records would only repeat those of their fields.
+            ValueKind::Mixed => !*is_json && (element.has_words || element.elements == 0 || is_wrapper()),
+        };
         nodes[element.node].value = is_stored.then_some((element.text_start..texts.len(), element.kind));
         Ok(())
     }

@@ -3,7 +3,6 @@
 use crate::fixture_test::{PLACE, Replica, first, request, rows, without_indexes};
 use crate::limits::{MERGED_SEGMENTS_MIN, SEGMENT_DOCUMENTS_MAX, STALE_DOCUMENTS_MAX};
 use crate::{check_columns, index_order_test, projection_test};
-use phoenixmldb_columns::ColumnFormat;
 use phoenixmldb_columns::limits::{PATH_DEPTH_MAX, PATHS_MAX, SHREDDED_BYTES_MAX, VALUE_BYTES_MAX};
 use phoenixmldb_protocol::transport::{FragmentRequest, Output, Read};
 use phoenixmldb_shard::ShardCommand;
@@ -12,6 +11,7 @@ use phoenixmldb_store::segments::IndexKeys;
 use phoenixmldb_store::segments::manifest::Manifest;
 use phoenixmldb_store::segments::reader::SegmentReader;
 use phoenixmldb_store::{Batch, Cf, Kv, keyspace};
+use phoenixmldb_types::migrations::ColumnFormat;
 use phoenixmldb_types::{ContainerId, Timestamp};
 use phoenixmldb_xdm::atomic::Moment;
 use phoenixmldb_xdm::{Array, Function, Item, QName, Sequence};
@@ -33,11 +33,7 @@ fn order(number: usize) -> String {
 
 /// A container that is too large for the caches.
 fn orders(indexes: &[&str]) -> Replica {
-    Replica::with_indexes(indexes, true)
-        .covering()
-        .with_cache_bytes(100_000)
-        .with_documents(ORDERS, order)
-        .with_columns()
+    Replica::with_indexes(indexes, true).with_cache_bytes(100_000).with_documents(ORDERS, order).with_columns()
 }
 
 fn asking(fragment: &str) -> FragmentRequest {
@@ -177,7 +173,7 @@ fn names_that_are_data_cost_no_other_path_its_column() {
         let items = Vec::from_iter((0..6).map(|item| format!(r#""k{}": {{"q": {item}}}"#, n * 5 + item)));
         format!(r#"{{"items": {{{}}}, "status": {}}}"#, items.join(", "), n % 5)
     };
-    let replica = Replica::new().covering().with_documents(ORDERS, cart).with_columns();
+    let replica = Replica::new().with_documents(ORDERS, cart).with_columns();
     for (fragment, documents) in [
         ("sum($D/map/status, ())".to_owned(), 0),
         ("sum($D//q, ())".to_owned(), 0),
@@ -200,7 +196,7 @@ fn with_long_values(n: usize) -> String {
 
 #[test]
 fn long_values_are_read_only_where_they_may_match() {
-    let mut replica = Replica::new().covering().with_documents(ORDERS, with_long_values).with_columns();
+    let mut replica = Replica::new().with_documents(ORDERS, with_long_values).with_columns();
     for (items, documents) in [
         ("$D/o[url = 'u7']".to_owned(), 0),
         (format!("$D/o[url eq 'u9{}']", "x".repeat(VALUE_BYTES_MAX)), 1),
@@ -217,18 +213,22 @@ fn long_values_are_read_only_where_they_may_match() {
 }
 
 #[test]
-fn segments_of_the_basic_format_are_read_checked_and_merged() {
-    let mut replica = Replica::new().covering().with_columns();
-    let counts = ["count($D/o[from = ' C1'])", "count($D/id('k1'))"].map(asking);
-    for number in 0..MERGED_SEGMENTS_MIN {
-        replica.write(number, Some(&with_long_values(number)));
-        replica.apply(replica.column_update_as(ColumnFormat::Basic).as_slice());
+fn outdated_columns_are_unused_until_their_segments_are_rewritten() {
+    let mut replica = orders(&[]);
+    let count = asking("count($D/o[s = 'S1'])");
+    for number in 0..=MERGED_SEGMENTS_MIN {
+        replica.write(number, Some(&order(ORDERS + 770 + number)));
+        let updates = std::iter::from_fn(|| replica.column_update_as(ColumnFormat::default()));
+        updates.for_each(|update| replica.apply(&[update]));
     }
+    let id = format!("k{}", ORDERS + 770);
+    assert!(keys_with(&replica, &id).is_empty(), "the previous release could misread the values");
     assert!(check(&replica));
-    assert!(counts.iter().all(|count| cost(&replica, count).1 > 0));
+    assert!(replica.answer(&count, replica.now).summary.read_reason.starts_with("the columns are outdated"));
+    assert_eq!(cost(&replica, &count).1, ORDERS as u64);
     replica.update_columns();
-    assert!(check(&replica));
-    assert!(counts.iter().all(|count| cost(&replica, count) == by_columns(0)));
+    assert!(check(&replica) && !keys_with(&replica, &id).is_empty());
+    assert_eq!(cost(&replica, &count), by_columns(0));
 }
 
 #[test]
@@ -252,7 +252,7 @@ fn an_index_or_a_scan_is_chosen_where_it_is_faster() {
 fn the_hits_of_a_text_index_are_filtered_and_grouped_unread() {
     let text =
         |n: usize| format!("<o s='{}'><p k='a'>w{} <b>x</b></p><p k='b'>w{} <b>x</b></p></o>", n % 5, n % 2, n % 3);
-    let replica = Replica::with_indexes(&["p as text"], true).covering().with_documents(ORDERS, text).with_columns();
+    let replica = Replica::with_indexes(&["p as text"], true).with_documents(ORDERS, text).with_columns();
     for (fragment, documents) in [
         (groups("$D/o[p contains text 'w1 x']", "$o/@s", "count($o)"), 0),
         ("count($D/o[p[@k = 'b'][. contains text 'w0']][@s = '1'])".to_owned(), 0),
@@ -267,7 +267,7 @@ fn the_hits_of_a_text_index_are_filtered_and_grouped_unread() {
 #[test]
 fn the_fragments_of_one_snapshot_search_a_text_index_once() {
     let text = |n: usize| format!("<o s='{}'><p>needle{} <b>x</b></p></o>", n % 5, n % 2);
-    let replica = Replica::with_indexes(&["p as text"], true).covering().with_documents(ORDERS, text).with_columns();
+    let replica = Replica::with_indexes(&["p as text"], true).with_documents(ORDERS, text).with_columns();
     // The choice of an access path cannot use the index for this, so only the search itself reads it.
     let hits = "$D/o[p[1] contains text 'needle0' or not(p contains text 'needle1')]";
     let by_index = ("columns and the index p".to_owned(), 0);
@@ -283,7 +283,7 @@ fn the_fragments_of_one_snapshot_search_a_text_index_once() {
 #[test]
 fn a_text_index_does_not_confuse_nodes_with_different_prefixes() {
     let text = |_| "<o xmlns:a='u' xmlns:b='u'><a:p n='1'>x</a:p><b:p n='2'>y</b:p><a:p n='4'>x</a:p></o>".to_owned();
-    let replica = Replica::with_indexes(&["Q{u}p as text"], true).covering().with_documents(1, text).with_columns();
+    let replica = Replica::with_indexes(&["Q{u}p as text"], true).with_documents(1, text).with_columns();
     assert_eq!(replica.ask("sum($D/o/*[not(. contains text 'x')]/@n)").result.unwrap(), "2");
 }
 
@@ -302,10 +302,8 @@ fn a_lookup_does_not_open_a_dictionary_that_lacks_its_value() {
 
 #[test]
 fn former_versions_without_a_key_do_not_disable_an_ordered_index() {
-    let mut replica = Replica::with_indexes(&["o/v as number"], true)
-        .covering()
-        .with_documents(ORDERS, |_| "<o/>".to_owned())
-        .with_columns();
+    let mut replica =
+        Replica::with_indexes(&["o/v as number"], true).with_documents(ORDERS, |_| "<o/>".to_owned()).with_columns();
     (0..ORDERS).for_each(|number| replica.write(number, Some(&order(number))));
     let top = asking(&first(3, "for $o in $D/o", &[("number($o/v)", "")], "1"));
     assert_eq!(cost(&replica, &top), ("the index o/v".to_owned(), 3));
@@ -377,10 +375,9 @@ fn what_columns_lack_is_left_to_an_index_or_to_the_caches() {
             }
         )
     };
-    let replica = Replica::with_indexes(&["@u"], true).covering().with_documents(ORDERS, text).with_columns();
+    let replica = Replica::with_indexes(&["@u"], true).with_documents(ORDERS, text).with_columns();
     assert_eq!(cost(&replica, &asking("$D/o[@u = 'a']")), by_columns(100));
     let replica = Replica::new()
-        .covering()
         .with_documents(3, |_| format!("<o k='a'>{}</o>", "x".repeat(SHREDDED_BYTES_MAX as usize)))
         .with_columns();
     assert_eq!([(); 2].map(|()| cost(&replica, &asking("$D/o[@k = 'b']")).1), [3, 0]);
@@ -424,7 +421,7 @@ fn a_damaged_column_is_bypassed_found_and_rebuilt() {
 #[test]
 fn the_check_finds_intact_columns_of_other_documents() {
     let built = |count, text: &str| {
-        let replica = Replica::new().covering().with_documents(count, |_| text.to_owned());
+        let replica = Replica::new().with_documents(count, |_| text.to_owned());
         replica.apply(&[ShardCommand::Columns(ColumnCommand::Build(PLACE.1))]);
         replica
     };
@@ -452,7 +449,7 @@ fn compacted_segments_and_dropped_containers_keep_no_old_values() {
 
 /// Has written one order into each of so many segments that the next update merges them.
 fn before_a_merge() -> Replica {
-    let mut replica = Replica::new().covering().with_columns();
+    let mut replica = Replica::new().with_columns();
     for number in 0..MERGED_SEGMENTS_MIN {
         replica.write(number, Some(&order(770 + number)));
         replica.apply(replica.column_update().as_slice());
@@ -488,14 +485,14 @@ fn a_merge_does_not_carry_a_purged_value_past_a_compaction() {
 #[test]
 fn a_small_segment_with_many_paths_takes_few_keys() {
     let fields = String::from_iter((0..300).map(|key| format!("<k{key}>{key}</k{key}>")));
-    let replica = Replica::new().covering().with_documents(3, |_| format!("<o>{fields}</o>")).with_columns();
+    let replica = Replica::new().with_documents(3, |_| format!("<o>{fields}</o>")).with_columns();
     assert!(keys_with(&replica, "").len() < 20);
     assert!(check(&replica));
 }
 
 #[test]
 fn an_overlong_journal_becomes_segments_in_name_order() {
-    let mut replica = Replica::new().covering().with_columns();
+    let mut replica = Replica::new().with_columns();
     let count = STALE_DOCUMENTS_MAX + 1;
     (0..count).for_each(|number| replica.write(number * 7_919 % count, Some("<o/>")));
     let mut journal_starts = Vec::new();
@@ -676,7 +673,7 @@ proptest! {
         // Behind a wide document, the usual names go to wildcards.
         let wide = String::from_iter((0..PATHS_MAX / 3).map(|key| format!("<k{key}/>")));
         let text = |number: usize| if is_wide && number == 0 { format!("<o>{wide}</o>") } else { documents[number].clone() };
-        let mut replica = Replica::new().covering().with_documents(documents.len(), text).with_columns();
+        let mut replica = Replica::new().with_documents(documents.len(), text).with_columns();
         let before = replica.now;
         for (number, text, is_flushed) in &writes {
             // The write overtakes the update in the log.

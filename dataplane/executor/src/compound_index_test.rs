@@ -13,7 +13,7 @@ fn page(items: u32, filter: &str, key: &str, modifiers: &str) -> String {
 fn a_compound_index_reads_only_the_documents_of_the_result() {
     let indexes = ["page: (@k, o/v as number)", "three: (@n as number, @paid as boolean, @d as date)", "@id"];
     // Ten keys with 100 documents each. The last digit of a value is its key.
-    let mut replica = Replica::with_indexes(&indexes, false).covering().with_documents(1_000, |number| {
+    let mut replica = Replica::with_indexes(&indexes, false).with_documents(1_000, |number| {
         let (key, paid, month) = (number % 10, number % 20 < 10, 1 + number / 250);
         format!("<o id='{number}' k='k{key}' n='{key}' paid='{paid}' d='2026-0{month}-15'><v>{number}</v></o>")
     });
@@ -64,7 +64,6 @@ fn a_compound_index_finds_irregular_documents() {
     {
         for content in &irregular {
             let mut replica = Replica::with_indexes(&[definition], false)
-                .covering()
                 .with_documents(20, |number| format!("<o><c>{}</c><v>{number}</v></o>", number % 4));
             replica.write(20, Some(&format!("<o>{content}</o>")));
             for (path, value) in ["c", "*:c", "c/text()"].iter().flat_map(|path| values.map(|value| (path, value))) {
@@ -108,7 +107,7 @@ proptest! {
         back in 0u64..4,
     ) {
         for indexes in [["(@k, v)", "(@k, w as number)", "@d as date"], ["(o/@k, o/v)", "(@k, o/@d as date)", "o/w"]] {
-            let mut replica = Replica::with_indexes(&indexes, false).covering();
+            let mut replica = Replica::with_indexes(&indexes, false);
             writes.iter().for_each(|(number, text)| replica.write(*number, text.as_deref()));
             for fragment in fragments() {
                 let request = request(&fragment, Output::Items);

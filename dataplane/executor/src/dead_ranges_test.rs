@@ -17,7 +17,7 @@ fn job(number: usize) -> String {
 
 /// Of 200 jobs, only the one in the middle is left.
 fn drained_queue() -> Replica {
-    let mut replica = Replica::with_indexes(&["j/@at"], false).covering().with_documents(200, job);
+    let mut replica = Replica::with_indexes(&["j/@at"], false).with_documents(200, job);
     replica.apply(&[ShardCommand::SetRetention(ContainerRetention {
         container: PLACE.1,
         settings: Default::default(),

@@ -12,6 +12,7 @@ use phoenixmldb_shard::indexes::{IndexList, ListedIndex};
 use phoenixmldb_shard::{Change, Precondition, ShardCommand, WriteOp, apply};
 use phoenixmldb_store::kv::Overlay;
 use phoenixmldb_store::{EncodedDocument, Kv, MemoryKv};
+use phoenixmldb_types::migrations::ColumnFormat;
 use phoenixmldb_types::{
     ContainerId, ContainerName, DeclaredIndex, DocumentName, Epoch, IndexChanges, IndexDefinition, IndexKey,
     MapContainer, ShardId, Timestamp,
@@ -20,7 +21,6 @@ use phoenixmldb_xdm::atomic::Moment;
 use phoenixmldb_xdm::{Atomic, ParseOptions, Sequence};
 use phoenixmldb_xquery::distribute::pragmas::NO_INDEX;
 use phoenixmldb_xquery::distribute::{FRAGMENT_NAMESPACE, FragmentPlan, Reduction, SortKeys, documents_variable};
-use phoenixmldb_xquery::fulltext::WORDS_VERSION;
 use phoenixmldb_xquery::{DynamicContext, NoResolver};
 use std::collections::BTreeSet;
 use std::sync::{Arc, LazyLock};
@@ -116,12 +116,17 @@ impl Replica {
     }
 
     pub(crate) fn with_indexes(definitions: &[&str], auto_index: bool) -> Self {
-        let declared = |(key, text): (u32, &&str)| DeclaredIndex {
-            words_version: WORDS_VERSION,
-            is_exhaustive: true,
-            ..DeclaredIndex::new(IndexDefinition::parse(text).unwrap(), IndexKey(key), 0)
+        let declared =
+            |(key, text): (u32, &&str)| DeclaredIndex::new(IndexDefinition::parse(text).unwrap(), IndexKey(key), 0);
+        let added: Vec<_> = (1..).zip(definitions).map(declared).collect();
+        let listed = |DeclaredIndex { key, definition, .. }: &DeclaredIndex| ListedIndex {
+            key: *key,
+            since: 0,
+            of_metadata: definition.is_of_metadata(),
+            is_segmented: definition.has_word_positions(),
         };
-        let added = (1..).zip(definitions).map(declared).collect();
+        let indexes = added.iter().map(listed).collect();
+        let list = IndexList { container: PLACE.1, version: 0, indexes, dropped: Vec::new() };
         let container = MapContainer {
             name: ContainerName::parse("c").unwrap(),
             id: PLACE.1,
@@ -140,22 +145,10 @@ impl Replica {
         };
         let executor = Executor::new(1 << 30, auto_index);
         let limit = Duration::from_secs(600);
-        Self { kv: Arc::default(), changes: Arc::default(), executor, container, now: 0, is_local: true, limit }
-    }
-
-    /// Makes the indexes covering or segmented, and stores tallies, as this release does. Call it before any write.
-    pub(crate) fn covering(mut self) -> Self {
-        let mut list = IndexList { container: PLACE.1, version: 0, indexes: Vec::new(), dropped: Vec::new() };
-        for index in &mut self.container.index_changes.added {
-            index.is_extended = true;
-            index.is_covering = true;
-            index.is_segmented = index.definition.has_word_positions();
-            let of_metadata = index.definition.is_of_metadata();
-            list.indexes.push(ListedIndex { key: index.key, since: 0, of_metadata, is_segmented: index.is_segmented });
-        }
-        carry_out(&self.kv, &self.changes, &ShardCommand::DefineIndexes(list));
-        carry_out(&self.kv, &self.changes, &ShardCommand::StartTallies);
-        self
+        let replica =
+            Self { kv: Arc::default(), changes: Arc::default(), executor, container, now: 0, is_local: true, limit };
+        replica.apply(&[ShardCommand::DefineIndexes(list), ShardCommand::StartTallies]);
+        replica
     }
 
     /// The next update of each text index, as the leader would propose it.
@@ -184,10 +177,10 @@ impl Replica {
 
     /// The next update of the columns, as the leader would propose it.
     pub(crate) fn column_update(&self) -> Option<ShardCommand> {
-        self.column_update_as(phoenixmldb_columns::ColumnFormat::Extended)
+        self.column_update_as(ColumnFormat::CURRENT)
     }
 
-    pub(crate) fn column_update_as(&self, format: phoenixmldb_columns::ColumnFormat) -> Option<ShardCommand> {
+    pub(crate) fn column_update_as(&self, format: ColumnFormat) -> Option<ShardCommand> {
         let view = self.kv.snapshot();
         let source = SegmentSource {
             view: &*view,

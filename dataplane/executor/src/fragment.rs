@@ -65,7 +65,7 @@ pub(crate) struct IndexCondition {
     pub(crate) postings: KeyRanges,
     /// For a compound index: the postings within each group that the other conditions select.
     grouped_postings: Option<KeyRanges>,
-    /// For a segmented index, which has no postings.
+    /// For a text index, which has no postings.
     pub(crate) terms: Vec<ValueRange>,
     /// The conditions that this one stands for, if it is made of several.
     pub(crate) bounds: Vec<Self>,
@@ -88,7 +88,7 @@ fn index_conditions<'a>(
         let casts_additional = texts < values.len() && (condition.is_text_node || condition.any_namespace);
         let failing = casts_additional.then(|| Posting::additional_no_number(index.key).range(&[]));
         let postings = values.iter().flat_map(|range| posting::ranges(range, &[], index.key)).chain(failing).collect();
-        let terms = if index.is_segmented { values } else { Vec::new() };
+        let terms = if index.definition.has_word_positions() { values } else { Vec::new() };
         let new = IndexCondition {
             index,
             is_in_columns: condition.is_of_node_values(),

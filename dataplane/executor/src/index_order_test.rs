@@ -56,7 +56,6 @@ fn an_index_hides_no_value_of_another_type_in_any_namespace() {
     for definition in ["v", "o/v as number", "o/Q{u}v as number", "Q{u}v"] {
         for unusual in ["<v>1,250.00</v>", "<v xmlns='other'>many</v>", "<v>-<!---->5</v>"] {
             let mut replica = Replica::with_indexes(&[definition], false)
-                .covering()
                 .with_documents(100, |number| format!("<o xmlns='u'><v>{number}</v></o>"));
             assert_eq!(replica.ask(&fragments[3]).result.unwrap(), "2");
             assert!(replica.ask(&fragments[3]).summary.found_by.contains("index"), "{definition}");
@@ -93,8 +92,8 @@ fn json_values_give_the_same_results_with_and_without_an_index() {
         fragments.push(format!("count($D/map[v {condition}])"));
     }
     for count in 1..=values.len() {
-        let covering = Replica::with_indexes(&["map/v", "v"], false).covering();
-        for replica in [Replica::with_indexes(&INDEXES, false), covering, Replica::new()] {
+        let with_parent = Replica::with_indexes(&["map/v", "v"], false);
+        for replica in [Replica::with_indexes(&INDEXES, false), with_parent, Replica::new()] {
             let mut replica = replica.with_documents(count, |number| format!("{{\"v\":{}}}", values[number]));
             if count == 5 {
                 assert_eq!(replica.ask("max($D//v)").result.unwrap(), bigger);
@@ -168,8 +167,8 @@ proptest! {
         back in 0u64..4,
     ) {
         let with_parents = ["o/v", "o/@k", "o/@d as date", "o/w as number"];
-        let covering = |indexes: &[&str]| Replica::with_indexes(indexes, false).covering();
-        for mut replica in [Replica::with_indexes(&INDEXES, false), covering(&INDEXES), covering(&with_parents), Replica::new()] {
+        let indexed = |indexes: &[&str]| Replica::with_indexes(indexes, false);
+        for mut replica in [indexed(&INDEXES), indexed(&with_parents), Replica::new()] {
             writes.iter().for_each(|(number, text)| replica.write(*number, text.as_deref()));
             for fragment in fragments() {
                 let request = request(&fragment, Output::Items);

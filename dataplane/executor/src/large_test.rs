@@ -19,7 +19,7 @@ fn order(number: usize) -> String {
 }
 
 fn orders(indexes: &[&str]) -> Replica {
-    Replica::with_indexes(indexes, true).covering().with_cache_bytes(CACHE_BYTES).with_documents(ORDERS, order)
+    Replica::with_indexes(indexes, true).with_cache_bytes(CACHE_BYTES).with_documents(ORDERS, order)
 }
 
 /// How a fragment finds its documents, and how many it reads. Checks the result.
@@ -133,7 +133,7 @@ proptest! {
             None => padded(&format!("<o k='k{}'><v>{}</v><w>{number}</w></o>", number % 7, number * 37 % 100)),
         };
         for indexes in [&[][..], &["o/v", "o/@k", "w as number", "words: v as text"]] {
-            let mut replica = Replica::with_indexes(indexes, true).covering().with_cache_bytes(20_000).with_documents(100, text);
+            let mut replica = Replica::with_indexes(indexes, true).with_cache_bytes(20_000).with_documents(100, text);
             for writes in steps.chunks(2) {
                 let before = replica.now;
                 writes.iter().for_each(|(number, text)| replica.write(*number, text.as_deref().map(padded).as_deref()));

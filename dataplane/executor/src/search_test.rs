@@ -21,7 +21,7 @@ fn ranked(items: u32, search: &str, keys: &[(&str, &str)], result: &str) -> Stri
 
 /// Every tenth article is red, and later ones are longer.
 fn articles(indexes: &[&str]) -> Replica {
-    Replica::with_indexes(indexes, true).covering().with_documents(300, |number| {
+    Replica::with_indexes(indexes, true).with_documents(300, |number| {
         let colour = if number.is_multiple_of(10) { "red" } else { "blue" };
         format!("<a><t>{number}</t><b>{colour} {}</b></a>", "pen ".repeat(1 + number / 10))
     })
@@ -75,7 +75,7 @@ fn a_ranking_looks_further_when_its_best_hits_are_rejected() {
 
 #[test]
 fn more_writes_than_fit_into_a_segment_take_several() {
-    let mut replica = Replica::with_indexes(&["b as text"], true).covering();
+    let mut replica = Replica::with_indexes(&["b as text"], true);
     let unique = |number: usize| (0..40).map(|word| format!("w{number}x{word} ")).collect::<String>();
     let documents = SEGMENT_DOCUMENTS_MAX as usize / 8;
     (0..documents)
@@ -129,7 +129,7 @@ proptest! {
             ranked(2, "red", &[("$s", "descending"), ("string($a/@k)", "descending")], "1"),
         ];
         for (indexes, found_by) in [(&[][..], POSITIONS), (&["b as text"], INDEX)] {
-            let mut replica = Replica::with_indexes(indexes, true).covering();
+            let mut replica = Replica::with_indexes(indexes, true);
             for (writes, is_indexed) in &rounds {
                 let before = replica.now.max(1);
                 // The leader has read the documents before these writes, and its update is applied after them, twice.

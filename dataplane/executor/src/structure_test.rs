@@ -38,7 +38,7 @@ fn describe(replica: &Replica, folder: &str, at: u64) -> (Description, u64) {
 }
 
 fn with_and_without_columns(count: usize, text: impl Fn(usize) -> String) -> [Replica; 2] {
-    let replica = || Replica::new().covering().with_documents(count, &text);
+    let replica = || Replica::new().with_documents(count, &text);
     [replica().with_columns(), replica()]
 }
 

@@ -137,7 +137,7 @@ proptest! {
         let requests = conditions.map(|condition| request(&format!("count($D//o[{condition}]/..)"), Output::Items));
         let indexed = || Replica::with_indexes(&["v", "w"], false);
         // The last one has room for the values of only a few documents.
-        for replica in [Replica::new(), indexed(), indexed().covering(), Replica::new().with_cache_bytes(10_000)] {
+        for replica in [Replica::new(), indexed(), Replica::new().with_cache_bytes(10_000)] {
             let mut replica = replica.with_documents(12, |number| format!("<o><v>{}</v></o>", number % 9));
             for (number, text, back) in &steps {
                 replica.write(*number, text.as_deref());

@@ -87,7 +87,7 @@ proptest! {
         words in prop::collection::vec(select(WORDS), 2),
     ) {
         let indexed = || Replica::with_indexes(&["t as text in fr"], false);
-        for replica in [Replica::new(), indexed(), indexed().covering()] {
+        for replica in [Replica::new(), indexed()] {
             let replica = replica.with_documents(documents.len(), |number| documents[number].clone());
             for search in SEARCHES {
                 for (word, fragment) in words.iter().zip(["count($D//o[SEARCH]/..)", "count($D/*/o[SEARCH])"]) {
@@ -116,7 +116,7 @@ proptest! {
         word in select(WORDS),
     ) {
         for indexes in [&[][..], &["t as text in fr"], &["o/t as text"]] {
-            let replica = Replica::with_indexes(indexes, false).covering();
+            let replica = Replica::with_indexes(indexes, false);
             let mut replica = replica.with_documents(30, |number| documents[number].clone()).with_columns();
             for (number, text, flushed) in &writes {
                 replica.write(*number, text.as_deref());

@@ -3,15 +3,15 @@
 use crate::automatic_indexes::{AutomaticIndexes, IndexReview};
 use crate::environment::database_path;
 use crate::eraser::Eraser;
-use crate::index_upgrade::IndexUpgrade;
 use crate::limits::{
-    COUNT_INTERVAL_MS_MIN, INDEX_CHECK_INTERVAL_MS, INDEX_REVIEW_INTERVAL_MS, LOSS_REPAIR_PAUSE_MS_MAX,
+    COUNT_INTERVAL_MS_MIN, INDEX_REVIEW_INTERVAL_MS, LOSS_REPAIR_PAUSE_MS_MAX, MIGRATION_INTERVAL_MS,
     RECLAIM_INTERVAL_MS, RECLAIM_RETRY_MS, RESOLVED_INTERVAL_MS,
 };
 use crate::maintenance::cluster::{DeletionPurge, LossRepair};
 use crate::maintenance::expiry::Expiry;
 use crate::maintenance::value_directories::DirectoryBuilds;
 use crate::metrics::document_counts::{Counting, DocumentCounts};
+use crate::migrations::Migrations;
 use crate::reclaim::{CacheSweep, DiskReclaimer};
 use crate::replicas::Replicas;
 use crate::replicas::oracle_zone::OraclePlacement;
@@ -65,8 +65,8 @@ pub(crate) static JOBS: [JobRow; 11] = [
         Box::new(Eraser::new(on.replicas, on.groups, on.engine, on.data))
     }),
     row("cache sweep", RECLAIM_INTERVAL_MS, NO_PAUSE, |on| Box::new(CacheSweep::new(on.replicas))),
-    row("index upgrade", INDEX_CHECK_INTERVAL_MS, NO_PAUSE, |on| {
-        Box::new(IndexUpgrade { replicas: on.replicas, control: on.control })
+    row("migrations", MIGRATION_INTERVAL_MS, NO_PAUSE, |on| {
+        Box::new(Migrations { replicas: on.replicas, control: on.control })
     }),
     row("automatic indexes", INDEX_REVIEW_INTERVAL_MS, NO_PAUSE, |on| {
         Box::new(IndexReview { indexes: on.automatic, replicas: on.replicas, control: on.control })

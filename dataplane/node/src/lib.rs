@@ -18,6 +18,7 @@
 //! | `jobs` | the table of periodic background jobs |
 //! | `maintenance` | background work of a shard's leader: recovery, retention, garbage collection |
 //! | `automatic_indexes` | asks for indexes on the paths that queries repeatedly filter on |
+//! | `migrations` | rebuilds the indexes, tallies and columns of earlier releases |
 //! | [`machine`] | the state machines to which Raft applies committed entries |
 //! | `snapshot` | sends the state of a shard to another node, and installs one |
 //! | `split` | copies a shard to its children, seals it, and opens them |
@@ -43,13 +44,13 @@ pub mod data_node;
 mod environment;
 mod eraser;
 mod error;
-mod index_upgrade;
 mod jobs;
 pub mod limits;
 pub mod machine;
 mod maintenance;
 mod memory;
 pub mod metrics;
+mod migrations;
 pub mod oracle_search;
 mod reclaim;
 pub mod replicas;

@@ -359,9 +359,9 @@ pub const SAMPLE_PAUSE_MAX: u64 = 200;
 /// Longest wait for the control plane to record automatic indexes, in milliseconds: longer than an election.
 pub const INDEX_REPORT_MS_MAX: u64 = 5_000;
 
-/// Time between two checks for indexes of an earlier release, in milliseconds: long enough for the cluster map
+/// Time between two checks for outdated indexes and columns, in milliseconds: long enough for the cluster map
 /// to show a rebuild that was requested.
-pub const INDEX_CHECK_INTERVAL_MS: u64 = 2_000;
+pub const MIGRATION_INTERVAL_MS: u64 = 2_000;
 
 /// Time for which a round of writes holds up the next one on a node without load, in milliseconds: a shard without a
 /// quorum or a slow link then delays other writes only a little.
@@ -400,10 +400,6 @@ pub const FINISHED_TRANSACTIONS_MAX: usize = 20_000;
 /// Time after which a replica that has voted in a new group stops waiting for the first entry, and writes it itself, in
 /// milliseconds: longer than the slowest election.
 pub const FIRST_ENTRY_WAIT_MS: u64 = 10_000;
-
-/// Text of a container in one shard from which its indexes of earlier releases are made covering, in bytes: the documents of a
-/// smaller one stay in the cache, and covers would save little.
-pub const COVERED_SHARD_BYTES_MIN: u64 = 2 << 20;
 
 /// Time that a page of a change feed spans at least on a single node, in milliseconds: a tenth of the delay in a cluster.
 pub const FEED_BATCH_MS: u64 = 100;

@@ -38,6 +38,27 @@ pub fn get(snapshot: &dyn Snapshot, shard: ShardId, container: ContainerId) -> R
     Ok(Some(SegmentState { journal, is_complete: reader.u8()? != 0, compact_below: reader.varint()? }))
 }
 
+/// Whether queries can read every segment.
+pub fn are_current(snapshot: &dyn Snapshot, shard: ShardId, container: ContainerId) -> Result<bool, KvError> {
+    let manifest = Manifest::get(snapshot, &IndexKeys::of_columns(shard, container))?;
+    Ok(manifest.segments.iter().all(|segment| segment.format.is_current()))
+}
+
+/// The containers whose columns are not [current](are_current).
+pub fn outdated(snapshot: &dyn Snapshot, shard: ShardId) -> Result<Vec<ContainerId>, KvError> {
+    let all = keyspace::all_columns(shard);
+    let prefix_bytes = all.start.len();
+    let mut outdated = Vec::new();
+    for pair in snapshot.scan(Cf::Meta, all) {
+        let key = pair?.0;
+        let container = ContainerId(Reader::new("column state", &key[prefix_bytes..]).u64()?);
+        if !are_current(snapshot, shard, container)? {
+            outdated.push(container);
+        }
+    }
+    Ok(outdated)
+}
+
 fn put(overlay: &mut Overlay<'_>, shard: ShardId, container: ContainerId, state: SegmentState) {
     let writer = Writer::with_capacity(24).u8(FORMAT).varint(state.journal.start).varint(state.journal.end);
     let value = writer.u8(state.is_complete.into()).varint(state.compact_below).finish();

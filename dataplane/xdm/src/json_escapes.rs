@@ -7,8 +7,6 @@
 //!
 //! Sinks that read values pass stored events through an [`Unescaper`]. [`json_markup`](crate::json_markup) leads back to XML.
 
-use crate::ValueRange;
-use crate::limits::ESCAPED_BOUND_BYTES_MAX;
 use crate::names::{QName, find_non_xml_char, is_xml_char};
 use std::borrow::Cow;
 
@@ -103,48 +101,12 @@ impl Unescaper {
     }
 }
 
-/// The further ranges in which the escaped forms of the texts in a range lie. Releases before 0.3.0 indexed those
-/// forms. `None`: a bound is too long.
-///
-/// A text and its escaped form agree up to the first character that is escaped, where the latter has a backslash. So a
-/// bound can separate them only if it begins with that common prefix.
-#[must_use]
-pub fn escaped_ranges(range: &ValueRange) -> Option<Vec<ValueRange>> {
-    let ValueRange::Texts(from, to) = range else { return Some(Vec::new()) };
-    let plain_bytes = |text: &str| text.find(|c: char| c == '\\' || !is_xml_char(c)).unwrap_or(text.len());
-    let after = |prefix: &str| ValueRange::Texts(Some(format!("{prefix}\\")), Some(format!("{prefix}]")));
-    if let Some(only) = from.as_deref().filter(|_| from == to) {
-        return Some(find_non_xml_char(only).map(|_| after(&only[..plain_bytes(only)])).into_iter().collect());
-    }
-    let is_from = |text: String| from.as_ref().is_none_or(|from| *from <= text);
-    let is_up_to = |text: String| to.as_ref().is_none_or(|to| text <= *to);
-    let mut found = Vec::new();
-    for bound in from.iter().chain(to) {
-        let end = Some(plain_bytes(bound)).filter(|end| *end <= ESCAPED_BOUND_BYTES_MAX)?;
-        for prefix in (0..=end).filter_map(|end| bound.get(..end)) {
-            let has_texts = [('\0', ' '), ('\\', ']'), ('\u{FFFE}', '\u{10000}')]
-                .iter()
-                .any(|(low, high)| is_from(format!("{prefix}{high}")) && is_up_to(format!("{prefix}{low}")));
-            let is_covered = is_from(format!("{prefix}\\")) && is_up_to(format!("{prefix}]"));
-            if has_texts && !is_covered {
-                found.push(after(prefix));
-            }
-        }
-    }
-    Some(found)
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
     use proptest::prelude::*;
 
     const TEXT: &str = "[Aa\\\\u0\u{1}\u{FFFE}]{0,4}";
-
-    fn contains(range: &ValueRange, text: &str) -> bool {
-        let ValueRange::Texts(from, to) = range else { return false };
-        from.as_deref().is_none_or(|from| from <= text) && to.as_deref().is_none_or(|to| text <= to)
-    }
 
     proptest! {
         #[test]
@@ -155,18 +117,6 @@ mod tests {
             let mut unescaper = Unescaper::for_json();
             prop_assert!(unescaper.takes(&QName::local(ESCAPED), "true"));
             prop_assert_eq!([unescaper.text(first), unescaper.text(second)].concat(), text);
-        }
-
-        #[test]
-        fn an_index_of_escaped_forms_finds_every_text_in_a_range(text in TEXT, one in TEXT, other in TEXT) {
-            let stored = escaped(&text).unwrap_or_else(|| text.clone());
-            let bounds = [None, Some(one), Some(other), Some(text.clone())];
-            for (from, to) in bounds.iter().flat_map(|from| bounds.iter().map(move |to| (from, to))) {
-                let range = ValueRange::Texts(from.clone(), to.clone());
-                let more = escaped_ranges(&range).unwrap();
-                let is_found = more.iter().chain([&range]).any(|range| contains(range, &stored));
-                prop_assert!(is_found || !contains(&range, &text), "{:?}", range);
-            }
         }
     }
 }

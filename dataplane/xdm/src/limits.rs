@@ -115,10 +115,6 @@ pub const MESSAGE_BYTES_MAX: usize = 1_024;
 /// be many times their size.
 pub const INDENTED_LEVELS_MAX: usize = 64;
 
-/// Longest bound of a range of texts for which an index is used, in bytes. Each character of a bound may add a lookup
-/// for escaped JSON strings. With a longer bound the query reads the documents instead.
-pub const ESCAPED_BOUND_BYTES_MAX: usize = 1_024;
-
 /// Largest exponent of a JSON number whose digits a variable keeps, in powers of ten. It exceeds the range of doubles,
 /// and prevents a short text from becoming a huge decimal.
 pub const JSON_EXPONENT_MAX: u32 = 400;

@@ -14,6 +14,7 @@ use crate::index::Index;
 use crate::index_changes::IndexChanges;
 use crate::key_path::ShardKeyPath;
 use crate::limits::AUTOMATIC_INDEXES_MAX;
+use crate::migrations::IndexFormat;
 use crate::name::ContainerName;
 use crate::placement::{ContainerPlacement, Partitioner};
 use crate::retention::Retention;
@@ -231,6 +232,13 @@ impl MapContainer {
         self.index_changes.directories.iter().find(|known| known.is_listed() && known.definition.name() == index)
     }
 
+    /// The format that a directory has when its running build ends.
+    #[must_use]
+    pub fn format_after_build(&self, directory: &ValueDirectory) -> IndexFormat {
+        let index = self.index_changes.added.iter().find(|index| index.definition == directory.definition);
+        index.map_or(directory.format, |index| directory.format.after_build_for(index.format))
+    }
+
     /// Whether a write of one document may change a directory too, and so may need a transaction.
     #[must_use]
     pub fn has_directories(&self) -> bool {
@@ -259,9 +267,7 @@ impl MapContainer {
     #[must_use]
     pub fn all_indexes(&self) -> Vec<DeclaredIndex> {
         let first = self.indexes.iter().map(|index| DeclaredIndex {
-            is_extended: self.index_changes.extends_first,
-            is_covering: self.index_changes.covers_first,
-            is_exhaustive: self.index_changes.first_are_exhaustive,
+            format: self.index_changes.first_format,
             ..DeclaredIndex::new(index.clone().into(), index.first_key(), 0)
         });
         first.chain(self.index_changes.added.iter().cloned()).collect()
@@ -275,7 +281,7 @@ impl MapContainer {
         all
     }
 
-    /// The indexes that are complete on all shards.
+    /// The indexes that are complete on all shards, including outdated ones.
     #[must_use]
     pub fn complete_indexes(&self) -> Vec<DeclaredIndex> {
         let mut all = self.stored_indexes();
@@ -291,11 +297,11 @@ impl MapContainer {
         all
     }
 
-    /// The complete indexes that a node's queries use, declared ones first.
+    /// The complete and current indexes that a node's queries use, declared ones first.
     #[must_use]
     pub fn usable_indexes(&self, with_automatic: bool) -> Vec<DeclaredIndex> {
         let mut all = self.complete_indexes();
-        all.retain(|index| with_automatic || !index.is_automatic());
+        all.retain(|index| index.is_current() && (with_automatic || !index.is_automatic()));
         all.sort_by_key(DeclaredIndex::is_automatic);
         all
     }
@@ -307,7 +313,10 @@ impl MapContainer {
         let is_related = |other: &IndexDefinition| other.covers(wanted) || wanted.covers(other);
         added.iter().filter(|index| index.is_automatic()).count() < AUTOMATIC_INDEXES_MAX
             && !declined.iter().any(|declined| is_related(&declined.definition))
-            && !self.all_indexes().iter().any(|index| index.is_extended && index.definition.covers(wanted))
+            && !self
+                .all_indexes()
+                .iter()
+                .any(|index| index.format.displaces_automatic() && index.definition.covers(wanted))
     }
 
     /// True if a value in each document decides its shard, and not the document's name.

@@ -18,6 +18,7 @@ use crate::index::{Index, IndexKey};
 use crate::index_path::IndexPath;
 use crate::index_prefixes;
 use crate::limits::{COMPOUND_PATHS_MAX, INDEX_DEFINITION_BYTES_MAX, INDEX_PATHS_MAX};
+use crate::migrations::{Entries, IndexFormat};
 use crate::name::NameError;
 use crate::rules::Namespaces;
 use serde::{Deserialize, Serialize};
@@ -309,10 +310,20 @@ impl IndexDefinition {
         matches!(self.paths[0], IndexPath::Metadata(_))
     }
 
-    /// Whether it has the words of nodes, which can be kept in [segments](DeclaredIndex::is_segmented).
+    /// Whether it has the words of nodes, which the leader of each shard keeps in segments. Writes carry no entries for it.
     #[must_use]
     pub fn has_word_positions(&self) -> bool {
-        matches!(self.value_type, IndexType::Text { .. }) && !self.is_of_metadata()
+        self.entries() == Entries::Words
+    }
+
+    fn entries(&self) -> Entries {
+        match (matches!(self.value_type, IndexType::Text { .. }), self.is_of_metadata()) {
+            (true, true) => Entries::MetadataWords,
+            (true, false) => Entries::Words,
+            (false, true) => Entries::Metadata,
+            (false, false) if self.scope == IndexScope::Local => Entries::Values,
+            (false, false) => Entries::Claims,
+        }
     }
 }
 
@@ -423,68 +434,26 @@ pub struct DeclaredIndex {
     pub key: IndexKey,
     /// The index version from which on writes are in this index; 0 for those that the container was created with.
     pub since: u64,
-    /// How its words were found: another number than that of this release means that it may have other ones. 0 for an index
-    /// without words.
-    #[serde(default, skip_serializing_if = "is_no_version")]
-    pub words_version: u32,
-    /// It also has the values of each text child of its elements, and of nodes with the same local name in other
-    /// namespaces, so it can answer `a/text() = 1` and `*:a = 1`. A step without a namespace matches any.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub is_extended: bool,
-    /// Writes store a copy of its nodes beside the entries, and mark the documents whose values are unusual. Queries can
-    /// then run without reading the documents. It has no effect on a text index.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub is_covering: bool,
-    /// Writes carry no entries for it. The leader of each shard stores the positions of its words in segments instead.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub is_segmented: bool,
-    /// No release before 0.5.0 has written to it. Those omitted the entries of some inherited metadata, and of the values of
-    /// the wrong type that only an extended index sees.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub is_exhaustive: bool,
+    /// How its entries were computed; see [`Self::is_current`].
+    #[serde(flatten)]
+    pub format: IndexFormat,
     /// Set for an automatic index: the hours of cluster operation since a query last needed it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub idle_hours: Option<u32>,
 }
 
 impl DeclaredIndex {
-    /// A user's index that has no words and is not extended.
+    /// A user's index in the current format.
     #[must_use]
     pub const fn new(definition: IndexDefinition, key: IndexKey, since: u64) -> Self {
-        Self {
-            definition,
-            key,
-            since,
-            words_version: 0,
-            is_extended: false,
-            is_covering: false,
-            is_segmented: false,
-            is_exhaustive: false,
-            idle_hours: None,
-        }
+        Self { definition, key, since, format: IndexFormat::CURRENT, idle_hours: None }
     }
 
-    /// Whether a rebuild would store it in a newer form, which answers more queries without the documents.
+    /// Whether its entries are those that this release computes. Queries never read an outdated index, and writes give it the
+    /// entry that matches every condition.
     #[must_use]
-    pub fn is_outdated(&self) -> bool {
-        match self.definition.has_word_positions() {
-            true => !self.is_segmented,
-            false => !self.is_covering && !self.definition.is_of_metadata(),
-        }
-    }
-
-    /// Whether documents may be missing from this metadata index, so that it answers nothing.
-    #[must_use]
-    pub fn may_lack_metadata(&self) -> bool {
-        !self.is_exhaustive && self.definition.is_of_metadata()
-    }
-
-    /// Whether it may lack values of the wrong type in other namespaces and in text children. It still answers string
-    /// comparisons, and all conditions on exactly the names in its paths.
-    #[must_use]
-    pub fn may_lack_unfit_values(&self) -> bool {
-        let casts = !matches!(self.definition.value_type(), IndexType::String | IndexType::Text { .. });
-        casts && self.is_extended && !self.is_exhaustive && !self.definition.is_of_metadata()
+    pub fn is_current(&self) -> bool {
+        self.format.is_current(self.definition.entries())
     }
 
     /// Whether the cluster created the index, and will drop it when it is unused.
@@ -501,10 +470,6 @@ pub struct DeclinedIndex {
     pub definition: IndexDefinition,
     /// Hours of cluster operation since it was dropped.
     pub hours: u32,
-}
-
-pub(crate) fn is_no_version(version: &u32) -> bool {
-    *version == 0
 }
 
 /// How the operation of a canceled index build starts its `waits_for`. Clients recognize the cancellation by it.

@@ -6,7 +6,7 @@
 //! a receiver accepts whatever it can decode. A node can hold the generation until an operator finalizes the upgrade.
 
 /// The generation of this release. A feature that ships in a later release takes the next number.
-pub const GENERATION: u32 = 14;
+pub const GENERATION: u32 = 15;
 
 /// The generation of release 0.5.0, the oldest that can run beside this one. Senders do not check for its features.
 pub const BASELINE_GENERATION: u32 = 13;
@@ -48,15 +48,15 @@ macro_rules! features {
 
 features! {
     // Up to the baseline, a feature is listed only if it changes the effect of a control command. Old logs depend on that.
-    /// [Covering](crate::DeclaredIndex::is_covering) indexes, and index builds that rewrite no block.
+    /// Indexes with marks, and index builds that rewrite no block.
     CoveringIndexes: 12, "a covering index";
-    /// Text indexes that are kept in [segments](crate::DeclaredIndex::is_segmented).
+    /// Text indexes that are kept in segments.
     TextSegments: 12, "a text index with word positions";
     /// Requests for the versions of a container in commit order, for its digest, and for the versions of one document.
     Changes: 12, "listing changes or versions";
     /// Registrations that leave the vote of a member unchanged.
     KeptVotes: 12, "keeping a vote across a restart";
-    /// [Exhaustive](crate::DeclaredIndex::is_exhaustive) indexes, and index builds with the fourth tokenizer.
+    /// Indexes that omit no entries, and index builds with the fourth tokenizer.
     ExhaustiveIndexes: 13, "repairing the indexes of an earlier release";
     /// Losses of data that are recorded with their timestamps, and repaired afterwards.
     Timelines: 13, "recording a loss of data";
@@ -88,10 +88,10 @@ features! {
     SnapshotPins: 14, "pinning a snapshot";
     /// Several [splits](crate::ShardMap::splits) at a time.
     ParallelSplits: 14, "splitting several shards at a time";
-    /// Columns with wildcard paths and summaries of long values.
-    ExtendedColumns: 14, "storing columns for any number of names";
     /// Fragments that summarize the paths of their documents.
     Structures: 14, "describing a container";
     /// Removals and lost disks that the control state records, so that they outlast their events.
     RecordedRemovals: 14, "recording a removal";
+    /// Indexes, value directories and columns that have the items of JSON arrays, and record their [format](crate::migrations).
+    TypedJson: 15, "storing the types of JSON values in indexes and columns";
 }

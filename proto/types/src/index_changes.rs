@@ -1,7 +1,8 @@
 //! The changes that can be made to the indexes of a container, and the record of those that were.
 
-use crate::declared_index::{DeclaredIndex, DeclinedIndex, IndexDefinition, is_no_version};
+use crate::declared_index::{DeclaredIndex, DeclinedIndex, IndexDefinition};
 use crate::index::IndexKey;
+use crate::migrations::{FirstFormat, IndexFormat, LAST_WORDS_VERSION};
 use crate::value_directory::{DirectoryStep, ValueDirectory};
 use serde::{Deserialize, Serialize};
 
@@ -15,8 +16,8 @@ pub enum IndexChange {
         definition: IndexDefinition,
         /// Accept an index of this name with the same definition.
         if_not_exists: bool,
-        /// As in [`DeclaredIndex`].
-        #[serde(default, skip_serializing_if = "is_no_version")]
+        /// [`LAST_WORDS_VERSION`], unless an earlier release has written the command.
+        #[serde(default, skip_serializing_if = "crate::migrations::is_zero")]
         words_version: u32,
     },
     /// Removes an index.
@@ -30,10 +31,10 @@ pub enum IndexChange {
     Rebuild {
         /// What it is called.
         name: Option<String>,
-        /// As in [`DeclaredIndex`].
-        #[serde(default, skip_serializing_if = "is_no_version")]
+        /// [`LAST_WORDS_VERSION`], unless an earlier release has written the command.
+        #[serde(default, skip_serializing_if = "crate::migrations::is_zero")]
         words_version: u32,
-        /// Set when a node converts an outdated index: the key of that index. Every node asks from its own copy of the map,
+        /// Set when a node converts an outdated index: the key of that index. The node's copy of the map may be old,
         /// so the request does nothing if the index has been replaced or a build was canceled.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         converts: Option<IndexKey>,
@@ -46,13 +47,40 @@ pub enum IndexChange {
         wanted: Vec<IndexDefinition>,
         /// Automatic indexes that queries have needed.
         used: Vec<IndexKey>,
-        /// As in [`DeclaredIndex`].
+        /// [`LAST_WORDS_VERSION`], unless an earlier release has written the command.
         words_version: u32,
     },
     /// The control leader counts an hour of operation, and drops automatic indexes that are unused or redundant.
     Age,
     /// A node reports on its work for a value directory.
     Advance(DirectoryStep),
+}
+
+impl IndexChange {
+    /// A user's request for an index.
+    #[must_use]
+    pub const fn create(definition: IndexDefinition, if_not_exists: bool) -> Self {
+        Self::Create { definition, if_not_exists, words_version: LAST_WORDS_VERSION }
+    }
+
+    /// A user's request to rebuild one index, or all of them.
+    #[must_use]
+    pub const fn rebuild(name: Option<String>) -> Self {
+        Self::Rebuild { name, words_version: LAST_WORDS_VERSION, converts: None }
+    }
+
+    /// A node's request to rebuild an outdated index.
+    #[must_use]
+    pub fn conversion(index: &DeclaredIndex) -> Self {
+        let name = Some(index.definition.name().to_owned());
+        Self::Rebuild { name, words_version: LAST_WORDS_VERSION, converts: Some(index.key) }
+    }
+
+    /// A node's report of the automatic indexes that its queries want and use.
+    #[must_use]
+    pub const fn observe(wanted: Vec<IndexDefinition>, used: Vec<IndexKey>) -> Self {
+        Self::Observe { wanted, used, words_version: LAST_WORDS_VERSION }
+    }
 }
 
 fn is_zero(number: &u64) -> bool {
@@ -79,8 +107,8 @@ pub struct IndexChanges {
     /// Indexes that the container was created with and has lost.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub dropped: Vec<IndexKey>,
-    /// [Outdated](DeclaredIndex::is_outdated) indexes that are being rebuilt. They are no longer listed, but writes maintain them
-    /// and queries use them until their successors are complete.
+    /// Outdated indexes that were being rebuilt before generation 15. They are no longer listed, but writes maintain them until their
+    /// successors are complete, because nodes of earlier releases read them.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub replaced: Vec<DeclaredIndex>,
     /// Automatic indexes that users have dropped, the oldest first.
@@ -89,15 +117,12 @@ pub struct IndexChanges {
     /// When the last hour of operation was counted, in milliseconds since 1970.
     #[serde(skip_serializing_if = "is_zero")]
     pub aged_ms: u64,
-    /// The indexes that the container was created with are [extended](DeclaredIndex::is_extended).
-    #[serde(skip_serializing_if = "std::ops::Not::not")]
-    pub extends_first: bool,
-    /// They are [covering](DeclaredIndex::is_covering) as well.
-    #[serde(skip_serializing_if = "std::ops::Not::not")]
-    pub covers_first: bool,
-    /// They are [exhaustive](DeclaredIndex::is_exhaustive) as well.
-    #[serde(skip_serializing_if = "std::ops::Not::not")]
-    pub first_are_exhaustive: bool,
+    /// The format of the indexes that the container was created with.
+    #[serde(flatten, with = "FirstFormat")]
+    pub first_format: IndexFormat,
+    /// The version that the last automatic rebuild of an outdated index has made.
+    #[serde(skip_serializing_if = "is_zero")]
+    pub converted: u64,
     /// Those of the global and unique indexes, including dropped ones that still have entries.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub directories: Vec<ValueDirectory>,
@@ -112,8 +137,8 @@ impl IndexChanges {
 
     /// Whether the cluster map can omit this record.
     #[must_use]
-    pub const fn is_empty(&self) -> bool {
-        self.is_none() && !self.extends_first
+    pub fn is_empty(&self) -> bool {
+        self.is_none() && self.first_format == IndexFormat::default()
     }
 
     /// Whether some indexes are not complete yet.

@@ -42,6 +42,7 @@ pub mod key_path;
 pub mod limits;
 pub mod media_type;
 pub mod metadata;
+pub mod migrations;
 pub mod name;
 pub mod placement;
 pub mod planted;

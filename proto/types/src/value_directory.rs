@@ -11,6 +11,7 @@
 //! step waits until all shards enforce that, so no node that is two steps behind can put a document or read the directory.
 
 use crate::declared_index::{IndexDefinition, IndexScope};
+use crate::migrations::{Entries, IndexFormat};
 use crate::timestamp::Timestamp;
 use serde::{Deserialize, Serialize};
 
@@ -31,7 +32,7 @@ pub enum DirectoryState {
     Building,
     /// It has every document in the snapshots from this timestamp on.
     Complete(Timestamp),
-    /// Neither writes nor queries use it.
+    /// Queries do not use it, and writes only if it [stays enforced](ValueDirectory::stays_enforced).
     Failed(BuildFailure),
     /// Its index is dropped, but queries on other nodes may not know that yet.
     Retiring,
@@ -52,13 +53,43 @@ pub struct ValueDirectory {
     pub revision: u64,
     /// The documents that the running build has entered, as of its last report.
     pub documents_done: u64,
+    /// That of its entries. A rebuild keeps the entries, so the format changes only when it ends.
+    #[serde(flatten)]
+    pub format: IndexFormat,
+    /// The unique index was complete before a rebuild began. Writes go on rejecting duplicates even if that rebuild fails.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub stays_enforced: bool,
 }
 
 impl ValueDirectory {
+    /// A directory in the current format whose build is about to begin. Its number is the schema revision of this step.
+    #[must_use]
+    pub const fn new(definition: IndexDefinition, revision: u64) -> Self {
+        Self {
+            number: revision,
+            definition,
+            state: DirectoryState::Building,
+            revision,
+            documents_done: 0,
+            format: IndexFormat::CURRENT,
+            stays_enforced: false,
+        }
+    }
+
+    /// Whether its entries are those that this release computes. Queries never read an outdated directory.
+    #[must_use]
+    pub fn is_current(&self) -> bool {
+        self.format.is_current(Entries::Claims)
+    }
+
     /// Whether writes change its entries.
     #[must_use]
     pub const fn is_maintained(&self) -> bool {
-        matches!(self.state, DirectoryState::Building | DirectoryState::Complete(_) | DirectoryState::Retiring)
+        match self.state {
+            DirectoryState::Building | DirectoryState::Complete(_) | DirectoryState::Retiring => true,
+            DirectoryState::Failed(_) => self.stays_enforced,
+            DirectoryState::Sweeping => false,
+        }
     }
 
     /// Whether it belongs to a listed index.

@@ -6,13 +6,15 @@
 //! indexes, shared blocks, a stored module, a user, and a full and an incremental backup. That of bd79c76 adds a binary
 //! document, imported CSV rows, a renamed container and a stored endpoint. That of ea7ccefd is a separate, smaller set with
 //! a split shard, history, expiry, a schema, and the incomplete indexes that [`REPAIRED`] describes. That of 8a11daa7 is another
-//! small set, with a RELAX NG schema, a purged document and a deleted container that is retained.
+//! small set, with a RELAX NG schema, a purged document and a deleted container that is retained. That of 39c1baf9 has JSON arrays,
+//! Booleans and objects in columns and under local, compound, global and unique indexes, also in a deleted container.
 
 use crate::shared::{Servers, step, texts};
 use phoenixmldb_client::Client;
 use phoenixmldb_client::v1::Consistency;
 use phoenixmldb_cluster_tests::{LONG_TIMEOUTS, cli, client, formed, ok, turn, until, until_copies_are_equal};
 use phoenixmldb_local::LocalCluster;
+use phoenixmldb_types::Code;
 use phoenixmldb_types::generation::{BASELINE_GENERATION, GENERATION};
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -144,7 +146,97 @@ async fn data_of_the_fifth_release_opens_whole() {
     let client = formed(&mut release.cluster).await;
     release.check_data(&client).await;
     let rejected = client.put_document("grammar", "two.xml", "<other/>").await.unwrap_err();
-    assert_eq!(rejected.code(), Some(phoenixmldb_types::Code::SchemaViolation), "{rejected}");
+    assert_eq!(rejected.code(), Some(Code::SchemaViolation), "{rejected}");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn data_of_the_sixth_release_is_right_throughout_its_rebuild() {
+    let _turn = turn().await;
+    let mut release = Release::unpack("39c1baf9");
+    release.cluster.nodes.iter_mut().for_each(|node| node.set_variable("PHOENIXMLDB_HOLD_GENERATION", "true"));
+    let client = formed(&mut release.cluster).await;
+    let at = release.cluster.endpoints();
+    step(outdated_indexes_and_columns_are_unused_and_say_so(&client, &at)).await;
+    step(a_rebuild_outlasts_the_restart_of_every_node(&client, &mut release.cluster)).await;
+    client.create_container("orders", Default::default(), false).await.unwrap();
+    release.check_data(&client).await;
+    step(an_undeleted_container_is_rebuilt(&client, &at)).await;
+    let restored = release.check_backups().await;
+    check_json(&restored.client, "after a restore").await;
+    let indexes = restored.client.list_indexes("items").await.unwrap();
+    assert!(indexes.iter().all(|index| index.state == "complete" && !index.outdated), "{indexes:?}");
+}
+
+/// Queries on the data of 39c1baf9, each with its result and with what answers it after the rebuild.
+const JSON_QUERIES: &[(&str, &str, &str)] = &[
+    ("collection('items')/map[id = 7]/string(kind)", "k1", "the index id"),
+    ("sum(collection('items')/map/id)", "820", "columns"),
+];
+
+/// Checks the results of [`JSON_QUERIES`] and the unique indexes. Returns the access paths of each query.
+async fn check_json(client: &Client, when: &str) -> Vec<String> {
+    for duplicate in [r#"{"id": 7}"#, r#"{"codes": ["a7", "b7"]}"#] {
+        let rejected = client.put_document("items", "new.json", duplicate).await.unwrap_err();
+        assert_eq!(rejected.code(), Some(Code::UniqueViolation), "{when}: {duplicate}: {rejected}");
+    }
+    let mut paths = Vec::new();
+    for (query, expected, _) in JSON_QUERIES {
+        let result = client.query(query).await.unwrap_or_else(|error| panic!("{when}: {query}: {error}"));
+        let texts = Vec::from_iter(result.items.iter().map(|item| item.text.as_str()));
+        assert_eq!(texts.join(" "), *expected, "{when}: {query}");
+        paths.push(String::from_iter(result.summary.shards.iter().map(|shard| shard.found_by.as_str())));
+    }
+    paths
+}
+
+async fn outdated_indexes_and_columns_are_unused_and_say_so(client: &Client, at: &[String]) {
+    let paths = check_json(client, "before the rebuild").await;
+    assert!(paths.iter().all(|path| !path.contains("index") && !path.contains("columns")), "{paths:?}");
+    let indexes = client.list_indexes("items").await.unwrap();
+    let current = Vec::from_iter(indexes.iter().filter(|index| !index.outdated).map(|index| index.name.as_str()));
+    assert_eq!(current, ["note", "metadata(owner)"]);
+    assert_eq!(ok(&cli(at, &["index", "ls", "items"])).matches(" outdated ").count(), 7);
+    let plan = ok(&cli(at, &["query", "--explain", "sum(collection('items')/map[id > 7]/id)"]));
+    assert!(plan.contains("index id, which is outdated") && plan.contains("the columns are outdated"), "{plan}");
+
+    check_json(client, "after a write").await;
+}
+
+async fn is_migrating(client: &Client) -> bool {
+    let seen = client.get_cluster().await;
+    !seen.is_ok_and(|seen| seen.quorum && seen.operations.iter().all(|operation| operation.id != "migrate"))
+}
+
+async fn a_rebuild_outlasts_the_restart_of_every_node(client: &Client, cluster: &mut LocalCluster) {
+    drop(ok(&cli(&cluster.endpoints(), &["finalize", "--yes"])));
+    until("the rebuild has begun", || async {
+        client.list_indexes("items").await.unwrap().iter().all(|index| !index.outdated)
+    })
+    .await;
+    cluster.nodes.iter_mut().for_each(|node| node.kill().unwrap());
+    cluster.start().unwrap();
+    until("a write succeeds", || async { client.delete_document("items", "new.json", true).await.is_ok() }).await;
+    until("the rebuild has ended", || async {
+        check_json(client, "during the rebuild").await;
+        !is_migrating(client).await
+    })
+    .await;
+    until("queries use the indexes and columns", || async {
+        let paths = check_json(client, "after the rebuild").await;
+        paths.iter().zip(JSON_QUERIES).all(|(path, (_, _, wanted))| path.contains(wanted))
+    })
+    .await;
+}
+
+async fn an_undeleted_container_is_rebuilt(client: &Client, at: &[String]) {
+    drop(ok(&cli(at, &["container", "undelete", "retired"])));
+    until("its index is used", || async {
+        let result = client.query("collection('retired')/map[tags = 'home']/string(id)").await.unwrap();
+        assert_eq!(result.items[0].text, "2");
+        result.summary.shards.iter().any(|shard| shard.found_by.contains("the index tags"))
+    })
+    .await;
+    drop(ok(&cli(at, &["ops", "wait", "migrate"])));
 }
 
 async fn old_data_is_served_by_a_majority_and_closed_to_its_release(release: &Release) {
@@ -200,7 +292,7 @@ async fn incomplete_indexes_are_unused_until_the_upgrade_has_rebuilt_them(cluste
     until("one node answers queries", || async { minority.query(REPAIRED[0].0).await.is_ok() }).await;
     assert_eq!(check_repaired(&minority).await, 0);
     let plan = ok(&cli(&minority.nodes(), &["query", "--explain", REPAIRED[0].0]));
-    assert!(plan.contains("it will be rebuilt in the background"), "{plan}");
+    assert!(plan.contains("outdated, and will be rebuilt in the background"), "{plan}");
 
     let all = formed(cluster).await;
     until("the rebuilt indexes are used", || is_repaired(&all)).await;

@@ -1,7 +1,7 @@
 //! A cluster of an earlier release is upgraded node by node, or rolled back, and its clients notice nothing.
 
 use phoenixmldb_client::admin_v1::UpgradeView;
-use phoenixmldb_client::v1::{Consistency, ContainerOptions};
+use phoenixmldb_client::v1::{Consistency, ContainerOptions, IndexInfo};
 use phoenixmldb_client::{Client, ClientError};
 use phoenixmldb_cluster_tests::{
     LONG_TIMEOUTS, alone, cli, formed, healthy, left_to_long, ok, on_two_shards, stored, until,
@@ -95,6 +95,11 @@ async fn until_refused(node: &mut LocalNode, folder: &Path) {
     assert!(log.contains("rolling upgrades require a cluster that has reached 0.5.0"), "{log}");
     assert!(log.contains("stop all nodes and start them with this version"), "{log}");
     assert!(log.contains("upgrade every node to 0.5.0, and run: phoenixmldb-cluster finalize"), "{log}");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_held_upgrade_from_0_6_is_rolled_back_and_finalized_unnoticed() {
+    upgrade_under_load("0.6.0", Some(14)).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -252,13 +257,13 @@ async fn upgrade_under_load(version: &str, held_at: Option<u32>) {
         assert!(ok(&run(&["finalize", "--yes"])).starts_with("nothing to finalize"));
         roll_out(current).await;
         until_upgrade_is("held").await;
-        assert_eq!(index().await, released);
+        assert_eq!(index().await, IndexInfo { outdated: true, ..released.clone() });
         assert!(ok(&run(&["finalize", "--yes"])).starts_with("the upgrade is finalized"));
     }
     until_upgrade_is("finalized").await;
-    until("the index is complete, and has not been rebuilt", || async {
+    until("the index has been rebuilt", || async {
         let current = index().await;
-        current.version == released.version && current.state == "complete"
+        current.version > released.version && current.state == "complete" && !current.outdated
     })
     .await;
     // Features behind the generation gate become available during these rounds.

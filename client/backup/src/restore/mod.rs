@@ -9,6 +9,7 @@
 //! | `check` | reads the whole backup, and compares what is in the cluster already |
 //! | `marks` | marks the containers until the restore has finished |
 //! | `store` | stores the documents |
+//! | `indexes` | builds global and unique indexes after the documents |
 //! | `volume` | checks and stores a backup that has volumes |
 //!
 //! Nothing in the cluster is ever replaced or deleted. So an interrupted restore is run again: what it has stored is
@@ -16,6 +17,7 @@
 //! marks hide the documents, so all containers appear at once when the marks are removed.
 
 mod check;
+mod indexes;
 mod marks;
 mod store;
 pub(crate) mod targets;
@@ -199,6 +201,7 @@ impl Started<'_> {
         targets::check_present(client, targets).await?;
         // After the documents, so that none expires during the restore; before the marks end, so that a failure is resumed.
         for target in targets.iter().filter(|target| !target.exists || target.is_marked) {
+            indexes::build_deferred(observer, client, target, &manifest.containers[target.place].indexes).await?;
             rules::restore(observer, client, target.name.as_str(), &manifest.containers[target.place].rules).await?;
             let saved = settings_of(&manifest.containers[target.place]);
             let settings =
@@ -249,7 +252,8 @@ async fn create(client: &Client, manifest: &Manifest, target: &mut Target) -> Re
         group: container.placement_group.clone(),
         ..Default::default()
     };
-    let (name, options) = (target.name.as_str(), targets::options(container));
+    let (name, mut options) = (target.name.as_str(), targets::options(container));
+    options.indexes.truncate(container.indexes.len() - indexes::deferred(&container.indexes).len());
     let created = client.create_placed_container(name, options, Some(placement), Default::default(), true).await?;
     target.id = created.container.map(|container| container.id);
     Ok(())

@@ -1,5 +1,6 @@
 //! Which container of a backup becomes which container of the cluster, and whether there is room for it.
 
+use super::indexes::deferred;
 use crate::job::containers::{confirmed, described};
 use crate::job::{Cause, JobError};
 use crate::{Archive, Container, Manifest};
@@ -94,7 +95,7 @@ pub(super) fn choose(
     }
 }
 
-/// The options that create such a container.
+/// The options that such a container has once it is restored.
 pub(super) fn options(container: &Container) -> ContainerOptions {
     ContainerOptions {
         shard_key_path: container.shard_key_path.clone().unwrap_or_default(),
@@ -130,7 +131,12 @@ pub(super) async fn find<R: Read + Seek>(
     for found in described(client, &known).await? {
         let Some(target) = targets.iter_mut().find(|target| target.name.as_str() == found.name) else { continue };
         let expected = options(&archive.manifest().containers[target.place]);
-        if comparable(found.options.unwrap_or_default()) != comparable(expected) {
+        let mut options = found.options.unwrap_or_default();
+        if found.unfinished_restore.is_some() {
+            let deferred = deferred(&expected.indexes).iter();
+            options.indexes.extend(Vec::from_iter(deferred.filter(|index| !options.indexes.contains(index)).cloned()));
+        }
+        if comparable(options) != comparable(expected) {
             return Err(occupied(&target.name, "with settings that differ from the backup"));
         }
         if let Some(other) = found.unfinished_restore.as_ref().filter(|restore| restore.backup != archive.sha256()) {

@@ -14,6 +14,7 @@ use phoenixmldb_client::{Client, Code};
 use phoenixmldb_status::operations::line;
 use phoenixmldb_types::IndexScope;
 use phoenixmldb_types::declared_index::BUILD_CANCELED;
+use phoenixmldb_types::migrations::OUTDATED;
 use phoenixmldb_types::{ContainerName, IndexDefinition, IndexPath, KeyName, NameError};
 use serde_json::json;
 use std::time::Duration;
@@ -139,11 +140,11 @@ impl Command for Index {
             Self::Ls { container } => {
                 let indexes = match client.list_all_indexes(&container, true).await {
                     Err(error) if error.code() == Some(Code::NoQuorum) => {
-                        return list(&out, &client.list_all_indexes(&container, false).await?);
+                        return list(&out, &container, &client.list_all_indexes(&container, false).await?);
                     }
                     counted => counted?,
                 };
-                let exit = list(&out, &indexes)?;
+                let exit = list(&out, &container, &indexes)?;
                 Box::pin(tell_empty_indexes(&out, &client, &container, &indexes)).await;
                 Ok(exit)
             }
@@ -192,10 +193,13 @@ async fn as_named_index(client: &Client, container: &str, text: &str) -> Option<
 }
 
 fn value(index: &IndexInfo) -> serde_json::Value {
-    let IndexInfo { name, definition, state, version, unfit, unspecific, automatic, failure } = index;
+    let IndexInfo { name, definition, state, version, unfit, unspecific, automatic, failure, outdated, enforced } =
+        index;
     let mut value = json!({ "name": name, "definition": definition, "state": state, "version": version });
-    if *automatic {
-        value["automatic"] = json!(true);
+    for (key, flag) in [("automatic", automatic), ("outdated", outdated), ("enforced", enforced)] {
+        if *flag {
+            value[key] = json!(true);
+        }
     }
     if !failure.is_empty() {
         value["failure"] = json!(failure);
@@ -208,7 +212,7 @@ fn value(index: &IndexInfo) -> serde_json::Value {
     value
 }
 
-fn list(out: &Out, indexes: &[IndexInfo]) -> Result<Exit, CliError> {
+fn list(out: &Out, container: &str, indexes: &[IndexInfo]) -> Result<Exit, CliError> {
     if out.json() {
         out.value("IndexList", &indexes.iter().map(value).collect::<Vec<_>>())?;
     } else if indexes.is_empty() {
@@ -219,11 +223,17 @@ fn list(out: &Out, indexes: &[IndexInfo]) -> Result<Exit, CliError> {
         let row = |index: &IndexInfo| {
             let paths = index.definition.strip_prefix(&format!("{}: ", index.name)).unwrap_or(&index.definition);
             let mark = if index.automatic { " (automatic)" } else { "" };
-            vec![index.name.clone(), index.state.clone(), count(index.unfit), format!("{paths}{mark}")]
+            let state = if index.outdated && index.state == "complete" { "outdated" } else { &index.state };
+            vec![index.name.clone(), state.to_owned(), count(index.unfit), format!("{paths}{mark}")]
         };
         out.text(&table(&[head].into_iter().chain(indexes.iter().map(row)).collect::<Vec<_>>()))?;
-        for IndexInfo { name, failure, .. } in indexes.iter().filter(|index| !index.failure.is_empty()) {
-            out.note(&format!("note: {name} has failed, and is only a local index: {failure}"));
+        for IndexInfo { name, failure, enforced, .. } in indexes.iter().filter(|index| !index.failure.is_empty()) {
+            let status = if *enforced { "still rejects new duplicates" } else { "is only a local index" };
+            out.note(&format!("note: {name} has failed, and {status}: {failure}"));
+            out.note(&format!("correct the documents, and run: phoenixmldb-cluster index rebuild {container} {name}"));
+        }
+        for IndexInfo { name, .. } in indexes.iter().filter(|index| index.outdated) {
+            out.note(&format!("note: queries do not use {name}, which is {OUTDATED}"));
         }
     }
     Ok(Exit::Ok)
@@ -284,8 +294,9 @@ async fn wait(
                 return Err(CliError::new(Exit::Failed, "the index build was canceled").next(next));
             }
             Some(known) if known.state == "failed" => {
+                let remains = if known.enforced { "still rejects new duplicates" } else { "remains as a local one" };
                 let next = format!(
-                    "the index remains as a local one; correct the documents, and run: phoenixmldb-cluster index rebuild {container} {}",
+                    "the index {remains}; correct the documents, and run: phoenixmldb-cluster index rebuild {container} {}",
                     known.name
                 );
                 return Err(CliError::new(Exit::Failed, known.failure).next(next));

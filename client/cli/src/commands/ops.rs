@@ -96,6 +96,7 @@ fn success<'a>(id: &str, result: &'a str) -> &'a str {
     match id {
         "copies" => "finished: no replicas remain to be added or removed",
         "erase" => "finished: no replica holds purged data",
+        "migrate" => "finished: no outdated index or column is being rebuilt",
         "rebalance" => "finished: no rebalancing is in progress",
         "split" => "finished: no split is in progress",
         _ => result,
@@ -214,12 +215,12 @@ fn check(id: &str) -> Result<(), CliError> {
     let is_about_one = ["remove-", "rebuild-", "maintenance-", "index-"]
         .iter()
         .any(|kind| id.len() > kind.len() && id.starts_with(kind));
-    if is_about_one || ["rebalance", "split", "copies", "erase"].contains(&id) {
+    if is_about_one || ["rebalance", "split", "copies", "erase", "migrate"].contains(&id) {
         return Ok(());
     }
     let why = format!(
         "{id:?} is not an operation ID; expected remove-NODE, rebuild-NODE, maintenance-NODE, index-CONTAINER, \
-         rebalance, split, copies or erase"
+         rebalance, split, copies, erase or migrate"
     );
     Err(CliError::usage(why).next("phoenixmldb-cluster ops ls"))
 }
@@ -320,6 +321,10 @@ async fn cancel(out: &Out, client: &Client, id: &str, limit: Duration) -> Result
         OperationKind::Erase => {
             refuse("purged data cannot be brought back".to_owned(), "phoenixmldb-cluster ops wait erase".to_owned())
         }
+        OperationKind::Migrate => refuse(
+            "queries cannot use outdated indexes and columns until they are rebuilt".to_owned(),
+            "to pause the indexes of one container: phoenixmldb-cluster ops cancel index-CONTAINER".to_owned(),
+        ),
         OperationKind::Copies => refuse(
             "the operation results from the configured replication factor".to_owned(),
             "phoenixmldb-cluster config set sharding.replicationFactor=NUMBER".to_owned(),

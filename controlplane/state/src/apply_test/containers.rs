@@ -147,8 +147,36 @@ fn only_indexes_begun_after_the_upgrade_are_exhaustive() {
     for (name, expected) in [("held", &[false][..]), ("old", &[false]), ("new", &[true]), ("repaired", &[true, false])]
     {
         let indexes = state.containers[&ContainerName::parse(name).unwrap()].stored_indexes();
-        assert_eq!(Vec::from_iter(indexes.iter().map(|index| index.is_exhaustive)), expected, "{name}");
+        assert_eq!(Vec::from_iter(indexes.iter().map(|index| index.format.is_exhaustive)), expected, "{name}");
     }
+}
+
+#[test]
+fn only_value_indexes_begun_after_finalization_are_current() {
+    let create = |name, text| change_indexes(name, IndexChange::create(index(text), false));
+    let fill = |state: &mut ClusterState, name| {
+        apply(state, &create_keyed(name, Some("/o/@key"), false));
+        for text in ["id unique", "note as text", "metadata(m)"] {
+            apply(state, &create(name, text));
+        }
+    };
+    let current = |state: &ClusterState, name| {
+        let indexes = state.containers[&ContainerName::parse(name).unwrap()].stored_indexes();
+        Vec::from_iter(indexes.iter().map(phoenixmldb_types::DeclaredIndex::is_current))
+    };
+    let mut state = formed();
+    apply(&mut state, &Command::raise_generation(14, 1));
+    fill(&mut state, "held");
+    apply(&mut state, &change_indexes("held", IndexChange::rebuild(Some("id".to_owned()))));
+    let stored = serde_json::to_string(&state.containers).unwrap();
+    let is_new = |field: &str| stored.contains(field);
+    assert!(!["generation", "converted", "enforced"].into_iter().any(is_new), "0.6.0 would diverge: {stored}");
+    apply(&mut state, &Command::raise_generation(15, 2));
+    fill(&mut state, "new");
+    assert_eq!((current(&state, "held"), current(&state, "new")), (vec![false, false, true, true], vec![true; 4]));
+    apply(&mut state, &change_indexes("held", IndexChange::rebuild(None)));
+    assert_eq!(current(&state, "held"), [true; 4]);
+    assert_eq!(ClusterState::from_bytes(&state.to_bytes()).unwrap(), state);
 }
 
 #[test]

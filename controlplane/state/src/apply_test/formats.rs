@@ -44,7 +44,7 @@ fn one_of_each() -> Vec<Command> {
 }
 
 /// One command of each kind that was added after release 0.1.0, behind those above: a list for each generation.
-fn one_of_each_new() -> [Vec<Command>; 14] {
+fn one_of_each_new() -> [Vec<Command>; 15] {
     let reason = "three votes bear the loss of one".to_owned();
     let votes =
         Command::SetControllers { added: vec![name("node6")], removed: vec![name("node4")], reason, now_ms: 18 };
@@ -129,6 +129,7 @@ fn one_of_each_new() -> [Vec<Command>; 14] {
         vec![Command::CompleteIndexes { all: Vec::new(), known_by_all: 12, now_ms: 27 }],
         vec![Command::CompleteIndexes { all: Vec::new(), known_by_all: 13, now_ms: 27 }],
         vec![Command::raise_generation(14, 27)],
+        vec![Command::raise_generation(15, 27)],
     ]
 }
 
@@ -176,6 +177,7 @@ fn golden_commands_of_later_releases_never_change() {
         (include_str!("../../golden/commands-12.jsonl"), include_str!("../../golden/snapshot-12.json")),
         (include_str!("../../golden/commands-13.jsonl"), include_str!("../../golden/snapshot-13.json")),
         (include_str!("../../golden/commands-14.jsonl"), include_str!("../../golden/snapshot-14.json")),
+        (include_str!("../../golden/commands-15.jsonl"), include_str!("../../golden/snapshot-15.json")),
     ];
     let mut state = ClusterState::default();
     for command in one_of_each() {

@@ -6,7 +6,6 @@ use super::specialize::SpecializedPlan;
 use super::steps::{Steps, put_in_order};
 use crate::limits::BATCH_WORK_MAX;
 use crate::long_values;
-use crate::paths::ColumnFormat;
 use crate::values::ValueKind;
 use phoenixmldb_xdm::atomic::compare;
 use phoenixmldb_xdm::{Atomic, AtomicType, Str};
@@ -197,9 +196,7 @@ impl<'b, 's> Machine<'b, 's> {
                 return self.push_numbered(items, *focus, *is_reverse, each);
             }
             Expression::NoDeclaredIds => {
-                let paths = &self.cells.segment.paths;
-                let has_none =
-                    paths.format == ColumnFormat::Extended && !paths.declaring_ids.contains(self.document as usize);
+                let has_none = !self.cells.segment.paths.declaring_ids.contains(self.document as usize);
                 return has_none.then_some(());
             }
             Expression::Let(value, variable, body) => {

@@ -103,7 +103,9 @@ impl Coordinator {
     ) -> Result<DirectoryPage, CoordinatorError> {
         let after = (!after.is_empty()).then(|| DocumentName::parse(after)).transpose()?;
         let now = self.now(deadline.saturating_duration_since(Instant::now())).await?;
-        let survey = self.survey_values(container, &is_complete, after.as_ref(), now, deadline).await?;
+        // An outdated directory is expected to lack entries, but has to enforce its constraint after a loss of data.
+        let is_chosen = |directory: &ValueDirectory| is_complete(directory) && (repairs || directory.is_current());
+        let survey = self.survey_values(container, &is_chosen, after.as_ref(), now, deadline).await?;
         let next = survey.end.map(|end| format!("{VALUES}/{end}")).unwrap_or_default();
         if repairs {
             self.commit_entries(now, survey.missing, deadline).await?;

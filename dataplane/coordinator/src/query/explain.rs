@@ -14,6 +14,7 @@ use phoenixmldb_protocol::error::{CoordinatorError, engine_error};
 use phoenixmldb_protocol::time::utc;
 use phoenixmldb_protocol::transport::{FragmentSummary, Output, Read};
 use phoenixmldb_protocol::uris::document_uri;
+use phoenixmldb_types::migrations::OUTDATED;
 use phoenixmldb_types::xquery_module::MODULES_CONTAINER;
 use phoenixmldb_xdm::limits::INDENTED_LEVELS_MAX;
 use phoenixmldb_xdm::{QName, QueryBudget};
@@ -205,9 +206,12 @@ fn describe_estimate(choice: Choice<'_>, plan: Option<&ColumnPlan>) -> Vec<Strin
     let shards = choice.shards;
     let paths = access_paths(shards.iter());
     let documents: Option<u64> = shards.iter().map(|summary| summary.expected_documents).sum();
-    let reason = plan
-        .filter(|_| documents >= Some(EXPLAINED_DOCUMENTS_MIN))
-        .map(|plan| format!("reads documents because {}", reason_for_reading(plan, choice.matches() > 0)));
+    let outdated = shards.iter().flat_map(|shard| shard.read_reason.split("; ")).find(|why| why.ends_with(OUTDATED));
+    let explained = plan.filter(|_| documents >= Some(EXPLAINED_DOCUMENTS_MIN));
+    let reason = outdated
+        .map(str::to_owned)
+        .or_else(|| explained.map(|plan| reason_for_reading(plan, choice.matches() > 0)))
+        .map(|reason| format!("reads documents because {reason}"));
     let documents = documents
         .map_or_else(|| "an unknown number of documents".to_owned(), |documents| counted(documents, "document"));
     let by = if paths.is_empty() { paths } else { format!(", by {paths}") };

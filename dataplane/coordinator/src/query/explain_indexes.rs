@@ -11,12 +11,12 @@ use crate::query::explain_choice::Choice;
 use phoenixmldb_protocol::indexing::compound::CompoundLookup;
 use phoenixmldb_protocol::indexing::order::{has_values, ordering_index, why_no_index, why_not};
 use phoenixmldb_protocol::indexing::values::indexed_conditions;
+use phoenixmldb_types::migrations::OUTDATED;
 use phoenixmldb_types::{DeclaredIndex, IndexDefinition, MapContainer};
 use phoenixmldb_xquery::distribute::FragmentPlan;
 use phoenixmldb_xquery::distribute::index_predicates::Condition;
 use phoenixmldb_xquery::distribute::typed_values::ComparedAs;
 use phoenixmldb_xquery::distribute::value_order::ValueOrder;
-use phoenixmldb_xquery::fulltext::WORDS_VERSION;
 use std::collections::BTreeSet;
 use std::slice::from_ref;
 
@@ -33,8 +33,8 @@ pub(super) fn describe_indexes(
         return vec!["no index used: indexes are disabled by a pragma comment in the query".to_owned()];
     }
     let best = |indexes: &[DeclaredIndex]| CompoundLookup::best(indexes, conditions, plan.value_order.as_ref());
-    let compound = best(&container.complete_indexes());
-    // It differs while an index is being built.
+    let compound = best(&container.usable_indexes(true));
+    // It differs while an index is outdated or being built.
     let future = best(&container.all_indexes());
     let uses = |lookup: &CompoundLookup, nodes: &Condition| {
         format!("{}: {}", definition(nodes), with_index(&lookup.index, choice))
@@ -57,12 +57,6 @@ pub(super) fn describe_indexes(
     lines.into_iter().collect()
 }
 
-/// The indexes as they will be once those of earlier releases have been repaired.
-fn repaired_indexes(container: &MapContainer) -> Vec<DeclaredIndex> {
-    let repaired = |index: DeclaredIndex| DeclaredIndex { is_exhaustive: true, words_version: WORDS_VERSION, ..index };
-    container.all_indexes().into_iter().map(repaired).collect()
-}
-
 fn describe_order(
     container: &MapContainer,
     order: &ValueOrder,
@@ -70,12 +64,12 @@ fn describe_order(
     choice: Choice<'_>,
 ) -> String {
     let definition = definition(&order.nodes);
-    let how = match (ordering_index(&container.complete_indexes(), order), why_no_index(order)) {
+    let how = match (ordering_index(&container.usable_indexes(true), order), why_no_index(order)) {
         (Some(index), _) => with_index(index, choice),
         (None, Some(why)) => format!("cannot use an index: {why}"),
         (None, None) if let Some(future) = future => why_unfinished(container, &future.index),
-        (None, None) if ordering_index(&repaired_indexes(container), order).is_some() => {
-            "cannot use its index, which is incomplete".to_owned()
+        (None, None) if let Some(index) = ordering_index(&container.all_indexes(), order) => {
+            why_unfinished(container, index)
         }
         (None, None) => {
             let indexes = container.all_indexes();
@@ -127,7 +121,7 @@ fn why_unfinished(container: &MapContainer, index: &DeclaredIndex) -> String {
         let rebuild = format!("phoenixmldb-cluster index rebuild {}", container.name);
         format!("cannot use index {name}, whose build was canceled; {rebuild}")
     } else if index.since <= container.index_changes.built {
-        format!("cannot use index {name}, which an earlier release has built; it will be rebuilt in the background")
+        format!("cannot use index {name}, which is {OUTDATED}")
     } else {
         format!("cannot use index {name}, which is being built")
     }
@@ -146,10 +140,10 @@ fn describe(
     if !condition.is_indexable() {
         return format!("{definition}: cannot use an index{learned}");
     }
-    if let Some(index) = container.complete_indexes().iter().find(answers) {
+    if let Some(index) = container.usable_indexes(true).iter().find(answers) {
         return format!("{definition}: {}", with_index(index, choice));
     }
-    let unfinished = repaired_indexes(container);
+    let unfinished = container.all_indexes();
     let why = match unfinished.iter().find(answers).or(future.map(|lookup| &lookup.index)) {
         Some(index) => why_unfinished(container, index),
         None if !choice.gains_from_lookup() => BY_COLUMNS.to_owned(),

@@ -6,7 +6,7 @@ use crate::query::explain_indexes::definition;
 use crate::query::joins::joined_key;
 use crate::query::spread_read::SpreadRead;
 use phoenixmldb_protocol::indexing::directory_lookup::buckets;
-use phoenixmldb_types::{DirectoryState, IndexDefinition, IndexType, MapContainer, ValueDirectory};
+use phoenixmldb_types::{IndexDefinition, IndexType, MapContainer, ValueDirectory};
 use phoenixmldb_xquery::distribute::index_predicates::Condition;
 use std::collections::BTreeSet;
 
@@ -15,9 +15,7 @@ fn global_index(container: &MapContainer, condition: &Condition) -> Option<Index
     let declared = container.declared_indexes().into_iter().map(|index| index.definition);
     let new = [definition(condition), format!("{} as number", definition(condition))];
     declared.chain(new.iter().filter_map(|text| IndexDefinition::parse(text).ok())).find(|definition| {
-        let state = DirectoryState::Building;
-        let directory =
-            ValueDirectory { number: 0, definition: definition.clone(), state, revision: 0, documents_done: 0 };
+        let directory = ValueDirectory::new(definition.clone(), 0);
         let may_be_global = IndexDefinition::parse(&format!("{} global", definition.local())).is_ok();
         may_be_global
             && definition.value_type() != IndexType::Boolean

@@ -65,7 +65,8 @@ impl Coordinator {
         let next = match directory.state {
             DirectoryState::Building => {
                 let is_built = |other: &ValueDirectory| other.number == directory.number;
-                let survey = self.survey_values(container, &is_built, job.after.as_ref(), at, deadline).await?;
+                let rebuilt = with_built_formats(container);
+                let survey = self.survey_values(&rebuilt, &is_built, job.after.as_ref(), at, deadline).await?;
                 self.commit_entries(at, survey.missing, deadline).await?;
                 let failure = with_rejected(&job.failure, survey.rejected);
                 if survey.end.is_some() {
@@ -184,6 +185,15 @@ impl Coordinator {
         }
         Ok(survey)
     }
+}
+
+/// A build checks the documents by the format that it produces, while writes still keep to the earlier one.
+fn with_built_formats(container: &MapContainer) -> MapContainer {
+    let mut rebuilt = container.clone();
+    for directory in &mut rebuilt.index_changes.directories {
+        directory.format = container.format_after_build(directory);
+    }
+    rebuilt
 }
 
 fn with_rejected(failure: &BuildFailure, rejected: BTreeMap<DocumentName, String>) -> BuildFailure {

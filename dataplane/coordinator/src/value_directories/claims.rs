@@ -255,9 +255,11 @@ impl Coordinator {
         for Transition { container, old, new, .. } in transitions {
             for (name, had) in old.values.iter().filter(|(name, _)| !new.values.contains_key(*name)) {
                 releases.push(async move {
-                    // Until the build has ended, documents can share a value, and its entry may be that of another.
-                    let may_be_shared =
-                        had.directory.is_unique() && !matches!(had.directory.state, DirectoryState::Complete(_));
+                    // Until a build in the current format has succeeded, documents can share a value, and its entry may be that
+                    // of another.
+                    let is_checked =
+                        had.directory.is_current() && matches!(had.directory.state, DirectoryState::Complete(_));
+                    let may_be_shared = had.directory.is_unique() && !is_checked;
                     let is_foreign =
                         may_be_shared && matches!(self.find_entry(had, at, deadline).await?, Found::Held(_));
                     Ok::<_, CoordinatorError>((!is_foreign).then(|| EntryChange::deletion(container, name.clone())))

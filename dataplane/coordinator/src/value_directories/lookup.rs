@@ -36,7 +36,7 @@ impl Coordinator {
         deadline: Instant,
     ) -> Result<Option<Located>, CoordinatorError> {
         let Some(at) = read.timestamp() else { return Ok(None) };
-        let directories = container.index_changes.directories.iter();
+        let directories = container.index_changes.directories.iter().filter(|known| known.is_current());
         let usable = directories.filter(|known| matches!(known.state, DirectoryState::Complete(since) if since <= at));
         let best = usable
             .filter_map(|directory| Some((directory, buckets(directory, conditions)?)))

@@ -120,7 +120,7 @@ impl TextSource for SegmentSearches<'_> {
             compared_as: compared_words(words)?,
             values: Vec::new(),
         };
-        let mut indexes = run.invocation.indexes.iter().filter(|index| index.is_segmented);
+        let mut indexes = run.invocation.indexes.iter().filter(|index| index.definition.has_word_positions());
         let (index, terms) = indexes.find_map(|index| Some((index, Terms::new(index, words, &nodes)?)))?;
         let find = || {
             if !known.borrow().contains_key(&(search, index.key)) {

@@ -13,16 +13,22 @@ use phoenixmldb_store::segments::journal::Journal;
 use phoenixmldb_store::segments::{IndexKeys, column_parts, manifest};
 use phoenixmldb_store::{KvError, columns};
 use phoenixmldb_types::DocumentName;
+use phoenixmldb_types::migrations::OUTDATED;
 use std::collections::BTreeSet;
 
-/// `None` unless the columns are complete on this shard.
+/// `None` unless the columns are complete and current on this shard.
 pub(crate) fn journal(run: &ShardRun<'_>, view: &View<'_>) -> Result<Option<Journal>> {
     let (shard, container) = run.reader.place();
     let state = columns::get(&*view.snapshot, shard, container).map_err(failed)?;
-    Ok(state.filter(|state| state.is_complete).map(|state| state.journal))
+    let Some(state) = state.filter(|state| state.is_complete) else { return Ok(None) };
+    if !columns::are_current(&*view.snapshot, shard, container).map_err(failed)? {
+        run.note_reason(&format!("the columns are {OUTDATED}"));
+        return Ok(None);
+    }
+    Ok(Some(state.journal))
 }
 
-/// `None` if the columns are incomplete, or too far from the reader's timestamp.
+/// `None` if the columns are incomplete or outdated, or too far from the reader's timestamp.
 pub(crate) fn open<'a>(run: &ShardRun<'_>, view: &'a View<'_>) -> Result<Option<SegmentSet<'a>>> {
     let (shard, container) = run.reader.place();
     let Some(journal) = journal(run, view)? else { return Ok(None) };

@@ -71,7 +71,8 @@ fn narrow_by(
         }
     }
     let mut text_indexes = BTreeMap::new();
-    for IndexCondition { index, .. } in open.iter().filter(|condition| condition.index.is_segmented) {
+    for IndexCondition { index, .. } in open.iter().filter(|condition| condition.index.definition.has_word_positions())
+    {
         if let Entry::Vacant(entry) = text_indexes.entry(index.key) {
             entry.insert(SegmentSet::of_text_index(run, view, index)?);
         }

@@ -11,7 +11,7 @@
 //! counts. Documents in which the key may fail, or come first without a value, are always chosen. The postings of several shards
 //! are merged, so that a page reads no more documents than it would on one. In a compound index, the walk stays in one group.
 
-use super::json_order::{escaped_before, is_one_value, is_ranked, may_have_numbers, ranked};
+use super::json_order::{is_one_value, is_ranked, may_have_numbers, ranked};
 use super::{columns, projection};
 use crate::cache::dead_ranges::KeySpace;
 use crate::cache::projection::Projection;
@@ -360,13 +360,7 @@ impl Walk<'_> {
             (Ok((one, _)), Ok((other, _))) => one != other && (one > other) == order.descending,
             (one, _) => one.is_err(),
         });
-        let mut last = None;
-        let merged = merged.inspect(|found| last = found.as_ref().ok().map(|(rank, _)| rank.clone()));
-        if !self.add_first(merged, is_narrowed)? {
-            return Ok(false);
-        }
-        let Some(escaped) = escaped_before(order, last) else { return Ok(false) };
-        self.add_from_all_shards(&Vec::from_iter(escaped.iter().flat_map(ranges)))
+        self.add_first(merged, is_narrowed)
     }
 }
 

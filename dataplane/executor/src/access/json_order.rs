@@ -1,7 +1,7 @@
 //! Where the order of an index differs from the order of JSON values.
 //!
 //! An index has each value as a text and as a double, without its JSON type. Queries sort JSON numbers by their exact
-//! values and before all texts, and see strings without the escapes that older postings have.
+//! values and before all texts.
 
 use crate::error::{Result, failed};
 use crate::limits::ORDERED_DOCUMENTS_MAX;
@@ -9,7 +9,6 @@ use phoenixmldb_store::posting::{self, Rank};
 use phoenixmldb_store::{Cf, Snapshot};
 use phoenixmldb_types::DocumentName;
 use phoenixmldb_xdm::atomic::json_number;
-use phoenixmldb_xdm::json_escapes::escaped_ranges;
 use phoenixmldb_xdm::{Atomic, ValueRange};
 use phoenixmldb_xquery::distribute::value_order::{KeyType, ValueOrder, WantedValues};
 use std::ops::Range;
@@ -34,14 +33,7 @@ pub(super) fn is_one_value(rank: &Rank) -> bool {
     let Rank::Text(bytes) = rank else { return rank.is_exact() };
     let text = String::from_utf8_lossy(bytes);
     let is_respelled = json_number::is_valid(&text) && !json_number::is_canonical(&text);
-    rank.is_exact() && !is_respelled && !text.contains('\\')
-}
-
-/// The postings that may hold escaped forms of texts which come before the last rank that was read. `None`: not known.
-pub(super) fn escaped_before(order: &ValueOrder, last: Option<Rank>) -> Option<Vec<ValueRange>> {
-    let Some(Rank::Text(bytes)) = last else { return Some(Vec::new()) };
-    let last = Some(String::from_utf8(bytes).ok()?);
-    escaped_ranges(&if order.descending { ValueRange::Texts(last, None) } else { ValueRange::Texts(None, last) })
+    rank.is_exact() && !is_respelled
 }
 
 fn begins_number(bytes: &[u8]) -> bool {

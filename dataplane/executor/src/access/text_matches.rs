@@ -78,7 +78,7 @@ impl<'a> IndexedSearch<'a> {
         let is_usable = !fragment.plan.without_indexes && !run.reader.has_folder() && run.request().joined.is_empty();
         let search = fragment.plan.text_search.as_ref().filter(|_| is_usable)?;
         let path = search.field_path.as_ref()?;
-        run.invocation.indexes.iter().filter(|index| index.is_segmented).find_map(|index| {
+        run.invocation.indexes.iter().filter(|index| index.definition.has_word_positions()).find_map(|index| {
             let bound = fragment.bound_search.get_or_init(|| search.bind(&run.context(&[]))).as_ref()?;
             let terms = Terms::new(index, &bound.words, &search.field_condition(bound)?)?;
             Some(Self { search, bound, index, path, terms })

@@ -10,8 +10,8 @@ use phoenixmldb_store::segments::{IndexKeys, journal};
 use phoenixmldb_store::{KvError, Snapshot, columns, keyspace, tally};
 use phoenixmldb_types::{ContainerId, ShardId, Timestamp};
 
-/// Checks that complete columns account for as many documents as the shard has, and that a sample of each segment, which `seed`
-/// chooses, matches the documents. A difference is [`KvError::Damaged`].
+/// Checks that complete columns account for as many documents as the shard has, and that a sample of each current segment, which
+/// `seed` chooses, matches the documents. A difference is [`KvError::Damaged`].
 pub fn check_columns(view: &dyn Snapshot, shard: ShardId, container: ContainerId, seed: u64) -> Result<(), KvError> {
     let Some(state) = columns::get(view, shard, container)?.filter(|state| state.is_complete) else { return Ok(()) };
     let differs = |reason: &str| KvError::damaged("column", reason);
@@ -27,6 +27,9 @@ pub fn check_columns(view: &dyn Snapshot, shard: ShardId, container: ContainerId
         let mut reader = SegmentReader::new(view, &keys);
         let removed = reader.removed(&listed, &stale)?;
         documents += u64::from(listed.documents.saturating_sub(removed.count()));
+        if !listed.format.is_current() {
+            continue;
+        }
         let parts = StoredParts { view, keys: &keys, segment: listed.id };
         let stored = Segment::open(&parts, listed.documents)?;
         let stride = (listed.documents as usize).div_ceil(CHECKED_COLUMN_DOCUMENTS_MAX).max(1);
@@ -34,7 +37,7 @@ pub fn check_columns(view: &dyn Snapshot, shard: ShardId, container: ContainerId
         let sample: Vec<u32> = sample
             .filter(|number| !removed.contains(*number) && !stored.irregular().contains(*number as usize))
             .collect();
-        let mut writer = ColumnWriter::new(stored.format());
+        let mut writer = ColumnWriter::default();
         for name in reader.names(&listed, &sample)? {
             let info = newest(&name)?.ok_or_else(|| differs("a segment has a deleted document"))?;
             add_columns(&mut writer, view, &keyspace::document(shard, container, &name), &info)

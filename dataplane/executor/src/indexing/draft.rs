@@ -4,7 +4,7 @@ use super::segment_plan::{Effort, FULL_PPM};
 use super::stored_postings::{IndexingError, postings_of, undecodable};
 use crate::limits::{SEGMENT_FILL_PPM_MIN, SWEPT_CACHED_DOCUMENTS_MAX};
 use phoenixmldb_columns::limits::{SHREDDED_BYTES_MAX, SHREDDED_NODES_MAX};
-use phoenixmldb_columns::{self as columns, ColumnFormat, ColumnWriter, Decode, DecodedPart, PartKey, PartSource};
+use phoenixmldb_columns::{self as columns, ColumnWriter, Decode, DecodedPart, PartKey, PartSource};
 use phoenixmldb_protocol::indexing::indexer::Indexer;
 use phoenixmldb_protocol::indexing::texts::add_texts;
 use phoenixmldb_runtime::threads::checkpoint;
@@ -24,22 +24,29 @@ use phoenixmldb_store::segments::{IndexKeys, column_parts};
 use phoenixmldb_store::visible::VisibleVersions;
 use phoenixmldb_store::{Cf, KvError, Snapshot};
 use phoenixmldb_types::limits::DOCUMENT_BYTES_MAX;
-use phoenixmldb_types::{ClusterMap, ContainerId, DeclaredIndex, DocumentName, Feature, ShardId, Timestamp};
-use phoenixmldb_xquery::fulltext::WORDS_VERSION;
+use phoenixmldb_types::migrations::ColumnFormat;
+use phoenixmldb_types::{ClusterMap, ContainerId, DeclaredIndex, DocumentName, ShardId, Timestamp};
 use std::collections::{BTreeMap, BTreeSet};
 
 #[derive(Clone, Copy)]
 pub enum SegmentContents<'a> {
     Words(&'a DeclaredIndex),
-    /// In this format if they are written.
+    /// In this format if they are written. Until the upgrade is finalized it is outdated, and a new segment only lists its documents
+    /// as irregular: nodes of the previous release then read the documents, and the journal stays short.
     Columns(ColumnFormat),
 }
 
 impl SegmentContents<'_> {
-    /// Columns in the newest format that all nodes can read.
     #[must_use]
-    pub fn columns_for(map: &ClusterMap) -> Self {
-        Self::Columns(if map.supports(Feature::ExtendedColumns) { ColumnFormat::Extended } else { ColumnFormat::Basic })
+    pub const fn columns_for(map: &ClusterMap) -> Self {
+        Self::Columns(ColumnFormat::written_in(map.generation))
+    }
+
+    pub(super) fn format(self) -> ColumnFormat {
+        match self {
+            Self::Words(_) => ColumnFormat::default(),
+            Self::Columns(format) => format,
+        }
     }
 }
 
@@ -80,14 +87,14 @@ fn add_words(
     name: &DocumentName,
     info: &VersionInfo,
 ) -> Result<(), DamagedBlock> {
-    if info.text_bytes <= DOCUMENT_BYTES_MAX as u64 && index.words_version == WORDS_VERSION {
+    if info.text_bytes <= DOCUMENT_BYTES_MAX as u64 && index.is_current() {
         let content = content::load(view, document, info, usize::MAX)?;
         let tree = content.to_tree(None).map_err(|error| undecodable(0, &error))?;
         if add_texts(writer, index, name, &tree) {
             return Ok(());
         }
     }
-    let (postings, _) = postings_of(view, document, info, &mut Indexer::of_terms(index))?;
+    let (postings, _) = postings_of(view, document, info, &mut Indexer::of_one(index))?;
     let terms = postings.entries.iter().map(|posting| posting.to_text().unwrap_or_else(|| ANY_TERM.to_owned()));
     if !postings.entries.is_empty() {
         writer.add_inexact(name, terms);
@@ -141,7 +148,7 @@ impl<'a> Draft<'a> {
             blocks: ReadAhead::new(source.view, families, range, caching),
             writer: match source.contents {
                 SegmentContents::Words(index) => Writer::Words(index, SegmentWriter::default()),
-                SegmentContents::Columns(format) => Writer::Columns(ColumnWriter::new(format), Vec::new()),
+                SegmentContents::Columns(_) => Writer::Columns(ColumnWriter::default(), Vec::new()),
             },
             effort: Effort::default(),
             names: Vec::new(),
@@ -167,7 +174,11 @@ impl<'a> Draft<'a> {
             }
             Writer::Columns(writer, names) => {
                 let before = writer.bytes();
-                add_columns(writer, &self.blocks, &document, info)?;
+                if self.source.contents.format().is_current() {
+                    add_columns(writer, &self.blocks, &document, info)?;
+                } else {
+                    writer.add();
+                }
                 names.push(name.clone());
                 self.effort.written_bytes += (writer.bytes() - before + name.as_str().len()) as u64;
             }
@@ -205,7 +216,8 @@ impl<'a> Draft<'a> {
     }
 
     /// Adds as many documents of the merged segments as fit. Those that cannot be copied are read again, for they may be intact
-    /// although a segment is not. So are those of columns below `compact_below`, whose versions may have been purged.
+    /// although a segment is not. So are those of outdated columns, and of columns below `compact_below`, whose versions may have
+    /// been purged.
     pub(super) fn add_merged(
         &mut self,
         keys: &IndexKeys,
@@ -219,7 +231,8 @@ impl<'a> Draft<'a> {
             Vec::from_iter(merged.iter().map(|listed| has_words.then(|| MergeSource::read(&mut reader, listed).ok())?));
         let parts = Vec::from_iter(merged.iter().map(|listed| StoredParts { view, keys, segment: listed.id }));
         let segments = Vec::from_iter(merged.iter().zip(&parts).map(|(listed, parts)| {
-            (!has_words && listed.id >= compact_below).then(|| columns::Segment::open(parts, listed.documents).ok())?
+            let is_current = listed.format.is_current() && self.source.contents.format().is_current();
+            (is_current && listed.id >= compact_below).then(|| columns::Segment::open(parts, listed.documents).ok())?
         }));
         let mut columns = Vec::from_iter(segments.iter().map(|segment| columns::MergeSource::new(segment.as_ref()?)));
         for (name, Location { segment, document }) in current_documents(&mut reader, merged)? {
@@ -284,7 +297,8 @@ impl<'a> Draft<'a> {
             }
         };
         if documents > 0 {
-            manifest.segments.push(Segment { id: manifest.revision, documents, removed: 0, inexact, fill_ppm });
+            let format = self.source.contents.format();
+            manifest.segments.push(Segment { id: manifest.revision, documents, removed: 0, inexact, fill_ppm, format });
             update.parts = parts;
         }
         Ok(update)

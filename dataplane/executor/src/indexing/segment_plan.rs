@@ -55,7 +55,7 @@ mod tests {
 
     fn segment(documents: u32, removed: u32) -> Segment {
         let fill_ppm = Effort { documents: documents.into(), ..Effort::default() }.fill_ppm();
-        Segment { id: documents.into(), documents, removed, inexact: 0, fill_ppm }
+        Segment { id: documents.into(), documents, removed, inexact: 0, fill_ppm, format: Default::default() }
     }
 
     #[test]

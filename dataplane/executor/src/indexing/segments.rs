@@ -95,7 +95,9 @@ impl<'a> SegmentSource<'a> {
         // A long journal slows down every query, and comes first.
         let may_compact = journal.entries() <= COMPACTION_JOURNAL_ENTRIES_MAX;
         let to_rewrite = |segments: &[Segment]| {
-            state.to_compact(segments).filter(|_| may_compact).map_or_else(|| to_merge(segments), |one| vec![one])
+            let is_outdated = |segment: &Segment| self.contents.format().is_current() && !segment.format.is_current();
+            let single = state.to_compact(segments).or_else(|| segments.iter().copied().find(is_outdated));
+            single.filter(|_| may_compact).map_or_else(|| to_merge(segments), |one| vec![one])
         };
         let mut update = SegmentUpdate {
             container: self.container,

@@ -127,7 +127,7 @@ pub(crate) fn over_columns(run: &ShardRun<'_>, joined: &JoinedContainers) -> Res
     let mut named = Candidates::default();
     // The evaluation runs the searches anyway, so listing their candidates pays only if nothing else narrows the scan.
     let is_needed = |condition: &&IndexCondition| {
-        !condition.is_in_columns && (conditions.is_empty() || !condition.index.is_segmented)
+        !condition.is_in_columns && (conditions.is_empty() || !condition.index.definition.has_word_positions())
     };
     let unchecked = Vec::from_iter(fragment.index_conditions.iter().filter(is_needed));
     index_lookup::narrow(run, &view, &unchecked, POSTINGS_READ_MAX.min(documents / NAMED_PART_MAX), &mut named)?;

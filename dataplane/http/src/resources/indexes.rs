@@ -28,6 +28,8 @@ fn view(info: &IndexInfo) -> Value {
         "unfit": info.unfit,
         "unspecific": info.unspecific,
         "automatic": info.automatic.then_some(true),
+        "outdated": info.outdated.then_some(true),
+        "enforced": info.enforced.then_some(true),
     }))
 }
 

@@ -22,7 +22,6 @@ use phoenixmldb_store::{KvError, Snapshot};
 use phoenixmldb_types::{
     ClusterMap, ContainerChange, ContainerId, IndexChange, IndexDefinition, IndexKey, MapContainer,
 };
-use phoenixmldb_xquery::fulltext::WORDS_VERSION;
 use sample::Sample;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -170,7 +169,7 @@ impl AutomaticIndexes {
         wanted: Vec<IndexDefinition>,
         used: Vec<IndexKey>,
     ) {
-        let change = IndexChange::Observe { wanted, used: used.clone(), words_version: WORDS_VERSION };
+        let change = IndexChange::observe(wanted, used.clone());
         let limit = Duration::from_millis(INDEX_REPORT_MS_MAX);
         let call = control.change_container(&container.name, ContainerChange::Indexes(change), None);
         let reported = tokio::time::timeout(limit, call).await;

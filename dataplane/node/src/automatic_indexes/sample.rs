@@ -8,12 +8,9 @@ use phoenixmldb_protocol::indexing::values::indexed_conditions;
 use phoenixmldb_store::mvcc::{self, VersionInfo};
 use phoenixmldb_store::posting::{self, Posting};
 use phoenixmldb_store::{KvError, Snapshot, keyspace};
-use phoenixmldb_types::{
-    DeclaredIndex, DocumentName, IndexChanges, IndexDefinition, IndexKey, MapContainer, ShardId, Timestamp,
-};
+use phoenixmldb_types::{DeclaredIndex, DocumentName, IndexDefinition, IndexKey, MapContainer, ShardId, Timestamp};
 use phoenixmldb_xquery::distribute::index_predicates::Condition;
-use phoenixmldb_xquery::fulltext::WORDS_VERSION;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 use std::slice::from_ref;
 
@@ -78,14 +75,11 @@ impl Sample {
         shards: u64,
     ) -> Result<Estimate, KvError> {
         let index = DeclaredIndex::new(definition.clone(), IndexKey(1), 1);
-        let index = DeclaredIndex { words_version: WORDS_VERSION, is_exhaustive: true, is_extended: true, ..index };
         let prefix = keyspace::container(self.shard, container.id);
         let searches = indexed_conditions(from_ref(&index), examples);
-        let index_changes = IndexChanges { added: vec![index], ..IndexChanges::default() };
-        let trial = MapContainer { indexes: BTreeSet::new(), index_changes, ..container.clone() };
         let mut selected: Vec<u64> = vec![0; searches.len()];
         let mut index_bytes: u64 = 0;
-        let mut indexer = Indexer::new(&trial);
+        let mut indexer = Indexer::of_one(&index);
         for (name, info) in &self.chosen {
             let document = keyspace::document(self.shard, container.id, name);
             let (postings, _) = postings_of(view, &document, info, &mut indexer).map_err(|damaged| damaged.error)?;
@@ -123,8 +117,8 @@ mod tests {
             created_ms: 0,
             strip_whitespace: false,
             shard_key_path: None,
-            indexes: BTreeSet::new(),
-            index_changes: IndexChanges::default(),
+            indexes: [].into(),
+            index_changes: Default::default(),
             placement: Default::default(),
             original_name: None,
             restored_at: None,

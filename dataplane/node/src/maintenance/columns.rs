@@ -15,6 +15,7 @@ use phoenixmldb_shard::columns::ColumnCommand;
 use phoenixmldb_store::segments::IndexKeys;
 use phoenixmldb_store::segments::manifest::{Manifest, Segment};
 use phoenixmldb_store::{KvError, Snapshot, columns, tally};
+use phoenixmldb_types::migrations::ColumnFormat;
 use phoenixmldb_types::{ClusterMap, ContainerId, MapContainer, ShardId};
 use std::collections::BTreeMap;
 use tokio::time::Instant;
@@ -54,10 +55,12 @@ impl Replicas {
         let Some(claim) = self.jobs.claim(COLUMNS_JOB, shard.0) else { return false };
         let earlier = paces.lock().remove(&shard);
         let mut waiting = BTreeMap::new();
+        let is_format_current = ColumnFormat::written_in(map.generation).is_current();
         let backlogs: Vec<_> = {
             let view = self.kv().snapshot();
             let of = |container: &MapContainer| {
-                let may_begin = self.executor().auto_index() || !container.usable_indexes(false).is_empty();
+                let has_index = || container.complete_indexes().iter().any(|index| !index.is_automatic());
+                let may_begin = is_format_current && (self.executor().auto_index() || has_index());
                 backlog(&*view, shard, container.id, may_begin.then_some(*documents_min))
                     .unwrap_or(Some(Backlog::Unfinished))
             };
@@ -86,8 +89,8 @@ impl Replicas {
         backlogs.is_empty()
     }
 
-    /// Ends when the segments have all that was written before the call.
-    async fn build_columns_of(
+    /// Ends when the segments have all that was written before the call, and none is left to rewrite.
+    pub(crate) async fn build_columns_of(
         &self,
         map: &ClusterMap,
         shard: ShardId,

@@ -103,7 +103,7 @@ fn next_command(
     resting: &mut Vec<IndexKey>,
 ) -> Result<Option<ShardCommand>, IndexingError> {
     let may_build = !container.index_changes.is_cancelled;
-    for index in container.index_changes.added.iter().filter(|index| index.is_segmented) {
+    for index in container.index_changes.added.iter().filter(|index| index.definition.has_word_positions()) {
         if resting.contains(&index.key) {
             continue;
         }

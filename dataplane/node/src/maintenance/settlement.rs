@@ -60,7 +60,7 @@ impl Settlement<'_> {
         self.drop_results(&extent).await?;
         for container in map.stored_containers().filter(|container| extent.contains(container.id)) {
             self.rewrite(container.id, SegmentContents::columns_for(&map)).await?;
-            for index in container.index_changes.added.iter().filter(|index| index.is_segmented) {
+            for index in container.index_changes.added.iter().filter(|index| index.definition.has_word_positions()) {
                 self.rewrite(container.id, SegmentContents::Words(index)).await?;
             }
         }

@@ -67,6 +67,7 @@ impl Replicas {
     pub fn report(&self, shard: ShardId) -> GroupReport {
         GroupReport {
             index_builds: self.index_reports(shard),
+            outdated_containers: self.outdated_containers(shard),
             split: self.split_report(shard),
             erasure_requested: Erasure::last_request(&*self.kv().latest(), shard).0,
             erased: self.erasures.erased(shard).0,

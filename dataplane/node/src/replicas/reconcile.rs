@@ -272,7 +272,7 @@ impl Replicas {
             if list.is_applied(&*view, shard) == Ok(false) {
                 commands.push(ShardCommand::of_containers(list));
             }
-            if tally::are_kept(&*view, shard) == Ok(false) {
+            if known.is_none() && tally::are_kept(&*view, shard) == Ok(false) {
                 commands.push(ShardCommand::StartTallies);
             }
             let changed = map.containers.iter().filter(|one| {

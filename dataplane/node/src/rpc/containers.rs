@@ -22,7 +22,6 @@ use phoenixmldb_types::{
     CallId, ClusterMap, Code, ContainerName, IndexChange, IndexDefinition, MapContainer, Namespaces, RetentionChange,
     ShardKeyPath,
 };
-use phoenixmldb_xquery::fulltext::WORDS_VERSION;
 use std::sync::Arc;
 use std::time::Duration;
 use tonic::{Request, Response, Status};
@@ -108,7 +107,7 @@ pub(super) fn container_to_wire(
     }
 }
 
-/// A failed index is only a local one. A container that is created with its constraint could not take the same documents.
+/// A failed index is only a local one, unless it stays enforced. An import with its constraint could not take the same documents.
 fn in_force(container: &MapContainer, definition: &IndexDefinition) -> String {
     let has_failed = container.directory_of(definition.name()).is_some_and(|directory| !directory.is_maintained());
     if has_failed { definition.local() } else { definition.clone() }.to_string()
@@ -177,7 +176,7 @@ pub(super) async fn create_with_indexes(
                 }));
             }
             (true, false) => {
-                let change = IndexChange::Create { definition, if_not_exists: true, words_version: WORDS_VERSION };
+                let change = IndexChange::create(definition, true);
                 let changed = coordinator.change_indexes(name, &change, None, limit).await;
                 container = changed.map_err(status)?.0;
             }

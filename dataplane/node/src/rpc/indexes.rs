@@ -16,7 +16,6 @@ use phoenixmldb_types::value_directory::BuildFailure;
 use phoenixmldb_types::{
     COLUMNS_NAME, DeclaredIndex, DirectoryState, IndexChange, IndexDefinition, MapContainer, NameError,
 };
-use phoenixmldb_xquery::fulltext::WORDS_VERSION;
 use std::sync::Arc;
 use tonic::{Request, Response, Status};
 
@@ -43,8 +42,8 @@ fn failure_text(failure: &BuildFailure, names_documents: bool) -> String {
 fn to_wire(coordinator: &Coordinator, container: &MapContainer) -> Vec<IndexInfo> {
     let changes = &container.index_changes;
     let info = |index: DeclaredIndex| {
-        let directory = container.directory_of(index.definition.name()).map(|directory| &directory.state);
-        let (state, failure) = match directory {
+        let directory = container.directory_of(index.definition.name());
+        let (state, failure) = match directory.map(|directory| &directory.state) {
             Some(DirectoryState::Failed(failure)) => {
                 ("failed", failure_text(failure, coordinator.may_see_names(container)))
             }
@@ -56,7 +55,9 @@ fn to_wire(coordinator: &Coordinator, container: &MapContainer) -> Vec<IndexInfo
             name: index.definition.name().to_owned(),
             definition: index.definition.to_string(),
             state: state.to_owned(),
+            enforced: !failure.is_empty() && directory.is_some_and(|directory| directory.stays_enforced),
             failure,
+            outdated: !index.is_current(),
             version: index.since,
             automatic: index.is_automatic(),
             ..IndexInfo::default()
@@ -94,8 +95,7 @@ impl IndexRpc {
         let (limit, coordinator) = (limit(&request), for_caller(&self.coordinator, &request)?);
         let CreateIndexRequest { container, definition, if_not_exists, call_id: id } = request.into_inner();
         let definition = parse_definition(&coordinator, &container, &definition).await.map_err(status)?;
-        let change =
-            IndexChange::Create { definition: definition.clone(), if_not_exists, words_version: WORDS_VERSION };
+        let change = IndexChange::create(definition.clone(), if_not_exists);
         let changed = coordinator.change_indexes(&container, &change, call_id(id.as_deref())?, limit).await;
         let (container, created) = changed.map_err(status)?;
         let index = to_wire(&coordinator, &container).into_iter().find(|index| index.name == definition.name());
@@ -118,7 +118,7 @@ impl IndexRpc {
         let mut indexes = to_wire(&coordinator, &container);
         if with_counts {
             let counts = coordinator.index_counts(&container, limit).await.map_err(status)?;
-            for (index, (unfit, unspecific)) in indexes.iter_mut().zip(counts) {
+            for (index, (unfit, unspecific)) in indexes.iter_mut().zip(counts).filter(|(index, _)| !index.outdated) {
                 // Text beside numbers is what an index without a type is for.
                 index.unfit = Some(if index.definition.contains(" as ") { unfit } else { 0 });
                 index.unspecific = Some(unspecific);
@@ -140,7 +140,7 @@ impl IndexRpc {
         }
         let name = stored_name(&coordinator, &container, name).await;
         let chosen = Some(name.clone()).filter(|name| !name.is_empty());
-        let change = IndexChange::Rebuild { name: chosen, words_version: WORDS_VERSION, converts: None };
+        let change = IndexChange::rebuild(chosen);
         let changed = coordinator.change_indexes(&container, &change, call_id(id.as_deref())?, limit).await;
         let mut indexes = to_wire(&coordinator, &changed.map_err(status)?.0);
         indexes.retain(|index| index.state == "building" && (!index.automatic || index.name == name));

@@ -1,6 +1,6 @@
 //! The values that a document has in value directories.
 //!
-//! A directory has only the values that its definition names: not the text children or the other namespaces that an extended index
+//! A directory has only the values that its definition names: not the text children or the other namespaces that a local index
 //! adds. A missing value and a JSON null claim nothing.
 
 use crate::limits::INDEXED_VALUES_MAX;
@@ -15,8 +15,8 @@ pub(super) const ANY_INDEX: IndexKey = IndexKey(0);
 
 /// An ordinary index for each path of a directory. They are never stored.
 pub(super) fn part_indexes(directory: &ValueDirectory) -> impl Iterator<Item = DeclaredIndex> + use<> {
-    let index =
-        |part| DeclaredIndex { is_extended: true, is_exhaustive: true, ..DeclaredIndex::new(part, ANY_INDEX, 0) };
+    let format = directory.format;
+    let index = move |part| DeclaredIndex { format, ..DeclaredIndex::new(part, ANY_INDEX, 0) };
     directory.definition.directory_parts().into_iter().map(index)
 }
 
@@ -62,6 +62,12 @@ impl PartValues {
                 self.insert(Posting::number(ANY_INDEX, number), &exact);
             }
         }
+    }
+
+    pub(super) fn add_if_fit(&mut self, value_type: IndexType, text: &str) {
+        let mut added = Self::default();
+        added.add(value_type, text);
+        self.values.append(&mut added.values);
     }
 
     fn insert(&mut self, posting: Posting, exact: &str) {

@@ -81,9 +81,9 @@ impl Indexer {
         Self::of_indexes(indexes, container.index_changes.version)
     }
 
-    /// Computes the terms of a segmented index as postings, for a document that is too large for their positions.
+    /// Computes the postings of one index. Those of a text index are its terms, without positions.
     #[must_use]
-    pub fn of_terms(index: &DeclaredIndex) -> Self {
+    pub fn of_one(index: &DeclaredIndex) -> Self {
         Self::of_indexes(vec![index.clone()], 0)
     }
 

@@ -1,4 +1,4 @@
-//! Finds the [`Mark`]s of a document in a covering index. With them, a query knows which documents the order of the
+//! Finds the [`Mark`]s of a document in an index. With them, a query knows which documents the order of the
 //! values says nothing about, and can skip all others.
 
 use crate::limits::DECIMAL_TEXT_BYTES_MAX;
@@ -10,7 +10,7 @@ use phoenixmldb_xdm::atomic::parse_double;
 /// Whether an index marks the documents that the order of its values says nothing about.
 #[must_use]
 pub fn has_marks(index: &DeclaredIndex) -> bool {
-    index.is_covering && !matches!(index.definition.value_type(), IndexType::Text { .. })
+    !matches!(index.definition.value_type(), IndexType::Text { .. })
 }
 
 /// The last two steps of an index's only path.

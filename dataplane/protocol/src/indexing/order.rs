@@ -1,6 +1,6 @@
 //! Which declared index has the values of a key in order, and can name every document in which the key fails or has no value.
 
-use crate::indexing::marks::{OwnedNode, has_marks};
+use crate::indexing::marks::OwnedNode;
 use crate::indexing::values::indexed_conditions;
 use phoenixmldb_store::posting::Mark;
 use phoenixmldb_types::{DeclaredIndex, IndexType};
@@ -43,13 +43,8 @@ pub fn why_not(index: &DeclaredIndex, order: &ValueOrder) -> Option<&'static str
         let owned = OwnedNode::of(index).zip(order.owner.as_ref());
         owned.is_some_and(|(path, owner)| path.is_child(owner, &order.nodes.name, order.nodes.is_attribute))
     };
-    if !has_marks(index) && !exceptional_marks(index, order).is_empty() {
-        Some("an earlier release has built it; rebuild it with phoenixmldb-cluster index rebuild")
-    } else if order.missing_is_first && !marks_missing() {
-        Some("documents without a value sort first, and only an index whose path names the parent finds them")
-    } else {
-        None
-    }
+    (order.missing_is_first && !marks_missing())
+        .then_some("documents without a value sort first, and only an index whose path names the parent finds them")
 }
 
 /// The first of these indexes that gives the order.

@@ -22,7 +22,7 @@ fn is_indexed(index: &DeclaredIndex, tree: &Tree, row: u32) -> bool {
     let Some(name) = name_at(tree, row) else { return false };
     let is_attribute = tree.kind(row) == NodeKind::Attribute;
     let around = || successors(tree.parent(row), |row| tree.parent(*row)).filter_map(|row| name_at(tree, row));
-    index.definition.paths().iter().any(|path| is_at(path, name, is_attribute, around(), index.is_extended))
+    index.definition.paths().iter().any(|path| is_at(path, name, is_attribute, around()))
 }
 
 /// Adds the texts of a document. Returns false, and adds nothing, if their positions would take too much space.
@@ -57,7 +57,7 @@ pub fn add_texts(
         segment.begin_text(document, path, &rows);
         let text = searched_text(field);
         words(&text).for_each(|word| add_word(segment, word));
-        let fragments = if index.is_extended { word_fragments(field, &text) } else { Vec::new() };
+        let fragments = word_fragments(field, &text);
         if !fragments.is_empty() {
             segment.begin_text(document, ROOT_PATH, &[]);
             fragments.into_iter().for_each(|word| add_word(segment, word));

@@ -9,7 +9,7 @@
 //! store the postings. An element's value is all the text inside the element, which is also what a comparison in a
 //! query sees. A text index takes the words of the text that a search sees, in which some markup ends a word.
 //!
-//! An extended index also gets *additional* values: each text child of an element with several children, and the values
+//! An index also gets *additional* values: each text child of an element with several children, and the values
 //! of nodes with the same local name outside the namespace that its path specifies. They serve `a/text()` and `*:a`.
 
 use crate::error::CoordinatorError;
@@ -20,13 +20,13 @@ use crate::limits::{INDEXED_VALUES_MAX, INDEXED_WORDS_MAX};
 use phoenixmldb_store::DecodeError;
 use phoenixmldb_store::posting::{Posting, Postings};
 use phoenixmldb_types::limits::DOCUMENT_BYTES_MAX;
-use phoenixmldb_types::{DeclaredIndex, IndexPath, IndexType, KeyName, MapContainer, Metadata};
-use phoenixmldb_xdm::json_escapes::{Unescaper, escaped_ranges};
+use phoenixmldb_types::{DeclaredIndex, IndexKey, IndexPath, IndexType, KeyName, MapContainer, Metadata};
+use phoenixmldb_xdm::json_escapes::Unescaper;
 use phoenixmldb_xdm::{EventSink, QName, SinkError, ValueRange};
 use phoenixmldb_xquery::distribute::index_predicates::Condition;
 use phoenixmldb_xquery::distribute::typed_values::{ComparedAs, number_of};
 use phoenixmldb_xquery::fulltext::words::{Form, stems, words};
-use phoenixmldb_xquery::fulltext::{Language, Markup, WORDS_VERSION};
+use phoenixmldb_xquery::fulltext::{Language, Markup};
 use std::borrow::Cow;
 use std::collections::BTreeSet;
 
@@ -50,12 +50,7 @@ pub fn indexed_conditions(
     let with_index = |condition: &Condition| {
         indexes.iter().filter(|index| !index.definition.is_compound()).find_map(|index| {
             let ranges = condition.values.iter().map(|range| searched(index, condition, range));
-            let mut ranges: Vec<ValueRange> = ranges.collect::<Option<_>>()?;
-            if condition.is_untyped_node() {
-                let escaped = ranges.iter().map(escaped_ranges).collect::<Option<Vec<_>>>()?;
-                ranges.extend(escaped.into_iter().flatten());
-            }
-            Some((index.clone(), ranges))
+            Some((index.clone(), ranges.collect::<Option<_>>()?))
         })
     };
     conditions.iter().filter_map(with_index).collect()
@@ -63,18 +58,14 @@ pub fn indexed_conditions(
 
 /// The values to look for in an index to find all documents that one range of a condition accepts. `None`: the index may lack some.
 fn searched(index: &DeclaredIndex, condition: &Condition, range: &ValueRange) -> Option<ValueRange> {
-    let has_path = |is_extended| index.definition.paths().iter().any(|path| has_all(path, condition, is_extended));
-    let needs_extended = condition.is_text_node || condition.any_namespace || !has_path(false);
-    if needs_extended && !(index.is_extended && has_path(true)) {
+    let has_path = |is_loose| index.definition.paths().iter().any(|path| has_all(path, condition, is_loose));
+    if !has_path(true) {
         return None;
     }
-    let needs_unfit_values = needs_extended && matches!(range, ValueRange::Numbers(..));
-    if index.may_lack_metadata() || needs_unfit_values && index.may_lack_unfit_values() {
-        return None;
-    }
+    let needs_additional = condition.is_text_node || condition.any_namespace || !has_path(false);
     let all = || ValueRange::Numbers(f64::NEG_INFINITY, f64::INFINITY);
     // The range of all values does not include additional values that are not of the index's type.
-    let exists = *range == ValueRange::Texts(None, None) && !needs_extended;
+    let exists = *range == ValueRange::Texts(None, None) && !needs_additional;
     let (is_text, values) = (matches!(range, ValueRange::Texts(..)), || range.clone());
     match (index.definition.value_type(), condition.compared_as) {
         (IndexType::Any, ComparedAs::Untyped) => Some(values()),
@@ -85,7 +76,7 @@ fn searched(index: &DeclaredIndex, condition: &Condition, range: &ValueRange) ->
         | (IndexType::DateTime, ComparedAs::DateTime)
         | (IndexType::Boolean, ComparedAs::Boolean) => Some(values()),
         (IndexType::Date | IndexType::DateTime | IndexType::Boolean, ComparedAs::Untyped) => exists.then(all),
-        (IndexType::Text { stems_of, without_stop_words }, compared_as) if index.words_version == WORDS_VERSION => {
+        (IndexType::Text { stems_of, without_stop_words }, compared_as) => {
             let language = stems_of.and_then(Language::find);
             let ValueRange::Texts(Some(from), Some(to)) = values() else { return None };
             let (form, from, to) = match compared_as {
@@ -111,7 +102,7 @@ fn searched(index: &DeclaredIndex, condition: &Condition, range: &ValueRange) ->
             (!is_left_out).then(|| ValueRange::Texts(Some(from.clone()), Some(to.clone())))
         }
         (IndexType::Any | IndexType::String | IndexType::Number, _)
-        | (IndexType::Date | IndexType::DateTime | IndexType::Boolean | IndexType::Text { .. }, _) => None,
+        | (IndexType::Date | IndexType::DateTime | IndexType::Boolean, _) => None,
     }
 }
 
@@ -148,11 +139,6 @@ impl IndexTerms {
 
 /// Adds the words of one value of an index of texts.
 fn add_words(index: &DeclaredIndex, postings: &mut BTreeSet<Posting>, value: &str) {
-    if index.words_version != WORDS_VERSION {
-        // It has words as another release finds them.
-        *postings = BTreeSet::from([Posting::any(index.key)]);
-        return;
-    }
     let terms = IndexTerms::of(index);
     for word in words(value) {
         terms.each(word, |term| postings.extend([Posting::text(index.key, term)]));
@@ -164,49 +150,47 @@ fn add_words(index: &DeclaredIndex, postings: &mut BTreeSet<Posting>, value: &st
 }
 
 /// Whether all nodes that a condition may be about are at this path.
-fn has_all(path: &IndexPath, condition: &Condition, is_extended: bool) -> bool {
+fn has_all(path: &IndexPath, condition: &Condition, is_loose: bool) -> bool {
     match path {
         IndexPath::Metadata(key) => condition.is_metadata && *condition.name.local == **key,
         IndexPath::Nodes { is_rooted, parents, node } => {
             !condition.is_metadata
                 && node.is_attribute == condition.is_attribute
                 && *condition.name.local == *node.name.local
-                && (condition.any_namespace || fits(&condition.name, &node.name, is_extended))
-                && is_inside(parents, condition.parents.iter(), is_extended)
+                && (condition.any_namespace || fits(&condition.name, &node.name, is_loose))
+                && is_inside(parents, condition.parents.iter(), is_loose)
                 && (!is_rooted || condition.is_rooted && condition.parents.len() == parents.len())
         }
     }
 }
 
-/// Whether an element or attribute is at a path. `around` has the names of its ancestors, the nearest first.
+/// Whether an element or attribute, in any namespace, is at a path. `around` has the names of its ancestors, the nearest first.
 pub fn is_at<'a>(
     path: &IndexPath,
     name: &QName,
     is_attribute: bool,
     mut around: impl Iterator<Item = &'a QName>,
-    any_namespace: bool,
 ) -> bool {
     let IndexPath::Nodes { is_rooted, parents, node } = path else { return false };
     node.is_attribute == is_attribute
         && *name.local == *node.name.local
-        && (any_namespace || has_name(name, &node.name))
-        && is_inside(parents, &mut around, any_namespace)
+        && is_inside(parents, &mut around, true)
         && (!is_rooted || around.next().is_none())
 }
 
 /// Whether the elements around a node, the nearest first, begin with these, of which the nearest is the last.
-fn is_inside<'a>(parents: &[KeyName], mut around: impl Iterator<Item = &'a QName>, is_extended: bool) -> bool {
-    parents.iter().rev().all(|parent| around.next().is_some_and(|name| fits(name, parent, is_extended)))
+fn is_inside<'a>(parents: &[KeyName], mut around: impl Iterator<Item = &'a QName>, is_loose: bool) -> bool {
+    parents.iter().rev().all(|parent| around.next().is_some_and(|name| fits(name, parent, is_loose)))
 }
 
-/// In the path of an extended index, a name without a namespace stands for that name in any namespace.
-fn fits(name: &QName, step: &KeyName, is_extended: bool) -> bool {
-    has_name(name, step) || is_extended && step.uri.is_empty() && *name.local == *step.local
+/// With `is_loose`, a name without a namespace stands for that name in any namespace.
+fn fits(name: &QName, step: &KeyName, is_loose: bool) -> bool {
+    has_name(name, step) || is_loose && step.uri.is_empty() && *name.local == *step.local
 }
 
 /// The indexes for which a write carries entries.
 pub fn posted_indexes(container: &MapContainer) -> Vec<DeclaredIndex> {
-    container.stored_indexes().into_iter().filter(|index| !index.is_segmented).collect()
+    container.stored_indexes().into_iter().filter(|index| !index.definition.has_word_positions()).collect()
 }
 
 /// An index that gets the value of a node.
@@ -267,6 +251,8 @@ pub struct ValueCollector {
     index_version: u64,
     /// A compound index is followed by its leading paths.
     found: Vec<Found>,
+    /// Every document matches every condition of these indexes, so nodes of the previous release that read them miss nothing.
+    outdated: Vec<IndexKey>,
     /// The number of each value directory, and how many paths it has.
     directories: Vec<(u64, usize)>,
     is_json: bool,
@@ -296,8 +282,10 @@ impl ValueCollector {
             std::iter::once(index).chain(leading)
         };
         let posted = |index| Found { index, values: Values::Posted(BTreeSet::new(), Marks::default()) };
+        let (indexes, outdated): (Vec<_>, Vec<_>) = indexes.into_iter().partition(DeclaredIndex::is_current);
         Self {
             index_version,
+            outdated: outdated.iter().map(|index| index.key).collect(),
             found: indexes.into_iter().flat_map(with_leading).map(posted).collect(),
             directories: Vec::new(),
             is_json: false,
@@ -321,8 +309,7 @@ impl ValueCollector {
 
     pub fn add_metadata(&mut self, metadata: Option<&Metadata>) {
         for (key, value) in metadata.iter().flat_map(|metadata| metadata.values()) {
-            let indexes =
-                self.indexes_with(None, |path, _| matches!(path, IndexPath::Metadata(wanted) if wanted == key));
+            let indexes = self.indexes_with(None, |path| matches!(path, IndexPath::Metadata(wanted) if wanted == key));
             self.add(&indexes, value);
         }
     }
@@ -340,7 +327,7 @@ impl ValueCollector {
 
     /// Returns the postings of the document, and is then ready for the next one.
     pub fn take(&mut self) -> Postings {
-        let mut entries = BTreeSet::new();
+        let mut entries = BTreeSet::from_iter(self.outdated.iter().copied().map(Posting::any));
         let mut all = self.found.iter_mut().filter_map(|found| match &mut found.values {
             Values::Posted(postings, marks) => Some((&found.index, std::mem::take(postings), std::mem::take(marks))),
             Values::Claimed(_) => None,
@@ -383,15 +370,13 @@ impl ValueCollector {
         }
     }
 
-    /// The indexes with such a path, for a node with this name or for metadata. The second argument of `is_wanted` says whether
-    /// any namespace will do.
-    fn indexes_with(&self, name: Option<&QName>, is_wanted: impl Fn(&IndexPath, bool) -> bool) -> Vec<Target> {
+    /// The indexes with such a path, for a node with this name or for metadata.
+    fn indexes_with(&self, name: Option<&QName>, is_wanted: impl Fn(&IndexPath) -> bool) -> Vec<Target> {
         let target = |(place, Found { index, .. }): (usize, &Found)| {
-            let mut paths =
-                index.definition.paths().iter().filter(|path| is_wanted(path, index.is_extended)).peekable();
+            let mut paths = index.definition.paths().iter().filter(|path| is_wanted(path)).peekable();
             paths.peek()?;
             let is_named = paths.any(|path| match path {
-                IndexPath::Nodes { node, .. } => name.is_some_and(|name| fits(name, &node.name, index.is_extended)),
+                IndexPath::Nodes { node, .. } => name.is_some_and(|name| fits(name, &node.name, true)),
                 IndexPath::Metadata(_) => true,
             });
             Some(Target { place, is_additional: !is_named })
@@ -401,9 +386,7 @@ impl ValueCollector {
 
     /// The indexes of an element or attribute inside the open elements.
     fn indexes_of(&self, name: &QName, is_attribute: bool) -> Vec<Target> {
-        self.indexes_with(Some(name), |path, any_namespace| {
-            is_at(path, name, is_attribute, self.names.iter().rev(), any_namespace)
-        })
+        self.indexes_with(Some(name), |path| is_at(path, name, is_attribute, self.names.iter().rev()))
     }
 
     fn add(&mut self, targets: &[Target], value: &str) {
@@ -428,15 +411,23 @@ impl ValueCollector {
         }
     }
 
-    /// Ends the current text child of the innermost element, and adds its value to the extended indexes.
+    /// See [`claims_joined_text`](phoenixmldb_types::migrations::IndexFormat::claims_joined_text).
+    fn add_joined_claims(&mut self, element: &IndexedElement) {
+        for target in element.targets.iter().filter(|target| !target.is_additional && !element.is_json_null) {
+            if let Found { index, values: Values::Claimed(claimed) } = &mut self.found[target.place]
+                && index.format.claims_joined_text()
+            {
+                claimed.add_if_fit(index.definition.value_type(), &self.text[element.from..]);
+            }
+        }
+    }
+
+    /// Ends the current text child of the innermost element, and adds its value to the indexes.
     fn end_text_child(&mut self) {
         let Some(Some(element)) = self.open.last_mut() else { return };
         let value = &self.text[std::mem::replace(&mut element.child_from, self.text.len())..];
-        for target in &element.targets {
-            let found = &mut self.found[target.place];
-            if found.index.is_extended && !value.is_empty() {
-                found.add(value, true);
-            }
+        for target in element.targets.iter().filter(|_| !value.is_empty()) {
+            self.found[target.place].add(value, true);
         }
     }
 }
@@ -521,6 +512,7 @@ impl EventSink for ValueCollector {
         }
         if let Some(element) = self.open.pop().flatten() {
             self.add_element(&element);
+            self.add_joined_claims(&element);
         }
         if self.open.iter().all(Option::is_none) {
             self.text.clear();

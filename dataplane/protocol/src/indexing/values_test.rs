@@ -3,6 +3,8 @@
 use super::*;
 use crate::indexing::indexer::{Indexer, inherit_metadata, with_postings};
 use phoenixmldb_store::EncodedDocument;
+use phoenixmldb_store::posting::Mark::{Missing, NotDecimal, Several};
+use phoenixmldb_types::migrations::IndexFormat;
 use phoenixmldb_types::{ContainerId, ContainerName, IndexChanges, IndexDefinition, IndexKey, Metadata};
 use phoenixmldb_xdm::ParseOptions;
 use phoenixmldb_xquery::distribute::FragmentPlan;
@@ -12,22 +14,22 @@ fn conditions(query: &str) -> Vec<Condition> {
     FragmentPlan::analyze(&fragment).unwrap().conditions(&[], crate::time::utc(0))
 }
 
-fn extended(definition: &str) -> DeclaredIndex {
-    DeclaredIndex { is_extended: true, ..declared(1, definition) }
-}
-
 fn declared(key: u32, definition: &str) -> DeclaredIndex {
-    let definition = IndexDefinition::parse(definition).unwrap();
-    DeclaredIndex {
-        words_version: WORDS_VERSION,
-        is_exhaustive: true,
-        ..DeclaredIndex::new(definition, IndexKey(key), 1)
-    }
+    DeclaredIndex::new(IndexDefinition::parse(definition).unwrap(), IndexKey(key), 1)
 }
 
-/// The entries of a document in indexes with these definitions; the first one has the key 1.
+/// The entries of a document, apart from marks, in indexes with these definitions; the first one has the key 1.
 fn entries(definitions: &[&str], xml: &str) -> BTreeSet<Posting> {
-    entries_in((1..).zip(definitions).map(|(key, text)| declared(key, text)).collect(), xml)
+    let indexes = Vec::from_iter((1..).zip(definitions).map(|(key, text)| declared(key, text)));
+    let document = EncodedDocument::from_xml(xml.as_bytes(), &ParseOptions::default()).unwrap();
+    let of_texts = indexes.iter().filter(|index| index.definition.has_word_positions());
+    let terms = of_texts.flat_map(|index| Indexer::of_one(index).postings(&document).unwrap().entries);
+    let mut all = BTreeSet::from_iter(terms);
+    all.extend(entries_in(indexes, xml));
+    all.retain(|posting| {
+        [Several, NotDecimal, Missing].iter().all(|mark| *posting != Posting::mark(posting.index(), *mark))
+    });
+    all
 }
 
 fn container(version: u64, added: Vec<DeclaredIndex>) -> MapContainer {
@@ -80,9 +82,9 @@ fn postings_are_the_values_that_comparisons_see() {
     let xml = "<r id='x'><a>1<b> 2</b></a><a><a>7</a>.5 </a><a/><a>NaN</a><c id='3' xmlns='u'>9</c></r>";
     let text = |index, text| Posting::text(index, text);
     let of_a = |index| {
-        let texts = ["1 2", "7", "7.5 ", "", "NaN"].map(|value| text(index, value));
-        let numbers = [Posting::number(index, 7.0), Posting::number(index, 7.5), Posting::no_number(index)];
-        texts.into_iter().chain(numbers)
+        let texts = ["1 2", "1", "7", "7.5 ", ".5 ", "", "NaN"].map(|value| text(index, value));
+        let numbers = [1.0, 7.0, 7.5, 0.5].map(|number| Posting::number(index, number));
+        texts.into_iter().chain(numbers).chain([Posting::no_number(index)])
     };
     let of_id = |index| [text(index, "x"), text(index, "3"), Posting::number(index, 3.0), Posting::no_number(index)];
     let expected: BTreeSet<Posting> = of_a(a).chain(of_id(id)).chain(of_a(both)).chain(of_id(both)).collect();
@@ -91,12 +93,12 @@ fn postings_are_the_values_that_comparisons_see() {
 }
 
 #[test]
-fn a_name_without_a_namespace_stands_for_any_in_an_extended_index() {
+fn a_name_without_a_namespace_stands_for_any() {
     let in_namespace = conditions("$D/Q{u}p[Q{u}name = 'Ada']");
     let answers = |index: DeclaredIndex| !indexed_conditions(&[index], &in_namespace).is_empty();
-    assert!(answers(extended("name")) && answers(extended("/p/name")));
-    assert!(!answers(declared(1, "name")) && !answers(extended("Q{v}p/name")));
-    let found = entries_in(vec![extended("/p/name")], "<p xmlns='u'><name>Ada</name></p>");
+    assert!(answers(declared(1, "name")) && answers(declared(1, "/p/name")));
+    assert!(!answers(declared(1, "Q{v}p/name")));
+    let found = entries_in(vec![declared(1, "/p/name")], "<p xmlns='u'><name>Ada</name></p>");
     assert!(found.contains(&Posting::text(IndexKey(1), "Ada")));
 }
 
@@ -145,29 +147,12 @@ fn nested_text_indexes_each_have_the_words_of_their_own_node() {
 }
 
 #[test]
-fn a_text_index_of_an_earlier_tokenizer_is_unused_and_matches_everything() {
-    let old = [DeclaredIndex { words_version: 1, ..declared(1, "n as text") }];
-    assert!(indexed_conditions(&old, &conditions("$D/a[n contains text 'x']")).is_empty());
-    assert_eq!(entries_in(old.to_vec(), "<a><n>x</n></a>"), BTreeSet::from([Posting::any(IndexKey(1))]));
-}
-
-#[test]
-fn an_index_of_an_earlier_release_answers_only_where_it_is_complete() {
-    for (definition, query, expected) in [
-        ("metadata(s) as string", "$D/o[dbxml:metadata('s') = 'x']", false),
-        ("v", "$D/o[Q{u}v > 1]", false),
-        ("v", "$D/o[*:v > 1]", false),
-        ("v", "$D/o[v/text() > 1]", false),
-        ("o/@d as date", "$D/Q{u}o[@d > xs:date('2026-01-01')]", false),
-        ("v", "$D/o[v > 1]", true),
-        ("v", "$D/o[Q{u}v = 'x']", true),
-        ("Q{u}v", "$D/o[Q{u}v > 1]", true),
-    ] {
-        let answers = |is_exhaustive| {
-            let index = DeclaredIndex { is_exhaustive, ..extended(definition) };
-            !indexed_conditions(&[index], &conditions(query)).is_empty()
-        };
-        assert_eq!([false, true].map(answers), [expected, true], "{definition}: {query}");
+fn an_outdated_index_is_unused_and_matches_everything() {
+    for definition in ["n", "absent as number", "(n, m)", "metadata(n)", "metadata(n) as text"] {
+        let old = DeclaredIndex { format: IndexFormat::default(), since: 0, ..declared(1, definition) };
+        assert_eq!(container(1, vec![old.clone()]).usable_indexes(true), [], "{definition}");
+        let found = entries_in(vec![old, declared(2, "n as string")], "<a><n>x</n></a>");
+        assert_eq!(found, [Posting::any(IndexKey(1)), Posting::text(IndexKey(2), "x")].into(), "{definition}");
     }
 }
 
@@ -215,7 +200,7 @@ fn an_index_answers_conditions_on_all_of_its_nodes_alone() {
 }
 
 #[test]
-fn an_extended_index_has_text_children_and_other_namespaces() {
+fn an_index_has_text_children_and_other_namespaces() {
     for (xml, values) in [
         ("<a>x</a>", &["x"][..]),
         ("<a>x<b>y</b>z</a>", &["xyz", "x", "z"]),
@@ -225,7 +210,7 @@ fn an_extended_index_has_text_children_and_other_namespaces() {
         ("<a xmlns='u'>x</a>", &["x"]),
     ] {
         let expected: BTreeSet<Posting> = values.iter().map(|value| Posting::text(IndexKey(1), value)).collect();
-        assert_eq!(entries_in(vec![extended("a as string")], xml), expected, "{xml}");
+        assert_eq!(entries(&["a as string"], xml), expected, "{xml}");
     }
 }
 
@@ -238,25 +223,24 @@ fn only_values_that_the_definition_names_count_as_unfit() {
         ("Q{v}a as number", "<a xmlns='u'>x</a>", false),
         ("a as number", "<a> <b>5</b> </a>", false),
     ] {
-        let found = entries_in(vec![extended(definition)], xml);
+        let found = entries_in(vec![declared(1, definition)], xml);
         assert_eq!(found.contains(&Posting::no_number(IndexKey(1))), is_unfit, "{definition}: {xml}");
         assert_eq!(found.contains(&Posting::additional_no_number(IndexKey(1))), !is_unfit, "{definition}: {xml}");
     }
 }
 
 #[test]
-fn only_extended_indexes_answer_text_nodes_and_wildcards() {
+fn indexes_answer_text_nodes_and_wildcards() {
     for (definition, query) in
         [("a", "$D/r[a/text() = 'x']"), ("r/a", "$D/r[*:a = 1]"), ("Q{u}a", "$D/*:r[*:a/text() = 'x']")]
     {
         let answers = |index: DeclaredIndex| !indexed_conditions(&[index], &conditions(query)).is_empty();
-        assert!(answers(extended(definition)) && !answers(declared(1, definition)), "{definition}: {query}");
+        assert!(answers(declared(1, definition)), "{definition}: {query}");
     }
 }
 
 #[test]
-fn a_covering_index_marks_what_its_values_do_not_show() {
-    use phoenixmldb_store::posting::Mark::{Missing, NotDecimal, Several};
+fn an_index_marks_what_its_values_do_not_show() {
     for (definition, xml, expected) in [
         ("o/v", "<o><v>1.5</v></o>", &[][..]),
         ("o/v", "<other/>", &[]),
@@ -273,7 +257,7 @@ fn a_covering_index_marks_what_its_values_do_not_show() {
         ("v", "<o/>", &[]),
         ("o/v as text", "<r><o/><o><v>a</v><v>b</v></o></r>", &[]),
     ] {
-        let found = entries_in(vec![DeclaredIndex { is_covering: true, ..extended(definition) }], xml);
+        let found = entries_in(vec![declared(1, definition)], xml);
         let is_marked = |mark: &_| found.contains(&Posting::mark(IndexKey(1), *mark));
         let marks: Vec<_> = [Several, NotDecimal, Missing].into_iter().filter(is_marked).collect();
         assert_eq!(marks, expected, "{definition}: {xml}");

@@ -5,6 +5,7 @@ use super::keys::IndexKeys;
 use crate::block;
 use crate::codec::{Reader, Writer};
 use crate::kv::{Cf, KvError, Snapshot};
+use phoenixmldb_types::migrations::ColumnFormat;
 use phoenixmldb_types::{DocumentName, Timestamp};
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -17,6 +18,7 @@ pub struct Segment {
     pub inexact: u32,
     /// The work that it took, in millionths of the most that one segment may take.
     pub fill_ppm: u32,
+    pub format: ColumnFormat,
 }
 
 /// Entries of the journal that did not fit into one segment.
@@ -60,9 +62,13 @@ impl Manifest {
         writer = name(writer, self.built_until.as_ref());
         writer = name(writer, self.window.as_ref().map(|window| &window.after));
         writer = writer.varint(self.window.as_ref().map_or(0, |window| window.end)).varint(self.segments.len() as u64);
-        for Segment { id, documents, removed, inexact, fill_ppm } in &self.segments {
+        for Segment { id, documents, removed, inexact, fill_ppm, .. } in &self.segments {
             let numbers = [*documents, *removed, *inexact, *fill_ppm].map(u64::from);
             writer = numbers.into_iter().fold(writer.varint(*id), Writer::varint);
+        }
+        // Earlier releases encode the manifest of an update again, and all replicas must store the same bytes.
+        if self.segments.iter().any(|segment| segment.format != ColumnFormat::default()) {
+            writer = self.segments.iter().map(|segment| segment.format.0.into()).fold(writer, Writer::varint);
         }
         block::encode(&writer.finish())
     }
@@ -84,7 +90,13 @@ impl Manifest {
                 removed: read_u32(reader)?,
                 inexact: read_u32(reader)?,
                 fill_ppm: read_u32(reader)?,
+                format: ColumnFormat::default(),
             });
+        }
+        if !reader.is_empty() {
+            for segment in &mut segments {
+                segment.format = ColumnFormat(read_u32(reader)?);
+            }
         }
         let window = after.map(|after| Window { end, after });
         Ok(Self { revision, newest, built_until, built_documents, window, segments })

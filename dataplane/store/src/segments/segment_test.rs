@@ -38,7 +38,14 @@ fn first_update(documents: &[Vec<Vec<String>>]) -> SegmentUpdate {
             }
         }
     }
-    let segment = Segment { id: 1, documents: writer.documents(), removed: 0, inexact: 0, fill_ppm: 7 };
+    let segment = Segment {
+        id: 1,
+        documents: writer.documents(),
+        removed: 0,
+        inexact: 0,
+        fill_ppm: 7,
+        format: Default::default(),
+    };
     let window = Some(Window { end: 9, after: name(1) });
     SegmentUpdate {
         container: ContainerId(2),

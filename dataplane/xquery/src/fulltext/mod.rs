@@ -44,4 +44,3 @@ pub use language::Language;
 pub use markup::{Markup, searched_text};
 pub use search::Search;
 pub use selection::{NeededWord, Selection, needed_words};
-pub use words::WORDS_VERSION;

@@ -14,9 +14,6 @@ use std::borrow::Cow;
 use std::ops::Range;
 use unicode_segmentation::{UWordBoundIndices, UnicodeSegmentation};
 
-/// The version of tokenization and normalization. Queries ignore an index of another version, which may lack words.
-pub const WORDS_VERSION: u32 = 4;
-
 /// The words of a text, in order. For a node, see [`searched_text`](super::markup::searched_text).
 pub fn words(text: &str) -> impl Iterator<Item = &str> {
     word_ranges(text).map(|range| &text[range])
@@ -293,8 +290,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn another_version_of_unicode_needs_another_version_of_words() {
-        assert_eq!((WORDS_VERSION, unicode_segmentation::UNICODE_VERSION), (4, (17, 0, 0)));
+    fn another_version_of_unicode_outdates_text_indexes() {
+        assert_eq!(unicode_segmentation::UNICODE_VERSION, (17, 0, 0), "raise WORDS_SINCE in types::migrations");
     }
 
     #[test]

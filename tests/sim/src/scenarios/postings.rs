@@ -21,7 +21,7 @@ pub(super) async fn an_index_includes_the_write_of_a_node_that_does_not_know_it(
     let mut map = ClusterMap::clone(&world.map());
     map.version += 1;
     let rebuild = IndexChange::Rebuild { name: None, words_version: 0, converts: None };
-    change_container(&mut map.containers[0], &rebuild, 0).unwrap();
+    change_container(&mut map.containers[0], &rebuild, map.generation, 0).unwrap();
     let mut delays_ms = [0, 0, 0, 0, 3_600_000].into_iter();
     world.spread_map(map.clone(), &mut || delays_ms.next().unwrap());
     let shards: Vec<_> = map.shards.shards.iter().map(|shard| shard.id).collect();

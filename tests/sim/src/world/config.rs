@@ -1,5 +1,6 @@
 //! The configuration of a simulated cluster, and the map that it begins with.
 
+use phoenixmldb_types::migrations::IndexFormat;
 use phoenixmldb_types::shard_map::{Epoch, HashRange, Replica, Shard, ShardMap};
 use phoenixmldb_types::{
     ClusterId, ClusterMap, ContainerId, ContainerName, Index, IndexChanges, MapContainer, MapNode, NodeName, RaftId,
@@ -150,7 +151,8 @@ pub(crate) fn indexes() -> BTreeSet<Index> {
 }
 
 pub(super) fn container(id: u64, name: ContainerName, shard_key_path: Option<ShardKeyPath>) -> MapContainer {
-    let (indexes, index_changes) = (indexes(), IndexChanges::default());
+    let (indexes, index_changes) =
+        (indexes(), IndexChanges { first_format: IndexFormat::CURRENT, ..IndexChanges::default() });
     let (id, created_ms, strip_whitespace) = (ContainerId(id), 0, false);
     MapContainer {
         name,

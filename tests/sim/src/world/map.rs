@@ -108,7 +108,7 @@ impl World {
         map.version += 1;
         for container in map.containers.iter_mut().filter(|container| container.name == *name) {
             // A refusal changes nothing.
-            drop(change_container(container, change, 0));
+            drop(change_container(container, change, map.generation, 0));
         }
         self.spread_at_random(map);
     }
