@@ -6,6 +6,8 @@ use crate::segment::{NamedRows, Segment};
 use crate::values::{UNKNOWN, ValueKind, Values};
 use fixedbitset::FixedBitSet;
 use phoenixmldb_xdm::ValueRange;
+use phoenixmldb_xdm::atomic::json_number;
+use phoenixmldb_xdm::json::ITEM;
 use phoenixmldb_xdm::names::XML_NAMESPACE;
 use phoenixmldb_xquery::distribute::index_predicates::Condition;
 use phoenixmldb_xquery::distribute::typed_values::{ComparedAs, number_of, tokens};
@@ -97,7 +99,7 @@ impl<'a> ColumnCondition<'a> {
 
     /// For each code, whether a row with it may satisfy the condition.
     fn codes(&self, values: &Values) -> Vec<bool> {
-        let Condition { compared_as, is_text_node, .. } = *self.condition;
+        let Condition { compared_as, is_text_node, json, .. } = *self.condition;
         let dictionary = &values.dictionary;
         let mut codes = vec![false; dictionary.len() as usize + 1];
         codes[UNKNOWN as usize] = values.has_unknown;
@@ -139,8 +141,21 @@ impl<'a> ColumnCondition<'a> {
             entries.iter_mut().zip(&dictionary.kinds).for_each(|(entry, kind)| *entry |= *kind == ValueKind::Mixed);
         }
         for ((at, entry), kind) in (0..).zip(entries).zip(&dictionary.kinds) {
-            if *kind == ValueKind::Long {
-                *entry = self.accepts_summary(dictionary.text(at));
+            match kind {
+                ValueKind::Long => *entry = self.accepts_summary(dictionary.text(at)),
+                // An alternative may ask only for the node, which an empty array is too.
+                ValueKind::JsonArray => {
+                    *entry = json.by_string_value || self.ranges.contains(&&ValueRange::Texts(None, None))
+                }
+                ValueKind::JsonNumber if json.by_canonical_number && json_number::is_respelled(dictionary.text(at)) => {
+                    let canonical = json_number::canonical(&dictionary.text(at).into());
+                    *entry |= self.listed.binary_search(&canonical.as_str()).is_ok();
+                }
+                ValueKind::Text
+                | ValueKind::Mixed
+                | ValueKind::JsonNumber
+                | ValueKind::JsonBoolean
+                | ValueKind::JsonNull => {}
             }
         }
         codes
@@ -168,8 +183,19 @@ impl<'a> ColumnCondition<'a> {
         if self.condition.compared_as == ComparedAs::Id {
             found.union_with(&segment.paths.declaring_ids);
         }
+        // The paths that the condition is about, and those of the items of their JSON arrays. Parents precede their children.
+        let mut is_compared = vec![false; segment.paths.all.len()];
+        let has_arrays = !segment.paths.json.is_clear();
         for path in 1..segment.paths.all.len() as u32 {
-            let rows = self.rows(segment, path)?;
+            let own = segment.path(path);
+            let mut rows = self.rows(segment, path)?;
+            if has_arrays && is_compared[own.parent as usize] && !own.is_attribute {
+                rows = match (rows, segment.rows_named(path, ITEM)?) {
+                    (only, NamedRows::None) | (NamedRows::None, only) => only,
+                    _ => NamedRows::All,
+                };
+            }
+            is_compared[path as usize] = !matches!(rows, NamedRows::None);
             if matches!(rows, NamedRows::None) || self.is_ruled_out(segment, path) {
                 continue;
             }

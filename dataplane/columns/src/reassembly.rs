@@ -56,10 +56,11 @@ impl<'s> Reassembly<'s> {
             let has_rows = |name: &QName| !matches!(segment.rows_named(path, &name.local), Some(NamedRows::None));
             names.iter().any(|name| segment.path(path).may_be_named(name) && has_rows(name))
         };
+        let contents = parts.contents_of(!segment.paths.json.is_clear());
         for (number, path) in all.iter().enumerate().skip(1).rev() {
             let has_content = match path.is_attribute {
-                true => lists(&parts.attributes, number as u32) || lists(&parts.contents, path.parent),
-                false => lists(&parts.contents, number as u32),
+                true => lists(&parts.attributes, number as u32) || lists(&contents, path.parent),
+                false => lists(&contents, number as u32),
             };
             if has_content || kept[number].is_some() || !path.is_attribute && lists(&parts.places, number as u32) {
                 kept[number] = Some(has_content);
@@ -93,7 +94,7 @@ impl<'s> Reassembly<'s> {
         let has_texts = |kept: &KeptPath<'s>| {
             kept.route.down(document).all(|row| {
                 kept.value(self.segment, row)
-                    .is_some_and(|(_, kind)| !matches!(kind, ValueKind::Mixed | ValueKind::Long))
+                    .is_some_and(|(_, kind)| !matches!(kind, ValueKind::Mixed | ValueKind::Long | ValueKind::JsonArray))
             })
         };
         !self.segment.irregular().contains(document as usize)

@@ -23,6 +23,9 @@ pub(crate) enum ValueKind {
     Mixed = 3,
     /// The [summary](crate::long_values) of a text or of mixed content.
     Long = 4,
+    JsonBoolean = 5,
+    /// Its text is empty. The items are rows of the path below it.
+    JsonArray = 6,
 }
 
 #[derive(Debug, Default)]
@@ -88,6 +91,8 @@ impl Values {
             1 => ValueKind::JsonNumber,
             2 => ValueKind::JsonNull,
             3 => ValueKind::Mixed,
+            5 => ValueKind::JsonBoolean,
+            6 => ValueKind::JsonArray,
             _ => ValueKind::Long,
         };
         let kinds = unpack(reader, entries)?.into_iter().map(kind).collect();
@@ -174,7 +179,10 @@ impl ValuesWriter {
         let dictionary = &self.dictionary;
         let is_useful = dictionary.len() >= FILTERED_ENTRIES_MIN
             && !self.codes.contains(&UNKNOWN)
-            && !dictionary.kinds.iter().any(|kind| matches!(kind, ValueKind::Mixed | ValueKind::Long));
+            && !dictionary
+                .kinds
+                .iter()
+                .any(|kind| matches!(kind, ValueKind::Mixed | ValueKind::Long | ValueKind::JsonArray));
         is_useful.then(|| ValueFilter::of((0..dictionary.len()).map(|entry| dictionary.text(entry))))
     }
 

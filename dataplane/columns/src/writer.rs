@@ -12,8 +12,8 @@ use crate::values::{ValueKind, ValuesWriter};
 use hashbrown::HashMap;
 use phoenixmldb_store::KvError;
 use phoenixmldb_store::codec::Writer;
-use phoenixmldb_xdm::atomic::json_number;
 use phoenixmldb_xdm::json_escapes::Unescaper;
+use phoenixmldb_xdm::json_values::{JsonValue, JsonValues};
 use phoenixmldb_xdm::names::is_xml_id;
 use phoenixmldb_xdm::{EventSink, QName, SinkError, Str};
 use std::collections::BTreeMap;
@@ -85,6 +85,7 @@ struct PendingDocument {
     texts: String,
     attribute_values: String,
     unescaper: Unescaper,
+    json_values: JsonValues,
     is_json: bool,
     is_irregular: bool,
     declares_ids: bool,
@@ -197,6 +198,7 @@ impl ColumnWriter {
         document.texts.clear();
         document.attribute_values.clear();
         document.unescaper = Unescaper::default();
+        document.json_values = JsonValues::default();
     }
 
     #[must_use]
@@ -313,12 +315,14 @@ impl EventSink for ColumnWriter {
     fn start_json(&mut self) -> Result<(), SinkError> {
         self.document.is_json = true;
         self.document.unescaper = Unescaper::for_json();
+        self.document.json_values = JsonValues::for_json();
         Ok(())
     }
 
     fn start_element(&mut self, name: &QName) -> Result<(), SinkError> {
         let Some(node) = self.node_of(name, false) else { return Ok(()) };
         self.add_markup(true)?;
+        self.document.json_values.start_element(name);
         let PendingDocument { nodes, open, texts, .. } = &mut self.document;
         open.push(OpenElement {
             node: nodes.len(),
@@ -337,14 +341,8 @@ impl EventSink for ColumnWriter {
         }
         let Some(node) = self.node_of(name, true) else { return Ok(()) };
         self.document.declares_ids |= is_id && !is_xml_id(name);
-        let PendingDocument { nodes, open, attribute_values, is_json, .. } = &mut self.document;
-        if let Some(element) = open.last_mut().filter(|_| *is_json && name.local == "type" && name.uri.is_empty()) {
-            element.kind = match value {
-                "number" => ValueKind::JsonNumber,
-                "null" => ValueKind::JsonNull,
-                _ => ValueKind::Text,
-            };
-        }
+        let PendingDocument { nodes, attribute_values, json_values, .. } = &mut self.document;
+        json_values.attribute(name, value);
         attribute_values.push_str(value);
         let value = Some((attribute_values.len() - value.len()..attribute_values.len(), ValueKind::Text));
         nodes.push(PendingNode { value, ..node });
@@ -352,7 +350,7 @@ impl EventSink for ColumnWriter {
     }
 
     fn end_element(&mut self) -> Result<(), SinkError> {
-        let PendingDocument { nodes, open, texts, unescaper, is_json, .. } = &mut self.document;
+        let PendingDocument { nodes, open, texts, unescaper, json_values, .. } = &mut self.document;
         unescaper.end_element();
         let Some(element) = open.pop() else { return Ok(()) };
         let text = &texts[element.text_start..];
@@ -362,14 +360,21 @@ impl EventSink for ColumnWriter {
             let child = children.find(|node| !self.paths.all[node.path as usize].is_attribute);
             element.elements == 1 && child.is_some_and(|child| child.value.is_some())
         };
-        let is_stored = match element.kind {
-            ValueKind::Text | ValueKind::Long => true,
-            ValueKind::JsonNumber => is_short && json_number::is_valid(text),
-            ValueKind::JsonNull => text.is_empty(),
-            // The values of records would only repeat those of their fields.
-            ValueKind::Mixed => !*is_json && (element.has_words || element.elements == 0 || is_wrapper()),
+        let range = element.text_start..texts.len();
+        let stored_if = |is_stored: bool, kind| is_stored.then(|| (range.clone(), kind));
+        let value = match json_values.end_element(text) {
+            Some(JsonValue::Number) => stored_if(is_short, ValueKind::JsonNumber),
+            Some(JsonValue::Boolean(_)) => stored_if(true, ValueKind::JsonBoolean),
+            Some(JsonValue::Null) => stored_if(true, ValueKind::JsonNull),
+            Some(JsonValue::Array) => Some((0..0, ValueKind::JsonArray)),
+            Some(JsonValue::Object) => None,
+            None => {
+                // The values of records would only repeat those of their fields.
+                let is_record = element.kind == ValueKind::Mixed && !element.has_words && element.elements > 0;
+                stored_if(!is_record || is_wrapper(), element.kind)
+            }
         };
-        nodes[element.node].value = is_stored.then_some((element.text_start..texts.len(), element.kind));
+        nodes[element.node].value = value;
         Ok(())
     }
 

@@ -36,20 +36,20 @@ fn orders(indexes: &[&str]) -> Replica {
     Replica::with_indexes(indexes, true).with_cache_bytes(100_000).with_documents(ORDERS, order).with_columns()
 }
 
-fn asking(fragment: &str) -> FragmentRequest {
+pub(crate) fn asking(fragment: &str) -> FragmentRequest {
     request(fragment, if fragment.ends_with("(1)] }") { Output::Keys } else { Output::Items })
 }
 
-fn groups(input: &str, key: &str, sum: &str) -> String {
+pub(crate) fn groups(input: &str, key: &str, sum: &str) -> String {
     format!("(# merge #) {{ for $o in {input} group by $k := {key} return [$k, {sum}, head($o)] }}")
 }
 
-fn distinct(values: &str) -> String {
+pub(crate) fn distinct(values: &str) -> String {
     format!("(# distinct #) {{ distinct-values({values}) ! [., ()] }}")
 }
 
 /// The result of a fragment, with partial groups and distinct values combined as the coordinator does.
-fn outcome(replica: &Replica, request: &FragmentRequest, at: u64) -> Result<String, String> {
+pub(crate) fn outcome(replica: &Replica, request: &FragmentRequest, at: u64) -> Result<String, String> {
     let combination = match FragmentPlan::analyze(&request.query).unwrap().reduction {
         Reduction::Merge => "for $row in $rows group by $key := $row?1 return [$key, sum($row?2)]",
         Reduction::Distinct => "distinct-values($rows?1)",

@@ -84,7 +84,9 @@ fn index_conditions<'a>(
     for condition in conditions {
         let Some((index, values)) = indexed_conditions(indexes, from_ref(condition)).pop() else { continue };
         let texts = values.iter().filter(|range| matches!(range, ValueRange::Texts(..))).count();
-        let kind = Some(texts > 0).filter(|_| has_marks(&index) && (texts == 0 || texts == values.len()));
+        // The canonical spelling of a JSON number is a second text of the same value.
+        let has_one_kind = (texts == 0 || texts == values.len()) && !condition.json.by_canonical_number;
+        let kind = Some(texts > 0).filter(|_| has_marks(&index) && has_one_kind);
         let casts_additional = texts < values.len() && (condition.is_text_node || condition.any_namespace);
         let failing = casts_additional.then(|| Posting::additional_no_number(index.key).range(&[]));
         let postings = values.iter().flat_map(|range| posting::ranges(range, &[], index.key)).chain(failing).collect();

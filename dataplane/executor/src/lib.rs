@@ -61,6 +61,8 @@ mod folder_test;
 #[cfg(test)]
 mod index_order_test;
 #[cfg(test)]
+mod json_test;
+#[cfg(test)]
 mod large_test;
 #[cfg(test)]
 mod projection_test;

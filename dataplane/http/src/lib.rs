@@ -16,7 +16,7 @@
 //! | `console` | the embedded files of the console |
 //! | `metrics_history` | the last hour of a few metrics, for the console's charts |
 //! | `context`, `parameters`, `media`, `headers`, `conditions`, `write_id` | the head of a request |
-//! | `body`, `memory`, `digests`, `document_text`, `json`, `json_doubles`, `variables` | the body of a request |
+//! | `body`, `memory`, `digests`, `document_text`, `json`, `variables` | the body of a request |
 //! | `document_patch` | a merge patch as a statement of a transaction |
 //! | `prefix` | the path prefix of a proxy |
 //! | `binary` | which uploads are binary documents; ranges |
@@ -41,7 +41,6 @@ mod gzip;
 mod headers;
 mod item_joiner;
 mod json;
-mod json_doubles;
 pub mod limits;
 mod media;
 mod memory;

@@ -1,6 +1,5 @@
 //! Calls the services of this node for one HTTP request. Each call passes the gate, as that of a gRPC client does.
 
-use crate::json_doubles;
 use crate::metrics_history::MetricsHistory;
 use axum::http::request::Parts;
 use axum::http::{HeaderValue, header};
@@ -42,7 +41,6 @@ pub(crate) struct Services {
     idempotency_key: Option<IdempotencyKey>,
     endpoint: Option<Arc<EndpointCall>>,
     invocation: Option<Arc<Invocation>>,
-    has_json_doubles: bool,
 }
 
 /// A call that passes no gate.
@@ -89,7 +87,6 @@ impl Services {
             idempotency_key: None,
             endpoint: None,
             invocation: None,
-            has_json_doubles: false,
         }
     }
 
@@ -100,16 +97,6 @@ impl Services {
 
     pub(crate) fn with_invocation(self, invocation: Arc<Invocation>) -> Self {
         Self { invocation: Some(invocation), ..self }
-    }
-
-    /// Makes [`Self::variables`] pass JSON numbers as doubles.
-    pub(crate) fn with_json_doubles(self) -> Self {
-        Self { has_json_doubles: true, ..self }
-    }
-
-    /// The variables as a query gets them. A retry is compared by those that the client has sent.
-    pub(crate) fn variables(&self, sent: Vec<v1::Variable>) -> Vec<v1::Variable> {
-        if self.has_json_doubles { json_doubles::convert(sent) } else { sent }
     }
 
     /// Whether the client has used TLS, to this node or to a trusted proxy.

@@ -170,10 +170,17 @@ pub fn serialize(item: &Item, parameters: &Parameters) -> Result<ResultItem> {
 /// Stands for the type of a JSON number, which no query can name.
 pub const JSON_NUMBER: &str = "JSON number";
 
+/// The same for a JSON Boolean.
+pub const JSON_BOOLEAN: &str = "JSON Boolean";
+
 /// Type and lexical form of an atomic value.
 #[must_use]
 pub fn value_to_wire(value: &Atomic) -> (String, String) {
-    let type_name = if value.as_json_number().is_some() { JSON_NUMBER } else { value.type_of().local_name() };
+    let type_name = match value {
+        Atomic::JsonNumber(_) => JSON_NUMBER,
+        Atomic::JsonBoolean(_) => JSON_BOOLEAN,
+        other => other.type_of().local_name(),
+    };
     (type_name.to_owned(), value.to_str().to_string())
 }
 
@@ -181,6 +188,11 @@ pub fn value_to_wire(value: &Atomic) -> (String, String) {
 pub fn value_from_wire(type_name: &str, lexical: &str) -> Result<Atomic> {
     if type_name == JSON_NUMBER && json_number::is_valid(lexical) {
         return Ok(Atomic::JsonNumber(lexical.into()));
+    }
+    if type_name == JSON_BOOLEAN
+        && let Ok(value) = lexical.parse()
+    {
+        return Ok(Atomic::JsonBoolean(value));
     }
     let name = if type_name.is_empty() { "string" } else { type_name.strip_prefix("xs:").unwrap_or(type_name) };
     let target = AtomicType::from_local_name(name)
@@ -218,6 +230,7 @@ mod tests {
             ("decimal", "1234567890123456789012345678901234567890.1234567890123456789012345678901234567891"),
             ("double", "1.0E3"),
             (JSON_NUMBER, "1.50"),
+            (JSON_BOOLEAN, "false"),
             ("string", "a b"),
             ("boolean", "true"),
             ("date", "2020-02-29"),

@@ -8,15 +8,21 @@ use phoenixmldb_xquery::distribute::projection::Parts;
 /// What a reader of these parts needs of blocks, at the beginning of a document.
 #[must_use]
 pub fn wanted_names(parts: &Parts) -> WantedNames {
-    let names = parts.places.iter().chain(&parts.contents).chain(&parts.attributes).map(name_hash).collect();
-    WantedNames { names, contents: parts.contents.iter().map(name_hash).collect(), inside: 0 }
+    let contents = parts.contents_of(true);
+    let names = parts.places.iter().chain(&contents).chain(&parts.attributes).map(name_hash).collect();
+    WantedNames { names, contents: contents.iter().map(name_hash).collect(), inside: 0 }
 }
 
 /// What a reader of these parts keeps of the nodes with a name.
 #[must_use]
 pub fn kept_of(parts: &Parts, name: &QName) -> Kept {
     let content = parts.contents.contains(name);
-    Kept { place: content || parts.places.contains(name), content, attribute: parts.attributes.contains(name) }
+    Kept {
+        place: content || parts.places.contains(name),
+        content,
+        json_content: parts.conditions.contains(name),
+        attribute: parts.attributes.contains(name),
+    }
 }
 
 /// Adds the events of a document, without its document node, to a tree whose root is open.

@@ -10,6 +10,7 @@
 //! | 7 | none: as 1, in a text child or in another namespace | conditions on numbers, through `text()` or `*:name` |
 //! | 8 | a [`Group`] of a compound index, and then another kind with its value | conditions on all leading paths |
 //! | 9 | none; it occurs only within a group, for each of its documents | conditions on the leading paths alone |
+//! | 15 | none: [`Mark::Array`] | sorting |
 //!
 //! An index has one set of entries for all versions of a document that are still stored. A search at a timestamp
 //! therefore finds every document that had the value then, but also some that had it at another time: the caller has to
@@ -93,6 +94,8 @@ pub enum Mark {
     NotDecimal = 5,
     /// An element that the index's path names as the parent has no such child or attribute.
     Missing = 6,
+    /// It has a JSON array, which as a sort key may be empty or an error.
+    Array = 15,
 }
 
 /// What the family `index` holds for a version besides its entries. It is stored under kinds that no entry has.
@@ -131,7 +134,7 @@ impl Attachment {
 
 /// Whether the entries of a kind have no value. Most indexes have none of them.
 pub(crate) const fn is_exceptional_kind(kind: u8) -> bool {
-    matches!(kind, 0 | 1 | 4..=7)
+    matches!(kind, 0 | 1 | 4..=7 | 15)
 }
 
 /// The kind of the entries in one of the [`ranges`] that were made without a container. `None` if they have no value.

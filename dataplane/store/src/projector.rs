@@ -16,18 +16,21 @@ use std::sync::Arc;
 
 /// What a reader keeps of the nodes with one name.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+#[allow(clippy::struct_excessive_bools, reason = "they are independent wishes")]
 pub struct Kept {
     /// The elements, possibly without their content.
     pub place: bool,
     /// The elements with all their attributes and descendants.
     pub content: bool,
+    /// The same, but only in JSON documents.
+    pub json_content: bool,
     pub attribute: bool,
 }
 
 impl Kept {
-    pub const PLACE: Self = Self { place: true, content: false, attribute: false };
-    pub const CONTENT: Self = Self { place: true, content: true, attribute: false };
-    pub const ATTRIBUTE: Self = Self { place: false, content: false, attribute: true };
+    pub const PLACE: Self = Self { place: true, content: false, json_content: false, attribute: false };
+    pub const CONTENT: Self = Self { place: true, content: true, json_content: false, attribute: false };
+    pub const ATTRIBUTE: Self = Self { place: false, content: false, json_content: false, attribute: true };
 
     /// The value of an element or an attribute.
     #[must_use]
@@ -40,6 +43,7 @@ impl Kept {
         Self {
             place: self.place || other.place,
             content: self.content || other.content,
+            json_content: self.json_content || other.json_content,
             attribute: self.attribute || other.attribute,
         }
     }
@@ -79,6 +83,7 @@ pub struct Projector<'a> {
     sent: usize,
     /// How many elements are open inside of kept content, including the kept one.
     inside: u32,
+    is_json: bool,
     /// `None`: declarations are dropped.
     declarations: Option<Vec<Declaration>>,
 }
@@ -94,6 +99,7 @@ impl<'a> Projector<'a> {
             around: Vec::new(),
             sent: 0,
             inside: 0,
+            is_json: false,
             declarations: None,
         }
     }
@@ -135,7 +141,7 @@ impl<'a> Projector<'a> {
     #[inline]
     fn start_element<S: EventSink + ?Sized>(&mut self, name: usize, sink: &mut S) -> Result<(), SinkError> {
         let kept = self.kept[name];
-        if self.inside > 0 || kept.content {
+        if self.inside > 0 || kept.content || kept.json_content && self.is_json {
             self.send_ancestors(sink)?;
             self.inside += 1;
             return sink.start_element(&self.names[name].0);
@@ -175,7 +181,8 @@ impl<'a> Projector<'a> {
     }
 
     /// Forgets the open elements of a document that was not read to its end.
-    fn begin_document(&mut self) {
+    fn begin_document(&mut self, is_json: bool) {
+        self.is_json = is_json;
         self.carried.clear();
         self.around.clear();
         self.declarations.iter_mut().for_each(Vec::clear);
@@ -231,11 +238,11 @@ impl<'a> Projector<'a> {
                 }
                 Tag::Namespace | Tag::ProcessingInstruction => (0..2).try_for_each(|_| reader.bytes().map(drop))?,
                 Tag::StartDocument => {
-                    self.begin_document();
+                    self.begin_document(false);
                     sink.start_document()?;
                 }
                 Tag::StartJson => {
-                    self.begin_document();
+                    self.begin_document(true);
                     sink.start_json()?;
                 }
                 Tag::EndDocument => sink.end_document()?,

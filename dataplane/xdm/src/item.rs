@@ -2,7 +2,7 @@
 
 use crate::Str;
 use crate::atomic::Atomic;
-use crate::error::{Result, fail};
+use crate::error::{Error, Result, fail};
 use crate::flattened::Flattened;
 use crate::function::Function;
 use crate::json_values::JsonValue;
@@ -43,10 +43,10 @@ impl Item {
 
     /// `fn:data`: appends the typed value. Nodes are untyped: elements, attributes, texts and documents give
     /// `xs:untypedAtomic`, comments and processing instructions `xs:string`. Arrays give the values of their members.
-    /// Error: FOTY0013 for other functions.
+    /// Errors: FOTY0013 for other functions, and those of [`atomize_node`].
     pub fn atomize(&self, into: &mut Vec<Atomic>) -> Result<()> {
         match self {
-            Self::Node(node) => into.extend(atomize_node(node)),
+            Self::Node(node) => return atomize_node(node, into),
             Self::Atomic(atomic) => into.push(atomic.clone()),
             Self::Function(Function::Array(_)) => {
                 // `Flattened` opens nested arrays, so that this recursion is one level deep.
@@ -81,20 +81,42 @@ impl Item {
     }
 }
 
-/// The typed value of a node, which is one atomic value; `None` for a JSON `null`.
-#[must_use]
-pub fn atomize_node(node: &Node) -> Option<Atomic> {
-    let text = Str::from(node.string_value());
-    match node.tree.json_value(node.pre) {
-        Some(JsonValue::Null) => return None,
-        Some(JsonValue::Number) => return Some(Atomic::JsonNumber(text)),
-        None => {}
+/// Appends the typed value of a node. That is one atomic value, except that a JSON `null` has none and a JSON array has
+/// those of its items. Error: FOTY0012 for a JSON object.
+pub fn atomize_node(node: &Node, into: &mut Vec<Atomic>) -> Result<()> {
+    let Some(value) = node.tree.json_value(node.pre) else {
+        let text = Str::from(node.string_value());
+        into.push(match node.kind() {
+            NodeKind::Comment | NodeKind::ProcessingInstruction => Atomic::string(text),
+            NodeKind::Attribute if node.is_namespace() => Atomic::string(text),
+            NodeKind::Document | NodeKind::Element | NodeKind::Attribute | NodeKind::Text => Atomic::Untyped(text),
+        });
+        return Ok(());
+    };
+    let tree = &node.tree;
+    // Until an object is met, all elements below an array are its items or those of nested arrays.
+    let below = if value == JsonValue::Array { tree.size(node.pre) } else { 0 };
+    let items = (node.pre + 1..=node.pre + below).filter(|row| tree.kind(*row) == NodeKind::Element);
+    for (row, value) in std::iter::once((node.pre, Some(value))).chain(items.map(|row| (row, tree.json_value(row)))) {
+        match value {
+            None => into.push(Atomic::Untyped(tree.string_value(row).into())),
+            Some(JsonValue::Number) => into.push(Atomic::JsonNumber(tree.string_value(row).into())),
+            Some(JsonValue::Boolean(value)) => into.push(Atomic::JsonBoolean(value)),
+            Some(JsonValue::Null | JsonValue::Array) => {}
+            Some(JsonValue::Object) => return Err(object_without_value(node, row)),
+        }
     }
-    Some(match node.kind() {
-        NodeKind::Comment | NodeKind::ProcessingInstruction => Atomic::string(text),
-        NodeKind::Attribute if node.is_namespace() => Atomic::string(text),
-        NodeKind::Document | NodeKind::Element | NodeKind::Attribute | NodeKind::Text => Atomic::Untyped(text),
-    })
+    Ok(())
+}
+
+fn object_without_value(node: &Node, object: u32) -> Box<Error> {
+    let subject = node.name().map_or("the document", |name| name.local.as_str());
+    let verb = if object == node.pre { "is" } else { "contains" };
+    let message = format!(
+        "{subject} {verb} a JSON object, which has no atomic value; select one of its members, compare it with \
+         deep-equal(), or search its text with string()"
+    );
+    fail("FOTY0012", message).about(&Item::Node(node.clone()))
 }
 
 impl From<Node> for Item {

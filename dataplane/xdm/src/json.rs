@@ -36,7 +36,7 @@ use std::borrow::Cow;
 use std::sync::Arc;
 
 /// Name of the elements for items of an array.
-pub(crate) const ITEM: &str = "_";
+pub const ITEM: &str = "_";
 
 /// Parses a document into a tree: as JSON if [`is_json`] says so, otherwise as XML.
 pub fn parse_document(bytes: &[u8], options: &ParseOptions) -> Result<Arc<Tree>, ParseError> {
@@ -288,7 +288,8 @@ pub struct JsonWriter {
 
 /// The JSON value that a document, element or text node of a JSON tree stands for. `None` for other nodes, and for
 /// copies that were modified into something that is not JSON.
-pub(crate) fn to_json(node: &Node) -> Option<String> {
+#[must_use]
+pub fn to_json(node: &Node) -> Option<String> {
     let node = if node.kind() == NodeKind::Text { node.parent()? } else { node.clone() };
     if !node.tree.is_json_row(node.pre) || !matches!(node.kind(), NodeKind::Document | NodeKind::Element) {
         return None;

@@ -20,6 +20,9 @@ pub enum Sequence {
     /// The empty sequence, which XQuery writes `()`.
     #[default]
     Empty,
+    /// The empty sequence where it stands for a JSON `null`: the literal `()`, or a `null` of parsed JSON. Queries cannot tell it
+    /// from [`Self::Empty`], and it survives only being passed on. An update stores it, whereas it rejects an empty result.
+    Null,
     /// A single item, which is the same as the item itself in XQuery.
     One(Item),
     /// Items of any kinds.
@@ -114,7 +117,7 @@ impl Sequence {
     #[inline]
     pub fn len(&self) -> usize {
         match self {
-            Self::Empty => 0,
+            Self::Empty | Self::Null => 0,
             Self::One(_) => 1,
             Self::Many(items) => items.len(),
             Self::Range(first, last) => usize::try_from(last - first + 1).expect("a range does not descend"),
@@ -134,7 +137,7 @@ impl Sequence {
     #[must_use]
     pub fn is_same(&self, other: &Self) -> bool {
         match (self, other) {
-            (Self::Empty, Self::Empty) => true,
+            (Self::Empty, Self::Empty) | (Self::Null, Self::Null) => true,
             (Self::One(Item::Node(a)), Self::One(Item::Node(b))) => a == b,
             (Self::One(Item::Atomic(a)), Self::One(Item::Atomic(b))) => match (a, b) {
                 (Atomic::Untyped(a), Atomic::Untyped(b)) | (Atomic::JsonNumber(a), Atomic::JsonNumber(b)) => a == b,
@@ -155,7 +158,7 @@ impl Sequence {
     #[must_use]
     pub fn get(&self, index: usize) -> Option<Item> {
         match self {
-            Self::Empty => None,
+            Self::Empty | Self::Null => None,
             Self::One(item) => (index == 0).then(|| item.clone()),
             Self::Many(items) => items.get(index).cloned(),
             Self::Range(first, _) if index < self.len() => {
@@ -197,7 +200,7 @@ impl Sequence {
             return self.clone();
         }
         match self {
-            Self::Empty | Self::One(_) => self.clone(),
+            Self::Empty | Self::Null | Self::One(_) => self.clone(),
             Self::Many(items) if to - from == 1 => Self::One(items[from].clone()),
             Self::Many(items) => Self::Many(items.part(from, to)),
             Self::Range(first, _) => {
@@ -224,8 +227,11 @@ impl Sequence {
 
     /// The items of several sequences one after the other.
     #[must_use]
-    pub fn concat(parts: Vec<Self>) -> Self {
-        let mut parts: Vec<Self> = parts.into_iter().filter(|part| !part.is_empty()).collect();
+    pub fn concat(mut parts: Vec<Self>) -> Self {
+        // A lookup of a single null is still that null.
+        if parts.len() > 1 {
+            parts.retain(|part| !part.is_empty());
+        }
         if parts.len() <= 1 {
             return parts.pop().unwrap_or_default();
         }
@@ -243,14 +249,14 @@ impl Sequence {
     /// Appends the items of the sequence to a list.
     pub fn append_to(&self, items: &mut Vec<Item>) {
         match self {
-            Self::Empty => {}
+            Self::Empty | Self::Null => {}
             Self::One(item) => items.push(item.clone()),
             Self::Many(many) => items.extend_from_slice(many),
             Self::Range(..) | Self::Nodes(..) => items.extend(self.iter()),
         }
     }
 
-    /// `fn:data`: the typed values. Errors: FOTY0013 for functions other than arrays; [`Limit::Memory`] for a range
+    /// `fn:data`: the typed values. Errors: those of [`Item::atomize`]; [`Limit::Memory`] for a range
     /// that is longer than [`limits::RANGE_ITEMS_MAX`].
     pub fn atomize(&self) -> Result<Vec<Atomic>> {
         if matches!(self, Self::Range(..)) && self.len() > limits::RANGE_ITEMS_MAX {
@@ -260,7 +266,7 @@ impl Sequence {
         let mut values = Vec::with_capacity(self.len());
         match self {
             Self::Nodes(tree, rows) => {
-                values.extend(rows.iter().filter_map(|&pre| atomize_node(&Node { tree: tree.clone(), pre })));
+                rows.iter().try_for_each(|&pre| atomize_node(&Node { tree: tree.clone(), pre }, &mut values))?;
             }
             Self::One(item) => item.atomize(&mut values)?,
             Self::Many(items) => {
@@ -268,7 +274,7 @@ impl Sequence {
                     item.atomize(&mut values)?;
                 }
             }
-            Self::Empty | Self::Range(..) => {
+            Self::Empty | Self::Null | Self::Range(..) => {
                 for item in self.iter() {
                     item.atomize(&mut values)?;
                 }
@@ -277,14 +283,15 @@ impl Sequence {
         Ok(values)
     }
 
-    /// The effective boolean value (XPath 3.1 §2.4.3). Error: FORG0006.
+    /// The effective boolean value (XPath 3.1 §2.4.3). Nodes that are a JSON `false` or `null` do not count. Error: FORG0006.
     pub fn effective_boolean_value(&self) -> Result<bool> {
+        let is_true = |item: &Item| item.as_node().is_none_or(|node| node.tree.has_true(&[node.pre]));
         match self {
-            Self::Empty => Ok(false),
-            Self::Nodes(..) => Ok(true),
-            Self::One(Item::Node(_)) => Ok(true),
+            Self::Empty | Self::Null => Ok(false),
+            Self::Nodes(tree, rows) => Ok(tree.has_true(rows)),
+            Self::One(item @ Item::Node(_)) => Ok(is_true(item)),
             Self::One(Item::Atomic(atomic)) => atomic.effective_boolean_value(),
-            Self::Many(items) if matches!(items[0], Item::Node(_)) => Ok(true),
+            Self::Many(items) if matches!(items[0], Item::Node(_)) => Ok(items.iter().any(is_true)),
             Self::Range(first, last) if first == last => Ok(*first != 0),
             Self::One(Item::Function(_)) => {
                 Err(fail("FORG0006", "effective boolean value is not defined for a function item"))

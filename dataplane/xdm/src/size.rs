@@ -57,7 +57,7 @@ pub fn of_item(item: &Item) -> u64 {
 #[must_use]
 pub fn of_sequence(sequence: &Sequence) -> u64 {
     match sequence {
-        Sequence::Empty | Sequence::Range(..) => 0,
+        Sequence::Empty | Sequence::Null | Sequence::Range(..) => 0,
         Sequence::One(item) => of_item(item),
         Sequence::Nodes(_, rows) => 4 * rows.len() as u64,
         Sequence::Many(items) => {

@@ -307,6 +307,10 @@ pub trait Resolver: Send + Sync {
         let _ = encoding;
         Err(fail("FOUT1170", format!("text resource {uri} does not exist")))
     }
+    /// Whether texts come from stored documents, whose numbers and characters `fn:json-doc` must preserve.
+    fn is_database(&self) -> bool {
+        false
+    }
     /// A document as it was at a version or a time, for `dbxml:doc-at`. Error: FODC0002.
     fn document_at(&self, uri: &str, at: &Atomic) -> Result<Node> {
         let _ = at;

@@ -1,4 +1,5 @@
-//! The values of JSON documents in queries and updates: numbers, `null`, and strings that XML cannot hold.
+//! The values of JSON documents in queries and updates: numbers, Booleans, `null`, arrays, objects, and strings that XML
+//! cannot hold.
 
 use phoenixmldb_xdm::atomic::Moment;
 use phoenixmldb_xdm::json::{JsonWriter, parse_json};
@@ -87,12 +88,97 @@ fn null_has_no_value() {
     check(ITEM, "text", &cases);
 }
 
+const PEN: &str = r#"{"on":true,"off":false,"none":null,"zero":0,"price":24.90,"tags":["office","gift"],"r":[4,[5],null],
+    "empty":[],"flags":[false,true],"maker":{"c":"DE"},"parts":[1,{}]}"#;
+
+#[test]
+fn an_array_has_the_values_of_its_items() {
+    let cases = [
+        ("sum(/map/r), max(/map/r), count(data(/map/r)), count(/map/r)", "9 5 2 1"),
+        ("/map/tags = 'gift', /map/tags = 'officegift', /map/r > 10, /map/empty = ''", "true false false false"),
+        ("string-join(/map/tags, ','), <a b='{ /map/tags }'/>/@b/string()", "office,gift office gift"),
+        ("/map/r + 1", "XPTY0004"),
+        ("xs:integer(/map/r)", "XPTY0004"),
+        ("contains(/map/tags, 'eg')", "XPTY0004"),
+        ("/map/tags || '!'", "XPTY0004"),
+    ];
+    check(PEN, "text", &cases);
+    check("[1,2]", "text", &[("sum(.)", "3")]);
+}
+
+#[test]
+fn an_object_cannot_be_atomized() {
+    for query in ["/map/maker = 'DE'", "data(.)", "sum(/map/parts)", "contains(/map, 'DE')", "/map/maker || ''"] {
+        check(PEN, "text", &[(query, "FOTY0012")]);
+    }
+    check(PEN, "text", &[("contains(string(/map), 'DE'), /map/maker contains text 'de'", "true true")]);
+    check("{}", "text", &[("data(/map)", "FOTY0012")]);
+}
+
+#[test]
+fn false_and_null_are_false_as_conditions() {
+    let cases = [
+        ("/map/*[boolean(.)] ! name()", "on zero price tags r empty flags maker parts"),
+        ("count(/map[on]), count(/map[off]), count(/map[not(none)]), count(/map[exists(off)])", "1 0 1 1"),
+        ("boolean(/map/flags/_), boolean(/map/(off, none)), boolean(/map/off/text())", "true false false"),
+        ("boolean(data(/map/off)), boolean(data(/map/zero))", "false false"),
+        ("boolean(<off type='boolean'>false</off>)", "true"),
+    ];
+    check(PEN, "text", &cases);
+}
+
+#[test]
+fn a_boolean_stays_a_boolean_and_equals_its_text() {
+    let cases = [
+        ("data(/map/off) instance of xs:boolean, /map/off eq false(), xs:integer(/map/on)", "true true 1"),
+        ("/map/off = 'false', /map/(on, tags) = 'gift', upper-case(/map/on)", "true true TRUE"),
+        ("count(distinct-values((/map/off, false(), 'false'))), count(distinct-values((/map/zero, 0, '0')))", "2 2"),
+    ];
+    check(PEN, "text", &cases);
+    check(PEN, "json", &[("array { for $f in /map/flags/_ group by $k := $f return $k }", "[false,true]")]);
+}
+
+#[test]
+fn a_number_meets_an_untyped_number_as_a_number() {
+    let cases = [
+        (
+            "/map/price > <n>100</n>, <n> 24.9 </n> = /map/price, /map/price lt xs:untypedAtomic('1e2')",
+            "false true true",
+        ),
+        ("/map/zero = <id>00</id>, /map/price = <n>x</n>", "false false"),
+        ("/map/price + <n>0.2</n>", "25.1"),
+    ];
+    check(PEN, "text", &cases);
+}
+
+#[test]
+fn objects_are_equal_in_any_order_of_their_members() {
+    for (one, other, expected) in [
+        (r#"{"a":1,"b":{"c":[1,2],"d":null}}"#, r#"{"b":{"d":null,"c":[1.0,2]},"a":1}"#, "true"),
+        (r#"{"a":[1,2]}"#, r#"{"a":[2,1]}"#, "false"),
+        (r#"{"a":1}"#, r#"{"a":"1"}"#, "false"),
+        (r#"{"a":1}"#, r#"{"b":1}"#, "false"),
+        (r#"{"a":{}}"#, r#"{"a":[]}"#, "false"),
+        (r#"{"a":1}"#, r#"{"a":1,"b":null}"#, "false"),
+    ] {
+        check(&format!("[{one},{other}]"), "text", &[("deep-equal(/array/_[1], /array/_[2])", expected)]);
+    }
+}
+
+#[test]
+fn parsed_json_loses_neither_digits_nor_in_an_update_characters() {
+    let cases = [("parse-json('[89445001021983048201, 0.1, 1e3]')", "[89445001021983048201,0.1,1000]")];
+    check("{}", "json", &cases);
+    check("{}", "text", &[(r#"string-to-codepoints(parse-json('"\u001d"'))"#, "65533")]);
+    assert_eq!(updated("{}", r#"dbxml:json-set(., 'a', parse-json('"\u001d"'))"#), r#"{"a":"\u001d"}"#);
+}
+
 #[test]
 fn lookups_and_joins_in_a_large_document_agree_with_comparisons() {
     let keys = ["1", "1.0", "\"1\"", "null", "\"\"", "910000000000000001", "910000000000000002"];
     let json = format!("[{}]", keys.map(|key| vec![format!("{{\"k\":{key}}}"); 100].join(",")).join(","));
     let each = |result: &str| format!("for $i in 0 to 6 let $a := /array/_[$i * 100 + 1] return count({result})");
-    let expected = "300 200 200 0 100 100 100";
+    let expected = "300 300 300 0 100 100 100";
     let (lookup, join) = (each("/array/_[k = $a/k]"), each("for $b in /array/_ where $b/k = $a/k return $b"));
     check(&json, "text", &[(lookup.as_str(), expected), (join.as_str(), expected)]);
 }

@@ -91,6 +91,53 @@ fn a_value_is_stored_with_its_own_type_whatever_it_replaces() {
 }
 
 #[test]
+fn replacing_a_value_stores_arrays_objects_and_booleans_as_such() {
+    for (value, expected) in [
+        ("['x', 'y']", r#"["x","y"]"#),
+        ("[]", "[]"),
+        ("map { 'k': 1 }", r#"{"k":1}"#),
+        ("$v/map/p", r#"{"x":1.50,"gone":null}"#),
+        ("$v/map/p/gone", "null"),
+        ("data($m/z)", "false"),
+    ] {
+        for old in ["1", "null", r#""s""#, "[1]", r#"{"b":1}"#] {
+            let query = format!("replace value of node $m/a with {value}, rename node $m/a as 'b'");
+            becomes(&format!(r#"{{"a":{old},"z":false}}"#), &[(&query, &format!(r#"{{"b":{expected},"z":false}}"#))]);
+        }
+    }
+    becomes("{}", &[("replace value of node $m with [1]", "[1]")]);
+    fails(
+        r#"{"s":"x","t":["a","b"]}"#,
+        &[
+            ("replace value of node $m/s with $m/t/_", "SERE0023", "has 2 items"),
+            ("replace value of node $m/s/text() with ('a', 'b')", "SERE0023", "has 2 items"),
+            ("replace value of node $m/s with [1], replace value of node $m/s with 'y'", "XUDY0017", "more than once"),
+        ],
+    );
+}
+
+#[test]
+fn only_a_null_that_was_asked_for_is_stored() {
+    let json = r#"{"a":1,"t":[]}"#;
+    for value in ["$m/b", "$m/b + 1", "map { 'k': 1 }?b", "(let $b := $m/b return $b)"] {
+        for update in [
+            "~set($m, 'a', #)",
+            "~set($m/a, [#])",
+            "~append($m/t, #)",
+            "~merge($m, map { 'a': # })",
+            "let $patch := map:entry('a', #) return ~merge($m, $patch)",
+            "replace value of node $m/a with #",
+        ] {
+            fails(json, &[(&update.replace('#', value), "XPTY0004", "is an empty result")]);
+        }
+    }
+    for value in ["if ($m/b) then $m/b else ()", "parse-json('{\"k\":null}')?k", "function($x) { $x }(())", "$v"] {
+        let stored = run(json, &format!("~set($m, 'a', {value})"), Sequence::Empty).unwrap();
+        assert_eq!(stored, r#"{"a":null,"t":[]}"#, "{value}");
+    }
+}
+
+#[test]
 fn the_rest_of_the_document_stays_exact() {
     let rest = r#""z":89445001021983048201,"a b":1.50,"":1e400,"_":"\u0001\\","escaped":{},"z":[],"_x0020_":-0"#;
     becomes(
@@ -301,7 +348,7 @@ fn any_value() -> impl Strategy<Value = Value> {
 /// The value as maps, arrays and atomic values.
 fn items_of(value: &Value) -> Sequence {
     Sequence::from(match value {
-        Value::Null => return Sequence::Empty,
+        Value::Null => return Sequence::Null,
         Value::Bool(value) => Item::from(*value),
         Value::Number(number) => Item::integer(number.as_i64().unwrap()),
         Value::String(text) => Item::string(text.as_str()),

@@ -3,6 +3,7 @@
 #![allow(clippy::unwrap_used)] // a step that fails is a failed test
 
 mod generated_queries;
+mod json_values;
 mod plans;
 mod ranking;
 mod saxon;

@@ -51,6 +51,7 @@ pub(super) enum Cell {
     Text(Address),
     Untyped(Address),
     JsonNumber(Address),
+    JsonBoolean(bool),
     String(Address),
     /// As bits, so that cells can be hashed.
     Double(u64),
@@ -73,6 +74,7 @@ impl Hash for Cell {
             Self::Double(bits) | Self::Pooled(bits) | Self::Structure(bits) => state.write_u64(bits),
             Self::Integer(number) => state.write_i64(number),
             Self::True | Self::False => state.write_u8(u8::from(*self == Self::True)),
+            Self::JsonBoolean(value) => state.write_u8(u8::from(value)),
             Self::End => {}
         }
     }
@@ -157,7 +159,7 @@ impl<'s> Cells<'s> {
     /// The dictionary entry that is the whole value of a row.
     #[inline]
     pub(super) fn entry(&self, row: Address) -> Option<(Address, ValueKind)> {
-        let found = self.stored_entry(row).filter(|(_, kind)| *kind != ValueKind::Long);
+        let found = self.stored_entry(row).filter(|(_, kind)| !matches!(kind, ValueKind::Long | ValueKind::JsonArray));
         if found.is_none() {
             self.lacking.set(Some(row.path()));
         }
@@ -181,7 +183,7 @@ impl<'s> Cells<'s> {
         Some(if self.is_dense { values.numbers()[entry.index() as usize] } else { values.number(entry.index()) })
     }
 
-    /// The typed value of an item, which is empty for a JSON `null`.
+    /// The typed value of an item other than a JSON array. It is empty for a JSON `null`.
     #[inline]
     pub(super) fn atomized(&self, cell: Cell) -> Option<Option<Cell>> {
         let (Cell::Node(row) | Cell::Text(row)) = cell else {
@@ -191,7 +193,27 @@ impl<'s> Cells<'s> {
             (entry, ValueKind::Text | ValueKind::Mixed) => Some(Cell::Untyped(entry)),
             (entry, ValueKind::JsonNumber) => Some(Cell::JsonNumber(entry)),
             (_, ValueKind::JsonNull) => None,
-            (_, ValueKind::Long) => return None,
+            (entry, ValueKind::JsonBoolean) => Some(Cell::JsonBoolean(self.text(entry)? == "true")),
+            (_, ValueKind::Long | ValueKind::JsonArray) => return None,
+        })
+    }
+
+    /// The row of an item that is a JSON array.
+    pub(super) fn array(&self, item: Cell) -> Option<Address> {
+        let Cell::Node(row) = item else { return None };
+        self.stored_entry(row).filter(|(_, kind)| *kind == ValueKind::JsonArray).map(|_| row)
+    }
+
+    /// Whether an item of a JSON document is `false` or `null`.
+    pub(super) fn is_false(&self, item: Cell) -> Option<bool> {
+        let (Cell::Node(row) | Cell::Text(row)) = item else { return Some(false) };
+        if self.segment.path(row.path()).has_values {
+            // A damaged column must not pass for one without values.
+            self.segment.values(row.path())?;
+        }
+        Some(match self.stored_entry(row) {
+            Some((entry, ValueKind::JsonBoolean)) => self.text(entry)? == "false",
+            stored => stored.is_some_and(|(_, kind)| kind == ValueKind::JsonNull),
         })
     }
 
@@ -240,6 +262,7 @@ impl<'s> Cells<'s> {
             Cell::End | Cell::Node(_) | Cell::Text(_) | Cell::Structure(_) => return None,
             Cell::Untyped(entry) => Atomic::Untyped(self.text(entry)?.into()),
             Cell::JsonNumber(entry) => Atomic::JsonNumber(self.text(entry)?.into()),
+            Cell::JsonBoolean(value) => Atomic::JsonBoolean(value),
             Cell::String(entry) => Atomic::string(self.text(entry)?),
             Cell::Double(bits) => Atomic::Double(f64::from_bits(bits)),
             Cell::Integer(number) => Atomic::integer(number),
@@ -258,6 +281,7 @@ impl<'s> Cells<'s> {
         match &value {
             Atomic::QName(_) | Atomic::Notation(_) => return None,
             Atomic::Boolean(value) => return Some((*value).into()),
+            Atomic::JsonBoolean(value) => return Some(Cell::JsonBoolean(*value)),
             Atomic::Double(value) => return Some(Cell::Double(value.to_bits())),
             Atomic::Integer(number, AtomicType::Integer) if number.to_i64().is_some() => {
                 return number.to_i64().map(Cell::Integer);

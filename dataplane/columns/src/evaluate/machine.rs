@@ -9,6 +9,7 @@ use crate::long_values;
 use crate::values::ValueKind;
 use phoenixmldb_xdm::atomic::compare;
 use phoenixmldb_xdm::{Atomic, AtomicType, Str};
+use phoenixmldb_xquery::distribute::columnar::ITEMS;
 use phoenixmldb_xquery::distribute::columnar::{Expression, Focus};
 use std::ops::Range;
 
@@ -28,6 +29,9 @@ fn compare_long(summary: &str, op: compare::Op, text: &str) -> Option<bool> {
     }
 }
 
+/// Gives the value, if any, that stands for an item.
+type Conversion<'b, 's> = fn(&Machine<'b, 's>, Cell) -> Option<Option<Cell>>;
+
 /// An expression appends its items to the stack, and a variable is a range of the stack.
 pub(super) struct Machine<'b, 's> {
     pub(super) cells: Cells<'b>,
@@ -35,6 +39,7 @@ pub(super) struct Machine<'b, 's> {
     searches: &'b mut Searches<'s>,
     plan: &'b SpecializedPlan,
     document: u32,
+    is_json: bool,
     stack: Vec<Cell>,
     variables: Vec<Range<usize>>,
     /// By the call that computes them.
@@ -59,6 +64,7 @@ impl<'b, 's> Machine<'b, 's> {
             searches,
             plan,
             document: 0,
+            is_json: false,
             stack: Vec::new(),
             variables,
             comparands: Vec::new(),
@@ -71,6 +77,7 @@ impl<'b, 's> Machine<'b, 's> {
     #[inline]
     pub(super) fn run(&mut self, document: u32) -> Option<(&[Cell], &Cells<'b>)> {
         self.document = document;
+        self.is_json = self.cells.segment.paths.json.contains(document as usize);
         self.stack.clear();
         self.stack.extend(self.plan.singletons.iter().map(|path| Cell::Node(Address::new(*path, document))));
         self.work += 1 + self.stack.len();
@@ -220,10 +227,12 @@ impl<'b, 's> Machine<'b, 's> {
             }
             Expression::Count(input) => Some(Cell::Integer(self.count(input)? as i64)),
             Expression::Data(input) => {
-                return self.flat_map(input, |this, at| this.push_item(this.cells.atomized(this.stack[at])?));
+                return self.flat_map(input, |this, at| {
+                    this.push_values(this.stack[at], |this, item| this.cells.atomized(item))
+                });
             }
             Expression::Summands(input) => {
-                return self.flat_map(input, |this, at| this.push_item(this.summand(this.stack[at])?));
+                return self.flat_map(input, |this, at| this.push_values(this.stack[at], Self::summand));
             }
             Expression::String(input) => Some(self.string(input)?),
             Expression::Number(input) => Some(Cell::Double(self.number(input)?.to_bits())),
@@ -258,6 +267,29 @@ impl<'b, 's> Machine<'b, 's> {
         if let Some(item) = item {
             self.stack.push(item);
         }
+        Some(())
+    }
+
+    /// Appends what `convert` makes of an item or, for a JSON array, of each of its items.
+    #[inline]
+    fn push_values(&mut self, item: Cell, convert: Conversion<'b, 's>) -> Option<()> {
+        match self.is_json.then(|| self.cells.array(item)).flatten() {
+            Some(array) => self.push_array(array, convert),
+            None => self.push_item(convert(self, item)?),
+        }
+    }
+
+    /// Recurses once for each level of nested arrays, and the depth of paths is limited.
+    #[inline(never)]
+    fn push_array(&mut self, array: Address, convert: Conversion<'b, 's>) -> Option<()> {
+        let start = self.stack.len();
+        let targets = self.steps.targets(ITEMS, array.path())?;
+        let visited = targets.iter().map(|target| 1 + target.follow(array.index(), &mut self.stack)).sum();
+        self.charge(visited)?;
+        self.order_from(start)?;
+        let items = start..self.stack.len();
+        items.clone().try_for_each(|at| self.push_values(self.stack[at], convert))?;
+        self.discard(items);
         Some(())
     }
 
@@ -378,12 +410,18 @@ impl<'b, 's> Machine<'b, 's> {
             Expression::NotPositional(predicate) => (&**predicate, false),
             expression => (expression, true),
         };
-        let decisive = self.reduce(expression, |items| match items {
-            [] => Some(Cell::False),
-            [Cell::Node(_) | Cell::Text(_), ..] => Some(Cell::True),
-            [only] => Some(*only),
-            _ => None,
-        })?;
+        let start = self.stack.len();
+        let items = self.operand(expression)?;
+        let decisive = match &self.stack[items] {
+            [] => Cell::False,
+            nodes @ [Cell::Node(_) | Cell::Text(_), ..] if self.is_json => {
+                nodes.iter().try_fold(false, |any, node| Some(any || !self.cells.is_false(*node)?))?.into()
+            }
+            [Cell::Node(_) | Cell::Text(_), ..] => Cell::True,
+            [only] => *only,
+            _ => return None,
+        };
+        self.stack.truncate(start);
         match decisive {
             Cell::True => Some(true),
             Cell::False => Some(false),
@@ -437,7 +475,11 @@ impl<'b, 's> Machine<'b, 's> {
             self.learn_comparand(other);
         }
         let start = self.stack.len();
-        self.push_unordered(values)?;
+        if self.is_json {
+            self.flat_map(values, |this, at| this.push_values(this.stack[at], |_, item| Some(Some(item))))?;
+        } else {
+            self.push_unordered(values)?;
+        }
         let comparand = self.comparands[other].as_ref()?;
         if matches!(comparand, Comparand::Other) {
             // It may fail even if there is nothing to compare it with.

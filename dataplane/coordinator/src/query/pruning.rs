@@ -34,7 +34,7 @@ pub(crate) fn required_keys(path: &KeyPath, conditions: &[Condition]) -> Option<
         let names = condition.parents.iter().rev().chain([&condition.name]);
         condition.is_rooted
             && condition.is_untyped_node()
-            && !(condition.is_text_node || condition.any_namespace)
+            && !(condition.is_text_node || condition.any_namespace || condition.json.by_canonical_number)
             && condition.is_attribute == path.attribute.is_some()
             && names.eq(path.elements.iter().chain(&path.attribute))
     };

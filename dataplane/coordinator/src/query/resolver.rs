@@ -234,6 +234,10 @@ impl Resolver for ClusterResolver {
         Ok(uris)
     }
 
+    fn is_database(&self) -> bool {
+        true
+    }
+
     /// The text of a document, as it was put. `json-doc()` makes maps and arrays of the text of a JSON document.
     fn text(&self, uri: &str, encoding: Option<&str>) -> Result<String> {
         if let Some(files) = self.files_for(uri) {

@@ -24,6 +24,7 @@ use phoenixmldb_store::unchanged::reuse_blocks;
 use phoenixmldb_types::limits::DOCUMENT_BYTES_MAX;
 use phoenixmldb_types::{MediaType, Metadata, Timestamp, content_type};
 use phoenixmldb_xdm::error::{Result, fail, quoted};
+use phoenixmldb_xdm::json::to_json;
 use phoenixmldb_xdm::json_keys::{DuplicateKey, added_duplicate};
 use phoenixmldb_xdm::serialize::Parameters;
 use phoenixmldb_xdm::serialize::xml::document_to_xml;
@@ -113,8 +114,7 @@ impl ChangeSet<'_> {
         for (address, source) in &updates.stored {
             let mut content = match source {
                 Source::Node(stored) => self.of_node(address, stored)?,
-                Source::Json(text) => EncodedDocument::from_text(text.as_bytes(), &ParseOptions::default())
-                    .map_err(|error| fail("FODC0006", format!("cannot store {address} as JSON: {}", error.message)))?,
+                Source::Json(text) => Self::of_json(address, text)?,
                 Source::Binary { bytes, media_type } => Self::of_bytes(address, bytes, *media_type)?,
                 Source::Document { address: source, overwrite } => {
                     if !*overwrite {
@@ -207,6 +207,12 @@ impl ChangeSet<'_> {
     }
 
     fn of_node(&self, address: &Address, stored: &Stored) -> Result<EncodedDocument> {
+        let root = &stored.node;
+        if root.kind() == NodeKind::Element && root.tree.has_structured(&[root.pre]) {
+            check_keys(None, &root.tree, &stored.uri)?;
+            let invalid = || fail("FODC0006", format!("the update would leave {address} as invalid JSON"));
+            return Self::of_json(address, &to_json(root).ok_or_else(invalid)?);
+        }
         let is_json = self.fetched(self.is_json(address, &stored.node))?;
         // An unchanged stored document is copied as it is.
         if is_json && stored.node.tree.facts().is_none() {
@@ -239,6 +245,11 @@ impl ChangeSet<'_> {
         }
         let replaced = self.reader.existing(address, ContentWanted::Beginning)?.and_then(|(_, content)| content);
         replaced.map_or(Ok(false), |content| content.is_json().map_err(unreadable))
+    }
+
+    fn of_json(address: &Address, text: &str) -> Result<EncodedDocument> {
+        EncodedDocument::from_text(text.as_bytes(), &ParseOptions::default())
+            .map_err(|error| fail("FODC0006", format!("cannot store {address} as JSON: {}", error.message)))
     }
 
     fn of_bytes(address: &Address, bytes: &[u8], media_type: Option<&str>) -> Result<EncodedDocument> {

@@ -29,7 +29,7 @@ impl Value<'_> {
                 "if (starts-with(., 'Q{')) then QName(substring-before(substring(., 3), '}'), substring-after(., '}')) else xs:QName(.)"
             }
             "json" if json_number::is_valid(self.text) => return Ok(json_number::typed(self.text).into()),
-            "json" => "parse-json(., map { 'number-format': 'adaptive' })",
+            "json" => "parse-json(., map { 'number-format': 'adaptive', 'keep-control-characters': true() })",
             atomic => return Ok(value_from_wire(atomic, self.text)?.into()),
         };
         let mut context = DynamicContext::new(Moment::DEFAULT, Arc::new(NoResolver));

@@ -110,6 +110,7 @@ impl TextSource for SegmentSearches<'_> {
         let words = run.fragment.word_queries.get_or_init(|| plan.word_queries(&run.context(&[])))[search].as_ref()?;
         let (name, parents) = path.names.split_first()?;
         let nodes = Condition {
+            json: Default::default(),
             name: name.clone(),
             any_namespace: false,
             is_attribute: path.is_attribute,

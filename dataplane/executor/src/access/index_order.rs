@@ -280,7 +280,7 @@ impl Walk<'_> {
                 };
                 seen.insert(name.clone(), keys.into_iter().map(|(rank, _)| rank).collect());
             }
-            if is_one_value(&value) && seen[&name].contains(&value) {
+            if is_one_value(self.order, &value) && seen[&name].contains(&value) {
                 texts.start = posting::behind_value(&key).map_err(failed)?;
                 postings = index.postings.scan(texts.clone(), false);
             }

@@ -29,11 +29,12 @@ pub(super) fn is_ranked(order: &ValueOrder, key: &Atomic) -> bool {
 }
 
 /// Whether all postings with this rank are one value for `distinct-values`.
-pub(super) fn is_one_value(rank: &Rank) -> bool {
+pub(super) fn is_one_value(order: &ValueOrder, rank: &Rank) -> bool {
     let Rank::Text(bytes) = rank else { return rank.is_exact() };
     let text = String::from_utf8_lossy(bytes);
-    let is_respelled = json_number::is_valid(&text) && !json_number::is_canonical(&text);
-    rank.is_exact() && !is_respelled
+    // A JSON number or Boolean differs from the string with its text.
+    let has_twin = order.nodes.may_be_json() && (json_number::is_valid(&text) || matches!(&*text, "true" | "false"));
+    rank.is_exact() && !has_twin
 }
 
 fn begins_number(bytes: &[u8]) -> bool {

@@ -10,7 +10,9 @@
 use super::container::HeapSize;
 use crate::key_ranges::KeyRanges;
 use crate::limits::{CACHED_TEXT_BYTES_MAX, CACHED_VALUES_PER_DOCUMENT_MAX};
+use phoenixmldb_xdm::atomic::json_number;
 use phoenixmldb_xdm::json_escapes::Unescaper;
+use phoenixmldb_xdm::json_values::{JsonValue, JsonValues};
 use phoenixmldb_xdm::names::is_xml_id;
 use phoenixmldb_xdm::{EventSink, QName, SinkError, ValueRange};
 use phoenixmldb_xquery::distribute::index_predicates::Condition;
@@ -85,6 +87,32 @@ impl ValueSource {
             && (self.name.local == name.local || self.name.local == ANY_ELEMENT)
             && (self.any_namespace || self.name.uri == name.uri)
             && self.parent.as_ref().is_none_or(|wanted| parent == Some(wanted))
+    }
+
+    /// Whether it has the typed values of nodes, as opposed to their words.
+    fn is_atomized(&self) -> bool {
+        self.compared_as == ComparedAs::Token || !self.compared_as.is_searched()
+    }
+
+    /// Adds the keys of an element. The items of an array have been added on their own.
+    fn add_element(&self, text: Option<&str>, json: Option<JsonValue>, keys: &mut Keys) {
+        match (text, json.filter(|_| self.is_atomized())) {
+            // Comparing an object is an error, which the query has to raise.
+            (_, Some(JsonValue::Object)) => self.add_keys(None, keys),
+            // The string value of an array is rarely a number, and only `string()` can fail on that.
+            (_, Some(JsonValue::Array)) => {
+                let was_invalid = keys.contains(&[INVALID][..]);
+                self.add_keys(text, keys);
+                if !was_invalid {
+                    keys.remove(&[INVALID][..]);
+                }
+            }
+            (Some(text), Some(JsonValue::Number)) if json_number::is_respelled(text) => {
+                self.add_keys(Some(text), keys);
+                self.add_keys(Some(&json_number::canonical(&text.into())), keys);
+            }
+            _ => self.add_keys(text, keys),
+        }
     }
 
     /// Adds the keys of one value. `None` stands for a value that is not known.
@@ -191,6 +219,7 @@ pub(crate) struct KeyCollector<'a> {
     /// All text inside the outermost of them.
     text: String,
     unescaper: Unescaper,
+    json_values: JsonValues,
     /// Where markup ends words in that text, if the source has words.
     markup: Option<Markup>,
 }
@@ -212,12 +241,14 @@ impl<'a> KeyCollector<'a> {
             text: String::new(),
             markup,
             unescaper: Unescaper::default(),
+            json_values: JsonValues::default(),
         }
     }
 
     /// Returns the keys of the document, and is then ready for the next one.
     pub(crate) fn take(&mut self) -> Keys {
         self.unescaper = Unescaper::default();
+        self.json_values = JsonValues::default();
         std::mem::take(&mut self.keys)
     }
 
@@ -252,6 +283,7 @@ impl<'a> KeyCollector<'a> {
 impl EventSink for KeyCollector<'_> {
     fn start_json(&mut self) -> Result<(), SinkError> {
         self.unescaper = Unescaper::for_json();
+        self.json_values = JsonValues::for_json();
         Ok(())
     }
 
@@ -260,7 +292,10 @@ impl EventSink for KeyCollector<'_> {
         if let Some(markup) = &mut self.markup {
             markup.start_element(name, self.text.len());
         }
-        if self.covers(name, false) {
+        let is_item = self.json_values.start_element(name)
+            && self.source.is_atomized()
+            && self.open.last().is_some_and(|array| array.depth + 1 == self.parents.len());
+        if is_item || self.covers(name, false) {
             self.open.push(OpenElement { depth: self.parents.len(), text_start: self.text.len(), has_only_text: true });
         }
         self.parents.push(self.source.parent.as_ref().filter(|parent| *parent == name));
@@ -271,6 +306,7 @@ impl EventSink for KeyCollector<'_> {
         if let Some(markup) = &mut self.markup {
             markup.attribute(name, value);
         }
+        self.json_values.attribute(name, value);
         let is_covered = match self.source.compared_as {
             ComparedAs::Id => is_id || is_xml_id(name),
             _ => self.covers(name, true),
@@ -288,13 +324,17 @@ impl EventSink for KeyCollector<'_> {
         if let Some(markup) = &mut self.markup {
             markup.end_element(self.text.len());
         }
-        if let Some(element) = self.open.pop_if(|element| element.depth == self.parents.len()) {
+        let element = self.open.pop_if(|element| element.depth == self.parents.len());
+        let json = self
+            .json_values
+            .end_element(element.as_ref().and_then(|it| self.text.get(it.text_start..)).unwrap_or_default());
+        if let Some(element) = element {
             let is_known = element.has_only_text || !self.source.is_text_node;
             let value = match &self.markup {
                 Some(markup) => markup.searched(&self.text, element.text_start),
                 None => Cow::from(&self.text[element.text_start..]),
             };
-            self.source.add_keys(is_known.then_some(&*value), &mut self.keys);
+            self.source.add_element(is_known.then_some(&*value), json, &mut self.keys);
             if self.open.is_empty() {
                 self.discard_text();
             }

@@ -11,7 +11,7 @@ use phoenixmldb_protocol::limits::JOINED_BYTES_MAX;
 use phoenixmldb_protocol::transport::{Read, TransportError};
 use phoenixmldb_runtime::threads;
 use phoenixmldb_types::{DocumentName, ShardId};
-use phoenixmldb_xdm::json_values::JsonValue;
+use phoenixmldb_xdm::atomic::json_number;
 use phoenixmldb_xdm::{Item, Node, NodeKind, Sequence, Tree};
 use std::collections::HashMap;
 use std::sync::{Arc, Weak};
@@ -88,7 +88,7 @@ impl JsonKey {
             let name = || tree.names().get(tree.name_id(*row)).map(|name| name.local.as_str());
             tree.kind(*row) == NodeKind::Element && self.local_name.as_deref().is_none_or(|key| name() == Some(key))
         };
-        let is_respelled = |row| tree.json_value(row) == Some(JsonValue::Number) && !tree.is_identified_by_text(row);
+        let is_respelled = |row| json_number::is_respelled(tree.string_value(row));
         if tree.has_json() && (0..tree.len()).filter(is_key).any(is_respelled) {
             return Err(not_joined("equal shard keys may be on different shards".to_owned()));
         }

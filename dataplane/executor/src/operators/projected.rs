@@ -12,6 +12,7 @@ use super::writer::{Writer, truncated};
 use crate::access::projection::{documents_of, of_named};
 use crate::access::tail;
 use crate::cache::projection::{Projection, Segment};
+use crate::error::query_error;
 use crate::error::{Result, failed};
 use crate::limits::{DISTINCT_REMEMBERED_MAX, FIRST_TUPLES_KEPT_MIN, PROJECTED_ROWS_HELD_MAX};
 use crate::replica::reader::{Document, Selection};
@@ -21,6 +22,7 @@ use crate::tuples::{last_member, run_over, tuple};
 use phoenixmldb_columns::{Batch, ResultRow};
 use phoenixmldb_protocol::transport::{Output, TransportError};
 use phoenixmldb_types::DocumentName;
+use phoenixmldb_xdm::atomic::Identity;
 use phoenixmldb_xdm::item::atomize_node;
 use phoenixmldb_xdm::json_values::JsonValue;
 use phoenixmldb_xdm::{Atomic, Item, Node, Sequence, Tree};
@@ -56,7 +58,7 @@ pub(crate) struct Reducer<'a> {
     partial: Vec<Atomic>,
     rows: Vec<Row>,
     /// The distinct values among the rows, including those that have been sent.
-    seen: HashSet<(String, Option<JsonValue>)>,
+    seen: HashSet<Identity>,
     kinds: Kinds,
     has_sent: bool,
     has_declined: bool,
@@ -215,7 +217,7 @@ impl<'a> Reducer<'a> {
         let results = run_over(&mut self.runner, &segment.tree)?;
         match &self.run.fragment.plan.reduction {
             Reduction::Merge => self.add_groups(segment, &results)?,
-            Reduction::Distinct => self.add_distinct(segment, &results),
+            Reduction::Distinct => self.add_distinct(segment, &results)?,
             Reduction::First(items, _) => self.add_first(segment, &results, *items)?,
             Reduction::None | Reduction::Stop(_) => accumulate(self.run, &mut self.partial, &results)?,
         }
@@ -231,17 +233,21 @@ impl<'a> Reducer<'a> {
         Ok(())
     }
 
-    fn add_distinct(&mut self, segment: &Segment, nodes: &Sequence) {
+    fn add_distinct(&mut self, segment: &Segment, nodes: &Sequence) -> Result<()> {
+        let tree = &segment.tree;
         let mut in_segment: HashSet<(&str, Option<JsonValue>)> = HashSet::new();
+        let mut values = Vec::new();
         let add = |row: u32| {
-            let (text, json) = (segment.tree.string_value(row), segment.tree.json_value(row));
-            if !in_segment.insert((text, json)) {
-                return;
+            let json = tree.json_value(row);
+            if !json.is_some_and(JsonValue::is_structured) && !in_segment.insert((tree.string_value(row), json)) {
+                return Ok(());
             }
-            let identity = (text.to_owned(), json);
-            if !self.seen.contains(&identity)
-                && let Some(value) = atomize_node(&Node { tree: segment.tree.clone(), pre: row })
-            {
+            atomize_node(&Node { tree: tree.clone(), pre: row }, &mut values).map_err(query_error)?;
+            for value in values.drain(..) {
+                let identity = value.identity();
+                if self.seen.contains(&identity) {
+                    continue;
+                }
                 self.rows.push(Row {
                     document: segment.document_of(row).to_owned(),
                     keys: vec![vec![value]],
@@ -251,10 +257,11 @@ impl<'a> Reducer<'a> {
                     self.seen.insert(identity);
                 }
             }
+            Ok(())
         };
         match nodes {
-            Sequence::Nodes(_, pres) => pres.iter().copied().for_each(add),
-            nodes => nodes.iter().filter_map(|item| item.as_node().map(|node| node.pre)).for_each(add),
+            Sequence::Nodes(_, pres) => pres.iter().copied().try_for_each(add),
+            nodes => nodes.iter().filter_map(|item| item.as_node().map(|node| node.pre)).try_for_each(add),
         }
     }
 

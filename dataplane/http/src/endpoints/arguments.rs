@@ -205,6 +205,11 @@ impl Arguments<'_> {
         })
     }
 
+    fn is_null(&self, parameter: &Parameter) -> bool {
+        matches!(parameter.origin, Origin::Anywhere | Origin::Form)
+            && named(self.fields(), &parameter.name).any(|field| matches!(field, Field::Json(json) if json == "null"))
+    }
+
     /// Rejects what a main module would ignore.
     fn check_unused(&self, definition: &Definition) -> Result<(), Problem> {
         if self.input.fields.is_none() && !self.input.body.is_empty() && !definition.takes(Origin::Body) {
@@ -256,6 +261,8 @@ impl Arguments<'_> {
                 (0, _) if parameter.is_required => {
                     return Err(Problem::invalid(format!("the parameter {name} is missing")));
                 }
+                // An explicit null is passed on, so that an update can tell it from an omitted parameter.
+                (0, None) if parameter.occurrence.accepts(0) && self.is_null(parameter) => {}
                 (0, None) => continue,
                 (0, Some(default)) => values.clone_from(default),
                 (2.., _) if !parameter.takes_many() => {

@@ -6,7 +6,7 @@ use phoenixmldb_proto::internal::{
     self as wire, AtomicValue, Binding, FragmentItem, FragmentOutput, FragmentResponse, FragmentsStart, RequestContext,
     SortKey, SortedTuple,
 };
-use phoenixmldb_protocol::items::{JSON_NUMBER, ResultItem, Style, value_from_wire, value_to_wire};
+use phoenixmldb_protocol::items::{JSON_BOOLEAN, JSON_NUMBER, ResultItem, Style, value_from_wire, value_to_wire};
 use phoenixmldb_protocol::transport::{
     DocumentContent, FragmentPart, FragmentRequest, FragmentSummary, Output, PathCost, SelectedDocument,
     TransportError, Tuple,
@@ -19,17 +19,24 @@ use phoenixmldb_xdm::atomic::{Atomic, AtomicType};
 fn values_to_wire(values: &[Atomic]) -> Vec<AtomicValue> {
     let value = |value: &Atomic| {
         let (r#type, lexical) = value_to_wire(value);
-        // Earlier releases ignore the flag, and read the value as they read every JSON number.
+        // A node that does not know a flag reads the value as untyped.
         let is_json_number = r#type == JSON_NUMBER;
-        let r#type = if is_json_number { AtomicType::Untyped.local_name().to_owned() } else { r#type };
-        AtomicValue { r#type, lexical, is_json_number }
+        let is_json_boolean = r#type == JSON_BOOLEAN;
+        let r#type =
+            if is_json_number || is_json_boolean { AtomicType::Untyped.local_name().to_owned() } else { r#type };
+        AtomicValue { r#type, lexical, is_json_number, is_json_boolean }
     };
     values.iter().map(value).collect()
 }
 
 fn values_from_wire(values: &[AtomicValue]) -> Result<Vec<Atomic>, TransportError> {
     let value = |value: &AtomicValue| {
-        value_from_wire(if value.is_json_number { JSON_NUMBER } else { value.r#type.as_str() }, &value.lexical)
+        let type_name = match value {
+            AtomicValue { is_json_number: true, .. } => JSON_NUMBER,
+            AtomicValue { is_json_boolean: true, .. } => JSON_BOOLEAN,
+            other => other.r#type.as_str(),
+        };
+        value_from_wire(type_name, &value.lexical)
     };
     values.iter().map(value).collect::<phoenixmldb_xdm::error::Result<_>>().map_err(|error| failed(&error.message))
 }

@@ -1,7 +1,7 @@
 //! The values that a document has in value directories.
 //!
 //! A directory has only the values that its definition names: not the text children or the other namespaces that a local index
-//! adds. A missing value and a JSON null claim nothing.
+//! adds. A missing value and a JSON null claim nothing, and a JSON array claims its items.
 
 use crate::limits::INDEXED_VALUES_MAX;
 use phoenixmldb_store::posting::{Claim, ClaimedValue, Group, Posting, ValueKey};

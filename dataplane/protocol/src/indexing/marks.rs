@@ -45,6 +45,7 @@ pub struct Marks {
     values: usize,
     is_not_decimal: bool,
     is_missing: bool,
+    has_array: bool,
     /// For each open element with the owner's name: whether it has had its child.
     owners: Vec<bool>,
 }
@@ -55,6 +56,10 @@ impl Marks {
         self.is_not_decimal |= matches!(value_type, IndexType::Any | IndexType::Number)
             && (value.len() > DECIMAL_TEXT_BYTES_MAX || value.contains(['e', 'E', 'N']))
             && parse_double(value).is_some();
+    }
+
+    pub const fn add_array(&mut self) {
+        self.has_array = true;
     }
 
     pub fn start_owner(&mut self) {
@@ -76,6 +81,7 @@ impl Marks {
             (Mark::Several, self.values > 1),
             (Mark::NotDecimal, self.is_not_decimal),
             (Mark::Missing, self.is_missing),
+            (Mark::Array, self.has_array),
         ];
         marks.into_iter().filter_map(|(mark, applies)| applies.then_some(mark))
     }

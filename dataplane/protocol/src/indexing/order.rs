@@ -29,6 +29,10 @@ pub fn exceptional_marks(index: &DeclaredIndex, order: &ValueOrder) -> Vec<Mark>
         (Mark::Several, order.several_fail),
         (Mark::NotDecimal, lacks_nan || order.key_type == KeyType::Decimal),
         (Mark::Missing, order.missing_is_first),
+        (
+            Mark::Array,
+            order.nodes.may_be_json() && (order.is_converted || matches!(order.wanted, WantedValues::First(_))),
+        ),
     ];
     marks.into_iter().filter_map(|(mark, is_needed)| is_needed.then_some(mark)).collect()
 }

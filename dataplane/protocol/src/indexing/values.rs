@@ -7,7 +7,8 @@
 //!
 //! The values are read once, from the events of the encoded document, by the node that the client asked. Replicas only
 //! store the postings. An element's value is all the text inside the element, which is also what a comparison in a
-//! query sees. A text index takes the words of the text that a search sees, in which some markup ends a word.
+//! query sees, except that a JSON array has the values of its items. A text index takes the words of the text that a
+//! search sees, in which some markup ends a word.
 //!
 //! An index also gets *additional* values: each text child of an element with several children, and the values
 //! of nodes with the same local name outside the namespace that its path specifies. They serve `a/text()` and `*:a`.
@@ -21,7 +22,9 @@ use phoenixmldb_store::DecodeError;
 use phoenixmldb_store::posting::{Posting, Postings};
 use phoenixmldb_types::limits::DOCUMENT_BYTES_MAX;
 use phoenixmldb_types::{DeclaredIndex, IndexKey, IndexPath, IndexType, KeyName, MapContainer, Metadata};
+use phoenixmldb_xdm::atomic::json_number;
 use phoenixmldb_xdm::json_escapes::Unescaper;
+use phoenixmldb_xdm::json_values::{JsonValue, JsonValues};
 use phoenixmldb_xdm::{EventSink, QName, SinkError, ValueRange};
 use phoenixmldb_xquery::distribute::index_predicates::Condition;
 use phoenixmldb_xquery::distribute::typed_values::{ComparedAs, number_of};
@@ -209,7 +212,6 @@ struct IndexedElement {
     /// Where its current text child begins there.
     child_from: usize,
     targets: Vec<Target>,
-    is_json_null: bool,
 }
 
 /// What has been found for one index.
@@ -237,6 +239,28 @@ impl Found {
         }
     }
 
+    /// Adds the value of an element. The items of an array have been added on their own.
+    fn add_element(&mut self, text: &str, json: Option<JsonValue>, is_additional: bool) {
+        let is_respelled = json == Some(JsonValue::Number) && json_number::is_respelled(text);
+        let canonical = is_respelled.then(|| json_number::canonical(&text.into()));
+        match (&mut self.values, json) {
+            (Values::Claimed(_), Some(JsonValue::Null | JsonValue::Array)) => {}
+            (Values::Claimed(_), _) => self.add(canonical.as_deref().unwrap_or(text), is_additional),
+            // Comparing an object is an error, which the query has to raise.
+            (Values::Posted(..), Some(JsonValue::Object)) => self.overflow(),
+            (Values::Posted(postings, marks), Some(JsonValue::Array)) => {
+                marks.add_array();
+                add_string_value(&self.index, postings, text);
+            }
+            (Values::Posted(postings, _), _) => {
+                if let Some(canonical) = canonical {
+                    add_postings(&self.index, postings, &canonical, true);
+                }
+                self.add(text, is_additional);
+            }
+        }
+    }
+
     /// Makes the document match every condition.
     fn overflow(&mut self) {
         match &mut self.values {
@@ -255,7 +279,7 @@ pub struct ValueCollector {
     outdated: Vec<IndexKey>,
     /// The number of each value directory, and how many paths it has.
     directories: Vec<(u64, usize)>,
-    is_json: bool,
+    json_values: JsonValues,
     /// The text since the beginning of the outermost open element that has an index.
     text: String,
     /// One entry for each open element.
@@ -288,7 +312,7 @@ impl ValueCollector {
             outdated: outdated.iter().map(|index| index.key).collect(),
             found: indexes.into_iter().flat_map(with_leading).map(posted).collect(),
             directories: Vec::new(),
-            is_json: false,
+            json_values: JsonValues::default(),
             text: String::new(),
             open: Vec::new(),
             names: Vec::new(),
@@ -339,7 +363,7 @@ impl ValueCollector {
             entries.extend(if leading.is_empty() { found } else { groups::postings(index.key, &leading, found) });
         }
         self.unescaper = Unescaper::default();
-        self.is_json = false;
+        self.json_values = JsonValues::default();
         let mut parts = self.found.iter_mut().filter_map(|found| match &mut found.values {
             Values::Claimed(claimed) => Some(std::mem::take(claimed)),
             Values::Posted(..) => None,
@@ -389,6 +413,16 @@ impl ValueCollector {
         self.indexes_with(Some(name), |path| is_at(path, name, is_attribute, self.names.iter().rev()))
     }
 
+    /// Gives an item the indexes of its array, apart from those that have the words of the whole array.
+    fn add_targets_of_array(&self, targets: &mut Vec<Target>) {
+        for target in self.open.last().into_iter().flatten().flat_map(|array| &array.targets) {
+            let has_words = matches!(self.found[target.place].index.definition.value_type(), IndexType::Text { .. });
+            if !has_words && targets.iter().all(|own| own.place != target.place) {
+                targets.push(*target);
+            }
+        }
+    }
+
     fn add(&mut self, targets: &[Target], value: &str) {
         for target in targets {
             self.found[target.place].add(value, target.is_additional);
@@ -396,24 +430,23 @@ impl ValueCollector {
     }
 
     /// Adds the value of the element that has just ended.
-    fn add_element(&mut self, element: &IndexedElement) {
+    fn add_element(&mut self, element: &IndexedElement, json: Option<JsonValue>) {
         let mut searched: Option<Cow<'_, str>> = None;
         for target in &element.targets {
             let found = &mut self.found[target.place];
             match (&mut found.values, found.index.definition.value_type()) {
-                (Values::Claimed(_), _) if element.is_json_null => {}
                 (Values::Posted(postings, _), IndexType::Text { .. }) => {
                     let text = searched.get_or_insert_with(|| self.markup.searched(&self.text, element.from));
                     add_postings(&found.index, postings, text, target.is_additional);
                 }
-                _ => found.add(&self.text[element.from..], target.is_additional),
+                _ => found.add_element(&self.text[element.from..], json, target.is_additional),
             }
         }
     }
 
     /// See [`claims_joined_text`](phoenixmldb_types::migrations::IndexFormat::claims_joined_text).
     fn add_joined_claims(&mut self, element: &IndexedElement) {
-        for target in element.targets.iter().filter(|target| !target.is_additional && !element.is_json_null) {
+        for target in element.targets.iter().filter(|target| !target.is_additional) {
             if let Found { index, values: Values::Claimed(claimed) } = &mut self.found[target.place]
                 && index.format.claims_joined_text()
             {
@@ -464,34 +497,44 @@ fn add_postings(index: &DeclaredIndex, postings: &mut BTreeSet<Posting>, value: 
     }
 }
 
+/// Adds the postings of the joined items of a JSON array, which serve `string()`. That text is rarely of the index's type, and
+/// does not count as unfit.
+fn add_string_value(index: &DeclaredIndex, postings: &mut BTreeSet<Posting>, text: &str) {
+    // These types answer whether a node exists, so even an array without items needs a posting.
+    let is_needed = text.is_empty()
+        && matches!(index.definition.value_type(), IndexType::Date | IndexType::DateTime | IndexType::Boolean);
+    let unfit = Posting::additional_no_number(index.key);
+    let had_unfit = postings.contains(&unfit);
+    add_postings(index, postings, text, !is_needed);
+    if !had_unfit {
+        postings.remove(&unfit);
+    }
+}
+
 impl EventSink for ValueCollector {
     fn start_json(&mut self) -> Result<(), SinkError> {
         self.unescaper = Unescaper::for_json();
-        self.is_json = true;
+        self.json_values = JsonValues::for_json();
         Ok(())
     }
 
     fn start_element(&mut self, name: &QName) -> Result<(), SinkError> {
         self.end_text_child();
-        let targets = self.indexes_of(name, false);
+        let mut targets = self.indexes_of(name, false);
+        if self.json_values.start_element(name) {
+            self.add_targets_of_array(&mut targets);
+        }
         self.mark_node(name, false);
         self.names.push(name.clone());
         let from = self.text.len();
         self.markup.start_element(name, from);
-        self.open.push((!targets.is_empty()).then_some(IndexedElement {
-            from,
-            child_from: from,
-            targets,
-            is_json_null: false,
-        }));
+        self.open.push((!targets.is_empty()).then_some(IndexedElement { from, child_from: from, targets }));
         Ok(())
     }
 
     fn attribute(&mut self, name: &QName, value: &str, _: bool) -> Result<(), SinkError> {
         self.markup.attribute(name, value);
-        if let Some(Some(element)) = self.open.last_mut() {
-            element.is_json_null |= self.is_json && &*name.local == "type" && value == "null";
-        }
+        self.json_values.attribute(name, value);
         if !self.unescaper.takes(name, value) {
             self.mark_node(name, true);
             self.add(&self.indexes_of(name, true), value);
@@ -510,9 +553,13 @@ impl EventSink for ValueCollector {
         if matches!(self.open.last(), Some(Some(element)) if element.child_from > element.from) {
             self.end_text_child();
         }
-        if let Some(element) = self.open.pop().flatten() {
-            self.add_element(&element);
-            self.add_joined_claims(&element);
+        let element = self.open.pop().flatten();
+        let json = self.json_values.end_element(element.as_ref().map_or("", |element| &self.text[element.from..]));
+        if let Some(element) = element {
+            self.add_element(&element, json);
+            if json != Some(JsonValue::Null) {
+                self.add_joined_claims(&element);
+            }
         }
         if self.open.iter().all(Option::is_none) {
             self.text.clear();

@@ -75,7 +75,11 @@ fn apply_by_types(op: Op, a: &Atomic, b: &Atomic, implicit_zone: i16) -> Result<
 /// other untyped values. They also do beside a float, which would round them further.
 fn with_json_numbers(op: Op, a: &Atomic, b: &Atomic, implicit_zone: i16) -> Result<Atomic> {
     let apply_as = |convert: fn(&str) -> Atomic| {
-        let operand = |value: &Atomic| value.as_json_number().map_or_else(|| value.clone(), |text| convert(text));
+        let operand = |value: &Atomic| match value {
+            Atomic::JsonNumber(text) => convert(text),
+            Atomic::Untyped(text) if json_number::is_number(text) => convert(text),
+            other => other.clone(),
+        };
         apply(op, &operand(a), &operand(b), implicit_zone)
     };
     let as_doubles = || apply_as(|text| Atomic::Untyped(text.into()));

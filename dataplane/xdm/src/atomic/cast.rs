@@ -23,6 +23,9 @@ impl Atomic {
                 _ => Self::Untyped(text.clone()).cast_as(target, namespaces),
             };
         }
+        if let Self::JsonBoolean(value) = self {
+            return Self::Boolean(*value).cast_as(target, namespaces);
+        }
         if self.type_of() == target {
             // The result of a cast has only the target type, even if it came from JSON.
             return Ok(match self {

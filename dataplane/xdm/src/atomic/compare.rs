@@ -86,10 +86,19 @@ fn compare(a: &Atomic, b: &Atomic, how: &Comparison) -> Option<Compared> {
         (A::JsonNumber(a), A::JsonNumber(b)) => {
             ordered(exact_order(&json_number::comparable(a), &json_number::comparable(b))?)
         }
+        (A::JsonNumber(number), A::Untyped(text)) | (A::Untyped(text), A::JsonNumber(number))
+            if json_number::is_number(text) =>
+        {
+            let order = exact_order(&json_number::comparable(number), &json_number::comparable(text))?;
+            ordered(if a.as_json_number().is_some() { order } else { order.reverse() })
+        }
+        (A::Boolean(a) | A::JsonBoolean(a), A::Boolean(b) | A::JsonBoolean(b)) => ordered(a.cmp(b)),
+        (A::JsonBoolean(_), other) => ordered(how.text(&a.to_str(), other.as_text()?)),
+        (other, A::JsonBoolean(_)) => ordered(how.text(other.as_text()?, &b.to_str())),
         (A::JsonNumber(number), other) => compare(&json_operand(number, other)?, other, how),
         (other, A::JsonNumber(number)) => compare(other, &json_operand(number, other)?, how),
         (A::Integer(a, _), A::Integer(b, _)) => ordered(a.cmp(b)),
-        (A::Boolean(a), A::Boolean(b)) => ordered(a.cmp(b)),
+
         (A::DateTime(a, _), A::DateTime(b, _)) | (A::Date(a), A::Date(b)) | (A::Time(a), A::Time(b)) => {
             ordered(moments(a, b))
         }
@@ -163,6 +172,9 @@ pub fn value_compare(op: Op, a: &Atomic, b: &Atomic, how: &Comparison) -> Result
 /// §3.7.2).
 pub fn general_compare(op: Op, a: &Atomic, b: &Atomic, how: &Comparison) -> Result<bool> {
     let cast = |value: &Atomic, other: &Atomic| -> Result<Option<Atomic>> {
+        if matches!(other, Atomic::JsonNumber(_) | Atomic::JsonBoolean(_)) {
+            return Ok(None);
+        }
         let other = other.type_of();
         match value {
             Atomic::Untyped(_) => {}
@@ -192,10 +204,16 @@ pub fn general_compare(op: Op, a: &Atomic, b: &Atomic, how: &Comparison) -> Resu
 /// text: it always comes first, because comparing the two as texts would contradict the order of the numbers.
 pub fn sort_compare(a: &Atomic, b: &Atomic, how: &Comparison) -> Result<Ordering> {
     match (a, b) {
-        (Atomic::JsonNumber(_), Atomic::Untyped(_) | Atomic::String(..) | Atomic::AnyUri(_)) => {
+        (
+            Atomic::JsonNumber(_),
+            Atomic::Untyped(_) | Atomic::String(..) | Atomic::AnyUri(_) | Atomic::JsonBoolean(_),
+        ) => {
             return Ok(Ordering::Less);
         }
-        (Atomic::Untyped(_) | Atomic::String(..) | Atomic::AnyUri(_), Atomic::JsonNumber(_)) => {
+        (
+            Atomic::Untyped(_) | Atomic::String(..) | Atomic::AnyUri(_) | Atomic::JsonBoolean(_),
+            Atomic::JsonNumber(_),
+        ) => {
             return Ok(Ordering::Greater);
         }
         (Atomic::JsonNumber(a), Atomic::JsonNumber(b)) => {
@@ -269,7 +287,7 @@ pub fn deep_equal(a: &Atomic, b: &Atomic, how: &Comparison) -> bool {
 }
 
 /// A hash key for grouping. It follows [`deep_equal`] as far as hashing allows: exact and floating-point numbers are
-/// compared by their doubles. A JSON number has the key of its canonical text.
+/// compared by their doubles. JSON values are grouped with the values of their own type.
 #[must_use]
 pub fn grouping_key(a: &Atomic, how: &Comparison) -> MapKey {
     let instant = |number, m: &Moment| MapKey::Moment(number, m.instant(how.implicit_zone), true);
@@ -278,7 +296,7 @@ pub fn grouping_key(a: &Atomic, how: &Comparison) -> MapKey {
             Some(collation) => MapKey::Binary(Arc::from(collation.sort_key(text)), true),
             None => MapKey::Text(text.clone()),
         },
-        Atomic::JsonNumber(text) => grouping_key(&Atomic::string(json_number::canonical(text)), how),
+        Atomic::JsonNumber(text) => grouping_key(&Atomic::Double(super::parse_double(text).unwrap_or(f64::NAN)), how),
         Atomic::Float(_) | Atomic::Double(_) | Atomic::Integer(..) | Atomic::Decimal(_) => {
             let value = a.to_double().unwrap_or(f64::NAN);
             let bits = if value == 0.0 {

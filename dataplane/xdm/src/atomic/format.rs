@@ -13,7 +13,7 @@ impl Atomic {
             Self::Untyped(text) | Self::JsonNumber(text) | Self::String(text, _) | Self::AnyUri(text) => {
                 return text.clone();
             }
-            Self::Boolean(value) => value.to_string(),
+            Self::Boolean(value) | Self::JsonBoolean(value) => value.to_string(),
             Self::Integer(value, _) => value.to_string(),
             Self::Decimal(value) => value.to_string(),
             Self::Double(value) => format_double(*value),

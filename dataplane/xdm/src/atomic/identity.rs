@@ -10,7 +10,7 @@ use crate::Str;
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 pub struct Identity {
     annotation: AtomicType,
-    is_json_number: bool,
+    is_json: bool,
     /// The namespace of a name, which its lexical form does not show.
     namespace: Option<Str>,
     lexical: Str,
@@ -23,7 +23,7 @@ impl Atomic {
         let namespace = if let Self::QName(name) | Self::Notation(name) = self { Some(name.uri.clone()) } else { None };
         Identity {
             annotation: self.type_of(),
-            is_json_number: self.as_json_number().is_some(),
+            is_json: matches!(self, Self::JsonNumber(_) | Self::JsonBoolean(_)),
             namespace,
             lexical: self.to_str(),
         }
@@ -41,6 +41,8 @@ mod tests {
             Atomic::Untyped("1".into()),
             Atomic::JsonNumber("1".into()),
             Atomic::JsonNumber("1.0".into()),
+            Atomic::JsonBoolean(true),
+            Atomic::Boolean(true),
             Atomic::string("1"),
             Atomic::integer(1),
             Atomic::Double(1.0),

@@ -40,11 +40,24 @@ pub fn is_valid(text: &str) -> bool {
     after_number(text) == Some("")
 }
 
-/// An integer or decimal; a double if the number has an exponent, or more digits than a decimal can have.
+/// Whether an untyped text counts as a number beside a JSON number. Digits with a leading zero are an identifier.
+#[must_use]
+pub fn is_number(text: &str) -> bool {
+    let is_padded = || matches!(text.trim_ascii_start().as_bytes(), [b'0', b'0'..=b'9', ..]);
+    parse_double(text).is_some_and(f64::is_finite) && !is_padded()
+}
+
+/// An integer or decimal. A double if the number has an exponent and a double keeps its digits, or if it has more digits than a
+/// decimal can have.
 #[must_use]
 pub fn value(text: &str) -> Atomic {
     let exact = parse_number(text, AtomicType::Integer).or_else(|| parse_number(text, AtomicType::Decimal));
-    exact.unwrap_or_else(|| Atomic::Double(parse_double(text).unwrap_or(f64::NAN)))
+    exact.unwrap_or_else(|| {
+        let double = parse_double(text).unwrap_or(f64::NAN);
+        let has_many_digits = text.len() > DOUBLE_DIGITS_MAX && double.is_normal();
+        let decimal = has_many_digits.then(|| beyond_double(text.trim_ascii(), double)).flatten();
+        decimal.map_or(Atomic::Double(double), Atomic::Decimal)
+    })
 }
 
 /// A number of a JSON variable. It has the type of [`value`], except that it is a decimal if a double would lose digits.
@@ -61,11 +74,20 @@ pub fn typed(text: &str) -> Atomic {
         return Atomic::Integer(integer, TYPED_INTEGER);
     }
     if let Atomic::Decimal(decimal) = number {
-        let zeros = text.len() - text.trim_end_matches('0').len();
+        let zeros = if text.contains(['e', 'E']) { 0 } else { text.len() - text.trim_end_matches('0').len() };
         return Atomic::Decimal(decimal.with_json_zeros(Some(u8::try_from(zeros).unwrap_or(u8::MAX))));
     }
     let exact = number.to_double().and_then(|double| beyond_double(text, double));
     exact.map_or(number, |decimal| Atomic::Decimal(decimal.with_json_zeros(Some(0))))
+}
+
+/// A number of parsed JSON. It is the double that the standard prescribes, unless that has another value.
+#[must_use]
+pub fn double_unless_rounded(text: &str) -> Atomic {
+    let double = parse_double(text).unwrap_or(f64::NAN);
+    let is_rounded =
+        text.len() > DOUBLE_DIGITS_MAX && comparable(text).to_str() != comparable(&format!("{double:e}")).to_str();
+    if is_rounded { typed(text) } else { Atomic::Double(double) }
 }
 
 /// The exact value of a number with an exponent, if the shortest spelling of its double has another value.
@@ -99,16 +121,20 @@ pub fn canonical(text: &Str) -> Str {
     if is_plainly_canonical(text) { text.clone() } else { comparable(text).to_str() }
 }
 
-/// Whether a number is written as [`canonical`] writes it.
+/// Whether a text is a number, but not written as [`canonical`] writes it.
 #[must_use]
-pub fn is_canonical(text: &str) -> bool {
-    is_plainly_canonical(text) || comparable(text).to_str().as_str() == text
+pub fn is_respelled(text: &str) -> bool {
+    !is_plainly_canonical(text) && (is_valid(text) || is_number(text)) && comparable(text).to_str().as_str() != text
 }
 
 /// Recognizes most identifiers and amounts without parsing them.
 fn is_plainly_canonical(text: &str) -> bool {
     let has_trailing_zero = text.contains('.') && text.ends_with('0');
-    text.len() <= 2 * DOUBLE_DIGITS_MAX && text != "-0" && !has_trailing_zero && !text.contains(['e', 'E'])
+    text.len() <= 2 * DOUBLE_DIGITS_MAX
+        && is_valid(text)
+        && text != "-0"
+        && !has_trailing_zero
+        && !text.contains(['e', 'E'])
 }
 
 /// Whether rounding a number to a double changes no comparison with an integer or a double.
@@ -137,7 +163,18 @@ mod tests {
             [("1.0", "1"), ("10e-1", "1"), ("-0", "0"), ("0.10", "0.1"), ("1e-1", "0.1"), ("100", "100")]
         {
             assert_eq!(canonical(&Str::from(text)).as_str(), expected);
-            assert_eq!(is_canonical(text), text == expected, "{text}");
+            assert_eq!(is_respelled(text), text != expected, "{text}");
+        }
+    }
+
+    #[test]
+    fn untyped_numbers_have_the_spelling_of_json_numbers_unless_they_are_identifiers() {
+        let canonical = |text: &str| Atomic::Untyped(text.into()).canonical_number().map(|text| text.to_string());
+        for (text, expected) in [(" 100\n", "100"), (".5", "0.5"), ("+7.", "7"), ("1E3", "1000"), ("0.0", "0")] {
+            assert_eq!(canonical(text).as_deref(), Some(expected), "{text}");
+        }
+        for text in ["007", "", "abc", "INF", "NaN", "123e4567"] {
+            assert_eq!(canonical(text), None, "{text}");
         }
     }
 }

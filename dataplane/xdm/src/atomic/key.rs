@@ -35,7 +35,7 @@ impl Atomic {
             Self::Untyped(text) | Self::JsonNumber(text) | Self::String(text, _) | Self::AnyUri(text) => {
                 MapKey::Text(text.clone())
             }
-            Self::Boolean(value) => MapKey::Boolean(*value),
+            Self::Boolean(value) | Self::JsonBoolean(value) => MapKey::Boolean(*value),
             Self::Integer(value, _) => MapKey::Exact(Decimal::from(value)),
             Self::Decimal(value) => MapKey::Exact(value.clone()),
             Self::Double(value) => double_key(*value),

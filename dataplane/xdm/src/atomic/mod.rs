@@ -54,6 +54,9 @@ pub enum Atomic {
     AnyUri(Str),
     /// `xs:boolean`
     Boolean(bool),
+    /// An `xs:boolean` of a JSON document. Documents mix types freely, so beside a string it counts as its text instead of
+    /// raising a type error.
+    JsonBoolean(bool),
     /// `xs:integer` and what derives from it. Read the annotation with [`Self::type_of`].
     Integer(Integer, AtomicType),
     /// `xs:decimal`
@@ -120,7 +123,7 @@ impl Atomic {
             Self::Integer(_, json_number::TYPED_INTEGER) => AtomicType::Integer,
             Self::String(_, annotation) | Self::Integer(_, annotation) | Self::DateTime(_, annotation) => *annotation,
             Self::AnyUri(_) => AtomicType::AnyUri,
-            Self::Boolean(_) => AtomicType::Boolean,
+            Self::Boolean(_) | Self::JsonBoolean(_) => AtomicType::Boolean,
             Self::Decimal(_) => AtomicType::Decimal,
             Self::Double(_) => AtomicType::Double,
             Self::Float(_) => AtomicType::Float,
@@ -160,6 +163,26 @@ impl Atomic {
         }
     }
 
+    /// For a JSON number, and for an untyped value that is a number: the [spelling](json_number::canonical) that all equal
+    /// numbers share.
+    #[must_use]
+    pub fn canonical_number(&self) -> Option<Str> {
+        match self {
+            Self::JsonNumber(text) => Some(json_number::canonical(text)),
+            Self::Untyped(text) if json_number::is_number(text) => Some(json_number::canonical(text)),
+            _ => None,
+        }
+    }
+
+    /// The value of an `xs:boolean`; `None` for other types.
+    #[must_use]
+    pub const fn as_boolean(&self) -> Option<bool> {
+        match self {
+            Self::Boolean(value) | Self::JsonBoolean(value) => Some(*value),
+            _ => None,
+        }
+    }
+
     /// Whether this is an integer or decimal from [`json_number::typed`], which is also accepted as an `xs:double`.
     #[must_use]
     pub fn is_typed_json_number(&self) -> bool {
@@ -170,10 +193,9 @@ impl Atomic {
     /// The effective boolean value (XPath 3.1 §2.4.3). Error: FORG0006.
     pub fn effective_boolean_value(&self) -> Result<bool> {
         match self {
-            Self::Boolean(value) => Ok(*value),
-            Self::Untyped(text) | Self::JsonNumber(text) | Self::String(text, _) | Self::AnyUri(text) => {
-                Ok(!text.is_empty())
-            }
+            Self::Boolean(value) | Self::JsonBoolean(value) => Ok(*value),
+            Self::Untyped(text) | Self::String(text, _) | Self::AnyUri(text) => Ok(!text.is_empty()),
+            Self::JsonNumber(text) => json_number::value(text).effective_boolean_value(),
             Self::Integer(value, _) => Ok(!value.is_zero()),
             Self::Decimal(value) => Ok(!value.is_zero()),
             Self::Double(value) => Ok(!value.is_nan() && *value != 0.0),

@@ -72,7 +72,7 @@ pub(super) fn may_hold_functions(value: &Sequence) -> bool {
     match value {
         Sequence::One(item) => matches!(item, Item::Function(_)),
         Sequence::Many(_) => true,
-        Sequence::Empty | Sequence::Range(..) | Sequence::Nodes(..) => false,
+        Sequence::Empty | Sequence::Null | Sequence::Range(..) | Sequence::Nodes(..) => false,
     }
 }
 

@@ -114,7 +114,9 @@ impl Writer<'_> {
 
     fn atomic(&self, out: &mut String, value: &Atomic) -> Result<()> {
         match value {
-            Atomic::Boolean(value) => out.push_str(if *value { "true()" } else { "false()" }),
+            Atomic::Boolean(value) | Atomic::JsonBoolean(value) => {
+                out.push_str(if *value { "true()" } else { "false()" })
+            }
             Atomic::Untyped(text) | Atomic::JsonNumber(text) | Atomic::String(text, _) | Atomic::AnyUri(text) => {
                 self.quoted(out, text)?
             }

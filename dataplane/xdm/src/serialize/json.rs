@@ -133,7 +133,9 @@ impl Writer<'_> {
             Item::Function(Function::Callable(_)) => {
                 return Err(fail("SERE0021", "a function item cannot be serialized as JSON"));
             }
-            Item::Atomic(Atomic::Boolean(value)) => self.out.push_str(if *value { "true" } else { "false" }),
+            Item::Atomic(Atomic::Boolean(value) | Atomic::JsonBoolean(value)) => {
+                self.out.push_str(if *value { "true" } else { "false" })
+            }
             Item::Atomic(Atomic::JsonNumber(digits)) => self.out.push_str(digits),
             Item::Atomic(value) if value.type_of().is_numeric() => self.number(value)?,
             Item::Atomic(value) => self.string(&value.to_str())?,

@@ -4,7 +4,7 @@
 //! elements, so that no depth of the data can exhaust the stack. The namespace declarations of open elements are
 //! tracked, so that the names of inserted and renamed nodes keep their meaning at their new place.
 
-use super::changes::{Final, TreeChanges, name_of};
+use super::changes::{Changes, Final, TreeChanges, name_of};
 use super::{Content, json_type, stays_id};
 use crate::builder::text_tree;
 use crate::error::{Result, fail};
@@ -106,6 +106,9 @@ impl<'a> Pass<'a> {
                 self.out.start_document()?;
                 return self.descend(row, row + 1, Element::default(), true);
             }
+            NodeKind::Element if let Some(Changes { json_value: Some(value), name, .. }) = changes => {
+                self.json_value(name.unwrap_or_else(|| name_of(tree, row)), value.tree())?;
+            }
             NodeKind::Element => {
                 let name = changes.and_then(|changes| changes.name).unwrap_or_else(|| name_of(tree, row));
                 let mut attributes = self.changes.attributes(row);
@@ -130,6 +133,20 @@ impl<'a> Pass<'a> {
             self.insert(&changes.after)?;
         }
         Ok(behind)
+    }
+
+    /// Builds an element with the attributes and the content of the root element of `value`.
+    fn json_value(&mut self, name: &QName, value: &Tree) -> std::result::Result<(), SinkError> {
+        self.out.start_element(name)?;
+        let mut row = 2;
+        while row < value.len() && value.kind(row) == NodeKind::Attribute {
+            self.out.attribute(name_of(value, row), value.string_value(row), false)?;
+            row += 1;
+        }
+        if row < value.len() {
+            self.out.copy_rows(value, row, value.len() - 1)?;
+        }
+        self.out.end_element()
     }
 
     /// The row behind the siblings, from `row` on, that can be copied unchanged; `None` when `row` itself cannot.

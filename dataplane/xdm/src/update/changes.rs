@@ -29,8 +29,9 @@ pub(super) struct Changes<'a> {
     pub(super) replaced_by: Option<&'a [Attribute]>,
     pub(super) value: Option<&'a Str>,
     pub(super) content: Option<&'a Str>,
-    /// The JSON type of `content`.
-    pub(super) json_type: Option<&'static str>,
+    /// Whether `content` is a number.
+    pub(super) is_number: bool,
+    pub(super) json_value: Option<&'a Content>,
     pub(super) name: Option<&'a QName>,
     pub(super) delete: bool,
 }
@@ -68,9 +69,10 @@ impl<'a> TreeChanges<'a> {
             Update::ReplaceNode(content) => changes.replacement = Some(content),
             Update::ReplaceAttribute(attributes) => changes.replaced_by = Some(attributes),
             Update::ReplaceValue(value) => changes.value = Some(value),
-            Update::ReplaceElementContent { text, json_type } => {
-                (changes.content, changes.json_type) = (Some(text), *json_type);
+            Update::ReplaceElementContent { text, is_number } => {
+                (changes.content, changes.is_number) = (Some(text), *is_number);
             }
+            Update::ReplaceJsonValue(value) => changes.json_value = Some(value),
             Update::Rename(name) => changes.name = Some(name),
             Update::Put(_) => {}
         }

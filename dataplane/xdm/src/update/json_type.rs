@@ -44,7 +44,7 @@ impl TreeChanges<'_> {
         if !self.tree.is_json() {
             return;
         }
-        if let Some(Changes { content: Some(text), json_type, .. }) = self.by_row.get(&element) {
+        if let Some(Changes { content: Some(text), is_number, .. }) = self.by_row.get(&element) {
             // The old text may have had escapes. The new one has none.
             attributes.retain(|attribute| attribute.name.local != ESCAPED);
             let before = attributes.len();
@@ -52,7 +52,7 @@ impl TreeChanges<'_> {
             attributes.retain(|attribute| text.is_empty() || *attribute.name != *TYPE || is_single(attribute.value));
             let was_single = attributes.len() == before && kind(self.tree, element).is_none();
             if !was_single && !text.is_empty() {
-                keep(*json_type, attributes);
+                keep(is_number.then_some("number"), attributes);
             }
         }
         keep(self.emptied(element), attributes);

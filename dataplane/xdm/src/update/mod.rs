@@ -92,9 +92,11 @@ pub enum Update {
     ReplaceElementContent {
         /// The new content: one text, or with the empty string no child.
         text: Str,
-        /// The JSON type of the new value, `number` or `boolean`, for elements that stand for JSON. `None`: a text.
-        json_type: Option<&'static str>,
+        /// Whether the new value is a number, for elements that stand for JSON.
+        is_number: bool,
     },
+    /// `upd:replaceElementContent` of an element that stands for JSON, which takes the type and content of this element.
+    ReplaceJsonValue(Content),
     /// `upd:rename` (8.1.11) of an element, attribute or processing instruction, of which only the local part counts.
     Rename(QName),
     /// `upd:put` (8.1.12): the document or element, as the other updates leave it, is to be stored at an absolute URI.
@@ -216,7 +218,9 @@ impl PendingUpdates {
                     }
                     bind_on_parent(&mut bindings, target, attributes.iter().map(|attribute| &attribute.name))?;
                 }
-                Update::ReplaceValue(_) | Update::ReplaceElementContent { .. } if !valued.insert(key(target)) => {
+                Update::ReplaceValue(_) | Update::ReplaceElementContent { .. } | Update::ReplaceJsonValue(_)
+                    if !valued.insert(key(target)) =>
+                {
                     return twice("XUDY0017", "assigned a value");
                 }
                 Update::InsertAttributes(attributes) => {
@@ -231,6 +235,7 @@ impl PendingUpdates {
                 Update::ReplaceNode(_)
                 | Update::ReplaceValue(_)
                 | Update::ReplaceElementContent { .. }
+                | Update::ReplaceJsonValue(_)
                 | Update::Put(_)
                 | Update::InsertBefore(_)
                 | Update::InsertAfter(_)

@@ -263,7 +263,7 @@ fn update(node: &Node, which: u8, xml: &str) -> Option<Update> {
         (8, A) if has_parent => Update::ReplaceAttribute(attributes(&["k", "l"])),
         (9, A | T | C | P) => Update::ReplaceValue(Str::from(if xml.len() > 20 { "" } else { "v" })),
         (10, E) => {
-            Update::ReplaceElementContent { text: Str::from(if xml.len() > 20 { "" } else { "v" }), json_type: None }
+            Update::ReplaceElementContent { text: Str::from(if xml.len() > 20 { "" } else { "v" }), is_number: false }
         }
         (11 | 12, E | A | P) => Update::Rename(name),
         _ => return None,

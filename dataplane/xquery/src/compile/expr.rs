@@ -147,7 +147,7 @@ impl Compiler {
             ExprKind::String(text) => constant(Atomic::string(text.clone())),
             ExprKind::Variable(name) => self.variable(name)?,
             ExprKind::ContextItem => Op::ContextItem,
-            ExprKind::Sequence(items) if items.is_empty() => Op::Const(Sequence::Empty),
+            ExprKind::Sequence(items) if items.is_empty() => Op::Const(Sequence::Null),
             ExprKind::Sequence(items) => Op::Sequence(self.all(items)?),
             ExprKind::DynamicCall { function, args } => {
                 let function = self.boxed(function)?;

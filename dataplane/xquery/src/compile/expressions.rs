@@ -25,7 +25,7 @@ pub(crate) fn empty() -> Plan {
 }
 
 pub(crate) const fn is_empty(plan: &Plan) -> bool {
-    matches!(plan.op, Op::Const(Sequence::Empty))
+    matches!(plan.op, Op::Const(Sequence::Empty | Sequence::Null))
 }
 
 pub(crate) const fn for_clause(slot: Slot, input: Plan) -> Clause {

@@ -3,6 +3,7 @@
 //! Soundness: the value of every node that passes the test lies in one of the ranges. Ranges include their bounds, and
 //! those of numbers and dates are slightly wider than the test, which covers rounding and the implicit time zone.
 
+use super::index_predicates::JsonMatching;
 use super::nodes::Conversion;
 use super::requirements::{Relation, Test};
 use super::typed_values::{ComparedAs, ZONE_SECONDS_MAX, tokens, typed_number};
@@ -11,7 +12,6 @@ use crate::limits::{CONDITION_SEARCH_BYTES_MAX, CONDITION_VALUES_MAX, CONDITIONS
 use crate::syntax::parse_selection;
 use phoenixmldb_xdm::atomic::compare::Op;
 use phoenixmldb_xdm::atomic::json_number;
-use phoenixmldb_xdm::item::atomize_node;
 use phoenixmldb_xdm::{Atomic, AtomicType, Function, Item, Sequence, ValueRange};
 
 /// The values that a test accepts. Without ranges it accepts none.
@@ -19,16 +19,20 @@ use phoenixmldb_xdm::{Atomic, AtomicType, Function, Item, Sequence, ValueRange};
 pub(super) struct Accepted {
     pub(super) compared_as: ComparedAs,
     pub(super) ranges: Vec<ValueRange>,
+    pub(super) json: JsonMatching,
 }
 
 impl Accepted {
+    pub(super) fn new(compared_as: ComparedAs, ranges: Vec<ValueRange>) -> Self {
+        Self { compared_as, ranges, json: JsonMatching::default() }
+    }
     /// Narrows this to the values that another test of the same node accepts too. `None`: they are not one range.
     pub(super) fn intersect(&mut self, other: &Self) -> Option<()> {
         // One node has many words or tokens.
         let is_words =
             matches!(self.compared_as, ComparedAs::Word | ComparedAs::Stem(_) | ComparedAs::Token | ComparedAs::Id);
         let both = match (self.ranges.as_slice(), other.ranges.as_slice()) {
-            _ if is_words || self.compared_as != other.compared_as => return None,
+            _ if is_words || self.compared_as != other.compared_as || self.json != other.json => return None,
             ([ValueRange::Numbers(from, to)], [ValueRange::Numbers(low, high)]) => {
                 let (from, to) = (from.max(*low), to.min(*high));
                 (from <= to).then_some(ValueRange::Numbers(from, to))
@@ -64,31 +68,58 @@ pub(super) fn accepted(test: &Test, values: &[Sequence], room_bytes: &mut usize)
     };
     let mut compared_as = None;
     let mut ranges: Vec<ValueRange> = Vec::new();
+    let mut json = json_matching(test);
     for item in values.iter().flat_map(Sequence::iter) {
-        let value = match item {
-            Item::Atomic(value) => Some(value),
-            Item::Node(node) => atomize_node(&node),
-            Item::Function(_) => return None,
-        };
-        let value = match value {
-            Some(value) => value,
-            // A JSON `null` equals nothing, but it is a prefix of every string.
-            None if matches!(test.relation, Relation::StartsWith | Relation::Key) => return None,
-            None => continue,
-        };
-        *room_bytes =
-            room_bytes.checked_sub(size_of::<ValueRange>() + 2 * value.as_text().map_or(0, |text| text.len()))?;
-        let (this, range) = range(test, op, &value)?;
-        if *compared_as.get_or_insert(this) != this {
+        let mut atomized = Vec::new();
+        item.atomize(&mut atomized).ok()?;
+        // A JSON `null` equals nothing, but it is a prefix of every string.
+        if atomized.len() != 1 && matches!(test.relation, Relation::StartsWith | Relation::Key) {
             return None;
         }
-        match (range, ranges.last_mut()) {
-            (ValueRange::Numbers(from, to), _) if from.is_nan() || to.is_nan() => {}
-            (range, Some(widest)) if op != Op::Eq => *widest = hull(widest, &range)?,
-            (range, _) => ranges.push(range),
+        for value in atomized {
+            let (this, range) = range(test, op, &value)?;
+            if *compared_as.get_or_insert(this) != this {
+                return None;
+            }
+            let of_json_numbers = json_number_range(test, op, &value);
+            json.by_canonical_number |= op == Op::Eq && of_json_numbers.is_some();
+            for range in [Some(range.clone()), of_json_numbers.filter(|other| *other != range)].into_iter().flatten() {
+                *room_bytes = room_bytes
+                    .checked_sub(size_of::<ValueRange>() + 2 * value.as_text().map_or(0, |text| text.len()))?;
+                add_range(&mut ranges, op, range);
+            }
         }
     }
-    Some(vec![Accepted { compared_as: compared_as.unwrap_or_default(), ranges }])
+    Some(vec![Accepted { compared_as: compared_as.unwrap_or_default(), ranges, json }])
+}
+
+fn json_matching(test: &Test) -> JsonMatching {
+    JsonMatching { by_string_value: test.may_be_json && test.is_string_value, ..JsonMatching::default() }
+}
+
+/// Adds a range to those of one test. For a comparison of order, the widest one of each kind suffices.
+fn add_range(ranges: &mut Vec<ValueRange>, op: Op, range: ValueRange) {
+    if matches!(range, ValueRange::Numbers(from, to) if from.is_nan() || to.is_nan()) {
+        return;
+    }
+    let widened = (op != Op::Eq).then(|| ranges.iter_mut().find_map(|known| Some((hull(known, &range)?, known))));
+    match widened.flatten() {
+        Some((both, known)) => *known = both,
+        None => ranges.push(range),
+    }
+}
+
+/// Where the JSON numbers are that pass a comparison with an untyped number. An equality stays a lookup of texts, which every
+/// kind of index can answer.
+fn json_number_range(test: &Test, op: Op, value: &Atomic) -> Option<ValueRange> {
+    let compares_numbers = test.may_be_json
+        && matches!(test.relation, Relation::General(_) | Relation::Value(_))
+        && matches!((test.conversion, value), (Conversion::Node | Conversion::Untyped, Atomic::Untyped(_)));
+    let number = compares_numbers.then(|| value.canonical_number())??;
+    match op {
+        Op::Eq => Some(ValueRange::Texts(Some(number.to_string()), Some(number.to_string()))),
+        _ => typed_range(op, &json_number::value(&number)).map(|(_, range)| range),
+    }
 }
 
 /// The tokens of which a node must have one: to be one of these IDs, or for some of its tokens to equal one of these values.
@@ -105,11 +136,7 @@ fn listed_tokens(test: &Test, values: &[Sequence], room_bytes: &mut usize) -> Op
         (ranges.len() <= CONDITION_VALUES_MAX).then_some(())
     };
     for item in values.iter().flat_map(Sequence::iter) {
-        let value = match item {
-            Item::Atomic(value) => value,
-            Item::Node(node) => atomize_node(&node)?,
-            Item::Function(_) => return None,
-        };
+        let [value] = <[Atomic; 1]>::try_from(Sequence::One(item).atomize().ok()?).ok()?;
         let mut listed = tokens(value.as_text()?);
         match compared_as {
             ComparedAs::Id => listed.try_for_each(&mut accept)?,
@@ -117,7 +144,7 @@ fn listed_tokens(test: &Test, values: &[Sequence], room_bytes: &mut usize) -> Op
             _ => accept(listed.max_by_key(|token| token.len())?)?,
         }
     }
-    Some(vec![Accepted { compared_as, ranges }])
+    Some(vec![Accepted { compared_as, ranges, json: json_matching(test) }])
 }
 
 /// The smallest range that includes both.
@@ -142,12 +169,15 @@ fn range(test: &Test, op: Op, value: &Atomic) -> Option<(ComparedAs, ValueRange)
         (Conversion::Cast(target), Atomic::JsonNumber(text)) if is_comparison && target.is_numeric() => {
             typed_range(op, &json_number::value(text))
         }
-        // The node is compared as a number if it is a JSON number too, and otherwise as a text. A text that is equal
-        // has the same number, but the two orders have nothing in common.
+        // The node is compared as a number if it is one, and otherwise as a text. A text that is equal has the same
+        // number, but the two orders have nothing in common.
         (Conversion::Node | Conversion::Untyped, Atomic::JsonNumber(text)) if is_comparison => {
             typed_range(op, &json_number::value(text)).filter(|_| op == Op::Eq && test.by_codepoints)
         }
         (_, Atomic::JsonNumber(text)) => range(test, op, &Atomic::Untyped(text.clone())),
+        (Conversion::Node | Conversion::Untyped | Conversion::Text, Atomic::JsonBoolean(_)) => {
+            Some((ComparedAs::Untyped, text_range(test, op, &value.to_str())?))
+        }
         // A general comparison converts an untyped operand to the type of the other one.
         (Conversion::Cast(target), Atomic::Untyped(_)) if is_general => {
             let target = if target.is_numeric() { AtomicType::Double } else { target };
@@ -245,7 +275,7 @@ fn words(test: &Test, values: &[Sequence]) -> Option<Vec<Accepted>> {
                 (ComparedAs::Word, vec![ValueRange::Texts(Some(prefix), Some(last))])
             }
         };
-        Accepted { compared_as, ranges }
+        Accepted::new(compared_as, ranges)
     };
     Some(needed_words(&selection, &texts).into_iter().take(CONDITIONS_MAX).map(accepted).collect())
 }

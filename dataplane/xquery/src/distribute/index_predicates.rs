@@ -14,7 +14,9 @@
 
 use super::compared_values::{Accepted, accepted};
 use super::document_query::DocumentQuery;
+use super::nodes::is_json_path;
 use super::nodes::{Kind, Place};
+use super::requirements::Test;
 use super::requirements::{Requirement, Requirements, Waiver};
 use super::typed_values::ComparedAs;
 use crate::context::{DynamicContext, NoResolver};
@@ -49,6 +51,27 @@ pub struct Condition {
     pub compared_as: ComparedAs,
     /// The node's value must be in one of these ranges. There is at least one.
     pub values: Vec<ValueRange>,
+    /// What else satisfies it in a JSON document.
+    pub json: JsonMatching,
+}
+
+/// How JSON values satisfy a condition. An array always does so through its items, and an object always has to be looked
+/// at, because comparing it is an error.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub struct JsonMatching {
+    /// An array also does through its string value, which joins its items.
+    pub by_string_value: bool,
+    /// A number also does through its [canonical spelling](phoenixmldb_xdm::atomic::json_number::canonical).
+    pub by_canonical_number: bool,
+}
+
+impl JsonMatching {
+    pub(super) const fn union(self, other: Self) -> Self {
+        Self {
+            by_string_value: self.by_string_value || other.by_string_value,
+            by_canonical_number: self.by_canonical_number || other.by_canonical_number,
+        }
+    }
 }
 
 impl Condition {
@@ -69,7 +92,14 @@ impl Condition {
             is_metadata: place.kind == Kind::Metadata,
             compared_as,
             values,
+            json: JsonMatching::default(),
         })
+    }
+
+    /// Whether the nodes may be those of a JSON document.
+    #[must_use]
+    pub fn may_be_json(&self) -> bool {
+        !self.is_attribute && !self.is_metadata && is_json_path(&self.name, &self.parents, self.is_rooted)
     }
 
     /// Whether it compares a node with a number or a text, or asks only whether the node exists.
@@ -117,7 +147,10 @@ pub(super) fn conditions(
     let mut found = Vec::new();
     for requirement in &requirements.all {
         let all = evaluation.requirement(requirement).into_iter();
-        found.extend(all.filter_map(|one| Condition::new(&requirement.place, one.compared_as, one.ranges)));
+        let condition = |one: Accepted| {
+            Some(Condition { json: one.json, ..Condition::new(&requirement.place, one.compared_as, one.ranges)? })
+        };
+        found.extend(all.filter_map(condition));
     }
     found
 }
@@ -145,7 +178,7 @@ impl Evaluation<'_> {
         let mut possible = alternatives.filter(|all| all.iter().all(|accepted| !accepted.ranges.is_empty()));
         let Some(mut common) = possible.next() else {
             let none = ValueRange::Texts(Some(NO_VALUE.to_owned()), Some(NO_VALUE.to_owned()));
-            return vec![Accepted { compared_as: ComparedAs::Untyped, ranges: vec![none] }];
+            return vec![Accepted::new(ComparedAs::Untyped, vec![none])];
         };
         for others in possible {
             common.retain_mut(|known| {
@@ -153,6 +186,7 @@ impl Evaluation<'_> {
                     return false;
                 };
                 known.ranges.extend_from_slice(&other.ranges);
+                known.json = known.json.union(other.json);
                 known.ranges.len() <= CONDITION_VALUES_MAX
             });
         }
@@ -162,13 +196,15 @@ impl Evaluation<'_> {
     /// What one node must satisfy to pass all of these tests.
     fn alternative(&mut self, tests: &[usize]) -> Vec<Accepted> {
         if tests.is_empty() {
-            return vec![Accepted { compared_as: ComparedAs::Untyped, ranges: vec![ValueRange::Texts(None, None)] }];
+            return vec![Accepted::new(ComparedAs::Untyped, vec![ValueRange::Texts(None, None)])];
         }
         let mut all: Vec<Accepted> = Vec::new();
-        for test in tests.iter().map(|index| &self.requirements.tests[*index]) {
+        let tests = tests.iter().map(|index| &self.requirements.tests[*index]);
+        let is_one_value = tests.clone().all(Test::takes_one_value);
+        for test in tests {
             let values = self.requirements.values.evaluate(test.value, &mut self.runner);
             for new in values.and_then(|values| accepted(test, &values, &mut self.room_bytes)).unwrap_or_default() {
-                if all.iter_mut().all(|known| known.intersect(&new).is_none()) {
+                if !is_one_value || all.iter_mut().all(|known| known.intersect(&new).is_none()) {
                     all.push(new);
                 }
             }

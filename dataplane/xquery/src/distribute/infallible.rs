@@ -98,7 +98,9 @@ impl Infallible {
         match &plan.op {
             Op::GeneralCompare(..) if self.excused.contains(&std::ptr::from_ref(plan).addr()) => Some(boolean),
             Op::Const(Sequence::One(Item::Atomic(Atomic::String(..)))) => Some(Gives::one(Type::Texts)),
-            Op::Const(Sequence::One(Item::Atomic(_)) | Sequence::Empty) => Some(Gives::one(Type::Others)),
+            Op::Const(Sequence::One(Item::Atomic(_)) | Sequence::Empty | Sequence::Null) => {
+                Some(Gives::one(Type::Others))
+            }
             Op::Global(_) => Some(Gives::one(Type::Texts)),
             Op::Local(slot) => self.variables.get(slot).copied(),
             Op::ContextItem => self.focus,

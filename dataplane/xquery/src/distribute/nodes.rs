@@ -59,6 +59,13 @@ pub(super) fn expanded(name: &QName) -> QName {
     QName::new("", name.uri.clone(), name.local.clone())
 }
 
+/// Whether an element with these ancestors, the nearest first, can occur in a JSON document.
+pub(super) fn is_json_path(name: &QName, parents: &[QName], is_rooted: bool) -> bool {
+    let outermost = parents.last().unwrap_or(name);
+    parents.iter().chain([name]).all(|name| name.uri.is_empty())
+        && (!is_rooted || matches!(outermost.local.as_str(), "map" | "array"))
+}
+
 /// Whether a predicate selects at most one item.
 pub(super) const fn is_position(predicate: &Predicate) -> bool {
     matches!(predicate, Predicate::Position(_) | Predicate::Last)
@@ -134,6 +141,12 @@ impl Place {
         }
     }
 
+    /// Whether the nodes may be those of a JSON document.
+    pub(super) fn may_be_json(&self) -> bool {
+        let Some(name) = &self.name else { return false };
+        matches!(self.kind, Kind::Element | Kind::Text) && is_json_path(name, &self.parents, self.is_rooted)
+    }
+
     /// A place that includes both.
     fn union(mut self, other: &Self) -> Self {
         if (self.kind, &self.name, self.any_namespace) != (other.kind, &other.name, other.any_namespace) {
@@ -172,6 +185,8 @@ pub(super) struct Converting<'p> {
     pub(super) occurrence: Occurrence,
     /// Whether an empty operand gives the empty string or NaN.
     pub(super) has_default: bool,
+    /// Whether it takes the string value of a node instead of atomizing it.
+    is_string_value: bool,
 }
 
 impl<'p> Converting<'p> {
@@ -192,7 +207,13 @@ impl<'p> Converting<'p> {
                 _ if target.derives_from(AtomicType::Decimal) => Conversion::Cast(target),
                 _ => return None,
             };
-            return Some(Self { conversion, operand: Some(operand), occurrence, has_default: false });
+            return Some(Self {
+                conversion,
+                operand: Some(operand),
+                occurrence,
+                has_default: false,
+                is_string_value: false,
+            });
         }
         let (name, args) = standard_call(plan)?;
         let conversion = match (name, args) {
@@ -204,7 +225,13 @@ impl<'p> Converting<'p> {
             _ => return None,
         };
         let occurrence = if name == "data" { Occurrence::Any } else { Occurrence::Optional };
-        Some(Self { conversion, operand: args.first(), occurrence, has_default: name != "data" })
+        Some(Self {
+            conversion,
+            operand: args.first(),
+            occurrence,
+            has_default: name != "data",
+            is_string_value: name == "string",
+        })
     }
 }
 
@@ -227,6 +254,8 @@ pub(super) struct Items {
     pub(super) conversion: Conversion,
     /// An item may be the empty string or NaN although there is no node.
     pub(super) has_default: bool,
+    /// The items come from the string values of the nodes, which for a JSON array is not the value of an item.
+    pub(super) is_string_value: bool,
     /// There is at most one item, or the expression fails.
     pub(super) is_single: bool,
     /// There is at least one item.
@@ -247,7 +276,8 @@ impl Items {
         };
         let has_default = self.has_default || converting.has_default && !self.is_present;
         let is_single = self.is_single || !converting.occurrence.accepts_many();
-        Some(Self { conversion, has_default, is_single, ..self })
+        let is_string_value = self.is_string_value || converting.is_string_value && self.conversion == Conversion::Node;
+        Some(Self { conversion, has_default, is_string_value, is_single, ..self })
     }
 
     /// The items after they have been divided at whitespace, or their whitespace has been normalized.
@@ -298,7 +328,15 @@ impl Scope {
 
     fn nodes_at(&mut self, place: Place) -> Items {
         let identity = self.new_identity();
-        Items { place, conversion: Conversion::Node, has_default: false, is_single: false, is_present: false, identity }
+        Items {
+            place,
+            conversion: Conversion::Node,
+            has_default: false,
+            is_string_value: false,
+            is_single: false,
+            is_present: false,
+            identity,
+        }
     }
 
     /// Any one of the items, as a loop or a predicate sees it.
@@ -415,12 +453,14 @@ impl Scope {
     }
 
     fn union<'p>(&mut self, parts: impl IntoIterator<Item = &'p Plan>) -> Option<Items> {
-        let mut parts = parts.into_iter().filter(|part| !matches!(part.op, Op::Const(Sequence::Empty)));
+        let mut parts =
+            parts.into_iter().filter(|part| !matches!(part.op, Op::Const(Sequence::Empty | Sequence::Null)));
         let mut all = self.items(parts.next()?)?;
         for part in parts {
             let next = self.items(part).filter(|next| next.conversion == all.conversion)?;
             all.place = all.place.union(&next.place);
             all.has_default |= next.has_default;
+            all.is_string_value |= next.is_string_value;
         }
         Some(self.some_of(all, false))
     }
@@ -438,7 +478,13 @@ impl Scope {
             }
             (FN_NAMESPACE, "normalize-space") => {
                 let tokens = self.operand(args.first())?.into_tokens()?;
-                Some(Items { has_default: tokens.has_default || !tokens.is_present, is_single: true, ..tokens })
+                let is_string_value = tokens.is_string_value || args.is_empty();
+                Some(Items {
+                    has_default: tokens.has_default || !tokens.is_present,
+                    is_string_value,
+                    is_single: true,
+                    ..tokens
+                })
             }
             (DATABASE_NAMESPACE | SLEEPYCAT_NAMESPACE, "metadata") | (FN_NAMESPACE, "doc-metadata") => {
                 let (key, node) = args.split_last()?;

@@ -75,7 +75,7 @@ impl TreeProjector {
     fn copy(&self, source: &Tree) -> Result<Option<Arc<Tree>>, SinkError> {
         let ids = |names: &[QName]| Vec::from_iter(names.iter().filter_map(|name| source.names().find(name)));
         let places = ids(&self.parts.places);
-        let contents = ids(&self.parts.contents);
+        let contents = ids(&self.parts.contents_of(source.is_json()));
         let attributes = ids(&self.parts.attributes);
         let mut builder = TreeBuilder::new(source.document_uri().cloned()).with_base_uri(source.base_uri().cloned());
         if let Some(facts) = source.facts() {
@@ -124,7 +124,12 @@ mod tests {
 
     fn projector() -> TreeProjector {
         let names = |local: &str| vec![QName::local(local)];
-        TreeProjector::new(Arc::new(Parts { places: names("p"), contents: names("v"), attributes: names("k") }))
+        TreeProjector::new(Arc::new(Parts {
+            places: names("p"),
+            contents: names("v"),
+            attributes: names("k"),
+            ..Parts::default()
+        }))
     }
 
     fn parsed(text: &str) -> Arc<Tree> {

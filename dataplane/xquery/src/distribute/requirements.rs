@@ -43,6 +43,8 @@ pub(super) struct Test {
     pub(super) value: ValueId,
     pub(super) conversion: Conversion,
     pub(super) has_default: bool,
+    pub(super) is_string_value: bool,
+    pub(super) may_be_json: bool,
     /// Whether strings are compared by codepoints.
     pub(super) by_codepoints: bool,
 }
@@ -64,6 +66,13 @@ pub(super) struct Requirement {
     pub(super) waivers: Vec<Waiver>,
     /// Set if it concerns a single node. Requirements with the same identity concern the same node.
     identity: Option<usize>,
+}
+
+impl Test {
+    /// Whether it compares the only value of a node. Each item of a JSON array may pass another test.
+    pub(super) const fn takes_one_value(&self) -> bool {
+        !self.may_be_json || matches!(self.relation, Relation::Value(_)) && !self.is_string_value
+    }
 }
 
 /// What follows from an outcome of an expression.
@@ -441,8 +450,9 @@ impl Search {
         }
         let value = self.values.add(value).filter(|_| self.tests.len() < CONDITION_TESTS_MAX)?;
         items.is_single |= matches!(relation, Relation::Value(_) | Relation::Key | Relation::StartsWith);
-        let Items { conversion, has_default, .. } = items;
-        self.tests.push(Test { relation, value, conversion, has_default, by_codepoints });
+        let Items { conversion, has_default, is_string_value, .. } = items;
+        let may_be_json = items.place.may_be_json();
+        self.tests.push(Test { relation, value, conversion, has_default, is_string_value, may_be_json, by_codepoints });
         Some(Required::node(&items, vec![self.tests.len() - 1]))
     }
 

@@ -69,7 +69,7 @@ pub fn typed_number(value: &Atomic) -> Option<(ComparedAs, f64)> {
     Some(match value {
         Atomic::Date(moment) => (ComparedAs::Date, moment.instant(0) as f64 / NANOS as f64),
         Atomic::DateTime(moment, _) => (ComparedAs::DateTime, moment.instant(0) as f64 / NANOS as f64),
-        Atomic::Boolean(value) => (ComparedAs::Boolean, f64::from(u8::from(*value))),
+        Atomic::Boolean(value) | Atomic::JsonBoolean(value) => (ComparedAs::Boolean, f64::from(u8::from(*value))),
         _ => return None,
     })
 }

@@ -28,6 +28,8 @@ pub struct Parts {
     pub contents: Vec<QName>,
     /// Attributes.
     pub attributes: Vec<QName>,
+    /// Elements that are used as conditions. JSON documents keep their content, which may be `false` or `null`.
+    pub conditions: Vec<QName>,
 }
 
 fn add(names: &mut Vec<QName>, name: &QName) {
@@ -47,6 +49,13 @@ impl Parts {
         other.places.iter().all(|name| self.places.contains(name) || self.contents.contains(name))
             && other.contents.iter().all(|name| self.contents.contains(name))
             && other.attributes.iter().all(|name| self.attributes.contains(name))
+            && other.conditions.iter().all(|name| self.conditions.contains(name) || self.contents.contains(name))
+    }
+
+    /// The elements that are kept with all of their content in an XML or a JSON document.
+    #[must_use]
+    pub fn contents_of(&self, is_json: bool) -> Vec<QName> {
+        self.contents.iter().chain(self.conditions.iter().filter(|_| is_json)).cloned().collect()
     }
 
     /// The parts that either of the two has.
@@ -55,13 +64,15 @@ impl Parts {
         other.places.iter().for_each(|name| add(&mut self.places, name));
         other.contents.iter().for_each(|name| add(&mut self.contents, name));
         other.attributes.iter().for_each(|name| add(&mut self.attributes, name));
+        other.conditions.iter().for_each(|name| add(&mut self.conditions, name));
         self.in_order()
     }
 
     /// Equal parts become equal lists, whatever the order in which a fragment names them.
     pub(super) fn in_order(mut self) -> Self {
         self.places.retain(|name| !self.contents.contains(name));
-        for names in [&mut self.places, &mut self.contents, &mut self.attributes] {
+        self.conditions.retain(|name| !self.contents.contains(name));
+        for names in [&mut self.places, &mut self.contents, &mut self.attributes, &mut self.conditions] {
             names.sort_by(|one, other| (&*one.uri, &*one.local).cmp(&(&*other.uri, &*other.local)));
         }
         self
@@ -172,6 +183,19 @@ impl<'p> Usage<'p> {
         self.keep_content(&stored)
     }
 
+    /// Walks an expression whose effective boolean value is used.
+    fn test(&mut self, plan: &Plan) -> Option<()> {
+        let stored = self.walk(plan)?;
+        let mut names = stored.elements;
+        // A wildcard reaches a JSON `false` or `null` only as the owner of its type, since they have no other parts.
+        if self.parts.attributes.contains(&QName::local("type")) {
+            names.extend(stored.enclosing);
+            names.extend(["map", "array"].into_iter().filter(|_| stored.ancestors).map(QName::local));
+        }
+        names.iter().filter(|name| name.uri.is_empty()).for_each(|name| add(&mut self.parts.conditions, name));
+        Some(())
+    }
+
     fn keep_content(&mut self, stored: &Stored) -> Option<()> {
         stored.elements.iter().chain(&stored.enclosing).for_each(|name| add(&mut self.parts.contents, name));
         (!stored.documents && !stored.ancestors).then_some(())
@@ -231,10 +255,10 @@ impl<'p> Usage<'p> {
             Op::Flwor(clauses, result) => self.clauses(clauses).and_then(|()| self.walk(result)),
             Op::Quantified(_, clauses, condition) => {
                 self.clauses(clauses)?;
-                self.walk(condition).map(|_| nothing())
+                self.test(condition).map(|()| nothing())
             }
             Op::If(condition, then, otherwise) => {
-                self.walk(condition)?;
+                self.test(condition)?;
                 self.walk_all([&**then, &**otherwise])
             }
             Op::Switch(operand, cases, default, _) => {
@@ -254,13 +278,9 @@ impl<'p> Usage<'p> {
                 self.walk_operands(op)
             }
             Op::Try(..) if self.reading == Reading::Collections => self.walk_operands(op),
-            Op::Or(_)
-            | Op::And(_)
-            | Op::Not(_)
-            | Op::Boolean(_)
-            | Op::Exists(..)
-            | Op::Count(_)
-            | Op::NodeCompare(..) => self.walk_operands(op).map(|_| nothing()),
+            Op::Or(parts) | Op::And(parts) => parts.iter().try_for_each(|part| self.test(part)).map(|()| nothing()),
+            Op::Not(operand) | Op::Boolean(operand) => self.test(operand).map(|()| nothing()),
+            Op::Exists(..) | Op::Count(_) | Op::NodeCompare(..) => self.walk_operands(op).map(|_| nothing()),
             Op::ValueCompare(..)
             | Op::GeneralCompare(..)
             | Op::Range(..)
@@ -298,7 +318,7 @@ impl<'p> Usage<'p> {
             Clause::For { slot, declared_type, input: value, .. } | Clause::Let { slot, declared_type, value } => {
                 self.bind(*slot, declared_type.as_ref(), value)
             }
-            Clause::Where(condition) => self.walk(condition).map(drop),
+            Clause::Where(condition) => self.test(condition),
             Clause::OrderBy { keys, .. } => keys.iter().try_for_each(|key| self.read(&key.key)),
             Clause::GroupBy { keys, .. } => keys.iter().try_for_each(|key| self.read(&key.value)),
             Clause::Count(_) => Some(()),
@@ -310,7 +330,7 @@ impl<'p> Usage<'p> {
         self.with_focus(at.clone(), |this| {
             predicates.iter().try_for_each(|predicate| match predicate {
                 Predicate::Position(_) | Predicate::Last => Some(()),
-                Predicate::Condition(plan) | Predicate::General(plan) => this.walk(plan).map(drop),
+                Predicate::Condition(plan) | Predicate::General(plan) => this.test(plan),
                 Predicate::Lookup { .. } => None,
             })
         })

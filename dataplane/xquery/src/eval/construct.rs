@@ -354,7 +354,7 @@ impl Evaluator {
             Sequence::Many(items) => items.iter().filter_map(Item::as_node).map(below).sum(),
             Sequence::One(item) => item.as_node().map_or(0, below),
             Sequence::Range(..) => value.len() as u64,
-            Sequence::Empty => 0,
+            Sequence::Empty | Sequence::Null => 0,
         };
         let held = self.dynamic.budget.held_bytes();
         self.hold(rows.saturating_mul(phoenixmldb_xdm::tree::ROW_BYTES as u64))?;

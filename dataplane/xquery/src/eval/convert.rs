@@ -6,7 +6,7 @@ use crate::compile::plan::Plan;
 use crate::context::StaticContext;
 use phoenixmldb_xdm::atomic::parse_number;
 use phoenixmldb_xdm::error::{Result, fail};
-use phoenixmldb_xdm::item::atomize_node;
+
 use phoenixmldb_xdm::types::{ItemType, SequenceType};
 use phoenixmldb_xdm::{Atomic, AtomicType, Function, Item, NodeKind, Sequence, Str};
 use std::sync::Arc;
@@ -78,6 +78,7 @@ pub(crate) fn convert(value: Sequence, wanted: &SequenceType) -> Result<Sequence
     }
     if let (ItemType::Atomic(target), Sequence::One(item @ Item::Node(node))) = (&wanted.item, &value)
         && wanted.occurrence.accepts(1)
+        && !node.tree.has_structured(&[node.pre])
     {
         // Reads numbers directly from the node, without making a text first.
         let is_untyped = !matches!(node.kind(), NodeKind::Comment | NodeKind::ProcessingInstruction);
@@ -87,7 +88,7 @@ pub(crate) fn convert(value: Sequence, wanted: &SequenceType) -> Result<Sequence
         {
             return Ok(Sequence::from(number));
         }
-        let value = match atomize_node(node) {
+        let value = match value.atomize()?.pop() {
             Some(value) => value,
             None if wanted.occurrence.accepts(0) => return Ok(Sequence::Empty),
             None => required_null(),
@@ -148,7 +149,7 @@ fn convert_atomic(atomic: Atomic, target: AtomicType, wanted: &SequenceType) -> 
         (Atomic::Untyped(_) | Atomic::JsonNumber(_), target) => Some(target),
         (Atomic::Integer(..) | Atomic::Decimal(_), AtomicType::Float | AtomicType::Double)
         | (Atomic::Float(_), AtomicType::Double)
-        | (Atomic::AnyUri(_), AtomicType::String) => Some(target),
+        | (Atomic::AnyUri(_) | Atomic::JsonBoolean(_), AtomicType::String) => Some(target),
         _ => None,
     };
     match promoted {

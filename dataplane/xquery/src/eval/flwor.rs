@@ -421,9 +421,11 @@ fn same_exact_numbers(a: &Sequence, b: &Sequence) -> bool {
     let (Sequence::One(Item::Atomic(a)), Sequence::One(Item::Atomic(b))) = (a, b) else { return true };
     match (a, b) {
         (Atomic::Integer(a, _), Atomic::Integer(b, _)) => a == b,
-        (Atomic::Integer(..) | Atomic::Decimal(_), Atomic::Integer(..) | Atomic::Decimal(_)) => {
-            compare::deep_equal(a, b, &compare::Comparison::default())
-        }
+        (Atomic::JsonNumber(a), Atomic::JsonNumber(b)) if a == b => true,
+        (
+            Atomic::Integer(..) | Atomic::Decimal(_) | Atomic::JsonNumber(_),
+            Atomic::Integer(..) | Atomic::Decimal(_) | Atomic::JsonNumber(_),
+        ) => compare::deep_equal(a, b, &compare::Comparison::default()),
         _ => true,
     }
 }

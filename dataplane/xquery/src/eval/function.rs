@@ -468,7 +468,7 @@ impl Evaluator {
                 self.hold(size::places(items.len()) + texts)
             }
             Sequence::Nodes(_, rows) => self.hold(4 * rows.len() as u64),
-            Sequence::Empty | Sequence::One(_) | Sequence::Range(..) => Ok(()),
+            Sequence::Empty | Sequence::Null | Sequence::One(_) | Sequence::Range(..) => Ok(()),
         }
     }
 

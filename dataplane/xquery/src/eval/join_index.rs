@@ -15,6 +15,7 @@ use super::joins::Matches;
 use super::path_summary::{MAPPED_VALUE_BYTES, worth_building};
 use crate::compile::plan::{Join, Op, Step};
 use phoenixmldb_xdm::atomic::compare;
+use phoenixmldb_xdm::atomic::json_number;
 use phoenixmldb_xdm::path_summary::PathId;
 use phoenixmldb_xdm::path_values::{ValueMap, Values};
 use phoenixmldb_xdm::{Atomic, Item, Sequence, Tree};
@@ -100,7 +101,12 @@ impl Evaluator {
             None => Matches::Places(Vec::new()),
         };
         if let Some(node) = self.only_node(&join.probe, env) {
-            if !node.tree.is_identified_by_text(node.pre) {
+            // Only the keys of a tree with JSON have been checked for numbers with other spellings.
+            let is_text = match keys.tree.has_json() {
+                true => node.tree.is_identified_by_text(node.pre),
+                false => node.tree.json_value(node.pre).is_none(),
+            };
+            if !is_text {
                 return None;
             }
             if let Some((id, place)) = node.place
@@ -114,7 +120,8 @@ impl Evaluator {
         let Op::Local(slot) = &join.probe.op else { return None };
         match &env.slots[*slot] {
             Sequence::One(Item::Atomic(value @ (Atomic::Untyped(_) | Atomic::String(..)))) => {
-                Some(matches(keys.map.value(&keys.tree, value.as_text()?)))
+                let text = value.as_text().filter(|text| !keys.tree.has_json() || !json_number::is_respelled(text))?;
+                Some(matches(keys.map.value(&keys.tree, text)))
             }
             _ => None,
         }

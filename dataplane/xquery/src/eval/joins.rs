@@ -21,7 +21,7 @@ use phoenixmldb_xdm::atomic::compare::{self, Comparison};
 use phoenixmldb_xdm::atomic::json_number;
 use phoenixmldb_xdm::error::Result;
 use phoenixmldb_xdm::{Atomic, AtomicType, Limit, Sequence, Str, size};
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 /// Number of items from which on a table is worth building.
 const JOINED_FROM: usize = 8;
@@ -52,6 +52,8 @@ pub(crate) struct Table {
     index: Index,
     /// Beside an index of texts: places of the items with JSON numbers, by their canonical spelling.
     json_numbers: HashMap<Str, Vec<u32>>,
+    /// The same for untyped numbers, which only a JSON number is compared with as a number.
+    untyped_numbers: OnceLock<HashMap<Str, Vec<u32>>>,
     /// Whether every item has at most one key.
     is_single: bool,
 }
@@ -165,6 +167,17 @@ fn by_text(keys: &[(u32, Atomic)]) -> HashMap<Str, Vec<u32>> {
     index
 }
 
+/// The places of the keys that are JSON numbers, or else of those that are untyped numbers, by their canonical spelling.
+fn by_spelling(keys: &[(u32, Atomic)], is_json: bool) -> HashMap<Str, Vec<u32>> {
+    let mut index: HashMap<Str, Vec<u32>> = HashMap::new();
+    for (place, key) in keys.iter().filter(|(_, key)| key.as_json_number().is_some() == is_json) {
+        if let Some(number) = key.canonical_number() {
+            index.entry(number).or_default().push(*place);
+        }
+    }
+    index
+}
+
 fn by_number<'k>(keys: impl Iterator<Item = &'k Atomic>) -> Option<HashMap<u64, Vec<u32>>> {
     let mut index: HashMap<u64, Vec<u32>> = HashMap::new();
     for (at, key) in keys.enumerate() {
@@ -218,13 +231,8 @@ impl Table {
                 }
             }
         };
-        let mut json_numbers: HashMap<Str, Vec<u32>> = HashMap::new();
-        for (place, key) in keys.iter().filter(|_| join.op == compare::Op::Eq) {
-            if let Some(text) = key.as_json_number() {
-                json_numbers.entry(json_number::canonical(text)).or_default().push(*place);
-            }
-        }
-        Some(Self { keys, class, index, json_numbers, is_single })
+        let json_numbers = if join.op == compare::Op::Eq { by_spelling(&keys, true) } else { HashMap::new() };
+        Some(Self { keys, class, index, json_numbers, untyped_numbers: OnceLock::new(), is_single })
     }
 
     /// The items that match one of the probes; `None` when they have to be compared one by one.
@@ -236,14 +244,21 @@ impl Table {
             return self.find_sorted(keys, probes, join);
         }
         let mut places = Vec::new();
+        let mut may_repeat = probes.len() > 1 || !self.is_single;
         for probe in probes {
             let class = class_of(probe)?;
             match (&self.index, class) {
                 (Index::Text(index) | Index::Both(index, _), Class::Untyped | Class::Text) => {
-                    let text = probe.as_text()?;
-                    places.extend(index.get(text).into_iter().flatten());
-                    if probe.as_json_number().is_some() {
-                        places.extend(self.json_numbers.get(&json_number::canonical(text)).into_iter().flatten());
+                    places.extend(index.get(probe.as_text()?).into_iter().flatten());
+                    let is_json = probe.as_json_number().is_some();
+                    if (is_json || !self.json_numbers.is_empty())
+                        && let Some(number) = probe.canonical_number()
+                    {
+                        let untyped =
+                            is_json.then(|| self.untyped_numbers.get_or_init(|| by_spelling(&self.keys, false)));
+                        let indexes = untyped.into_iter().chain([&self.json_numbers]);
+                        places.extend(indexes.filter_map(|index| index.get(&number)).flatten());
+                        may_repeat = true;
                     }
                 }
                 (Index::Both(_, Some(index)), Class::Number) | (Index::Number(index), Class::Number) => {
@@ -255,7 +270,7 @@ impl Table {
                 _ => return None,
             }
         }
-        if probes.len() > 1 || !self.is_single || !self.json_numbers.is_empty() {
+        if may_repeat {
             places.sort_unstable();
             places.dedup();
         }
@@ -389,6 +404,7 @@ impl Evaluator {
         let Some(table) = table else { return Ok(None) };
         // Looks the text of a single node up without copying it.
         if let Index::Text(index) | Index::Both(index, _) = &table.index
+            && table.json_numbers.is_empty()
             && let Some(node) = self.only_node(&join.probe, env)
             && node.tree.json_value(node.pre).is_none()
         {

@@ -9,7 +9,7 @@ use crate::xslt::plan::Operation;
 use phoenixmldb_xdm::atomic::compare::{self, Comparison};
 use phoenixmldb_xdm::atomic::{Integer, arithmetic};
 use phoenixmldb_xdm::error::{Error, Result, fail};
-use phoenixmldb_xdm::item::atomize_node;
+use phoenixmldb_xdm::json_values::JsonValue;
 use phoenixmldb_xdm::{Atomic, AtomicType, Item, Node, Sequence, size};
 
 /// Number of values from which on the sides of a comparison are compared with a hash set instead of pair by pair.
@@ -92,7 +92,7 @@ impl Evaluator {
             }
             _ => {
                 if let Some(view) = self.view(plan, env) {
-                    return Ok(!view.range.is_empty());
+                    return Ok(view.tree.has_true(&self.routes[view.id].rows[view.range]));
                 }
                 return self.eval(plan, env)?.effective_boolean_value();
             }
@@ -247,7 +247,7 @@ impl Evaluator {
 
     fn at_most_one(&mut self, value: Sequence, several: Several) -> Result<Option<Atomic>> {
         match value {
-            Sequence::Empty => Ok(None),
+            Sequence::Empty | Sequence::Null => Ok(None),
             Sequence::One(Item::Atomic(value)) => {
                 self.charge_number(&value)?;
                 Ok(Some(value))
@@ -273,8 +273,9 @@ impl Evaluator {
     /// As [`Self::optional_atomic`] for an operand that must not be empty, where a JSON `null` counts as its text.
     pub(super) fn required_atomic(&mut self, plan: &Plan, env: &mut Env) -> Result<Option<Atomic>> {
         let value = self.eval(plan, env)?;
-        if let Sequence::One(Item::Node(node)) = &value {
-            return Ok(Some(atomize_node(node).unwrap_or_else(required_null)));
+        if matches!(&value, Sequence::One(Item::Node(node)) if node.tree.json_value(node.pre) == Some(JsonValue::Null))
+        {
+            return Ok(Some(required_null()));
         }
         self.at_most_one(value, several_values)
     }

@@ -35,7 +35,9 @@ pub(super) fn runs(sequence: &Sequence, code: &'static str) -> Result<Vec<Run>> 
         Sequence::Nodes(tree, rows) => return Ok(vec![(tree.clone(), rows.to_vec())]),
         Sequence::One(item) => push_item(item)?,
         Sequence::Many(items) => items.iter().try_for_each(push_item)?,
-        Sequence::Empty | Sequence::Range(..) => sequence.iter().try_for_each(|item| push_item(&item))?,
+        Sequence::Empty | Sequence::Null | Sequence::Range(..) => {
+            sequence.iter().try_for_each(|item| push_item(&item))?
+        }
     }
     Ok(runs)
 }
@@ -87,7 +89,7 @@ pub(super) fn in_document_order(mut runs: Vec<Run>) -> Sequence {
 
 /// Puts a sequence of nodes into document order and removes duplicates. Error: `code` for items that are no nodes.
 pub(crate) fn sorted(sequence: &Sequence, code: &'static str) -> Result<Sequence> {
-    if matches!(sequence, Sequence::Empty | Sequence::One(Item::Node(_))) {
+    if matches!(sequence, Sequence::Empty | Sequence::Null | Sequence::One(Item::Node(_))) {
         return Ok(sequence.clone());
     }
     Ok(in_document_order(runs(sequence, code)?))

@@ -10,7 +10,7 @@ use super::Evaluator;
 use super::context::Env;
 use super::path::{Run, bind, context_runs, in_document_order, is_condition, passes, place_of, runs};
 use crate::compile::plan::{Op, Plan, Predicate, Route, Step, StepTest};
-use phoenixmldb_xdm::atomic::json_number;
+
 use phoenixmldb_xdm::axes::Axis;
 use phoenixmldb_xdm::error::{Error, Result};
 use phoenixmldb_xdm::path_summary::{PathId, Summary};
@@ -27,6 +27,13 @@ const PATHS_KEPT_MAX: usize = 16;
 
 /// Bytes of one value in an index: its place, a control byte with room to spare, and the chain.
 pub(super) const MAPPED_VALUE_BYTES: u64 = 16;
+
+/// Whether a table of texts can find the keys of a lookup.
+#[derive(Clone, Copy)]
+struct Keys {
+    has_structured: bool,
+    are_identified_by_text: bool,
+}
 
 /// The state of one route: where it last led to.
 #[derive(Clone, Default)]
@@ -60,8 +67,8 @@ pub(crate) struct RouteState {
     built_bytes: u64,
     /// Serial number of the tree whose values were last indexed for a lookup, and the bytes taken for the index.
     mapped: Option<(u64, u64)>,
-    /// The tree and paths that were last checked for a lookup, and whether their texts identify their values.
-    identified: Option<(u64, Vec<PathId>, bool)>,
+    /// The tree and paths that were last examined for a lookup.
+    examined: Option<(u64, Vec<PathId>, Keys)>,
     /// The states for other paths of the tree that the route was followed from.
     others: Vec<RouteState>,
 }
@@ -586,14 +593,14 @@ impl Evaluator {
         }
         self.charge(1).ok()?;
         // A JSON number equals other spellings of itself, and `null` does not equal the empty string.
-        let is_ambiguous =
-            |value: &Atomic| value.as_json_number().is_some() || value.as_text().is_some_and(|text| text.is_empty());
-        if tree.has_json() && values.iter().any(is_ambiguous) {
-            let is_canonical =
-                values.iter().filter_map(Atomic::as_json_number).all(|text| json_number::is_canonical(text));
-            if !is_canonical
-                || !self.are_identified_by_text(route.id, tree, summary, targets(summary, tree, paths, &route.steps))
-            {
+        let has_json_number = values.iter().any(|value| value.as_json_number().is_some());
+        if has_json_number || tree.has_json() {
+            let keys = self.keys_at(route.id, tree, summary, targets(summary, tree, paths, &route.steps));
+            let is_found = |value: &Atomic| match value.canonical_number() {
+                Some(number) => keys.are_identified_by_text && value.as_text() == Some(&number),
+                None => keys.are_identified_by_text || value.as_text().is_some_and(|text| !text.is_empty()),
+            };
+            if keys.has_structured || !values.iter().all(is_found) {
                 return None;
             }
         }
@@ -625,17 +632,21 @@ impl Evaluator {
         Some(found)
     }
 
-    /// Whether [`Tree::is_identified_by_text`] holds for all rows on these paths.
-    fn are_identified_by_text(&mut self, id: usize, tree: &Tree, summary: &Summary, paths: Vec<PathId>) -> bool {
-        if let Some((serial, known, holds)) = &self.routes[id].identified
+    /// Examines the rows on these paths, unless that has just been done.
+    fn keys_at(&mut self, id: usize, tree: &Tree, summary: &Summary, paths: Vec<PathId>) -> Keys {
+        if let Some((serial, known, keys)) = &self.routes[id].examined
             && *serial == tree.serial()
             && *known == paths
         {
-            return *holds;
+            return *keys;
         }
-        let holds = paths.iter().all(|path| summary.rows(*path).iter().all(|row| tree.is_identified_by_text(*row)));
-        self.routes[id].identified = Some((tree.serial(), paths, holds));
-        holds
+        let mut rows = paths.iter().map(|path| summary.rows(*path));
+        let keys = Keys {
+            has_structured: rows.clone().any(|rows| tree.has_structured(rows)),
+            are_identified_by_text: rows.all(|rows| rows.iter().all(|row| tree.is_identified_by_text(*row))),
+        };
+        self.routes[id].examined = Some((tree.serial(), paths, keys));
+        keys
     }
 
     /// Takes bytes for indexes of so many values, once for each tree; `None` when there is no memory for them.

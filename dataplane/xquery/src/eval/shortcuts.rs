@@ -14,7 +14,7 @@ use crate::stack::deeper;
 use phoenixmldb_xdm::atomic::compare::{self, Comparison};
 use phoenixmldb_xdm::atomic::parse_double;
 use phoenixmldb_xdm::error::Result;
-use phoenixmldb_xdm::item::atomize_node;
+
 use phoenixmldb_xdm::json_values::JsonValue;
 use phoenixmldb_xdm::types::{ItemType, Occurrence, SequenceType};
 use phoenixmldb_xdm::{Atomic, AtomicType, Item, Node, NodeKind, Sequence, Str, Tree};
@@ -92,7 +92,9 @@ impl Evaluator {
             }
             let (tree, rows, range) = (view.tree.clone(), self.routes[view.id].rows.clone(), view.range);
             let values = self.eval(right, env)?;
-            if let Some(texts) = self.text_sets.of(op, &values, collation) {
+            if !tree.has_structured(&rows[range.clone()])
+                && let Some(texts) = self.text_sets.of(op, &values, collation)
+            {
                 self.charge(range.len())?;
                 return Ok(Some(rows[range].iter().any(|pre| texts.has_node(&tree, *pre))));
             }
@@ -154,6 +156,10 @@ impl Evaluator {
         value: &Atomic,
         how: &Comparison,
     ) -> Result<bool> {
+        let rows = &self.routes[id].rows[range.clone()];
+        if tree.has_structured(rows) {
+            return any(op, tree, rows, std::slice::from_ref(value), how);
+        }
         let is_number =
             matches!(value, Atomic::Integer(..) | Atomic::Decimal(_) | Atomic::Double(_) | Atomic::Float(_));
         let other = if is_number { value.to_double() } else { None };
@@ -197,10 +203,15 @@ impl Evaluator {
         }
     }
 
+    /// As [`Self::only_node`] for an argument of type `xs:string?`, whose value is then the text of the node.
+    fn only_text_node<'e>(&mut self, plan: &Plan, env: &'e Env) -> Option<Single<'e>> {
+        self.only_node(text_argument(plan), env).filter(|node| !node.tree.has_structured(&[node.pre]))
+    }
+
     /// Evaluates an argument of type `xs:string?`. The empty sequence gives an empty text. Errors: those of the
     /// function conversion rules.
     fn text(&mut self, plan: &Plan, env: &mut Env) -> Result<Str> {
-        if let Some(node) = self.only_node(text_argument(plan), env) {
+        if let Some(node) = self.only_text_node(plan, env) {
             return Ok(Str::from(node.tree.string_value(node.pre)));
         }
         let wanted = SequenceType::new(ItemType::Atomic(AtomicType::String), Occurrence::Optional);
@@ -224,6 +235,7 @@ impl Evaluator {
         };
         if let Some(view) = self.view(plan, env)
             && view.range.len() <= 1
+            && !view.tree.has_structured(&self.routes[view.id].rows[view.range.clone()])
         {
             if view.range.is_empty() {
                 return f("");
@@ -239,7 +251,7 @@ impl Evaluator {
         match &plan.op {
             Op::And(parts) | Op::Or(parts) => deeper(|| parts.iter().all(Self::is_row_condition)),
             Op::Not(operand) | Op::Boolean(operand) => deeper(|| Self::is_row_condition(operand)),
-            // A node exists exactly if it is true as a condition. Boolean values always exist.
+
             Op::Exists(operand, _) => own_route(operand).is_some(),
             Op::GeneralCompare(_, left, right, None) => {
                 own_route(left).is_some() && matches!(right.op, Op::Const(Sequence::One(Item::Atomic(_))))
@@ -269,7 +281,10 @@ impl Evaluator {
             }
             Op::Not(operand) => Ok(!deeper(|| self.row_holds(operand, tree, row, how))?),
             Op::Boolean(operand) => deeper(|| self.row_holds(operand, tree, row, how)),
-            Op::Exists(operand, exists) => Ok(deeper(|| self.row_holds(operand, tree, row, how))? == *exists),
+            Op::Exists(operand, exists) => {
+                let range = own_route(operand).and_then(|route| self.along(route, tree, row));
+                Ok(range.is_some_and(|range| !range.is_empty()) == *exists)
+            }
             Op::GeneralCompare(op, left, right, _) => {
                 let (Some(route), Op::Const(Sequence::One(Item::Atomic(value)))) = (own_route(left), &right.op) else {
                     return Ok(false);
@@ -278,8 +293,9 @@ impl Evaluator {
                 self.any_row(*op, route.id, tree, range, value, how)
             }
             _ => {
-                let range = own_route(plan).and_then(|route| self.along(route, tree, row));
-                Ok(range.is_some_and(|range| !range.is_empty()))
+                let Some(route) = own_route(plan) else { return Ok(false) };
+                let range = self.along(route, tree, row);
+                Ok(range.is_some_and(|range| tree.has_true(&self.routes[route.id].rows[range])))
             }
         }
     }
@@ -288,7 +304,7 @@ impl Evaluator {
     pub(super) fn text_test(&mut self, test: TextTest, text: &Plan, part: &Plan, env: &mut Env) -> Result<bool> {
         // Evaluating a constant cannot fail, so the text can be compared in place.
         if let Op::Const(Sequence::One(Item::Atomic(Atomic::String(part, _)))) = &part.op
-            && let Some(node) = self.only_node(text_argument(text), env)
+            && let Some(node) = self.only_text_node(text, env)
         {
             if let Some((id, _)) = node.place {
                 self.will_read(id, node.tree);
@@ -337,6 +353,9 @@ fn own_route(plan: &Plan) -> Option<&Route> {
 
 /// Whether any pair of a row and a value passes a general comparison.
 fn any(op: compare::Op, tree: &Arc<Tree>, rows: &[u32], values: &[Atomic], how: &Comparison) -> Result<bool> {
+    if tree.has_structured(rows) {
+        return any_pair(op, &Sequence::nodes(tree, rows).atomize()?, values, how);
+    }
     for pre in rows {
         for value in values {
             if compares(op, tree, *pre, value, how)? {
@@ -347,13 +366,23 @@ fn any(op: compare::Op, tree: &Arc<Tree>, rows: &[u32], values: &[Atomic], how: 
     Ok(false)
 }
 
+fn any_pair(op: compare::Op, left: &[Atomic], right: &[Atomic], how: &Comparison) -> Result<bool> {
+    for (one, other) in left.iter().flat_map(|one| right.iter().map(move |other| (one, other))) {
+        if compare::general_compare(op, one, other, how)? {
+            return Ok(true);
+        }
+    }
+    Ok(false)
+}
+
 /// Compares the typed value of a node with a value, as general comparisons do.
 fn compares(op: compare::Op, tree: &Arc<Tree>, pre: u32, value: &Atomic, how: &Comparison) -> Result<bool> {
     let is_untyped = !matches!(tree.kind(pre), NodeKind::Comment | NodeKind::ProcessingInstruction);
     let json_value = tree.json_value(pre);
-    if is_untyped && json_value != Some(JsonValue::Null) {
+    if is_untyped && matches!(json_value, None | Some(JsonValue::Number)) {
         let text = tree.string_value(pre);
         match value {
+            Atomic::Untyped(_) if json_value.is_some() => {}
             Atomic::Untyped(other) | Atomic::String(other, _) | Atomic::AnyUri(other) if how.collation.is_none() => {
                 return Ok(op.holds(Some(text.cmp(other))));
             }
@@ -368,6 +397,5 @@ fn compares(op: compare::Op, tree: &Arc<Tree>, pre: u32, value: &Atomic, how: &C
             _ => {}
         }
     }
-    atomize_node(&Node { tree: tree.clone(), pre })
-        .map_or(Ok(false), |own| compare::general_compare(op, &own, value, how))
+    any_pair(op, &Sequence::nodes(tree, &[pre]).atomize()?, std::slice::from_ref(value), how)
 }

@@ -110,7 +110,8 @@ fn promote(column: &mut [Option<Atomic>]) {
 /// Parses each JSON number once instead of in every comparison. Beside texts they have to stay, because numbers of
 /// other types cannot be sorted with texts.
 fn parse_json_numbers(column: &mut [Option<Atomic>]) {
-    if column.iter().flatten().any(|value| value.as_text().is_some() && value.as_json_number().is_none()) {
+    let is_text = |value: &Atomic| value.as_text().is_some() || matches!(value, Atomic::JsonBoolean(_));
+    if column.iter().flatten().any(|value| is_text(value) && value.as_json_number().is_none()) {
         return;
     }
     for value in column.iter_mut().flatten() {

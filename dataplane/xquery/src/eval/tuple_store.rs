@@ -106,7 +106,7 @@ impl TupleStore {
             Sequence::One(Item::Node(node)) => self.address_of(node).map(StoredValue::Node),
             Sequence::Nodes(tree, _) if self.address_of(&Node::root_of(tree)).is_none() => None,
             Sequence::Many(_) | Sequence::Nodes(..) => self.store_items(column, value),
-            Sequence::Empty | Sequence::One(_) | Sequence::Range(..) => None,
+            Sequence::Empty | Sequence::Null | Sequence::One(_) | Sequence::Range(..) => None,
         };
         stored.unwrap_or_else(|| StoredValue::Value(value.clone()))
     }

@@ -7,17 +7,18 @@
 use super::Evaluator;
 use super::builder::sink;
 use super::construct::Insertion;
+use super::context::CallContext;
 use super::context::{Env, Focus};
 use crate::compile::plan::{Naming, Plan, Slot, Update as UpdatePlan};
 use crate::context::StaticContext;
-use crate::functions::json_updates::check_conflicts;
+use crate::functions::json_updates::{self, check_conflicts};
 use crate::syntax::ast::InsertPosition;
 use crate::web::{is_own_response, marked};
 use phoenixmldb_xdm::copy::copy_node;
 use phoenixmldb_xdm::error::{Result, fail};
 use phoenixmldb_xdm::json_values::JsonValue;
 use phoenixmldb_xdm::update::{Update, check_attribute_names, check_element_name};
-use phoenixmldb_xdm::{Atomic, Item, Node, NodeKind, QName, Sequence, Tree};
+use phoenixmldb_xdm::{Item, Node, NodeKind, QName, Sequence, Tree};
 use std::sync::Arc;
 
 /// The target node of an updating expression. Errors: XUDY0027 for an empty sequence, `code` for anything that
@@ -74,7 +75,7 @@ impl Evaluator {
                 let target = self.eval(target, env)?;
                 self.replace_node(insertion, &target)?;
             }
-            UpdatePlan::ReplaceValue(target, source) => self.replace_value(target, source, env)?,
+            UpdatePlan::ReplaceValue(target, source) => self.replace_value(target, source, context, env)?,
             UpdatePlan::Rename(target, name) => self.rename(target, name, context, env)?,
             UpdatePlan::CopyModify(copies, modify, result) => {
                 return self.copy_modify(copies, modify, result, context, env);
@@ -153,23 +154,29 @@ impl Evaluator {
         Ok(())
     }
 
-    fn replace_value(&mut self, target: &Plan, source: &Plan, env: &mut Env) -> Result<()> {
+    fn replace_value(
+        &mut self,
+        target: &Plan,
+        source: &Plan,
+        context: &Arc<StaticContext>,
+        env: &mut Env,
+    ) -> Result<()> {
         let value = self.eval(source, env)?;
-        let json_type = match &value {
-            Sequence::One(Item::Atomic(Atomic::Boolean(_))) => Some("boolean"),
-            Sequence::One(Item::Atomic(only)) if only.type_of().is_numeric() => Some("number"),
-            Sequence::One(Item::Atomic(Atomic::JsonNumber(_))) => Some("number"),
-            Sequence::One(Item::Node(only)) if only.tree.json_value(only.pre) == Some(JsonValue::Number) => {
-                Some("number")
-            }
-            _ => None,
-        };
-        let value = self.joined(&value)?;
         let not_document = |kind| kind != NodeKind::Document;
         let target = self.eval(target, env)?;
         let target = single(&target, "XUTY0008", "a single node other than a document node", not_document)?;
+        let mut call = CallContext { static_context: context, focus: None, evaluator: self };
+        if json_updates::replace_value(&mut call, &target, &value)? {
+            return Ok(());
+        }
+        let is_number = match &value {
+            Sequence::One(Item::Atomic(only)) => only.type_of().is_numeric() || only.as_json_number().is_some(),
+            Sequence::One(Item::Node(only)) => only.tree.json_value(only.pre) == Some(JsonValue::Number),
+            _ => false,
+        };
+        let value = self.joined(&value)?;
         let update = match target.kind() {
-            NodeKind::Element => Update::ReplaceElementContent { text: value, json_type },
+            NodeKind::Element => Update::ReplaceElementContent { text: value, is_number },
             NodeKind::Comment if value.contains("--") || value.ends_with('-') => {
                 return Err(fail("XQDY0072", "a comment must not contain \"--\" or end with \"-\""));
             }

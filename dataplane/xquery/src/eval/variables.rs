@@ -57,6 +57,10 @@ impl Evaluator {
         let global = &program.globals[index];
         let given = if global.external { self.dynamic.variables.get(&global.name).cloned() } else { None };
         let value = match (given, &global.value) {
+            // This is how clients pass a JSON null.
+            (Some(Sequence::Empty), _) if global.declared_type.as_ref().is_none_or(|it| it.occurrence.accepts(0)) => {
+                Sequence::Null
+            }
             (Some(value), _) => {
                 let value = match &global.declared_type {
                     Some(wanted) if value.iter().all(|item| adapts(&item, wanted)) => self.converted(value, wanted)?,
@@ -78,7 +82,11 @@ impl Evaluator {
                 let value =
                     self.eval(plan, &mut env).and_then(|value| self.bound(value, global.declared_type.as_ref()));
                 self.globals[index] = GlobalState::Unset;
-                value.map_err(|error| self.placed(error, global.module))?
+                match value.map_err(|error| self.placed(error, global.module))? {
+                    // A caller that omits a variable has not asked for null.
+                    Sequence::Null if global.external => Sequence::Empty,
+                    value => value,
+                }
             }
             (None, None) => return Err(fail("XPDY0002", format!("no value was supplied for ${}", global.name))),
         };

@@ -33,7 +33,7 @@ impl Args {
 
     pub(super) fn atomic(&self, at: usize) -> Result<Option<Atomic>> {
         match self.get(at) {
-            Sequence::Empty => Ok(None),
+            Sequence::Empty | Sequence::Null => Ok(None),
             Sequence::One(Item::Atomic(value)) => Ok(Some(value.clone())),
             other => Ok(other.atomize()?.pop()),
         }
@@ -119,8 +119,8 @@ pub(super) fn each_text(budget: &QueryBudget, value: &Sequence, mut f: impl FnMu
                 f(&written)
             }
         },
-        Item::Node(node) => f(node.string_value()),
-        Item::Function(_) => {
+        Item::Node(node) if !node.tree.has_json() => f(node.string_value()),
+        Item::Node(_) | Item::Function(_) => {
             let mut values = Vec::new();
             item.atomize(&mut values)?;
             values.iter().try_for_each(|value| f(&budget.text_of(value)?))

@@ -1,7 +1,9 @@
 //! `fn:deep-equal` (F&O 3.1 §14.2.3). Compares trees row by row, without recursion.
 
 use phoenixmldb_xdm::atomic::compare::{self, Comparison};
+use phoenixmldb_xdm::atomic::json_number;
 use phoenixmldb_xdm::error::{Result, fail};
+use phoenixmldb_xdm::json_values::JsonValue;
 use phoenixmldb_xdm::{Array, Function, Item, Map, Node, NodeKind, Sequence, Tree};
 
 /// Two sequences that are being compared, with the index of the next items.
@@ -68,7 +70,43 @@ fn rows(node: &Node) -> impl Iterator<Item = u32> + '_ {
     })
 }
 
+/// Compares two JSON values with their keys. The order of members does not count, except among duplicates, nor does the
+/// spelling of numbers.
+fn json_values(a: &Node, b: &Node, how: &Comparison) -> bool {
+    let (left, right) = (&*a.tree, &*b.tree);
+    let children = |tree: &Tree, row: u32| {
+        let mut rows = Vec::from_iter(tree.child_elements(row));
+        rows.sort_by_key(|row| tree.names().get(tree.name_id(*row)).map(|name| &name.local));
+        rows
+    };
+    let mut pending = vec![(a.pre, b.pre)];
+    while let Some((x, y)) = pending.pop() {
+        let value = left.json_value(x);
+        let number = |tree: &Tree, row: u32| json_number::canonical(&tree.string_value(row).into());
+        let is_equal = left.names().get(left.name_id(x)) == right.names().get(right.name_id(y))
+            && value == right.json_value(y)
+            && match value {
+                None => text(left.string_value(x), right.string_value(y), how),
+                Some(JsonValue::Number) => number(left, x) == number(right, y),
+                Some(JsonValue::Boolean(_) | JsonValue::Null) => true,
+                Some(JsonValue::Array | JsonValue::Object) => {
+                    let (ones, others) = (children(left, x), children(right, y));
+                    pending.extend(ones.iter().copied().zip(others.iter().copied()));
+                    ones.len() == others.len()
+                }
+            };
+        if !is_equal {
+            return false;
+        }
+    }
+    true
+}
+
 fn nodes(a: &Node, b: &Node, how: &Comparison) -> bool {
+    let is_json = |node: &Node| node.tree.is_json_row(node.pre) && node.kind() != NodeKind::Attribute;
+    if is_json(a) && is_json(b) && a.kind() == b.kind() {
+        return json_values(a, b, how);
+    }
     let (mut left, mut right) = (rows(a), rows(b));
     loop {
         match (left.next(), right.next()) {

@@ -7,7 +7,6 @@ use super::signature::{Depends, FunctionEntry, function};
 use crate::context::DATABASE_NAMESPACE;
 use crate::eval::CallContext;
 use phoenixmldb_xdm::error::{Result, fail, quoted};
-use phoenixmldb_xdm::serialize::{Method, Parameters, sequence_within};
 use phoenixmldb_xdm::update::{DocumentAction, Update};
 use phoenixmldb_xdm::{Atomic, Function, Item, Map, NodeKind, Sequence, Str};
 
@@ -54,7 +53,7 @@ impl Options {
             let key = key.to_str();
             let wrong = |expected: &str| fail("XPTY0004", format!("the option {key} must be {expected}"));
             let flag = || match value.single() {
-                Some(Item::Atomic(Atomic::Boolean(flag))) => Ok(flag),
+                Some(Item::Atomic(Atomic::Boolean(flag) | Atomic::JsonBoolean(flag))) => Ok(flag),
                 _ => Err(wrong("true() or false()")),
             };
             match Some(key.as_str()).filter(|key| allowed.contains(key)) {
@@ -142,8 +141,7 @@ fn put(ctx: &mut CallContext<'_>, args: Vec<Sequence>) -> Result<Sequence> {
             ctx.evaluator.pending.push(node, Update::Put(uri.clone()));
         }
         Some(Item::Function(Function::Map(_) | Function::Array(_))) => {
-            let parameters = Parameters { method: Method::Json, ..Parameters::default() };
-            let text = sequence_within(args.get(1), &parameters, &ctx.dynamic().budget)?;
+            let text = super::json_updates::document_text(ctx, args.get(1))?;
             ctx.dynamic().budget.retain(text.len() as u64)?;
             add(ctx, &uri, [DocumentAction::StoreJson(Str::from(text))]);
         }

@@ -32,10 +32,13 @@ pub(super) const TABLE: &[FunctionEntry] = &[
 /// The result of a predicate function as a boolean. Error: XPTY0004.
 pub(super) fn truth(sequence: &Sequence) -> Result<bool> {
     match sequence.single() {
-        Some(Item::Atomic(Atomic::Boolean(value))) => Ok(value),
+        Some(Item::Atomic(Atomic::Boolean(value) | Atomic::JsonBoolean(value))) => Ok(value),
         Some(Item::Node(_) | Item::Atomic(Atomic::Untyped(_) | Atomic::JsonNumber(_))) => {
             let values = sequence.atomize()?;
-            let cast = values.first().map(|value| value.cast_as(phoenixmldb_xdm::AtomicType::Boolean, &|_| None));
+            let cast = values
+                .first()
+                .filter(|_| values.len() == 1)
+                .map(|value| value.cast_as(phoenixmldb_xdm::AtomicType::Boolean, &|_| None));
             match cast.transpose()? {
                 Some(Atomic::Boolean(value)) => Ok(value),
                 _ => Err(fail("XPTY0004", "a predicate function must return a single xs:boolean")),

@@ -254,7 +254,7 @@ pub(crate) fn of_map_over(mut parameters: Parameters, map: &Map) -> Result<Param
             }
             ("method" | "json-node-output-method", [Atomic::QName(method)]) => parameters.set(name, &method.local)?,
             ("html-version", [value]) if value.type_of().is_numeric() => parameters.set(name, &value.to_str())?,
-            (known, [Atomic::Boolean(value)]) if BOOLEANS.contains(&known) => {
+            (known, [Atomic::Boolean(value) | Atomic::JsonBoolean(value)]) if BOOLEANS.contains(&known) => {
                 parameters.set(known, if *value { "yes" } else { "no" })?;
             }
             (known, [value @ (Atomic::Untyped(_) | Atomic::JsonNumber(_))]) if BOOLEANS.contains(&known) => {

@@ -90,9 +90,13 @@ fn distinct_values(ctx: &mut CallContext<'_>, args: Vec<Sequence>) -> Result<Seq
         }
         let group = seen.entry(compare::grouping_key(&value, &how)).or_default();
         ctx.charge(group.len())?;
-        // The key alone decides for texts and JSON numbers, whose equality is not transitive.
-        let is_text = value.as_text().is_some();
-        if !group.iter().any(|other| is_text && other.as_text().is_some() || compare::deep_equal(other, &value, &how)) {
+        // The key alone decides for texts.
+        let is_same = |other: &Atomic| match (other.as_json_number(), value.as_json_number()) {
+            (None, None) if value.as_text().is_some() => other.as_text().is_some(),
+            (Some(known), Some(new)) if known == new => true,
+            _ => compare::deep_equal(other, &value, &how),
+        };
+        if !group.iter().any(is_same) {
             group.push(value.clone());
             kept.push(Item::Atomic(value));
             let own = if is_float { &mut floats } else { &mut exact };

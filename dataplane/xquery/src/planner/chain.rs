@@ -10,6 +10,7 @@
 
 use super::state::Planner;
 use super::static_types::is_nodes;
+use super::static_types::may_be_json;
 use crate::compile::expressions::{
     bind_focus, call, id_arguments, is_call_of, is_empty, is_streaming, local, omits_node_argument, reads_focus, take,
     tokens_of, uses_position, with_step,
@@ -248,10 +249,10 @@ impl Chain<'_> {
         deeper(|| match condition.op {
             Op::And(parts) => parts.into_iter().for_each(|part| self.require(part)),
             Op::Boolean(operand) => self.require(*operand),
-            Op::Exists(operand, true) => self.exists(*operand),
+            Op::Exists(operand, true) => self.exists(*operand, false),
             Op::Not(mut operand) if matches!(operand.op, Op::Exists(_, false)) => {
                 let Op::Exists(items, _) = &mut operand.op else { unreachable!("matched above") };
-                self.exists(take(items));
+                self.exists(take(items), false);
             }
             Op::Quantified(false, clauses, satisfies) => {
                 self.clauses(clauses);
@@ -267,17 +268,20 @@ impl Chain<'_> {
                 let right = Box::new(self.items(*right));
                 self.links.push(Link::Where(Plan { op: Op::GeneralCompare(op, left, right, collation), span }));
             }
-            _ if is_nodes => self.exists(condition),
+            _ if is_nodes => self.exists(condition, true),
             _ => self.links.push(Link::Where(condition)),
         });
     }
 
-    fn exists(&mut self, plan: Plan) {
+    /// With `is_condition`, a JSON `false` or `null` does not count.
+    fn exists(&mut self, plan: Plan, is_condition: bool) {
         let items = self.items(plan);
         let is_implied =
             matches!(items.op, Op::Local(slot) if self.loops.contains(&slot)) || id_arguments(&items).is_some();
         if !is_implied {
-            self.links.push(Link::Where(Plan::from(Op::Exists(Box::new(items), true))));
+            let has_value = is_condition && may_be_json(&self.planner.type_of(&items));
+            let test = if has_value { Op::Boolean(Box::new(items)) } else { Op::Exists(Box::new(items), true) };
+            self.links.push(Link::Where(Plan::from(test)));
         }
     }
 }

@@ -17,7 +17,9 @@ use super::extract::{Use, uses_of};
 use super::group_values::Aggregates;
 use super::shipment::Shipment;
 use super::state::Planner;
+use super::static_types::may_be_json;
 use super::static_types::{is_atomic, is_nodes};
+use crate::compile::expressions::simple_map;
 use crate::compile::expressions::{
     bound_slots, call, first_operand, flwor, for_clause, is_call_of, local, member, take,
 };
@@ -27,6 +29,8 @@ use crate::compile::{children_mut, reads};
 use crate::context::CODEPOINT_COLLATION;
 use crate::shards::{Column, Shape};
 use crate::stack::deeper;
+use phoenixmldb_xdm::AtomicType;
+use phoenixmldb_xdm::types::ItemType;
 use phoenixmldb_xdm::types::{Occurrence, SequenceType};
 
 impl Planner {
@@ -142,7 +146,7 @@ impl Planner {
     /// `is_counted` says that only the number of items of the expression matters.
     fn replace_aggregates(&mut self, plan: &mut Plan, found: &mut Aggregates, used: Use, is_counted: bool) {
         if used == Use::Truth && is_nodes(&self.type_of(plan)) && self.is_per_tuple(plan, found) {
-            *plan = Plan { span: plan.span, op: Op::Exists(Box::new(take(plan)), true) };
+            *plan = Plan { span: plan.span, op: Op::Exists(Box::new(self.true_nodes(take(plan))), true) };
         }
         let context = self.context_of(plan);
         let span = plan.span;
@@ -170,6 +174,24 @@ impl Planner {
         }
     }
 
+    /// Whether a call of `sort` or `reverse` may take the values of its nodes instead, as it may if each has at most one. A JSON
+    /// array with more is made to fail the partial groups, after which the original expression is evaluated.
+    fn reorders_values(&self, plan: &mut Plan, found: &Aggregates) -> bool {
+        let reorders = is_call_of(plan, "sort") || is_call_of(plan, "reverse");
+        let Op::CallBuiltin(_, arguments, _) = &mut plan.op else { return false };
+        let ([items], true) = (&mut arguments[..], reorders) else { return false };
+        let known = self.type_of(items);
+        if !may_be_json(&known) {
+            return is_nodes(&known);
+        }
+        if !self.is_per_tuple(items, found) {
+            return false;
+        }
+        let single = SequenceType::new(ItemType::Atomic(AtomicType::AnyAtomic), Occurrence::Optional);
+        *items = simple_map(take(items), Plan::from(Op::Convert(Box::new(Plan::from(Op::ContextItem)), single)));
+        true
+    }
+
     fn replace_in_operands(&mut self, plan: &mut Plan, found: &mut Aggregates, used: Use) {
         if let Op::Flwor(clauses, _) = &mut plan.op {
             // A later grouping would have to carry the partial groups along.
@@ -188,13 +210,11 @@ impl Planner {
             }
         }
         let counts = matches!(plan.op, Op::Count(_));
-        // Nodes have at most one value each, so it makes no difference whether they or their values are reordered.
-        let reorders = (is_call_of(plan, "sort") || is_call_of(plan, "reverse"))
-            && matches!(&plan.op, Op::CallBuiltin(_, arguments, _) if matches!(&arguments[..], [items] if is_nodes(&self.type_of(items))));
+        let reorders = used == Use::TypedValue && self.reorders_values(plan, found);
         let uses = uses_of(&plan.op, used);
         let mut index = 0;
         children_mut(&mut plan.op, &mut |child, _| {
-            let used = if reorders && used == Use::TypedValue { used } else { uses(index) };
+            let used = if reorders { used } else { uses(index) };
             index += 1;
             deeper(|| self.replace_aggregates(child, found, used, counts));
         });

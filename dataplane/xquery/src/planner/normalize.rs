@@ -234,10 +234,12 @@ impl Planner {
         }
     }
 
-    /// Nodes in place of a condition only have to exist.
-    fn test_existence(&self, condition: &mut Plan) {
+    /// Turns nodes in place of a condition into a test for existence, which the shards can answer.
+    fn test_existence(&mut self, condition: &mut Plan) {
         if (self.is_driven(condition) || self.is_union(condition)) && is_nodes(&self.type_of(condition)) {
-            *condition = Plan { span: condition.span, op: Op::Exists(Box::new(take(condition)), true) };
+            let mut nodes = self.true_nodes(take(condition));
+            self.push_into_union(&mut nodes);
+            *condition = Plan { span: nodes.span, op: Op::Exists(Box::new(nodes), true) };
         }
     }
 }

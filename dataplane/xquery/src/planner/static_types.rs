@@ -2,6 +2,7 @@
 
 use super::state::Planner;
 use crate::compile::expressions::{is_call_of, is_streaming};
+use crate::compile::plan::Predicate;
 use crate::compile::plan::{Clause, Construct, Naming, Op, Plan, SetOp, Slot, Step, StepTest};
 use crate::compile::{children, clause_children};
 use crate::stack::deeper;
@@ -43,7 +44,25 @@ pub(super) const fn is_nodes(known: &SequenceType) -> bool {
     matches!(known.item, ItemType::Kind(_))
 }
 
+/// Whether the nodes of a type may be members or items of a JSON document. Those can be false as a condition, and can have
+/// several values.
+pub(super) fn may_be_json(known: &SequenceType) -> bool {
+    match &known.item {
+        ItemType::Kind(KindTest::Element(NameTest::Name(name), _)) => name.uri.is_empty(),
+        ItemType::Kind(kind) => matches!(kind, KindTest::Element(..) | KindTest::Node | KindTest::Text),
+        _ => false,
+    }
+}
+
 impl Planner {
+    /// Those of some nodes that make them true as a condition, so that the condition is a test for existence.
+    pub(super) fn true_nodes(&self, nodes: Plan) -> Plan {
+        if !may_be_json(&self.type_of(&nodes)) {
+            return nodes;
+        }
+        let is_true = Plan::from(Op::Boolean(Box::new(Plan::from(Op::ContextItem))));
+        Plan { span: nodes.span, op: Op::Filter(Box::new(nodes), vec![Predicate::Condition(is_true)]) }
+    }
     /// Records the types of all variables that a plan binds.
     pub(super) fn infer_types(&mut self, plan: &Plan) {
         match &plan.op {

@@ -45,7 +45,7 @@ impl Request {
     }
 
     fn flag(&self, option: &str) -> Result<Option<bool>> {
-        Ok(self.atomic(option, AtomicType::Boolean)?.map(|value| matches!(value, Atomic::Boolean(true))))
+        Ok(self.atomic(option, AtomicType::Boolean)?.map(|value| value.as_boolean() == Some(true)))
     }
 
     fn name(&self, option: &str) -> Result<Option<QName>> {

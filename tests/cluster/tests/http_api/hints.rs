@@ -21,8 +21,8 @@ pub(super) async fn check(api: &Api) {
     expect(201, api.put(&format!("{documents}/d.xml"), "<moon><masse/></moon>").await);
     assert_eq!(hinted(typo).await["summary"].get("hints"), None);
 
-    let update = json!({ "query": "replace value of node doc('moons/c.json')/map/n with [3, 4]", "hints": true });
-    assert_eq!(run("update", 200, update).await["summary"]["hints"][0]["code"], "JSON_OVERWRITTEN");
+    let update = json!({ "query": "let $m := doc('moons/c.json')/map return dbxml:json-set($m, 'size', count($m/n))", "hints": true });
+    assert_eq!(run("update", 200, update).await["summary"]["hints"][0]["code"], "JSON_COUNTED");
 
     for (query, advice) in [
         ("avg(collection('moons')/moon/mass)", "[. castable as xs:double]"),

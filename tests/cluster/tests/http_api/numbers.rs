@@ -32,25 +32,33 @@ pub(super) async fn check(api: &Api) {
     run("update", "external; collection('cards')[map/id = $n] ! dbxml:delete(.)", ID).await;
     expect(404, api.send(&format!("GET {documents}/{ID}.json")).await);
     assert_eq!(api.send(&format!("GET {documents}/{neighbor}.json")).await.body, card(neighbor));
-    a_main_module_that_expects_doubles_gets_them(api).await;
+    an_endpoint_stores_what_it_is_given_or_nothing(api, &documents).await;
 }
 
-async fn a_main_module_that_expects_doubles_gets_them(api: &Api) {
-    for (name, query, expected) in [
-        ("exact", "$body?price * 3", "0.3"),
-        ("product", "let $gross as xs:double := $body?price * 2 return $gross", "0.2"),
-        ("rounded", "round(sum($body?*)) treat as xs:double", "2"),
-        ("ratio", "1 div ($body?count - 2)", "INF"),
-        ("stored", "let $n as xs:double := -$body?count return (dbxml:put('cards/n.xml', <n>{$n}</n>), $n)", "-2"),
-    ] {
-        expect(
-            201,
-            api.put(&format!("/v1/endpoints/{name}"), format!("declare variable $body external; {query}")).await,
-        );
-        // The second call of the update is a replay.
-        for _ in 0..2 {
-            let request = api.request(&format!("POST /app/{name}")).header("Idempotency-Key", "1");
-            assert_eq!(request.body(JSON, r#"{"price": 0.1, "count": 2}"#).send().await.body.trim_end(), expected);
-        }
+async fn an_endpoint_stores_what_it_is_given_or_nothing(api: &Api, documents: &str) {
+    let before = format!(r#"{{"id":{ID},"o":{{"n":1.50}}}}"#);
+    let body = "declare variable $body external;";
+    let optional = "declare variable $v external := (); dbxml:json-set(doc('cards/c.json'), 'o', $v)";
+    let with = |value: &str| Some(format!(r#"{{"id":{ID},"o":{value}}}"#));
+    for (number, (query, input, expected)) in [
+        (format!("{body} dbxml:put('cards/c.json', map {{ 'o': string(1 div ($body?n - 2)) }})"), r#"{"n":2}"#, None),
+        (format!("{body} dbxml:put('cards/c.json', map {{ 'o': $body?missing }})"), "{}", None),
+        (format!("{body} dbxml:json-set(doc('cards/c.json'), 'o', $body?n)"), r#"{"n":null}"#, with("null")),
+        (format!("{body} dbxml:json-set(doc('cards/c.json'), 'o', $body)"), r#"["\u001d"]"#, with(r#"["\u001d"]"#)),
+        (format!("{body} dbxml:json-set(doc('cards/c.json'), 'o', $body)"), r#"["\ud800"]"#, None),
+        (optional.to_owned(), "{}", None),
+        (optional.to_owned(), r#"{"v":null}"#, with("null")),
+        ("dbxml:put('cards/c.json', json-doc('cards/c.json'))".to_owned(), "{}", with(r#"{"n":1.50}"#)),
+        ("dbxml:put('cards/c.json', doc('cards/c.json')/map/o)".to_owned(), "{}", Some(r#"{"n":1.50}"#.to_owned())),
+    ]
+    .into_iter()
+    .enumerate()
+    {
+        api.request(&format!("PUT {documents}/c.json")).body(JSON, before.clone()).send().await;
+        expect(201, api.put(&format!("/v1/endpoints/store{number}"), query.clone()).await);
+        let answer = api.request(&format!("POST /app/store{number}")).body(JSON, input).send().await;
+        assert_eq!(answer.status == 204, expected.is_some(), "{query} with {input}: {}", answer.body);
+        let stored = api.send(&format!("GET {documents}/c.json")).await.body;
+        assert_eq!(stored, expected.unwrap_or_else(|| before.clone()), "{query} with {input}");
     }
 }

@@ -18,8 +18,8 @@ use phoenixmldb_protocol::transport::ReadConsistency;
 use phoenixmldb_protocol::uris::without_scheme;
 use phoenixmldb_types::limits::DOCUMENT_NAME_BYTES_MAX;
 use phoenixmldb_types::{ContainerName, Feature, MapContainer};
+use phoenixmldb_xdm::Atomic;
 use phoenixmldb_xdm::error::Cause;
-use phoenixmldb_xdm::{Atomic, Function, Item};
 use phoenixmldb_xquery::syntax::ast::Span;
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -84,15 +84,12 @@ impl QueryRun<'_> {
             }
             _ => None,
         });
-        let arrays = request.structured_variables.iter().filter(|(_, value)| {
-            value.iter().next().is_some_and(|item| matches!(item, Item::Function(Function::Array(_))))
-        });
         let subject = Subject {
             text: self.compiled.text.clone(),
             default_container: request.default_container.clone(),
             namespaces: self.compiled.namespaces.bindings.clone(),
             strings: strings.collect(),
-            arrays: arrays.map(|(name, _)| name.local.clone()).collect(),
+
             has_collation: request.collation.is_some(),
         };
         // The answer still has to reach the client before its deadline.

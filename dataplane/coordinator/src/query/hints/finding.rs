@@ -26,10 +26,9 @@ pub(super) enum Kind {
     /// With the default element namespace that would help, if any.
     Namespace(String),
     PositionZero,
-    JsonAsText,
+
     JsonCounted,
-    JsonOverwritten,
-    JsonBoolean,
+
     StringOrder,
     /// Only explains an error. With a query for the URI of a document that has such a value.
     NotNumeric(String),
@@ -61,10 +60,9 @@ impl Finding {
         let code = match self.kind {
             Kind::NoMatch { .. } | Kind::PositionZero => "NO_MATCH",
             Kind::Namespace(_) => "NAMESPACE",
-            Kind::JsonAsText => "JSON_AS_TEXT",
+
             Kind::JsonCounted => "JSON_COUNTED",
-            Kind::JsonOverwritten => "JSON_OVERWRITTEN",
-            Kind::JsonBoolean => "JSON_BOOLEAN",
+
             Kind::StringOrder => "STRING_ORDER",
             Kind::NotNumeric(_) | Kind::SequenceInMap => return None,
         };
@@ -76,10 +74,10 @@ impl Finding {
     fn may_cause(&self, code: &str, cause: Option<&Cause>) -> bool {
         match self.kind {
             Kind::NoMatch { .. } | Kind::Namespace(_) | Kind::PositionZero => code == "XUDY0027",
-            Kind::JsonAsText => code == "FORG0001",
+
             Kind::NotNumeric(_) => code == "FORG0001" && cause == Some(&Cause::NotANumber),
             Kind::SequenceInMap => code == "SERE0023" || cause == Some(&Cause::UnserializableMap),
-            Kind::JsonCounted | Kind::JsonOverwritten | Kind::JsonBoolean | Kind::StringOrder => false,
+            Kind::JsonCounted | Kind::StringOrder => false,
         }
     }
 }

@@ -44,7 +44,7 @@ fn findings(query: &str) -> Vec<Finding> {
     let outlines = all.map(|(name, outline)| (Source { container: name.to_owned(), prefix: String::new() }, outline));
     let text = query.replace("$P", "collection('x')/planet").replace("$M", "collection('j')/map");
     assert!(phoenixmldb_xquery::syntax::parse_module(&text, None).is_ok(), "{text}");
-    let subject = Subject { text: text.into(), arrays: vec!["list".into()], ..Subject::default() };
+    let subject = Subject { text: text.into(), ..Subject::default() };
     examine(&subject, &outlines.into()).findings
 }
 
@@ -67,25 +67,10 @@ fn a_probable_mistake_gets_one_hint_with_the_right_spelling() {
         ("$P/x", "NAMESPACE: x matches nothing in x, where it is in the namespace urn:x; write *:x, or write ns:x"),
         ("collection('tei')//p", "declare default element namespace \"urn:tei\";"),
         ("<a xmlns='urn:a'>{ $P }</a>", "where it is in no namespace; write *:planet"),
-        (
-            "for $m in $M return sum($m/n)",
-            "n is a JSON array in j, so its items are joined into one string; write $m/n/_",
-        ),
-        ("$M[tags = 'a']", "write tags/_ for"),
-        ("$M[mix = 'a']", "in 1 of 2 places"),
-        ("$M/from/string()", "JSON_AS_TEXT: from is a JSON object"),
-        ("$M/tags[. = 'a']", "write tags/_ instead of tags for"),
-        ("$M/tags/string()", "write tags/_ instead of tags for"),
-        ("$M[n[1] < 0]", "write n/_[1] for"),
-        ("$M[n[last()] < 0]", "write n/_[last()] for"),
         ("$M[count(tags) > 1]", "JSON_COUNTED: tags is a JSON array in j, and counts as one item; write count(tags/_)"),
         ("$M[ok = true]", "write true() for"),
         ("$M[not(v = null)]", "@type = \"null\""),
         ("$M/tags/_[0]", "NO_MATCH: position 0 matches nothing; write [1]"),
-        ("$M[ok]", "write ok = true()"),
-        ("$M ! (if (not(ok)) then 1 else 2)", "JSON_BOOLEAN"),
-        ("for $m in $M return replace value of node $m/to with $m/from", "dbxml:json-set($m/to, VALUE)"),
-        ("declare variable $list external; replace value of node $M/v with $list", "JSON_OVERWRITTEN"),
         ("for $p in $P order by $p/mass[1] descending return $p", "write number($p/mass[1])"),
         ("for $p in $P group by $m := $p/mass order by $m return $m", "write number($m)"),
         ("sort($P/mass)", "STRING_ORDER"),
@@ -107,7 +92,7 @@ fn a_query_that_may_be_right_gets_no_hint() {
         "for $p in $P return (for $p in <a/> return $p/b, function($p) { $p/b })",
         "copy $c := $P modify insert node <b/> into $c return $c/b",
         "$M[tags/_ = 'a'], sum($M/n/_), $M/none/_, $M/v/@type, $M[tags], count($M/tags), $M[tags != '']",
-        "$M[ok = true()], $M[exists(ok)], $M[yes], $M[ok[. = 'true']], $M[ok and ok = 'false']",
+        "$M[ok = true()], $M[exists(ok)], $M[yes], $M[ok], $M[not(ok)], $M[tags = 'a'], sum($M/n)",
         "$M[to = 'X'], $M[contains(., 'a')], $M[. contains text 'a'], map { 'a': $M/tags }",
         "$M[mix/(_, .[not(_)]) = 'a'], $M[mix = 'a' or mix/_ = 'a']",
         "replace value of node $M/v with 1, replace value of node $M/tags with ()",
@@ -123,7 +108,6 @@ fn an_error_is_explained_by_the_use_that_can_cause_it() {
     for (query, code, expected) in [
         ("$P[year > 1][mass > 10]", "FORG0001", "mass is empty in 1 of 3 places; write number(mass)"),
         ("for $p in $P return avg($p/mass)", "FORG0001", "write $p/mass[. castable as xs:double]"),
-        ("sum($M/tags)", "FORG0001", "tags is a JSON array"),
         ("map { 'a': 1, 'names': ('a', 'b') }", "SERE0023", "the value of \"names\" is a sequence"),
         ("$P/map { 'id': @id, 'names': name/string() }", "SERE0023", "the value of \"names\" is a sequence"),
         ("replace value of node $P/yaer with 1", "XUDY0027", "did you mean year?"),

@@ -6,7 +6,7 @@ use crate::query::hints::outline::{Nodes, Outline, Source};
 use crate::query::hints::uses::Operand;
 use phoenixmldb_xdm::Str;
 use phoenixmldb_xquery::syntax::ast::Span;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 pub(super) type Outlines = BTreeMap<Source, Arc<Outline>>;
@@ -20,8 +20,7 @@ pub(super) struct Subject {
     pub(super) namespaces: Vec<(Str, Str)>,
     /// The external variables that are one string.
     pub(super) strings: Vec<(Str, Str)>,
-    /// The external variables that contain an array.
-    pub(super) arrays: Vec<Str>,
+
     pub(super) has_collation: bool,
 }
 
@@ -40,7 +39,6 @@ pub(super) enum Value<'a> {
     #[default]
     Unknown,
     String(Str),
-    Array,
     /// Probably more than one item.
     Several,
     Nodes(Nodes<'a>),
@@ -64,17 +62,9 @@ impl<'a> Value<'a> {
     }
 }
 
-/// Something in a query that shows that its author knows about a trap, with the name of the nodes.
-#[derive(PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Awareness {
-    SelectsChildren(String),
-    Compares(String),
-}
-
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Use {
     Text,
-    Searched,
     Number,
     Aggregated,
 }
@@ -90,9 +80,6 @@ pub(super) struct Walk<'a> {
     pub(super) depth: usize,
     pub(super) steps: usize,
     pub(super) report: Report,
-    /// Findings, each with what would make it unnecessary.
-    pub(super) doubtful: Vec<(Finding, Awareness)>,
-    pub(super) awareness: BTreeSet<Awareness>,
 }
 
 impl<'a> Walk<'a> {
@@ -111,17 +98,8 @@ impl<'a> Walk<'a> {
     }
 
     pub(super) fn note_use(&mut self, value: &Value<'a>, span: Span, how: Use, operation: Span) {
-        let Some(operand) = self.operand(value, span) else { return };
-        match operand.as_text(how == Use::Searched).map(|finding| Finding { operation, ..finding }) {
-            Some(finding) if operand.is_mixed() => {
-                self.doubtful.push((finding, Awareness::SelectsChildren(operand.nodes.name())));
-            }
-            Some(finding) => self.report.findings.push(finding),
-            None if matches!(how, Use::Number | Use::Aggregated) => {
-                let finding = operand.as_number(how == Use::Aggregated);
-                self.report.findings.extend(finding.map(|finding| Finding { operation, ..finding }));
-            }
-            None => {}
-        }
+        let operand = self.operand(value, span).filter(|_| how != Use::Text);
+        let finding = operand.and_then(|operand| operand.as_number(how == Use::Aggregated));
+        self.report.findings.extend(finding.map(|finding| Finding { operation, ..finding }));
     }
 }

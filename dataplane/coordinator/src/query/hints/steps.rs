@@ -3,7 +3,7 @@
 use crate::limits::HINTED_SOURCES_MAX;
 use crate::query::hints::absent::Absent;
 use crate::query::hints::outline::{DOCUMENT, Nodes, Source};
-use crate::query::hints::state::{Awareness, Value, Walk};
+use crate::query::hints::state::{Value, Walk};
 use phoenixmldb_protocol::uris::path_of;
 use phoenixmldb_xdm::Str;
 use phoenixmldb_xquery::syntax::ast::{Axis, AxisStep, KindTest, Name, NameTest, NodeTest, Qualifier, Span};
@@ -27,9 +27,7 @@ impl<'a> Walk<'a> {
             return None;
         }
         let is_attribute = step.axis == Axis::Attribute;
-        if matches!(step.axis, Axis::Child | Axis::Attribute) {
-            self.awareness.insert(Awareness::SelectsChildren(from.name()));
-        }
+
         let candidates = from.outline.axis(step.axis, &from.paths)?;
         self.steps += candidates.len();
         let (local, uri, has_prefix) = match &step.test {
@@ -55,7 +53,7 @@ impl<'a> Walk<'a> {
             let is_several = paths.iter().any(|index| from.outline.paths[*index].repeats);
             let is_filtered =
                 from.is_filtered || !matches!(step.axis, Axis::Child | Axis::Attribute | Axis::Descendant);
-            return Some(Nodes { paths, is_named: local.is_some(), is_several, is_filtered, ..from.clone() });
+            return Some(Nodes { paths, is_several, is_filtered, ..from.clone() });
         }
         let local = local?.as_str();
         // An outline lists neither the attributes of the XML view nor the items of empty arrays.
@@ -98,7 +96,7 @@ impl<'a> Walk<'a> {
                 source,
                 outline,
                 paths: vec![DOCUMENT],
-                is_named: false,
+
                 // The outline of a document includes those whose names begin with its name.
                 is_filtered: is_document && outline.documents > 1,
                 is_several: !is_document,

@@ -3,7 +3,7 @@
 use crate::limits::{HINT_DEPTH_MAX, HINT_STEPS_MAX, HINTED_EXPRESSION_BYTES_MAX};
 use crate::query::hints::finding::{Finding, Kind};
 use crate::query::hints::outline::{DOCUMENT, Nodes};
-use crate::query::hints::state::{Awareness, Outlines, Report, Subject, Use, Value, Walk};
+use crate::query::hints::state::{Outlines, Report, Subject, Use, Value, Walk};
 use phoenixmldb_xdm::Str;
 use phoenixmldb_xdm::names::XML_NAMESPACE;
 use phoenixmldb_xquery::syntax::ast::{
@@ -11,7 +11,6 @@ use phoenixmldb_xquery::syntax::ast::{
     Module, Name, PathExpr, Qualifier, Span,
 };
 use phoenixmldb_xquery::syntax::parse_module;
-use std::collections::BTreeSet;
 
 /// With no outlines, this finds only the sources and what the text alone shows.
 pub(super) fn examine(subject: &Subject, outlines: &Outlines) -> Report {
@@ -26,12 +25,9 @@ pub(super) fn examine(subject: &Subject, outlines: &Outlines) -> Report {
         depth: 0,
         steps: 0,
         report: Report::default(),
-        doubtful: Vec::new(),
-        awareness: BTreeSet::new(),
     };
     walk.module(&module);
-    let Walk { mut report, doubtful, awareness, .. } = walk;
-    report.findings.extend(doubtful.into_iter().filter(|(_, unless)| !awareness.contains(unless)).map(|(it, _)| it));
+    let mut report = walk.report;
     report.findings.sort_by_key(|finding| finding.span.start);
     report
 }
@@ -75,7 +71,7 @@ impl<'a> Walk<'a> {
         match string {
             _ if name.qualifier != Qualifier::None => Value::Unknown,
             Some((_, text)) => Value::String(text.clone()),
-            None if self.subject.arrays.contains(&name.local) => Value::Array,
+
             None => Value::Unknown,
         }
     }
@@ -156,7 +152,7 @@ impl<'a> Walk<'a> {
             }
             ExprKind::DirectElement(element) => self.element(element, context),
             ExprKind::Map(entries) => entries.iter().for_each(|(key, value)| self.entry(key, value, context)),
-            ExprKind::ReplaceValue { target, source } => self.replace_value(target, source, context),
+
             ExprKind::Delete(target) => drop(self.optional_if(true, |walk| walk.value(target, context))),
             _ => return self.other(expr, context),
         }
@@ -171,7 +167,6 @@ impl<'a> Walk<'a> {
             self.value(operand, if changes_focus { &Value::Unknown } else { context });
         }
         match &expr.kind {
-            ExprKind::SquareArray(_) | ExprKind::CurlyArray(_) => Value::Array,
             ExprKind::Sequence(items) if items.len() > 1 => Value::Several,
             _ => Value::Unknown,
         }
@@ -204,7 +199,7 @@ impl<'a> Walk<'a> {
             if let (true, Value::Nodes(nodes)) = (step.descend, &current) {
                 let below = nodes.outline.axis(Axis::DescendantOrSelf, &nodes.paths);
                 self.steps += nodes.outline.paths.len();
-                let nodes = below.map(|paths| Nodes { paths, is_named: false, ..nodes.clone() });
+                let nodes = below.map(|paths| Nodes { paths, ..nodes.clone() });
                 current = nodes.map(Value::Nodes).unwrap_or_default();
             }
             current = match self.value(&step.expr, &current.item()) {
@@ -226,10 +221,7 @@ impl<'a> Walk<'a> {
                 self.report.findings.push(Finding::new(Kind::PositionZero, predicate.span, message, help));
             }
             if !matches!(predicate.kind, ExprKind::Integer(_)) {
-                value = value.with(|nodes| {
-                    nodes.is_filtered = true;
-                    nodes.is_named = false;
-                });
+                value = value.with(|nodes| nodes.is_filtered = true);
             }
         }
         value
@@ -278,15 +270,12 @@ impl<'a> Walk<'a> {
         match result {
             _ if clauses.iter().all(|clause| matches!(clause, Clause::Let(_))) => result,
             Value::Nodes(_) => result.with(|nodes| nodes.is_several = true),
-            Value::Unknown | Value::String(_) | Value::Array | Value::Several => Value::Several,
+            Value::Unknown | Value::String(_) | Value::Several => Value::Several,
         }
     }
 
     fn condition(&mut self, expr: &Expr, context: &Value<'a>) {
-        let value = self.value(expr, context);
-        if let Some(operand) = self.operand(&value, expr.span) {
-            self.doubtful.extend(operand.as_condition().map(|it| (it, Awareness::Compares(operand.nodes.name()))));
-        }
+        self.value(expr, context);
     }
 
     fn atomize(&mut self, expr: &Expr, how: Use, operation: Span, context: &Value<'a>) -> Value<'a> {
@@ -306,7 +295,7 @@ impl<'a> Walk<'a> {
         }
         let strings = Vec::from_iter(values.iter().filter_map(|value| match value {
             Value::String(text) => Some(text),
-            Value::Unknown | Value::Array | Value::Several | Value::Nodes(_) => None,
+            Value::Unknown | Value::Several | Value::Nodes(_) => None,
         }));
         // That tests whether there is any text, and does so correctly.
         if strings.iter().any(|text| text.is_empty()) {
@@ -314,9 +303,6 @@ impl<'a> Walk<'a> {
         }
         for (value, side) in values.iter().zip(sides) {
             self.note_use(value, side.span, if strings.is_empty() { Use::Number } else { Use::Text }, span);
-            if let Value::Nodes(nodes) = value {
-                self.awareness.insert(Awareness::Compares(nodes.name()));
-            }
         }
         Value::Unknown
     }
@@ -338,21 +324,12 @@ impl<'a> Walk<'a> {
             self.optional_if(is_test, |walk| Vec::from_iter(arguments.iter().map(|it| walk.value(it, context))));
         let how = match local {
             "sum" | "avg" | "min" | "max" => Some(Use::Aggregated),
-            "number" if function.prefix().is_none_or(|prefix| prefix.as_str() == "fn") => Some(Use::Text),
+            "number" if function.prefix().is_none_or(|prefix| prefix.as_str() == "fn") => None,
             "number" | "abs" | "round" | "floor" | "ceiling" | "format-number" => Some(Use::Number),
-            "contains" | "matches" | "lower-case" | "upper-case" | "normalize-space" | "string-length" | "tokenize" => {
-                Some(Use::Searched)
-            }
-            "string" | "data" | "concat" | "string-join" | "distinct-values" | "index-of" | "sort" | "starts-with"
-            | "ends-with" => Some(Use::Text),
             _ => None,
         };
-        // With a key function, `sort` does not atomize its input.
-        if let Some(how) = how.filter(|_| local != "sort" || values.len() == 1) {
+        if let Some(how) = how {
             values.iter().zip(&arguments).for_each(|(value, it)| self.note_use(value, it.span, how, call.span));
-            if values.is_empty() {
-                self.note_use(context, call.span, how, call.span);
-            }
         }
         let span = arguments.first().map_or(call.span, |first| first.span);
         match (local, &values[..]) {
@@ -403,17 +380,5 @@ impl<'a> Walk<'a> {
             let help = "enclose it in array { }".to_owned();
             self.report.findings.push(Finding::new(Kind::SequenceInMap, value.span, message, help));
         }
-    }
-
-    fn replace_value(&mut self, target: &Expr, source: &Expr, context: &Value<'a>) {
-        let nodes = self.value(target, context);
-        let value = self.value(source, context);
-        // An emptied array or object keeps its type.
-        let empties = matches!(&value, Value::String(text) if text.is_empty())
-            || matches!(&source.kind, ExprKind::Sequence(items) if items.is_empty());
-        let Some(target) = self.operand(&nodes, target.span).filter(|_| !empties) else { return };
-        let is_structured = matches!(value, Value::Array)
-            || self.operand(&value, source.span).is_some_and(|source| source.is_structured());
-        self.report.findings.extend(target.overwritten(is_structured));
     }
 }

@@ -32,6 +32,7 @@ fn added_names(Primitive { target, update }: &Primitive) -> Vec<&QName> {
         | Update::Delete
         | Update::ReplaceAttribute(_)
         | Update::ReplaceValue(_)
+        | Update::ReplaceJsonValue(_)
         | Update::ReplaceElementContent { .. } => Vec::new(),
     }
 }

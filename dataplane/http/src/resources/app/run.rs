@@ -12,10 +12,10 @@ use crate::endpoints::input::{Field, Input, cookies};
 use crate::endpoints::output::Output;
 use crate::endpoints::routing::Match;
 use crate::endpoints::table::{Endpoint, Table};
+use crate::headers;
 use crate::media::{CSV, FORM};
 use crate::services::Services;
 use crate::sessions::{self, Session};
-use crate::{headers, json_doubles};
 use axum::http::{HeaderValue, StatusCode, header};
 use axum::response::Response;
 use futures::StreamExt;
@@ -195,17 +195,7 @@ impl Visit {
         let mut call = self.prepare(endpoint, definition, &bindings, may_be_outdated).await.map_err(failed)?;
         let serialization = &mut call.output.serialization;
         serialization.media_type = serialization.media_type.take().or(produced.map(str::to_owned));
-        let may_expect_doubles = !definition.is_function && json_doubles::has_json(&call.variables);
-        let mut outcome = Box::pin(self.execute(call)).await;
-        // Main modules may have been written when JSON numbers were doubles. The failed run has changed nothing.
-        if may_expect_doubles && outcome.as_ref().is_err_and(json_doubles::may_cure) {
-            let mut call = self.prepare(endpoint, definition, &bindings, may_be_outdated).await.map_err(failed)?;
-            call.services = call.services.with_json_doubles();
-            let second = Box::pin(self.execute(call)).await;
-            if !second.as_ref().is_err_and(json_doubles::may_cure) {
-                outcome = second;
-            }
-        }
+        let outcome = Box::pin(self.execute(call)).await;
         outcome.map_err(|problem| {
             let is_verified = !errors::precedes_verification(&problem);
             Failure { is_verified, ..failed(errors::of_run(problem, endpoint)) }
@@ -253,7 +243,6 @@ impl Visit {
         let query = definition.query();
         let options = output.is_csv.then(|| QueryOptions { method: "csv".to_owned(), ..QueryOptions::default() });
         if !definition.is_updating {
-            let variables = context.services.variables(variables);
             let request = ExecuteRequest { query, variables, options, accepts_packed: true, ..Default::default() };
             let messages = context.services.execute(request).await?.into_inner().boxed();
             return output.respond(context, messages).await;

@@ -7,6 +7,9 @@ use phoenixmldb_xdm::types::{NameTest, Occurrence};
 /// The variable that holds the document node.
 pub const DOCUMENT: usize = 0;
 
+/// The move from a JSON array to its items.
+pub const ITEMS: usize = 0;
+
 /// How a fragment runs on columns.
 #[derive(Debug)]
 pub struct ColumnPlan {

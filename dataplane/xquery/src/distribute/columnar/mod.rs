@@ -21,4 +21,6 @@ mod purity;
 mod translate;
 mod tuples;
 
-pub use expression::{Aggregate, ColumnPlan, DOCUMENT, Direction, Expression, Focus, Goal, Move, NamePart, NodeTest};
+pub use expression::{
+    Aggregate, ColumnPlan, DOCUMENT, Direction, Expression, Focus, Goal, ITEMS, Move, NamePart, NodeTest,
+};

@@ -1,12 +1,16 @@
 //! Translates variables, conditions and FLWOR expressions.
 
 use super::expression::{DOCUMENT, Expression, Focus, Move};
+use super::expression::{Direction, NodeTest};
 use super::purity::has_only_pure_functions;
 use crate::compile::dependencies;
 use crate::compile::expressions::uses_position;
 use crate::compile::plan::{Clause, FocusUse, Global, Op, Plan, SetOp, Slot};
 use crate::distribute::document_query::Compiled;
 use crate::limits::COLUMN_DEPTH_MAX;
+use phoenixmldb_xdm::QName;
+use phoenixmldb_xdm::json::ITEM;
+use phoenixmldb_xdm::types::NameTest;
 use phoenixmldb_xdm::types::{ItemType, Occurrence, SequenceType};
 use phoenixmldb_xdm::{Atomic, AtomicType, Item, Sequence};
 use std::collections::HashMap;
@@ -45,7 +49,10 @@ impl<'c> Translator<'c> {
     pub(super) fn new(compiled: &'c Compiled) -> Self {
         Self {
             compiled,
-            moves: Vec::new(),
+            moves: vec![Move {
+                direction: Direction::Child,
+                test: NodeTest::Element(NameTest::Name(QName::local(ITEM))),
+            }],
             calls: Vec::new(),
             searches: Vec::new(),
             arguments_max: 1,
@@ -124,7 +131,7 @@ impl<'c> Translator<'c> {
             return Expression::Integer(number);
         }
         match &plan.op {
-            Op::Const(Sequence::Empty) => Expression::EMPTY,
+            Op::Const(Sequence::Empty | Sequence::Null) => Expression::EMPTY,
             _ if is_constant(plan) => Expression::Call(self.constant_call(plan), Vec::new()),
             Op::Local(slot) => self.slots.get(slot).map_or(Expression::Unknown, |known| Expression::Variable(*known)),
             Op::ContextItem => self.focus(),

@@ -32,7 +32,11 @@ fn wrong_type(name: &str, expected: &str) -> Box<Error> {
 }
 
 fn flag(name: &str, values: &[Atomic]) -> Result<bool> {
-    if let [Atomic::Boolean(value)] = values { Ok(*value) } else { Err(wrong_type(name, "a single xs:boolean")) }
+    if let [Atomic::Boolean(value) | Atomic::JsonBoolean(value)] = values {
+        Ok(*value)
+    } else {
+        Err(wrong_type(name, "a single xs:boolean"))
+    }
 }
 
 fn character(name: &str, values: &[Atomic]) -> Result<char> {

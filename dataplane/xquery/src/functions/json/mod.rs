@@ -30,14 +30,16 @@ struct Options {
     escape: bool,
     duplicates: String,
     fallback: Option<Function>,
-    /// Whether numbers keep their digits, instead of becoming doubles as the standard prescribes.
-    has_exact_numbers: bool,
+    /// Makes the value of a number from its text.
+    number: fn(&str) -> Atomic,
+    /// Whether characters that XML forbids are kept. The standard replaces them with U+FFFD.
+    keeps_controls: bool,
 }
 
 fn flag(options: &Map, name: &str) -> Result<Option<bool>> {
     let Some(value) = options.get(&Atomic::string(name)) else { return Ok(None) };
     match &value.atomize()?[..] {
-        [Atomic::Boolean(value)] => Ok(Some(*value)),
+        [Atomic::Boolean(value) | Atomic::JsonBoolean(value)] => Ok(Some(*value)),
         [value @ (Atomic::Untyped(_) | Atomic::JsonNumber(_))] => {
             match value.cast_as(AtomicType::Boolean, &|_| None)? {
                 Atomic::Boolean(value) => Ok(Some(value)),
@@ -48,9 +50,17 @@ fn flag(options: &Map, name: &str) -> Result<Option<bool>> {
     }
 }
 
-fn options(args: &Args, duplicates: &[&str]) -> Result<Options> {
+/// `is_stored`: the text is that of a document in a database.
+fn options(ctx: &CallContext<'_>, args: &Args, duplicates: &[&str], is_stored: bool) -> Result<Options> {
     let default = if duplicates.contains(&"retain") { "retain" } else { "use-first" };
-    let mut found = Options { escape: false, duplicates: default.to_owned(), fallback: None, has_exact_numbers: false };
+    let mut found = Options {
+        escape: false,
+        duplicates: default.to_owned(),
+        fallback: None,
+        number: if is_stored { json_number::typed } else { json_number::double_unless_rounded },
+        // An update would store the replacement. The attributes of `json-to-xml` cannot hold such characters.
+        keeps_controls: is_stored || ctx.evaluator.program.updating && !duplicates.contains(&"retain"),
+    };
     if args.count() < 2 {
         return Ok(found);
     }
@@ -65,8 +75,11 @@ fn options(args: &Args, duplicates: &[&str]) -> Result<Options> {
     if let Some(value) = option(&map, "duplicates", duplicates, "FOJS0005")? {
         found.duplicates = value;
     }
-    let number_format = option(&map, "number-format", &["double", "adaptive"], "FOJS0005")?;
-    found.has_exact_numbers = number_format.as_deref() == Some("adaptive");
+    if let Some(format) = option(&map, "number-format", &["double", "adaptive"], "FOJS0005")? {
+        let double = |text: &str| Atomic::Double(text.parse().unwrap_or(f64::NAN));
+        found.number = if format == "double" { double } else { json_number::typed };
+    }
+    found.keeps_controls = flag(&map, "keep-control-characters")?.unwrap_or(found.keeps_controls);
     if let Some(value) = map.get(&Atomic::string("fallback")) {
         let Some(Item::Function(function)) = value.single() else {
             return Err(fail("XPTY0004", "option fallback must be a single function"));
@@ -88,6 +101,9 @@ fn string(ctx: &mut CallContext<'_>, text: Text<'_>, options: &Options) -> Resul
         return Ok(text.with_escapes());
     }
     text.plain(&mut |unit| match &options.fallback {
+        None if options.keeps_controls => char::from_u32(unit.into()).map(String::from).ok_or_else(|| {
+            fail("FOJS0001", format!("JSON: \\u{unit:04X} is half of a surrogate pair; complete the pair or remove it"))
+        }),
         None => Ok("\u{FFFD}".to_owned()),
         Some(function) => {
             let escape = Sequence::string(format!("\\u{unit:04X}"));
@@ -150,14 +166,14 @@ fn to_items(ctx: &mut CallContext<'_>, text: &str, options: &Options) -> Result<
                 ctx.hold(value.len())?;
                 Sequence::string(value)
             }
-            Event::Number(text) if options.has_exact_numbers => {
-                let number = json_number::typed(text);
+            Event::Number(text) => {
+                let number = (options.number)(text);
                 ctx.evaluator.hold_number(&number)?;
                 Sequence::from(number)
             }
-            Event::Number(text) => Sequence::from(Atomic::Double(text.parse().unwrap_or(f64::NAN))),
+
             Event::Boolean(value) => Sequence::from(Atomic::Boolean(value)),
-            Event::Null => Sequence::Empty,
+            Event::Null => Sequence::Null,
         };
         ctx.hold(size::ITEM_BYTES as usize)?;
         match open.last_mut() {
@@ -183,14 +199,14 @@ fn to_items(ctx: &mut CallContext<'_>, text: &str, options: &Options) -> Result<
 
 fn parse_json(ctx: &mut CallContext<'_>, args: Vec<Sequence>) -> Result<Sequence> {
     let args = Args::new(args);
-    let options = options(&args, &["reject", "use-first", "use-last"])?;
+    let options = options(ctx, &args, &["reject", "use-first", "use-last"], false)?;
     let Some(text) = args.text(0)? else { return Ok(Sequence::Empty) };
     to_items(ctx, &text, &options)
 }
 
 fn json_doc(ctx: &mut CallContext<'_>, args: Vec<Sequence>) -> Result<Sequence> {
     let args = Args::new(args);
-    let options = options(&args, &["reject", "use-first", "use-last"])?;
+    let options = options(ctx, &args, &["reject", "use-first", "use-last"], ctx.dynamic().resolver.is_database())?;
     let Some(href) = args.text(0)? else { return Ok(Sequence::Empty) };
     let text = raw_text_at(ctx, &href, None)?;
     to_items(ctx, &text, &options)

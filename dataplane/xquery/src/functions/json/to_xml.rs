@@ -20,7 +20,7 @@ fn sink_error(error: SinkError) -> Box<Error> {
 
 pub(super) fn json_to_xml(ctx: &mut CallContext<'_>, args: Vec<Sequence>) -> Result<Sequence> {
     let args = Args::new(args);
-    let options = options(&args, &["reject", "use-first", "retain"])?;
+    let options = options(ctx, &args, &["reject", "use-first", "retain"], false)?;
     let Some(text) = args.text(0)? else { return Ok(Sequence::Empty) };
     let held = ctx.evaluator.dynamic.budget.held_bytes();
     let mut reader = Reader::new(&text);

@@ -4,10 +4,11 @@
 //! one. This check makes both the same error. It recognizes the primitives of these functions by their content, because
 //! no other expression inserts a tree that is marked as JSON.
 
-use super::targets::{ITEM, name_of, path_of};
+use super::targets::{name_of, path_of};
 use hashbrown::HashSet;
 use phoenixmldb_xdm::Item;
 use phoenixmldb_xdm::error::{Result, fail};
+use phoenixmldb_xdm::json::ITEM;
 use phoenixmldb_xdm::update::{Primitive, Update};
 
 /// Error: XUDY0017.

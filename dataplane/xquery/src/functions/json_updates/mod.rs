@@ -13,6 +13,7 @@ mod targets;
 mod values;
 
 pub(crate) use conflicts::check_conflicts;
+pub(super) use values::document_text;
 
 use super::args::Args;
 use super::signature::{Depends, FunctionEntry, function};
@@ -21,10 +22,12 @@ use crate::eval::CallContext;
 use crate::merge_patch::{Change, Changes, ObjectPatch, PatchError};
 use content::{Place, content};
 use phoenixmldb_xdm::error::{Error, Result, fail};
+use phoenixmldb_xdm::json::ITEM;
 use phoenixmldb_xdm::json::key_of;
+use phoenixmldb_xdm::json_values::JsonValue;
 use phoenixmldb_xdm::update::Update;
 use phoenixmldb_xdm::{Item, Node, NodeKind, Sequence};
-use targets::{ITEM, Kind, children, element_of, kind_of, name_of, require, single, wrong_target};
+use targets::{Kind, element_of, kind_of, name_of, require, single, wrong_target};
 use values::json_text;
 
 // Targets are declared as `item()*`, so that a wrong one gets advice instead of a type error.
@@ -50,6 +53,37 @@ fn set_value(ctx: &mut CallContext<'_>, args: Vec<Sequence>) -> Result<Sequence>
     let target = single(args.get(0), "to set a member that may be missing, use dbxml:json-set($object, $key, $value)")?;
     let text = json_text(ctx, args.get(1))?;
     replace(ctx, target, &text).map(|()| Sequence::Empty)
+}
+
+/// Carries out `replace value of node` on a JSON value, unless the new value is a single string or number. Those replace only
+/// the text, as in XML, so that the target keeps its type. Returns whether it has.
+pub(crate) fn replace_value(ctx: &mut CallContext<'_>, target: &Node, value: &Sequence) -> Result<bool> {
+    let is_text = match value {
+        Sequence::Null => true,
+        Sequence::One(Item::Atomic(value)) => value.as_boolean().is_none(),
+        Sequence::One(Item::Node(node)) => matches!(node.tree.json_value(node.pre), None | Some(JsonValue::Number)),
+        Sequence::One(Item::Function(_))
+        | Sequence::Empty
+        | Sequence::Many(_)
+        | Sequence::Range(..)
+        | Sequence::Nodes(..) => false,
+    };
+    let element = match target.kind() {
+        NodeKind::Element => Some(target.clone()),
+        NodeKind::Text => target.parent(),
+        NodeKind::Document | NodeKind::Attribute | NodeKind::Comment | NodeKind::ProcessingInstruction => None,
+    };
+    let Some(element) = element.filter(|element| element.tree.is_json() && !is_text) else { return Ok(false) };
+    let text = json_text(ctx, value).map_err(|error| error.about(&Item::Node(element.clone())))?;
+    let parent = element.parent().unwrap_or_else(|| element.clone());
+    // The name of the root depends on its value.
+    if parent.kind() == NodeKind::Document {
+        return replace(ctx, element, &text).map(|()| true);
+    }
+    let place = Place { parent: &parent, key: None, replaces_children: false };
+    let value = content(ctx, &place, &text)?;
+    ctx.evaluator.pending.push(element, Update::ReplaceJsonValue(value));
+    Ok(true)
 }
 
 fn set_member(ctx: &mut CallContext<'_>, args: Vec<Sequence>) -> Result<Sequence> {
@@ -128,7 +162,7 @@ fn rejected(error: &PatchError) -> Box<Error> {
 /// Recurses once for each level of a patch, whose depth is limited.
 fn change_members(ctx: &mut CallContext<'_>, object: &Node, mut changes: Changes<'_>) -> Result<()> {
     let tree = &object.tree;
-    for row in children(tree, object.pre) {
+    for row in tree.child_elements(object.pre) {
         ctx.charge(1)?;
         let Some(change) = changes.take(&key_of(name_of(tree, row))) else { continue };
         let member = object.at(row);
@@ -176,7 +210,7 @@ fn replace(ctx: &mut CallContext<'_>, target: Node, text: &str) -> Result<()> {
     let replacement = {
         let name = name_of(&target.tree, target.pre);
         let key = (name != ITEM).then(|| key_of(name));
-        let replaces_children = children(&target.tree, target.pre).next().is_some();
+        let replaces_children = target.tree.child_elements(target.pre).next().is_some();
         content(ctx, &Place { parent: &parent, key: key.as_deref(), replaces_children }, text)?
     };
     ctx.evaluator.pending.push(target, Update::ReplaceNode(replacement));

@@ -2,10 +2,8 @@
 
 use phoenixmldb_xdm::axes::{Axis, walk};
 use phoenixmldb_xdm::error::{Error, Result, fail};
+use phoenixmldb_xdm::json_values::JsonValue;
 use phoenixmldb_xdm::{Item, Node, NodeKind, Sequence, Tree};
-
-/// Name of the elements for the items of an array.
-pub(super) const ITEM: &str = "_";
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Kind {
@@ -30,11 +28,6 @@ impl Kind {
     }
 }
 
-/// The rows of the members or items of a value.
-pub(super) fn children(tree: &Tree, row: u32) -> impl Iterator<Item = u32> {
-    walk(tree, row, Axis::Child).filter(move |child| tree.kind(*child) == NodeKind::Element)
-}
-
 pub(super) fn name_of(tree: &Tree, row: u32) -> &str {
     tree.names().get(tree.name_id(row)).map_or("", |name| name.local.as_str())
 }
@@ -48,25 +41,13 @@ pub(super) fn path_of(element: &Node) -> String {
 }
 
 pub(super) fn kind_of(element: &Node) -> Kind {
-    let tree = &element.tree;
-    if let Some(first) = children(tree, element.pre).next() {
-        return if name_of(tree, first) == ITEM { Kind::Array } else { Kind::Object };
-    }
-    let is_root = element.parent().map_or(tree.len() == 1, |parent| parent.kind() == NodeKind::Document);
-    let declared = match walk(tree, element.pre, Axis::Attribute).find(|row| name_of(tree, *row) == "type") {
-        Some(attribute) => tree.string_value(attribute),
-        // Of an empty root, only the name shows the type.
-        None => {
-            Some(name_of(tree, element.pre)).filter(|name| is_root && matches!(*name, "map" | "array")).unwrap_or("")
-        }
-    };
-    match declared {
-        "map" => Kind::Object,
-        "array" => Kind::Array,
-        "number" => Kind::Number,
-        "boolean" => Kind::Boolean,
-        "null" => Kind::Null,
-        _ => Kind::String,
+    match element.tree.json_value(element.pre) {
+        Some(JsonValue::Object) => Kind::Object,
+        Some(JsonValue::Array) => Kind::Array,
+        Some(JsonValue::Number) => Kind::Number,
+        Some(JsonValue::Boolean(_)) => Kind::Boolean,
+        Some(JsonValue::Null) => Kind::Null,
+        None => Kind::String,
     }
 }
 
@@ -81,7 +62,7 @@ pub(super) fn element_of(item: &Item) -> Result<Node> {
         Item::Node(node) if node.tree.is_json() => match node.kind() {
             NodeKind::Element => Ok(node.clone()),
             NodeKind::Document => {
-                let root = children(&node.tree, node.pre).next().map(|row| node.at(row));
+                let root = node.tree.child_elements(node.pre).next().map(|row| node.at(row));
                 root.ok_or_else(|| wrong("a document without a root; copy the original document again"))
             }
             NodeKind::Attribute | NodeKind::Text | NodeKind::Comment | NodeKind::ProcessingInstruction => {

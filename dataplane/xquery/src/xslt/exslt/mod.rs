@@ -37,7 +37,7 @@ fn node_set(ctx: &mut CallContext<'_>, mut args: Vec<Sequence>) -> Result<Sequen
 fn object_type(_: &mut CallContext<'_>, args: Vec<Sequence>) -> Result<Sequence> {
     Ok(Sequence::string(match args[0].first() {
         None | Some(Item::Node(_)) => "node-set",
-        Some(Item::Atomic(Atomic::Boolean(_))) => "boolean",
+        Some(Item::Atomic(Atomic::Boolean(_) | Atomic::JsonBoolean(_))) => "boolean",
         Some(Item::Atomic(value)) if value.type_of().is_numeric() => "number",
         Some(Item::Atomic(_)) => "string",
         Some(Item::Function(_)) => "external",

@@ -53,7 +53,7 @@ const fn is_numeric(value: &Atomic) -> bool {
 
 /// Whether XPath 1.0 has a type for the value, unlike dates and durations.
 fn is_basic(value: &Atomic) -> bool {
-    is_numeric(value) || value.as_text().is_some() || matches!(value, Atomic::Boolean(_))
+    is_numeric(value) || value.as_text().is_some() || value.as_boolean().is_some()
 }
 
 pub(super) fn arithmetic_operand(value: Sequence) -> Result<Sequence> {
@@ -122,7 +122,10 @@ impl Evaluator {
         {
             return Ok(holds);
         }
-        if [left, right].iter().any(|side| matches!(side, Sequence::One(Item::Atomic(Atomic::Boolean(_))))) {
+        if [left, right]
+            .iter()
+            .any(|side| matches!(side, Sequence::One(Item::Atomic(Atomic::Boolean(_) | Atomic::JsonBoolean(_)))))
+        {
             return Ok(op.holds(Some(left.effective_boolean_value()?.cmp(&right.effective_boolean_value()?))));
         }
         if is_equality(op)

@@ -279,7 +279,7 @@ impl Transformer<'_> {
 
     fn joined(&self, value: Sequence, separator: &Str) -> Result<Text> {
         Ok(match value {
-            Sequence::Empty => Text::Shared(Str::new()),
+            Sequence::Empty | Sequence::Null => Text::Shared(Str::new()),
             Sequence::One(Item::Node(node)) => Text::Node(node),
             Sequence::One(Item::Atomic(value)) => Text::Shared(self.budget().text_of(&value)?),
             value => {

@@ -176,7 +176,7 @@ impl Transformer<'_> {
         self.budget().shrink_to(held);
         let rows: Arc<[u32]> = match selected {
             Sequence::Nodes(tree, rows) if Arc::ptr_eq(&tree, &node.tree) => rows,
-            Sequence::Nodes(..) | Sequence::Range(..) | Sequence::Empty => Arc::default(),
+            Sequence::Nodes(..) | Sequence::Range(..) | Sequence::Empty | Sequence::Null => Arc::default(),
             other @ (Sequence::One(_) | Sequence::Many(_)) => {
                 self.evaluator.charge(other.len())?;
                 let row = |item: Item| {
