@@ -148,16 +148,18 @@ public sealed class DistributedTransaction : DocumentOperations, IAsyncDisposabl
         return await BeginAsync(transport, options, cancellationToken).ConfigureAwait(false);
     }
 
+    internal static string NameOf(IsolationLevel isolation) => isolation switch
+    {
+        IsolationLevel.Snapshot => "snapshot",
+        IsolationLevel.Serializable => "serializable",
+        _ => throw new ArgumentException("IsolationLevel must be Snapshot or Serializable", nameof(isolation)),
+    };
+
     private static JsonObject BeginBody(TransactionOptions options)
     {
         return new JsonObject
         {
-            ["isolation"] = options.IsolationLevel switch
-            {
-                IsolationLevel.Snapshot => "snapshot",
-                IsolationLevel.Serializable => "serializable",
-                _ => throw new ArgumentException("IsolationLevel must be Snapshot or Serializable", nameof(options)),
-            },
+            ["isolation"] = NameOf(options.IsolationLevel),
             ["timeoutMs"] = options.Timeout is { } timeout
                 ? (long?)Limits.CheckTimeout(timeout, nameof(options.Timeout)).TotalMilliseconds
                 : null,

@@ -11,7 +11,7 @@ public abstract partial class DocumentOperations
     /// <exception cref="XQueryException">The query is invalid or failed.</exception>
     public Task<QueryResult> QueryAsync(
         string query, QueryOptions? options = null, CancellationToken cancellationToken = default) =>
-        SendAsync(Query(query, options), ResultReader.ReadAllAsync, cancellationToken);
+        SendAsync(Query(query, options) with { MarksStale = true }, ResultReader.ReadAllAsync, cancellationToken);
 
     /// <summary>Runs a read-only query that returns exactly one item, and converts that item.</summary>
     /// <exception cref="InvalidOperationException">The result is empty or has several items.</exception>
@@ -21,7 +21,8 @@ public abstract partial class DocumentOperations
     public async Task<T> QuerySingleAsync<T>(
         string query, QueryOptions? options = null, CancellationToken cancellationToken = default)
     {
-        QueryResult items = await QueryAsync(query, options, cancellationToken).ConfigureAwait(false);
+        QueryResult items =
+            await SendAsync(Query(query, options), ResultReader.ReadAllAsync, cancellationToken).ConfigureAwait(false);
         return items is [QueryItem item]
             ? item.As<T>()
             : throw new InvalidOperationException($"the query returned {items.Count} items instead of one");
@@ -66,7 +67,7 @@ public abstract partial class DocumentOperations
     public Task<string> QueryCsvAsync(
         string query, QueryOptions? options = null, CancellationToken cancellationToken = default)
     {
-        Request request = new Request(HttpMethod.Post, "/v1/query")
+        Request request = new Request(HttpMethod.Post, "/v1/query") { ReadsDocuments = true }
             .With("method", "csv")
             .With("fieldDelimiter", options?.Delimiter?.ToString())
             .With("escapeFormulas", options?.EscapeFormulas is { } escapes ? XmlConvert.ToString(escapes) : null);
@@ -105,5 +106,5 @@ public abstract partial class DocumentOperations
     }
 
     private static Request Query(string query, QueryOptions? options) =>
-        WithQuery(new Request(HttpMethod.Post, "/v1/query"), query, options);
+        WithQuery(new Request(HttpMethod.Post, "/v1/query") { ReadsDocuments = true }, query, options);
 }

@@ -179,7 +179,7 @@ public abstract partial class DocumentOperations
     private protected Task<Document> ReadDocumentAsync(
         Request request, string container, string name, CancellationToken cancellationToken)
     {
-        return SendAsync(request, ReadAsync, cancellationToken);
+        return SendAsync(request with { MarksStale = true }, ReadAsync, cancellationToken);
 
         async Task<Document> ReadAsync(Response response, CancellationToken token)
         {
@@ -201,6 +201,7 @@ public abstract partial class DocumentOperations
     private protected static Request Read(string container, string collection, string name, ReadOptions? options) =>
         new Request(HttpMethod.Get, PathOf(container, collection, name)).With(options) with
         {
+            ReadsDocuments = true,
             // Any replica serves a stale read.
             Document = options is { Consistency: ReadConsistency.Stale } ? null : (container, name),
         };

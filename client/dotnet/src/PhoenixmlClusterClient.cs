@@ -55,7 +55,10 @@ public sealed partial class PhoenixmlClusterClient : DocumentOperations, IDispos
             json => json.List("containers", ContainerInfo.From),
             cancellationToken);
 
-    /// <summary>Changes the given settings of a container, and keeps the others.</summary>
+    /// <summary>
+    /// Changes the given settings of a container, and keeps the others. A change that would delete existing documents
+    /// or versions fails with <c>REFUSED</c>, unless it has <see cref="ContainerSettings.Confirm"/>.
+    /// </summary>
     /// <exception cref="ContainerNotFoundException">The container does not exist.</exception>
     public Task<ContainerInfo> UpdateContainerAsync(
         string name, ContainerSettings settings, CancellationToken cancellationToken = default)
@@ -66,7 +69,21 @@ public sealed partial class PhoenixmlClusterClient : DocumentOperations, IDispos
             Effect = Effect.ContainerWrite,
             Body = Body.Of(settings.ToJson()),
         };
-        return SendJsonAsync(request, ContainerInfo.From, cancellationToken);
+        return UpdateAsync();
+
+        async Task<ContainerInfo> UpdateAsync()
+        {
+            try
+            {
+                return await SendJsonAsync(request, ContainerInfo.From, cancellationToken).ConfigureAwait(false);
+            }
+            catch (PhoenixmlDbException error) when (settings.Confirm && error.Problem.NeedsConfirmation)
+            {
+                // Only a node that asks for the parameter accepts it.
+                return await SendJsonAsync(request.With("confirm", "true"), ContainerInfo.From, cancellationToken)
+                    .ConfigureAwait(false);
+            }
+        }
     }
 
     /// <summary>Renames a container without moving its documents.</summary>
@@ -115,8 +132,9 @@ public sealed partial class PhoenixmlClusterClient : DocumentOperations, IDispos
         ReadOptions? options,
         [EnumeratorCancellation] CancellationToken cancellationToken = default)
     {
-        Request request =
-            new Request(HttpMethod.Get, $"{PathOf(container)}/documents").With("prefix", prefix).With(options);
+        Request request = new Request(HttpMethod.Get, $"{PathOf(container)}/documents") { ReadsDocuments = true }
+            .With("prefix", prefix)
+            .With(options);
         string? pageToken = null;
         do
         {

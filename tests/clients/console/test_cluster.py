@@ -4,8 +4,8 @@ import re
 
 from playwright.sync_api import Page, expect
 
-from console.actions import items, run, visit
-from harness import Cluster
+from console.actions import button, editor, items, region, results, run, visit
+from harness import Cluster, wait_until
 
 
 def test_a_failover_is_visible_without_a_reload(page: Page, cluster: Cluster) -> None:
@@ -34,6 +34,43 @@ def test_a_failover_is_visible_without_a_reload(page: Page, cluster: Cluster) ->
         victim.start()
     expect(card.locator(".badge")).to_have_text("healthy")
     expect(health).to_have_text("healthy")
+
+
+def test_a_minority_shows_marked_data_and_offers_no_edit_or_export(page: Page, cluster: Cluster) -> None:
+    def status(consistency: str) -> int:
+        return page.request.get(f"{cluster.url()}/v1/containers/orders/documents?consistency={consistency}").status
+
+    others = cluster.nodes[1:]
+    stale_count = ("query", 'count(collection("orders"))', "--consistency", "stale")
+    wait_until(lambda: cluster.cli(*stale_count, "--endpoint", cluster.nodes[0].address).strip() == "8", "all orders")
+    try:
+        for node in others:
+            node.kill()
+        wait_until(lambda: status("strong") == 503, "the loss of the quorum")
+
+        visit(page, cluster.url(), "documents", container="orders", name="o1.xml")
+        listing, document = region(page, "Documents"), region(page, "Document")
+        expect(listing).to_contain_text("Stale read")
+        expect(listing.get_by_role("link", name="o2.xml")).to_be_visible()
+        expect(listing.get_by_role("checkbox")).to_have_count(0)
+        expect(document).to_contain_text("Stale read")
+        expect(editor(page)).to_contain_text("<order")
+        for name in ("Save", "Download", "Move or copy", "Delete"):
+            expect(button(document, name)).to_be_hidden()
+        listing.get_by_label("Sort order").select_option("size")
+        expect(listing).to_contain_text("8 XML or JSON documents")
+        expect(listing).to_contain_text("Stale read")
+
+        page.get_by_role("link", name="Query", exact=True).click()
+        run(page, 'count(collection("orders"))')
+        expect(items(page)).to_have_text(["8"])
+        expect(results(page)).to_contain_text("Stale read")
+        for name in ("CSV", "Download the result", "Copy the result"):
+            expect(button(results(page), name)).to_be_hidden()
+    finally:
+        for node in others:
+            node.start()
+        cluster.wait_healthy()
 
 
 def test_the_last_state_is_shown_if_polls_already_fail(page: Page, cluster: Cluster) -> None:

@@ -150,3 +150,19 @@ def test_an_edit_keeps_the_remembered_media_type(page: Page, cluster: Cluster, c
     stored = page.request.get(url)
     assert stored.json() == {"type": "Polygon"}
     assert stored.headers["content-type"].startswith("application/geo+json")
+
+
+def test_an_edit_keeps_the_digits_of_json_numbers(page: Page, cluster: Cluster, container: str) -> None:
+    numbers = '"amount":12345678901234567.89,"id":89445001021983048201'
+    put(page, cluster.url(), container, "a.json", f"{{{numbers}}}")
+    visit(page, cluster.url(), "documents", container=container, name="a.json")
+    expect(editor(page)).to_contain_text("12345678901234567.89")
+    page.locator(".CodeMirror textarea").focus()
+    page.keyboard.press("ControlOrMeta+Home")
+    page.keyboard.press("ArrowRight")
+    page.keyboard.insert_text('"new":1,')
+    button(page, "Format").click()
+    button(page, "Save").click()
+    expect(page.get_by_text("Saved", exact=True)).to_be_visible()
+    stored = page.request.get(f"{cluster.url()}/v1/containers/{container}/documents/a.json").text()
+    assert stored == f'{{"new":1,{numbers}}}'

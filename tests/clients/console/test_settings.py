@@ -93,21 +93,21 @@ def test_settings_that_delete_data_need_confirmation(
     page: Page, cluster: Cluster, container: str, settings: str
 ) -> None:
     change(page, settings, historyMs=7 * DAY_MS)
+    put(page, cluster.url(), container, "a.xml", "<a/>")
     visit(page, cluster.url(), "documents")
     button(page, f"Settings of {container}").click()
-    page.get_by_label("History", exact=True).fill("2")
-    page.get_by_label("Expiry", exact=True).fill("30")
+    page.get_by_label("Expiry", exact=True).fill("5")
+    page.get_by_label("Unit of expiry").select_option(label="minutes")
     button(page, "Save settings").click()
     question = page.get_by_role("dialog", name="Delete data")
-    expect(question).to_contain_text("has not changed for 30 days will be deleted")
-    expect(question).to_contain_text("versions beyond 2 days will be removed")
+    expect(question).to_contain_text("This change deletes 1 existing document")
     button(question, "Cancel").click()
     expect(question).to_have_count(0)
     assert "expireAfterMs" not in page.request.get(settings).json()
 
     button(page, "Save settings").click()
     button(question, "Save and delete").click()
-    expect(page.get_by_role("row", name=container)).to_contain_text("after 30 days")
+    expect(page.get_by_role("row", name=container)).to_contain_text("after 5 minutes")
 
 
 def test_rejected_settings_are_explained(page: Page, cluster: Cluster, container: str, settings: str) -> None:

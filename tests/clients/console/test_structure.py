@@ -35,6 +35,16 @@ def test_paths_values_and_bars_link_to_queries(page: Page, cluster: Cluster, sys
         expect(items(page)).to_have_count(found)
 
 
+def test_json_values_of_any_type_link_to_their_documents(page: Page, cluster: Cluster, container: str) -> None:
+    for number, maker in enumerate(["acme", "acme", {"name": "acme"}, ["acme"]]):
+        put(page, cluster.url(), container, f"{number}.json", json.dumps({"active": number == 0, "maker": maker}))
+    for link, found in [("false", 3), ("acme 2", 2)]:
+        open_structure(page, cluster, container).get_by_role("link", name=link).click()
+        expect(editor(page)).to_contain_text("subsequence")
+        page.keyboard.press("ControlOrMeta+Enter")
+        expect(items(page)).to_have_count(found)
+
+
 def test_paths_are_filtered_and_values_stay_text(page: Page, cluster: Cluster, container: str) -> None:
     structure = open_structure(page, cluster, container)
     expect(structure).to_contain_text("There are no XML or JSON documents here.")

@@ -39,7 +39,7 @@ internal static class DeletionTests
     public static async Task ADeleteByExpiryIsMarked()
     {
         await Client.CreateContainerAsync("expiring");
-        await Client.UpdateContainerAsync("expiring", new() { ExpireAfter = TimeSpan.FromSeconds(1) });
+        await Client.UpdateContainerAsync("expiring", new() { ExpireAfter = TimeSpan.FromSeconds(1), Confirm = true });
         ChangeFeed feed = await Client.WatchAsync("expiring");
         await Client.PutDocumentAsync("expiring", "a.xml", "<a/>");
         Check(await feed.Take(2).ToListAsync() is [{ Expired: false }, { Kind: ChangeKind.Delete, Expired: true }]);

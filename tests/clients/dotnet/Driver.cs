@@ -89,6 +89,7 @@ internal sealed class Driver
 
     private async Task ExecuteAsync(JsonNode request, JsonObject reply)
     {
+        bool isSnapshot = (bool?)request["snapshot"] == true;
         switch (Text(request, "op"))
         {
             case "connect":
@@ -109,6 +110,7 @@ internal sealed class Driver
                     Text(request, "name"),
                     new ReadOptions { Consistency = ConsistencyOf(request) });
                 reply["content"] = document.Content;
+                reply["stale"] = document.Staleness is not null;
                 reply["version"] = document.Version.ToString();
                 break;
             case "delete":
@@ -118,12 +120,44 @@ internal sealed class Driver
                 QueryResult items = await Client.QueryAsync(
                     Text(request, "query"), new QueryOptions { Consistency = ConsistencyOf(request) });
                 reply["items"] = TextsOf(items);
+                reply["stale"] = items.Summary.Staleness is not null;
+                break;
+            case "csv":
+                await Client.QueryCsvAsync(Text(request, "query"));
+                break;
+            case "stream":
+                await Client.QueryStreamAsync(Text(request, "query")).ToListAsync();
+                break;
+            case "exists":
+                await Client.DocumentExistsAsync(Text(request, "container"), Text(request, "name"));
+                break;
+            case "open":
+                await Client.OpenDocumentAsync(Text(request, "container"), Text(request, "name"));
+                break;
+            case "list":
+                await Client.ListDocumentsAsync(Text(request, "container")).ToListAsync();
+                break;
+            case "revert":
+                ulong version = ulong.Parse(Text(request, "version"));
+                await Client.RevertDocumentAsync(
+                    Text(request, "container"), Text(request, "name"), version, IfVersionOf(request));
+                break;
+            case "expire":
+                ContainerInfo info = await Client.UpdateContainerAsync(Text(request, "container"), new()
+                {
+                    ExpireAfter = TimeSpan.FromMilliseconds((long)request["afterMs"]!),
+                    Confirm = (bool?)request["confirm"] == true,
+                });
+                reply["afterMs"] = info.ExpireAfter?.TotalMilliseconds;
                 break;
             case "update":
-                reply["items"] = TextsOf(await Client.ExecuteAsync(Text(request, "query")));
+                reply["items"] = TextsOf(await Client.ExecuteAsync(
+                    Text(request, "query"), isSnapshot ? new() { IsolationLevel = IsolationLevel.Snapshot } : null));
                 break;
             case "transaction":
-                await Client.RunTransactionAsync(txn => RunStepsAsync(txn, request["steps"]!.AsArray()));
+                await Client.RunTransactionAsync(
+                    txn => RunStepsAsync(txn, request["steps"]!.AsArray()),
+                    isSnapshot ? new() { IsolationLevel = IsolationLevel.Snapshot } : null);
                 break;
             case "deploy":
                 DeploymentResult deployment = await Client.DeployAsync(

@@ -1,6 +1,7 @@
 """A proxy for one node that loses chosen requests, or their responses after the node has executed them."""
 
 import http.client
+import json
 import re
 from collections.abc import Callable
 from contextlib import closing
@@ -8,6 +9,7 @@ from dataclasses import dataclass
 from typing import Self
 
 from .http_server import Request, Response, Server
+from .scripted import PROBLEMS
 
 HOP_BY_HOP_HEADERS = {"connection", "content-length", "expect", "transfer-encoding"}
 
@@ -18,6 +20,7 @@ class Loss:
     forwards: bool
     afterwards: Callable[[], object]
     has_happened: bool = False
+    replacement: Response | None = None
 
 
 class LossyProxy:
@@ -42,6 +45,14 @@ class LossyProxy:
         self._losses.append(Loss(pattern, True, afterwards))
         return self._losses[-1]
 
+    def repeat(self, pattern: str, code: str) -> Loss:
+        """Forwards the next matching request, but answers as another node would that has failed a repetition of it."""
+        status, retry = PROBLEMS[code]
+        problem = {"status": status, "code": code, "detail": "the repetition failed", "retry": retry, "metadata": {}}
+        response = Response(status, {"Content-Type": "application/problem+json"}, json.dumps(problem).encode())
+        self._losses.append(Loss(pattern, True, lambda: None, replacement=response))
+        return self._losses[-1]
+
     def lose_request(self, pattern: str) -> Loss:
         """Drops the connection of the next matching request without forwarding it."""
         self._losses.append(Loss(pattern, False, lambda: None))
@@ -57,7 +68,7 @@ class LossyProxy:
         if loss.forwards:
             self._forward(request)
         loss.afterwards()
-        return None
+        return loss.replacement
 
     def _forward(self, request: Request) -> Response:
         headers = {name: value for name, value in request.headers.items() if name not in HOP_BY_HOP_HEADERS}

@@ -7,7 +7,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
 from functools import partial
 from typing import Any, Self
-from urllib.parse import unquote, urlsplit
+from urllib.parse import parse_qs, unquote, urlsplit
 
 from .http_server import Request, Response, Server
 
@@ -36,6 +36,7 @@ PROBLEMS = {
     "PERMISSION_DENIED": (403, "never"),
     "QUERY_DYNAMIC": (422, "never"),
     "QUERY_LIMIT": (422, "never"),
+    "REFUSED": (409, "never"),
     "SHARD_UNAVAILABLE": (503, "after"),
     "SHUTTING_DOWN": (503, "elsewhere"),
     "TOO_LARGE": (413, "never"),
@@ -96,7 +97,16 @@ def _route(request: Request) -> str:
         return {"POST": "commit", "DELETE": "rollback", "GET": "settle"}[request.method]
     if "/documents/" in path:
         return request.method.lower()
-    return {"/v1/transactions": "begin"}.get(path, path.rpartition("/")[2])
+    if "/metadata/" in path:
+        return "metadata"
+    return {"/v1/transactions": "begin", "/v1/containers/c": "container"}.get(path, path.rpartition("/")[2])
+
+
+def option(request: Request, name: str) -> object:
+    """The value of a URL parameter, or of the member of a JSON body with that name."""
+    if values := parse_qs(urlsplit(request.target).query).get(name):
+        return values[0]
+    return json.loads(request.body).get(name) if request.body.startswith(b"{") else None
 
 
 def _json(status: int, value: object) -> Response:
@@ -112,10 +122,13 @@ def _result(request: Request, ending: Mapping[str, object] | None) -> Response:
 
 
 def _success(route: str, request: Request, state: str) -> Response:
+    is_stale = option(request, "consistency") == "stale"
     match route:
         case "get":
             headers = {"Content-Type": "application/xml", "ETag": '"7"', "Phoenixml-Document": json.dumps(DOCUMENT)}
-            return Response(200, headers, b"<a/>")
+            return Response(200, headers | ({"Phoenixml-Stale-Ms": "5"} if is_stale else {}), b"<a/>")
+        case "container":
+            return _json(200, {"name": "c", "createdMs": 1, "preserveWhitespace": True, "indexes": []})
         case "put":
             return _json(200, {"container": "c", "name": "a.xml", **DOCUMENT})
         case "patch":
@@ -127,6 +140,9 @@ def _success(route: str, request: Request, state: str) -> Response:
             return Response(200, {"Content-Type": "text/csv; charset=utf-16"}, "\ufeffé\n".encode("utf-16-be"))
         case "health":
             return _json(200, {"status": "healthy"})
+        case "query" if is_stale:
+            read = {"consistency": "stale", "timestamp": "5", "staleMs": 5}
+            return _result(request, {"summary": {**SUMMARY, "read": read}})
         case "query" | "update":
             return _result(request, {"summary": SUMMARY})
         case "begin":
@@ -227,6 +243,15 @@ class ScriptedNodes:
             case ["only", *members]:
                 has_others = json.loads(request.body).keys() - set(members)
                 return self._perform("INVALID_ARGUMENT" if has_others else "ok", node, route, request)
+            case ["unknown", name]:
+                rejection = f"INVALID_ARGUMENT detail={name}"
+                return self._perform(rejection if option(request, name) else "ok", node, route, request)
+            case ["minority"]:
+                is_stale = option(request, "consistency") == "stale"
+                return self._perform("ok" if is_stale else "NO_QUORUM answering=a silent=b,c", node, route, request)
+            case ["via", *rest]:
+                relayed = self._perform(" ".join(rest), node, route, request)
+                return relayed and replace(relayed, headers={**relayed.headers, "Via": "1.1 proxy"})
             case ["omitted", changed]:
                 response = _result(request, {"summary": {**SUMMARY, "documentsChanged": int(changed)}})
                 return replace(response, headers={**response.headers, "Phoenixml-Result-Omitted": "true"})
@@ -276,7 +301,8 @@ class ScriptedNodes:
         metadata = dict(detail.split("=") for detail in details)
         if "leader_address" in metadata:
             metadata["leader_address"] = self.addresses[(node + int(metadata["leader_address"])) % 3]
-        problem = {"type": f"urn:phoenixmldb:error:{code}", "title": code, "status": status, "detail": "scripted"}
+        detail = metadata.pop("detail", "scripted")
+        problem = {"type": f"urn:phoenixmldb:error:{code}", "title": code, "status": status, "detail": detail}
         return (
             problem
             | {"code": code, "retry": retry, "metadata": metadata}

@@ -5,11 +5,14 @@ import json
 import sys
 import traceback
 from concurrent.futures import ThreadPoolExecutor
+from datetime import timedelta
 from typing import Any
 
 import phoenixmldb
 
 Message = dict[str, Any]
+
+MS = timedelta(milliseconds=1)
 
 
 def connection_arguments(request: Message) -> tuple[str, phoenixmldb.ClientOptions]:
@@ -31,6 +34,14 @@ def read_options(request: Message) -> phoenixmldb.ReadOptions:
     if request.get("stale"):
         return {"consistency": "stale"}
     return {"consistency": "strong"} if request.get("strong") else {}
+
+
+def isolation(request: Message) -> Message:
+    return {"isolation": "snapshot"} if request.get("snapshot") else {}
+
+
+def is_stale(read: phoenixmldb.Document | phoenixmldb.Summary) -> bool:
+    return read.stale_ms is not None
 
 
 def added(document: phoenixmldb.Document, amount: int) -> str:
@@ -55,18 +66,39 @@ class BlockingDriver:
                 return {"version": str(stored.version)}
             case {"op": "get", "container": container, "name": name}:
                 document = self.client.container(container).get(name, **read_options(request))
-                return {"content": document.text, "version": str(document.version)}
+                return {"content": document.text, "version": str(document.version), "stale": is_stale(document)}
             case {"op": "delete", "container": container, "name": name}:
                 self.client.container(container).delete(name)
             case {"op": "query", "query": query}:
-                return {"items": self.client.query(query, **read_options(request)).texts()}
+                result = self.client.query(query, **read_options(request))
+                return {"items": result.texts(), "stale": is_stale(result.summary)}
+            case {"op": "csv", "query": query}:
+                self.client.query_csv(query)
+            case {"op": "stream", "query": query}:
+                with self.client.stream(query):
+                    pass
+            case {"op": "exists", "container": container, "name": name}:
+                self.client.container(container).exists(name)
+            case {"op": "open", "container": container, "name": name}:
+                with self.client.container(container).open(name):
+                    pass
+            case {"op": "list", "container": container}:
+                next(self.client.container(container).list(), None)
+            case {"op": "revert", "container": container, "name": name, "version": version}:
+                self.client.container(container).revert(name, int(version), if_version=if_version(request))
+            case {"op": "expire", "container": container, "afterMs": after_ms}:
+                confirm = request.get("confirm", False)
+                info = self.client.update_container(container, expire_after=after_ms * MS, confirm=confirm)
+                return {"afterMs": info.expire_after and info.expire_after // MS}
             case {"op": "update", "query": query}:
-                return {"items": self.client.update(query).texts()}
+                return {"items": self.client.update(query, **isolation(request)).texts()}
             case {"op": "patch", "container": container, "name": name, "content": content}:
                 patched = self.client.container(container).patch(name, content, if_version=if_version(request))
                 return {"version": str(patched.version)}
             case {"op": "transaction", "steps": steps}:
-                self.client.run_transaction(lambda transaction: self.run_steps(transaction, steps))
+                self.client.run_transaction(
+                    lambda transaction: self.run_steps(transaction, steps), **isolation(request)
+                )
             case {"op": "deploy", "folder": folder}:
                 deployment = self.client.deploy(folder, name=request.get("name"))
                 return {"application": deployment.application, "skipped": list(deployment.skipped)}
@@ -102,18 +134,39 @@ class AsyncioDriver:
                 return {"version": str(stored.version)}
             case {"op": "get", "container": container, "name": name}:
                 document = await self.client.container(container).get(name, **read_options(request))
-                return {"content": document.text, "version": str(document.version)}
+                return {"content": document.text, "version": str(document.version), "stale": is_stale(document)}
             case {"op": "delete", "container": container, "name": name}:
                 await self.client.container(container).delete(name)
             case {"op": "query", "query": query}:
-                return {"items": (await self.client.query(query, **read_options(request))).texts()}
+                result = await self.client.query(query, **read_options(request))
+                return {"items": result.texts(), "stale": is_stale(result.summary)}
+            case {"op": "csv", "query": query}:
+                await self.client.query_csv(query)
+            case {"op": "stream", "query": query}:
+                async with self.client.stream(query):
+                    pass
+            case {"op": "exists", "container": container, "name": name}:
+                await self.client.container(container).exists(name)
+            case {"op": "open", "container": container, "name": name}:
+                async with self.client.container(container).open(name):
+                    pass
+            case {"op": "list", "container": container}:
+                await anext(self.client.container(container).list(), None)
+            case {"op": "revert", "container": container, "name": name, "version": version}:
+                await self.client.container(container).revert(name, int(version), if_version=if_version(request))
+            case {"op": "expire", "container": container, "afterMs": after_ms}:
+                confirm = request.get("confirm", False)
+                info = await self.client.update_container(container, expire_after=after_ms * MS, confirm=confirm)
+                return {"afterMs": info.expire_after and info.expire_after // MS}
             case {"op": "update", "query": query}:
-                return {"items": (await self.client.update(query)).texts()}
+                return {"items": (await self.client.update(query, **isolation(request))).texts()}
             case {"op": "patch", "container": container, "name": name, "content": content}:
                 patched = await self.client.container(container).patch(name, content, if_version=if_version(request))
                 return {"version": str(patched.version)}
             case {"op": "transaction", "steps": steps}:
-                await self.client.run_transaction(lambda transaction: self.run_steps(transaction, steps))
+                await self.client.run_transaction(
+                    lambda transaction: self.run_steps(transaction, steps), **isolation(request)
+                )
             case {"op": "deploy", "folder": folder}:
                 deployment = await self.client.deploy(folder, name=request.get("name"))
                 return {"application": deployment.application, "skipped": list(deployment.skipped)}

@@ -58,6 +58,18 @@ def test_every_form_of_content_is_stored_alike(container: Container, tmp_path: P
     assert len(stored) == 16
 
 
+def test_json_numbers_are_never_rounded(db: Client, container: Container) -> None:
+    text = '{"amount":12345678901234567.89,"id":89445001021983048201,"tiny":1E-400,"huge":1E+400,"price":0.1}'
+    container.put("a.json", text)
+    value = container.get("a.json").json()
+    assert [type(number) for number in value.values()] == [Decimal, int, Decimal, Decimal, float]
+    container.put("b.json", value)
+    assert container.get("b.json").text == text
+    assert db.query(f"doc('{container.name}/a.json')", json_nodes=True).one() == value
+    amounts = {"amounts": [Decimal("12345678901234567.89"), Decimal("1.00000000000000000001E-7")]}
+    assert db.query("declare variable $v external; $v", {"v": amounts}).one() == amounts
+
+
 def test_documents_survive_a_round_trip_through_python(container: Container) -> None:
     container.put("a.xml", '<!DOCTYPE a><!--before--><a xmlns:p="urn:p" p:b="&#10;">&#13;<!--inside--></a>')
     original = container.get("a.xml")
@@ -66,7 +78,7 @@ def test_documents_survive_a_round_trip_through_python(container: Container) -> 
 
     value = {"price": Decimal("0.12345678901234567890"), "big": 2**70, "list": [None, True, "é\n"]}
     container.put("a.json", value)
-    assert container.get("a.json").json(parse_float=Decimal) == value
+    assert container.get("a.json").json() == value
     with pytest.raises(ValueError, match="is a JSON document"):
         container.get("a.json").xml()
 

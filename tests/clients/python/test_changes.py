@@ -67,7 +67,7 @@ def test_a_cancelled_wait_loses_nothing_and_expiry_is_a_delete(shared_cluster: C
             with pytest.raises(TimeoutError):
                 await asyncio.wait_for(anext(feed), 0.05)
             await container.put("a.xml", "<a/>")
-            await db.update_container(container_name, expire_after=timedelta(seconds=1))
+            await db.update_container(container_name, expire_after=timedelta(seconds=1), confirm=True)
             assert [(await anext(feed)).type for _ in range(2)] == ["put", "delete"]
             await db.delete_container(container_name)
 

@@ -84,4 +84,4 @@ def test_a_transaction_without_retries_announces_none() -> None:
         with db.transaction():
             pass
     bodies = [json.loads(received.request.body) for received in nodes.received if received.route == "begin"]
-    assert bodies == [{"isolation": "snapshot", "readOnly": False}] * 2
+    assert bodies == [{"isolation": "serializable", "readOnly": False}] * 2

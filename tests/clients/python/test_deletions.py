@@ -133,7 +133,7 @@ def test_only_a_delete_by_expiry_is_marked(db: Client, orders: Container) -> Non
     orders.put("b", "<b/>")
     feed = orders.watch()
     orders.delete("b")
-    db.update_container(orders.name, expire_after=timedelta(seconds=1))
+    db.update_container(orders.name, expire_after=timedelta(seconds=1), confirm=True)
     wait_until(lambda: not orders.exists("a"), "the expiry")
     assert [(event.name, event.expired) for event in [next(feed), next(feed)]] == [("b", False), ("a", True)]
     assert [version.expired for version in orders.history("a")] == [True, False]

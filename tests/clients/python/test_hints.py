@@ -13,6 +13,6 @@ def test_hints_arrive_only_on_request(shared_cluster: Cluster) -> None:
         expected = Hint("NO_MATCH", "tag matches nothing in hinted", "did you mean tags?", 1, 26)
         assert db.query(query, hints=True).summary.hints == (expected,)
 
-        update = "declare variable $n external; replace value of node doc('hinted/a.json')/map/n with $n"
-        hints = db.update(update, {"n": [1, 2]}, hints=True).summary.hints
-        assert [hint.code for hint in hints] == ["JSON_OVERWRITTEN"]
+        update = "for $map in collection('hinted')/map return replace value of node $map/n with count($map/tags)"
+        hints = db.update(update, hints=True).summary.hints
+        assert [hint.code for hint in hints] == ["JSON_COUNTED"]

@@ -145,12 +145,22 @@ def test_a_cancelled_task_rolls_back_and_leaves_the_client_usable() -> None:
     assert [received.route for received in nodes.received] == ["begin", "update", "rollback", "put"]
 
 
+def test_a_stale_result_becomes_a_table_only_on_request() -> None:
+    with ScriptedNodes({"query": ["minority"]}) as nodes, Client(nodes.addresses) as db:
+        result = db.query("1")
+        assert repr(result) == "<Result ['1'] (stale)>"
+        for convert in (result.to_pandas, result.to_arrow):
+            with pytest.raises(phoenixmldb.Unavailable, match="stale"):
+                convert()
+        assert db.query("1", consistency="stale").to_pandas()["value"].tolist() == [1]
+
+
 def test_an_update_passes_its_isolation_and_timeout_to_the_server() -> None:
     with ScriptedNodes({}) as nodes, Client(nodes.addresses) as db:
-        db.update("()", isolation="serializable", timeout=5)
+        db.update("()", isolation="snapshot", timeout=5)
     (update,) = nodes.received
     assert update.request.target == "/v1/update?timeout=5000ms&replayable=true"
-    assert b'"isolation": "serializable"' in update.request.body
+    assert b'"isolation": "snapshot"' in update.request.body
 
 
 def test_an_asyncio_client_serves_many_tasks_on_successive_loops(shared_cluster: Cluster, container_name: str) -> None:

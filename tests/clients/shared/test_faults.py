@@ -2,7 +2,7 @@
 
 A majority is always up, so every call must succeed. The final state then follows exactly from the acknowledged calls,
 and any lost or doubled write shows as a difference. Reads are strong, because by default a read falls back to a stale
-result when an election is slow or a second node stalls.
+result if a second node stalls.
 """
 
 import contextlib

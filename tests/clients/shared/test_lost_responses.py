@@ -22,8 +22,7 @@ def increment(container: str) -> str:
 
 
 def counter(driver: Driver, container: str) -> str:
-    """A default read could be stale during the elections that follow the death of a node."""
-    return str(driver.call("get", container=container, name="n.xml", strong=True)["content"])
+    return str(driver.call("get", container=container, name="n.xml")["content"])
 
 
 def test_a_retried_put_does_not_overwrite_a_later_write(
@@ -62,6 +61,19 @@ def test_a_retried_update_applies_once_and_returns_its_result(
     driver: Driver, proxy: LossyProxy, container_name: str
 ) -> None:
     loss = proxy.lose_response("^POST /v1/update")
+    query = f"string(doc('{container_name}/n.xml')), {increment(container_name)}"
+    assert driver.call("update", query=query)["items"] == ["0"]
+    assert loss.has_happened
+    assert counter(driver, container_name) == "<n>1</n>"
+
+
+@pytest.mark.parametrize(
+    "code", ["DEADLINE_EXCEEDED", "FORMING", "NO_QUORUM", "OVERLOADED", "SHUTTING_DOWN", "TXN_ABORTED", "TXN_CONFLICT"]
+)
+def test_an_update_that_a_proxy_repeats_applies_once(
+    driver: Driver, proxy: LossyProxy, container_name: str, code: str
+) -> None:
+    loss = proxy.repeat("^POST /v1/update", code)
     query = f"string(doc('{container_name}/n.xml')), {increment(container_name)}"
     assert driver.call("update", query=query)["items"] == ["0"]
     assert loss.has_happened

@@ -86,7 +86,7 @@ def test_a_transaction_begins_again_no_sooner_than_the_server_asks(driver: Drive
 @pytest.mark.parametrize("op", ["transaction", "update"])
 def test_a_retry_names_its_predecessor_only_after_a_conflict(driver: Driver, op: str) -> None:
     script = {
-        "update": ["TXN_CONFLICT", "ok"],
+        "update": ["omitted 0", "ok"],
         "begin": [f"id t{number}@node1" for number in range(1, 5)],
         "commit": ["TXN_CONFLICT", "TXN_CONFLICT", "TXN_ABORTED", "ok"],
     }
@@ -104,6 +104,14 @@ def test_a_write_that_was_never_sent_is_not_in_doubt(driver: Driver) -> None:
     (closed_port,) = free_ports(1)
     driver.call("connect", connection=f"Host=127.0.0.1:{closed_port}", maxRetries=1)
     assert outcome_of(driver, "put") == "UNREACHABLE"
+
+
+@pytest.mark.parametrize("op", ["put", "patch", "update"])
+def test_a_lost_quorum_behind_a_load_balancer_leaves_a_write_in_doubt(driver: Driver, op: str) -> None:
+    with ScriptedNodes({op: ["NO_QUORUM answering=a silent=b,c"]}) as nodes:
+        driver.call("connect", url=f"http://{nodes.addresses[0]}", maxRetries=1)
+        with pytest.raises(DriverError, match="OUTCOME_UNKNOWN"):
+            driver.call(op, **ARGUMENTS[op])
 
 
 def test_a_write_in_flight_is_not_acknowledged_by_later_ones(driver: Driver) -> None:

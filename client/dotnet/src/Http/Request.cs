@@ -33,6 +33,30 @@ internal sealed record Request(HttpMethod Method, string Target)
     /// <summary>Whether the request is sent without credentials.</summary>
     public bool IsAnonymous { get; init; }
 
+    /// <summary>Whether the request reads documents, and is therefore strong by default.</summary>
+    public bool ReadsDocuments { get; init; }
+
+    /// <summary>Whether the result carries the stale mark, so that the read may fall back to a stale one.</summary>
+    public bool MarksStale { get; init; }
+
+    public ReadConsistency Consistency { get; init; }
+
+    /// <summary>A URL parameter with the value true, which is left out if a node rejects it.</summary>
+    public string? OptionalFlag { get; init; }
+
+    public bool MayFallBack => MarksStale && !IsInTransaction && Consistency == ReadConsistency.Default;
+
+    /// <summary>The target with the parameters that can change between attempts.</summary>
+    public string AttemptTarget => (OptionalFlag is null ? this : With(OptionalFlag, "true"))
+        .With("consistency", Consistency switch
+        {
+            ReadConsistency.Strong => "strong",
+            ReadConsistency.Stale => "stale",
+            // Up to version 0.6.0, a node would otherwise fall back by itself.
+            _ => ReadsDocuments && !IsInTransaction ? "strong" : null,
+        })
+        .Target;
+
     /// <summary>Escapes a name for use in a path.</summary>
     public static string Segment(string name, [CallerArgumentExpression(nameof(name))] string? parameter = null)
     {
@@ -50,14 +74,9 @@ internal sealed record Request(HttpMethod Method, string Target)
 
     public Request With(ReadOptions? options) => options is null
         ? this
-        : With("shardKey", options.ShardKey)
-            .With("at", options.AtTimestamp?.ToString(CultureInfo.InvariantCulture))
-            .With("consistency", options.Consistency switch
-            {
-                ReadConsistency.Strong => "strong",
-                ReadConsistency.Stale => "stale",
-                _ => null,
-            });
+        : (this with { Consistency = options.Consistency })
+            .With("shardKey", options.ShardKey)
+            .With("at", options.AtTimestamp?.ToString(CultureInfo.InvariantCulture));
 
     /// <summary>Adds a header, unless its value is null.</summary>
     public Request WithHeader(string name, string? value) =>

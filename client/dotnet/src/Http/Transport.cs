@@ -26,11 +26,15 @@ internal sealed partial class Transport : IDisposable
     private readonly HttpMessageInvoker _http;
     private readonly AuthenticationHeaderValue? _authorization;
 
+    /// <summary>Whether a proxy may deliver a request to one node, and return the response of another.</summary>
+    private volatile bool _isProxied;
+
     public Transport(ClusterClientOptions options)
     {
         options.Validate();
         Options = options;
         Pool = new NodePool(options, TimeProvider.System, Random.Shared);
+        _isProxied = options.Nodes.Any(Node.IsUrl);
         _authorization = options switch
         {
             { ApiKey: { } key } => new("Bearer", key.Trim()),
@@ -66,7 +70,11 @@ internal sealed partial class Transport : IDisposable
         TimeSpan timeout = request.Timeout ?? Options.RequestTimeout;
         request = request.With("timeout", $"{(long)(request.ServerTimeout ?? timeout).TotalMilliseconds}ms");
         var state = new RetryState(
-            request.Effect, request.IsInTransaction, Backoff.After(Options.RetryPolicy, Random.Shared), timeout);
+            request.Effect, request.IsInTransaction, Backoff.After(Options.RetryPolicy, Random.Shared), timeout)
+        {
+            MayFallBack = request.MayFallBack,
+            AttemptTime = request.Effect == Effect.Autocommit ? request.ServerTimeout.GetValueOrDefault() : default,
+        };
         using WriteSession.Ticket? ticket = request.Session?.Begin();
         using var deadline = CancellationTokenSource.CreateLinkedTokenSource(cancellationToken);
         deadline.CancelAfter(timeout);
@@ -114,6 +122,15 @@ internal sealed partial class Transport : IDisposable
                 Pool.Failed(node);
             }
 
+            if (request.OptionalFlag is { } flag
+                && failure.Problem is { Code: "INVALID_ARGUMENT" } rejection
+                && rejection.Detail.Contains(flag, StringComparison.Ordinal))
+            {
+                request = request with { OptionalFlag = null };
+                continue;
+            }
+
+            state.WasRelayed |= _isProxied && failure.Problem is { IsFromGateway: false };
             preferred = failure.Problem is { IsRetryable: true, LeaderAddress: { } leader }
                 ? Pool.Learn(leader, node)
                 : null;
@@ -124,10 +141,17 @@ internal sealed partial class Transport : IDisposable
             }
 
             TimeSpan elapsed = deadline.IsCancellationRequested ? timeout : Stopwatch.GetElapsedTime(begun);
-            if (state.Next(failure, preferred is not null, isMisrouted, elapsed) is not { } delay
+            Alternatives others = Pool.AlternativesTo(node, state.WasTried);
+            if (state.Next(failure, preferred is not null, isMisrouted, others, elapsed) is not { } delay
                 || !request.Body.CanRepeat)
             {
                 throw state.Error();
+            }
+
+            if (state.StaleNode is { } stale && request.Consistency != ReadConsistency.Stale)
+            {
+                request = request with { Consistency = ReadConsistency.Stale };
+                preferred = stale;
             }
 
             await Task.Delay(delay, cancellationToken).ConfigureAwait(false);
@@ -194,7 +218,7 @@ internal sealed partial class Transport : IDisposable
                 "set UseTls or TlsCa, or AllowPlainPasswords on a trusted network"));
         }
 
-        var message = new HttpRequestMessage(request.Method, node.Url + request.Target) { Content = content };
+        var message = new HttpRequestMessage(request.Method, node.Url + request.AttemptTarget) { Content = content };
         message.Headers.Authorization = authorization;
         message.Headers.ExpectContinue = request.Body.IsLarge ? true : null;
         message.Headers.TryAddWithoutValidation("Accept-Encoding", "identity");
@@ -212,6 +236,12 @@ internal sealed partial class Transport : IDisposable
         HttpResponseMessage answer = await _http.SendAsync(message, cancellationToken).ConfigureAwait(false);
         using var response = new Response(answer, node);
         string? named = NoteCluster(response);
+        // A node sends neither header.
+        if ((response.Header("Server") ?? response.Header("Via")) is not null)
+        {
+            _isProxied = true;
+        }
+
         if (answer.IsSuccessStatusCode)
         {
             return await read(response, cancellationToken).ConfigureAwait(false);

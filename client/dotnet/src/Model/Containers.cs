@@ -37,6 +37,9 @@ public sealed record ContainerSettings : ContainerRules
     /// <summary>Documents that have not changed for this long are deleted, including existing ones.</summary>
     public TimeSpan? ExpireAfter { get; init; }
 
+    /// <summary>Applies the changes even if they delete existing documents or versions.</summary>
+    public bool Confirm { get; init; }
+
     internal JsonObject ToJson() => AddRulesTo(new JsonObject
     {
         ["historyMs"] = PeriodMs(History, nameof(History)),

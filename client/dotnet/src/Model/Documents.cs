@@ -8,7 +8,10 @@ namespace PhoenixmlDb.Cluster;
 /// <summary>Which state a read may see.</summary>
 public enum ReadConsistency
 {
-    /// <summary>Strong while the shard has a quorum, and stale otherwise.</summary>
+    /// <summary>
+    /// Strong. If no reachable node has a quorum, <c>GetDocumentAsync</c> and <c>QueryAsync</c> fall back to a result
+    /// that reports its staleness, and other calls fail.
+    /// </summary>
     Default,
 
     /// <summary>Linearizable: includes every acknowledged write, and fails without a quorum.</summary>
@@ -21,7 +24,7 @@ public enum ReadConsistency
 /// <summary>The settings of a read.</summary>
 public record ReadOptions
 {
-    /// <summary>Reads only the shard of this shard key.</summary>
+    /// <summary>In containers that have a shard key, sees only the documents with this one.</summary>
     public string? ShardKey { get; init; }
 
     /// <summary>Which state the read may see. A transaction always reads its snapshot.</summary>

@@ -37,6 +37,9 @@ public sealed record QueryOptions : ReadOptions
     /// <summary>The time limit, instead of <see cref="ClusterClientOptions.RequestTimeout"/>.</summary>
     public TimeSpan? Timeout { get; init; }
 
+    /// <summary>The isolation of an update that gets its own transaction. The default is serializable.</summary>
+    public IsolationLevel IsolationLevel { get; init; } = IsolationLevel.Serializable;
+
     /// <summary>For <see cref="DocumentOperations.QueryCsvAsync"/>: the character between fields.</summary>
     public char? Delimiter { get; init; }
 

@@ -13,8 +13,8 @@ public enum IsolationLevel
 /// <summary>The settings of a transaction.</summary>
 public sealed record TransactionOptions
 {
-    /// <summary>The isolation level. The default is snapshot isolation.</summary>
-    public IsolationLevel IsolationLevel { get; init; }
+    /// <summary>The isolation level. The default is serializable.</summary>
+    public IsolationLevel IsolationLevel { get; init; } = IsolationLevel.Serializable;
 
     /// <summary>How long the transaction may stay open: 60 s by default, at most 10 minutes.</summary>
     public TimeSpan? Timeout { get; init; }

@@ -6,6 +6,16 @@ namespace PhoenixmlDb.Cluster;
 /// <param name="Incarnation">Identifies the client's cluster at the time of the choice, if it is known.</param>
 internal sealed record Choice(Node Node, bool IsTrusted, string? Incarnation);
 
+/// <summary>The other nodes of the pool, after one has failed.</summary>
+internal enum Alternatives
+{
+    None,
+
+    /// <summary>One that has not failed recently has not been tried in this call.</summary>
+    Untried,
+    Exhausted,
+}
+
 /// <summary>
 /// Tracks which nodes are healthy and belong to the client's cluster, and picks one for each attempt. It is
 /// thread-safe.
@@ -170,6 +180,15 @@ internal sealed class NodePool
                 ?? Balance(healthy)
                 ?? _entries.MinBy(entry => entry.FailedAt)!;
             return new Choice(picked.Node, picked.IsTrusted, _incarnation);
+        }
+    }
+
+    public Alternatives AlternativesTo(Node node, Func<Node, bool> wasTried)
+    {
+        lock (_entries)
+        {
+            bool hasUntried = _entries.Exists(entry => IsHealthy(entry) && entry.Node != node && !wasTried(entry.Node));
+            return _entries.Count == 1 ? Alternatives.None : hasUntried ? Alternatives.Untried : Alternatives.Exhausted;
         }
     }
 

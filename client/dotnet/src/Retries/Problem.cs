@@ -42,6 +42,10 @@ internal sealed record Problem(string Code, string Detail, string? Help = null)
         Code is "NO_QUORUM" or "SHARD_UNAVAILABLE" or "CLOCK_UNAVAILABLE" or "CONTROL_UNAVAILABLE" or "READ_ONLY"
             or "FORMING";
 
+    public bool HasLostQuorum => Code == "NO_QUORUM" && !IsTransient;
+
+    public bool NeedsConfirmation => Metadata.GetValueOrDefault("error_class") == "CONFIRMATION_REQUIRED";
+
     /// <summary>The node has lost contact with some of its peers.</summary>
     public bool ReportsSilentPeers => Code == "NO_QUORUM" && CountNames("silent") > 0;
 

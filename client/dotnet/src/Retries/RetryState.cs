@@ -15,7 +15,7 @@ internal enum Effect
     /// <summary>A write in a transaction that the node runs. Only a commit is recorded under its write ID.</summary>
     Patch,
 
-    /// <summary>Like a patch, for an update. Unless it may have committed, the caller takes over.</summary>
+    /// <summary>Like a patch, for an update. It is also repeated after a conflict, an abort or a timeout.</summary>
     Autocommit,
     Commit,
 }
@@ -61,6 +61,9 @@ internal sealed class RetryState(Effect effect, bool isInTransaction, Backoff ba
     /// <summary>Except under overload, the server's delay can lengthen that of the policy at most this much.</summary>
     private const int ServerDelayFactorMax = 4;
 
+    /// <summary>A single address may be a load balancer, whose next node may have a quorum.</summary>
+    private const int BalancerAttempts = 3;
+
     private readonly OrderedDictionary<Node, string> _reasons = [];
     private readonly HashSet<Node> _skipped = [];
 
@@ -71,6 +74,21 @@ internal sealed class RetryState(Effect effect, bool isInTransaction, Backoff ba
     private Problem? _outage;
     private bool _isOpen;
     private bool _isExpired;
+    private int _failures;
+
+    /// <summary>The failure of the strong read, once the call has fallen back to a stale one.</summary>
+    private Problem? _noQuorum;
+
+    public bool MayFallBack { get; init; }
+
+    /// <summary>What an attempt may need. No later one is begun, unless the write may have been applied.</summary>
+    public TimeSpan AttemptTime { get; init; }
+
+    /// <summary>An answer came through a proxy, which may have delivered the request to another node first.</summary>
+    public bool WasRelayed { get; set; }
+
+    /// <summary>The node that gets the stale read, once the call has fallen back to one.</summary>
+    public Node? StaleNode { get; private set; }
 
     /// <summary>How many attempts were abandoned because their node was silent.</summary>
     public int Silences { get; private set; }
@@ -87,13 +105,17 @@ internal sealed class RetryState(Effect effect, bool isInTransaction, Backoff ba
     public bool Suspects(Node node) => _hasSilentPeers && !_answers.ContainsKey(node);
 
     /// <summary>Records a failure. Returns the delay before the next attempt, or null if the call ends.</summary>
-    public TimeSpan? Next(Failure failure, bool canFollowLeader, bool isMisrouted, TimeSpan elapsed)
+    public TimeSpan? Next(
+        Failure failure, bool canFollowLeader, bool isMisrouted, Alternatives others, TimeSpan elapsed)
     {
         bool isFirstOnNode = !WasTried(failure.Node);
         Problem? problem = failure.Problem;
         _reasons[failure.Node] = failure.Reason;
         _last = failure;
+        _failures++;
         _isOpen |= LeavesOpen(failure);
+        // An attempt that the deadline cuts off would turn a certain failure into an unknown outcome.
+        elapsed += _isOpen ? TimeSpan.Zero : AttemptTime;
         _outage = problem is { IsOutage: true } ? problem : _outage;
         Silences += failure.IsSilent ? 1 : 0;
         _isExpired = problem is null && elapsed >= timeout;
@@ -110,14 +132,15 @@ internal sealed class RetryState(Effect effect, bool isInTransaction, Backoff ba
 
         // Any node forwards a transaction's requests, so NOT_LEADER means that its coordinator is gone.
         bool endsTransaction = isInTransaction && problem?.Code == "NOT_LEADER";
-        bool mayRepeat = _isOpen ? effect != Effect.Update : effect != Effect.Autocommit;
+        bool mayRepeat = !_isOpen || effect != Effect.Update;
         if (_isExpired || endsTransaction || !mayRepeat || (problem is not null && !MaySucceedAfter(problem)))
         {
             return null;
         }
 
         // Once per node, because two nodes that name each other would otherwise be asked without a pause.
-        if (isMisrouted || (isFirstOnNode && canFollowLeader) || (failure.IsSkipped && _skipped.Add(failure.Node)))
+        bool isNewlySkipped = failure.IsSkipped && _skipped.Add(failure.Node);
+        if (SeeksQuorum(others) || isMisrouted || (isFirstOnNode && canFollowLeader) || isNewlySkipped)
         {
             return TimeSpan.Zero;
         }
@@ -130,8 +153,9 @@ internal sealed class RetryState(Effect effect, bool isInTransaction, Backoff ba
         }
 
         // A node that is down must not end the wait for one that is starting or electing a leader.
-        bool isWaiting = problem?.IsTransient
-            ?? (!failure.MayHaveBeenApplied && _answers.Values.Any(answer => answer.IsTransient));
+        bool isWaiting = problem is not null
+            ? problem.IsTransient || problem.Code == "TXN_CONFLICT"
+            : !failure.MayHaveBeenApplied && _answers.Values.Any(answer => answer.IsTransient);
         if ((isWaiting ? backoff.NextUncounted() : backoff.NextCounted()) is not { } delay)
         {
             return null;
@@ -151,9 +175,18 @@ internal sealed class RetryState(Effect effect, bool isInTransaction, Backoff ba
     /// <summary>The error that ends the call. Only <c>OUTCOME_UNKNOWN</c> admits that a write was applied.</summary>
     public PhoenixmlDbException Error()
     {
+        // An error has no place for the stale mark: a document that the minority lacks may well exist.
+        if (_noQuorum is not null)
+        {
+            return PhoenixmlDbException.From(_noQuorum);
+        }
+
         Problem? answer = _last!.Problem;
         string attempts = string.Join(", ", _reasons.Select(tried => $"{tried.Key.Address} ({tried.Value})"));
-        if (_isOpen && answer?.Code != "OUTCOME_UNKNOWN" && !(answer is not null && Settles(answer)))
+        // After these failures, no node has looked for an earlier delivery of the write.
+        bool isUnchecked = answer is null or { IsRetryable: true } or { Code: "DEADLINE_EXCEEDED" };
+        bool mayBeApplied = _isOpen || (WasRelayed && isUnchecked && effect != Effect.None);
+        if (mayBeApplied && answer?.Code != "OUTCOME_UNKNOWN" && !(answer is not null && Settles(answer)))
         {
             var unknown = new Problem(
                 "OUTCOME_UNKNOWN",
@@ -172,6 +205,30 @@ internal sealed class RetryState(Effect effect, bool isInTransaction, Backoff ba
         return PhoenixmlDbException.From(problem, _last.Cause);
     }
 
+    /// <summary>Whether a read goes on at once: to a node that may have a quorum, or else as a stale read.</summary>
+    private bool SeeksQuorum(Alternatives others)
+    {
+        if (effect != Effect.None || isInTransaction || _noQuorum is not null)
+        {
+            return false;
+        }
+
+        // A node that is starting or stopping has no quorum to offer either.
+        var serving = _answers.Where(answer => answer.Value.Code is not ("FORMING" or "SHUTTING_DOWN")).ToList();
+        if (serving.Count == 0 || !serving.TrueForAll(answer => answer.Value.HasLostQuorum))
+        {
+            return false;
+        }
+
+        bool isExhausted = others == Alternatives.None ? _failures >= BalancerAttempts : others != Alternatives.Untried;
+        if (MayFallBack && isExhausted)
+        {
+            (StaleNode, _noQuorum) = serving[0];
+        }
+
+        return MayFallBack || others == Alternatives.Untried;
+    }
+
     // For an update in its own transaction, a node reports every commit that may have succeeded as OUTCOME_UNKNOWN.
     private bool LeavesOpen(Failure failure) => effect == Effect.Autocommit && failure.Problem is { } problem
         ? problem.Code is "CANCELLED" or "INTERNAL" or "OUTCOME_UNKNOWN"
@@ -179,6 +236,8 @@ internal sealed class RetryState(Effect effect, bool isInTransaction, Backoff ba
 
     // A repetition either replays the commit that is in doubt, or runs in a new transaction.
     private bool MaySucceedAfter(Problem problem) => problem.IsRetryable
+        || (effect == Effect.Autocommit
+            && (problem.Retry == "transaction" || problem.Code is "DEADLINE_EXCEEDED" or "TXN_NOT_FOUND"))
         || (_isOpen
             && effect is Effect.Patch or Effect.Autocommit
             && (problem.Retry == "transaction" || problem.LeavesOpen));

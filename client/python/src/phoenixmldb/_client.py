@@ -1,5 +1,6 @@
 """The asyncio client. The blocking client wraps it with another transport."""
 
+import dataclasses
 import json
 import os
 from collections.abc import Awaitable, Callable, Sequence
@@ -141,12 +142,17 @@ class AsyncClient:
         *,
         history: timedelta | None = None,
         expire_after: timedelta | None = None,
+        confirm: bool = False,
         **rules: Unpack[ContainerRules],
     ) -> ContainerInfo:
         """Changes the given settings of a container. ``timedelta(0)`` turns one off.
 
         ``history`` is how long earlier versions stay readable. Documents that have not changed for ``expire_after`` are
         deleted, including existing ones. For schemas and default namespaces, see `ContainerRules`.
+
+        Raises:
+            PhoenixmlError: With the code ``REFUSED``: the change would delete existing documents or versions, and
+                ``confirm`` is not set.
         """
         members = rule_members(rules)
         if history is not None:
@@ -156,7 +162,13 @@ class AsyncClient:
         headers = {"Content-Type": "application/merge-patch+json"}
         body = json.dumps(members).encode()
         request = Request("PATCH", container_path(name), Effect.CONTAINER_WRITE, {}, headers, body)
-        return parse_container_info(await self._connection.json(request))
+        try:
+            return parse_container_info(await self._connection.json(request))
+        except PhoenixmlError as error:
+            if not confirm or error.metadata.get("error_class") != "CONFIRMATION_REQUIRED":
+                raise
+        # Only a node that asks for the parameter accepts it.
+        return parse_container_info(await self._connection.json(request.with_parameters(confirm=True)))
 
     async def rename_container(self, name: str, new_name: str) -> None:
         """Renames a container without moving its documents. Raises AlreadyExists if the new name is in use."""
@@ -189,8 +201,14 @@ class AsyncClient:
         await self._connection.json(Request("POST", path, Effect.CONTAINER_WRITE, {}, headers, body))
 
     async def query(self, query: str, variables: Variables | None = None, **options: Unpack[QueryOptions]) -> Result:
-        """Runs a read-only query and returns its complete result. ``variables`` binds its external variables."""
-        return await self._connection.call(query_request("query", query, variables, options), receive_result)
+        """Runs a read-only query and returns its complete result. ``variables`` binds its external variables.
+
+        If no reachable node has a quorum, the result is stale, and has ``summary.stale_ms``.
+        """
+        request = dataclasses.replace(query_request("query", query, variables, options), default_consistency="auto")
+        result = await self._connection.call(request, receive_result)
+        result._has_fallen_back = result.summary.stale_ms is not None and options.get("consistency") != "stale"
+        return result
 
     async def query_csv(
         self,
@@ -227,7 +245,7 @@ class AsyncClient:
         query: str,
         variables: Variables | None = None,
         *,
-        isolation: Isolation = "snapshot",
+        isolation: Isolation = "serializable",
         **options: Unpack[UpdateOptions],
     ) -> Result:
         """Runs an updating query in its own transaction, with the retries of `run_transaction`.

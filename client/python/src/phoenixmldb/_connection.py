@@ -49,6 +49,7 @@ class Connection:
         self._ssl_context = settings.ssl_context()
         self._credentials = {"Authorization": settings.authorization} if settings.authorization else {}
         self._has_seen_cluster_header = False
+        self._is_proxied = settings.has_url
         self._last_state = self._new_state()
 
     def __reduce__(self) -> tuple[Any, ...]:
@@ -94,7 +95,18 @@ class Connection:
             parameters = {"timeout": f"{round(timeout_s * 1000)}ms", **request.parameters}
             request = dataclasses.replace(request, parameters=parameters)
         in_transaction = "transaction" in request.parameters or request.path.startswith(_TRANSACTIONS)
-        retries = CallRetries(request.effect, self.settings.max_retries, timeout_s, in_transaction=in_transaction)
+        has_choice = in_transaction or request.parameters.get("consistency") is not None
+        if request.default_consistency and not has_choice:
+            # Up to version 0.6.0, a node would otherwise fall back by itself.
+            request = request.with_parameters(consistency="strong")
+        retries = CallRetries(
+            request.effect,
+            self.settings.max_retries,
+            timeout_s,
+            in_transaction=in_transaction,
+            may_fall_back=request.default_consistency == "auto" and not has_choice,
+            attempt_s=request.attempt_s,
+        )
         is_numbered = request.effect not in (Effect.READ, Effect.COMMIT)
         deadline = time.monotonic() + timeout_s
         leader = None
@@ -124,6 +136,11 @@ class Connection:
                     state.nodes.answered(node)
                     if error.code not in _PREVENTS_DISCOVERY:
                         await self._discover(node, deadline)
+                    optional = request.optional_parameter
+                    if optional and error.code == "INVALID_ARGUMENT" and optional in error.message:
+                        request = request.with_parameters(**{optional: None})
+                        request = dataclasses.replace(request, optional_parameter=None)
+                        continue
                     if request.advise and (advice := request.advise(error)):
                         error.help = f"{advice}; otherwise, {error.help}" if error.help else advice
                     cause = error
@@ -138,8 +155,14 @@ class Connection:
                     has_leader=preferred is not None,
                     can_resend=not isinstance(request.body, Upload) or request.body.rewind(),
                     is_misrouted=is_misrouted,
+                    has_untried_node=state.nodes.has_untried({*retries.tried, str(node)}, time.monotonic()),
+                    is_only_node=len(state.nodes.addresses()) == 1,
+                    is_proxied=self._is_proxied,
                 )
                 await state.transport.sleep(retries.delay_after(attempt))
+                if retries.stale_node and request.parameters["consistency"] != "stale":
+                    request = request.with_parameters(consistency="stale")
+                    preferred = next((it for it in state.nodes.addresses() if str(it) == retries.stale_node), None)
 
     async def try_once(self, node: Address, request: Request) -> None:
         """Makes one short attempt whose failure does not matter."""
@@ -173,6 +196,8 @@ class Connection:
     async def _accept(self, exchange: Exchange, response: Response) -> None:
         """Notes the cluster that the response names, and raises unless the response is a success."""
         nodes = self._state.nodes
+        # A node sends neither header.
+        self._is_proxied |= "server" in response.headers or "via" in response.headers
         named = _incarnation(response.headers.get(_CLUSTER_HEADER.lower()))
         if named and nodes.identified(exchange.node, named, time.monotonic()):
             self._has_seen_cluster_header = True

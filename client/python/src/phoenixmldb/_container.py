@@ -160,7 +160,8 @@ class AsyncContainer:
         """Yields the documents whose names start with the prefix, in name order and from one snapshot."""
         parameters: dict[str, object] = {"prefix": prefix or None, "consistency": consistency, "at": at}
         while True:
-            page = await self._connection.json(Request("GET", f"{self._path}/documents", parameters=parameters))
+            request = Request("GET", f"{self._path}/documents", parameters=parameters, default_consistency="strong")
+            page = await self._connection.json(request)
             for members in page["documents"]:
                 yield parse_document_info(members)
             if not page.get("nextPageToken"):

@@ -27,10 +27,11 @@ class ReadOptions(TypedDict, total=False):
     """The keyword arguments of a read outside a transaction."""
 
     consistency: Consistency
+    """By default, a read is strong. Only ``get`` falls back to a stale one, if no reachable node has a quorum."""
     at: int | None
     """Read the snapshot with this timestamp."""
     shard_key: str
-    """Look only on the shard of this key."""
+    """Find only a document with this shard key."""
 
 
 class Scope(Protocol):
@@ -62,7 +63,13 @@ def read_request(container: str, resource: str, name: str, options: Mapping[str,
     if unknown := sorted(options.keys() - ReadOptions.__optional_keys__):
         raise TypeError(f"unknown option {unknown[0]!r}; valid options: {', '.join(ReadOptions.__annotations__)}")
     parameters = {"shardKey" if option == "shard_key" else option: value for option, value in options.items()}
-    return Request("GET", _path(container, resource, name), parameters=parameters, document=(container, name))
+    return Request(
+        "GET",
+        _path(container, resource, name),
+        parameters=parameters,
+        document=(container, name),
+        default_consistency=None if resource == "history" else "strong",
+    )
 
 
 def _condition(if_version: int | None) -> dict[str, str]:
@@ -96,15 +103,17 @@ async def get(
     async def receive(response: Response) -> tuple[Response, DocumentInfo, bytes]:
         return response, info_of(container, name, response), await response.read()
 
-    request = read_request(container, "documents", name, options or {})
+    request = dataclasses.replace(read_request(container, "documents", name, options or {}), default_consistency="auto")
     if for_update:
         request = dataclasses.replace(request, parameters={**request.parameters, "forUpdate": True})
     response, info, content = await scope.call(request, receive)
     metadata = json.loads(response.headers.get("phoenixml-metadata", "{}"))
+    stale_ms = response.headers.get("phoenixml-stale-ms")
     if "phoenixml-metadata-omitted" in response.headers:
         same_snapshot = {} if options is None else {**options, "at": response.headers.get("phoenixml-read-timestamp")}
+        if stale_ms is not None:
+            same_snapshot["consistency"] = "stale"
         metadata = await get_metadata(scope, container, name, same_snapshot)
-    stale_ms = response.headers.get("phoenixml-stale-ms")
     return Document(
         **vars(info),
         format="binary" if info.media_type else "json" if response.media_type == "application/json" else "xml",

@@ -24,10 +24,10 @@ def period_ms(name: str, period: timedelta) -> int:
 async def revert(connection: Connection, container: str, name: str, version: int, if_version: int | None) -> int:
     if if_version is None:
         try:
-            if_version = (await documents.get_info(connection, container, name, {"consistency": "strong"})).version
+            if_version = (await documents.get_info(connection, container, name, {})).version
         except DocumentNotFound:
             if_version = 0
-    old = await documents.get(connection, container, name, {"at": int(version)})
+    old = await documents.get(connection, container, name, {"at": int(version), "consistency": "strong"})
     if len(json.dumps(old.metadata)) <= limits.METADATA_HEADER_BYTES_MAX:
         info = await documents.put(
             connection, container, name, Body(old.content), old.metadata, if_version, old.media_type

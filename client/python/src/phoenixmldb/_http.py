@@ -9,8 +9,8 @@ import ssl
 import time
 from abc import ABC, abstractmethod
 from collections.abc import AsyncIterable, Callable, Coroutine, Iterable, Mapping
-from dataclasses import dataclass, field
-from typing import Any, Generic, TypeVar
+from dataclasses import dataclass, field, replace
+from typing import Any, Generic, Literal, TypeVar
 from urllib.parse import quote, urlencode
 
 import httpcore2
@@ -43,6 +43,15 @@ class Request:
     """Returns advice for an error in terms of the caller's arguments, which the server does not know."""
     document: tuple[str, str] | None = None
     """The container and name of the only document that the request concerns."""
+    default_consistency: Literal["strong", "auto"] | None = None
+    """For a read of documents. ``auto`` may fall back to a stale read, so its result must carry the stale mark."""
+    attempt_s: float = 0
+    """The time that an attempt may need. No later one is begun, unless the write may already have been applied."""
+    optional_parameter: str | None = None
+    """A parameter that is left out if a node rejects it."""
+
+    def with_parameters(self, **parameters: object) -> "Request":
+        return replace(self, parameters={**self.parameters, **parameters})
 
     def target(self) -> str:
         given = {

@@ -49,6 +49,9 @@ REST_DOUBLINGS_MAX = 5
 RETRIES_DEFAULT = 3
 RETRY_DELAY_S = 0.1
 
+# A single address may be a load balancer, whose next node may have a quorum. This many attempts precede a stale read.
+BALANCER_ATTEMPTS = 3
+
 # Long delays would skip most of the deadline.
 RETRY_DELAY_MAX_S = 2.0
 ELECTION_DELAY_MAX_S = 1.0

@@ -77,6 +77,10 @@ class Nodes:
                 node = min(confirmed, key=lambda address: self._nodes[address].failed_at)
             return Choice(node, self._nodes[node].is_trusted, self.incarnation)
 
+    def has_untried(self, tried: Collection[str], now: float) -> bool:
+        with self._lock:
+            return any(str(node) not in tried and not health.is_resting(now) for node, health in self._nodes.items())
+
     def route(self, container: str, name: str, now: float) -> Address | None:
         """Returns the leader of a document's shard, if it is in the pool and has not failed since it last answered."""
         with self._lock:

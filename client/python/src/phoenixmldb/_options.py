@@ -112,7 +112,8 @@ class Settings:
             )
 
         # A URL usually names a load balancer, which the client must not bypass.
-        self.discovery = options.get("discovery", not any("://" in host for host in hosts))
+        self.has_url = any("://" in host for host in hosts)
+        self.discovery = options.get("discovery", not self.has_url)
         self.timeout_s = checked_timeout("timeout", options.get("timeout", limits.TIMEOUT_DEFAULT_S))
         self.connect_timeout_s = checked_timeout(
             "connect_timeout", options.get("connect_timeout", limits.CONNECT_TIMEOUT_DEFAULT_S)

@@ -1,6 +1,5 @@
 """Query requests, and their complete or streamed results."""
 
-import dataclasses
 import functools
 import json
 from collections import deque
@@ -36,7 +35,7 @@ class UpdateOptions(TypedDict, total=False):
     container: str
     """The default container of ``collection()`` and ``doc()``."""
     shard_key: str
-    """Run only on the shard of this key."""
+    """In containers that have a shard key, see only the documents with this one."""
     limit: int
     """Return at most this many items."""
     offset: int
@@ -54,6 +53,7 @@ class QueryOptions(UpdateOptions, total=False):
     """The keyword arguments of a read-only query outside a transaction."""
 
     consistency: Consistency
+    """By default, a read is strong. Only ``query`` falls back to a stale one, if no reachable node has a quorum."""
     at: int | None
     """Read the snapshot with this timestamp."""
     allow_partial: bool
@@ -82,6 +82,7 @@ def query_request(
         raise TypeError(f"unknown option {unknown[0]!r}; pass the values of external variables as a dict")
     members = {_MEMBERS.get(name, name): value for name, value in options.items() if value is not None}
     timeout_s = members.pop("timeout", None)
+    consistency = members.pop("consistency", None)
     # Servers from before these options reject them, even if they are false.
     if members.pop("json_nodes", False):
         members["jsonNodes"] = True
@@ -95,10 +96,12 @@ def query_request(
         "POST",
         f"/v1/{route}",
         Effect.UNREPEATABLE if route == "update" else Effect.READ,
+        {"consistency": consistency},
         headers={"Content-Type": JSON, "Accept": accept},
         body=json.dumps({"query": query, **(defaults or {}), **members}).encode(),
         timeout_s=None if timeout_s is None else checked_timeout("timeout", timeout_s),
         advise=functools.partial(_advise_tuple, variables or {}),
+        default_consistency="strong" if route == "query" else None,
     )
 
 
@@ -111,8 +114,7 @@ def csv_request(
 ) -> Request:
     request = query_request("query", query, variables, options, accept=f"{_FRAMED_CSV}, text/csv")
     escapes = None if escape_formulas is None else "true" if escape_formulas else "false"
-    parameters = {"method": "csv", "fieldDelimiter": delimiter, "escapeFormulas": escapes}
-    return dataclasses.replace(request, parameters=parameters)
+    return request.with_parameters(method="csv", fieldDelimiter=delimiter, escapeFormulas=escapes)
 
 
 async def receive_result(response: Response) -> Result:

@@ -6,6 +6,7 @@ from collections.abc import Iterator, Sequence
 from typing import TYPE_CHECKING, Any, Literal, TypeAlias, get_args, overload
 
 from . import _xml
+from .errors import Unavailable
 from .models import Item, Summary
 
 if TYPE_CHECKING:
@@ -28,6 +29,7 @@ class Result(Sequence[Any]):
     def __init__(self, items: list[Item], summary: Summary) -> None:
         self.items = items
         self.summary = summary
+        self._has_fallen_back = False
 
     @functools.cached_property
     def _values(self) -> list[Any]:
@@ -48,7 +50,8 @@ class Result(Sequence[Any]):
 
     def __repr__(self) -> str:
         shown = ", ".join(repr(item.text[:40]) for item in self.items[:3])
-        return f"<Result [{shown}{f', ... {len(self)} items' if len(self) > 3 else ''}]>"
+        mark = "" if self.summary.stale_ms is None else " (stale)"
+        return f"<Result [{shown}{f', ... {len(self)} items' if len(self) > 3 else ''}]{mark}>"
 
     def one(self) -> Any:
         """Returns the only item, or raises ValueError."""
@@ -74,6 +77,7 @@ class Result(Sequence[Any]):
         ``markup`` decides what becomes of a child that has child elements: its ``"text"``, its ``"xml"``, or nothing
         (``"omit"``). By default, it is omitted with a warning.
         """
+        self._check_exportable()
         if markup not in (None, *get_args(Markup)):
             raise ValueError(f"markup must be 'text', 'xml' or 'omit', not {markup!r}")
         try:
@@ -101,9 +105,17 @@ class Result(Sequence[Any]):
         Raises:
             ValueError: An item is not a row, a column has mixed types, or a value does not fit its declared type.
         """
+        self._check_exportable()
         from . import _arrow
 
         return _arrow.table(self.items, types)
+
+    def _check_exportable(self) -> None:
+        """A table has no place for the stale mark."""
+        if self._has_fallen_back:
+            message = "the result is stale, because no reachable node had a quorum, and a table cannot show that"
+            advice = "run the query again later, or pass consistency='stale' to accept an earlier state"
+            raise Unavailable("NO_QUORUM", message, advice, retry="elsewhere")
 
 
 def _exceeds_float(value: object) -> bool:

@@ -25,7 +25,7 @@ class Effect(enum.Enum):
     PATCH = enum.auto()
     """A write in a transaction that the node runs. Its write ID identifies a commit, but a failure is not recorded."""
     AUTOCOMMIT = enum.auto()
-    """Like PATCH, for an update. It is sent again only if it may have committed; otherwise, the caller takes over."""
+    """Like PATCH, for an update. It is also sent again after a conflict, an abort or a timeout."""
 
 
 class ConnectionFailure(Exception):
@@ -71,6 +71,9 @@ _LEAVES_OPEN = {
 
 # For an update in its own transaction, a node reports every commit that may have succeeded as OUTCOME_UNKNOWN.
 _LEAVES_AUTOCOMMIT_OPEN = {"CANCELLED", "INTERNAL", "OUTCOME_UNKNOWN"}
+
+# After these, such an update can succeed in the new transaction that a repetition gets.
+_RESTARTS_AUTOCOMMIT = {"DEADLINE_EXCEEDED", "TXN_NOT_FOUND"}
 
 # These hold for all attempts: the shard has recorded them as the write's outcome, or no node accepts such a write.
 _SETTLES_WRITE = {
@@ -136,6 +139,10 @@ def _is_transient(error: PhoenixmlError) -> bool:
     return error.code in _TRANSIENT or (error.code == "NO_QUORUM" and count("answering") > count("silent"))
 
 
+def _has_lost_quorum(error: PhoenixmlError) -> bool:
+    return error.code == "NO_QUORUM" and not _is_transient(error)
+
+
 class Backoff:
     """Doubling delays with jitter."""
 
@@ -171,13 +178,35 @@ class Attempt:
     """False once a stream that cannot be rewound has been read."""
     is_misrouted: bool = False
     """The node was chosen as the leader of the document's shard, and has turned the request away."""
+    has_untried_node: bool = False
+    """Another node, which has not failed recently, has not been tried in this call."""
+    is_only_node: bool = False
+    is_proxied: bool = False
+    """A proxy may have delivered the request to another node first, and withheld that node's response."""
 
 
 class CallRetries:
     """The retry state of one call."""
 
-    def __init__(self, effect: Effect, max_retries: int, timeout_s: float, *, in_transaction: bool = False) -> None:
+    def __init__(
+        self,
+        effect: Effect,
+        max_retries: int,
+        timeout_s: float,
+        *,
+        in_transaction: bool = False,
+        may_fall_back: bool = False,
+        attempt_s: float = 0,
+    ) -> None:
         self._effect = effect
+        self._may_fall_back = may_fall_back
+        self._attempt_s = attempt_s
+        self._attempts = 0
+        self._was_relayed = False
+        self._no_quorum: PhoenixmlError | None = None
+        """The failure of the strong read, once the call has fallen back to a stale one."""
+        self.stale_node: str | None = None
+        """The node that gets the stale read, once the call has fallen back to one."""
         self._allows_retries = max_retries > 0
         self._timeout_s = timeout_s
         self._in_transaction = in_transaction
@@ -212,6 +241,7 @@ class CallRetries:
         """Returns the seconds to wait before the next attempt, or raises the error that ends the call."""
         cause = attempt.cause
         is_new_node = attempt.node not in self._reasons
+        self._attempts += 1
         if isinstance(cause, ConnectionFailure):
             self._reasons[attempt.node] = str(cause)
             self._may_be_applied |= cause.may_have_arrived
@@ -223,13 +253,15 @@ class CallRetries:
             leaves_open = _LEAVES_AUTOCOMMIT_OPEN if self._effect is Effect.AUTOCOMMIT else _LEAVES_OPEN
             self._may_be_applied |= cause.code in leaves_open
             self._answers[attempt.node] = cause
+            self._was_relayed |= attempt.is_proxied
             self._skipped.discard(attempt.node)
             self._has_silent_peers |= cause.code == "NO_QUORUM" and bool(cause.metadata.get("silent"))
             if cause.code in _OUTAGES:
                 self._outage = cause
 
         delay_s = self._delay(attempt, is_new_node)
-        if delay_s is None or delay_s >= attempt.remaining_s:
+        # An attempt that the deadline cuts off would turn a certain failure into an unknown outcome.
+        if delay_s is None or delay_s >= attempt.remaining_s - (0 if self._may_be_applied else self._attempt_s):
             error = self._final_error(cause, is_late=delay_s is not None or attempt.remaining_s <= 0)
             raise error from (cause.__cause__ if error is cause or isinstance(cause, ConnectionFailure) else cause)
         return delay_s
@@ -238,9 +270,7 @@ class CallRetries:
         cause = attempt.cause
         if not attempt.can_resend or (self._effect is Effect.UNREPEATABLE and self._may_be_applied):
             return None
-        if self._effect is Effect.AUTOCOMMIT and not self._may_be_applied:
-            return None
-        if attempt.is_misrouted:
+        if self._seeks_quorum(attempt) or attempt.is_misrouted:
             return 0
         if isinstance(cause, NodeSkipped) and attempt.node not in self._skipped:
             self._skipped.add(attempt.node)
@@ -262,21 +292,42 @@ class CallRetries:
             return None
         if cause.code == "SHUTTING_DOWN" and is_new_node:
             return 0
-        transient = _is_transient(cause)
+        transient = _is_transient(cause) or cause.code == "TXN_CONFLICT"
         delay_s = self._backoff.uncounted(limits.ELECTION_DELAY_MAX_S) if transient else self._backoff.counted()
         # A full disk needs an operator, so waiting longer would only delay the error.
         if delay_s is None or cause.code == "READ_ONLY":
             return delay_s
         return max(delay_s, min(cause.retry_after, delay_s * 4), overload_delay(cause))
 
+    def _seeks_quorum(self, attempt: Attempt) -> bool:
+        """Whether a read goes on at once: to a node that may have a quorum, or as a stale read if there is none."""
+        if self._effect is not Effect.READ or self._in_transaction or self._no_quorum is not None:
+            return False
+        # A node that is starting or stopping has no quorum to offer either.
+        serving = {node: it for node, it in self._answers.items() if it.code not in ("FORMING", "SHUTTING_DOWN")}
+        if not serving or not all(map(_has_lost_quorum, serving.values())):
+            return False
+        if attempt.has_untried_node:
+            return True
+        if self._may_fall_back and not (attempt.is_only_node and self._attempts < limits.BALANCER_ATTEMPTS):
+            self.stale_node, self._no_quorum = serving.popitem()
+        return self._may_fall_back
+
     def _may_succeed_after(self, error: PhoenixmlError) -> bool:
+        if self._effect is Effect.AUTOCOMMIT and (error.retry == "transaction" or error.code in _RESTARTS_AUTOCOMMIT):
+            return True
         # A repetition either replays the commit that is in doubt, or runs in a new transaction.
         is_in_doubt = self._may_be_applied and self._effect in (Effect.PATCH, Effect.AUTOCOMMIT)
         return is_retryable(error) or (is_in_doubt and (error.retry == "transaction" or error.code in _LEAVES_OPEN))
 
     def _final_error(self, cause: PhoenixmlError | ConnectionFailure, is_late: bool) -> PhoenixmlError:
+        # An error has no place for the stale mark: a document that the minority lacks may well exist.
+        if self._no_quorum is not None:
+            return self._no_quorum
         reasons = "; ".join(f"{node}: {reason}" for node, reason in self._reasons.items())
-        if self._effect is not Effect.READ and self._may_be_applied:
+        # After these failures, no node has looked for an earlier delivery of the write.
+        is_unchecked = isinstance(cause, ConnectionFailure) or is_retryable(cause) or cause.code == "DEADLINE_EXCEEDED"
+        if self._effect is not Effect.READ and (self._may_be_applied or (self._was_relayed and is_unchecked)):
             if isinstance(cause, PhoenixmlError) and cause.code in {"OUTCOME_UNKNOWN", *_SETTLES[self._effect]}:
                 return cause
             message = f"the write may or may not have been applied ({reasons})"

@@ -28,6 +28,7 @@ class TransactionOptions(TypedDict, total=False):
     """The keyword arguments that begin a transaction."""
 
     isolation: Isolation
+    """``"serializable"`` by default. ``"snapshot"`` detects only conflicts between writes."""
     read_only: bool
     timeout: float
     """Seconds after which the cluster rolls back an open transaction; 60 by default."""
@@ -39,7 +40,7 @@ def _begin_members(options: TransactionOptions) -> dict[str, object]:
             f"unknown option {unknown[0]!r}; valid options: {', '.join(TransactionOptions.__annotations__)}"
         )
     members: dict[str, object] = {
-        "isolation": options.get("isolation", "snapshot"),
+        "isolation": options.get("isolation", "serializable"),
         "readOnly": options.get("read_only", False),
     }
     if "timeout" in options:

@@ -8,38 +8,33 @@ from ._connection import Connection
 from ._http import Response
 from ._queries import Variables, query_request, receive_result
 from ._result import Result
-from ._retry import TRANSACTION_LOST, Effect, is_retryable, overload_delay
-from .errors import OutcomeUnknown, PhoenixmlError
+from ._retry import Effect
+from .errors import OutcomeUnknown
 from .models import Isolation
-
-# An explicit transaction is retried after a timeout, runs on any server, and has no limit on the size of a result.
-_NEEDS_TRANSACTION = {"DEADLINE_EXCEEDED", "INVALID_ARGUMENT", "TOO_LARGE", *TRANSACTION_LOST}
 
 
 async def try_autocommit(
     connection: Connection, query: str, variables: Variables | None, isolation: Isolation, options: Mapping[str, Any]
 ) -> Result | None:
-    """Returns None if the update has changed nothing and never will, and an explicit transaction may succeed."""
+    """Returns None if the update needs an explicit transaction, and no delivery of this request can apply it.
+
+    An error never shows that, because a proxy may have repeated the request. An empty commit under its write ID does.
+    """
     # Without retries, only a transaction ID can reveal the outcome after a lost response.
     if connection.settings.max_retries == 0:
         return None
     request = query_request("update", query, variables, options, defaults={"isolation": isolation})
     query_timeout_s = request.timeout_s or connection.settings.timeout_s
     request = dataclasses.replace(
-        request,
-        effect=Effect.AUTOCOMMIT,
         # A node skips an update whose result it could not replay. Versions before 0.6.0 reject the parameter.
-        parameters={"timeout": f"{round(query_timeout_s * 1000)}ms", "replayable": "true"},
-        # The client outwaits the server, whose timeout proves that nothing was committed.
+        request.with_parameters(timeout=f"{round(query_timeout_s * 1000)}ms", replayable=True),
+        optional_parameter="replayable",
+        effect=Effect.AUTOCOMMIT,
+        # The client outwaits the server, whose timeout proves that the attempt has committed nothing.
         timeout_s=query_timeout_s + connection.settings.timeout_s,
+        attempt_s=query_timeout_s,
     )
-    try:
-        result, is_omitted = await connection.call(request, _receive)
-    except PhoenixmlError as error:
-        if not (error.code in _NEEDS_TRANSACTION or error.retry == "transaction" or is_retryable(error)):
-            raise
-        await connection.transport.sleep(overload_delay(error))
-        return None
+    result, is_omitted = await connection.call(request, _receive)
     if not is_omitted:
         return result
     if result.summary.documents_changed == 0:

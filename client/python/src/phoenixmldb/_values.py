@@ -7,10 +7,25 @@ import numbers
 import re
 from collections.abc import Callable, Mapping
 from datetime import date, datetime, time, timedelta
-from decimal import Decimal
+from decimal import Decimal, InvalidOperation
 from typing import Any
 
 from . import _xml
+
+
+def exact_number(text: str) -> float | Decimal:
+    """Returns a JSON number as a float if that is written back with the same value, and otherwise as a Decimal."""
+    number = float(text)
+    if (written := repr(number)) == text:
+        return number
+    try:
+        exact = Decimal(text)
+    except InvalidOperation:
+        raise ValueError(f"the exponent of {text} is out of range; pass parse_float=str to json()") from None
+    return number if Decimal(written) == exact else exact
+
+
+_parse_json = json.JSONDecoder(parse_float=exact_number).decode
 
 
 def json_text(value: object, decimal_format: str = "") -> str:
@@ -131,9 +146,9 @@ _DECODERS: dict[str, Callable[[str], Any]] = {
     "xs:hexBinary": bytes.fromhex,
     "element": lambda text: _xml.parse(text.encode()),
     "document-node": lambda text: _xml.parse(text.encode()),
-    "map": json.loads,
-    "array": json.loads,
-    "json": json.loads,
+    "map": _parse_json,
+    "array": _parse_json,
+    "json": _parse_json,
 }
 
 

@@ -62,8 +62,8 @@ class Document(DocumentInfo):
             raise ValueError(f"{self.container}/{self.name} is a JSON document; use json()")
         return _xml.parse(self.content)
 
-    def json(self, *, parse_float: Callable[[str], Any] = float) -> Any:
-        """Parses the document. Pass ``parse_float=Decimal`` to keep all digits."""
+    def json(self, *, parse_float: Callable[[str], Any] = _values.exact_number) -> Any:
+        """Parses the document. A number that a ``float`` would round is a ``Decimal``, which ``put`` stores exactly."""
         self._require_parsed()
         if self.format != "json":
             raise ValueError(f"{self.container}/{self.name} is an XML document; use xml()")
@@ -114,7 +114,7 @@ class ChangeEvent(DocumentVersion):
         """As `Document.xml`."""
         return _xml.parse(self._content_as("xml"))
 
-    def json(self, *, parse_float: Callable[[str], Any] = float) -> Any:
+    def json(self, *, parse_float: Callable[[str], Any] = _values.exact_number) -> Any:
         """As `Document.json`."""
         return json.loads(self._content_as("json"), parse_float=parse_float)
 

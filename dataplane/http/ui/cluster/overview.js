@@ -73,8 +73,7 @@ export function problems(cluster, showsAll) {
   const isCritical = (/** @type {{severity: string}} */ { severity }) => Number(severity === "critical");
   const all = (cluster.attention ?? []).toSorted((a, b) => isCritical(b) - isCritical(a));
   const toggle = showsAll ? "Show fewer problems" : `Show all ${plural(all.length, "problem")}`;
-  const explanation =
-    "Shards without a majority reject writes, and their reads may be stale. This view may be out of date.";
+  const explanation = "Shards without a majority reject writes and strong reads. This view may be out of date.";
   return [
     !cluster.quorum &&
     notice("bad", `${cluster.viewFrom} cannot reach a majority of the cluster`, h("p", "", explanation)),

@@ -1,6 +1,6 @@
 // Shows, edits and creates one document.
 
-import { ApiError, ifVersion, path, readStart, request, requestJson, versionOf } from "../shared/api.js";
+import { ApiError, ifVersion, path, readStart, request, requestJson, strongOrStale, versionOf } from "../shared/api.js";
 import { saveFailure } from "../shared/conflict.js";
 import { ask, confirmDiscard } from "../shared/dialogs.js";
 import { fill, h } from "../shared/dom.js";
@@ -20,6 +20,7 @@ import {
   input,
   loading,
   MODIFIER_KEY,
+  staleNotice,
   TabList,
   toast,
   toasts,
@@ -53,6 +54,8 @@ function formatJson(text) {
 export class DocumentPane {
   /** The stored version that the edits are based on. Undefined for a new document. @type {DocumentInfo | undefined} */
   #info;
+  /** A stale version is only shown: it cannot be edited, downloaded, moved or deleted. */
+  #isStale = false;
   #saved = { text: "", metadata: "[]" };
   #editor = new Editor({
     label: "Document editor",
@@ -83,6 +86,7 @@ export class DocumentPane {
   /** @type {TransformView | undefined} */
   #transform;
   #facts = h("div", "result-status");
+  #staleMark = h("div");
   #failure = h("div", "padded failure");
   #body = h("div", "pane grow", loading());
 
@@ -108,6 +112,7 @@ export class DocumentPane {
       { class: "card pane", "aria-label": "Document" },
       h("header", "bar", back, this.#title, this.#unsaved, this.#storedTools, this.#saveButton),
       h("div", "bar thin", this.#views.element, this.#facts, this.#editorTools),
+      this.#staleMark,
       this.#failure,
       this.#body,
     );
@@ -132,7 +137,11 @@ export class DocumentPane {
   async #load() {
     fill(this.#failure);
     try {
-      const response = await request("GET", this.#path("documents"));
+      const response = await strongOrStale((consistency) =>
+        request("GET", this.#path("documents"), { parameters: { consistency } })
+      );
+      const staleMs = response.headers.get("Phoenixml-Stale-Ms");
+      const consistency = staleMs === null ? "strong" : "stale";
       /** @type {DocumentInfo} */
       const info = { name: this.name, ...JSON.parse(response.headers.get("Phoenixml-Document") ?? "") };
       const binaryView = await preview(info, response);
@@ -140,17 +149,25 @@ export class DocumentPane {
       const received = await start?.content.text() ?? "";
       const text = viewableLines(received);
       const at = response.headers.get("Phoenixml-Read-Timestamp") ?? undefined;
+      this.#isStale = staleMs !== null;
+      this.#metadata.isReadOnly = !this.mayWrite || this.#isStale;
       this.#metadata.load(
         response.headers.has("Phoenixml-Metadata-Omitted")
-          ? await requestJson("GET", this.#path("metadata"), { parameters: { at } })
+          ? await requestJson("GET", this.#path("metadata"), { parameters: { at, consistency } })
           : JSON.parse(response.headers.get("Phoenixml-Metadata") ?? "{}"),
       );
       const reason = readOnlyReason(info, (start?.isComplete ?? true) && text.length === received.length);
       // The database does not keep the whitespace of JSON.
       const shown = !reason && languageOf(text) === "json" ? indentJson(text) : text;
-      if (reason || !this.mayWrite) this.#editor.view(shown, languageOf(text));
+      if (reason || !this.mayWrite || this.#isStale) this.#editor.view(shown, languageOf(text));
       else this.#editor.open({ text: shown });
       fill(this.#readOnlyNote, !binaryView && reason);
+      const restriction = "This node has no quorum, so the document is read-only.";
+      const reload = button("Reload", () => this.#load());
+      fill(
+        this.#staleMark,
+        this.#isStale && h("div", "padded stack", staleNotice(Number(staleMs), restriction), h("div", "", reload)),
+      );
       this.#transform?.clear();
       this.#info = info;
       this.#saved = { text: this.#editor.text, metadata: this.#metadata.fingerprint };
@@ -182,9 +199,9 @@ export class DocumentPane {
           h("span", "wide-only", ` · modified ${time(info.modifiedMs)}`),
         ),
     );
-    this.#storedTools.hidden = !info;
+    this.#storedTools.hidden = !info || this.#isStale;
     this.#views.element.hidden = Boolean(this.name) && !info;
-    this.#saveButton.hidden = this.#views.element.hidden || !this.mayWrite;
+    this.#saveButton.hidden = this.#views.element.hidden || !this.mayWrite || this.#isStale;
     this.#edited();
   }
 
@@ -219,6 +236,7 @@ export class DocumentPane {
 
   /** @param {{overwrite: boolean}} options */
   async #save({ overwrite }) {
+    if (this.#isStale) return;
     const name = this.name || this.#nameInput.value.trim();
     if (this.#info && !overwrite && !this.hasUnsavedChanges()) return toast("No changes to save");
     const saving = { text: this.#editor.text, metadata: this.#metadata.fingerprint };
@@ -284,7 +302,7 @@ export class DocumentPane {
   }
 
   async #download() {
-    const response = await request("GET", this.#path("documents"));
+    const response = await request("GET", this.#path("documents"), { parameters: { consistency: "strong" } });
     download(this.name.slice(this.name.lastIndexOf("/") + 1), await response.blob());
   }
 

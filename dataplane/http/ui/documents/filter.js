@@ -1,6 +1,6 @@
 // Finds and sorts the documents of a folder by their content, with a read-only query.
 
-import { ApiError, requestJson } from "../shared/api.js";
+import { ApiError, requestJson, staleMsOf } from "../shared/api.js";
 import { PAGE_ITEMS } from "../shared/limits.js";
 
 /**
@@ -79,20 +79,24 @@ export async function firstHint(filter) {
   return answer?.summary.hints?.[0];
 }
 
-/** @param {Filter} filter @param {AbortSignal} signal @returns {Promise<{count: number, at?: string}>} With its snapshot. */
-export async function countHits(filter, signal) {
-  const { items, summary } = await run(queryRequest(filter, (documents) => `count(${documents})`), signal);
-  return { count: Number(items[0].text), at: summary.read?.timestamp };
+/**
+ * @param {Filter} filter @param {string} consistency @param {AbortSignal} signal
+ * @returns {Promise<{count: number, at?: string, staleMs?: number}>} With its snapshot.
+ */
+export async function countHits(filter, consistency, signal) {
+  const request = queryRequest(filter, (documents) => `count(${documents})`);
+  const { items, summary } = await run({ ...request, consistency }, signal);
+  return { count: Number(items[0].text), at: summary.read?.timestamp, staleMs: staleMsOf(summary.read) };
 }
 
-/** @param {Filter} filter @param {{offset: number, at?: string, signal: AbortSignal}} page @returns {Promise<Hit[]>} */
-export async function findHits(filter, { offset, at, signal }) {
+/** @param {Filter} filter @param {{offset: number, at?: string, consistency: string, signal: AbortSignal}} page @returns {Promise<Hit[]>} */
+export async function findHits(filter, { offset, at, consistency, signal }) {
   const request = queryRequest(filter, (documents) =>
     `for $document in ${documents}
 let $name := dbxml:metadata($document, "dbxml:name")
 order by ${ORDER_KEYS[filter.order]}$name
 return concat(dbxml:metadata($document, "dbxml:size"), " ", dbxml:metadata($document, "dbxml:version"), " ", $name)`);
-  const { items } = await run({ ...request, offset, at, limit: PAGE_ITEMS }, signal);
+  const { items } = await run({ ...request, offset, at, consistency, limit: PAGE_ITEMS }, signal);
   return items.map((/** @type {{text: string}} */ { text }) => {
     const [bytes, version, ...name] = text.split(" ");
     return { name: name.join(" "), bytes: Number(bytes), version };

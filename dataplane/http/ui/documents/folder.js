@@ -1,18 +1,18 @@
 // The subfolders and documents of one folder, or the documents that match a filter, a page at a time.
 
-import { path, requestJson } from "../shared/api.js";
+import { path, requestJson, staleMsOf, strongOrStale } from "../shared/api.js";
 import { debounce, fill, h, Latest } from "../shared/dom.js";
 import { number, plural, size } from "../shared/format.js";
 import { icon } from "../shared/icons.js";
 import { PAGE_ITEMS } from "../shared/limits.js";
 import { may } from "../shared/permissions.js";
 import { route } from "../shared/routes.js";
-import { button, emptyState, errorNotice, input, loading, select } from "../shared/widgets.js";
+import { button, emptyState, errorNotice, input, loading, select, staleNotice } from "../shared/widgets.js";
 import { countHits, findHits, firstHint, needsQuery } from "./filter.js";
 import { Selection } from "./selection.js";
 
 /** @import { Filter, Hit } from "./filter.js" */
-/** @typedef {{folders: string[], documents: Hit[], summary: string, next?: () => Promise<Page>}} Page */
+/** @typedef {{folders: string[], documents: Hit[], summary: string, staleMs?: number, next?: () => Promise<Page>}} Page */
 
 const FILTER_PAUSE_MS = 200;
 
@@ -22,16 +22,16 @@ const MODES = {
   xpath: { label: "Filter by XPath condition", placeholder: "//total > 100, then Enter" },
 };
 
-/** @param {Filter} filter @param {AbortSignal} signal @returns {Promise<Page>} */
-function listing({ container, folder, mode, text }, signal) {
+/** @param {Filter} filter @param {string} consistency @param {AbortSignal} signal @returns {Promise<Page>} */
+function listing({ container, folder, mode, text }, consistency, signal) {
   const prefix = folder + (mode === "name" ? text.normalize() : "");
   const totals = { folders: 0, documents: 0 };
   /** @type {Promise<string> | undefined} */
   let inContainer;
   /** @param {string} [pageToken] @returns {Promise<Page>} */
   const load = async (pageToken) => {
-    const parameters = { prefix, delimiter: "/", limit: PAGE_ITEMS, pageToken };
-    /** @type {{prefixes: string[], documents: Hit[], nextPageToken?: string}} */
+    const parameters = { prefix, delimiter: "/", limit: PAGE_ITEMS, pageToken, consistency };
+    /** @type {{prefixes: string[], documents: Hit[], nextPageToken?: string, read?: {consistency: string}}} */
     const page = await requestJson("GET", path`/v1/containers/${container}/documents`, { parameters, signal });
     totals.folders += page.prefixes.length;
     totals.documents += page.documents.length;
@@ -39,7 +39,7 @@ function listing({ container, folder, mode, text }, signal) {
       totals.folders > 0 && plural(totals.folders, "folder"),
       totals.documents > 0 && plural(totals.documents, "document"),
     ].filter(Boolean).join(", ");
-    const entries = { folders: page.prefixes, documents: page.documents };
+    const entries = { folders: page.prefixes, documents: page.documents, staleMs: staleMsOf(page.read) };
     if (!page.nextPageToken) return { ...entries, summary: shown };
     // Counting needs every shard, and the list is useful without it.
     inContainer ??= requestJson("GET", path`/v1/containers/${container}`, { parameters: { timeout: "2s" }, signal })
@@ -49,15 +49,16 @@ function listing({ container, folder, mode, text }, signal) {
   return load();
 }
 
-/** @param {Filter} filter @param {AbortSignal} signal @returns {Promise<Page>} */
-async function hits(filter, signal) {
-  const { count, at } = await countHits(filter, signal);
+/** @param {Filter} filter @param {string} consistency @param {AbortSignal} signal @returns {Promise<Page>} */
+async function hits(filter, consistency, signal) {
+  const { count, at, staleMs } = await countHits(filter, consistency, signal);
   const summary = filter.text.trim() ? plural(count, "matching document") : plural(count, "XML or JSON document");
   /** @param {number} offset @returns {Promise<Page>} */
   const load = async (offset) => ({
     folders: [],
-    documents: count > 0 ? await findHits(filter, { offset, at, signal }) : [],
+    documents: count > 0 ? await findHits(filter, { offset, at, consistency, signal }) : [],
     summary,
+    staleMs,
     next: offset + PAGE_ITEMS < count ? () => load(offset + PAGE_ITEMS) : undefined,
   });
   return load(0);
@@ -150,12 +151,14 @@ export class FolderPane {
     const filter = this.#filter();
     if (needsQuery(filter)) fill(this.#summary, "Searching…");
     try {
-      const page = await (needsQuery(filter) ? hits(filter, signal) : listing(filter, signal));
+      const load = needsQuery(filter) ? hits : listing;
+      const page = await strongOrStale((consistency) => load(filter, consistency, signal));
       const empty = page.folders.length + page.documents.length === 0 && !page.next && await nothingFound(filter);
       if (signal.aborted) return;
       const hadFocus = this.#entries.contains(document.activeElement);
       this.selection.clear();
-      fill(this.#entries, this.#parentLink(), this.#rows(page), empty);
+      const mark = page.staleMs !== undefined && h("div", "padded", staleNotice(page.staleMs, ""));
+      fill(this.#entries, mark, this.#parentLink(), this.#rows(page), empty);
       this.#markSelected();
       if (hadFocus) this.#entries.querySelector("a")?.focus();
     } catch (error) {
@@ -195,11 +198,11 @@ export class FolderPane {
   }
 
   /** @param {Page} page @returns {HTMLElement[]} */
-  #rows({ folders, documents, summary, next }) {
+  #rows({ folders, documents, summary, staleMs, next }) {
     const { container, folder } = this;
     fill(this.#summary, summary);
     const label = (/** @type {string} */ name) => h("span", "grow", name.slice(folder.length));
-    const isSelectable = may("delete", container);
+    const isSelectable = may("delete", container) && staleMs === undefined;
     /** @type {HTMLElement[]} */
     const rows = [
       ...folders.map((prefix) =>

@@ -1,9 +1,9 @@
 // Shows and changes the settings of a container.
 
-import { path, request, requestJson } from "../shared/api.js";
+import { ApiError, path, request, requestJson } from "../shared/api.js";
 import { ask, openDialog } from "../shared/dialogs.js";
 import { h } from "../shared/dom.js";
-import { abbreviate, period, time, visible } from "../shared/format.js";
+import { abbreviate, time, visible } from "../shared/format.js";
 import { may } from "../shared/permissions.js";
 import { toast } from "../shared/widgets.js";
 import { SettingsForm } from "./settings-form.js";
@@ -22,20 +22,24 @@ function fixedOptions({ shardKeyPath, compact, colocated, preserveWhitespace, cr
   return h("dl", "facts", facts.map(([term, value]) => h("div", "", h("dt", "", term), h("dd", "", value))));
 }
 
-/** Resolves to true at once if the changes delete nothing. @param {Container} container @param {ContainerSettings} changes */
-async function confirmLoss(container, { historyMs, expireAfterMs }) {
-  const losses = [
-    expireAfterMs && expireAfterMs < (container.expireAfterMs ?? Infinity) &&
-    `Every document that has not changed for ${period(expireAfterMs)} will be deleted, including existing ones.`,
-    historyMs !== undefined && historyMs < (container.historyMs ?? 0) &&
-    `Earlier versions ${historyMs ? `beyond ${period(historyMs)} ` : ""}will be removed.`,
-  ].filter(Boolean);
-  return losses.length === 0 || await ask({
-    title: `Delete data from ${container.name}?`,
-    content: losses.map((loss) => h("p", "", loss)),
-    action: "Save and delete",
-    danger: true,
-  });
+/**
+ * The server refuses changes that delete existing data, and says what they would delete.
+ * @param {string} name @param {string} target @param {ContainerSettings} json @returns {Promise<boolean>} False if the user declines.
+ */
+async function save(name, target, json) {
+  try {
+    await request("PATCH", target, { json });
+    return true;
+  } catch (error) {
+    if (!(error instanceof ApiError) || error.metadata.error_class !== "CONFIRMATION_REQUIRED") throw error;
+    return await ask({
+      title: `Delete data from ${name}?`,
+      content: h("p", "", `This change ${error.metadata.consequence}.`),
+      action: "Save and delete",
+      danger: true,
+      submit: () => request("PATCH", target, { json, parameters: { confirm: true } }),
+    });
+  }
 }
 
 /** @param {string} name @returns {Promise<boolean>} Whether the form was saved. */
@@ -59,8 +63,7 @@ export async function showSettings(name) {
     async submit() {
       const changes = form.changes();
       if (Object.keys(changes).length === 0) return toast("No changes to save");
-      if (!await confirmLoss(container, changes)) return false;
-      await request("PATCH", target, { json: changes });
+      if (!await save(name, target, changes)) return false;
       toast("Settings saved");
     },
   });

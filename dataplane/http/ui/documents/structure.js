@@ -43,12 +43,14 @@ function figure({ estimated }, field, value) {
 /** Writes the queries that the cells of one path link to. */
 class Links {
   /** @param {Description} description @param {PathDescription} path */
-  constructor({ container, namespaces }, { path, attribute }) {
+  constructor({ container, namespaces }, { path, attribute, types }) {
     const needed = Object.entries(namespaces).filter(([prefix]) => prefix && path.includes(`${prefix}:`));
     this.prolog = needed.map(([prefix, uri]) => `declare namespace ${prefix} = ${literal(uri)};\n`).join("");
     this.collection = `collection(${literal(container)})`;
     this.path = path;
     this.isAttribute = attribute;
+    /** A predicate that leaves out the objects and arrays at this path. */
+    this.scalars = types.object || types.array ? "[text()]" : "";
   }
 
   /** @param {string} expression */
@@ -67,9 +69,11 @@ class Links {
 
   /** @param {string} type @param {Bucket} bucket */
   bucket(type, { from, to }) {
-    if (type === "number") return this.documents(`[number() >= ${from} and number() < ${to}]`);
+    if (type === "number") return this.documents(`${this.scalars}[number() >= ${from} and number() < ${to}]`);
     const [first, last] = [from, Math.min(to - 1, 9999)].map((year) => literal(String(year).padStart(4, "0")));
-    return this.documents(`[substring(., 1, 4) >= ${first} and substring(., 1, 4) <= ${last}]`);
+    return this.documents(
+      `${this.scalars}[substring(string(), 1, 4) >= ${first} and substring(string(), 1, 4) <= ${last}]`,
+    );
   }
 }
 
@@ -91,9 +95,11 @@ function valuesCell(path, links) {
   const short = (/** @type {string} */ text) => visible(clip(text, VALUE_CHARACTERS));
   const chip = (/** @type {string} */ value, /** @type {string} */ count, /** @type {string} */ href) =>
     h("a", { class: "chip", href, title: visible(value) }, short(value), h("small", "", count));
-  // A JSON number does not compare with a string.
+  // A JSON number or Boolean does not compare with a string, an object has no value, and an array has several.
   const equals = (/** @type {string} */ value) =>
-    types.integer || types.number ? `[string() = ${literal(value)}]` : ` = ${literal(value)}`;
+    ["integer", "number", "boolean", "object", "array"].some((type) => types[type])
+      ? `${links.scalars}/string() = ${literal(value)}`
+      : ` = ${literal(value)}`;
   const isRanged = range && range.type !== "string" && range.min !== range.max;
   const values = path.values.filter(({ count }, place) => isRanged ? count > 1 && place < 3 : count > 1 || place < 3);
   const facts = [

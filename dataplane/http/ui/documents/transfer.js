@@ -1,6 +1,6 @@
 // The dialog that moves or copies a document.
 
-import { randomId, requestJson } from "../shared/api.js";
+import { requestJson } from "../shared/api.js";
 import { ask } from "../shared/dialogs.js";
 import { h } from "../shared/dom.js";
 import { checkbox, field, input } from "../shared/widgets.js";
@@ -40,8 +40,9 @@ export async function askTransfer({ container, name }) {
         to: uriOf(container, wanted.name),
         overwrite: overwrite.checked,
       };
-      const headers = { "Idempotency-Key": randomId(), Accept: "application/json" };
-      const { summary } = await requestJson("POST", "/v1/update", { json: { query, variables }, headers });
+      const json = { query, variables, isolation: "serializable" };
+      const headers = { Accept: "application/json" };
+      const { summary } = await requestJson("POST", "/v1/update", { json, headers });
       destination = { ...wanted, warnings: summary.warnings };
     },
   });

@@ -1,6 +1,6 @@
 // One run of a query: sends it, and collects the items as they arrive.
 
-import { ApiError, jsonLines, randomId, request, requestJson, unreachable } from "../shared/api.js";
+import { ApiError, jsonLines, request, requestJson, staleMsOf, strongOrStale, unreachable } from "../shared/api.js";
 import { RESULT_CHARACTERS_MAX } from "../shared/limits.js";
 
 /** @import { Item, Plan, QueryRequest, Summary } from "../shared/types.js" */
@@ -19,6 +19,7 @@ export class Execution {
   state = "idle";
   /** @type {Promise<Plan> | undefined} */
   #plan;
+  #wasReadStale = false;
   #controller = new AbortController();
 
   /** @param {QueryRequest} query @param {number} timeoutS 0 for the server's default. @param {() => void} onProgress */
@@ -32,14 +33,26 @@ export class Execution {
     return ["running", "confirming", "updating"].includes(this.state);
   }
 
+  /** A result that is incomplete has no summary to tell. */
+  get isStale() {
+    return this.summary ? staleMsOf(this.summary.read) !== undefined : this.#wasReadStale && this.items.length > 0;
+  }
+
+  /** Whether the result is stale although the user has not asked for that. */
+  get hasFallenBack() {
+    return this.isStale && this.query.consistency !== "stale";
+  }
+
   /** The query is first sent as read-only, so nothing changes until the user agrees. @param {() => Promise<boolean>} confirmUpdate */
   async run(confirmUpdate) {
+    const read = (/** @type {string} */ consistency) => this.#stream("running", "/v1/query", consistency);
     try {
-      await this.#stream("running", "/v1/query", {}).catch(async (error) => {
+      await (this.query.consistency ? read(this.query.consistency) : strongOrStale(read)).catch(async (error) => {
         if (!(error instanceof ApiError) || error.metadata.needs !== "update") throw error;
         this.state = "confirming";
         this.onProgress();
-        if (await confirmUpdate()) await this.#stream("updating", "/v1/update", { "Idempotency-Key": randomId() });
+        // An update reads in its own transaction, and takes no consistency level.
+        if (await confirmUpdate()) await this.#stream("updating", "/v1/update", undefined);
         else this.state = "cancelled";
       });
     } catch (error) {
@@ -60,7 +73,7 @@ export class Execution {
   /** Runs the query again, because only the server knows the values behind the serialized items. */
   async csv() {
     const response = await request("POST", "/v1/query", {
-      json: this.query,
+      json: { ...this.query, consistency: this.query.consistency ?? "strong" },
       parameters: this.parameters,
       headers: { Accept: "text/csv" },
     });
@@ -73,18 +86,19 @@ export class Execution {
     return this.#plan ??= requestJson("POST", "/v1/explain", { json: this.query });
   }
 
-  /** @param {"running" | "updating"} state @param {string} target @param {Record<string, string>} headers */
-  async #stream(state, target, headers) {
+  /** @param {"running" | "updating"} state @param {string} target @param {string | undefined} consistency */
+  async #stream(state, target, consistency) {
     this.state = state;
+    this.items = [];
     this.onProgress();
-    // An update reads in its own transaction, and takes no consistency level.
-    const json = state === "updating" ? { ...this.query, consistency: undefined } : this.query;
+    const isolation = state === "updating" ? "serializable" : undefined;
     const response = await request("POST", target, {
-      json: { ...json, hints: true },
+      json: { ...this.query, consistency, isolation, hints: true },
       parameters: this.parameters,
-      headers: { Accept: "application/x-ndjson", ...headers },
+      headers: { Accept: "application/x-ndjson" },
       signal: this.#controller.signal,
     });
+    this.#wasReadStale = consistency === "stale";
     let characters = 0;
     let reportedMs = performance.now();
     for await (const lines of jsonLines(response)) {

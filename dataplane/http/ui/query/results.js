@@ -14,6 +14,7 @@ import {
   loading,
   notice,
   numeric,
+  staleNotice,
   table,
   TabList,
   toast,
@@ -45,8 +46,8 @@ function statusLine({ state, items, summary }) {
 }
 
 /** @param {Execution} execution @param {(namespace: string) => void} declareNamespace */
-function notices({ state, error, summary, items }, declareNamespace) {
-  const staleness = `The result shows the data as of ${duration(summary?.read?.staleMs ?? 0)} ago.`;
+function notices({ state, error, summary, items, isStale, hasFallenBack }, declareNamespace) {
+  const restriction = "This node has no quorum. To export the result anyway, choose the consistency Stale.";
   const changed = `${plural(summary?.documentsChanged ?? 0, "document")} changed`;
   return [
     error && errorNotice(error),
@@ -70,7 +71,7 @@ function notices({ state, error, summary, items }, declareNamespace) {
       `Only the first ${plural(items.length, "item")} were fetched`,
       h("p", "", "Raise the limit under Options."),
     ),
-    summary?.read?.consistency === "stale" && notice("warn", "Stale read", h("p", "", staleness)),
+    isStale && staleNotice(summary?.read?.staleMs, hasFallenBack ? restriction : ""),
     summary?.commitTimestamp &&
     (summary.warnings ? warningsNotice(changed, summary.warnings, { namesDocuments: true }) : notice("good", changed)),
   ].filter((entry) => entry instanceof HTMLElement);
@@ -138,7 +139,6 @@ export class Results {
   #exports = h(
     "div",
     "row tight",
-    button("Search the result", () => this.#search(), { icon: "search", kind: "quiet icon-only" }),
     button("Copy the result", () => copyText(this.#text()).then(() => toast("Copied")), {
       icon: "copy",
       kind: "quiet icon-only",
@@ -149,10 +149,16 @@ export class Results {
     }),
     this.#csv,
   );
+  #tools = h(
+    "div",
+    "row tight",
+    button("Search the result", () => this.#search(), { icon: "search", kind: "quiet icon-only" }),
+    this.#exports,
+  );
   element = h(
     "section",
     { class: "card pane results", "aria-label": "Results" },
-    h("header", "bar", this.#views.element, this.#status, this.#exports),
+    h("header", "bar", this.#views.element, this.#status, this.#tools),
     this.#body,
   );
 
@@ -161,7 +167,7 @@ export class Results {
     this.placeholder = placeholder;
     this.declareNamespace = declareNamespace;
     this.element.addEventListener("keydown", (event) => {
-      if (!isFindKey(event) || this.#exports.hidden) return;
+      if (!isFindKey(event) || this.#tools.hidden) return;
       event.preventDefault();
       this.#search();
     });
@@ -172,7 +178,8 @@ export class Results {
     const continues = execution === this.#execution && this.#showsItems;
     this.#execution = execution;
     fill(this.#status, execution && statusLine(execution));
-    this.#exports.hidden = !execution?.items.length;
+    this.#tools.hidden = !execution?.items.length;
+    this.#exports.hidden = Boolean(execution?.hasFallenBack);
     this.#csv.hidden = !execution?.summary || Boolean(execution.summary.commitTimestamp);
     // The server sends the first page in one piece, so only the counter changes until the query ends.
     if (continues && execution?.isActive) return;

@@ -90,7 +90,10 @@ export async function send(method, target, { parameters = {}, headers, json, bod
 
 /** Like `send`, but throws an `ApiError` for a failure. @param {string} method @param {string} target @param {Options} [options] */
 export async function request(method, target, options) {
-  const response = await send(method, target, options);
+  // With a key, a write is applied once even if a proxy repeats it.
+  const isWrite = method !== "GET" && !["/v1/query", "/v1/explain"].includes(target);
+  const headers = { ...isWrite && { "Idempotency-Key": randomId() }, ...options?.headers };
+  const response = await send(method, target, { ...options, headers });
   if (response.ok) return response;
   if (response.status === 401) session.onRejected();
   const problem = await response.json().catch(() => null);
@@ -105,6 +108,26 @@ export async function request(method, target, options) {
 /** @param {string} method @param {string} target @param {Options} [options] @returns {Promise<any>} */
 export async function requestJson(method, target, options) {
   return (await request(method, target, options)).json();
+}
+
+/**
+ * Reads strongly, or else stale if the node has no quorum. The caller must show the mark of a stale result, and must
+ * not let it feed a write or an export.
+ * @template T @param {(consistency: "strong" | "stale") => Promise<T>} read @returns {Promise<T>}
+ */
+export async function strongOrStale(read) {
+  try {
+    return await read("strong");
+  } catch (error) {
+    if (!(error instanceof ApiError) || error.code !== "NO_QUORUM") throw error;
+    // An error has no place for the mark: a document that this node lacks may well exist.
+    return await read("stale").catch(() => Promise.reject(error));
+  }
+}
+
+/** The age of the data, if the read was stale. @param {{consistency: string, staleMs?: number}} [read] */
+export function staleMsOf(read) {
+  return read?.consistency === "stale" ? read.staleMs ?? 0 : undefined;
 }
 
 export function unreachable() {

@@ -2,7 +2,7 @@
 
 import { ApiError } from "./api.js";
 import { fill, h } from "./dom.js";
-import { capitalize, visible } from "./format.js";
+import { capitalize, duration, visible } from "./format.js";
 import { icon } from "./icons.js";
 import { PAGE_ITEMS } from "./limits.js";
 import { countWarnings, violationList } from "./violations.js";
@@ -51,6 +51,12 @@ export function button(label, action, { icon: iconName, kind = "", title } = {})
 /** @param {string} text @param {Tone} tone */
 export function badge(text, tone = "neutral") {
   return h("span", `badge ${tone}`, text);
+}
+
+/** @param {number | undefined} staleMs The age, if it is known. @param {string} restriction What cannot be done with the data. */
+export function staleNotice(staleMs, restriction) {
+  const age = staleMs === undefined ? "an earlier time" : `${duration(staleMs)} ago`;
+  return notice("warn", "Stale read", h("p", "", `This is the data as of ${age}. ${restriction}`));
 }
 
 /** @param {Tone} tone @param {Children} title @param {Children[]} details */

@@ -3,6 +3,7 @@ package io.phoenixmldb.tests;
 import static java.nio.charset.StandardCharsets.UTF_8;
 
 import io.phoenixmldb.client.ClientBuilder;
+import io.phoenixmldb.client.ContainerSettings;
 import io.phoenixmldb.client.Content;
 import io.phoenixmldb.client.DeployOptions;
 import io.phoenixmldb.client.Deployment;
@@ -17,6 +18,7 @@ import io.phoenixmldb.client.Query;
 import io.phoenixmldb.client.QueryResult;
 import io.phoenixmldb.client.ReadOptions;
 import io.phoenixmldb.client.StoredDocument;
+import io.phoenixmldb.client.TransactionOptions;
 import io.phoenixmldb.client.internal.text.Json;
 import io.phoenixmldb.client.internal.text.JsonWriter;
 import java.io.BufferedReader;
@@ -74,6 +76,7 @@ final class Driver {
             case "get" -> {
                 StoredDocument document = scope.get(container, name, read);
                 reply.put("content", document.text());
+                reply.put("stale", document.staleness().isPresent());
                 reply.put("version", Long.toString(document.version()));
             }
             case "add" -> {
@@ -84,10 +87,27 @@ final class Driver {
             case "query" -> {
                 QueryResult result = scope.query(Query.of(request.text("query")).read(read));
                 reply.put("items", result.items().stream().map(Item::text).toList());
+                reply.put("stale", result.staleness().isPresent());
             }
-            case "update" ->
-                    reply.put("items", scope.update(request.text("query")).items().stream().map(Item::text).toList());
+            case "csv" -> scope.queryCsv(Query.of(request.text("query")));
+            case "stream" -> scope.stream(Query.of(request.text("query"))).close();
+            case "exists" -> scope.exists(container, name);
+            case "open" -> scope.open(container, name);
+            case "list" -> client.list(container, "");
+            case "revert" -> client.revert(container, name, request.integer("version"), request.integer("ifVersion"));
+            case "expire" -> {
+                var settings = ContainerSettings.unchanged().expireAfter(Duration.ofMillis(request.integer("afterMs")));
+                client.updateContainer(container, request.flag("confirm") ? settings.confirm() : settings)
+                        .expireAfter()
+                        .ifPresent(period -> reply.put("afterMs", period.toMillis()));
+            }
+            case "update" -> {
+                Query query = Query.of(request.text("query"));
+                QueryResult result = scope.update(request.flag("snapshot") ? query.snapshotIsolation() : query);
+                reply.put("items", result.items().stream().map(Item::text).toList());
+            }
             case "transaction" -> client.runInTransaction(
+                    request.flag("snapshot") ? TransactionOptions.defaults().snapshot() : TransactionOptions.defaults(),
                     txn -> request.list("steps", step -> step).forEach(step -> execute(txn, step, new HashMap<>())));
             case "deploy" -> {
                 DeployOptions options = name == null ? DeployOptions.defaults() : DeployOptions.defaults().name(name);

@@ -33,6 +33,8 @@ final class QueryTest extends ClusterFixture {
         assertBound(Duration.ofSeconds(-90), "xs:dayTimeDuration -PT1M30S");
         assertBound(new byte[] {1}, "xs:base64Binary AQ==");
         assertBound(Map.of("a", List.of(1, "b")), "map {\"a\":[1,\"b\"]}");
+        var small = new BigDecimal("1.00000000000000000001E-7");
+        assertBound(Map.of("a", small), "map {\"a\":" + small.toPlainString() + "}");
         assertBound(db.query("<a xmlns='urn:a'/>").single().asElement(), "element <a xmlns=\"urn:a\"/>");
         assertBound(null);
     }

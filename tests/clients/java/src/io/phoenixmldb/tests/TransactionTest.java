@@ -31,10 +31,10 @@ final class TransactionTest extends ClusterFixture {
     }
 
     @Test
-    void aSerializableCallbackRunsAgainIfItsReadIsOutdated() {
+    void aCallbackRunsAgainIfItsReadIsOutdated() {
         db.put(container, "a", "<old/>");
         var first = new AtomicBoolean(true);
-        db.runInTransaction(TransactionOptions.defaults().serializable(), txn -> {
+        db.runInTransaction(txn -> {
             txn.put(container, "copy", txn.get(container, "a").text());
             if (first.getAndSet(false)) {
                 db.put(container, "a", "<new/>");

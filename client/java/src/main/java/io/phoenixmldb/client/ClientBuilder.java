@@ -98,7 +98,8 @@ public final class ClientBuilder {
             seeds.forEach(seed -> Arguments.require(seed.isConfidential(), "credentials would reach " + seed.address()
                     + " unencrypted; set UseTls or TlsCa, or AllowPlainPasswords on a trusted network"));
         }
-        var settings = new Settings(seeds, discovery, authorization, tls, connectTimeout, requestTimeout, maxRetries);
+        var settings = new Settings(
+                seeds, connection.hasUrl(), discovery, authorization, tls, connectTimeout, requestTimeout, maxRetries);
         return new PhoenixmlClient(new Transport(settings));
     }
 

@@ -7,13 +7,16 @@ import java.util.Map;
 public final class ContainerSettings extends ContainerRules<ContainerSettings> {
     private static final Duration PERIOD_MIN = Duration.ofSeconds(1);
 
-    private ContainerSettings(Map<String, Object> members) {
+    final boolean isConfirmed;
+
+    private ContainerSettings(Map<String, Object> members, boolean isConfirmed) {
         super(members);
+        this.isConfirmed = isConfirmed;
     }
 
     /** Keeps every setting. */
     public static ContainerSettings unchanged() {
-        return new ContainerSettings(Map.of());
+        return new ContainerSettings(Map.of(), false);
     }
 
     /** Sets how long replaced and deleted versions stay readable. Zero turns history off. */
@@ -26,9 +29,14 @@ public final class ContainerSettings extends ContainerRules<ContainerSettings> {
         return with("expireAfterMs", periodMs(period, "expireAfter"));
     }
 
+    /** Applies the changes even if they delete existing documents or versions. */
+    public ContainerSettings confirm() {
+        return new ContainerSettings(members, true);
+    }
+
     @Override
     ContainerSettings with(String name, Object value) {
-        return new ContainerSettings(Arguments.with(members, name, value));
+        return new ContainerSettings(Arguments.with(members, name, value), isConfirmed);
     }
 
     private static long periodMs(Duration period, String name) {

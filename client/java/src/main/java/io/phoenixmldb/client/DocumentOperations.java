@@ -91,7 +91,7 @@ public abstract sealed class DocumentOperations permits PhoenixmlClient, Transac
 
     /** Reads a document into memory from the chosen snapshot. */
     public StoredDocument get(String container, String name, ReadOptions options) {
-        Request request = readDocument(container, name, options);
+        Request request = readDocument(container, name, options).marksStale();
         return send(request, response -> new StoredDocument(response, container, name));
     }
 
@@ -216,7 +216,7 @@ public abstract sealed class DocumentOperations permits PhoenixmlClient, Transac
 
     /** Like {@link #query(Query)}, and also returns hints and missing shards. */
     public QueryReport queryWithReport(Query query) {
-        return send(query.request("/v1/query"), ResultReader::readAll);
+        return send(readQuery(query).marksStale(), ResultReader::readAll);
     }
 
     /**
@@ -226,7 +226,7 @@ public abstract sealed class DocumentOperations permits PhoenixmlClient, Transac
      */
     public Stream<Item> stream(Query query) {
         Duration idleTimeout = query.timeoutIn(transport.settings());
-        return send(query.request("/v1/query"), response -> ResultReader.stream(response, idleTimeout, transport));
+        return send(readQuery(query), response -> ResultReader.stream(response, idleTimeout, transport));
     }
 
     /** Runs a read-only query, and returns its result as CSV, with one row per item. */
@@ -236,7 +236,7 @@ public abstract sealed class DocumentOperations permits PhoenixmlClient, Transac
 
     /** Returns CSV in the chosen form; see {@link #queryCsv(Query)}. */
     public String queryCsv(Query query, CsvOptions options) {
-        Request request = query.request("/v1/query").parameters(options.parameters);
+        Request request = readQuery(query).parameters(options.parameters);
         return send(request.header("Accept", ResultReader.FRAMED_CSV + ", text/csv"), ResultReader::readCsv);
     }
 
@@ -299,13 +299,17 @@ public abstract sealed class DocumentOperations permits PhoenixmlClient, Transac
                 .body(Body.of(Utf8.encode(Objects.requireNonNull(json, "json"))), "application/json");
     }
 
+    private static Request readQuery(Query query) {
+        return query.request("/v1/query").readsDocuments();
+    }
+
     private static Request readMetadata(String container, String name, ReadOptions options) {
-        Request request = new Request("GET", Routes.metadata(container, name));
+        Request request = new Request("GET", Routes.metadata(container, name)).readsDocuments();
         return request.parameters(options.parameters).document(container, name);
     }
 
     private static Request readDocument(String container, String name, ReadOptions options) {
-        Request request = new Request("GET", Routes.document(container, name));
+        Request request = new Request("GET", Routes.document(container, name)).readsDocuments();
         return request.parameters(options.parameters).document(container, name);
     }
 }

@@ -31,7 +31,7 @@ record DocumentResolver(DocumentOperations documents) implements URIResolver {
             String[] parts = Objects.toString(uri.getPath(), "").split("/", 3);
             Arguments.require(parts.length == 3 && uri.getAuthority() == null && uri.getQuery() == null,
                     "write phoenixmldb:/CONTAINER/NAME, and percent-encode special characters");
-            return documents.get(parts[1], parts[2]).source();
+            return documents.get(parts[1], parts[2], ReadOptions.strong()).source();
         } catch (IllegalArgumentException | PhoenixmlException e) {
             throw new TransformerException("cannot read " + href + ": " + e.getMessage(), e);
         }

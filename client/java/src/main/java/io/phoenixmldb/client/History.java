@@ -30,7 +30,7 @@ final class History {
 
     static long revert(PhoenixmlClient client, String container, String name, long version, long ifVersion) {
         PutOptions condition = PutOptions.defaults().ifVersion(ifVersion);
-        StoredDocument old = client.get(container, name, ReadOptions.at(version));
+        StoredDocument old = client.get(container, name, ReadOptions.at(version).withoutFallback());
         Map<String, String> metadata = client.metadata(container, name, ReadOptions.at(version));
         Optional<String> mediaType = old.info().mediaType();
         if (PutOptions.canCarry(metadata)) {

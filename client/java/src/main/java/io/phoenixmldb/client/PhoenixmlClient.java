@@ -55,9 +55,21 @@ public final class PhoenixmlClient extends DocumentOperations implements AutoClo
         return sendJson(new Request("GET", Routes.container(name)), ContainerInfo::from);
     }
 
-    /** Changes the given settings of a container, and keeps the others. */
+    /**
+     * Changes the given settings of a container, and keeps the others. A change that would delete existing documents or
+     * versions fails with {@code REFUSED}, unless it has {@link ContainerSettings#confirm}.
+     */
     public ContainerInfo updateContainer(String name, ContainerSettings settings) {
-        return sendJson(writeCatalog("PATCH", Routes.container(name)).json(settings.members), ContainerInfo::from);
+        Request request = writeCatalog("PATCH", Routes.container(name)).json(settings.members);
+        try {
+            return sendJson(request, ContainerInfo::from);
+        } catch (PhoenixmlException e) {
+            if (!settings.isConfirmed || !"CONFIRMATION_REQUIRED".equals(e.problem().metadata().get("error_class"))) {
+                throw e;
+            }
+        }
+        // Only a node that asks for the parameter accepts it.
+        return sendJson(request.parameter("confirm", true), ContainerInfo::from);
     }
 
     /** Renames a container without moving its documents. A name that is in use fails with {@code CONTAINER_EXISTS}. */
@@ -120,6 +132,7 @@ public final class PhoenixmlClient extends DocumentOperations implements AutoClo
         Objects.requireNonNull(prefix, "prefix");
         return Page.stream(token -> sendJson(
                 new Request("GET", Routes.documents(container))
+                        .readsDocuments()
                         .parameters(options.parameters)
                         .parameter("prefix", prefix)
                         .parameter("pageToken", token),
@@ -258,7 +271,8 @@ public final class PhoenixmlClient extends DocumentOperations implements AutoClo
         // The transaction has to outlast its query.
         Settings settings = transport.settings();
         Duration timeout = Arguments.capped(query.timeoutIn(settings).plus(settings.requestTimeout()));
-        return callInTransaction(TransactionOptions.defaults().timeout(timeout), txn -> txn.updateWithReport(query));
+        TransactionOptions options = TransactionOptions.defaults().with("isolation", query.isolation).timeout(timeout);
+        return callInTransaction(options, txn -> txn.updateWithReport(query));
     }
 
     /** Begins a transaction that the caller commits and closes. It is not retried. */

@@ -8,12 +8,20 @@ import java.util.Objects;
 
 /** An XQuery with its variables and options. Each method returns a changed copy, so a query can be shared. */
 public final class Query {
+    final String isolation;
+
     private final Map<String, Object> members;
     private final Map<String, Object> variables;
     private final ReadOptions read;
     private final Duration timeout;
 
-    private Query(Map<String, Object> members, Map<String, Object> variables, ReadOptions read, Duration timeout) {
+    private Query(
+            Map<String, Object> members,
+            Map<String, Object> variables,
+            ReadOptions read,
+            Duration timeout,
+            String isolation) {
+        this.isolation = isolation;
         this.members = members;
         this.variables = variables;
         this.read = read;
@@ -22,7 +30,7 @@ public final class Query {
 
     /** Wraps the text of a query. Pass values with {@link #bind}, never by concatenation. */
     public static Query of(String text) {
-        return new Query(Map.of("query", text), Map.of(), ReadOptions.defaults(), null);
+        return new Query(Map.of("query", text), Map.of(), ReadOptions.defaults(), null, "serializable");
     }
 
     /**
@@ -33,7 +41,8 @@ public final class Query {
      *     (a sequence), or null (the empty sequence)
      */
     public Query bind(String name, Object value) {
-        return new Query(members, Arguments.with(variables, name, Variables.encode(name, value)), read, timeout);
+        Map<String, Object> bound = Arguments.with(variables, name, Variables.encode(name, value));
+        return new Query(members, bound, read, timeout, isolation);
     }
 
     /** Sets the container that {@code collection()} reads. */
@@ -76,12 +85,17 @@ public final class Query {
 
     /** Selects the snapshot and the shard key. */
     public Query read(ReadOptions options) {
-        return new Query(members, variables, Objects.requireNonNull(options, "options"), timeout);
+        return new Query(members, variables, Objects.requireNonNull(options, "options"), timeout, isolation);
     }
 
     /** Replaces the client's request timeout. The maximum is 10 minutes. */
     public Query timeout(Duration limit) {
-        return new Query(members, variables, read, Arguments.timeout(limit));
+        return new Query(members, variables, read, Arguments.timeout(limit), isolation);
+    }
+
+    /** Runs an update with snapshot instead of serializable isolation, if it gets its own transaction. */
+    public Query snapshotIsolation() {
+        return new Query(members, variables, read, timeout, "snapshot");
     }
 
     Duration timeoutIn(Settings settings) {
@@ -97,6 +111,6 @@ public final class Query {
     }
 
     private Query with(String name, Object value) {
-        return new Query(Arguments.with(members, name, value), variables, read, timeout);
+        return new Query(Arguments.with(members, name, value), variables, read, timeout, isolation);
     }
 }

@@ -10,7 +10,10 @@ public final class ReadOptions {
         this.parameters = parameters;
     }
 
-    /** Reads linearizably, and falls back to a stale result during an outage. */
+    /**
+     * Reads linearizably. If no reachable node has a quorum, {@code get} and {@code query} fall back to a result that
+     * reports its staleness, and other calls fail.
+     */
     public static ReadOptions defaults() {
         return new ReadOptions(Map.of());
     }
@@ -34,5 +37,9 @@ public final class ReadOptions {
     /** Returns a copy that sees only the documents with this shard key. */
     public ReadOptions shardKey(String key) {
         return new ReadOptions(Arguments.with(parameters, "shardKey", key));
+    }
+
+    ReadOptions withoutFallback() {
+        return new ReadOptions(Arguments.with(parameters, "consistency", "strong"));
     }
 }

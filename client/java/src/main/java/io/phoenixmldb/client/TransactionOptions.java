@@ -13,14 +13,19 @@ public final class TransactionOptions {
         this.conflictRetries = conflictRetries;
     }
 
-    /** Selects snapshot isolation, the server's timeout, and 20 retries after conflicts. */
+    /** Selects serializable isolation, the server's timeout, and 20 retries after conflicts. */
     public static TransactionOptions defaults() {
-        return new TransactionOptions(Map.of("isolation", "snapshot"), 20);
+        return new TransactionOptions(Map.of("isolation", "serializable"), 20);
     }
 
     /** Selects serializable isolation, under which reads also conflict with concurrent writes. */
     public TransactionOptions serializable() {
         return with("isolation", "serializable");
+    }
+
+    /** Selects snapshot isolation, under which only writes conflict with each other. */
+    public TransactionOptions snapshot() {
+        return with("isolation", "snapshot");
     }
 
     /** Rejects writes, and reads for update. */
@@ -39,7 +44,7 @@ public final class TransactionOptions {
         return new TransactionOptions(members, retries);
     }
 
-    private TransactionOptions with(String name, Object value) {
+    TransactionOptions with(String name, Object value) {
         return new TransactionOptions(Arguments.with(members, name, value), conflictRetries);
     }
 }

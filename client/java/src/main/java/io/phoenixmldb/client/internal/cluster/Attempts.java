@@ -29,6 +29,7 @@ final class Attempts {
     private final NodePool nodes;
     private final Background background;
     private volatile boolean hasSeenClusterHeader;
+    private volatile boolean hasSeenProxy;
 
     Attempts(String authorization, ConnectionPool connections, NodePool nodes, Background background) {
         this.authorization = authorization;
@@ -51,6 +52,10 @@ final class Attempts {
             Response response = exchange.send(request.method, request.target(), headers, request.body);
             if (clusterOf(response).map(named -> nodes.identified(node, named)).orElse(false)) {
                 hasSeenClusterHeader = true;
+            }
+            // A node sends neither header.
+            if (response.header("Server").isPresent() || response.header("Via").isPresent()) {
+                hasSeenProxy = true;
             }
             if (response.status() >= 300) {
                 throw rejection(request, response, exchange.wasSent());
@@ -77,6 +82,10 @@ final class Attempts {
     /** Whether the cluster is recent enough to identify itself to callers without credentials. */
     boolean hasSeenClusterHeader() {
         return hasSeenClusterHeader;
+    }
+
+    boolean hasSeenProxy() {
+        return hasSeenProxy;
     }
 
     static Optional<String> clusterOf(Response response) {

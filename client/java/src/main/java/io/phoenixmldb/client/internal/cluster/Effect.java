@@ -10,7 +10,7 @@ public enum Effect {
     UPDATE,
     /** A write in a transaction that the node runs. Its write ID identifies a commit, but a failure is not recorded. */
     PATCH,
-    /** Like a patch, for an update. It is repeated only if it may have committed; otherwise, the caller takes over. */
+    /** Like a patch, for an update. It is also repeated after a conflict, an abort or a timeout. */
     AUTOCOMMIT,
     COMMIT
 }

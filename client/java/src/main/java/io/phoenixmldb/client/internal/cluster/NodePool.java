@@ -107,6 +107,16 @@ final class NodePool {
         return node;
     }
 
+    /** Describes the pool for the decision after a failure of this node. */
+    synchronized RetryState.Alternatives alternativesTo(Node node, RetryState state) {
+        if (entries.size() == 1) {
+            return RetryState.Alternatives.NONE;
+        }
+        boolean hasUntried = entries.values().stream()
+                .anyMatch(entry -> entry.isHealthy() && !entry.node.equals(node) && !state.wasTried(entry.node));
+        return hasUntried ? RetryState.Alternatives.UNTRIED : RetryState.Alternatives.EXHAUSTED;
+    }
+
     /** Picks a healthy node, or the one that failed longest ago if there is none. */
     synchronized Choice pick(Node preferred, RetryState state) {
         List<Entry> healthy = entries.values().stream().filter(Entry::isHealthy).toList();

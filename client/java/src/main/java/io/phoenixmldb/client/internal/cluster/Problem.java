@@ -64,6 +64,10 @@ public record Problem(
         return is("NO_QUORUM", "SHARD_UNAVAILABLE", "CLOCK_UNAVAILABLE", "CONTROL_UNAVAILABLE", "READ_ONLY", "FORMING");
     }
 
+    boolean hasLostQuorum() {
+        return is("NO_QUORUM") && !isTransient();
+    }
+
     boolean reportsSilentPeers() {
         return is("NO_QUORUM") && countNames("silent") > 0;
     }

@@ -26,8 +26,12 @@ public final class Request {
     Node preferred;
     boolean inTransaction;
     boolean anonymous;
+    boolean mayFallBack;
 
     private Document document;
+    private boolean readsDocuments;
+    private boolean marksStale;
+    private String optionalParameter;
     private final String path;
     private final Map<String, Object> parameters = new LinkedHashMap<>();
 
@@ -40,6 +44,12 @@ public final class Request {
     public Request parameter(String name, Object value) {
         parameters.compute(name, (key, previous) -> value);
         return this;
+    }
+
+    /** Sets a URL parameter that is left out if a node rejects it. */
+    public Request optionalParameter(String name, Object value) {
+        optionalParameter = name;
+        return parameter(name, value);
     }
 
     public Request parameters(Map<String, ?> values) {
@@ -69,6 +79,18 @@ public final class Request {
     public Request writes(Effect kind, WriteSession numbering) {
         effect = kind;
         session = numbering;
+        return this;
+    }
+
+    /** Marks a read of documents, which is strong unless it has the parameter {@code consistency}. */
+    public Request readsDocuments() {
+        readsDocuments = true;
+        return this;
+    }
+
+    /** Marks a read whose result carries the stale mark, and which may therefore fall back to a stale one. */
+    public Request marksStale() {
+        marksStale = true;
         return this;
     }
 
@@ -107,6 +129,21 @@ public final class Request {
     Request anonymous() {
         anonymous = true;
         return this;
+    }
+
+    /** Names the default, because up to version 0.6.0 a node would otherwise fall back by itself. */
+    void applyDefaultConsistency() {
+        if (readsDocuments && !inTransaction && parameters.putIfAbsent("consistency", "strong") == null) {
+            mayFallBack = marksStale;
+        }
+    }
+
+    /** Removes the optional parameter if the failure rejects it, and returns whether it did. */
+    boolean dropRejectedParameter(Failure failure) {
+        return optionalParameter != null
+                && failure.is("INVALID_ARGUMENT")
+                && failure.problem.detail().contains(optionalParameter)
+                && parameters.remove(optionalParameter) != null;
     }
 
     /** The document whose leader gets the first attempt. A transaction has its node, and a stale read needs none. */

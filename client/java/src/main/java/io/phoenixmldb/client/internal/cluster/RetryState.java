@@ -5,7 +5,9 @@ import java.time.Duration;
 import java.util.HashMap;
 import java.util.HashSet;
 import java.util.LinkedHashMap;
+import java.util.List;
 import java.util.Map;
+import java.util.Optional;
 import java.util.OptionalLong;
 import java.util.Set;
 import java.util.stream.Collectors;
@@ -19,6 +21,17 @@ final class RetryState {
     private static final Duration HEALTH_TIMEOUT = Duration.ofMillis(500);
 
     private static final int HEALTH_DOUBLINGS_MAX = 4;
+
+    /** A single address may be a load balancer, whose next node may have a quorum, so a stale read waits for these. */
+    private static final int BALANCER_ATTEMPTS = 3;
+
+    /** The other nodes of the pool. */
+    enum Alternatives {
+        NONE,
+        /** One that has not failed recently has not been tried in this call. */
+        UNTRIED,
+        EXHAUSTED
+    }
 
     private final Request request;
     private final Backoff backoff;
@@ -34,7 +47,14 @@ final class RetryState {
     private boolean hasSilentPeers;
     private boolean inDoubt;
     private boolean expired;
+    private boolean wasRelayed;
     private int silences;
+    private int failures;
+
+    /** The failure of the strong read, once the call has fallen back to a stale one. */
+    private Problem noQuorum;
+
+    private Node staleNode;
 
     RetryState(Request request, Backoff backoff, Duration timeout) {
         this.request = request;
@@ -60,6 +80,18 @@ final class RetryState {
         return inDoubt;
     }
 
+    /** Notes an answer through a proxy, which may have delivered the request to another node first. */
+    void relayed() {
+        wasRelayed = true;
+    }
+
+    /** Returns the node that gets the stale read, once, when the call falls back to one. */
+    Optional<Node> takeStaleNode() {
+        Optional<Node> node = Optional.ofNullable(staleNode);
+        staleNode = null;
+        return node;
+    }
+
     Duration healthTimeout() {
         // An upload may saturate the link, and is expensive to repeat.
         int doublings = request.body.isLarge() ? HEALTH_DOUBLINGS_MAX : Math.min(silences, HEALTH_DOUBLINGS_MAX);
@@ -67,16 +99,21 @@ final class RetryState {
     }
 
     /** Records a failure. Returns the milliseconds until the next attempt, or nothing if the call ends. */
-    OptionalLong next(Node node, Failure failure, boolean canFollowLeader, boolean misrouted, Duration remaining) {
+    OptionalLong next(
+            Node node, Failure failure, boolean canFollowLeader, boolean misrouted, Alternatives others,
+            Duration left) {
         boolean firstOnNode = !wasTried(node);
         record(node, failure);
-        expired = remaining.isZero();
+        // An attempt that the deadline cuts off would turn a certain failure into an unknown outcome.
+        Duration remaining = request.effect == Effect.AUTOCOMMIT && !inDoubt ? left.minus(request.serverTimeout) : left;
+        expired = remaining.isZero() || remaining.isNegative();
         if (expired || isFinal(failure)) {
             return OptionalLong.empty();
         }
         // Once per node, because two nodes that name each other would otherwise be asked without a pause.
         boolean wasSkipped = failure.kind == Failure.Kind.SKIPPED || failure.kind == Failure.Kind.FOREIGN;
-        if (misrouted || (firstOnNode && canFollowLeader) || (wasSkipped && skipped.add(node))) {
+        boolean isNewlySkipped = wasSkipped && skipped.add(node);
+        if (seeksQuorum(others) || misrouted || (firstOnNode && canFollowLeader) || isNewlySkipped) {
             return OptionalLong.of(0);
         } else if (!backoff.allowsRetries()) {
             return OptionalLong.empty();
@@ -90,10 +127,17 @@ final class RetryState {
 
     /** The error that ends the call. Only {@code OUTCOME_UNKNOWN} admits that a write may have been applied. */
     ProblemException error() {
+        // An error has no place for the stale mark: a document that the minority lacks may well exist.
+        if (noQuorum != null) {
+            return new ProblemException(noQuorum, null);
+        }
         String attempts = reasons.entrySet().stream()
                 .map(tried -> tried.getKey().address() + " (" + tried.getValue() + ")")
                 .collect(Collectors.joining(", "));
-        if (inDoubt && !last.is("OUTCOME_UNKNOWN") && !isSettled()) {
+        // After these failures, no node has looked for an earlier delivery of the write.
+        boolean isUnchecked = last.problem == null || last.problem.isRetryable() || last.is("DEADLINE_EXCEEDED");
+        boolean mayBeApplied = inDoubt || (wasRelayed && isUnchecked && request.effect != Effect.NONE);
+        if (mayBeApplied && !last.is("OUTCOME_UNKNOWN") && !isSettled()) {
             return unknownOutcome(attempts, last.getCause());
         }
         Problem problem = last.problem != null ? last.problem : outage;
@@ -115,6 +159,7 @@ final class RetryState {
 
     private void record(Node node, Failure failure) {
         last = failure;
+        failures++;
         reasons.put(node, failure.getMessage());
         inDoubt |= leavesInDoubt(failure);
         silences += failure.kind == Failure.Kind.SILENT ? 1 : 0;
@@ -135,7 +180,30 @@ final class RetryState {
                 : failure.mayHaveRun && request.effect != Effect.NONE;
     }
 
+    /** Whether a read goes on at once: to a node that may have a quorum, or as a stale read if there is none. */
+    private boolean seeksQuorum(Alternatives others) {
+        if (request.effect != Effect.NONE || request.inTransaction || noQuorum != null) {
+            return false;
+        }
+        // A node that is starting or stopping has no quorum to offer either.
+        List<Node> serving =
+                answers.keySet().stream().filter(node -> !answers.get(node).is("FORMING", "SHUTTING_DOWN")).toList();
+        if (serving.isEmpty() || !serving.stream().map(answers::get).allMatch(Problem::hasLostQuorum)) {
+            return false;
+        } else if (others == Alternatives.UNTRIED) {
+            return true;
+        } else if (request.mayFallBack && (others == Alternatives.EXHAUSTED || failures >= BALANCER_ATTEMPTS)) {
+            staleNode = serving.get(0);
+            noQuorum = answers.get(staleNode);
+        }
+        return request.mayFallBack;
+    }
+
     private boolean maySucceedAfter(Problem problem) {
+        if (request.effect == Effect.AUTOCOMMIT
+                && (problem.endsTransaction() || problem.is("DEADLINE_EXCEEDED", "TXN_NOT_FOUND"))) {
+            return true;
+        }
         // A repetition either replays the commit that is in doubt, or runs in a new transaction.
         boolean replays = inDoubt && (request.effect == Effect.PATCH || request.effect == Effect.AUTOCOMMIT);
         return problem.isRetryable() || (replays && (problem.endsTransaction() || problem.leavesInDoubt()));
@@ -146,7 +214,6 @@ final class RetryState {
         return (request.inTransaction && failure.is("NOT_LEADER"))
                 || (failure.problem != null && !maySucceedAfter(failure.problem))
                 || (inDoubt && request.effect == Effect.UPDATE)
-                || (!inDoubt && request.effect == Effect.AUTOCOMMIT)
                 || !request.body.canRepeat();
     }
 
@@ -154,7 +221,7 @@ final class RetryState {
         Problem problem = failure.problem;
         // A node that is down must not end the wait for one that is starting or electing a leader.
         boolean waiting = problem != null
-                ? problem.isTransient()
+                ? problem.isTransient() || problem.is("TXN_CONFLICT")
                 : !failure.mayHaveRun && answers.values().stream().anyMatch(Problem::isTransient);
         if (!waiting && backoff.isExhausted()) {
             return OptionalLong.empty();

@@ -8,6 +8,7 @@ import javax.net.ssl.SSLContext;
 /** The validated settings of a client. The authorization header and the TLS context may be null. */
 public record Settings(
         List<Node> seeds,
+        boolean hasUrl,
         boolean discovery,
         String authorization,
         SSLContext tls,

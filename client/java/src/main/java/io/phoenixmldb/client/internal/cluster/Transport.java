@@ -32,6 +32,7 @@ public final class Transport {
     public <T> T send(Request request, ResponseReader<T> reader) throws ProblemException {
         Duration timeout = Objects.requireNonNullElse(request.timeout, settings.requestTimeout());
         request.parameter("timeout", Objects.requireNonNullElse(request.serverTimeout, timeout).toMillis() + "ms");
+        request.applyDefaultConsistency();
         var state = new RetryState(request, Backoff.afterFailures(settings.maxRetries()), timeout);
         Deadline deadline = Deadline.after(timeout);
         Node routed = request.routedBy().flatMap(nodes::route).orElse(null);
@@ -52,11 +53,20 @@ public final class Transport {
                     Node node = choice.node();
                     Node leader = learnFrom(node, failure, deadline);
                     request.prefer(leader);
+                    if (request.dropRejectedParameter(failure)) {
+                        continue;
+                    }
+                    if (failure.kind == Failure.Kind.ANSWERED && (settings.hasUrl() || attempts.hasSeenProxy())) {
+                        state.relayed();
+                    }
                     boolean misrouted = node.equals(routed) && !state.wasTried(node) && failure.isTurnedAway();
                     if (misrouted) {
                         nodes.forgetLeader(node);
                     }
-                    OptionalLong delayMs = state.next(node, failure, leader != null, misrouted, deadline.remaining());
+                    OptionalLong delayMs = state.next(
+                            node, failure, leader != null, misrouted, nodes.alternativesTo(node, state),
+                            deadline.remaining());
+                    state.takeStaleNode().ifPresent(stale -> request.prefer(stale).parameter("consistency", "stale"));
                     if (!isCancelled()) {
                         pause(delayMs.orElseThrow(state::error));
                     }

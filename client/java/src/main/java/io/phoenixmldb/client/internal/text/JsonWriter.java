@@ -1,5 +1,7 @@
 package io.phoenixmldb.client.internal.text;
 
+import java.math.BigDecimal;
+import java.math.BigInteger;
 import java.util.Collection;
 import java.util.HexFormat;
 import java.util.Map;
@@ -9,6 +11,9 @@ import java.util.function.Consumer;
 public final class JsonWriter {
     /** Stops a collection that contains itself before the stack overflows. */
     private static final int DEPTH_MAX = 500;
+
+    /** Beyond this, writing out the zeros of an exponent would take unreasonable space. */
+    private static final int PLAIN_SCALE_MAX = 1000;
 
     private final StringBuilder out = new StringBuilder();
     private final char unescapedMax;
@@ -44,8 +49,12 @@ public final class JsonWriter {
             });
         } else if (value instanceof Collection<?> items) {
             commaSeparated('[', items, ']', item -> value(item, depth + 1));
+        } else if (value instanceof BigDecimal number) {
+            // With an exponent, a number in a variable would become an xs:double.
+            out.append(Math.abs((long) number.scale()) <= PLAIN_SCALE_MAX ? number.toPlainString() : number.toString());
         } else if (value == null
                 || value instanceof Boolean
+                || value instanceof BigInteger
                 || value instanceof Number number && Double.isFinite(number.doubleValue())) {
             out.append(value);
         } else {
