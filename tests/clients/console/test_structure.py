@@ -38,8 +38,8 @@ def test_paths_values_and_bars_link_to_queries(page: Page, cluster: Cluster, sys
 def test_json_values_of_any_type_link_to_their_documents(page: Page, cluster: Cluster, container: str) -> None:
     for number, maker in enumerate(["acme", "acme", {"name": "acme"}, ["acme"]]):
         put(page, cluster.url(), container, f"{number}.json", json.dumps({"active": number == 0, "maker": maker}))
-    for link, found in [("false", 3), ("acme 2", 2)]:
-        open_structure(page, cluster, container).get_by_role("link", name=link).click()
+    for link, found in [("false", 3), ("acme", 2)]:
+        open_structure(page, cluster, container).get_by_role("link", name=link).first.click()
         expect(editor(page)).to_contain_text("subsequence")
         page.keyboard.press("ControlOrMeta+Enter")
         expect(items(page)).to_have_count(found)

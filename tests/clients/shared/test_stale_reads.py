@@ -94,13 +94,14 @@ def test_a_real_minority_stays_readable_and_says_so(
     driver.call("createContainer", container=container_name)
     driver.call("put", **document, content="<a/>")
     survivor, *others = disrupted_cluster.nodes
-    stale_get = ("get", container_name, "a.xml", "--consistency", "stale", "--endpoint", survivor.address)
-    wait_until(lambda: disrupted_cluster.run_cli(*stale_get).returncode == 0, "a stale read of the document")
+    count = f"count(collection('{container_name}'))"
+    stale_count = ("query", count, "--consistency", "stale", "--endpoint", survivor.address)
+    wait_until(lambda: disrupted_cluster.run_cli(*stale_count).stdout.strip() == "1", "a stale read of the document")
     for node in others:
         node.kill()
 
     wait_until(lambda: driver.call("get", **document)["stale"], "the end of the survivor's leases")
-    counted = driver.call("query", query=f"count(collection('{container_name}'))")
+    counted = driver.call("query", query=count)
     assert (counted["items"], counted["stale"]) == (["1"], True)
     for op, arguments in [("exists", document), ("update", {"query": f"delete node doc('{container_name}/a.xml')"})]:
         with pytest.raises(DriverError, match=r"^NO_QUORUM"):
