@@ -211,7 +211,12 @@ impl Client {
         name: &str,
         settings: ContainerSettings,
     ) -> Result<ContainerInfo, ClientError> {
-        let message = UpdateContainerRequest { name: name.to_owned(), settings: Some(settings), call_id: call_id() };
+        let message = UpdateContainerRequest {
+            name: name.to_owned(),
+            settings: Some(settings),
+            call_id: call_id(),
+            ..Default::default()
+        };
         let updated = self.run_on_container(|channel| {
             let request = self.request(message.clone());
             async move { Ok(containers(channel).update_container(request).await?.into_inner().container) }

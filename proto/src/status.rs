@@ -58,11 +58,18 @@ pub enum ErrorClass {
     ContextItemAbsent,
     /// Within `QUERY_DYNAMIC`: the output method cannot serialize a map.
     MapNotSerializable,
+    /// Within `REFUSED`: a setting would delete existing data. The field `consequence` says which.
+    ConfirmationRequired,
 }
 
 impl ErrorClass {
-    const ALL: [Self; 4] =
-        [Self::InvalidIndexDefinition, Self::ResourceAccessDenied, Self::ContextItemAbsent, Self::MapNotSerializable];
+    const ALL: [Self; 5] = [
+        Self::InvalidIndexDefinition,
+        Self::ResourceAccessDenied,
+        Self::ContextItemAbsent,
+        Self::MapNotSerializable,
+        Self::ConfirmationRequired,
+    ];
 
     /// The value of `error_class` in the metadata. It never changes.
     #[must_use]
@@ -72,6 +79,7 @@ impl ErrorClass {
             Self::ResourceAccessDenied => "RESOURCE_ACCESS_DENIED",
             Self::ContextItemAbsent => "CONTEXT_ITEM_ABSENT",
             Self::MapNotSerializable => "MAP_NOT_SERIALIZABLE",
+            Self::ConfirmationRequired => "CONFIRMATION_REQUIRED",
         }
     }
 }

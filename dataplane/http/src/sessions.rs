@@ -53,7 +53,7 @@ pub(crate) async fn prepare_container(services: &Services) -> Result<(), Problem
     let create = CreateContainerRequest { name: name.clone(), if_not_exists: true, ..Default::default() };
     services.create_container(create).await?;
     let settings = Some(ContainerSettings { expire_after_ms: Some(SESSION_IDLE_MS_MAX), ..Default::default() });
-    services.update_container(UpdateContainerRequest { name, settings, call_id: None }).await?;
+    services.update_container(UpdateContainerRequest { name, settings, ..Default::default() }).await?;
     Ok(())
 }
 

@@ -230,7 +230,13 @@ impl Api {
     /// All attempts need the same call ID. Otherwise, one that has timed out can arrive late and undo the next change.
     pub async fn update_container(&self, name: &str, settings: v1::ContainerSettings, call_id: u128) -> Result<()> {
         let call_id = Some(Bytes::copy_from_slice(&call_id.to_be_bytes()));
-        let request = v1::UpdateContainerRequest { name: name.to_owned(), settings: Some(settings), call_id };
+        let request = v1::UpdateContainerRequest {
+            name: name.to_owned(),
+            settings: Some(settings),
+            call_id,
+            confirm: true,
+            check: None,
+        };
         self.unary(self.containers().update_container(self.request(request))).await.map(drop)
     }
 

@@ -178,7 +178,7 @@ pub(crate) async fn update(context: Context, mut body: RequestBody) -> Result<Re
         }
     }
     let settings = Some(ContainerSettings { history_ms, expire_after_ms });
-    let mut request = UpdateContainerRequest { name: context.container(), settings, call_id: None };
+    let mut request = UpdateContainerRequest { name: context.container(), settings, ..Default::default() };
     request.call_id = call_id(&context, &request).await?;
     let outcome = context.services.update_container(request).await?.into_inner();
     Ok(json::ok(&view(outcome.container.unwrap_or_default(), false)))
