@@ -153,7 +153,7 @@ impl Client {
         if located.shard_key_path.is_empty() {
             return Ok(located);
         }
-        let read = ReadOptions { consistency: Consistency::Unspecified, ..ReadOptions::default() };
+        let read = ReadOptions { consistency: Consistency::Strong, ..ReadOptions::default() };
         let found = self.document_exists_with_options(container, name, read).await?;
         match found.document.and_then(|document| document.placed_by) {
             Some(hash) => self.locate_any(container, "", Some(hash)).await,

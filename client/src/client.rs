@@ -5,13 +5,14 @@ use crate::connection::{Connection, Settings};
 use crate::discovery::Discovery;
 use crate::encryption::connector;
 use crate::error::ClientError;
+use crate::fallback::Fallback;
 use crate::history::{Effect, Failure, History};
 use crate::incarnation::{LocalCalls, is_wrong_cluster};
 use crate::leader_cache::LeaderCache;
 use crate::options::{ClusterClientOptions, RetryPolicy};
 use crate::pool::Pool;
 use crate::retry::{self, Backoff, Minority};
-use crate::session::Session;
+use crate::session::{Session, Ticket};
 use crate::sign_in::Channel;
 use futures::future::BoxFuture;
 use futures::{FutureExt, TryFutureExt};
@@ -33,6 +34,8 @@ pub struct Client {
     pub(crate) retries_without_quorum: bool,
     /// See [`Client::for_container_id`].
     container_id: Option<u64>,
+    /// See [`Client::for_one_put`].
+    put: Option<Arc<Ticket>>,
 }
 
 impl std::fmt::Debug for Client {
@@ -43,7 +46,7 @@ impl std::fmt::Debug for Client {
 
 pub(crate) struct Inner {
     pub(crate) pool: Arc<Pool>,
-    pub(crate) session: Session,
+    pub(crate) session: Arc<Session>,
     pub(crate) leaders: LeaderCache,
     discovery: Discovery,
 }
@@ -89,7 +92,8 @@ impl Client {
             leaders: LeaderCache::default(),
             discovery: Discovery::default(),
         };
-        Self { inner: Arc::new(inner), options: Arc::new(options), retries_without_quorum: true, container_id: None }
+        let (inner, options) = (Arc::new(inner), Arc::new(options));
+        Self { inner, options, retries_without_quorum: true, container_id: None, put: None }
     }
 
     /// Returns a client that shares the connections and discovered nodes of this one, and follows `retry_policy` after
@@ -107,9 +111,24 @@ impl Client {
         Self { container_id: Some(id), ..self.clone() }
     }
 
+    /// A client for a job that repeats the put of one document. All its puts have one write ID, so at most one is applied.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn for_one_put(&self) -> Self {
+        Self { put: Some(self.put_ticket()), ..self.clone() }
+    }
+
+    /// The write ID for the put of a document.
+    pub(crate) fn put_ticket(&self) -> Arc<Ticket> {
+        self.put.clone().unwrap_or_else(|| Arc::new(self.inner.session.begin()))
+    }
+
     /// A clone with a longer request timeout, for a call that a node holds on purpose.
     pub(crate) fn with_extra_time(&self, extra: Duration) -> Self {
-        let request_timeout = self.options.request_timeout.saturating_add(extra);
+        self.with_timeout(self.options.request_timeout.saturating_add(extra))
+    }
+
+    pub(crate) fn with_timeout(&self, request_timeout: Duration) -> Self {
         Self { options: Arc::new(ClusterClientOptions { request_timeout, ..self.options().clone() }), ..self.clone() }
     }
 
@@ -144,7 +163,7 @@ impl Client {
         F: Fn(Channel) -> Fut + Send + Sync,
         Fut: Future<Output = Result<T, tonic::Status>> + Send,
     {
-        Ok(self.attempt_erased(preferred, Effect::None, call).await?.0)
+        Ok(self.attempt_erased(preferred, Effect::None, None, call).await?.0)
     }
 
     /// Like [`Client::run`], for a call that reports the state of a node.
@@ -154,7 +173,7 @@ impl Client {
         F: Fn(Channel) -> Fut + Send + Sync,
         Fut: Future<Output = Result<T, tonic::Status>> + Send,
     {
-        Ok(self.attempt_erased(None, Effect::Report, call).await?.0)
+        Ok(self.attempt_erased(None, Effect::Report, None, call).await?.0)
     }
 
     /// Like [`Client::run`]. Also returns the address of the node that has answered.
@@ -164,7 +183,7 @@ impl Client {
         F: Fn(Channel) -> Fut + Send + Sync,
         Fut: Future<Output = Result<T, tonic::Status>> + Send,
     {
-        self.attempt_erased(None, Effect::None, call).await
+        self.attempt_erased(None, Effect::None, None, call).await
     }
 
     /// Like [`Client::run_on`], beginning with the preferred node if it is healthy.
@@ -178,7 +197,22 @@ impl Client {
         F: Fn(Channel) -> Fut + Send + Sync,
         Fut: Future<Output = Result<T, tonic::Status>> + Send,
     {
-        self.attempt_erased(preferred, Effect::None, call).await
+        self.attempt_erased(preferred, Effect::None, None, call).await
+    }
+
+    /// Like [`Client::run_preferring`]. Begins the fallback once no node that responds has a quorum.
+    pub(crate) async fn run_with_fallback<T, F, Fut>(
+        &self,
+        preferred: Option<&str>,
+        fallback: Option<&Fallback>,
+        call: F,
+    ) -> Result<(T, String), ClientError>
+    where
+        T: Send + 'static,
+        F: Fn(Channel) -> Fut + Send + Sync,
+        Fut: Future<Output = Result<T, tonic::Status>> + Send,
+    {
+        self.attempt_erased(preferred, Effect::None, fallback, call).await
     }
 
     /// Like [`Client::run`], for a write with a number.
@@ -190,7 +224,7 @@ impl Client {
         F: Fn(Channel) -> Fut + Send + Sync,
         Fut: Future<Output = Result<T, tonic::Status>> + Send,
     {
-        Ok(self.attempt_erased(preferred, Effect::Once, call).await?.0)
+        Ok(self.attempt_erased(preferred, Effect::Once, None, call).await?.0)
     }
 
     /// Like [`Client::run_write`], for a stream.
@@ -199,7 +233,7 @@ impl Client {
         F: Fn(Channel) -> Fut,
         Fut: Future<Output = Result<T, tonic::Status>>,
     {
-        Ok(self.attempt(preferred, Effect::OnceAsStream, call).await?.0)
+        Ok(self.attempt(preferred, Effect::OnceAsStream, None, call).await?.0)
     }
 
     /// The time for the whole stream of a document: the most that nodes allow.
@@ -214,7 +248,7 @@ impl Client {
         F: Fn(Channel) -> Fut + Send + Sync,
         Fut: Future<Output = Result<T, tonic::Status>> + Send,
     {
-        Ok(self.attempt_erased(None, Effect::OnceToContainer, call).await?.0)
+        Ok(self.attempt_erased(None, Effect::OnceToContainer, None, call).await?.0)
     }
 
     /// Like [`Client::run`], for a call that must not be applied twice. It is sent again only after a refusal which
@@ -225,7 +259,7 @@ impl Client {
         F: Fn(Channel) -> Fut + Send + Sync,
         Fut: Future<Output = Result<T, tonic::Status>> + Send,
     {
-        Ok(self.attempt_erased(preferred, Effect::Unknown, call).await?.0)
+        Ok(self.attempt_erased(preferred, Effect::Unknown, None, call).await?.0)
     }
 
     /// Like [`Client::attempt`], with the types of the call erased. Otherwise the retry loop would be compiled once per
@@ -234,6 +268,7 @@ impl Client {
         &self,
         preferred: Option<&str>,
         effect: Effect,
+        fallback: Option<&Fallback>,
         call: F,
     ) -> Result<(T, String), ClientError>
     where
@@ -242,7 +277,7 @@ impl Client {
         Fut: Future<Output = Result<T, tonic::Status>> + Send,
     {
         let erased = |channel| call(channel).map_ok(|answer| Box::new(answer) as AnyAnswer).boxed();
-        let (answer, node) = self.attempt_any(preferred, effect, &erased).await?;
+        let (answer, node) = self.attempt_any(preferred, effect, fallback, &erased).await?;
         Ok((*answer.downcast().expect("the answer is the one that `call` returned"), node))
     }
 
@@ -250,15 +285,17 @@ impl Client {
         &'a self,
         preferred: Option<&'a str>,
         effect: Effect,
+        fallback: Option<&'a Fallback>,
         call: &'a AnyCall<'_>,
     ) -> BoxFuture<'a, Result<(AnyAnswer, String), ClientError>> {
-        self.attempt(preferred, effect, call).boxed()
+        self.attempt(preferred, effect, fallback, call).boxed()
     }
 
     async fn attempt<T, F, Fut>(
         &self,
         preferred: Option<&str>,
         effect: Effect,
+        fallback: Option<&Fallback>,
         call: F,
     ) -> Result<(T, String), ClientError>
     where
@@ -299,7 +336,7 @@ impl Client {
                 continue;
             }
             let failure = history.add(&node.address, &status);
-            let Failure { ref error, is_unreachable, is_first, mut is_retryable, passes, .. } = failure;
+            let Failure { ref error, is_unreachable, is_first, mut is_retryable, mut passes, .. } = failure;
             if is_unreachable {
                 pool.failed(&node.address);
             } else {
@@ -310,6 +347,10 @@ impl Client {
                 }
             }
             hint = error.get("leader_address").map(str::to_owned);
+            let fallback = fallback.filter(|fallback| !fallback.has_begun());
+            if fallback.is_some() && matches!(error.code, Code::NotLeader | Code::Forming) {
+                minority.exclude(&node.address);
+            }
             // A node that names the leader has not failed: the leader is asked at once. Each node may do so once, or
             // two nodes that name each other would be asked without a pause.
             if error.code == Code::NotLeader && hint.is_some() && is_first {
@@ -327,15 +368,23 @@ impl Client {
                 }
             }
             // The nodes that this one misses may be frozen, so the call goes only to a node that answers a check.
-            if is_retryable && repeats && retry::is_from_minority(error) {
+            let lacks_clock = fallback.is_some() && error.code == Code::ClockUnavailable;
+            if is_retryable && (repeats || fallback.is_some()) && (retry::is_from_minority(error) || lacks_clock) {
                 let is_new = minority.add(&node.address, error);
-                hint = pool.responsive_node(&minority.addresses, last_pause).await;
+                hint = pool.responsive_node(&minority.excluded, last_pause).await;
                 if hint.is_some() && is_new && Instant::now() < deadline {
                     continue;
                 }
                 if hint.is_none() {
                     is_retryable = self.retries_without_quorum || passes || minority.adds_up_to_majority();
                     hint = Some(minority.addresses[history.tried.len() % minority.addresses.len()].clone());
+                    if let Some(fallback) = fallback {
+                        if !repeats || begun.elapsed() >= minority.recovery_time(passes).min(timeout / 4) {
+                            fallback.begin(error);
+                            continue;
+                        }
+                        (is_retryable, passes) = (true, true);
+                    }
                 }
             }
             let wait = match (is_retryable, passes) {

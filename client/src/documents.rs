@@ -69,11 +69,12 @@ pub struct MetadataChange {
 }
 
 /// Options for reading a document. By default, a read returns the latest version in its original format, and is
-/// linearizable while the shard has a quorum.
+/// linearizable while any reachable node has a quorum.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ReadOptions {
-    /// Read consistency. If unspecified, a shard without a quorum returns its last replicated state and marks the
-    /// response as stale.
+    /// Read consistency. If unspecified, the read is strong, unless every reachable node reports `NO_QUORUM`: it then
+    /// returns the last replicated state, and `read` in the response marks it as stale. A document that this state lacks
+    /// is reported as `NO_QUORUM`, not as missing. Specify [`Consistency::Strong`] if the result feeds a write or a copy.
     pub consistency: Consistency,
     /// Read the document as of this timestamp, within the last 20 minutes or the container's history. Older
     /// timestamps fail with `TIMESTAMP_TOO_OLD`.
@@ -98,6 +99,13 @@ pub struct ListOptions {
     pub consistency: Consistency,
     /// List the documents as of this timestamp, within the last 20 minutes or the container's history.
     pub at_timestamp: Option<u64>,
+}
+
+/// Options for changing the settings of a container.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct UpdateOptions {
+    /// Apply the settings even if they delete existing documents or versions.
+    pub confirm: bool,
 }
 
 /// Refuses a document that is longer than any node accepts, before it is sent.
@@ -204,19 +212,35 @@ impl Client {
     /// Changes the settings that are `Some`, and keeps the others; `Some(0)` turns one off. Like
     /// [`Client::put_document_with`], the request is applied at most once.
     ///
-    /// Errors: `CONTAINER_NOT_FOUND`; `INVALID_ARGUMENT` for a period below one second or above 100 years; `UNSUPPORTED` if
-    /// the node runs release 0.3.0 or older.
+    /// Errors: `CONTAINER_NOT_FOUND`; `INVALID_ARGUMENT` for a period below one second or above 100 years; `REFUSED` with
+    /// the class [`ConfirmationRequired`](crate::ErrorClass::ConfirmationRequired) if the settings would delete existing
+    /// documents or versions; `UNSUPPORTED` if the node runs release 0.3.0 or older.
     pub async fn update_container(
         &self,
         name: &str,
         settings: ContainerSettings,
     ) -> Result<ContainerInfo, ClientError> {
-        let message = UpdateContainerRequest {
-            name: name.to_owned(),
-            settings: Some(settings),
-            call_id: call_id(),
-            ..Default::default()
-        };
+        self.update_container_with(name, settings, UpdateOptions::default()).await
+    }
+
+    /// Like [`Client::update_container`], with options.
+    pub async fn update_container_with(
+        &self,
+        name: &str,
+        settings: ContainerSettings,
+        UpdateOptions { confirm }: UpdateOptions,
+    ) -> Result<ContainerInfo, ClientError> {
+        let (name, settings) = (name.to_owned(), Some(settings));
+        self.send_update(UpdateContainerRequest { name, settings, call_id: call_id(), confirm, check: None }).await
+    }
+
+    /// Fails as [`Client::update_container`] would, and changes nothing. Releases up to 0.6.0 do not check the settings.
+    pub async fn check_container_settings(&self, name: &str, settings: ContainerSettings) -> Result<(), ClientError> {
+        let message = UpdateContainerRequest { name: name.to_owned(), check: Some(settings), ..Default::default() };
+        self.send_update(message).await.map(drop)
+    }
+
+    async fn send_update(&self, message: UpdateContainerRequest) -> Result<ContainerInfo, ClientError> {
         let updated = self.run_on_container(|channel| {
             let request = self.request(message.clone());
             async move { Ok(containers(channel).update_container(request).await?.into_inner().container) }
@@ -283,18 +307,20 @@ impl Client {
         put: PutDocumentRequest,
         content: Bytes,
     ) -> Result<PutDocumentResponse, ClientError> {
+        // A proxy may have delivered the message to another node too, so the stream must have the same write ID.
+        let client = self.for_one_put();
         if content.len() <= DOCUMENT_BYTES_MAX {
-            match self.put_message(PutDocumentRequest { content: content.clone(), ..put.clone() }).await {
+            match client.put_message(PutDocumentRequest { content: content.clone(), ..put.clone() }).await {
                 // Only the node knows the size of the stored form, which can be many times that of the text.
                 Err(error) if error.code() == Some(Code::TooLarge) => {}
                 answer => return answer,
             }
         }
-        Box::pin(self.put_stream(put, || Ok(std::io::Cursor::new(content.clone())))).await
+        Box::pin(client.put_stream(put, || Ok(std::io::Cursor::new(content.clone())))).await
     }
 
     async fn put_message(&self, message: PutDocumentRequest) -> Result<PutDocumentResponse, ClientError> {
-        let ticket = self.inner.session.begin();
+        let ticket = self.put_ticket();
         let leader = self.leader_of(&message.container, &message.name);
         self.run_write(leader.as_deref(), |channel| {
             let write_id = Some(ticket.write_id());
@@ -429,20 +455,19 @@ impl Client {
         consistency: Consistency,
         at_timestamp: Option<u64>,
     ) -> Result<GetDocumentsResponse, ClientError> {
-        let consistency = consistency.into();
-        let message = GetDocumentsRequest { container: container.to_owned(), names, consistency, at_timestamp };
-        self.run(None, |channel| {
-            let request = self.request(message.clone());
+        let read = self.run_read(None, consistency, |channel, consistency| {
+            let (container, names, consistency) = (container.to_owned(), names.clone(), consistency.into());
+            let request = self.request(GetDocumentsRequest { container, names, consistency, at_timestamp });
             async move { Ok(documents_client(channel).get_documents(request).await?.into_inner()) }
-        })
-        .await
+        });
+        Ok(read.await?.0)
     }
 
-    /// Returns whether a document exists.
+    /// Returns whether a document exists. The read is always strong.
     ///
-    /// Errors: `CONTAINER_NOT_FOUND`.
+    /// Errors: `CONTAINER_NOT_FOUND`; `NO_QUORUM`.
     pub async fn document_exists(&self, container: &str, name: &str) -> Result<bool, ClientError> {
-        Ok(self.document_exists_with(container, name, Consistency::Unspecified).await?.exists)
+        Ok(self.document_exists_with(container, name, Consistency::Strong).await?.exists)
     }
 
     /// Like [`Client::document_exists`], but also returns the document's version and whether the read was linearizable
@@ -472,11 +497,11 @@ impl Client {
             shard_key: options.shard_key,
         };
         let leader = self.reader_of(container, name, options.consistency);
-        self.run(leader.as_deref(), |channel| {
-            let request = self.request(message.clone());
+        let read = self.run_read(leader.as_deref(), options.consistency, |channel, consistency| {
+            let request = self.request(DocumentExistsRequest { consistency: consistency.into(), ..message.clone() });
             async move { Ok(documents_client(channel).document_exists(request).await?.into_inner()) }
-        })
-        .await
+        });
+        Ok(read.await?.0)
     }
 
     /// Deletes a document. Like [`Client::put_document_with`], the request is applied at most once.
@@ -536,11 +561,11 @@ impl Client {
             at_timestamp: options.at_timestamp,
             delimiter: String::new(),
         };
-        self.run(None, |channel| {
-            let request = self.request(message.clone());
+        let read = self.run_read(None, options.consistency, |channel, consistency| {
+            let request = self.request(ListDocumentsRequest { consistency: consistency.into(), ..message.clone() });
             async move { Ok(documents_client(channel).list_documents(request).await?.into_inner()) }
-        })
-        .await
+        });
+        Ok(read.await?.0)
     }
 }
 

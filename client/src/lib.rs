@@ -36,6 +36,7 @@
 //! | `client` | the client and its retry loop |
 //! | `attempt` | a single attempt, hedged to another node if the first is unresponsive |
 //! | `history` | the failed attempts of a call, and the error that results |
+//! | `fallback` | the fallback to a stale read when no node has a quorum |
 //! | [`retry`] | retry classification and backoff |
 //! | `encryption` | TLS connections |
 //! | `packed_items` | decoding of packed result items |
@@ -72,6 +73,7 @@ mod discovery;
 pub mod documents;
 mod encryption;
 pub mod error;
+mod fallback;
 mod history;
 mod incarnation;
 pub mod indexes;
@@ -102,6 +104,8 @@ mod attempts_test;
 mod changes_test;
 #[cfg(test)]
 mod discovery_test;
+#[cfg(test)]
+mod fallback_test;
 
 pub use admin::ContainerLayout;
 pub use client::Client;

@@ -7,6 +7,14 @@ pub(crate) const MESSAGE_BYTES_MAX: usize = phoenixmldb_types::limits::DOCUMENT_
 /// Time that a failed transaction waits for its rollback, in milliseconds. After that, it ends by its timeout.
 pub(crate) const ROLLBACK_WAIT_MS: u64 = 1_000;
 
+/// Time that running nodes have to find each other before a read falls back to a stale one, in milliseconds: a few
+/// heartbeats. During a partition between them, every read waits this long.
+pub(crate) const REJOIN_WAIT_MS: u64 = 500;
+
+/// Time that the timestamp oracle has to elect a leader before a read falls back to a stale one, in milliseconds: several
+/// election timeouts.
+pub(crate) const ORACLE_ELECTION_WAIT_MS: u64 = 3_000;
+
 /// Wait of a change feed for an event, in milliseconds: well below the idle timeouts of common proxies.
 pub(crate) const FEED_WAIT_MS_DEFAULT: u32 = 10_000;
 

@@ -5,15 +5,19 @@
 use crate::error::is_transport;
 use crate::limits::MESSAGE_BYTES_MAX;
 use crate::packed_items::unpack;
+use crate::retry::is_outage;
 use crate::sign_in::Channel;
 use crate::{Client, ClientError, Code};
+use futures::FutureExt;
+use futures::future::BoxFuture;
 use phoenixmldb_proto::PublicError;
 use phoenixmldb_proto::v1::query_service_client::QueryServiceClient;
 use phoenixmldb_proto::v1::{
-    DescribeContainerRequest, DescribeContainerResponse, ExecuteRequest, ExecuteResponse, ExplainRequest,
+    Consistency, DescribeContainerRequest, DescribeContainerResponse, ExecuteRequest, ExecuteResponse, ExplainRequest,
     KillQueryRequest, ListQueriesRequest, ListQueriesResponse, ListQueryStatisticsRequest, ListQueryStatisticsResponse,
     QueryOptions, QueryOrder, QuerySummary, ResultItem, Variable,
 };
+use tokio::time::Instant;
 use tonic::Streaming;
 
 /// The complete result of a query.
@@ -21,7 +25,7 @@ use tonic::Streaming;
 pub struct QueryResult {
     /// The result items, in order.
     pub items: Vec<ResultItem>,
-    /// The shards queried, the snapshot timestamp, the elapsed time, and whether the result is partial.
+    /// The shards queried, the snapshot timestamp, the elapsed time, and whether the result is stale or partial.
     pub summary: QuerySummary,
 }
 
@@ -31,6 +35,11 @@ pub struct QueryStream {
     ready: std::collections::VecDeque<ResultItem>,
     stream: Streaming<ExecuteResponse>,
     summary: Option<QuerySummary>,
+    /// Runs the query again. A node accepts a query before it knows whether it has a quorum, so its refusal can be the
+    /// first message of the stream. `None` once there is a message.
+    restart: Option<BoxFuture<'static, Result<Self, ClientError>>>,
+    /// Whether `restart` is running. It is kept here so that [`Self::next`] stays cancel safe.
+    is_restarting: bool,
 }
 
 impl QueryStream {
@@ -42,9 +51,18 @@ impl QueryStream {
             if let Some(item) = self.ready.pop_front() {
                 return Ok(Some(item));
             }
+            if self.is_restarting
+                && let Some(restart) = &mut self.restart
+            {
+                let restarted = restart.await;
+                self.restart = None;
+                *self = restarted?;
+                continue;
+            }
             let (message, mut items) = (self.stream.message().await, Vec::new());
             match message.and_then(|message| message.map(|message| unpack(message, &mut items)).transpose()) {
                 Ok(Some(summary)) => {
+                    self.restart = None;
                     self.ready = items.into();
                     self.summary = summary.or_else(|| self.summary.take());
                 }
@@ -54,7 +72,10 @@ impl QueryStream {
                 Err(status) if is_transport(&status) => return Err(self.cut(status.message().to_owned())),
                 Err(status) => {
                     let error = Box::new(PublicError::from(status));
-                    return Err(ClientError::Refused { error, node: self.node.clone(), attempts: 1 });
+                    self.is_restarting = self.restart.is_some() && is_outage(error.code);
+                    if !self.is_restarting {
+                        return Err(ClientError::Refused { error, node: self.node.clone(), attempts: 1 });
+                    }
                 }
             }
         }
@@ -79,6 +100,15 @@ fn execute_request(query: &str, variables: Vec<Variable>, options: QueryOptions)
     ExecuteRequest { query: query.to_owned(), variables, options: Some(options), accepts_packed: true, profile: false }
 }
 
+fn with_consistency(mut message: ExecuteRequest, consistency: Consistency) -> ExecuteRequest {
+    message.options.get_or_insert_default().set_consistency(consistency);
+    message
+}
+
+fn consistency_of(message: &ExecuteRequest) -> Consistency {
+    message.options.as_ref().map(QueryOptions::consistency).unwrap_or_default()
+}
+
 impl Client {
     /// Runs a query with default options and returns its complete result.
     ///
@@ -90,8 +120,9 @@ impl Client {
 
     /// Runs a query and returns its complete result. An attempt that fails partway is retried from the start.
     ///
-    /// In the options, `shard_key` restricts the query to one shard, `allow_partial` skips unreachable shards, and
-    /// `consistency` works as in [`crate::documents::ReadOptions`]. The summary describes how the query was executed.
+    /// In the options, `shard_key` selects the documents with that key in containers that have a shard key path, and does
+    /// not restrict other containers. `allow_partial` skips unreachable shards, and `consistency` works as in
+    /// [`crate::documents::ReadOptions`]. The summary describes how the query was executed, and whether it was stale.
     pub async fn query_with(
         &self,
         query: &str,
@@ -99,8 +130,8 @@ impl Client {
         options: QueryOptions,
     ) -> Result<QueryResult, ClientError> {
         let message = execute_request(query, variables, options);
-        self.run(None, |channel| {
-            let request = self.request(message.clone());
+        let read = self.run_read(None, consistency_of(&message), |channel, consistency| {
+            let request = self.request(with_consistency(message.clone(), consistency));
             async move {
                 let mut stream = queries(channel).execute(request).await?.into_inner();
                 let mut result = QueryResult::default();
@@ -117,8 +148,8 @@ impl Client {
                     Err(tonic::Status::unavailable("the result ended without its summary"))
                 }
             }
-        })
-        .await
+        });
+        Ok(read.await?.0)
     }
 
     /// Starts a query and streams its items as they arrive. Use this for large or slow results.
@@ -142,12 +173,33 @@ impl Client {
     }
 
     async fn start_query(&self, message: ExecuteRequest) -> Result<QueryStream, ClientError> {
-        let started = self.run_on(|channel| {
-            let request = self.request(message.clone());
-            async move { Ok(queries(channel).execute(request).await?.into_inner()) }
+        let deadline = Instant::now() + self.options().request_timeout;
+        let mut stream = self.open_query(&message, false).await?;
+        if self.options().retry_policy.max_retries > 0 || consistency_of(&message) == Consistency::Unspecified {
+            let client = self.clone();
+            let restart = async move {
+                let client = client.with_timeout(deadline.saturating_duration_since(Instant::now()));
+                client.open_query(&message, true).await
+            };
+            stream.restart = Some(restart.boxed());
+        }
+        Ok(stream)
+    }
+
+    /// With `awaits_message`, an attempt lasts until the first message, so that an error in its place is retried.
+    async fn open_query(&self, message: &ExecuteRequest, awaits_message: bool) -> Result<QueryStream, ClientError> {
+        let started = self.run_read(None, consistency_of(message), |channel, consistency| {
+            let request = self.request(with_consistency(message.clone(), consistency));
+            async move {
+                let mut stream = queries(channel).execute(request).await?.into_inner();
+                let first = if awaits_message { stream.message().await? } else { None };
+                let mut items = Vec::new();
+                let summary = first.map(|first| unpack(first, &mut items)).transpose()?.flatten();
+                Ok((stream, items, summary))
+            }
         });
-        let (stream, node) = started.await?;
-        Ok(QueryStream { node, ready: Default::default(), stream, summary: None })
+        let ((stream, items, summary), node) = started.await?;
+        Ok(QueryStream { node, ready: items.into(), stream, summary, restart: None, is_restarting: false })
     }
 
     /// Returns a human-readable query plan, showing which parts run on which shards.

@@ -8,6 +8,7 @@
 //!
 //! Whatever the policy says, `OVERLOADED` is never retried sooner than the server asks.
 
+use crate::limits::{ORACLE_ELECTION_WAIT_MS, REJOIN_WAIT_MS};
 use crate::options::RetryPolicy;
 use phoenixmldb_proto::PublicError;
 use phoenixmldb_types::{Code, Retry};
@@ -111,25 +112,51 @@ pub(crate) fn is_from_minority(error: &PublicError) -> bool {
 #[derive(Default)]
 pub(crate) struct Minority {
     pub(crate) addresses: Vec<String>,
+    /// These addresses, and those of other nodes that cannot serve the call.
+    pub(crate) excluded: Vec<String>,
+    /// A node has been excluded since the last refusal.
+    has_grown: bool,
     answering: BTreeSet<String>,
     silent: BTreeSet<String>,
+    /// A node has no timestamp oracle, which does not tell whether the oracle is electing a leader or has lost its quorum.
+    lacks_clock: bool,
 }
 
 impl Minority {
-    /// Adds the refusal of the node at `address`. Returns whether it is the first from that node.
+    /// Adds the refusal of the node at `address`. Returns whether a node has been excluded since the last one.
     pub(crate) fn add(&mut self, address: &str, error: &PublicError) -> bool {
         self.answering.extend(replicas(error, "answering").into_iter().map(str::to_owned));
         self.silent.extend(replicas(error, "silent").into_iter().map(str::to_owned));
-        let is_first = self.addresses.iter().all(|known| known != address);
-        if is_first {
+        self.lacks_clock |= error.code == Code::ClockUnavailable;
+        if self.addresses.iter().all(|known| known != address) {
             self.addresses.push(address.to_owned());
         }
-        is_first
+        self.exclude(address);
+        std::mem::take(&mut self.has_grown)
+    }
+
+    /// Records that the node at `address` is no alternative to the minority, like a controller or a starting node.
+    pub(crate) fn exclude(&mut self, address: &str) {
+        if self.excluded.iter().all(|known| known != address) {
+            self.excluded.push(address.to_owned());
+            self.has_grown = true;
+        }
     }
 
     /// Whether the reports together account for a majority of running replicas, which only have to find each other.
     pub(crate) fn adds_up_to_majority(&self) -> bool {
         self.answering.len() > self.silent.difference(&self.answering).count()
+    }
+
+    /// How long a read waits for a quorum before it falls back to a stale one.
+    pub(crate) fn recovery_time(&self, is_starting: bool) -> Duration {
+        if self.lacks_clock {
+            Duration::from_millis(ORACLE_ELECTION_WAIT_MS)
+        } else if is_starting || self.adds_up_to_majority() {
+            Duration::from_millis(REJOIN_WAIT_MS)
+        } else {
+            Duration::ZERO
+        }
     }
 }
 

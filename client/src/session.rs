@@ -8,6 +8,7 @@ use parking_lot::Mutex;
 use phoenixmldb_proto::v1::WriteId;
 use phoenixmldb_types::clock::{Clock, SystemClock};
 use std::collections::BTreeSet;
+use std::sync::Arc;
 use tokio::time::Instant;
 
 /// The numbering shared by all clones of a client, or by the calls of a transaction.
@@ -24,28 +25,28 @@ struct Numbers {
 }
 
 /// The number of one write, in flight until it is dropped.
-pub(crate) struct Ticket<'a> {
-    session: &'a Session,
+pub(crate) struct Ticket {
+    session: Arc<Session>,
     sequence: u64,
     begun: Instant,
     begun_wall_ms: u64,
 }
 
 impl Session {
-    pub(crate) fn random() -> Self {
-        Self { id: rand::random(), numbers: Mutex::new(Numbers { next: 1, in_flight: BTreeSet::new() }) }
+    pub(crate) fn random() -> Arc<Self> {
+        Arc::new(Self { id: rand::random(), numbers: Mutex::new(Numbers { next: 1, in_flight: BTreeSet::new() }) })
     }
 
-    pub(crate) fn begin(&self) -> Ticket<'_> {
+    pub(crate) fn begin(self: &Arc<Self>) -> Ticket {
         let mut numbers = self.numbers.lock();
         let sequence = numbers.next;
         numbers.next += 1;
         numbers.in_flight.insert(sequence);
-        Ticket { session: self, sequence, begun: Instant::now(), begun_wall_ms: SystemClock.wall_ms() }
+        Ticket { session: self.clone(), sequence, begun: Instant::now(), begun_wall_ms: SystemClock.wall_ms() }
     }
 }
 
-impl Ticket<'_> {
+impl Ticket {
     /// What an attempt sends along with the write. It differs between attempts, because the write grows older.
     pub(crate) fn write_id(&self) -> WriteId {
         self.write_id_at(SystemClock.wall_ms())
@@ -61,7 +62,7 @@ impl Ticket<'_> {
     }
 }
 
-impl Drop for Ticket<'_> {
+impl Drop for Ticket {
     fn drop(&mut self) {
         self.session.numbers.lock().in_flight.remove(&self.sequence);
     }

@@ -168,7 +168,7 @@ impl Client {
         put: PutDocumentRequest,
         open: impl Fn() -> io::Result<R>,
     ) -> Result<PutDocumentResponse, ClientError> {
-        let ticket = self.inner.session.begin();
+        let ticket = self.put_ticket();
         let leader = self.leader_of(&put.container, &put.name);
         self.run_upload(leader.as_deref(), |channel| {
             let (sender, pieces) = mpsc::channel(0);
@@ -214,8 +214,8 @@ impl Client {
     ) -> Result<Option<GetDocumentResponse>, ClientError> {
         let message = get_request(container, name, options);
         let leader = self.reader_of(container, name, message.consistency());
-        self.run(leader.as_deref(), |channel| {
-            let request = self.request(message.clone());
+        let read = self.run_read(leader.as_deref(), message.consistency(), |channel, consistency| {
+            let request = self.request(GetDocumentRequest { consistency: consistency.into(), ..message.clone() });
             async move {
                 match documents_client(channel).max_decoding_message_size(bytes_max).get_document(request).await {
                     Ok(answer) => Ok(Some(answer.into_inner())),
@@ -223,8 +223,8 @@ impl Client {
                     Err(status) => Err(status),
                 }
             }
-        })
-        .await
+        });
+        Ok(read.await?.0)
     }
 
     /// Like [`Client::read_document`], but no chunk exceeds 1 MiB, whatever the size of the document.
@@ -241,8 +241,8 @@ impl Client {
 
     pub(crate) async fn open_stream(&self, message: GetDocumentRequest) -> Result<DocumentReader, ClientError> {
         let timeout = self.options().request_timeout;
-        let begun = self.run_on(|channel| {
-            let request = long_request(self, message.clone());
+        let begun = self.run_read(None, message.consistency(), |channel, consistency| {
+            let request = long_request(self, GetDocumentRequest { consistency: consistency.into(), ..message.clone() });
             async move {
                 let mut client = documents_client(channel);
                 let mut rest = client.get_document_stream(request).await.map_err(without_streams)?.into_inner();

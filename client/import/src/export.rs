@@ -25,8 +25,8 @@ pub struct Export {
     pub folder: PathBuf,
     /// Export only documents whose names start with this.
     pub prefix: String,
-    /// How current the snapshot has to be.
-    pub consistency: Consistency,
+    /// Whether to read a stale snapshot, which needs no quorum but may lack acknowledged writes.
+    pub stale: bool,
     /// The timestamp to read at, instead of the present.
     pub at: Option<u64>,
 }
@@ -51,7 +51,8 @@ impl Export {
         check_clocks(&client, self.at).await?;
         let container = described(&client, &self.container).await?;
         let reader = client.for_container_id(container.id);
-        check_readable(&reader, &container, self.consistency, self.at).await?;
+        let consistency = if self.stale { Consistency::Stale } else { Consistency::Strong };
+        check_readable(&reader, &container, consistency, self.at).await?;
         if let Some(at) = self.at {
             note_other_holder(observer, &client, &container.name, at).await;
         }
@@ -63,7 +64,7 @@ impl Export {
         folder.write_settings(own).map_err(|error| JobError::io(&error))?;
         let options = ListOptions {
             prefix: self.prefix,
-            consistency: self.consistency,
+            consistency,
             page_size: PAGE_ENTRIES,
             at_timestamp: self.at,
             ..ListOptions::default()
@@ -148,7 +149,8 @@ async fn fetch_all(
     loop {
         let page = client.list_documents_with(container, options.clone()).await?;
         let read = page.read.unwrap_or_default();
-        let at = read.read_timestamp;
+        let (consistency, at_timestamp) = (read.consistency(), Some(read.read_timestamp));
+        let snapshot = ReadOptions { consistency, at_timestamp, ..ReadOptions::default() };
         let first_read = first_read.get_or_insert(read);
         let mut open = Batch::default();
         let mut batches: VecDeque<_> = page
@@ -169,7 +171,7 @@ async fn fetch_all(
             let mut chunk_bytes = 0;
             while chunk_bytes < CHUNK_BYTES {
                 while let Some(batch) = batches.pop_front_if(|batch| calls.has_room(bytes(batch))) {
-                    calls.add(bytes(&batch), fetch(&reader, batch, at));
+                    calls.add(bytes(&batch), fetch(&reader, batch, snapshot.clone()));
                 }
                 let Some((fetched, unread)) = calls.next().await.transpose()? else { break };
                 unread.into_iter().rev().for_each(|info| batches.push_front(Batch::alone(info.bytes, info)));
@@ -190,14 +192,13 @@ async fn fetch_all(
     }
 }
 
-/// Reads documents as they were at the timestamp, and returns those too that do not fit into the memory of one batch.
+/// Reads documents from the snapshot of the listing, and returns those too that do not fit into the memory of one batch.
 /// Error: the next ones could not be read either.
 async fn fetch(
     reader: &BatchReader<'_>,
     batch: Batch<DocumentInfo>,
-    at: u64,
+    options: ReadOptions,
 ) -> Result<(Vec<Fetched>, Vec<DocumentInfo>), ClientError> {
-    let options = ReadOptions { at_timestamp: Some(at), ..ReadOptions::default() };
     let Batch { items: listed, is_alone, .. } = batch;
     let mut response = if is_alone {
         BatchResponse::default()

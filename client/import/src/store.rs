@@ -194,14 +194,16 @@ impl<'a> Store<'a> {
     async fn one(&self, source: Source, no_overwrite: bool) -> Outcome {
         let Source { what, name, content, media_type, metadata, .. } = source;
         let bytes = content.len() as u64;
+        // A repeated put must not take the document that it has stored itself for an existing one.
+        let client = self.client.for_one_put();
         loop {
             let before = self.accepted.load(Ordering::Relaxed);
             let options = PutOptions { metadata: metadata.clone(), no_overwrite, ..PutOptions::default() };
             let answer = match &media_type {
                 Some(media_type) => {
-                    self.client.put_binary(self.container, &name, media_type, content.clone(), options).await
+                    client.put_binary(self.container, &name, media_type, content.clone(), options).await
                 }
-                None => self.client.put_document_with(self.container, &name, content.clone(), options).await,
+                None => client.put_document_with(self.container, &name, content.clone(), options).await,
             };
             let error = match answer {
                 Ok(answer) => {
@@ -226,7 +228,7 @@ impl<'a> Store<'a> {
             if !late {
                 return Outcome::Ended(error.into());
             }
-            // Others were stored meanwhile. A put that is repeated leaves the same document.
+            // The cluster is only busy if it has stored other documents meanwhile.
             if self.accepted.load(Ordering::Relaxed) == before {
                 return Outcome::Late(Refusal { what, why: error.to_string() }, error.into());
             }

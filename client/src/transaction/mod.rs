@@ -37,12 +37,12 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-/// Transaction options. The default is a read-write transaction with snapshot isolation and a 60-second timeout.
+/// Transaction options. The default is a read-write transaction with serializable isolation and a 60-second timeout.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct TransactionOptions {
-    /// The isolation level. With snapshot isolation, the transaction reads a consistent snapshot, and if two
-    /// transactions write the same document, the second to commit fails. Serializable isolation also requires that the
-    /// documents it read are unchanged at commit.
+    /// The isolation level; serializable if unspecified. Serializable transactions behave as if they ran one at a time.
+    /// With snapshot isolation, a commit fails only if another transaction has written the same document, so two
+    /// transactions can each change what the other has read.
     pub isolation: Isolation,
     /// Time after which the transaction is rolled back if it is still open: 1 ms to 10 minutes, 60 s by default.
     pub timeout: Option<Duration>,
@@ -59,14 +59,19 @@ pub struct Transaction {
     client: Client,
     info: TransactionInfo,
     /// Numbers the writes of this transaction.
-    session: Session,
+    session: Arc<Session>,
     /// Whether dropping rolls back.
     open: AtomicBool,
 }
 
 fn begin_request(options: &TransactionOptions) -> BeginTransactionRequest {
+    // Releases up to 0.6.0 take an unspecified level for snapshot isolation.
+    let isolation = match options.isolation {
+        Isolation::Unspecified | Isolation::Serializable => Isolation::Serializable,
+        Isolation::Snapshot => Isolation::Snapshot,
+    };
     BeginTransactionRequest {
-        isolation: options.isolation.into(),
+        isolation: isolation.into(),
         timeout_ms: options.timeout.map(|timeout| u64::try_from(timeout.as_millis()).unwrap_or(u64::MAX)),
         read_only: options.read_only,
         ..BeginTransactionRequest::default()
@@ -215,7 +220,7 @@ impl Client {
         }
     }
 
-    /// Runs an updating query in its own transaction, with the retries of [`Client::transaction`].
+    /// Runs an updating query in its own serializable transaction, with the retries of [`Client::transaction`].
     /// [`QueryResult::summary`] reports the number of changed documents.
     pub async fn execute(&self, query: &str) -> Result<QueryResult, ClientError> {
         self.execute_with(query, Vec::new(), QueryOptions::default()).await

@@ -34,6 +34,13 @@ fn only_a_lost_answer_leaves_a_commit_open() {
     assert!(is_open_question(&refused(Code::OutcomeUnknown)));
 }
 
+#[test]
+fn the_default_isolation_is_sent_as_serializable() {
+    let sent = |isolation| begin_request(&TransactionOptions { isolation, ..Default::default() }).isolation();
+    assert_eq!(sent(TransactionOptions::default().isolation), Isolation::Serializable);
+    assert_eq!(sent(Isolation::Snapshot), Isolation::Snapshot);
+}
+
 /// A node that refuses its first commits, and says that every transaction is in the same state.
 #[derive(Clone, Default)]
 struct Node {
@@ -147,6 +154,16 @@ async fn a_transaction_with_a_forgotten_outcome_is_not_repeated() {
     let (client, node) = Node::start([Code::ShardUnavailable], FORGOTTEN).await;
     let error = client.transaction(|_| async { Ok(()) }).await.unwrap_err();
     assert_eq!((error.code(), node.times("begin")), (Some(Code::TxnNotFound), 1), "it may have been committed");
+}
+
+#[tokio::test]
+async fn a_refusal_of_a_repeated_commit_does_not_run_the_work_again() {
+    // A proxy has delivered the commit twice, and passes on the answer of the second node.
+    for code in [Code::NoQuorum, Code::Overloaded, Code::Forming, Code::ShuttingDown, Code::DeadlineExceeded] {
+        let (client, node) = Node::start([code], "committed").await;
+        client.transaction(|_| async { Ok(()) }).await.unwrap();
+        assert_eq!(node.times("begin"), 1, "{code:?}");
+    }
 }
 
 /// Code, message and next step for a commit whose answer was lost.

@@ -97,6 +97,12 @@ async fn the_last_of_three_nodes_serves_stale_reads_and_no_writes() {
     }
     let exists = last.document_exists_with("orders", "07.xml", Consistency::Unspecified).await;
     assert!(exists.unwrap().exists);
+    // Neither answer could be marked as stale.
+    assert_eq!(refused(last.document_exists("orders", "07.xml").await).0, Code::NoQuorum);
+    assert_eq!(refused(last.get_document("orders", "none.xml", Consistency::Unspecified).await).0, Code::NoQuorum);
+    let mut stream =
+        last.query_stream("count(collection('orders'))", Vec::new(), QueryOptions::default()).await.unwrap();
+    assert_eq!(stream.next().await.unwrap().unwrap().text, "40");
     last.put_document("orders", "never.xml", "<never/>").await.unwrap_err();
     let listed = last.list_documents("orders", "", 100, "").await.unwrap();
     assert_eq!((listed.documents.len(), listed.read.unwrap().consistency()), (40, Consistency::Stale));

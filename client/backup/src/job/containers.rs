@@ -3,6 +3,7 @@
 use crate::job::{Cause, JobError, Observer, POLL, needs_upgrade, snapshot};
 use phoenixmldb_access::{Caller, Denied, Grant, Permission, Permissions, Rights};
 use phoenixmldb_client::admin_v1::{ClusterSnapshot, ContainerView};
+use phoenixmldb_client::documents::UpdateOptions;
 use phoenixmldb_client::v1::{ContainerInfo, ContainerSettings};
 use phoenixmldb_client::{Client, TransactionOptions};
 use phoenixmldb_types::ContainerName;
@@ -130,7 +131,8 @@ pub async fn apply_settings(
     if flags.is_empty() {
         return Ok(());
     }
-    let Err(error) = client.update_container(name, settings).await else {
+    // The container holds only what this job has copied, so the settings cannot delete data that was there before.
+    let Err(error) = client.update_container_with(name, settings, UpdateOptions { confirm: true }).await else {
         if let Some(ms) = settings.expire_after_ms.filter(|ms| *ms > 0) {
             observer.warn(&format!("note: as in the source, documents of {name} expire after {}", period_text(ms)));
         }

@@ -5,6 +5,7 @@ use crate::consistency::{Reads, tell_age};
 use crate::error::CliError;
 use crate::exit::Exit;
 use crate::global::Global;
+use crate::output::report;
 use crate::values::moment;
 use phoenixmldb_client::v1::Consistency;
 use phoenixmldb_import::Exported;
@@ -27,7 +28,7 @@ pub(crate) struct Export {
     /// Export only documents whose names start with this prefix
     #[arg(long, default_value = "")]
     prefix: String,
-    /// Read consistency; exits with status 9 if auto falls back to stale data
+    /// Read consistency; auto does not fall back to stale data
     #[arg(long, value_enum, default_value = "auto")]
     consistency: Reads,
     /// Export as of a version, or a time such as 2026-01-31T12:00:00Z, within 20 minutes or the retained history
@@ -47,12 +48,13 @@ impl Command for Export {
             container: self.container,
             folder: self.folder,
             prefix: self.prefix,
-            consistency: self.consistency.into(),
+            stale: self.consistency == Reads::Stale,
             at: self.at,
         };
         let Exported { documents, bytes, refused, read } = export.run(&out, &client).await?;
         let timestamp = read.read_timestamp.to_string();
         let is_stale = read.consistency() == Consistency::Stale;
+        tell_age(&read);
         if out.json() {
             let list: Vec<_> =
                 refused.iter().map(|refusal| json!({ "what": refusal.what, "why": refusal.why })).collect();
@@ -61,16 +63,13 @@ impl Command for Export {
                 &json!({ "documents": documents, "bytes": bytes, "refused": list, "stale": is_stale, "ageMs": read.age_ms, "node": read.node, "timestamp": timestamp }),
             )?;
         } else {
-            refused.iter().for_each(|refusal| out.note(&format!("not written: {}: {}", refusal.what, refusal.why)));
-            tell_age(&out, &read);
+            refused.iter().for_each(|refusal| report(&format!("not written: {}: {}", refusal.what, refusal.why)));
             let (size, ms) = (bytesize::ByteSize(bytes), begun.elapsed().as_millis());
             out.line(&format!(
                 "{} written, {size} in {ms} ms; timestamp {timestamp}",
                 plural(documents as usize, "document")
             ))?;
         }
-        // An old state may lack acknowledged documents. With --consistency stale the operator has accepted that.
-        let is_whole = refused.is_empty() && (!is_stale || self.consistency == Reads::Stale);
-        Ok(if is_whole { Exit::Ok } else { Exit::Partial })
+        Ok(if refused.is_empty() { Exit::Ok } else { Exit::Partial })
     }
 }

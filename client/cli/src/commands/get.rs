@@ -82,8 +82,8 @@ impl Command for Get {
         let consistency = self.consistency.into();
         let options = ReadOptions { consistency, at_timestamp: self.at, shard_key: self.shard_key, format };
         let mut document = client.read_document(&self.container, &self.name, options).await?;
+        tell_age(&document.head().read.unwrap_or_default());
         if !out.json() {
-            tell_age(&out, &document.head().read.unwrap_or_default());
             while Stdout::has_reader()
                 && let Some(piece) = document.next().await?
             {

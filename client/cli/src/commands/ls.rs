@@ -73,7 +73,7 @@ pub(crate) async fn list_documents(
             }
         }
         if options.page_token.is_empty() {
-            tell_age(out, &page.read.unwrap_or_default());
+            tell_age(&page.read.unwrap_or_default());
         }
         if page.next_page_token.is_empty() || !Stdout::has_reader() {
             return Ok(Exit::Ok);

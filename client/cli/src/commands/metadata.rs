@@ -2,6 +2,7 @@
 
 use crate::command::Command;
 use crate::commands::txn::in_transaction;
+use crate::consistency::tell_age;
 use crate::error::CliError;
 use crate::exit::Exit;
 use crate::global::Global;
@@ -120,7 +121,11 @@ fn on_one_line(text: &str) -> String {
 async fn get(out: &Out, client: &Client, document: &Document, key: Option<&str>) -> Result<Exit, CliError> {
     let Document { container, name, txn } = document;
     let found = match txn {
-        None => client.get_document_with(container, name, ReadOptions::default()).await?.metadata,
+        None => {
+            let found = client.get_document_with(container, name, ReadOptions::default()).await?;
+            tell_age(&found.read.unwrap_or_default());
+            found.metadata
+        }
         Some(id) => in_transaction(client, id, client.resume(id).get(container, name).await).await?.metadata,
     };
     let mut values: BTreeMap<String, String> = found.unwrap_or_default().values;

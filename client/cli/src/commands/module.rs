@@ -2,6 +2,7 @@
 
 use crate::applications::{may_lack_service, read_source, warn_of_broken};
 use crate::command::Command;
+use crate::consistency::tell_age;
 use crate::error::CliError;
 use crate::exit::Exit;
 use crate::global::Global;
@@ -100,6 +101,7 @@ impl Command for Module {
             Self::Get { namespace } => {
                 let name = name(&namespace)?;
                 let found = client.get_document_with(MODULES_CONTAINER, &name, ReadOptions::default()).await?;
+                tell_age(&found.read.unwrap_or_default());
                 let tree = parse_xml(&found.content, &ParseOptions::default());
                 let tree = tree.map_err(|error| CliError::new(Exit::Failed, error.to_string()))?;
                 out.text(Node::root_of(&tree).string_value())?;
@@ -204,6 +206,9 @@ async fn namespaces(client: &Client) -> Result<Vec<String>, CliError> {
             Err(error) if error.code() == Some(Code::ContainerNotFound) => return Ok(found),
             page => page?,
         };
+        if options.page_token.is_empty() {
+            tell_age(&page.read.unwrap_or_default());
+        }
         found.extend(page.documents.iter().filter_map(|info| namespace_of(&info.name)));
         if page.next_page_token.is_empty() {
             found.sort();

@@ -7,8 +7,8 @@ use crate::global::Global;
 use futures::StreamExt;
 use phoenixmldb_backup::job::patient;
 use phoenixmldb_client::documents::ListOptions;
-use phoenixmldb_client::v1::ListDocumentsResponse;
 use phoenixmldb_client::v1::purge_history_request::Documents;
+use phoenixmldb_client::v1::{Consistency, ListDocumentsResponse};
 use phoenixmldb_client::{Client, ClientError, Code};
 use phoenixmldb_import::limits::CALLS_MAX;
 use serde_json::json;
@@ -120,15 +120,23 @@ pub(super) fn documents(count: u64) -> String {
     if count == 1 { "1 document".to_owned() } else { format!("{count} documents") }
 }
 
-/// The page behind that one, of the same moment.
+/// The next page of a listing that feeds writes, and therefore must not be stale.
 pub(super) async fn page(
     client: &Client,
     container: &str,
     prefix: &str,
     page_token: String,
 ) -> Result<ListDocumentsResponse, ClientError> {
-    let options = ListOptions { prefix: prefix.to_owned(), page_token, ..ListOptions::default() };
-    client.list_documents_with(container, options).await
+    let consistency = Consistency::Strong;
+    let options = ListOptions { prefix: prefix.to_owned(), page_token, consistency, ..ListOptions::default() };
+    let mut page = client.list_documents_with(container, options).await;
+    if let Err(ClientError::Refused { error, .. }) = &mut page
+        && error.code == Code::NoQuorum
+    {
+        // The node suggests a stale read, which these commands do not offer.
+        error.help.clear();
+    }
+    page
 }
 
 async fn count(client: &Client, container: &str, prefix: &str) -> Result<u64, CliError> {

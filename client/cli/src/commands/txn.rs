@@ -31,10 +31,10 @@ pub(crate) enum Txn {
     #[command(after_help = "\
 Examples:
   phoenixmldb-cluster txn begin
-  phoenixmldb-cluster txn begin --isolation serializable --open-for 2m")]
+  phoenixmldb-cluster txn begin --isolation snapshot --open-for 2m")]
     Begin {
         /// Isolation level
-        #[arg(long, value_enum, default_value = "snapshot")]
+        #[arg(long, value_enum, default_value = "serializable")]
         isolation: Isolation,
         /// Transaction timeout [default: 60s]
         #[arg(long, value_parser = duration)]
@@ -160,10 +160,10 @@ Examples:
 
 #[derive(Clone, Copy, clap::ValueEnum)]
 pub(crate) enum Isolation {
-    /// Reads from one snapshot; the first committer wins a write conflict
-    Snapshot,
     /// Equivalent to running transactions one at a time
     Serializable,
+    /// Conflicts only with writes to the same documents, so what it has read may change before it commits
+    Snapshot,
 }
 
 impl From<Isolation> for v1::Isolation {

@@ -13,8 +13,8 @@ pub(crate) mod page;
 pub(crate) mod queries;
 mod rules;
 
-use phoenixmldb_proto::PublicError;
 use phoenixmldb_proto::v1::*;
+use phoenixmldb_proto::{ErrorClass, PublicError};
 use phoenixmldb_types::Code;
 use phoenixmldb_types::xquery_module::MODULES_CONTAINER;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -58,12 +58,15 @@ fn elsewhere(id: &str) -> PublicError {
     error.with("leader_address", "127.0.0.1:1")
 }
 
+/// Ends the ID of a transaction that is not serializable.
+const SNAPSHOT_SUFFIX: &str = "-snapshot";
+
 static HAS_MODULES_CONTAINER: AtomicBool = AtomicBool::new(false);
 
 /// Notified when the query `'forever'` has begun in a transaction. It never ends.
 pub(crate) static STALLED: tokio::sync::Notify = tokio::sync::Notify::const_new();
 
-/// A container without a quorum: its documents are read stale.
+/// A container without a quorum: only stale reads succeed.
 const CUT_OFF: &str = "cut-off";
 
 /// A container with document names that would lead out of a folder.
@@ -147,11 +150,16 @@ fn was_there(at: Option<u64>) -> bool {
     at.is_none_or(|at| at >= COMMITTED)
 }
 
-fn read(container: &str) -> ReadInfo {
+fn read(container: &str, asked: Consistency) -> Result<Option<ReadInfo>, Status> {
+    if container == CUT_OFF && asked == Consistency::Strong {
+        let error = PublicError::new(Code::NoQuorum, "shard 3 has no quorum within reach of node1");
+        let error = error.with("answering", "node1").with("silent", "node2,node3");
+        return Err(error.help("ask node2, or read with --consistency stale").into());
+    }
     let (consistency, age_ms) =
         if container == CUT_OFF { (Consistency::Stale, 41_200) } else { (Consistency::Strong, 0) };
     let (read_timestamp, consistency) = (COMMITTED, consistency.into());
-    ReadInfo { read_timestamp, consistency, age_ms, node: "node1".into(), ..ReadInfo::default() }
+    Ok(Some(ReadInfo { read_timestamp, consistency, age_ms, node: "node1".into(), ..ReadInfo::default() }))
 }
 
 fn metadata() -> Metadata {
@@ -233,6 +241,7 @@ impl DocumentServiceStub for DocumentNode {
 
     async fn get_document(&self, get: Request<GetDocumentRequest>) -> Answer<GetDocumentResponse> {
         let get = get.get_ref();
+        let read = read(&get.container, get.consistency())?.filter(|_| get.container == CUT_OFF);
         if !was_there(get.at_timestamp) {
             return Err(missing(&get.container, &get.name));
         }
@@ -243,6 +252,7 @@ impl DocumentServiceStub for DocumentNode {
             document,
             content: content.into(),
             metadata: Some(metadata()),
+            read,
             ..GetDocumentResponse::default()
         }))
     }
@@ -252,18 +262,18 @@ impl DocumentServiceStub for DocumentNode {
     }
 
     async fn list_documents(&self, list: Request<ListDocumentsRequest>) -> Answer<ListDocumentsResponse> {
+        let read = read(&list.get_ref().container, list.get_ref().consistency())?;
         if list.get_ref().container == HOSTILE {
             let named =
                 |name: &str| DocumentInfo { container: HOSTILE.into(), name: name.into(), ..Default::default() };
             let documents =
                 ["../escaped.xml", "/tmp/phoenixmldb-escaped.xml", "a/../../escaped.xml", "o1.xml", "linked/o2.xml"];
-            let (documents, read) = (documents.map(named).into(), Some(read(HOSTILE)));
+            let documents = documents.map(named).into();
             return Ok(Response::new(ListDocumentsResponse { documents, read, ..ListDocumentsResponse::default() }));
         }
         let there = was_there(list.get_ref().at_timestamp).then_some("o1.xml");
         let documents =
             there.into_iter().map(|name| document(&list.get_ref().container, name)).collect::<Result<_, _>>()?;
-        let read = Some(read(&list.get_ref().container));
         Ok(Response::new(ListDocumentsResponse { documents, read, ..ListDocumentsResponse::default() }))
     }
 }
@@ -301,7 +311,12 @@ impl ContainerServiceStub for DocumentNode {
     }
 
     async fn update_container(&self, update: Request<UpdateContainerRequest>) -> Answer<UpdateContainerResponse> {
-        let UpdateContainerRequest { name, settings, .. } = update.into_inner();
+        let UpdateContainerRequest { name, settings, confirm, check, .. } = update.into_inner();
+        if !confirm && settings.or(check).is_some_and(|new| new.expire_after_ms == Some(1_000)) {
+            let consequence = format!("deletes 1 existing document of {name}");
+            let error = PublicError::new(Code::Refused, format!("this setting {consequence}, and needs confirmation"));
+            return Err(error.with("consequence", consequence).with_class(ErrorClass::ConfirmationRequired).into());
+        }
         let is_on = |ms: &u64| *ms > 0;
         let settings = settings.map(|new| ContainerSettings {
             history_ms: new.history_ms.filter(is_on),
@@ -327,7 +342,7 @@ impl TransactionServiceStub for DocumentNode {
             return Err(PublicError::new(Code::InvalidArgument, why).into());
         }
         let timeout_ms = begin.timeout_ms.unwrap_or(60_000);
-        let transaction = TransactionInfo {
+        let mut transaction = TransactionInfo {
             isolation: begin.isolation,
             read_only: begin.read_only,
             timeout_ms,
@@ -337,6 +352,10 @@ impl TransactionServiceStub for DocumentNode {
             // Scripts choose by the timeout whether the transaction will lose a conflict, or expire.
             ..info(NAMED[[3_000, 4_000].iter().position(|ms| *ms == timeout_ms).map_or(0, |at| at + 2)].1, "open")
         };
+        // The query `isolation` finds the level there.
+        if begin.isolation() != Isolation::Serializable {
+            transaction.transaction_id.push_str(SNAPSHOT_SUFFIX);
+        }
         Ok(Response::new(BeginTransactionResponse { transaction: Some(transaction), earlier_commit: None }))
     }
 
@@ -389,7 +408,12 @@ impl TransactionServiceStub for DocumentNode {
             std::future::pending::<()>().await;
         }
         let updates = execute.query.starts_with("delete node");
-        let item = ResultItem { text: "12".into(), kind: "xs:integer".into(), ..ResultItem::default() };
+        let text = match execute.query.trim() {
+            "isolation" if execute.transaction_id.ends_with(SNAPSHOT_SUFFIX) => "snapshot",
+            "isolation" => "serializable",
+            _ => "12",
+        };
+        let item = ResultItem { text: text.into(), kind: "xs:integer".into(), ..ResultItem::default() };
         let summary = Some(QuerySummary { documents_changed: u64::from(updates), ..QuerySummary::default() });
         let items = if updates { Vec::new() } else { vec![item] };
         Ok(Response::new(tokio_stream::once(Ok(TransactionExecuteResponse { items, summary, read: None }))))

@@ -4,11 +4,19 @@ use super::BEGUN_MS;
 use phoenixmldb_proto::v1::*;
 use phoenixmldb_proto::{ErrorClass, PublicError};
 use phoenixmldb_types::Code;
+use std::sync::LazyLock;
+use tokio::sync::Barrier;
 use tonic::{Request, Response, Status};
 
 /// Variables of the scripts, and the queries that they name. The last one has ended.
 pub(crate) const NAMED: [(&str, &str); 3] =
     [("SLOW", "65a1c0de4200011@node1"), ("SORTS", "65a1c0de4200012@node3"), ("ENDED_QUERY", "65a1c0de4200010@node1")];
+
+/// Notified when the query `'endless'` has begun.
+pub(crate) static ENDLESS: tokio::sync::Notify = tokio::sync::Notify::const_new();
+
+/// The query `'slow'` waits here twice, and is then ended by an operator.
+pub(crate) static SLOW_QUERY: LazyLock<Barrier> = LazyLock::new(|| Barrier::new(2));
 
 pub(crate) struct RunningQueries;
 
@@ -20,9 +28,21 @@ impl QueryServiceStub for RunningQueries {
     /// A query about planets returns its own text, or lacks a context item. Every other one is ended by an operator.
     async fn execute(&self, request: Request<ExecuteRequest>) -> Result<Response<Self::ExecuteStream>, Status> {
         let text = request.into_inner().query;
+        if text == "'endless'" {
+            ENDLESS.notify_one();
+            std::future::pending::<()>().await;
+        }
+        if text == "'slow'" {
+            SLOW_QUERY.wait().await;
+            SLOW_QUERY.wait().await;
+        }
         if text.starts_with("count(//planet") {
             let absent = PublicError::new(Code::QueryDynamic, "the context item is absent");
             return Err(absent.with("xquery_code", "XPDY0002").with_class(ErrorClass::ContextItemAbsent).into());
+        }
+        if text.trim() == "isolation" {
+            let updating = PublicError::new(Code::QueryStatic, "the query needs a transaction");
+            return Err(updating.with("xquery_code", "XUST0001").into());
         }
         if text.contains("planet") {
             let items = vec![ResultItem { text, ..ResultItem::default() }];

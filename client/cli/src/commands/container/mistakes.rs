@@ -1,20 +1,14 @@
 //! Prevents and undoes the loss of a container's documents by mistake, or makes a deletion final.
 
 use super::time;
-use crate::commands::rm::page;
 use crate::error::CliError;
 use crate::exit::Exit;
 use crate::global::Global;
 use crate::output::Out;
 use crate::table::table;
 use phoenixmldb_client::v1::DeletedContainer;
-use phoenixmldb_client::{Client, Code};
-use phoenixmldb_types::Timestamp;
-use phoenixmldb_types::units::period_text;
+use phoenixmldb_client::{Client, ClientError, Code, ErrorClass};
 use serde_json::json;
-
-/// Most pages of a listing that are searched for documents about to expire, in pages: the operator is waiting.
-const EXPIRY_PAGES_MAX: usize = 100;
 
 pub(super) async fn list_deleted(out: &Out, client: &Client) -> Result<(), CliError> {
     let deleted = client.list_deleted_containers().await?;
@@ -77,33 +71,17 @@ pub(super) async fn undelete(
     Ok(())
 }
 
-/// Asks before an expiry that deletes existing documents. Scripts are not asked.
-pub(super) async fn confirm_expiry(
+/// Asks the operator if the cluster has refused settings because they delete existing data. Returns whether it has.
+pub(super) fn confirm_refused<T>(
     global: &Global,
-    client: &Client,
     name: &str,
-    period_ms: u64,
-) -> Result<(), CliError> {
-    if period_ms == 0 || global.yes || !global.can_ask() {
-        return Ok(());
-    }
-    let mut seen = 0;
-    let mut expired = 0;
-    let mut token = String::new();
-    let unchanged = format!("have not changed for {}", period_text(period_ms));
-    for _ in 0..EXPIRY_PAGES_MAX {
-        let page = match page(client, name, "", token).await {
-            Err(error) if error.code() == Some(Code::PermissionDenied) => break,
-            page => page?,
-        };
-        let now = Timestamp(page.read.unwrap_or_default().read_timestamp);
-        seen += page.documents.len();
-        expired += page.documents.iter().filter(|info| now.ms_since(Timestamp(info.version)) >= period_ms).count();
-        token = page.next_page_token;
-        if token.is_empty() {
-            let consequence = format!("deletes {expired} of {seen} documents now, because they {unchanged}");
-            return if expired == 0 { Ok(()) } else { global.confirm("container", name, &consequence) };
+    answer: &Result<T, ClientError>,
+) -> Result<bool, CliError> {
+    match answer {
+        Err(ClientError::Refused { error, .. }) if error.class() == Some(ErrorClass::ConfirmationRequired) => {
+            global.confirm("container", name, error.get("consequence").unwrap_or("deletes existing data"))?;
+            Ok(true)
         }
+        Ok(_) | Err(_) => Ok(false),
     }
-    global.confirm("container", name, &format!("deletes all documents that {unchanged}"))
 }

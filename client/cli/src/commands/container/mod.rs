@@ -19,6 +19,7 @@ use crate::output::Out;
 use crate::table::table;
 use local_schema::with_upload_advice;
 use phoenixmldb_client::Client;
+use phoenixmldb_client::documents::UpdateOptions;
 use phoenixmldb_client::v1::ContainerPlacement;
 use phoenixmldb_client::v1::{
     ContainerInfo, ContainerOptions, ContainerRules, ContainerSettings, ContainerShard, ContainerStatistics,
@@ -107,6 +108,8 @@ Examples:
     },
     /// Change a container's schemas, default namespaces, history or expiry
     #[command(after_help = "\
+A setting that deletes existing documents or versions needs confirmation, or --yes.
+
 Examples:
   phoenixmldb-cluster container set orders --schema schemas/order.xsd --warn
   phoenixmldb-cluster container set letters --namespace tei=http://www.tei-c.org/ns/1.0
@@ -254,9 +257,8 @@ impl Command for Container {
                 return validate::run(&out, &client, &name, &prefix, after, summary.then(Default::default)).await;
             }
             Self::Set { name, history, expire_after, rules, removal } => {
-                mistakes::confirm_expiry(&global, &client, &name, expire_after.unwrap_or(0)).await?;
                 let settings = ContainerSettings { history_ms: history, expire_after_ms: expire_after };
-                let updated = set(&client, &name, rules.into_change(&removal), settings).await?;
+                let updated = set(&global, &client, &name, rules.into_change(&removal), settings).await?;
                 if out.json() {
                     let mut value = json!({ "name": name });
                     add_settings(&mut value, updated.settings.unwrap_or_default());
@@ -286,20 +288,35 @@ impl Command for Container {
 }
 
 async fn set(
+    global: &Global,
     client: &Client,
     name: &str,
     change: RulesChange,
     settings: ContainerSettings,
 ) -> Result<ContainerInfo, CliError> {
     let mut updated = None;
+    let mut confirm = global.yes;
+    let has_settings = settings != ContainerSettings::default();
     // The rules come first, because only they can still turn out to be invalid.
     if change != RulesChange::default() {
+        // A refusal of the settings must leave the rules unchanged too.
+        if has_settings && !confirm {
+            let checked = client.check_container_settings(name, settings).await;
+            confirm = mistakes::confirm_refused(global, name, &checked)?;
+            if !confirm {
+                checked?;
+            }
+        }
         let schemas = change.schemas.clone();
         let answer = client.set_rules(name, change).await.map_err(CliError::from);
         updated = Some(with_upload_advice(answer, client, &schemas).await?);
     }
-    if settings != ContainerSettings::default() {
-        updated = Some(client.update_container(name, settings).await?);
+    if has_settings {
+        let mut answer = client.update_container_with(name, settings, UpdateOptions { confirm }).await;
+        if mistakes::confirm_refused(global, name, &answer)? {
+            answer = client.update_container_with(name, settings, UpdateOptions { confirm: true }).await;
+        }
+        updated = Some(answer?);
     }
     updated.ok_or_else(|| CliError::usage("no setting was given").next("phoenixmldb-cluster container set --help"))
 }

@@ -1,6 +1,7 @@
 //! The flags of `query`, and what they say whether the query runs in a cluster or on this machine: its text and its
 //! output method.
 
+use crate::commands::txn::Isolation;
 use crate::consistency::Reads;
 use crate::error::CliError;
 use crate::files::read_text;
@@ -87,12 +88,15 @@ pub(crate) struct ClusterFlags {
     /// Default container for collection() without an argument, and for paths that begin with /
     #[arg(long, default_value = "", conflicts_with = "local_only")]
     pub(super) container: String,
-    /// Query only the shard that holds this shard key, or this document if the container is sharded by name
+    /// Select only the documents with this shard key; containers without a shard key path are not restricted
     #[arg(long, conflicts_with = "local_only")]
     pub(super) shard_key: Option<String>,
     /// Read consistency
     #[arg(long, value_enum, default_value = "auto", conflicts_with = "local_only")]
     pub(super) consistency: Reads,
+    /// Isolation level of an update
+    #[arg(long, value_enum, default_value = "serializable", conflicts_with = "local_only")]
+    pub(super) isolation: Isolation,
     /// Query as of a version, or a time such as 2026-01-31T12:00:00Z, within 20 minutes or the retained history
     #[arg(long, value_name = "TIME", value_parser = moment, conflicts_with = "local_only")]
     pub(super) at: Option<u64>,

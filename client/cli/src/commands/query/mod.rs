@@ -81,6 +81,7 @@ impl Command for Query {
             out: &out,
             client: &client,
             transaction: None,
+            isolation: self.cluster.isolation,
             variables,
             options,
             style: match (is_table, self.cluster.records) {

@@ -4,7 +4,7 @@ use super::anchor::anchored;
 use super::flags::Source;
 use super::printer::Printer;
 use super::profile;
-use crate::commands::txn::tell_changed;
+use crate::commands::txn::{Isolation, tell_changed};
 use crate::consistency::tell_age;
 use crate::error::CliError;
 use crate::exit::Exit;
@@ -13,7 +13,7 @@ use crate::output::{Out, Stdout, report};
 use crate::warnings::tell_warnings;
 use phoenixmldb_client::query::{QueryResult, QueryStream};
 use phoenixmldb_client::v1::{OutputForm, QueryOptions, QuerySummary, Variable};
-use phoenixmldb_client::{Client, ClientError, Transaction};
+use phoenixmldb_client::{Client, ClientError, Transaction, TransactionOptions};
 use serde_json::json;
 use std::cell::Cell;
 
@@ -66,6 +66,8 @@ pub(crate) struct Remote<'a> {
     pub(crate) client: &'a Client,
     /// Without one, an update commits when it ends.
     pub(crate) transaction: Option<&'a Transaction>,
+    /// For an update outside a transaction.
+    pub(crate) isolation: Isolation,
     pub(crate) variables: Vec<Variable>,
     pub(crate) options: QueryOptions,
     pub(crate) style: Style,
@@ -127,7 +129,7 @@ impl Remote<'_> {
                 }
                 self.progress.may_commit.set(true);
                 // Run again in a transaction of its own, which is applied exactly once, even if an answer is lost.
-                let result = self.client.execute_with(text, variables, options).await?;
+                let result = self.update(text).await?;
                 if result.summary.documents_changed == 0 && result.items.is_empty() {
                     self.out.note("0 documents changed");
                 }
@@ -135,6 +137,15 @@ impl Remote<'_> {
             }
             started => self.print_stream(started?).await,
         }
+    }
+
+    async fn update(&self, text: &str) -> Result<QueryResult, ClientError> {
+        let options = TransactionOptions { isolation: self.isolation.into(), ..TransactionOptions::default() };
+        let update = self.client.transaction_with(options, |transaction| {
+            let (variables, options) = (self.variables.clone(), self.options.clone());
+            async move { transaction.execute_with(text, variables, options).await }
+        });
+        update.await
     }
 
     fn printer(&self, form: Option<&OutputForm>) -> Printer {
@@ -183,7 +194,7 @@ impl Remote<'_> {
         }
         let Some(summary) = stream.summary() else { return Ok(Exit::Ok) };
         tell_hints(out, &summary.hints);
-        tell_age(out, &summary.read.clone().unwrap_or_default());
+        tell_age(&summary.read.clone().unwrap_or_default());
         self.tell_cost(summary);
         if summary.missing_shards.is_empty() {
             return Ok(Exit::Ok);

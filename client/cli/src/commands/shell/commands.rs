@@ -14,7 +14,7 @@ pub(super) const HELP: &str = r"End a query with a semicolon. Tab completes, and
 \output [FORMAT]          Print results as table, json, csv, text, xml, html, xhtml or adaptive
 \timing [on|off]          Print the elapsed time of each query and commit
 \explain                  Show the plan of the last query
-\begin [OPTIONS]          Begin a transaction: --isolation serializable, --read-only, --open-for 10m
+\begin [OPTIONS]          Begin a transaction: --isolation snapshot, --read-only, --open-for 10m
 \commit                   Commit the transaction
 \rollback                 Discard the changes of the transaction
 \help                     Show this help
@@ -51,8 +51,8 @@ pub(super) enum ShellCommand {
 
 #[derive(clap::Args)]
 pub(super) struct Begin {
-    #[arg(long, value_enum, default_value = "snapshot")]
-    pub(super) isolation: Isolation,
+    #[arg(long, value_enum)]
+    pub(super) isolation: Option<Isolation>,
     // The longest that a cluster allows, because people type slowly. An open transaction holds no locks.
     #[arg(long, value_parser = duration, default_value = "10m")]
     pub(super) open_for: Duration,

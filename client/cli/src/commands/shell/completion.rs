@@ -13,6 +13,18 @@ pub(super) struct Completions {
     pub(super) candidates: Vec<String>,
 }
 
+/// Keywords with which the name of a function begins. A tab after one is taken for whitespace in pasted text.
+const KEYWORDS: [&str; 8] = ["array", "element", "for", "function", "ge", "in", "map", "to"];
+
+/// Whether the text ends inside quotes.
+fn is_quoted(text: &str) -> bool {
+    let after = |open: Option<char>, character| match open {
+        None => Some(character).filter(|character| matches!(character, '"' | '\'')),
+        Some(quote) => open.filter(|_| character != quote),
+    };
+    text.chars().fold(None, after).is_some()
+}
+
 /// The functions that a query can call without declaring a namespace, each with its opening parenthesis.
 fn functions() -> Vec<String> {
     let context = StaticContext::new(&Options::default());
@@ -57,13 +69,18 @@ pub(super) fn complete(typed: &str, containers: &[String]) -> Completions {
         _ if is_command => arguments(&before.split_whitespace().collect::<Vec<_>>(), containers),
         Some(function) if function.ends_with("collection") => containers.to_vec(),
         Some(function) if function.ends_with("doc") => containers.iter().map(|name| format!("{name}/")).collect(),
-        _ if word.is_empty() || before.ends_with(['$', '@', '<', '?', '"', '\'']) => Vec::new(),
+        _ if word.is_empty() || before.ends_with(['$', '@', '<', '?']) => Vec::new(),
+        _ if is_quoted(before) || KEYWORDS.contains(&word) => Vec::new(),
         _ => functions(),
     };
     // The editor prints candidates as they are, and the names of containers come from the network.
     candidates.retain(|candidate| candidate.starts_with(word) && !candidate.contains(is_obeyed));
     candidates.sort();
     candidates.dedup();
+    // Without bracketed paste, a pasted tab arrives as the Tab key.
+    if candidates.is_empty() && !is_command {
+        return Completions { start: typed.len(), candidates: vec!["\t".to_owned()] };
+    }
     Completions { start: before.len(), candidates }
 }
 
@@ -96,8 +113,11 @@ mod tests {
     }
 
     #[test]
-    fn nothing_is_offered_where_nothing_fits() {
-        for typed in ["", "$cou", "@cou", "'cou", "1 + ", r"\nothing o", r"\ls orders o", "é"] {
+    fn a_tab_that_completes_nothing_stays_in_a_query() {
+        for typed in ["", "$cou", "@cou", "'cou", "\"it's a cou", "1 + ", "for $a in", "é"] {
+            assert_eq!(completed(typed), [format!("{typed}\t")]);
+        }
+        for typed in [r"\nothing o", r"\ls orders o"] {
             assert_eq!(completed(typed), [""; 0], "{typed}");
         }
     }

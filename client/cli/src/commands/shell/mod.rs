@@ -1,7 +1,7 @@
 //! `shell`: runs queries and transactions that are typed at a terminal or piped in.
 //!
 //! ```text
-//!  terminal (editor, history, completion) ─┐
+//!  terminal (input, history, completion)  ─┐
 //!                                          ├─► statements ─► session ─► query::remote
 //!  script (standard input) ────────────────┘
 //! ```
@@ -9,6 +9,7 @@
 mod commands;
 mod completion;
 mod history;
+mod input;
 mod limits;
 mod script;
 mod session;
@@ -17,6 +18,7 @@ mod terminal;
 mod transaction;
 
 use crate::command::Command;
+use crate::commands::txn::Isolation;
 use crate::error::CliError;
 use crate::exit::Exit;
 use crate::global::Global;
@@ -47,6 +49,9 @@ pub(crate) struct Shell {
     /// Print the elapsed time of each query and commit to stderr
     #[arg(long)]
     timing: bool,
+    /// Isolation level of updates and transactions
+    #[arg(long, value_enum, default_value = "serializable")]
+    isolation: Isolation,
     /// Do not read or write the history file
     #[arg(long)]
     no_history: bool,
@@ -58,8 +63,8 @@ impl Command for Shell {
     }
 
     async fn run(self, global: Global) -> Result<Exit, CliError> {
-        let Self { container, indent, max_results, timing, no_history } = self;
-        let settings = Settings { container, output: global.output(), indent, max_results, timing };
+        let Self { container, indent, max_results, timing, isolation, no_history } = self;
+        let settings = Settings { container, output: global.output(), indent, max_results, timing, isolation };
         let mut session = Session::new(global.out_of_query()?, global.client()?, settings);
         if std::io::stdin().is_terminal() {
             let ended = Box::pin(terminal::run(&mut session, !no_history)).await;

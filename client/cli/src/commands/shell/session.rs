@@ -6,6 +6,7 @@ use super::transaction::{State, is_fatal};
 use crate::commands::ls::{list_containers, list_documents};
 use crate::commands::query::remote::{Failure, Mode, Progress, Remote, Style};
 use crate::commands::query::{Source, diagnosed};
+use crate::commands::txn::Isolation;
 use crate::consistency::Reads;
 use crate::error::CliError;
 use crate::exit::Exit;
@@ -22,6 +23,7 @@ pub(super) struct Settings {
     pub(super) indent: bool,
     pub(super) max_results: Option<u64>,
     pub(super) timing: bool,
+    pub(super) isolation: Isolation,
 }
 
 pub(super) struct Session {
@@ -129,6 +131,7 @@ impl Session {
             out: &self.out,
             client: &self.client,
             transaction: self.state.current()?,
+            isolation: self.settings.isolation,
             variables: Vec::new(),
             options,
             style: if is_table { Style::Table } else { Style::Items },
@@ -189,7 +192,7 @@ impl Session {
                 self.out.note(if self.settings.timing { "timing is on" } else { "timing is off" });
             }
             ShellCommand::Explain => return self.explain().await,
-            ShellCommand::Begin(begin) => self.state.begin(&self.client, begin).await?,
+            ShellCommand::Begin(begin) => self.state.begin(&self.client, begin, self.settings.isolation).await?,
             ShellCommand::Commit => {
                 self.running.insert(Progress::default()).may_commit.set(true);
                 self.state.commit().await?;

@@ -15,7 +15,7 @@ const BARE_COMMANDS: [&str; 6] = ["begin", "commit", "rollback", "help", "quit",
 pub(super) enum Statement {
     /// Its text lacks the final semicolon.
     Query(String),
-    /// The whole line, as it was typed.
+    /// As it was typed, without comments.
     Command(String),
     /// A query that a command follows before any semicolon.
     Unterminated,
@@ -35,14 +35,60 @@ fn end_of_xquery(text: &str) -> Option<usize> {
     Some(start as usize).filter(|start| !is_unclosed && text.get(*start..).is_some_and(|rest| !rest.trim().is_empty()))
 }
 
-/// Whether the text has only whitespace and comments.
-fn is_blank(text: &str) -> bool {
-    parse_module(text, None).is_err_and(|error| error.cause == Some(Cause::EmptyQuery))
+/// The text after its leading whitespace and comments; `None` if one of them is not closed.
+fn after_comments(text: &str) -> Option<&str> {
+    let mut rest = text;
+    let mut depth = 0_usize;
+    loop {
+        if let Some(inside) = rest.strip_prefix("(:") {
+            (rest, depth) = (inside, depth + 1);
+        } else if depth == 0 && !rest.starts_with(char::is_whitespace) {
+            return Some(rest);
+        } else if let Some(outside) = rest.strip_prefix(":)") {
+            (rest, depth) = (outside, depth - 1);
+        } else {
+            rest = &rest[rest.chars().next()?.len_utf8()..];
+        }
+    }
 }
 
-fn is_command(line: &str) -> bool {
-    let word = line.trim().trim_end_matches(';');
-    word.starts_with('\\') || BARE_COMMANDS.iter().any(|bare| word.eq_ignore_ascii_case(bare))
+/// The length of the command at the start of the text, with the semicolon that directly follows it.
+fn command_length(text: &str) -> Option<usize> {
+    if !text.starts_with('\\') {
+        let rest = text.trim_start_matches(|character: char| character.is_ascii_alphabetic());
+        let word = &text[..text.len() - rest.len()];
+        let is_command = BARE_COMMANDS.iter().any(|bare| word.eq_ignore_ascii_case(bare))
+            && after_comments(rest).is_some_and(|next| next.is_empty() || next.starts_with(';'));
+        return is_command.then(|| word.len() + usize::from(rest.starts_with(';')));
+    }
+    let line = text.lines().next().unwrap_or_default();
+    let mut quote = None;
+    let mut characters = line.char_indices().skip(1);
+    while let Some((at, character)) = characters.next() {
+        match (character, quote) {
+            ('\\', None | Some('"')) => _ = characters.next(),
+            ('\'' | '"', None) => quote = Some(character),
+            (_, Some(open)) if open == character => quote = None,
+            (';', None) => return Some(at + 1),
+            ('(', None) if line[at..].starts_with("(:") => return Some(at),
+            _ => {}
+        }
+    }
+    Some(line.len())
+}
+
+/// Whether a semicolon in the line may end a query. Those of entity references do not, and a long XML literal would
+/// otherwise be parsed once for each of its lines.
+fn may_end_query(line: &str) -> bool {
+    let is_in_reference = |character: char| character.is_ascii_alphanumeric() || character == '#';
+    line.match_indices(';').any(|(at, _)| !line[..at].trim_end_matches(is_in_reference).ends_with('&'))
+}
+
+/// The offset of the semicolon in the last line that only whitespace and comments follow.
+fn final_semicolon(text: &str) -> Option<usize> {
+    let start = text.trim_end().rfind('\n').unwrap_or(0);
+    let mut semicolons = text[start..].match_indices(';').map(|(at, _)| start + at);
+    semicolons.find(|at| after_comments(&text[at + 1..]) == Some(""))
 }
 
 pub(super) fn too_long() -> CliError {
@@ -75,47 +121,54 @@ impl Statements {
         !self.pending.is_empty()
     }
 
-    /// Removes the text before `end`, and the one-byte separator there.
-    fn split(&mut self, end: usize) -> String {
-        let mut text: String = self.pending.drain(..=end).collect();
-        text.pop();
-        text
+    /// Whether more than whitespace and comments is pending.
+    pub(super) fn has_text(&self) -> bool {
+        after_comments(&self.pending) != Some("")
     }
 
     /// Removes and returns the first statement, if it is complete.
     pub(super) fn pop(&mut self) -> Option<Statement> {
-        loop {
-            let line_end = self.pending.find('\n')?;
-            if self.pending[..line_end].trim().is_empty() {
-                self.split(line_end);
-                continue;
-            }
-            if is_command(&self.pending[..line_end]) {
-                return Some(Statement::Command(self.split(line_end)));
-            }
-            let last_line = self.pending.lines().next_back().unwrap_or_default().trim();
-            let meets_command = last_line.starts_with('\\');
-            if !(last_line.ends_with(';') || meets_command || self.has_ended) {
+        while let Some(text) = after_comments(&self.pending) {
+            let start = self.pending.len() - text.len();
+            if text.is_empty() {
+                self.clear();
                 return None;
             }
-            let end = end_of_xquery(&self.pending).or(self.has_ended.then_some(self.pending.len()))?;
-            let (before, rest) = self.pending.split_at(end);
-            let text = if rest.starts_with(';') {
-                self.split(end)
-            } else if rest.starts_with('\\') && is_blank(before) {
-                self.pending.drain(..end);
-                continue;
-            } else if meets_command {
-                self.clear();
-                return Some(Statement::Unterminated);
+            if text.starts_with(';') {
+                self.pending.drain(..=start);
+            } else if let Some(length) = command_length(text) {
+                // A leading space keeps the command out of the history file.
+                let space = if self.pending.starts_with(' ') { " " } else { "" };
+                let command = format!("{space}{}", text[..length].trim_end());
+                self.pending.drain(..start + length);
+                return Some(Statement::Command(command));
             } else {
-                let whole = std::mem::take(&mut self.pending);
-                whole.trim_end().strip_suffix(';').unwrap_or(whole.trim_end()).to_owned()
-            };
-            if !is_blank(&text) {
-                return Some(Statement::Query(text));
+                break;
             }
         }
+        self.pop_query()
+    }
+
+    fn pop_query(&mut self) -> Option<Statement> {
+        let last_line = self.pending.lines().next_back().unwrap_or_default();
+        let meets_command = after_comments(last_line).is_some_and(|text| text.starts_with('\\'));
+        if !(may_end_query(last_line) || meets_command || self.has_ended) {
+            return None;
+        }
+        let end = end_of_xquery(&self.pending).or(self.has_ended.then_some(self.pending.len()))?;
+        if self.pending[end..].starts_with(';') {
+            let text = self.pending[..end].to_owned();
+            self.pending.drain(..=end);
+            return Some(Statement::Query(text));
+        }
+        if meets_command {
+            self.clear();
+            return Some(Statement::Unterminated);
+        }
+        // The query is invalid, or the input has ended.
+        let end = final_semicolon(&self.pending).or(self.has_ended.then(|| self.pending.trim_end().len()))?;
+        self.pending.truncate(end);
+        Some(Statement::Query(std::mem::take(&mut self.pending)))
     }
 }
 
@@ -181,11 +234,34 @@ mod tests {
     }
 
     #[test]
+    fn comments_do_not_hide_a_command_or_a_final_semicolon() {
+        assert_eq!(
+            typed(
+                "(: a (: nested\n:) one :)\nbegin;\n1; (: b; :)\n(: c :)commit (: d :) ;\n\\use a (: e\n:)\nquit (: f :)"
+            ),
+            [command("begin;"), query("1"), command("commit"), command("\\use a"), command("quit")]
+        );
+        assert_eq!(typed("1 2; (: note :)\n3;"), [query("1 2"), query("3")]);
+        assert_eq!(typed("(: begin;\n\\commit\n1;"), []);
+        assert_eq!(typed("delete nodes //a\n(: now :) \\commit"), [Statement::Unterminated]);
+    }
+
+    #[test]
+    fn a_line_may_have_several_statements() {
+        assert_eq!(typed("begin;1;commit;"), [command("begin;"), query("1"), command("commit;")]);
+        assert_eq!(typed("\\begin; 1; \\commit"), [command("\\begin;"), query(" 1"), command(" \\commit")]);
+        assert_eq!(typed("\\ls a 'b;(:' \\;;2;"), [command("\\ls a 'b;(:' \\;;"), query("2")]);
+        assert_eq!(typed("1; delete nodes //a\n[@old]"), [query("1")]);
+        assert_eq!(typed("1; 'a\n'; begin-date; begin/a;"), ["1", " 'a\n'", " begin-date", " begin/a"].map(query));
+    }
+
+    #[test]
     fn the_end_of_the_input_ends_the_last_query() {
         for (line, expected) in [
             ("1; 2", vec![query("1"), query(" 2")]),
             ("<a>", vec![query("<a>")]),
             ("1; (: done :)", vec![query("1")]),
+            ("(: open", vec![query("(: open")]),
             ("", vec![]),
         ] {
             let mut statements = Statements::default();

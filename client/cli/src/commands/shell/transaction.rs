@@ -2,6 +2,7 @@
 
 use super::commands::Begin;
 use super::limits::ROLLBACK_WAIT_MS;
+use crate::commands::txn::Isolation;
 use crate::error::CliError;
 use crate::exit::Exit;
 use phoenixmldb_client::{Client, ClientError, Code, Transaction, TransactionOptions};
@@ -59,13 +60,13 @@ impl State {
         }
     }
 
-    pub(super) async fn begin(&mut self, client: &Client, begin: Begin) -> Result<(), CliError> {
+    pub(super) async fn begin(&mut self, client: &Client, begin: Begin, default: Isolation) -> Result<(), CliError> {
         if self.current()?.is_some() {
             return Err(CliError::usage("a transaction is already open").next("\\commit or \\rollback"));
         }
         let Begin { isolation, open_for, read_only } = begin;
-        let options =
-            TransactionOptions { isolation: isolation.into(), timeout: Some(open_for), read_only, max_retries: None };
+        let isolation = isolation.unwrap_or(default).into();
+        let options = TransactionOptions { isolation, timeout: Some(open_for), read_only, max_retries: None };
         let transaction = client.begin(options).await?;
         *self = Self::Open(Box::new(Open { transaction, begun: Instant::now() }));
         Ok(())

@@ -9,7 +9,6 @@ use crate::output::{Out, quoted, report};
 use crate::progress_line::ProgressLine;
 use futures::StreamExt;
 use phoenixmldb_client::documents::ListOptions;
-use phoenixmldb_client::v1::Consistency;
 use phoenixmldb_client::{ClientError, Code};
 use phoenixmldb_status::format::plural;
 use std::time::Duration;
@@ -97,15 +96,13 @@ pub(super) async fn run(
         page = runner.client.list_documents_with(runner.container, next).await?;
     }
     drop(progress);
-    tell_age(out, &read);
+    tell_age(&read);
     if attempted == 0 {
         let error = CliError::new(Exit::Failed, "no XML or JSON documents were found");
         return Err(error.next(format!("phoenixmldb-cluster ls {}", quoted(runner.container))));
     }
     directory.finish(out, failed)?;
-    // A stale snapshot may lack acknowledged documents, which only --consistency stale accepts.
-    let may_lack_documents = read.consistency() == Consistency::Stale && consistency != Consistency::Stale;
-    Ok(if failed > 0 || may_lack_documents { Exit::Partial } else { Exit::Ok })
+    Ok(if failed > 0 { Exit::Partial } else { Exit::Ok })
 }
 
 #[cfg(test)]

@@ -15,7 +15,7 @@ use crate::values::moment;
 use directory::OutputDirectory;
 use phoenixmldb_backup::job::{check_clocks, patient};
 use phoenixmldb_client::transform::{self, ResultDocument};
-use phoenixmldb_client::v1::{Consistency, QueryOptions};
+use phoenixmldb_client::v1::QueryOptions;
 use phoenixmldb_status::format::plural;
 use phoenixmldb_types::{ContainerName, DocumentName};
 use runner::{Runner, Transformed, encoded, report_warnings};
@@ -53,7 +53,7 @@ pub(crate) struct Transform {
     /// File extension of principal results in the directory [default: that of the output method]
     #[arg(long, requires = "output_dir", value_parser = extension)]
     extension: Option<String>,
-    /// Read consistency
+    /// Read consistency; when writing files, auto does not fall back to stale data
     #[arg(long, value_enum, default_value = "auto")]
     consistency: Reads,
     /// Read documents and stylesheets as of a version, or a time such as 2026-01-31T12:00:00Z
@@ -81,13 +81,14 @@ impl Command for Transform {
         let (out, client) = (global.out()?, global.client()?);
         let client = if self.name.is_none() { patient(&client).await? } else { client };
         check_clocks(&client, self.at).await?;
-        let consistency = Consistency::from(self.consistency).into();
+        let writes_files = self.output_dir.is_some() || self.output_file.is_some();
+        let consistency = if writes_files { self.consistency.without_fallback() } else { self.consistency.into() };
         let runner = Runner {
             client,
             container: &self.container,
             stylesheet: &self.stylesheet,
             parameters,
-            options: QueryOptions { consistency, at_timestamp: self.at, ..transform::options() },
+            options: QueryOptions { consistency: consistency.into(), at_timestamp: self.at, ..transform::options() },
             with_secondary: self.output_dir.is_some(),
         };
         let directory = self.output_dir.as_deref().map(|root| OutputDirectory::new(root, self.extension.as_deref()));
@@ -101,7 +102,7 @@ impl Command for Transform {
             Err(error) => return Box::pin(runner.report(error)).await,
         };
         report_warnings(name, &warnings);
-        tell_age(&out, &read);
+        tell_age(&read);
         let Some(mut directory) = directory else { return self.write_principal(&out, results) };
         directory.write(relative, results)?;
         directory.finish(&out, 0).map(|()| Exit::Ok)

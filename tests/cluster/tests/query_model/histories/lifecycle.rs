@@ -2,7 +2,7 @@
 
 use super::container::Container;
 use crate::shared::{create, load};
-use phoenixmldb_client::documents::{NewDocument, PutOptions};
+use phoenixmldb_client::documents::{NewDocument, PutOptions, UpdateOptions};
 use phoenixmldb_client::v1::purge_history_request::Documents;
 use phoenixmldb_client::v1::{ContainerRules, ContainerSettings, RulesChange};
 use phoenixmldb_cluster_tests::answers::Query;
@@ -113,7 +113,7 @@ impl Container {
     async fn expire(&mut self) {
         let name = self.definition.name;
         let expiry = |period_ms| ContainerSettings { history_ms: None, expire_after_ms: Some(period_ms) };
-        self.client.update_container(name, expiry(1_000)).await.unwrap();
+        self.client.update_container_with(name, expiry(1_000), UpdateOptions { confirm: true }).await.unwrap();
         let count = Query::new(format!("count(collection('{name}'))"));
         until("the documents expire", || async { count.ask(&self.client).await.texts() == Ok(vec!["0".to_owned()]) })
             .await;
