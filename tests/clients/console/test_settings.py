@@ -93,7 +93,6 @@ def test_settings_that_delete_data_need_confirmation(
     page: Page, cluster: Cluster, container: str, settings: str
 ) -> None:
     change(page, settings, historyMs=7 * DAY_MS)
-    put(page, cluster.url(), container, "a.xml", "<a/>")
     visit(page, cluster.url(), "documents")
     button(page, f"Settings of {container}").click()
     page.get_by_label("Expiry", exact=True).fill("5")
