@@ -194,6 +194,7 @@ impl Transaction {
             variables,
             options: Some(options),
             write_id: Some(ticket.write_id()),
+            read_only: false,
         };
         self.client
             .run_once(self.node(), |channel| {

@@ -86,7 +86,7 @@ pub use query::bulk::run::{BulkLimits, BulkProgress, BulkState};
 pub use query::bulk::start::PreparedBulkUpdate;
 pub use query::describe::DescribeRequest;
 pub use query::hints::finding::Hint;
-pub use query::request::{QueryRequest, ResultPart, Summary};
+pub use query::request::{Explanation, QueryRequest, ResultPart, Summary};
 pub use query::variables::Value;
 pub use rules::change::{CompiledRules, RulesChange};
 pub use rules::scan::{DocumentReport, ValidationPage};

@@ -498,6 +498,14 @@ pub const RELEASE_WAIT_MS_MAX: u64 = 500;
 /// most transactions have only one contended document.
 pub const FIRM_ATTEMPTS_MIN: u64 = 2;
 
+/// Retries after whose failure a transaction reserves a whole container, in attempts: that delays its other writers, so
+/// occasional conflicts must not lead to it.
+pub const CONTAINER_RETRIES_MIN: u64 = 3;
+
+/// Largest commit that a leader holds, in bytes of encoded documents: no request is charged for them meanwhile, and the entries
+/// of a two-phase commit add little to the cost of a larger one.
+pub const HELD_BYTES_MAX: usize = 1 << 20;
+
 /// Documents that a retry reserves, in documents: a larger change belongs in a bulk update.
 pub const RETRY_DOCUMENTS_MAX: usize = 10_000;
 

@@ -12,14 +12,14 @@ use phoenixmldb_memory::Account;
 use phoenixmldb_protocol::items::ResultItem;
 use phoenixmldb_protocol::query_info::QueryInfo;
 use phoenixmldb_protocol::query_totals::QueryTotals;
-use phoenixmldb_protocol::transport::RefreshRequest;
 use phoenixmldb_protocol::transport::{
     BlocksRequest, DocumentContent, DocumentStream, FragmentPart, FragmentRequest, FragmentStart, FragmentStream,
     FragmentSummary, Output, PageRequest, ReadRequest, SelectedDocument, Served, ShardChanges, ShardChangesRequest,
     ShardPage, ShardVersions, ShardVersionsRequest, Stored, Tuple, Unfinished,
 };
+use phoenixmldb_protocol::transport::{RefreshRequest, Validation};
 use phoenixmldb_shard::txn::TxnStatus;
-use phoenixmldb_shard::{Outcome, Refusal, ShardCommand};
+use phoenixmldb_shard::{Outcome, ShardCommand};
 use phoenixmldb_store::EncodedDocument;
 use phoenixmldb_types::shard_map::{Epoch, HashRange, Replica, Shard, ShardMap};
 use phoenixmldb_types::{
@@ -252,8 +252,9 @@ impl ShardTransport for Shards {
         _: &MapNode,
         _: ShardId,
         _: RefreshRequest<'_>,
+        _: &[(ShardId, &phoenixmldb_shard::txn::ReadSet)],
         _: Duration,
-    ) -> Result<Option<Refusal>, TransportError> {
+    ) -> Result<Validation, TransportError> {
         gone()
     }
 

@@ -80,7 +80,7 @@ pub use executor::{Execution, Executor};
 pub use fragment::{Access, AccessObserver, Invocation};
 pub use indexing::{IndexingError, SegmentContents, SegmentSource, SegmentStep, check_columns, postings_of};
 pub use metrics::Counters;
-pub use phantoms::first_phantom;
+pub use phantoms::{first_phantom, may_select};
 pub use replica::erasures::NameScope;
 pub use replica::feed::{FeedReader, FeedWindows, version_of};
 pub use replica::reader::{ReadyReplica, ShardReader, stored};

@@ -326,9 +326,13 @@ pub const FEED_WINDOWS_MAX: usize = 4_096;
 /// takes about as long as reading one document.
 pub const RETIRED_POSTINGS_PER_HIT_MAX: usize = 64;
 
-/// Changed documents that a shard examines for one container of a serializable commit, in bytes of text: tens of milliseconds,
-/// during which the commit holds its locks. Further changes count as conflicts.
-pub const VALIDATED_BYTES_MAX: u64 = 8 << 20;
+/// Changed documents that a shard examines for one container of a serializable commit, in bytes of text: a few seconds, which is
+/// most of the time that a commit has. Further changes count as conflicts.
+pub const VALIDATED_BYTES_MAX: u64 = 256 << 20;
+
+/// Largest changed document on which a serializable commit evaluates its queries, in bytes of text: no request is charged for the
+/// tree. Only their conditions can rule out a larger one.
+pub const VALIDATED_TREE_BYTES_MAX: u64 = 8 << 20;
 
 /// Memory for the known ranges of dead keys, in bytes: tens of thousands of ranges.
 pub const DEAD_RANGES_BYTES: u64 = 4 << 20;
@@ -351,6 +355,6 @@ pub const FILTERED_WALK_DOCUMENTS_MIN: usize = 32;
 /// winners afterwards.
 pub const ATTACHED_DOCUMENTS_BYTES_MAX: u64 = 128 << 10;
 
-/// Steps that a serializable commit evaluates for one of its queries on the changed documents of a shard, in steps: some tens of
-/// milliseconds. Further changes count as conflicts.
-pub const VALIDATED_STEPS_MAX: u64 = 2_000_000;
+/// Steps that a serializable commit evaluates for one of its queries on the changed documents of a shard, in steps: about a
+/// second. Further changes count as conflicts.
+pub const VALIDATED_STEPS_MAX: u64 = 64_000_000;

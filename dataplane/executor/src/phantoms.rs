@@ -1,25 +1,28 @@
 //! Validates the queries of a serializable transaction against the documents that have changed since its snapshot.
 //!
-//! The result of a fragment still holds at the commit unless a document has changed in which it found something at the snapshot, or
-//! does so now. Its conditions rule out most documents without a tree, and the fragment itself decides about the others.
+//! The result of a fragment still holds at the commit if every changed document contributes the same to it as at the snapshot:
+//! nothing, or the same values. Its conditions rule out most documents without a tree, and the fragment itself decides about the
+//! others. No index is consulted.
 
 use crate::cache::value_keys::{KeyCollector, Keys, ValueSource};
 use crate::error::{Result, failed};
 use crate::fragment::{ValueCondition, plan_of};
-use crate::limits::{VALIDATED_BYTES_MAX, VALIDATED_STEPS_MAX};
+use crate::limits::{VALIDATED_BYTES_MAX, VALIDATED_STEPS_MAX, VALIDATED_TREE_BYTES_MAX};
 use crate::replica::reader::{DocumentVersion, ShardReader, View};
 use crate::tuples::run_over;
-use phoenixmldb_protocol::transport::{FragmentRequest, RefreshRequest, TransportError};
+use phoenixmldb_protocol::transport::{FragmentRequest, Output, RefreshRequest, Stored, TransportError};
+use phoenixmldb_protocol::trees;
 use phoenixmldb_runtime::blocking::run_blocking;
-use phoenixmldb_shard::Refusal;
-use phoenixmldb_shard::txn::{ReadSet, lock, validation};
+use phoenixmldb_shard::txn::{Intent, ReadSet, lock, validation};
+use phoenixmldb_shard::{Change, Refusal};
 use phoenixmldb_store::mvcc::{self, Record};
-use phoenixmldb_store::{keyspace, version_gc};
+use phoenixmldb_store::{EncodedDocument, keyspace, version_gc};
 use phoenixmldb_types::planted::{self, Bug};
 use phoenixmldb_types::{DocumentName, Timestamp};
 use phoenixmldb_xdm::{Function, Item, QueryBudget, Sequence, Tree};
-use phoenixmldb_xquery::distribute::FragmentPlan;
+use phoenixmldb_xquery::distribute::{FragmentPlan, Needs};
 use phoenixmldb_xquery::{DynamicContext, NoResolver};
+use std::cell::Cell;
 use std::collections::HashMap;
 use std::sync::Arc;
 
@@ -31,13 +34,26 @@ struct Selection<'a> {
     budget: Arc<QueryBudget>,
 }
 
+/// What one version of a document adds to the result of a fragment.
+enum Contribution {
+    Nothing,
+    /// The coordinator has learned nothing else about the document.
+    Items(Sequence),
+    /// The whole document, an error, or something that could not be determined.
+    Unknown,
+}
+
 impl Selection<'_> {
     fn covers(&self, name: &DocumentName) -> bool {
         name.as_str().starts_with(&self.request.folder)
     }
 
-    /// Whether the fragment fails on a document, or gives another result than for no document.
-    fn finds_something(&self, tree: &Arc<Tree>) -> bool {
+    /// Whether the fragment can ask for the times or the metadata of a version, which are not final before its commit.
+    fn may_read_metadata(&self) -> bool {
+        ["metadata", "function-lookup"].iter().any(|function| self.request.query.contains(function))
+    }
+
+    fn evaluate(&self, tree: &Arc<Tree>) -> Contribution {
         let mut context = DynamicContext::new(self.request.current, Arc::new(NoResolver));
         let variables = self.request.variables.iter();
         context.variables = variables
@@ -45,30 +61,115 @@ impl Selection<'_> {
             .collect();
         context.budget = self.budget.clone();
         let mut runner = self.plan.query.runner(&context);
-        let Ok(found) = run_over(&mut runner, tree) else { return true };
-        !found.is_empty() && !runner.run(Sequence::Empty).is_ok_and(|neutral| are_identical(&found, &neutral))
+        let Ok(found) = run_over(&mut runner, tree) else { return Contribution::Unknown };
+        if found.is_empty() || runner.run(Sequence::Empty).is_ok_and(|neutral| are_identical(&found, &neutral)) {
+            Contribution::Nothing
+        } else if self.request.output == Output::Items && self.plan.text_search.is_none() {
+            Contribution::Items(found)
+        } else {
+            Contribution::Unknown
+        }
     }
 }
 
-/// For partial results, which are values or arrays of values.
+/// False unless both consist of values or arrays of values.
 fn are_identical(one: &Sequence, other: &Sequence) -> bool {
     let values = |items: &Sequence| -> Option<Vec<_>> {
         items.iter().map(|item| item.as_atomic().map(|value| value.identity())).collect()
     };
-    let columns = |items: &Sequence| -> Option<Vec<_>> {
-        match items.iter().collect::<Vec<_>>().as_slice() {
-            [Item::Function(Function::Array(array))] => array.iter().map(values).collect(),
-            _ => Some(vec![values(items)?]),
-        }
+    let identities = |items: &Sequence| -> Option<Vec<_>> {
+        let identity = |item: Item| match &item {
+            Item::Atomic(value) => Some((Some(value.identity()), Vec::new())),
+            Item::Function(Function::Array(array)) => Some((None, array.iter().map(values).collect::<Option<_>>()?)),
+            Item::Function(_) | Item::Node(_) => None,
+        };
+        items.iter().map(identity).collect()
     };
-    columns(one).is_some_and(|one| Some(one) == columns(other))
+    identities(one).is_some_and(|one| Some(one) == identities(other))
+}
+
+/// The content of an XML or JSON document.
+enum Version<'a> {
+    /// Committed, or staged under a lock.
+    Stored(DocumentVersion),
+    /// Part of a held commit.
+    Held(&'a DocumentName, &'a EncodedDocument),
+}
+
+impl Version<'_> {
+    fn of_record(name: &DocumentName, record: &Record) -> Option<Self> {
+        let info = record.clone().into_put().filter(|info| info.media_type.is_none())?;
+        Some(Self::Stored(DocumentVersion { name: name.clone(), info }))
+    }
+
+    const fn name(&self) -> &DocumentName {
+        match self {
+            Self::Stored(version) => &version.name,
+            Self::Held(name, _) => name,
+        }
+    }
+
+    const fn text_bytes(&self) -> u64 {
+        match self {
+            Self::Stored(version) => version.info.text_bytes,
+            Self::Held(_, content) => content.text_bytes,
+        }
+    }
+
+    fn is_committed(&self) -> bool {
+        matches!(self, Self::Stored(version) if version.info.commit_ts != Timestamp::ZERO)
+    }
+
+    fn keys(&self, view: &View<'_>, source: &ValueSource) -> Result<Keys> {
+        let mut collector = KeyCollector::new(source);
+        match self {
+            Self::Stored(version) => view.document(version).send(&mut collector)?,
+            Self::Held(_, content) => content.replay(&mut collector).map_err(failed)?,
+        }
+        Ok(collector.take())
+    }
+
+    fn tree(&self, view: &View<'_>, container_name: &str) -> Result<Arc<Tree>> {
+        match self {
+            Self::Stored(version) => {
+                let document = view.document(version);
+                document.uncached_tree(container_name, document.open()?)
+            }
+            Self::Held(name, content) => {
+                let stored = Stored {
+                    name: DocumentName::clone(name),
+                    version: Timestamp::ZERO,
+                    created: Timestamp::ZERO,
+                    bytes: content.text_bytes,
+                    nodes: content.nodes,
+                    content_hash: content.content_hash,
+                    placed_by: None,
+                    media_type: None,
+                };
+                trees::tree(container_name, &stored, content).map_err(failed)
+            }
+        }
+    }
+}
+
+/// A version, with what the selections so far have read of it.
+struct Examined<'a> {
+    version: Version<'a>,
+    keys: HashMap<&'a ValueSource, Keys>,
+    tree: Option<Arc<Tree>>,
+}
+
+impl<'a> Examined<'a> {
+    fn new(version: Version<'a>) -> Self {
+        Self { version, keys: HashMap::new(), tree: None }
+    }
 }
 
 struct Validator<'a> {
     reader: &'a ShardReader,
     view: &'a View<'a>,
     selections: Vec<Selection<'a>>,
-    read_bytes: u64,
+    read_bytes: Cell<u64>,
 }
 
 impl<'a> Validator<'a> {
@@ -81,20 +182,28 @@ impl<'a> Validator<'a> {
             let budget = Arc::new(QueryBudget::new(VALIDATED_STEPS_MAX, None));
             selections.push(Selection { request: fragment, plan, conditions, budget });
         }
-        Ok(Self { reader, view, selections, read_bytes: 0 })
+        Ok(Self { reader, view, selections, read_bytes: Cell::new(0) })
     }
 
     /// Whether replacing the snapshot's version of a document by `new` may change a result.
-    fn matters(&mut self, name: &DocumentName, new: &Record) -> Result<bool> {
+    fn matters(&self, name: &DocumentName, new: Option<Version<'_>>) -> Result<bool> {
         let old = self.view.version(name)?.filter(|_| !planted::on(Bug::SelectionIgnoresOld));
         // What a purge has erased may have matched.
         if old.is_none() && self.is_erased(name)? {
             return Ok(true);
         }
-        let new =
-            new.clone().into_put().filter(|info| info.media_type.is_none() && !planted::on(Bug::SelectionIgnoresNew));
-        for version in old.into_iter().chain(new.map(|info| DocumentVersion { name: name.clone(), info })) {
-            if self.may_match(&version)? {
+        let mut old = old.map(Version::Stored).map(Examined::new);
+        let mut new = new.filter(|_| !planted::on(Bug::SelectionIgnoresNew)).map(Examined::new);
+        for selection in self.selections.iter().filter(|one| one.covers(name)) {
+            let is_same = match self.contribution(selection, old.as_mut())? {
+                Contribution::Nothing => matches!(self.contribution(selection, new.as_mut())?, Contribution::Nothing),
+                Contribution::Items(before) => matches!(
+                    self.contribution(selection, new.as_mut())?,
+                    Contribution::Items(after) if are_identical(&before, &after)
+                ),
+                Contribution::Unknown => false,
+            };
+            if !is_same {
                 return Ok(true);
             }
         }
@@ -110,46 +219,69 @@ impl<'a> Validator<'a> {
         version_gc::is_erased(&*self.view.snapshot, &document, self.reader.replica.read_ts).map_err(failed)
     }
 
-    fn may_match(&mut self, version: &DocumentVersion) -> Result<bool> {
-        let mut known: HashMap<&ValueSource, Keys> = HashMap::new();
-        let mut tree = None;
-        'selections: for selection in self.selections.iter().filter(|one| one.covers(&version.name)) {
-            for ValueCondition { source, accepted, .. } in &selection.conditions {
-                if !known.contains_key(source) {
-                    self.read_bytes += version.info.text_bytes;
-                    if self.read_bytes > VALIDATED_BYTES_MAX {
-                        return Ok(true);
-                    }
-                    let mut collector = KeyCollector::new(source);
-                    self.view.document(version).send(&mut collector)?;
-                    known.insert(source, collector.take());
+    /// Counts one pass over a version. Returns false if that exceeds the limit.
+    fn may_read(&self, version: &Version<'_>) -> bool {
+        self.read_bytes.set(self.read_bytes.get() + version.text_bytes());
+        self.read_bytes.get() <= VALIDATED_BYTES_MAX
+    }
+
+    fn contribution<'s>(
+        &self,
+        selection: &'s Selection<'_>,
+        examined: Option<&mut Examined<'s>>,
+    ) -> Result<Contribution> {
+        let Some(Examined { version, keys, tree }) = examined else { return Ok(Contribution::Nothing) };
+        let container_name = &selection.request.container_name;
+        if selection.plan.needs != Needs::Content {
+            return Ok(selection.evaluate(&trees::without_content(container_name, version.name())));
+        }
+        for ValueCondition { source, accepted, .. } in &selection.conditions {
+            if !keys.contains_key(source) {
+                if !self.may_read(version) {
+                    return Ok(Contribution::Unknown);
                 }
-                if !known[source].iter().any(|key| accepted.contains(key)) {
-                    continue 'selections;
-                }
+                keys.insert(source, version.keys(self.view, source)?);
             }
-            self.read_bytes += version.info.text_bytes;
-            // A query can ask for the time of a version, which a lock does not have yet.
-            if self.read_bytes > VALIDATED_BYTES_MAX || version.info.commit_ts == Timestamp::ZERO {
-                return Ok(true);
+            if !keys[source].iter().any(|key| accepted.contains(key)) {
+                return Ok(Contribution::Nothing);
             }
-            let tree = match &mut tree {
-                Some(tree) => tree,
-                none => {
-                    let document = self.view.document(version);
-                    none.insert(document.uncached_tree(&selection.request.container_name, document.open()?)?)
-                }
+        }
+        if !version.is_committed() && selection.may_read_metadata() {
+            return Ok(Contribution::Unknown);
+        }
+        let tree = match tree {
+            Some(tree) => tree,
+            None if version.text_bytes() > VALIDATED_TREE_BYTES_MAX || !self.may_read(version) => {
+                return Ok(Contribution::Unknown);
+            }
+            None => tree.insert(version.tree(self.view, container_name)?),
+        };
+        Ok(selection.evaluate(tree))
+    }
+}
+
+/// Whether a held commit may change the result of a selection in the reader's container. The reader is at `request.since`.
+pub fn may_select(reader: &ShardReader, request: RefreshRequest<'_>, intents: &[Intent]) -> Result<bool> {
+    let view = reader.view()?;
+    run_blocking(usize::MAX, || {
+        let validator = Validator::new(reader, &view, request)?;
+        for Intent { name, change, .. } in intents.iter().filter(|intent| intent.container == reader.container) {
+            let new = match change {
+                Change::Put(content) if content.media_type.is_some() => None,
+                Change::Put(content) if content.is_whole() => Some(Version::Held(name, content)),
+                Change::Put(_) => return Ok(true),
+                Change::Delete | Change::Expire => None,
             };
-            if selection.finds_something(tree) {
+            if validator.matters(name, new)? {
                 return Ok(true);
             }
         }
         Ok(false)
-    }
+    })
 }
 
-/// The first version or lock in the reader's container that may change the result of a selection. The reader is at the
-/// transaction's snapshot, and the caller has waited for the writes in flight below the commit timestamp.
+/// The first version or lock in the reader's container that may change the result of a selection. The reader is at
+/// `request.since`, and the caller has waited for the writes in flight below the commit timestamp.
 pub fn first_phantom(reader: &ShardReader, request: RefreshRequest<'_>) -> Result<Option<Refusal>> {
     let (shard, container) = reader.place();
     let view = match reader.view() {
@@ -179,18 +311,18 @@ pub fn first_phantom(reader: &ShardReader, request: RefreshRequest<'_>) -> Resul
         return Ok(None);
     }
     run_blocking(usize::MAX, || {
-        let mut validator = Validator::new(reader, &view, request)?;
+        let validator = Validator::new(reader, &view, request)?;
         for name in changed {
             let record = mvcc::record_at(snapshot, &keyspace::document(shard, container, &name), request.commit_ts)
                 .map_err(failed)?;
-            if let Some(record) = record.filter(|record| record.commit_ts() > request.txn.start_ts)
-                && validator.matters(&name, &record)?
+            if let Some(record) = record.filter(|record| record.commit_ts() > request.since)
+                && validator.matters(&name, Version::of_record(&name, &record))?
             {
                 return Ok(Some(validation::conflict_with(container, name, &record)));
             }
         }
         for (_, name, lock) in locks {
-            if validator.matters(&name, &lock.staged)? {
+            if validator.matters(&name, Version::of_record(&name, &lock.staged))? {
                 return Ok(Some(Refusal::Locked { container, name, holder: lock.txn }));
             }
         }

@@ -64,8 +64,8 @@ pub(crate) fn consistency(value: Option<&str>) -> Result<Consistency, Problem> {
 
 pub(crate) fn isolation(value: Option<&str>) -> Result<Isolation, Problem> {
     match value {
-        None | Some("snapshot") => Ok(Isolation::Snapshot),
-        Some("serializable") => Ok(Isolation::Serializable),
+        Some("snapshot") => Ok(Isolation::Snapshot),
+        None | Some("serializable") => Ok(Isolation::Serializable),
         Some(other) => Err(wrong_value("isolation", other, "snapshot or serializable")),
     }
 }

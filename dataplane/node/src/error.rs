@@ -58,6 +58,7 @@ pub(crate) fn public_error(error: &CoordinatorError) -> PublicError {
         CoordinatorError::Name(
             NameError::Index { .. } | NameError::IndexDefinition { .. } | NameError::IndexPrefix { .. },
         ) => public.with_class(ErrorClass::InvalidIndexDefinition),
+        CoordinatorError::UpdateInRead => public.with("xquery_code", "XUST0001").with("needs", "update"),
         CoordinatorError::Query { code, message, place, module, cause } => {
             let mut public = public.with("xquery_code", code);
             // The standard prescribes the same codes as for a missing document. The text, unlike a cause, survives when a

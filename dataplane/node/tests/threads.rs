@@ -186,7 +186,8 @@ async fn reading_a_whole_container_does_not_block_other_tasks() {
         commit(&replicas, &timestamps, other, ContainerId(2), ReadSet::default()).await;
         let reads = ReadSet { containers: vec![CONTAINER], ..ReadSet::default() };
         let now = timestamps.next().await.unwrap();
-        let request = RefreshRequest { txn, reads: &reads, selections: &[], commit_ts: now };
+        let request =
+            RefreshRequest { txn, reads: &reads, selections: &[], since: txn.start_ts, commit_ts: now, is_held: false };
         assert_eq!(replicas.refresh(SHARD, request, &timestamps).await.unwrap(), None);
         assert_eq!(blocking_scans(), 0, "checking what was read");
         commit(&replicas, &timestamps, txn, CONTAINER, reads).await;

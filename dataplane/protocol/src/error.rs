@@ -275,6 +275,9 @@ pub enum CoordinatorError {
     TransactionTimeout { txn: TxnHandle, timeout: Duration },
     #[error("the transaction would grow to {bytes} bytes, which exceeds the limit of {max}")]
     TransactionTooLarge { bytes: u64, max: u64 },
+    /// An updating query in a call that only reads. Such a call is repeated if its answer is lost, and would update twice.
+    #[error("an updating query requires a transaction: begin one, execute the query in it, and commit")]
+    UpdateInRead,
     /// A write in a read-only transaction.
     #[error("transaction {txn} is read-only")]
     TransactionReadOnly { txn: TxnHandle },
@@ -441,6 +444,7 @@ impl CoordinatorError {
                 if is_static { Code::QueryStatic } else { Code::QueryDynamic }
             }
             Self::Advised { error, .. } => error.code(),
+            Self::UpdateInRead => Code::QueryDynamic,
             Self::TooManyResults { .. } => Code::TooManyResults,
             Self::QueryLimit { .. } => Code::QueryLimit,
             Self::QueryKilled { .. } => Code::QueryKilled,
@@ -475,7 +479,7 @@ impl CoordinatorError {
             Self::Control { help, .. } | Self::Advised { help, .. } => help,
             Self::BulkUpdate { help, .. } => *help,
             // The message contains the rule, or is shown with the place of the error in the query.
-            Self::Field { .. } | Self::Query { .. } => "",
+            Self::Field { .. } | Self::Query { .. } | Self::UpdateInRead => "",
             Self::Malformed { error, .. } if error.is_no_document => {
                 "provide XML, which begins with <, or JSON, which begins with { or [; to store other content, use put --binary, or ?binary=true in HTTP"
             }

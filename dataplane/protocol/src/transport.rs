@@ -214,7 +214,19 @@ pub struct RefreshRequest<'a> {
     pub reads: &'a ReadSet,
     /// Fragments that depend only on the documents that satisfy their conditions.
     pub selections: &'a [Arc<FragmentRequest>],
+    /// The selections are known to hold until then: the start, or the timestamp of an earlier validation.
+    pub since: Timestamp,
     pub commit_ts: Timestamp,
+    /// The anchor holds the commit, which delays its readers, so the validation must not wait for locks.
+    pub is_held: bool,
+}
+
+/// The result of validating reads on a shard, and on the others that its leader leads.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub enum Validation {
+    /// The reads are valid on the shard, and on these others.
+    Passed(Vec<ShardId>),
+    Refused(Refusal),
 }
 
 /// What a shard did for a query.
@@ -661,15 +673,16 @@ pub trait ShardTransport: Send + Sync + 'static {
         limit: Duration,
     ) -> Result<(TxnStatus, Vec<ShardId>), TransportError>;
 
-    /// Checks that a transaction would read the same on a shard at `commit_ts` as it has read. Returns the first
-    /// difference; answered by the leader.
+    /// Checks that a transaction would read the same on a shard at `commit_ts` as it has read. Answered by the
+    /// leader, which also checks as many of the `others` as it can.
     async fn refresh(
         &self,
         node: &MapNode,
         shard: ShardId,
         request: RefreshRequest<'_>,
+        others: &[(ShardId, &ReadSet)],
         limit: Duration,
-    ) -> Result<Option<Refusal>, TransportError>;
+    ) -> Result<Validation, TransportError>;
 
     /// Transactions that the node holds open, and unfinished transactions on the shards that the node leads.
     async fn transactions(

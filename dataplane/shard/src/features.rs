@@ -2,6 +2,7 @@
 
 use crate::command::ShardCommand;
 use crate::txn::TxnCommand;
+use crate::txn::reservation::ReservationCommand;
 use phoenixmldb_types::Feature;
 
 impl ShardCommand {
@@ -12,6 +13,9 @@ impl ShardCommand {
     pub fn feature(&self) -> Option<Feature> {
         match self {
             Self::Erasure(_) => Some(Feature::Erasure),
+            Self::Reservation(
+                ReservationCommand::Hold(..) | ReservationCommand::Confirm { .. } | ReservationCommand::Cancel(_),
+            ) => Some(Feature::HeldCommits),
             Self::Transaction(
                 TxnCommand::Prepare { .. }
                 | TxnCommand::CommitOnePhase { .. }
@@ -35,7 +39,9 @@ impl ShardCommand {
             | Self::ForgetSessions { .. }
             | Self::UpdateSegments(_)
             | Self::Columns(_)
-            | Self::Reservation(_)
+            | Self::Reservation(
+                ReservationCommand::Reserve { .. } | ReservationCommand::Release(_) | ReservationCommand::Step(..),
+            )
             | Self::StartTallies
             | Self::SetContainers(_)
             | Self::Purge(_)

@@ -99,6 +99,14 @@ pub const RESERVED_DOCUMENTS_MAX: usize = 20_000;
 /// Longest life of a reservation, in milliseconds: a put that waits for it still has most of its default deadline left.
 pub const RESERVATION_MS_MAX: u64 = 10_000;
 
+/// Longest wait of a write for the reservation of its whole container, in milliseconds: most of the commit phase remains. A
+/// transaction that takes longer reserves no container.
+pub const CONTAINER_WAIT_MS_MAX: u64 = 2_000;
+
+/// Longest time for which a leader holds a commit, in milliseconds: two round trips between distant regions. The readers of the
+/// shard wait this long for a coordinator that has died.
+pub const HOLD_MS_MAX: u64 = 250;
+
 /// Containers whose purges a shard tells apart, in containers. A replica that has missed more compacts the whole shard.
 pub const ERASED_CONTAINERS_MAX: usize = 64;
 

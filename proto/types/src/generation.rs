@@ -90,6 +90,10 @@ features! {
     ParallelSplits: 14, "splitting several shards at a time";
     /// Fragments that summarize the paths of their documents.
     Structures: 14, "describing a container";
+    /// Commits that a leader holds in memory while their reads are validated.
+    HeldCommits: 15, "holding a commit during its validation";
+    /// Forwarded queries of a transaction that must not update.
+    ReadOnlyStatements: 15, "forwarding a read-only statement";
     /// Removals and lost disks that the control state records, so that they outlast their events.
     RecordedRemovals: 14, "recording a removal";
     /// Indexes, value directories and columns that have the items of JSON arrays, and record their [format](crate::migrations).

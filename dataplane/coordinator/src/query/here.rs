@@ -168,7 +168,7 @@ impl QueryRun<'_> {
             let evaluated = self.evaluate(resolver, output).await;
             let handover = resolver.shards.handover.lock().take();
             // Before the client learns of anything, also of a failure, on which it may rely.
-            if let Some(guard) = guard.as_mut().filter(|guard| guard.transaction.is_serializable()) {
+            if let Some(guard) = guard.as_mut().filter(|guard| guard.transaction.validates_reads()) {
                 if let Some(Handover::Result { target, .. }) = &handover {
                     reader.record_read(target, &Arc::new(reader.fragment_request(target, Output::Items, None)));
                 }

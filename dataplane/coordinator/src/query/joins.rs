@@ -61,7 +61,6 @@ impl ClusterReader {
             // The engine reports only the collections that it reads on this node.
             self.scope.namespaces.suit(name, &container.rules.namespaces).then_some(())?;
             (!self.is_written(&container, "")).then_some(())?;
-            self.reads.lock().add_whole(&container, "");
             if joined.len() == 1 && on_both_keys == Some(true) && container.is_colocated_with(&target.container) {
                 return fits_shards().await.map(|()| true);
             }

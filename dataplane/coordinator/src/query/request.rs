@@ -40,6 +40,8 @@ pub struct QueryRequest {
     pub style: Style,
     /// Describe the operators and what they have done in the summary.
     pub profile: bool,
+    /// Reject an updating query even in a transaction.
+    pub is_read_only: bool,
     /// Add hints to the summary, and advice to an error.
     pub hints: bool,
     /// Wall clock, in milliseconds since 1970.
@@ -50,6 +52,13 @@ pub struct QueryRequest {
     pub invocation: Option<Arc<Invocation>>,
     /// The HTTP endpoint under which statistics count the query.
     pub endpoint: Option<Arc<EndpointCall>>,
+}
+
+/// How a query would run.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Explanation {
+    pub plan: String,
+    pub is_updating: bool,
 }
 
 /// How a query ran.

@@ -125,8 +125,12 @@ impl ClusterReader {
         if joined.is_empty() {
             return Ok(Some(target));
         }
-        let is_join_local = Box::pin(self.may_join_on_shards(&target, joined)).await;
-        Ok(is_join_local.map(|is_join_local| Target { is_join_local, ..target }))
+        let Some(is_join_local) = Box::pin(self.may_join_on_shards(&target, joined)).await else { return Ok(None) };
+        for name in joined.iter().filter(|name| *name != target.container.name.as_str()) {
+            let inner = self.find_container(&ContainerName::parse(name)?).await?;
+            self.reads.lock().add_whole(&inner, "");
+        }
+        Ok(Some(Target { is_join_local, ..target }))
     }
 
     /// A target whose shards leave out what the transaction has written. `None` if they cannot.
@@ -185,11 +189,18 @@ impl ClusterReader {
 
     /// Notes what a serializable transaction has to validate for a fragment.
     pub(crate) fn record_read(&self, target: &Target, request: &Arc<FragmentRequest>) {
+        let is_validated = self.scope.transaction.as_ref().is_some_and(|transaction| transaction.validates_reads());
+        // An estimate only chooses between plans.
+        if !is_validated || request.output == Output::Estimate {
+            return;
+        }
         self.reads.lock().add_ranges(target.ranges.iter().copied());
-        let depends_on_content = |plan: Arc<FragmentPlan>| plan.needs == Needs::Content && !plan.selects_all;
-        let is_selection = self.scope.transaction.as_ref().is_some_and(|transaction| transaction.is_serializable())
-            && !request.joined.contains(&request.container_name)
-            && self.coordinator.fragment_plan(&request.query).is_ok_and(depends_on_content);
+        // A list of names also stands for the binary documents, which no fragment sees.
+        let is_selective = |plan: Arc<FragmentPlan>| {
+            !plan.selects_all && (plan.needs == Needs::Content || request.output != Output::Keys)
+        };
+        let is_selection = !request.joined.contains(&request.container_name)
+            && self.coordinator.fragment_plan(&request.query).is_ok_and(is_selective);
         if is_selection {
             let request = FragmentRequest { hidden: Arc::default(), ..FragmentRequest::clone(request) };
             self.reads.lock().add_selection(Arc::new(request));

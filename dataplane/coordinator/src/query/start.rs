@@ -12,7 +12,7 @@ use crate::query::explain::explain;
 use crate::query::modules::StoredModules;
 use crate::query::pruning::requested_key;
 use crate::query::query_run::QueryRun;
-use crate::query::request::{QueryRequest, ResultPart, Summary};
+use crate::query::request::{Explanation, QueryRequest, ResultPart, Summary};
 use crate::query::results::ResultSender;
 use crate::query_shape::QueryShape;
 use crate::running_queries::{Beginning, RunningQuery};
@@ -34,18 +34,6 @@ use std::convert::Infallible;
 use std::time::Duration;
 use tokio::sync::mpsc;
 use tokio::time::Instant;
-
-/// The error of an updating query outside a transaction. A call whose answer is lost is repeated, and would update
-/// twice.
-fn needs_transaction() -> CoordinatorError {
-    CoordinatorError::Query {
-        code: "XUST0001".to_owned(),
-        message: "an updating query requires a transaction: begin one, execute the query in it, and commit".to_owned(),
-        place: None,
-        module: None,
-        cause: None,
-    }
-}
 
 /// A query that this node works on: its place among the queries of the node, and its entry in the list of operators.
 struct AdmittedQuery {
@@ -142,12 +130,13 @@ impl Coordinator {
 
     /// Describes how a query would run.
     #[boxed]
-    pub async fn explain(&self, request: QueryRequest) -> Result<String, CoordinatorError> {
+    pub async fn explain(&self, request: QueryRequest) -> Result<Explanation, CoordinatorError> {
         let request = with_line_ends(request);
         requested_key(&request)?;
         let compiled =
             self.compiled(&request, Instant::now() + Duration::from_millis(REQUEST_DEADLINE_MS_DEFAULT)).await?;
-        explain(self, &compiled, &request).await
+        let plan = explain(self, &compiled, &request).await?;
+        Ok(Explanation { plan, is_updating: compiled.planned.query().is_updating() })
     }
 
     /// Runs a query. Static errors are returned at once. The result arrives through the receiver, with the summary as
@@ -222,12 +211,12 @@ impl Coordinator {
             () = running.killed() => return Err(CoordinatorError::QueryKilled { documents_changed: 0 }),
         };
         let query = compiled.planned.query();
-        match &transaction {
-            None if query.is_updating() => return Err(needs_transaction()),
-            Some(transaction) if query.is_updating() && transaction.request.read_only => {
+        if query.is_updating() {
+            let transaction = transaction.as_ref().filter(|_| !request.is_read_only);
+            let transaction = transaction.ok_or(CoordinatorError::UpdateInRead)?;
+            if transaction.request.read_only {
                 return Err(CoordinatorError::TransactionReadOnly { txn: transaction.handle });
             }
-            _ => {}
         }
         // A parameter document is read when the query runs.
         let parameters =

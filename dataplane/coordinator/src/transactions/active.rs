@@ -154,8 +154,9 @@ impl ActiveTransaction {
         self.handle.0
     }
 
-    pub(crate) fn is_serializable(&self) -> bool {
-        self.request.isolation == Isolation::Serializable
+    /// Whether its reads are recorded for the commit. A transaction that cannot write takes effect at its snapshot.
+    pub(crate) fn validates_reads(&self) -> bool {
+        self.request.isolation == Isolation::Serializable && !self.request.read_only
     }
 
     fn has_expired(&self) -> bool {

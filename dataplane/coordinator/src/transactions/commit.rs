@@ -3,7 +3,9 @@
 use crate::change::{DocumentKey, Writes};
 use crate::coordinator::Coordinator;
 use crate::documents::request::DocumentRef;
-use crate::limits::{COMMITTED_PER_MS_BYTES, COMMITTED_PER_MS_DOCUMENTS, FAN_OUT_MAX, LOCAL_CLOCK_MS_MAX};
+use crate::limits::{
+    COMMITTED_PER_MS_BYTES, COMMITTED_PER_MS_DOCUMENTS, CONTAINER_RETRIES_MIN, FAN_OUT_MAX, LOCAL_CLOCK_MS_MAX,
+};
 use crate::transactions::active::{ActiveTransaction, TransactionGuard, TransactionState};
 use crate::transactions::attempt::PlacedDocument;
 use crate::transactions::buffer::{Buffer, Reads};
@@ -104,6 +106,12 @@ impl Coordinator {
             attempt =
                 Some(Box::pin(self.reserve_at_once(&mut guard, own, &contended, &touched, driver.deadline)).await?);
         }
+        let scanned = match &attempt {
+            Some(own) if own.priority.reservation.claim.attempt >= CONTAINER_RETRIES_MIN => {
+                driver.plan.scanned_containers(&driver.footprint.reads)
+            }
+            Some(_) | None => Vec::new(),
+        };
         // An anchor that commits without preparing releases its reservations itself.
         let released = driver.lets_anchor_commit_last().then_some(driver.plan.anchor);
         transaction.committing.store(true, Ordering::Relaxed);
@@ -112,7 +120,7 @@ impl Coordinator {
         let this = self.clone();
         let answer = move |result: Result<Timestamp, CoordinatorError>| {
             if let Err(error) = &result {
-                this.record_failure(&transaction, attempt.as_ref(), error, &touched);
+                this.record_failure(&transaction, attempt.as_ref(), error, &touched, &scanned);
             } else if let Some((attempt, shard)) = attempt.as_mut().zip(released) {
                 attempt.releases.remove(&shard);
             }
@@ -147,8 +155,14 @@ impl Coordinator {
         let phase_ms = commit_phase_ms(buffer.writes.len(), buffer.bytes(), limit);
         let deadline = Instant::now() + limit.min(Duration::from_millis(phase_ms));
         let start_ts = transaction.read_ts();
-        let validated = if transaction.is_serializable() { &buffer.reads } else { &buffer.locked };
-        let documents = buffer.writes.keys().chain(validated.documents.keys());
+        let validated = match (buffer.writes.is_empty(), transaction.validates_reads()) {
+            // Without writes, the transaction takes effect at its snapshot.
+            (true, _) => Reads::default(),
+            (false, true) => buffer.reads.clone(),
+            (false, false) => buffer.locked.clone(),
+        };
+        let only_read = validated.documents.keys().filter(|key| !buffer.writes.contains_key(key));
+        let documents = buffer.writes.keys().chain(only_read);
         let entries = self.directory_entries(documents, start_ts, deadline).await?;
         let values = Box::pin(self.value_changes(buffer.writes.iter().collect(), start_ts, deadline)).await;
         let value_entries = values.and_then(ValueChanges::unless_violated);
@@ -167,7 +181,7 @@ impl Coordinator {
             first_written: contended.or(buffer.first_written.as_ref()).cloned(),
             anchor_hash: None,
             entries,
-            reads: if buffer.writes.is_empty() { Reads::default() } else { validated.clone() },
+            reads: validated,
             value_entries,
         };
         let open_ms = u64::try_from(transaction.begun.elapsed().as_millis()).unwrap_or(u64::MAX);
@@ -181,7 +195,7 @@ impl Coordinator {
             let may_delegate = !buffer.writes.is_empty() && !stamp.session.is_bulk_update();
             let natural = may_delegate.then(|| self.place(&footprint)).transpose()?;
             let wanted = natural
-                .filter(|plan| plan.reads.is_empty() && (plan.changes.len() == 1 || contended.is_some()))
+                .filter(|plan| plan.changes.len() == 1 || plan.reads.is_empty() && contended.is_some())
                 .map(|plan| plan.anchor);
             let hash = Box::pin(self.anchor_hash(transaction, stamp, wanted, now, deadline)).await;
             let aborted = |error: CoordinatorError| CoordinatorError::TransactionAborted {

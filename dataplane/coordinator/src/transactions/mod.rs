@@ -18,6 +18,7 @@
 //! | `at_leader` | moves a retry to the leader of its shard |
 //! | `outcome` | what became of a transaction, asked of the shards |
 //! | `two_phase` | drives a commit to its end, even if its client has gone |
+//! | `validation` | has the shards check the reads of a serializable commit, which the anchor may hold meanwhile |
 //! | `steps` | single steps of a transaction on one shard |
 //! | `table` | the open transactions of a node, and how the last ones ended |
 //! | `active` | one transaction: its state and its lock |
@@ -43,4 +44,5 @@ pub(crate) mod reservations;
 pub(crate) mod steps;
 pub(crate) mod table;
 pub(crate) mod two_phase;
+pub(crate) mod validation;
 pub(crate) mod work;

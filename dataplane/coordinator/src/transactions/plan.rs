@@ -10,6 +10,7 @@ use phoenixmldb_protocol::indexing::indexer::inherit_metadata;
 use phoenixmldb_protocol::transport::{ContentWanted, Read, ReadRequest};
 use phoenixmldb_shard::Change;
 use phoenixmldb_shard::txn::ReadSet;
+use phoenixmldb_shard::txn::reservation::whole_container;
 use phoenixmldb_store::{EncodedDocument, Placement};
 use phoenixmldb_types::{ContainerId, ShardId, Timestamp};
 use std::collections::{BTreeMap, BTreeSet};
@@ -70,6 +71,19 @@ impl ShardPlan {
             );
         }
         all.sort_unstable();
+        all
+    }
+
+    /// The keys that reserve the containers which queries have read, on the shards that validate them.
+    pub(crate) fn scanned_containers(&self, reads: &Reads) -> Vec<PlacedDocument> {
+        let selected = reads.selections.iter().map(|selection| selection.container);
+        let folders = reads.folders.iter().map(|folder| folder.container);
+        let mut all = Vec::new();
+        for scanned in BTreeSet::from_iter(selected.chain(folders).chain(reads.containers.iter().copied())) {
+            let (container, name) = whole_container(scanned);
+            let key = DocumentKey { container, name };
+            all.extend(self.reads.keys().map(|&shard| PlacedDocument { shard, key: key.clone() }));
+        }
         all
     }
 }
@@ -133,8 +147,9 @@ impl Coordinator {
                 by_shard.entry(shard).or_default().documents.push((container, key.name.clone()));
             };
             match entries.get(key) {
-                // The check for write conflicts covers this read.
-                None if writes.contains_key(key) => {}
+                // The check for write conflicts covers this read. Whoever moves a document also writes to its former shard,
+                // and whoever creates one writes its directory entry.
+                _ if writes.contains_key(key) => {}
                 None => add(name_shard, key.container),
                 Some(entry) => {
                     add(name_shard, key.container.directory());

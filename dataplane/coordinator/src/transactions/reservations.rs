@@ -15,6 +15,7 @@ use crate::transactions::attempt::{Attempt, NextAttempt, PlacedDocument, Priorit
 use futures::FutureExt;
 use phoenixmldb_access::{Permission, Permissions};
 use phoenixmldb_protocol::error::CoordinatorError;
+use phoenixmldb_shard::limits::CONTAINER_WAIT_MS_MAX;
 use phoenixmldb_shard::txn::reservation::ReservationCommand;
 use phoenixmldb_shard::{Outcome, Refusal, ShardCommand};
 use phoenixmldb_types::{ContainerId, DocumentName, ShardId, Timestamp, TxnHandle};
@@ -100,7 +101,7 @@ impl Coordinator {
         attempt.priority.documents.extend(documents.iter().cloned());
         let refusal = self.reserve(&mut attempt, documents, Some(transaction.read_ts()), deadline).await;
         let Some(conflict) = refusal.and_then(|refusal| self.conflict_of(&refusal)) else { return Ok(attempt) };
-        self.record_failure(&transaction, Some(&attempt), &conflict, &[documents, touched].concat());
+        self.record_failure(&transaction, Some(&attempt), &conflict, &[documents, touched].concat(), &[]);
         guard.end(Err(conflict.clone()));
         attempt.release().await;
         Err(conflict)
@@ -128,13 +129,15 @@ impl Coordinator {
         Some(conflict(container, name, winner, version.0))
     }
 
-    /// If a transaction has failed by a conflict, records that for the statistics and for its retry.
+    /// If a transaction has failed by a conflict, records that for the statistics and for its retry. If it has lost to a
+    /// document that only a query would find, the retry reserves those of the `scanned` keys that stand for its container.
     pub(crate) fn record_failure(
         &self,
         transaction: &ActiveTransaction,
         attempt: Option<&Attempt>,
         error: &CoordinatorError,
         touched: &[PlacedDocument],
+        scanned: &[PlacedDocument],
     ) {
         let CoordinatorError::TransactionConflict { container, document, .. } = error else { return };
         self.shape_statistics().record_lost_calls(&transaction.calls_by_shape.lock());
@@ -148,7 +151,12 @@ impl Coordinator {
         let mut priority =
             attempt.map_or_else(|| Priority::of_first(transaction.handle), |attempt| attempt.priority.clone());
         priority.documents.extend(touched.iter().filter(|placed| self.conflicts().is_contended(&placed.key)).cloned());
-        let priority = priority.next(transaction.begun.elapsed(), touched.iter().cloned());
+        let took = transaction.begun.elapsed();
+        if took < Duration::from_millis(CONTAINER_WAIT_MS_MAX) && !touched.iter().any(|placed| is_lost(&placed.key)) {
+            let is_of_container = |placed: &&PlacedDocument| self.container_name(placed.key.container) == *container;
+            priority.documents.extend(scanned.iter().filter(is_of_container).cloned());
+        }
+        let priority = priority.next(took, touched.iter().cloned());
         let mut shards = touched.iter().chain(&priority.documents).map(|placed| placed.shard);
         let shard = shards.next().filter(|first| shards.all(|other| other == *first));
         self.conflicts()

@@ -1,6 +1,6 @@
 //! Drives a commit to its end, in a task of its own, so that a client that goes away does not stop the commit.
 //!
-//! A commit on one shard takes one entry of the shard's log. A commit on several shards performs the actions of
+//! A commit that writes to one shard takes one entry of the shard's log; `validation.rs` checks its reads. A commit on several shards performs the actions of
 //! [`CommitProtocol`], independent actions at the same time. If the answer to the decision is lost, the driver asks the
 //! transaction's record to abort: whatever the record says then is the outcome. The outcome is unknown only if the
 //! record cannot be asked either.
@@ -12,18 +12,16 @@
 use crate::change::{DocumentKey, ShardChange};
 use crate::coordinator::Coordinator;
 use crate::crash_point::reach;
-use crate::shards::retry::RequestKind;
 use crate::transactions::plan::{Footprint, ShardPlan};
 use crate::transactions::steps::unexpected_outcome;
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
 use parking_lot::Mutex;
 use phoenixmldb_protocol::error::CoordinatorError;
-use phoenixmldb_protocol::transport::RefreshRequest;
 use phoenixmldb_shard::limits::{COMMIT_PHASE_MS, OUTCOME_LIFETIME_MS};
-use phoenixmldb_shard::txn::Receipt;
 use phoenixmldb_shard::txn::reservation::{Claim, ReservationCommand};
 use phoenixmldb_shard::txn::{Action, CommitProtocol, Event, Intent, TxnCommand, TxnStatus, Verdict};
+use phoenixmldb_shard::txn::{ReadSet, Receipt};
 use phoenixmldb_shard::{Change, Committed, Outcome, Refusal, SessionStamp, ShardCommand};
 use phoenixmldb_store::EncodedDocument;
 use phoenixmldb_types::limits::LEADER_WAIT_MS;
@@ -63,6 +61,8 @@ pub(crate) struct Findings {
     pub(crate) earlier_answer: Mutex<Option<Outcome>>,
     /// Why a shard could not be asked to prepare.
     pub(crate) failure: Mutex<Option<CoordinatorError>>,
+    /// The timestamp of the last successful validation, from which the next one continues.
+    pub(crate) validated_until: Mutex<Timestamp>,
 }
 
 /// A shard of the plan has been split before the decision.
@@ -84,7 +84,8 @@ impl CommitDriver {
         let mut answer = Some(answer);
         // Once an anchor has prepared, it cannot commit last.
         let is_anchor_last = self.lets_anchor_commit_last();
-        while let Err(Outdated) = self.run_plan(is_anchor_last, &mut answer).await {
+        let mut has_prepared = false;
+        while let Err(Outdated) = self.run_plan(is_anchor_last, &mut has_prepared, &mut answer).await {
             match self.coordinator.plan(&self.footprint, self.deadline).await {
                 Ok(plan) => (self.txn.anchor, self.plan) = (plan.anchor, plan),
                 // Recovery removes the locks of the shards that have prepared.
@@ -99,13 +100,21 @@ impl CommitDriver {
     async fn run_plan(
         &self,
         is_anchor_last: bool,
+        has_prepared: &mut bool,
         answer: &mut Option<impl FnOnce(Result<Timestamp, CoordinatorError>)>,
     ) -> Result<(), Outdated> {
         let writers: BTreeSet<ShardId> = self.plan.changes.keys().copied().collect();
         let is_alone = writers.iter().chain(self.plan.reads.keys()).all(|shard| *shard == self.txn.anchor);
         // Only a leader can validate selections, so they cannot be a part of the log entry.
-        if is_alone && self.footprint.reads.selections.is_empty() && (self.commit_stamp.is_none() || is_anchor_last) {
-            let result = self.commit_on_one_shard().await;
+        let has_selections = !self.plan.reads.is_empty() && !self.footprint.reads.selections.is_empty();
+        let in_one_entry = if is_alone && !has_selections && (self.commit_stamp.is_none() || is_anchor_last) {
+            Some(self.commit_on_one_shard().await)
+        } else if !*has_prepared && self.may_hold() {
+            Box::pin(self.commit_held()).await
+        } else {
+            None
+        };
+        if let Some(result) = in_one_entry {
             if matches!(result, Err(CoordinatorError::ShardSplit { .. })) {
                 return Err(Outdated);
             }
@@ -114,9 +123,12 @@ impl CommitDriver {
             }
             return Ok(());
         }
+        *has_prepared = true;
+        // One action stands for the validation on all shards, because those of one node share a request.
+        let readers = (!self.plan.reads.is_empty()).then_some(self.txn.anchor).into_iter().collect();
         let mut protocol = match is_anchor_last {
             true => CommitProtocol::anchor_last(self.txn, writers),
-            false => CommitProtocol::new(self.txn, writers, self.plan.reads.keys().copied().collect()),
+            false => CommitProtocol::new(self.txn, writers, readers),
         };
         let participants = protocol.participants();
         let mut running = FuturesUnordered::new();
@@ -215,7 +227,7 @@ impl CommitDriver {
     }
 
     /// The client's error for a shard's refusal.
-    fn refusal_error(&self, refusal: Refusal) -> CoordinatorError {
+    pub(super) fn refusal_error(&self, refusal: Refusal) -> CoordinatorError {
         let txn = self.txn.handle();
         match refusal {
             Refusal::Locked { .. } | Refusal::Conflict { .. } => {
@@ -302,7 +314,7 @@ impl CommitDriver {
         is_answer
     }
 
-    fn epoch(&self, shard: ShardId) -> Epoch {
+    pub(super) fn epoch(&self, shard: ShardId) -> Epoch {
         let map = self.coordinator.router().map().ok();
         map.and_then(|map| map.shards.shard(shard).map(|shard| shard.epoch)).unwrap_or_default()
     }
@@ -354,23 +366,38 @@ impl CommitDriver {
         Ok(status)
     }
 
-    async fn commit_on_one_shard(&self) -> Result<Timestamp, CoordinatorError> {
-        let (txn, shard) = (self.txn, self.txn.anchor);
-        let step = |epoch| match self.commit_stamp {
+    /// The step that commits on the anchor alone. The log entry validates `reads`, which a commit with a write id cannot have.
+    pub(super) fn only_step(&self, epoch: Epoch, reads: ReadSet) -> TxnCommand {
+        let shard = self.txn.anchor;
+        match self.commit_stamp {
             Some(_) => self.last_step(epoch, &[shard]),
             None => TxnCommand::CommitOnePhase {
-                txn,
+                txn: self.txn,
                 epoch,
                 commit_ts: Timestamp::ZERO,
                 deadline: self.expires,
                 intents: self.intents(shard),
-                reads: self.plan.reads.get(&shard).cloned().unwrap_or_default(),
+                reads,
                 stamp: self.stamp_on(shard),
             },
-        };
+        }
+    }
+
+    async fn commit_on_one_shard(&self) -> Result<Timestamp, CoordinatorError> {
+        let shard = self.txn.anchor;
+        let step = |epoch| self.only_step(epoch, self.plan.reads.get(&shard).cloned().unwrap_or_default());
+        self.settle_only_step(self.step_in_epoch(shard, step, self.deadline).await).await
+    }
+
+    /// The result of the commit, given the answer to [`Self::only_step`].
+    pub(super) async fn settle_only_step(
+        &self,
+        answer: Result<Outcome, CoordinatorError>,
+    ) -> Result<Timestamp, CoordinatorError> {
+        let (txn, shard) = (self.txn, self.txn.anchor);
         // Some answers leave it open whether the transaction has committed. `error` is the result if it has not,
         // `doubt` says what is unclear.
-        let (error, doubt) = match self.step_in_epoch(shard, step, self.deadline).await {
+        let (error, doubt) = match answer {
             Ok(outcome) if self.is_earlier_answer(&outcome) => return Err(repeated_attempt(txn.handle())),
             Ok(Outcome::Transaction(TxnStatus::Committed { commit_ts })) => return Ok(commit_ts),
             // Another copy of this step may have committed before, or may still commit.
@@ -453,21 +480,12 @@ impl CommitDriver {
                     Err(reason) => Event::Unreachable(reason),
                 })
             }
-            Action::Refresh(shard, commit_ts) => {
-                let transport = self.coordinator.transport();
-                let Some(reads) = self.plan.reads.get(&shard) else { return Ok(None) };
-                let request = RefreshRequest { txn, reads, selections: &self.footprint.reads.selections, commit_ts };
-                let checked =
-                    self.coordinator.ask_leader(shard, self.deadline, RequestKind::Read, |node, left| async move {
-                        transport.refresh(&node, shard, request, left).await
-                    });
-                Some(match checked.await {
-                    Ok(None) => Event::Refreshed(shard),
-                    Ok(Some(refusal)) => Event::Refused(shard, refusal),
-                    Err(CoordinatorError::ShardSplit { .. }) => return Err(Outdated),
-                    Err(error) => Event::Unreachable(error.to_string()),
-                })
-            }
+            Action::Refresh(shard, commit_ts) => Some(match self.validate(commit_ts, false).await {
+                Ok(None) => Event::Refreshed(shard),
+                Ok(Some(refusal)) => Event::Refused(shard, refusal),
+                Err(CoordinatorError::ShardSplit { .. }) => return Err(Outdated),
+                Err(error) => Event::Unreachable(error.to_string()),
+            }),
             Action::Decide(commit_ts) => {
                 let decide = self.decision(commit_ts);
                 let status = match self.coordinator.status_step(txn.anchor, decide, self.deadline).await {

@@ -191,14 +191,14 @@ impl Coordinator {
         with_content: bool,
         deadline: Instant,
     ) -> Result<ReadAnswer, CoordinatorError> {
-        let (read_ts, is_serializable) = (guard.transaction.read_ts(), guard.transaction.is_serializable());
+        let read_ts = guard.transaction.read_ts();
         let transaction = guard.transaction.clone();
         let (key, buffer) = (document.key(), guard.buffer());
         let Some(own) = buffer.writes.get(&key) else {
             let options =
                 ReadOptions { read: Read::Snapshot(read_ts), content: ContentWanted::whole_if(with_content), deadline };
             let answer = transaction.prefetcher.read(self, document, options).await?;
-            if is_serializable {
+            if transaction.validates_reads() {
                 buffer.reads.documents.insert(key, document.container.name.clone());
             }
             return Ok(answer);
@@ -298,7 +298,7 @@ impl Coordinator {
         let buffer = guard.buffer();
         if buffer.locked.documents.len() >= RETRY_DOCUMENTS_MAX {
             let rule = format!(
-                "a transaction can read at most {RETRY_DOCUMENTS_MAX} documents for update; use serializable isolation instead"
+                "a transaction can read at most {RETRY_DOCUMENTS_MAX} documents for update; read the others normally, under serializable isolation"
             );
             return Err(CoordinatorError::Field { field: "for_update", rule });
         }

@@ -3,11 +3,11 @@
 use super::application::Settings;
 use super::basex::{Conversions, INPUT_NAMESPACE, escaped};
 use super::definition::{
-    ANY_ITEM, Definition, ErrorTest, Origin, Parameter, Rights, Serialization, declared_output, essence, invalid_path,
-    needs_value,
+    ANY_ITEM, Definition, ErrorTest, Origin, Parameter, Rights, Serialization, declared_isolation, declared_output,
+    essence, invalid_path, needs_value,
 };
 use super::template::Template;
-use crate::parameters::{quoted, suggest};
+use crate::parameters::{isolation, quoted, suggest};
 use crate::variables::typed;
 use axum::http::{HeaderName, Method};
 use phoenixmldb_proto::problem::Problem;
@@ -234,11 +234,14 @@ impl Reader<'_> {
                 let options: Vec<&str> = annotation.values.iter().map(text).collect();
                 self.conversions.input.insert(local.to_owned(), options.join(","));
             }
+            (DATABASE_NAMESPACE, "isolation") => self.definition.isolation = isolation(Some(only_value(annotation)?))?,
             (DATABASE_NAMESPACE, _) => {
                 let value =
                     if local == "public" && annotation.values.is_empty() { "true" } else { only_value(annotation)? };
                 if !self.definition.rights.set(local, value)? {
-                    return Err(wrong(annotation, "is not known").help(suggest(local, &["public", "role"])));
+                    return Err(
+                        wrong(annotation, "is not known").help(suggest(local, &["isolation", "public", "role"]))
+                    );
                 }
             }
             (XQUERY_NAMESPACE, "updating") => self.definition.is_updating = true,
@@ -346,6 +349,7 @@ pub(crate) fn definition(
         is_function: true,
         is_basex: interface.directive.is_some(),
         has_session: interface.has_session,
+        isolation: declared_isolation(interface)?,
         rights,
         ..Definition::default()
     };

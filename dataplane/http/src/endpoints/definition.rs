@@ -3,11 +3,11 @@
 use super::application::Settings;
 use super::template::Template;
 use crate::media::{CSV, JSON, TEXT, XML};
-use crate::parameters::quoted;
+use crate::parameters::{isolation, quoted};
 use axum::http::HeaderValue;
 use phoenixmldb_access::names;
 use phoenixmldb_proto::problem::Problem;
-use phoenixmldb_proto::v1::TypedValue;
+use phoenixmldb_proto::v1::{Isolation, TypedValue};
 use phoenixmldb_xdm::serialize::Parameters;
 use phoenixmldb_xdm::types::Occurrence;
 use phoenixmldb_xquery::interface::{ExternalVariable, Interface};
@@ -181,6 +181,7 @@ pub(crate) struct Definition {
     /// The rest of its query.
     pub(crate) body: String,
     pub(crate) is_updating: bool,
+    pub(crate) isolation: Isolation,
     pub(crate) parameters: Vec<Parameter>,
     pub(crate) template: Option<Template>,
     /// The methods that it names. Empty: all.
@@ -198,6 +199,11 @@ pub(crate) struct Definition {
 pub(crate) struct ErrorTest {
     pub(crate) namespace: Option<String>,
     pub(crate) local: Option<String>,
+}
+
+pub(crate) fn declared_isolation(interface: &Interface) -> Result<Isolation, Problem> {
+    let declared = interface.options.iter().rfind(|(name, _)| name.as_str() == "isolation");
+    isolation(declared.map(|(_, value)| value.as_str()))
 }
 
 pub(crate) fn declared_output(interface: &Interface) -> BTreeMap<String, String> {
@@ -231,6 +237,7 @@ impl Definition {
         Ok(Self {
             prolog: text.clone(),
             is_updating: interface.is_updating,
+            isolation: declared_isolation(interface)?,
             parameters,
             template,
             methods: vec![if interface.is_updating { "POST" } else { "GET" }.to_owned()],

@@ -7,7 +7,7 @@ use crate::body::RequestBody;
 use crate::context::Context;
 use crate::json;
 use crate::media::{self, ContentType, JSON, NDJSON, XQUERY};
-use crate::parameters::wrong_value;
+use crate::parameters::{isolation, wrong_value};
 use crate::spool::SelfDelimiting;
 use crate::variables;
 use axum::body::Body;
@@ -17,7 +17,7 @@ use futures::StreamExt;
 use phoenixmldb_proto::local::AdmittedMessages;
 use phoenixmldb_proto::problem::Problem;
 use phoenixmldb_proto::v1::{
-    BulkUpdate, BulkUpdateProgress, BulkUpdateState, PrepareBulkUpdateRequest, PrepareBulkUpdateResponse,
+    BulkUpdate, BulkUpdateProgress, BulkUpdateState, Isolation, PrepareBulkUpdateRequest, PrepareBulkUpdateResponse,
     RunBulkUpdateRequest,
 };
 use phoenixmldb_status::bulk_update::progress_json;
@@ -38,6 +38,7 @@ struct Members {
     start_after: Option<String>,
     token: Option<String>,
     batch_size: Option<u64>,
+    isolation: Option<String>,
 }
 
 struct Request {
@@ -72,6 +73,8 @@ impl Request {
             default_container: members.container.or(url.string("container")).unwrap_or_default(),
             shard_key: members.shard_key.or(url.string("shardKey")),
             start_after: members.start_after.or(url.string("startAfter")).unwrap_or_default(),
+            snapshot_isolation: isolation(members.isolation.as_deref().or(url.text("isolation")))?
+                == Isolation::Snapshot,
         };
         let batch_size = members.batch_size.or(url.number("batchSize")?).map(positive).transpose()?;
         Ok(Self { update, token: members.token.or(url.string("token")), batch_size })

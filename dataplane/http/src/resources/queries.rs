@@ -169,19 +169,31 @@ impl Query {
         Ok(TransactionExecuteRequest { query: self.text, variables: self.variables, options, ..Default::default() })
     }
 
+    async fn run(self, context: &Context) -> Result<Messages, Problem> {
+        self.reject_isolation()?;
+        let (query, variables, options) = (self.text, self.variables, Some(self.options));
+        let request = ExecuteRequest { query, variables, options, accepts_packed: true, profile: false };
+        Ok(context.services.execute(request).await?.into_inner().boxed())
+    }
+
     async fn run_in(
         self,
         context: &Context,
         transaction_id: String,
         write_id: Option<WriteId>,
+        read_only: bool,
     ) -> Result<Messages, Problem> {
         self.reject_isolation()?;
-        let request = TransactionExecuteRequest { transaction_id, write_id, ..self.into_statement()? };
+        let request = TransactionExecuteRequest { transaction_id, write_id, read_only, ..self.into_statement()? };
         Ok(results::of_transaction(context.services.transaction_execute(request).await?.into_inner()))
     }
 }
 
-fn needs_update() -> Problem {
+/// Words the rejection of an updating query for this interface.
+fn with_update_route(problem: Problem) -> Problem {
+    if problem.error.get("needs") != Some("update") {
+        return problem;
+    }
     Problem::new(Code::QueryStatic, "this query updates documents, and /v1/query is read-only")
         .help("send it to POST /v1/update")
         .with("xquery_code", "XUST0001")
@@ -191,29 +203,11 @@ fn needs_update() -> Problem {
 pub(crate) async fn query(context: Context, mut body: RequestBody) -> Result<Response, Problem> {
     let mut query = Query::read(&context, &mut body).await?;
     let writer = query.negotiate(&context)?;
-    if let Some(transaction_id) = context.transaction()? {
-        if context.services.compile(&query.text).await?.updating {
-            return Err(needs_update());
-        }
-        return writer.respond(query.run_in(&context, transaction_id, None).await?).await;
-    }
-    query.reject_isolation()?;
-    let options = Some(query.options);
-    let request = ExecuteRequest {
-        query: query.text.clone(),
-        variables: query.variables,
-        options,
-        accepts_packed: true,
-        profile: false,
+    let messages = match context.transaction()? {
+        Some(transaction_id) => query.run_in(&context, transaction_id, None, true).await,
+        None => query.run(&context).await,
     };
-    let run = async { writer.respond(context.services.execute(request).await?.into_inner().boxed()).await };
-    match run.await {
-        // The same code also reports an update in a place where the language allows none.
-        Err(problem) if problem.error.get("xquery_code") == Some("XUST0001") => {
-            Err(if context.services.compile(&query.text).await?.updating { needs_update() } else { problem })
-        }
-        outcome => outcome,
-    }
+    writer.respond(messages.map_err(with_update_route)?).await
 }
 
 pub(crate) async fn update(context: Context, mut body: RequestBody) -> Result<Response, Problem> {
@@ -221,7 +215,7 @@ pub(crate) async fn update(context: Context, mut body: RequestBody) -> Result<Re
     let mut writer = query.negotiate(&context)?;
     if let Some(transaction_id) = context.transaction()? {
         let write_id = write_id::of(&context).await?;
-        return writer.respond(query.run_in(&context, transaction_id, write_id).await?).await;
+        return writer.respond(query.run_in(&context, transaction_id, write_id, false).await?).await;
     }
     let isolation = parameters::isolation(query.isolation.as_deref())?;
     let update = AutoCommit::single(Statement::Execute(query.into_statement()?), isolation);
@@ -232,11 +226,9 @@ pub(crate) async fn update(context: Context, mut body: RequestBody) -> Result<Re
 
 pub(crate) async fn explain(context: Context, mut body: RequestBody) -> Result<Response, Problem> {
     let query = Query::read(&context, &mut body).await?;
-    let request =
-        ExplainRequest { query: query.text.clone(), variables: query.variables, options: Some(query.options) };
+    let request = ExplainRequest { query: query.text, variables: query.variables, options: Some(query.options) };
     let explained = context.services.explain(request).await?.into_inner();
-    let updating = context.services.compile(&query.text).await?.updating;
-    Ok(json::ok(&json!({ "plan": explained.plan, "updating": updating })))
+    Ok(json::ok(&json!({ "plan": explained.plan, "updating": explained.updating })))
 }
 
 fn running(query: &RunningQuery) -> Value {

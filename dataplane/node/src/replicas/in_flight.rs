@@ -5,12 +5,16 @@
 //! reader's timestamp. A get without a timestamp waits for the registered write to its document.
 
 use super::reservations::Reservations;
+use crate::transactions::held::HeldCommit;
 use parking_lot::Mutex;
+use phoenixmldb_shard::limits::HOLD_MS_MAX;
+use phoenixmldb_shard::txn::Intent;
 use phoenixmldb_types::planted::{self, Bug};
 use phoenixmldb_types::{ContainerId, DocumentName, Timestamp, TxnId};
 use std::collections::{BTreeMap, HashMap};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Weak};
+use std::time::Duration;
 use tokio::sync::{Notify, OnceCell, OwnedMutexGuard, RwLock, RwLockWriteGuard};
 
 /// The write that holds the document's latch has locked it; the next writes wait for it.
@@ -34,6 +38,8 @@ pub(crate) struct InFlight {
     /// A split locks this for writing while it waits for the unfinished transactions.
     admission: RwLock<()>,
     pub(crate) reservations: Reservations,
+    /// The commits that wait for their confirmation, by timestamp.
+    unconfirmed: Mutex<BTreeMap<Timestamp, HeldCommit>>,
     resolutions: Mutex<BTreeMap<TxnId, Weak<OnceCell<bool>>>>,
 }
 
@@ -44,6 +50,15 @@ struct Writes {
     open: BTreeMap<u64, Option<Timestamp>>,
     /// The start timestamps of the transactions that some of these writes commit.
     commits: BTreeMap<u64, Timestamp>,
+    /// Those of these writes that are held, or have been until their confirmation.
+    held: BTreeMap<u64, Arc<HeldWrite>>,
+}
+
+/// What a held commit will change, so that the validation of another one need not wait to find out.
+pub(crate) struct HeldWrite {
+    pub(crate) start_ts: Timestamp,
+    pub(crate) commit_ts: Timestamp,
+    pub(crate) intents: Vec<Intent>,
 }
 
 /// A registered write. Drop it when the write is decided.
@@ -143,22 +158,55 @@ impl InFlight {
 
     /// Waits until no write can commit at or below `at`. Call it after `at` was given out. Cancel safe.
     pub(crate) async fn wait_decided(&self, at: Timestamp) {
-        self.wait_decided_except(None, at).await;
+        self.wait_decided_except(|_, _| false, at).await;
     }
 
     /// As [`InFlight::wait_decided`], for a write that is registered itself. Two such writes never wait for each other,
     /// because each waits for smaller timestamps only.
     pub(crate) async fn wait_others_decided(&self, own: &Ticket, at: Timestamp) {
-        self.wait_decided_except(Some(own.number), at).await;
+        self.wait_decided_except(|_, number| number == own.number, at).await;
     }
 
-    async fn wait_decided_except(&self, own: Option<u64>, at: Timestamp) {
+    /// As [`InFlight::wait_decided`], but does not wait for held writes. Cancel safe.
+    pub(crate) async fn wait_unheld_decided(&self, at: Timestamp) {
+        self.wait_decided_except(|writes, number| writes.held.contains_key(&number), at).await;
+    }
+
+    /// Keeps a commit until it is confirmed or canceled, or its time is up.
+    pub(crate) fn keep_held(self: &Arc<Self>, commit_ts: Timestamp, held: HeldCommit) {
+        self.unconfirmed.lock().insert(commit_ts, held);
+        let shard = self.clone();
+        tokio::spawn(async move {
+            tokio::time::sleep(Duration::from_millis(HOLD_MS_MAX)).await;
+            drop(shard.take_held(commit_ts));
+        });
+    }
+
+    pub(crate) fn take_held(&self, commit_ts: Timestamp) -> Option<HeldCommit> {
+        self.unconfirmed.lock().remove(&commit_ts)
+    }
+
+    /// The held writes that can commit at or below `at`.
+    pub(crate) fn held_until(&self, at: Timestamp) -> Vec<Arc<HeldWrite>> {
+        self.writes.lock().held.values().filter(|held| held.commit_ts <= at).cloned().collect()
+    }
+
+    /// As [`InFlight::wait_timestamped`], for all documents of a container.
+    pub(crate) async fn wait_container_timestamped(self: &Arc<Self>, container: ContainerId) {
+        let mut documents = Vec::from_iter(self.latches.lock().keys().filter(|key| key.0 == container).cloned());
+        documents.sort();
+        for document in &documents {
+            self.wait_timestamped(document).await;
+        }
+    }
+
+    async fn wait_decided_except(&self, is_ignored: impl Fn(&Writes, u64) -> bool, at: Timestamp) {
         // Writes that register from now on get larger timestamps. Waiting for them as well might never end.
         let registered = self.writes.lock().next;
-        let is_in_the_way =
-            |(number, ts): (&u64, &Option<Timestamp>)| Some(*number) != own && ts.is_none_or(|ts| ts <= at);
         self.wait_while(|writes| {
-            writes.open.range(..registered).any(is_in_the_way) && !planted::on(Bug::ReadPastWrites)
+            let mut open = writes.open.range(..registered);
+            open.any(|(number, ts)| ts.is_none_or(|ts| ts <= at) && !is_ignored(writes, *number))
+                && !planted::on(Bug::ReadPastWrites)
         })
         .await;
     }
@@ -221,6 +269,13 @@ impl Ticket {
         self.shard.writes.lock().commits.insert(self.number, start_ts);
     }
 
+    /// As [`Ticket::set_timestamp`], for a held write.
+    pub(crate) fn hold(&self, write: HeldWrite) {
+        let commit_ts = write.commit_ts;
+        self.shard.writes.lock().held.insert(self.number, Arc::new(write));
+        self.set_timestamp(commit_ts);
+    }
+
     pub(crate) fn set_timestamp(&self, ts: Timestamp) {
         self.shard.writes.lock().open.insert(self.number, Some(ts));
         self.shard.changed.notify_waiters();
@@ -232,6 +287,7 @@ impl Drop for Ticket {
         let mut writes = self.shard.writes.lock();
         writes.open.remove(&self.number);
         writes.commits.remove(&self.number);
+        writes.held.remove(&self.number);
         drop(writes);
         self.shard.changed.notify_waiters();
     }

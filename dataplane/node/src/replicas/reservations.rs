@@ -1,7 +1,7 @@
 //! Lets writers wait for the [reservations](phoenixmldb_shard::txn::reservation) of a shard.
 
 use parking_lot::Mutex;
-use phoenixmldb_shard::limits::RESERVATION_MS_MAX;
+use phoenixmldb_shard::limits::{CONTAINER_WAIT_MS_MAX, RESERVATION_MS_MAX};
 use phoenixmldb_shard::txn::reservation::{Claim, DocumentId, Reservation, ReservationTable, Taken};
 use std::sync::OnceLock;
 use std::time::Duration;
@@ -16,15 +16,15 @@ pub(crate) struct Reservations {
 }
 
 /// A place in the queue of a document, which is given up even if the request is canceled.
-struct Waiter<'a> {
+pub(crate) struct Waiter<'a> {
     reservations: &'a Reservations,
-    document: &'a DocumentId,
+    document: DocumentId,
     claim: Claim,
 }
 
 impl Drop for Waiter<'_> {
     fn drop(&mut self) {
-        self.reservations.table.lock().leave(self.document, self.claim);
+        self.reservations.table.lock().leave(&self.document, self.claim);
         self.reservations.changed.notify_waiters();
     }
 }
@@ -57,7 +57,11 @@ impl Reservations {
             let changed = self.changed.notified();
             let Err(Taken { expires_ms, .. }) = self.try_acquire(document, wanted) else { return };
             self.table.lock().enqueue(document, wanted.claim);
-            waiter.get_or_insert_with(|| Waiter { reservations: self, document, claim: wanted.claim });
+            waiter.get_or_insert_with(|| Waiter {
+                reservations: self,
+                document: document.clone(),
+                claim: wanted.claim,
+            });
             let wait_ms = expires_ms.map_or(RESERVATION_MS_MAX, |expires_ms| expires_ms.saturating_sub(self.now_ms()));
             drop(timeout(Duration::from_millis(wait_ms), changed).await);
         }
@@ -74,6 +78,31 @@ impl Reservations {
         let table = self.table.lock();
         let now_ms = self.now_ms();
         documents.iter().find_map(|document| Some((document, table.rival(document, own, now_ms)?)))
+    }
+
+    /// Waits briefly for the transaction that has reserved a container of these sorted documents. The next one cannot reserve it
+    /// until the result is dropped, so drop it once the write has its latches. Cancel safe.
+    pub(crate) async fn wait_for_container(&self, documents: &[DocumentId], own: Option<Claim>) -> Option<Waiter<'_>> {
+        let (waiter, taken) = {
+            let mut table = self.table.lock();
+            let (document, taken) = table.container_holder(documents, own, self.now_ms())?;
+            let claim = table.first_claim();
+            table.enqueue(&document, claim);
+            (Waiter { reservations: self, document, claim }, taken)
+        };
+        let released = async {
+            loop {
+                let changed = self.changed.notified();
+                let holder = self.table.lock().container_holder(documents, own, self.now_ms());
+                if holder.is_none_or(|(_, now)| now.by != taken.by) {
+                    return;
+                }
+                changed.await;
+            }
+        };
+        let left_ms = taken.expires_ms.map_or(0, |expires_ms| expires_ms.saturating_sub(self.now_ms()));
+        drop(Box::pin(timeout(Duration::from_millis(left_ms.min(CONTAINER_WAIT_MS_MAX)), released)).await);
+        Some(waiter)
     }
 
     /// Waits behind the transactions that want one of these sorted documents, but no longer than one of them may take.

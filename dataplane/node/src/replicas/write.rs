@@ -46,6 +46,7 @@ fn adds_data(command: &ShardCommand) -> bool {
         ShardCommand::Write { .. }
             | ShardCommand::Split(SplitCommand::Import(Import { is_urgent: false, .. }))
             | ShardCommand::Upload(UploadCommand::Add { .. })
+            | ShardCommand::Reservation(ReservationCommand::Hold(..))
             | ShardCommand::Transaction(
                 TxnCommand::Prepare { .. } | TxnCommand::CommitOnePhase { .. } | TxnCommand::CommitLast { .. }
             )
@@ -120,6 +121,16 @@ impl Replicas {
             }
             ShardCommand::Reservation(ReservationCommand::Release(claim)) => {
                 self.in_flight(shard).reservations.release(claim);
+                Ok(Outcome::Done)
+            }
+            ShardCommand::Reservation(ReservationCommand::Hold(claim, step)) => {
+                self.while_leading(leading, Box::pin(self.hold_commit(leading, step, claim))).await
+            }
+            ShardCommand::Reservation(ReservationCommand::Confirm { txn, commit_ts }) => {
+                self.while_leading(leading, Box::pin(self.confirm_commit(leading, txn, commit_ts))).await
+            }
+            ShardCommand::Reservation(ReservationCommand::Cancel(commit_ts)) => {
+                drop(self.in_flight(shard).take_held(commit_ts));
                 Ok(Outcome::Done)
             }
             ShardCommand::Reservation(ReservationCommand::Step(..)) => unreachable!("unwrapped above"),
@@ -200,10 +211,11 @@ impl Replicas {
         documents.sort();
         documents.dedup();
         let in_flight = self.in_flight(shard);
+        let admitted = in_flight.reservations.wait_for_container(&documents, None).await;
         let queued = in_flight.reservations.turn_of_write(&documents).await;
         let _turn = if ops.len() >= BULK_WRITE_DOCUMENTS_MIN { self.foreground.admit_bulk(bytes).await } else { None };
         let mut latches = in_flight.latch_all(&documents).await;
-        drop(queued);
+        drop((admitted, queued));
         // An earlier attempt of this write holds the same latches until it is decided, so its answer is stored by now.
         // Retries that pile up behind a slow attempt must not each add an entry, which would slow the shard further.
         let is_worth_lookup = bytes >= RECALLED_WRITE_BYTES_MIN || latches.iter().any(|latch| latch.was_contended);

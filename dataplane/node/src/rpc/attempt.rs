@@ -261,7 +261,8 @@ impl Attempt<'_> {
             return Ok(self.replay(commit, response.extensions()));
         }
         if !may_be_remote {
-            return Err(problem);
+            // Without that lookup, the failure may be an effect of such a commit.
+            return Err(rollback.err().filter(|_| self.script.write_id.is_some()).map_or(problem, Problem::from));
         }
         if rollback.is_err() {
             let request = GetTransactionRequest { transaction_id: transaction_id.clone(), settle: true };

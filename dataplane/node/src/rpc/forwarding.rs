@@ -24,7 +24,7 @@ use phoenixmldb_proto::internal::{ForwardedRequest, ForwardedResponse, RetryTran
 use phoenixmldb_proto::v1::transaction_service_server::TransactionService;
 use phoenixmldb_proto::v1::{
     BeginTransactionRequest, BeginTransactionResponse, CommitTransactionRequest, CommitTransactionResponse,
-    GetTransactionRequest, GetTransactionResponse, ListTransactionsRequest, ListTransactionsResponse,
+    GetTransactionRequest, GetTransactionResponse, Isolation, ListTransactionsRequest, ListTransactionsResponse,
     RollbackTransactionRequest, RollbackTransactionResponse, TransactionDeleteRequest, TransactionDeleteResponse,
     TransactionExecuteRequest, TransactionGetRequest, TransactionGetResponse, TransactionPutRequest,
     TransactionPutResponse, TransactionSetMetadataRequest, TransactionSetMetadataResponse,
@@ -171,6 +171,10 @@ impl ForwardingRpc {
     }
 
     async fn begin(&self, mut request: Request<BeginTransactionRequest>) -> Answer<BeginTransactionResponse> {
+        // A node of release 0.6.0 would default to snapshot isolation.
+        if request.get_ref().isolation == i32::from(Isolation::Unspecified) {
+            request.get_mut().set_isolation(Isolation::Serializable);
+        }
         if let Some((leader, transfer)) = self.transfer(&request) {
             request.extensions_mut().insert(transfer);
             if let Ok(Ok(begun)) = self.forward(&leader, "BeginTransaction", &request).await {
@@ -198,6 +202,9 @@ impl ForwardingRpc {
         let Some(remote) = self.remote(&request.get_ref().transaction_id) else {
             return self.local.execute(request).await.map(Response::new);
         };
+        if request.get_ref().read_only && self.coordinator().require(Feature::ReadOnlyStatements).is_err() {
+            Box::pin(self.local.reject_update(&request)).await?;
+        }
         let call = self.call_of(&request)?;
         let redirect = self.redirect(&remote);
         let is_repeatable = request.get_ref().write_id.is_some() || planted::on(Bug::ForwardedUpdateIsRepeatable);

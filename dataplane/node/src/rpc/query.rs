@@ -127,6 +127,7 @@ pub(super) fn query_from_wire(
         structured_variables: Vec::new(),
         default_container: options.default_container,
         profile: false,
+        is_read_only: false,
         hints: options.hints,
         endpoint: None,
         max_results: options.max_results,
@@ -283,7 +284,7 @@ fn running_to_wire(query: QueryInfo, now_ms: u64) -> RunningQuery {
 
 /// Errors: the update is missing, or has an invalid variable.
 fn bulk_request_from_wire(update: Option<BulkUpdate>, now_ms: u64) -> Result<BulkRequest, Status> {
-    let BulkUpdate { query, mut variables, default_container, shard_key, start_after } =
+    let BulkUpdate { query, mut variables, default_container, shard_key, start_after, snapshot_isolation } =
         update.ok_or_else(|| invalid("update", "is required"))?;
     variables.sort_by(|one, other| one.name.cmp(&other.name));
     let encoded_variables = variables.iter().flat_map(Message::encode_length_delimited_to_vec).collect();
@@ -292,6 +293,7 @@ fn bulk_request_from_wire(update: Option<BulkUpdate>, now_ms: u64) -> Result<Bul
         query: query_from_wire(query, variables, Some(options), None, now_ms)?,
         encoded_variables,
         start_after,
+        has_snapshot_isolation: snapshot_isolation,
     })
 }
 
@@ -328,8 +330,8 @@ impl QueryService for QueryRpc {
             let coordinator = for_caller(&self.coordinator, &request)?;
             let request = request.into_inner();
             let query = self.request(request.query, request.variables, request.options)?;
-            let plan = coordinator.explain(query).await.map_err(status)?;
-            Ok(Response::new(ExplainResponse { plan }))
+            let explained = coordinator.explain(query).await.map_err(status)?;
+            Ok(Response::new(ExplainResponse { plan: explained.plan, updating: explained.is_updating }))
         };
         self.counters.observe(Method::Explain, explained).await
     }

@@ -23,7 +23,7 @@ use phoenixmldb_proto::internal::{
     ShardWriteResponse, TransactionsRequest, TransactionsResponse,
 };
 use phoenixmldb_protocol::transport::{
-    self, BatchReadRequest, BlocksRequest, ContentWanted, PageRequest, RefreshRequest,
+    self, BatchReadRequest, BlocksRequest, ContentWanted, PageRequest, RefreshRequest, Validation,
 };
 use phoenixmldb_shard::txn::ReadSet;
 use phoenixmldb_shard::{Outcome, ShardCommand};
@@ -153,16 +153,21 @@ impl ShardCalls {
 
     pub(super) async fn refresh(&self, request: ShardRefreshRequest) -> Answer<ShardRefreshResponse> {
         let txn = txn_id(request.anchor, request.start_timestamp);
-        let reads = ReadSet::from_bytes(&request.reads);
-        let reads = reads.map_err(|error| failed(&error))?;
+        let decode = |reads: &[u8]| ReadSet::from_bytes(reads).map_err(|error| failed(&error));
+        let reads = decode(&request.reads)?;
+        let other_reads = request.others.iter().map(|other| decode(&other.reads)).collect::<Answer<Vec<_>>>()?;
+        let others = Vec::from_iter(request.others.iter().map(|other| ShardId(other.shard)).zip(&other_reads));
         let (shard, commit_ts) = (ShardId(request.shard), Timestamp(request.commit_timestamp));
         let selections =
             request.selections.iter().map(|selection| fragment_wire::request_from_wire(selection).map(Arc::new));
         let selections: Vec<_> = selections.collect::<Result<_, _>>()?;
-        let asked = RefreshRequest { txn, reads: &reads, selections: &selections, commit_ts };
-        let refused = self.replicas.refresh(shard, asked, &self.timestamps).await?;
-        let outcome = refused.map_or(Outcome::Done, Outcome::Refused);
-        Ok(ShardRefreshResponse { outcome: Bytes::from(outcome.to_bytes()) })
+        let (since, is_held) = (txn.start_ts.max(Timestamp(request.since_timestamp)), request.is_held);
+        let asked = RefreshRequest { txn, reads: &reads, selections: &selections, since, commit_ts, is_held };
+        let (outcome, validated) = match self.replicas.refresh_all(shard, asked, &others, &self.timestamps).await? {
+            Validation::Passed(shards) => (Outcome::Done, shards.into_iter().map(|shard| shard.0).collect()),
+            Validation::Refused(refusal) => (Outcome::Refused(refusal), Vec::new()),
+        };
+        Ok(ShardRefreshResponse { outcome: Bytes::from(outcome.to_bytes()), validated })
     }
 
     pub(super) async fn transactions(&self, _: TransactionsRequest) -> Answer<TransactionsResponse> {

@@ -150,8 +150,8 @@ impl TransactionRpc {
         let (limit, coordinator) = (limit(&request), for_caller(&self.coordinator, &request)?);
         let (_, mut extensions, request) = request.into_parts();
         let isolation = match v1::Isolation::try_from(request.isolation) {
-            Ok(v1::Isolation::Unspecified | v1::Isolation::Snapshot) => Isolation::Snapshot,
-            Ok(v1::Isolation::Serializable) => Isolation::Serializable,
+            Ok(v1::Isolation::Snapshot) => Isolation::Snapshot,
+            Ok(v1::Isolation::Unspecified | v1::Isolation::Serializable) => Isolation::Serializable,
             Err(_) => {
                 let rule =
                     format!("{} is not a valid isolation level; expected snapshot or serializable", request.isolation);
@@ -300,7 +300,7 @@ impl TransactionRpc {
         let stamp = session_stamp(request.write_id)?;
         let query =
             query_from_wire(request.query, request.variables, request.options, invocation, self.clock.wall_ms())?;
-        let query = limits.apply(QueryRequest { peer_address, endpoint, ..query });
+        let query = limits.apply(QueryRequest { peer_address, endpoint, is_read_only: request.read_only, ..query });
         let parts = coordinator.query_in(txn, query, stamp, limit).await.map_err(|error| limits.status(error))?;
         let clock = self.clock.clone();
         let messages = ReceiverStream::new(parts).map(move |part| match part {
@@ -311,6 +311,17 @@ impl TransactionRpc {
             Err(error) => Err(limits.status(error)),
         });
         Ok(Box::pin(messages))
+    }
+
+    /// Fails for an updating query, in place of a coordinator that would ignore `read_only`.
+    pub(super) async fn reject_update(&self, request: &Request<TransactionExecuteRequest>) -> Result<(), Status> {
+        let coordinator = for_caller(&self.coordinator, request)?;
+        let TransactionExecuteRequest { query, variables, options, .. } = request.get_ref().clone();
+        let query = query_from_wire(query, variables, options, None, self.clock.wall_ms())?;
+        match coordinator.explain(query).await.map_err(status)?.is_updating {
+            true => Err(status(CoordinatorError::UpdateInRead)),
+            false => Ok(()),
+        }
     }
 
     pub(super) async fn commit(

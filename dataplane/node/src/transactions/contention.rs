@@ -7,7 +7,7 @@ use crate::replicas::{Leading, Replicas, serving};
 use phoenixmldb_protocol::transport::TransportError;
 use phoenixmldb_raft::blocking;
 use phoenixmldb_shard::limits::LARGE_STEP_DOCUMENTS_MIN;
-use phoenixmldb_shard::txn::reservation::{Claim, DocumentId, Reservation};
+use phoenixmldb_shard::txn::reservation::{Claim, DocumentId, Reservation, whole_container};
 use phoenixmldb_shard::txn::{TxnStatus, record, validation};
 use phoenixmldb_shard::{Outcome, Refusal};
 use phoenixmldb_store::Snapshot;
@@ -84,6 +84,10 @@ impl Replicas {
         }
         let begun = Instant::now();
         for document @ (container, name) in documents {
+            if *document == whole_container(container.base()) {
+                in_flight.wait_container_timestamped(container.base()).await;
+                continue;
+            }
             in_flight.wait_timestamped(document).await;
             while begun.elapsed() < Duration::from_millis(PREPARED_WAIT_MS_MAX)
                 && !self.locks_in(shard, LockScope::Document(*container, name))?.is_empty()

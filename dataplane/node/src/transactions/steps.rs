@@ -8,29 +8,20 @@
 //! | decide, abort, push, resolve | no | no | each is a compare-and-set, evaluated when it is applied |
 
 use super::contention::{is_new, reserved_by};
-use super::locks::{LockScope, pause_after};
 use crate::error::failed;
-use crate::limits::DECISION_WAIT_MS_MAX;
 use crate::replicas::serving::served_outcome;
 use crate::replicas::write_queue::Guards;
 use crate::replicas::{Leading, Replicas};
 use crate::timestamps::Timestamps;
 use bytes::Bytes;
 use phoenixmldb_coordinator::crash_point::reach;
-use phoenixmldb_executor::first_phantom;
-use phoenixmldb_protocol::transport::RefreshRequest;
 use phoenixmldb_protocol::transport::TransportError;
 use phoenixmldb_raft::{GroupError, LeaderToken, RaftGroup, blocking};
 use phoenixmldb_shard::entry::Entry;
-use phoenixmldb_shard::txn::lock::Locked;
 use phoenixmldb_shard::txn::reservation::Claim;
-use phoenixmldb_shard::txn::{Intent, ReadSet, TxnCommand, participant, proposal, validation};
+use phoenixmldb_shard::txn::{Intent, TxnCommand, participant, proposal};
 use phoenixmldb_shard::{Outcome, Refusal, ShardCommand};
-use phoenixmldb_types::planted::{self, Bug};
-use phoenixmldb_types::{ContainerId, DocumentName, ShardId, Timestamp, TxnId};
-use std::collections::BTreeSet;
-use std::time::Duration;
-use tokio::time::Instant;
+use phoenixmldb_types::{ContainerId, DocumentName, ShardId, Timestamp};
 
 /// The documents of a step, in the order in which they are latched.
 fn documents(intents: &[Intent]) -> Vec<(ContainerId, DocumentName)> {
@@ -50,38 +41,10 @@ impl Replicas {
     ) -> Result<Outcome, TransportError> {
         let Leading { shard, group, timestamps, .. } = leading;
         let in_flight = self.in_flight(shard);
-        let mut guards = Guards::default();
-        if matches!(step, TxnCommand::Prepare { .. })
-            || matches!(&step, TxnCommand::CommitLast { participants, .. } if participants.len() > 1)
-        {
-            in_flight.admit_transaction().await;
-        }
-        if let TxnCommand::Prepare { txn, intents, .. }
-        | TxnCommand::CommitOnePhase { txn, intents, .. }
-        | TxnCommand::CommitLast { txn, intents, .. } = &step
-        {
-            let documents = documents(intents);
-            guards.latches = in_flight.latch_all(&documents).await;
-            // A single write may have the answer of an earlier attempt instead.
-            let has_stamp = matches!(
-                step,
-                TxnCommand::Prepare { stamp: Some(_), .. } | TxnCommand::CommitOnePhase { stamp: Some(_), .. }
-            );
-            if !has_stamp && let Some(conflict) = self.certain_conflict(shard, *txn, &documents)? {
-                return Ok(Outcome::Refused(conflict));
-            }
-            if let Some((document, rival)) = in_flight.reservations.rival(&documents, claim)
-                && is_new(&*self.kv().snapshot(), shard, *txn)?
-            {
-                return Ok(Outcome::Refused(reserved_by(shard, document, rival)));
-            }
-            // The transaction's own locks are no conflict: the step is a repetition and gets its first answer again.
-            if let Some(refusal) =
-                self.resolve_locks_for_writer(shard, group, &documents, Some(*txn), timestamps).await?
-            {
-                return Ok(Outcome::Refused(refusal));
-            }
-        }
+        let mut guards = match self.admit_step(leading, &step, claim).await? {
+            Ok(guards) => guards,
+            Err(refusal) => return Ok(Outcome::Refused(refusal)),
+        };
         match &mut step {
             TxnCommand::CommitOnePhase { txn, commit_ts, reads, .. } if !reads.is_empty() => {
                 let ticket = in_flight.register(&guards.latches);
@@ -128,6 +91,52 @@ impl Replicas {
         Ok(submitted?.0)
     }
 
+    /// Latches the documents that a step changes, and turns it away if it cannot succeed.
+    pub(super) async fn admit_step(
+        &self,
+        leading: Leading<'_>,
+        step: &TxnCommand,
+        claim: Option<Claim>,
+    ) -> Result<Result<Guards, Refusal>, TransportError> {
+        let Leading { shard, group, timestamps, .. } = leading;
+        let (TxnCommand::Prepare { txn, intents, .. }
+        | TxnCommand::CommitOnePhase { txn, intents, .. }
+        | TxnCommand::CommitLast { txn, intents, .. }) = step
+        else {
+            return Ok(Ok(Guards::default()));
+        };
+        let in_flight = self.in_flight(shard);
+        let documents = documents(intents);
+        let has_other_writers = matches!(
+            step,
+            TxnCommand::Prepare { participants, .. } | TxnCommand::CommitLast { participants, .. } if participants.len() > 1
+        );
+        // With locks on other shards, it could keep the holder of the container from finishing.
+        let admitted =
+            if has_other_writers { None } else { in_flight.reservations.wait_for_container(&documents, claim).await };
+        if has_other_writers || matches!(step, TxnCommand::Prepare { .. }) {
+            in_flight.admit_transaction().await;
+        }
+        let latches = in_flight.latch_all(&documents).await;
+        drop(admitted);
+        // A single write may have the answer of an earlier attempt instead.
+        let has_stamp = matches!(
+            step,
+            TxnCommand::Prepare { stamp: Some(_), .. } | TxnCommand::CommitOnePhase { stamp: Some(_), .. }
+        );
+        if !has_stamp && let Some(conflict) = self.certain_conflict(shard, *txn, &documents)? {
+            return Ok(Err(conflict));
+        }
+        if let Some((document, rival)) = in_flight.reservations.rival(&documents, claim)
+            && is_new(&*self.kv().snapshot(), shard, *txn)?
+        {
+            return Ok(Err(reserved_by(shard, document, rival)));
+        }
+        // The transaction's own locks are no conflict: the step is a repetition and gets its first answer again.
+        let refusal = self.resolve_locks_for_writer(shard, group, &documents, Some(*txn), timestamps).await?;
+        Ok(refusal.map_or(Ok(Guards { latches, ..Guards::default() }), Err))
+    }
+
     /// Gets a timestamp for a write.
     pub(crate) async fn commit_ts(
         &self,
@@ -164,109 +173,5 @@ impl Replicas {
         let reason = format!("shard {shard} cannot {} transaction {txn}: {objection}", step.verb());
         tracing::error!(%reason, "rejected an invalid transaction step");
         Err(failed(&reason))
-    }
-
-    /// Resolves the locks of decided and expired transactions on everything that was read. Returns the first lock that
-    /// stays.
-    async fn resolve_locks_on_reads(
-        &self,
-        shard: ShardId,
-        group: &RaftGroup,
-        txn: TxnId,
-        reads: &ReadSet,
-        timestamps: &Timestamps,
-    ) -> Result<Option<Refusal>, TransportError> {
-        let found = self.resolve_locks_for_writer(shard, group, &reads.documents, Some(txn), timestamps).await?;
-        if found.is_some() {
-            return Ok(found);
-        }
-        for range in reads.ranges() {
-            let found = self.resolve_locks_in_range(shard, group, &range, txn, timestamps).await?;
-            if found.is_some() {
-                return Ok(found);
-            }
-        }
-        Ok(None)
-    }
-
-    /// The first change, or lock of a live transaction, that may affect what a query has selected.
-    async fn validate_selections(
-        &self,
-        shard: ShardId,
-        group: &RaftGroup,
-        request: RefreshRequest<'_>,
-        timestamps: &Timestamps,
-    ) -> Result<Option<Refusal>, TransportError> {
-        for container in BTreeSet::from_iter(request.selections.iter().map(|selection| selection.container)) {
-            let replica = self.replica_at(shard, request.txn.start_ts, self.state_changes(shard).guard());
-            let reader = self.executor().reader(replica, container);
-            while let Some(refusal) = first_phantom(&reader, request)? {
-                let Refusal::Locked { name, .. } = refusal else { return Ok(Some(refusal)) };
-                let remaining = self
-                    .resolve_locks_for_writer(shard, group, &[(container, name)], Some(request.txn), timestamps)
-                    .await?;
-                if remaining.is_some() {
-                    return Ok(remaining);
-                }
-            }
-        }
-        Ok(None)
-    }
-
-    /// Checks that a transaction would read the same at `commit_ts` as it has read on this shard. Returns why not, or
-    /// `None`.
-    pub async fn refresh(
-        &self,
-        shard: ShardId,
-        request: RefreshRequest<'_>,
-        timestamps: &Timestamps,
-    ) -> Result<Option<Refusal>, TransportError> {
-        let begun = Instant::now();
-        let has_time = || begun.elapsed() < Duration::from_millis(DECISION_WAIT_MS_MAX);
-        loop {
-            match self.validate_reads(shard, request, timestamps).await? {
-                // Two commits may each have locked what the other has read. The older one waits, so that only one fails.
-                Some(Refusal::Locked { holder, container, name })
-                    if holder.start_ts > request.txn.start_ts && has_time() =>
-                {
-                    pause_after(begun.elapsed()).await;
-                    let is_held = |locks: Vec<Locked>| locks.iter().any(|(.., lock)| lock.txn == holder);
-                    while has_time() && is_held(self.locks_in(shard, LockScope::Document(container, &name))?) {
-                        pause_after(begun.elapsed()).await;
-                    }
-                }
-                refusal => return Ok(refusal),
-            }
-        }
-    }
-
-    async fn validate_reads(
-        &self,
-        shard: ShardId,
-        request: RefreshRequest<'_>,
-        timestamps: &Timestamps,
-    ) -> Result<Option<Refusal>, TransportError> {
-        let RefreshRequest { txn, reads, commit_ts, .. } = request;
-        let group = self.group(shard)?;
-        // Waits for writes that may commit below. A transaction that prepares later commits above. Leadership is
-        // confirmed afterwards, as for any read.
-        self.wait_decided(shard, &group, commit_ts).await?;
-        group.read_barrier().await.map_err(|error| self.group_error(&group, &error))?;
-        if !planted::on(Bug::RefreshAfterSeal) {
-            self.check_serving(shard)?;
-        }
-        if let Some(refusal) = self.resolve_locks_on_reads(shard, &group, txn, reads, timestamps).await? {
-            return Ok(Some(refusal));
-        }
-        if let Some(refusal) = Box::pin(self.validate_selections(shard, &group, request, timestamps)).await? {
-            return Ok(Some(refusal));
-        }
-        let guard = self.state_changes(shard).guard();
-        let view = self.kv().snapshot();
-        guard.check()?;
-        let check = || validation::refresh(&*view, shard, txn, reads, commit_ts);
-        // The check reads whole containers and folders.
-        let refused = if reads.has_ranges() { blocking(check) } else { check() };
-        refused.map_err(|error| failed(&error))
     }
 }

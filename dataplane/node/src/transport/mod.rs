@@ -31,7 +31,7 @@ pub use clock_group::ClockGroup;
 pub(crate) use forward::{ForwardFailure, Forwarder};
 pub use peers::Peers;
 use peers::{Peer, open_stream, with_limit};
-use phoenixmldb_protocol::transport::RefreshRequest;
+use phoenixmldb_protocol::transport::{RefreshRequest, Validation};
 pub(crate) use scrub::ScrubPeers;
 pub(crate) use wire::{
     error_to_wire, failure_to_wire, open_to_wire, read_from_wire, running_query_to_wire, served_to_wire,
@@ -58,8 +58,8 @@ use phoenixmldb_protocol::transport::{
     FragmentStream, LostContact, PageRequest, Read, ReadRequest, Served, ShardChanges, ShardChangesRequest, ShardPage,
     ShardTransport, ShardVersions, ShardVersionsRequest, Stored, TransportError, Unfinished,
 };
-use phoenixmldb_shard::txn::TxnStatus;
-use phoenixmldb_shard::{Outcome, Refusal, ShardCommand};
+use phoenixmldb_shard::txn::{ReadSet, TxnStatus};
+use phoenixmldb_shard::{Outcome, ShardCommand};
 use phoenixmldb_store::EncodedDocument;
 use phoenixmldb_store::statistics::ContainerStatistics;
 use phoenixmldb_types::{ContainerId, Digest, DocumentName, IndexKey, MapNode, NodeName, ShardId, Timestamp, TxnId};
@@ -643,12 +643,17 @@ impl ShardTransport for NodeTransport {
         node: &MapNode,
         shard: ShardId,
         request: RefreshRequest<'_>,
+        others: &[(ShardId, &ReadSet)],
         limit: Duration,
-    ) -> Result<Option<Refusal>, TransportError> {
+    ) -> Result<Validation, TransportError> {
         if node.name == self.own {
-            return with_limit(limit, self.replicas.refresh(shard, request, &self.timestamps)).await;
+            return with_limit(limit, self.replicas.refresh_all(shard, request, others, &self.timestamps)).await;
         }
-        let RefreshRequest { txn, reads, selections, commit_ts } = request;
+        let RefreshRequest { txn, reads, selections, since, commit_ts, is_held } = request;
+        let other = |(shard, reads): &(ShardId, &ReadSet)| internal::ShardReads {
+            shard: shard.0,
+            reads: reads.to_bytes().into(),
+        };
         let request = ShardRefreshRequest {
             context: self.context(limit),
             shard: shard.0,
@@ -660,13 +665,16 @@ impl ShardTransport for NodeTransport {
                 .map(|selection| fragment_wire::request_to_wire(None, shard, selection))
                 .collect(),
             commit_timestamp: commit_ts.0,
+            since_timestamp: since.0,
+            is_held,
+            others: others.iter().map(other).collect(),
         };
         let peer = self.peer(node)?;
         self.call_remote(shard, limit, async move {
             let answer = peer.refresh(request).await?;
             match Outcome::from_bytes(&answer.outcome) {
-                Ok(Outcome::Done) => Ok(None),
-                Ok(Outcome::Refused(refusal)) => Ok(Some(refusal)),
+                Ok(Outcome::Done) => Ok(Validation::Passed(answer.validated.into_iter().map(ShardId).collect())),
+                Ok(Outcome::Refused(refusal)) => Ok(Validation::Refused(refusal)),
                 other => Err(TransportError::Failed(format!("unexpected response to read validation: {other:?}"))),
             }
         })

@@ -152,6 +152,14 @@ fn write_intents(writer: Writer, intents: &[Intent]) -> Writer {
 }
 
 impl ReadSet {
+    /// Whether a write to this document changes what was read.
+    #[must_use]
+    pub fn covers(&self, container: ContainerId, name: &DocumentName) -> bool {
+        self.containers.contains(&container)
+            || self.folders.iter().any(|it| it.container == container && name.as_str().starts_with(&it.prefix))
+            || self.documents.iter().any(|read| read.0 == container && read.1 == *name)
+    }
+
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.documents.is_empty() && !self.has_ranges()

@@ -23,7 +23,8 @@
 //!   the transaction, and the leader of each shard looks for such locks by itself.
 //!
 //! A transaction that has touched one shard only needs none of these steps. It commits in one log entry
-//! ([`CommitOnePhase`](TxnCommand::CommitOnePhase)).
+//! ([`CommitOnePhase`](TxnCommand::CommitOnePhase)). So does one that writes to one shard and has read others: the leader
+//! [holds](reservation::ReservationCommand::Hold) that entry during the refresh.
 //!
 //! The commit timestamp is taken after the locks for a reason. It is larger than the timestamp of every reader that has
 //! read a document before the document was locked. So what these readers saw stays true.

@@ -5,15 +5,22 @@
 //!
 //! A transaction waits only before it takes its snapshot, and then in the order of shards and names, so none can deadlock.
 
-use crate::encoding::{read_document, read_list, write_documents};
+use crate::encoding::{read_document, read_list, read_txn, write_documents, write_txn};
 use crate::limits::{RESERVATION_MS_MAX, RESERVED_DOCUMENTS_MAX};
 use crate::txn::command::TxnCommand;
 use phoenixmldb_store::KvError;
 use phoenixmldb_store::codec::{Reader, Writer};
-use phoenixmldb_types::{ContainerId, DocumentName, Timestamp};
+use phoenixmldb_types::{ContainerId, DocumentName, Timestamp, TxnId};
 use std::collections::{BTreeMap, BTreeSet};
 
 pub type DocumentId = (ContainerId, DocumentName);
+
+/// The key that reserves all documents of a container on a shard, including those that do not exist yet. Other writers wait
+/// briefly for it instead of failing. No document has this key, because the entries of value directories are named by hashes.
+#[must_use]
+pub fn whole_container(container: ContainerId) -> DocumentId {
+    (container.value_directories(), DocumentName::parse("all").expect("the name is valid"))
+}
 
 /// One attempt at a transaction. The smallest claim is served first.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
@@ -39,7 +46,7 @@ pub struct Reservation {
     pub is_firm: bool,
 }
 
-/// Requests that a leader answers from memory. None of them becomes a log entry.
+/// Requests that concern the memory of a leader. None of them becomes a log entry, although the steps in them do.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum ReservationCommand {
     /// Without a `snapshot`, waits for the documents. With one, is refused if a document is taken or has changed since.
@@ -51,32 +58,61 @@ pub enum ReservationCommand {
     Release(Claim),
     /// A step that passes the reservations of this claim, and yields to all others.
     Step(Claim, TxnCommand),
+    /// Gives a step that commits in one entry its timestamp, and keeps it back while the coordinator validates reads at that
+    /// timestamp. The answer is a pending status with the timestamp as its minimum.
+    Hold(Option<Claim>, TxnCommand),
+    /// Proposes a held step. The answer is an absent status if the step is no longer held, and has not committed.
+    Confirm {
+        txn: TxnId,
+        commit_ts: Timestamp,
+    },
+    /// Discards the step that is held with this timestamp.
+    Cancel(Timestamp),
+}
+
+impl Claim {
+    fn write(self, writer: Writer) -> Writer {
+        writer.u64(self.age.0).varint(self.attempt)
+    }
+
+    fn read(reader: &mut Reader<'_>) -> Result<Self, KvError> {
+        Ok(Self { age: Timestamp(reader.u64()?), attempt: reader.varint()? })
+    }
 }
 
 impl ReservationCommand {
     pub(crate) fn write(&self, writer: Writer) -> Writer {
-        let head = |kind: u8, claim: &Claim| writer.u8(kind).u64(claim.age.0).varint(claim.attempt);
         match self {
             Self::Reserve { reservation: Reservation { claim, hold_ms, is_firm }, documents, snapshot } => {
-                let writer = head(1, claim).varint(*hold_ms).u8(u8::from(*is_firm));
+                let writer = claim.write(writer.u8(1)).varint(*hold_ms).u8(u8::from(*is_firm));
                 write_documents(writer, documents).u64(snapshot.unwrap_or_default().0)
             }
-            Self::Release(claim) => head(2, claim),
-            Self::Step(claim, step) => step.write(head(3, claim)),
+            Self::Release(claim) => claim.write(writer.u8(2)),
+            Self::Step(claim, step) => step.write(claim.write(writer.u8(3))),
+            Self::Hold(Some(claim), step) => step.write(claim.write(writer.u8(4))),
+            Self::Hold(None, step) => step.write(writer.u8(5)),
+            Self::Confirm { txn, commit_ts } => write_txn(writer.u8(6), *txn).u64(commit_ts.0),
+            Self::Cancel(commit_ts) => writer.u8(7).u64(commit_ts.0),
         }
     }
 
     pub(crate) fn read(reader: &mut Reader<'_>) -> Result<Self, KvError> {
-        let kind = reader.u8()?;
-        let claim = Claim { age: Timestamp(reader.u64()?), attempt: reader.varint()? };
-        match kind {
+        match reader.u8()? {
             1 => Ok(Self::Reserve {
-                reservation: Reservation { claim, hold_ms: reader.varint()?, is_firm: reader.u8()? != 0 },
+                reservation: Reservation {
+                    claim: Claim::read(reader)?,
+                    hold_ms: reader.varint()?,
+                    is_firm: reader.u8()? != 0,
+                },
                 documents: read_list(reader, read_document)?,
                 snapshot: Some(Timestamp(reader.u64()?)).filter(|at| *at != Timestamp::ZERO),
             }),
-            2 => Ok(Self::Release(claim)),
-            3 => Ok(Self::Step(claim, TxnCommand::read(reader)?)),
+            2 => Ok(Self::Release(Claim::read(reader)?)),
+            3 => Ok(Self::Step(Claim::read(reader)?, TxnCommand::read(reader)?)),
+            4 => Ok(Self::Hold(Some(Claim::read(reader)?), TxnCommand::read(reader)?)),
+            5 => Ok(Self::Hold(None, TxnCommand::read(reader)?)),
+            6 => Ok(Self::Confirm { txn: read_txn(reader)?, commit_ts: Timestamp(reader.u64()?) }),
+            7 => Ok(Self::Cancel(Timestamp(reader.u64()?))),
             kind => Err(KvError::damaged("command", format!("unknown reservation request {kind}"))),
         }
     }
@@ -172,6 +208,31 @@ impl ReservationTable {
         }
     }
 
+    /// The key and the holder of the first reservation of a whole container for which a write of these documents has to wait.
+    #[must_use]
+    pub fn container_holder(
+        &self,
+        documents: &[DocumentId],
+        own: Option<Claim>,
+        now_ms: u64,
+    ) -> Option<(DocumentId, Taken)> {
+        if self.queues.is_empty() {
+            return None;
+        }
+        let containers = documents.chunk_by(|one, other| one.0 == other.0).map(|same| same[0].0);
+        containers.filter(|container| !container.is_directory()).find_map(|container| {
+            let key = whole_container(container);
+            let holder = self.queues.get(&key)?.holder(now_ms).filter(|holder| Some(holder.claim) != own)?;
+            Some((key, Taken { by: holder.claim, expires_ms: Some(holder.expires_ms) }))
+        })
+    }
+
+    /// A claim that precedes those of all transactions.
+    pub const fn first_claim(&mut self) -> Claim {
+        self.queued_writes += 1;
+        Claim { age: Timestamp::ZERO, attempt: self.queued_writes }
+    }
+
     /// A claim for a write outside of transactions, behind all present ones. `None` if nobody wants its documents.
     pub fn claim_for_write(&mut self, documents: &[DocumentId], now_ms: u64) -> Option<Claim> {
         let queues = documents.iter().filter_map(|document| self.queues.get(document));
@@ -230,9 +291,18 @@ mod tests {
     fn requests_survive_their_encoding() {
         let reserve =
             |snapshot| ReservationCommand::Reserve { reservation: of_age(1), documents: vec![document()], snapshot };
-        let step = ReservationCommand::Step(of_age(2).claim, TxnCommand::Forget { below: Timestamp(9) });
-        for request in [reserve(None), reserve(Some(Timestamp(4))), ReservationCommand::Release(of_age(3).claim), step]
-        {
+        let step = || TxnCommand::Forget { below: Timestamp(9) };
+        let txn = TxnId { anchor: phoenixmldb_types::ShardId(1), start_ts: Timestamp(5) };
+        for request in [
+            reserve(None),
+            reserve(Some(Timestamp(4))),
+            ReservationCommand::Release(of_age(3).claim),
+            ReservationCommand::Step(of_age(2).claim, step()),
+            ReservationCommand::Hold(Some(of_age(2).claim), step()),
+            ReservationCommand::Hold(None, step()),
+            ReservationCommand::Confirm { txn, commit_ts: Timestamp(6) },
+            ReservationCommand::Cancel(Timestamp(6)),
+        ] {
             let command = ShardCommand::Reservation(request);
             assert_eq!(ShardCommand::from_bytes(&command.to_bytes()), Ok(command));
         }

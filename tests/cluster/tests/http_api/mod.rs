@@ -10,6 +10,7 @@ mod completeness;
 mod documents;
 mod endpoints;
 mod hints;
+mod interfaces;
 mod namespaces;
 mod numbers;
 mod ported;
@@ -109,6 +110,14 @@ async fn documents_queries_and_endpoints_work_over_http() {
     Box::pin(completeness::check(&api)).await;
     Box::pin(changes::check(&api)).await;
     Box::pin(namespaces::check(&api, &client)).await;
+}
+
+#[tokio::test]
+async fn a_query_means_the_same_in_every_interface() {
+    let _turn = turn().await;
+    let folder = tempfile::tempdir().unwrap();
+    let (node, client) = single_with(folder.path(), FEW_SHARDS).await;
+    Box::pin(interfaces::check(&Api(node.client.clone()), &client)).await;
 }
 
 #[tokio::test]

@@ -192,8 +192,8 @@ impl Clients {
         let reads = std::mem::take(&mut *lists.reads.lock());
         let history: Vec<Txn> = seen.into_iter().map(|(_, txn)| txn).chain(reads).chain([last]).collect();
         let promised = match self.transactions.isolation {
-            Isolation::Snapshot | Isolation::Unspecified => Promised::Snapshot,
-            Isolation::Serializable => Promised::Serializable,
+            Isolation::Snapshot => Promised::Snapshot,
+            Isolation::Serializable | Isolation::Unspecified => Promised::Serializable,
         };
         for anomaly in append::check(&history, promised) {
             self.history.violation("append", anomaly);

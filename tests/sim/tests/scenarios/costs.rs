@@ -212,7 +212,7 @@ fn a_plan_names_the_compound_index_that_is_being_built() {
         let create = IndexChange::Create { definition, if_not_exists: false, words_version: 0 };
         here.change_indexes("c", &create, None, LIMIT).await.unwrap();
         let text = "head(for $o in collection('c')/o[kind = 'k1'] order by xs:date($o/day) descending return $o)";
-        let plan = here.explain(request(text, ReadConsistency::Strong)).await.unwrap();
+        let plan = here.explain(request(text, ReadConsistency::Strong)).await.unwrap().plan;
         assert_eq!(plan.matches("cannot use index later, which is being built").count(), 2, "{plan}");
     });
 }

@@ -34,6 +34,7 @@ mod rebalance;
 mod replica_moves;
 mod scaling;
 mod seeds;
+mod serializable;
 mod splits;
 mod timeouts;
 mod transactions;

@@ -83,6 +83,7 @@ pub(super) async fn run(
         default_container: query.cluster.container.clone(),
         shard_key: query.cluster.shard_key.clone(),
         start_after: query.bulk.start_after.clone().unwrap_or_default(),
+        ..BulkUpdate::default()
     };
     let token = match &query.bulk.resume {
         Some(token) => token.clone(),

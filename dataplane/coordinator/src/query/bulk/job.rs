@@ -31,6 +31,8 @@ pub struct BulkRequest {
     pub encoded_variables: Vec<u8>,
     /// Only documents with later names are changed. Empty for all.
     pub start_after: String,
+    /// Batches do not validate what they read in other containers.
+    pub has_snapshot_isolation: bool,
 }
 
 /// A query with what it needs to run.
@@ -45,6 +47,7 @@ pub(super) struct Job {
     /// The container that the update changes.
     pub(super) container: MapContainer,
     pub(super) start_after: String,
+    pub(super) has_snapshot_isolation: bool,
     /// Covers everything that determines what the update does.
     pub(super) fingerprint: u64,
 }
@@ -132,7 +135,7 @@ impl Coordinator {
         at: Timestamp,
         deadline: Instant,
     ) -> Result<Job, CoordinatorError> {
-        let BulkRequest { query, encoded_variables, start_after } = request;
+        let BulkRequest { query, encoded_variables, start_after, has_snapshot_isolation } = request;
         if !start_after.is_empty() {
             let invalid = |error| CoordinatorError::Field { field: "start_after", rule: format!("{error}") };
             DocumentName::parse(&start_after).map_err(invalid)?;
@@ -166,6 +169,6 @@ impl Coordinator {
         for (prefix, uri) in &update.namespaces.bindings {
             fingerprint.field(prefix.as_str()).field(uri.as_str());
         }
-        Ok(Job { update, container, start_after, fingerprint: fingerprint.finish() })
+        Ok(Job { update, container, start_after, has_snapshot_isolation, fingerprint: fingerprint.finish() })
     }
 }

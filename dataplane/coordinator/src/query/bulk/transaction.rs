@@ -96,7 +96,8 @@ impl Batch<'_> {
         let coordinator = self.coordinator;
         let deadline = Instant::now() + limit;
         let timeout = limit.max(Duration::from_millis(1));
-        let begin = BeginRequest { isolation: Isolation::Snapshot, timeout, read_only: false };
+        let isolation = if self.job.has_snapshot_isolation { Isolation::Snapshot } else { Isolation::Serializable };
+        let begin = BeginRequest { isolation, timeout, read_only: false };
         let transaction = coordinator.active_transaction(coordinator.begin(begin, limit).await?.handle)?;
         let _rollback = RollbackOnDrop(transaction.clone());
         transaction.is_exempt.store(true, std::sync::atomic::Ordering::Relaxed);
@@ -151,6 +152,7 @@ impl Batch<'_> {
             is_complete: self.is_last,
         };
         let mut guard = transaction.lock_open().await?;
+        reader.report_reads(&mut guard.buffer().reads);
         self.coordinator.buffer_writes(&mut guard, changes)?;
         let warnings = std::mem::take(&mut *reader.warnings.lock());
         Ok(CommittedBatch { position, bytes: text_bytes.max(guard.buffer().bytes()), warnings })

@@ -20,7 +20,7 @@ use axum::http::{HeaderValue, StatusCode, header};
 use axum::response::Response;
 use futures::StreamExt;
 use phoenixmldb_proto::problem::Problem;
-use phoenixmldb_proto::v1::{ExecuteRequest, Isolation, QueryOptions, TransactionExecuteRequest, Variable, WriteId};
+use phoenixmldb_proto::v1::{ExecuteRequest, QueryOptions, TransactionExecuteRequest, Variable, WriteId};
 use phoenixmldb_xquery::web::{Invocation, Request};
 use std::sync::{Arc, Mutex};
 
@@ -252,9 +252,7 @@ impl Visit {
         let statement =
             Statement::Execute(TransactionExecuteRequest { query, variables, options, ..Default::default() });
         let write_id = retry.as_ref().map(|retry| retry.write_id.clone());
-        // BaseX locks whole databases, so code such as `count(…) + 1` relies on running alone.
-        let isolation = if definition.is_basex { Isolation::Serializable } else { Isolation::Snapshot };
-        let transaction = AutoCommit::single(statement, isolation);
+        let transaction = AutoCommit::single(statement, definition.isolation);
         let mut committed = transaction.run_with(&context.services, write_id).await?;
         let private = retry.as_ref().filter(|retry| retry.is_private());
         *write =
