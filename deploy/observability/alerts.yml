@@ -105,7 +105,7 @@ groups:
           severity: warning
         annotations:
           summary: '{{ $labels.instance }} is partitioned from the cluster'
-          description: 'Prometheus can reach {{ $labels.instance }}, but the node cannot reach the control leader. Its clients may get stale results. Run `phoenixmldb-cluster status --verbose` and check the network between the nodes.'
+          description: 'Prometheus can reach {{ $labels.instance }}, but the node cannot reach the control leader. Its clients may get errors or stale results. Run `phoenixmldb-cluster status --verbose` and check the network between the nodes.'
 
       # `status` reports a node as lagging at 10 seconds. A busy node can lag briefly, but not for 5 minutes.
       - alert: PhoenixmlDbCopiesBehind

@@ -4,7 +4,7 @@
 //! waits for. A refusal by the control plane hides all other reasons, because waiting does not change it.
 //!
 //! A node that was ready stays so until it has lost the quorum of all its groups, its disk hangs, or a broken link
-//! separates it from a leader. It answers even then, with stale reads.
+//! separates it from a leader. It still serves the reads that ask for stale data.
 //!
 //! `/ready?caught-up` also waits for each milestone, which a process passes only once.
 
@@ -25,7 +25,7 @@ use tokio::time::Instant;
 pub const NOT_INITIALISED: &str = "not initialised: run init or join";
 
 /// The reason of a node that was ready and has lost the quorum of all its groups.
-const CUT_OFF: &str = "cut off: no quorum of any group within reach; reads are stale";
+const CUT_OFF: &str = "cut off: no quorum of any group within reach; only stale reads are served";
 
 /// What a process has to achieve once before the next node of a rolling restart may stop.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]

@@ -6,9 +6,10 @@
 use crate::change::{DocumentKey, Write};
 use crate::control_plane::ControlPlane;
 use crate::documents::coverage::Coverage;
-use crate::limits::{ELECTION_WAIT_MS_MAX, READ_QUORUM_WAIT_MS};
+use crate::limits::READ_QUORUM_WAIT_MS;
 use crate::query::compiled::CompiledQuery;
 use crate::query::hints::outline_cache::OutlineCache;
+use crate::query::key_survey::KeySurveys;
 use crate::query::namespaces::mentions::Mentions;
 use crate::query_cache::QueryCache;
 use crate::query_shape::QueryShape;
@@ -16,7 +17,7 @@ use crate::restores;
 use crate::running_queries::RunningQueries;
 use crate::shape_statistics::ShapeStatistics;
 use crate::shards::remote_reads::RemoteReads;
-use crate::shards::retry::{LeaderWait, RequestKind, ask_any, ask_leader};
+use crate::shards::retry::{RequestKind, ask_any, ask_leader};
 use crate::shards::router::Router;
 use crate::slow_queries::SlowQueries;
 use crate::snapshot_pins::SnapshotPins;
@@ -27,7 +28,7 @@ use crate::transactions::table::TransactionTable;
 use phoenixmldb_access::{Call, Permission, Permissions};
 use phoenixmldb_protocol::error::CoordinatorError;
 use phoenixmldb_protocol::kept_trees::KeptTrees;
-use phoenixmldb_protocol::transport::{Read, ReadConsistency, ShardTransport, TransportError};
+use phoenixmldb_protocol::transport::{Read, ShardTransport, TransportError};
 use phoenixmldb_runtime::admission::{QueryAdmission, Slot};
 use phoenixmldb_schema::ValidatorCache;
 use phoenixmldb_shard::{Change, Outcome, ShardCommand};
@@ -47,8 +48,6 @@ use tokio::time::Instant;
 #[derive(Clone)]
 pub struct Coordinator {
     shared: Arc<Shared>,
-    /// A strong read that finds no leader is repeated as a stale read.
-    has_stale_fallback: bool,
     /// Puts store their text as it is, because it is restored from a backup.
     is_verbatim: bool,
     /// The request may use a container that an atomic restore has not finished.
@@ -87,6 +86,7 @@ struct Shared {
     fragment_plans: Arc<QueryCache<Arc<FragmentPlan>>>,
     query_mentions: Arc<QueryCache<Arc<Mentions>>>,
     outline_cache: Arc<OutlineCache>,
+    key_surveys: Arc<KeySurveys>,
     validators: Arc<ValidatorCache>,
     bundle_loads: Arc<tokio::sync::Mutex<()>>,
     /// For Schematron rules that ask for the date.
@@ -116,6 +116,7 @@ impl Coordinator {
             fragment_plans: Arc::default(),
             query_mentions: Arc::default(),
             outline_cache: Arc::default(),
+            key_surveys: Arc::default(),
             validators: Arc::default(),
             bundle_loads: Arc::default(),
             clock: None,
@@ -123,7 +124,6 @@ impl Coordinator {
         };
         Self {
             shared: Arc::new(shared),
-            has_stale_fallback: false,
             is_verbatim: false,
             sees_restores: false,
             meant_container: None,
@@ -205,6 +205,10 @@ impl Coordinator {
         &self.shared.outline_cache
     }
 
+    pub(crate) fn key_surveys(&self) -> &KeySurveys {
+        &self.shared.key_surveys
+    }
+
     pub(crate) fn validators(&self) -> &ValidatorCache {
         &self.shared.validators
     }
@@ -238,11 +242,6 @@ impl Coordinator {
 
     pub(crate) fn shape_statistics(&self) -> &Arc<ShapeStatistics> {
         &self.shared.shape_statistics
-    }
-
-    /// A clone for one read. If the read has a stale fallback, it does not wait for a leader until its deadline.
-    pub(crate) fn for_reads(&self, consistency: ReadConsistency) -> Self {
-        Self { has_stale_fallback: consistency == ReadConsistency::Auto, ..self.clone() }
     }
 
     /// A clone that serves one request, and does only what its caller may do.
@@ -510,14 +509,6 @@ impl Coordinator {
         known.unwrap_or_else(|| format!("container {}", id.0))
     }
 
-    /// How long a request waits while a shard has no leader.
-    pub(crate) fn leader_wait(&self, kind: RequestKind) -> LeaderWait {
-        let quorum_ms = if kind == RequestKind::Read { READ_QUORUM_WAIT_MS } else { LEADER_WAIT_MS };
-        let election =
-            if self.has_stale_fallback { Duration::from_millis(ELECTION_WAIT_MS_MAX) } else { Duration::MAX };
-        LeaderWait { quorum: Duration::from_millis(quorum_ms), election }
-    }
-
     /// Asks the replicas of a shard until one answers as the shard's leader.
     pub(crate) async fn ask_leader<T, F, Fut>(
         &self,
@@ -530,8 +521,9 @@ impl Coordinator {
         F: Fn(MapNode, Duration) -> Fut,
         Fut: Future<Output = Result<T, TransportError>>,
     {
-        ask_leader(&self.shared.router, shard, deadline, kind, self.leader_wait(kind), &self.shared.transport, ask)
-            .await
+        let quorum_wait =
+            Duration::from_millis(if kind == RequestKind::Read { READ_QUORUM_WAIT_MS } else { LEADER_WAIT_MS });
+        ask_leader(&self.shared.router, shard, deadline, kind, quorum_wait, &self.shared.transport, ask).await
     }
 
     /// Asks a replica that may serve this kind of read: the leader, or any replica.

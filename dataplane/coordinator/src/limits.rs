@@ -25,12 +25,8 @@ pub const LEADER_POLL_MS: u64 = 25;
 pub const LEADER_POLL_MS_MAX: u64 = 250;
 
 /// How long a read waits while a majority of a shard's replicas is silent, in milliseconds: more than three of the
-/// longest default election timeouts. Then the read is refused, or served stale.
+/// longest default election timeouts. Then the read is refused.
 pub const READ_QUORUM_WAIT_MS: u64 = 1_000;
-
-/// How long a read with a stale fallback waits for an election while a majority answers, in milliseconds: ten of the
-/// longest default election timeouts, so that several elections may fail with split votes.
-pub const ELECTION_WAIT_MS_MAX: u64 = 3_000;
 
 /// How long a node remembers that the majority of a shard was silent, in milliseconds, counted from the last request
 /// that found it silent.
@@ -595,3 +591,16 @@ pub const PINS_MAX: usize = 256;
 
 /// Longest wait for a node to take note of a pin, in milliseconds: a silent one must not delay the backup.
 pub const PIN_ANSWER_MS_MAX: u64 = 1_000;
+
+/// A setting needs confirmation if it deletes existing data within this time, in milliseconds: too soon for anybody to notice the
+/// mistake. It exceeds the time for which every version is retained, so that turning history off always counts.
+pub const UNCONFIRMED_LOSS_MS: u64 = 30 * 60_000;
+
+/// Most pages of documents or versions that are searched for what a setting deletes, in pages: the operator is waiting.
+pub const LOSS_PAGES_MAX: usize = 100;
+
+/// How long a node may search a container for shard keys that are arrays or objects, in milliseconds: as long as the longest query.
+pub const KEY_SURVEY_MS_MAX: u64 = 600_000;
+
+/// Pause before such a search is repeated, in milliseconds. Each is a scan, and only an operator's correction changes its result.
+pub const KEY_SURVEY_PAUSE_MS: u64 = 60_000;

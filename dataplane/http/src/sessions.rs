@@ -6,11 +6,13 @@ use crate::limits::{SESSION_COOKIES_MAX, SESSION_IDLE_MS_MAX, SESSION_RENEWAL_MS
 use crate::services::Services;
 use crate::session_seal::{Seal, Unsealed};
 use phoenixmldb_access::hexadecimal;
+use phoenixmldb_proto::ErrorClass;
 use phoenixmldb_proto::problem::Problem;
 use phoenixmldb_proto::v1::{
     ContainerSettings, CreateContainerRequest, DeleteDocumentRequest, GetDocumentRequest, PutDocumentRequest,
     UpdateContainerRequest, WriteId,
 };
+use phoenixmldb_types::units::period_text;
 use phoenixmldb_types::{Code, Feature, MediaType};
 use phoenixmldb_xquery::web::{Request, SessionChange};
 use sha2::{Digest, Sha256};
@@ -51,10 +53,20 @@ fn new_id() -> String {
 pub(crate) async fn prepare_container(services: &Services) -> Result<(), Problem> {
     let name = SESSIONS_CONTAINER.to_owned();
     let create = CreateContainerRequest { name: name.clone(), if_not_exists: true, ..Default::default() };
-    services.create_container(create).await?;
+    // A new container can have only the sessions of concurrent requests. An older one may hold a user's documents.
+    let confirm = services.create_container(create).await?.into_inner().created;
     let settings = Some(ContainerSettings { expire_after_ms: Some(SESSION_IDLE_MS_MAX), ..Default::default() });
-    services.update_container(UpdateContainerRequest { name, settings, ..Default::default() }).await?;
-    Ok(())
+    let request = UpdateContainerRequest { name, settings, confirm, ..Default::default() };
+    match services.update_container(request).await.map_err(Problem::from) {
+        Err(problem) if problem.error.class() == Some(ErrorClass::ConfirmationRequired) => {
+            let period = period_text(SESSION_IDLE_MS_MAX);
+            Err(problem.help(format!(
+                "sessions are stored in this container; rename it, or confirm: phoenixmldb-cluster container set \
+                 {SESSIONS_CONTAINER} --expire-after {period} --yes"
+            )))
+        }
+        updated => updated.map(drop),
+    }
 }
 
 /// The value of `Set-Cookie` for a session.

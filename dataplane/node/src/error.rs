@@ -93,9 +93,13 @@ pub(crate) fn public_error(error: &CoordinatorError) -> PublicError {
                 None => public,
             }
         }
+        CoordinatorError::Unconfirmed { consequence } => {
+            public.with_class(ErrorClass::ConfirmationRequired).with("consequence", consequence)
+        }
         CoordinatorError::KeyPath(error) => public.with("position", error.at),
         CoordinatorError::ShardKeyMissing { container, document, path, .. }
-        | CoordinatorError::ShardKeyAmbiguous { container, document, path, .. } => {
+        | CoordinatorError::ShardKeyAmbiguous { container, document, path, .. }
+        | CoordinatorError::ShardKeyComposite { container, document, path } => {
             public.with("container", container).with("document", document).with("path", path)
         }
         CoordinatorError::UniqueViolation { container, document, index, other } => {

@@ -34,6 +34,10 @@ pub enum CoordinatorError {
     },
     #[error("{container}/{document} has {found} values at the shard key path {path} of its container")]
     ShardKeyAmbiguous { container: String, document: String, path: String, found: u64 },
+    #[error("{container}/{document} has an array or an object at the shard key path {path} of its container")]
+    ShardKeyComposite { container: String, document: String, path: String },
+    #[error("this setting {consequence}, and needs confirmation")]
+    Unconfirmed { consequence: String },
     #[error("{}", violations_text(violations, *is_truncated))]
     SchemaViolation {
         /// The places in one document; at least one.
@@ -416,7 +420,8 @@ impl CoordinatorError {
             Self::SchemaViolation { .. } | Self::UnfitForIndex { .. } => Code::SchemaViolation,
             Self::UniqueViolation { .. } => Code::UniqueViolation,
             Self::ShardKeyMissing { .. } => Code::ShardKeyMissing,
-            Self::ShardKeyAmbiguous { .. } => Code::ShardKeyAmbiguous,
+            Self::ShardKeyAmbiguous { .. } | Self::ShardKeyComposite { .. } => Code::ShardKeyAmbiguous,
+            Self::Unconfirmed { .. } => Code::Refused,
             Self::Malformed { .. } => Code::MalformedDocument,
             Self::TooLarge { .. } | Self::TooManyDocuments { .. } => Code::TooLarge,
             Self::ContainerNotFound { .. } | Self::ContainerDropped { .. } => Code::ContainerNotFound,
@@ -513,6 +518,13 @@ impl CoordinatorError {
             }
             Self::ShardKeyAmbiguous { path, .. } => {
                 return format!("keep exactly one value at {path}: it determines the document's shard");
+            }
+            Self::ShardKeyComposite { path, .. } => {
+                return format!("store one string, number or Boolean at {path}: it determines the document's shard");
+            }
+            Self::Unconfirmed { .. } => {
+                "to confirm, repeat the request with --yes on the command line, confirm=true over HTTP, or the confirm \
+                 option of a client"
             }
             Self::SchemaViolation { .. } => {
                 "correct the document, or the update that produces it; container info names the schemas"

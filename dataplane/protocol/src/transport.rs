@@ -28,9 +28,8 @@ use std::time::Duration;
 /// How strong a client wants a read to be.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub enum ReadConsistency {
-    /// Strong while the shard has a quorum within reach, otherwise stale. The answer says which.
+    /// Linearizable. It fails without a quorum: only the client knows whether another node has one.
     #[default]
-    Auto,
     Strong,
     /// From any replica that answers.
     Stale,

@@ -2,6 +2,7 @@
 //!
 //! A fragment is XQuery text, printed from the plan, so that nodes of different releases can run each other's fragments.
 
+use crate::context::FN_NAMESPACE;
 use crate::syntax::ast::Span;
 use phoenixmldb_xdm::error::{Cause, ERROR_NAMESPACE, Error};
 use phoenixmldb_xdm::{QName, Str};
@@ -9,6 +10,9 @@ use std::borrow::Cow;
 
 /// Namespace of the variables that a fragment is given, and of its pragmas.
 pub const FRAGMENT_NAMESPACE: &str = "urn:phoenixmldb:fragment";
+
+/// How a fragment refers to its documents.
+pub(crate) const DOCUMENTS_REFERENCE: &str = "$Q{urn:phoenixmldb:fragment}documents";
 
 /// Stands for the number in a `first` pragma. It has room for any limit, so that filling it in moves no offset.
 pub(crate) const LIMIT_PLACEHOLDER: &str = "00000000000000000000";
@@ -20,6 +24,22 @@ pub struct KeyPath {
     pub elements: Vec<QName>,
     /// The attribute of the last element.
     pub attribute: Option<QName>,
+}
+
+impl KeyPath {
+    /// The path as a relative expression that needs no prolog.
+    #[must_use]
+    pub fn expression(&self) -> String {
+        let name = |name: &QName| format!("Q{{{}}}{}", name.uri.replace('&', "&amp;"), name.local);
+        let attribute = self.attribute.iter().map(|attribute| format!("@{}", name(attribute)));
+        Vec::from_iter(self.elements.iter().map(name).chain(attribute)).join("/")
+    }
+}
+
+/// Name of the variable with the key of a [restricted](Fragment::restricted_to_key) fragment.
+#[must_use]
+pub fn key_variable() -> QName {
+    QName::new("", FRAGMENT_NAMESPACE, "key")
 }
 
 /// An error whose code is written as `FORG0001` or `Q{uri}local`.
@@ -47,9 +67,60 @@ pub struct Fragment {
     pub(crate) joined: Vec<String>,
     /// The offset of each expression in ascending order, with its place in the query.
     pub(crate) origins: Vec<(usize, Span)>,
+    /// The offset behind each [`DOCUMENTS_REFERENCE`], in ascending order.
+    pub(crate) documents_ends: Vec<usize>,
+    /// The default collation is not that of codepoints.
+    pub(crate) has_collation: bool,
 }
 
 impl Fragment {
+    /// The fragment that yields its documents.
+    #[must_use]
+    pub fn of_all_documents() -> Self {
+        Self {
+            text: DOCUMENTS_REFERENCE.to_owned(),
+            body_offset: 0,
+            limit_offset: None,
+            parameters: Vec::new(),
+            joined: Vec::new(),
+            origins: Vec::new(),
+            documents_ends: vec![DOCUMENTS_REFERENCE.len()],
+            has_collation: false,
+        }
+    }
+
+    /// The same fragment over only those documents whose text at `path` is the value of [`key_variable`]. The condition is
+    /// ordinary XQuery, so shards of any release run it, with their indexes and columns.
+    #[must_use]
+    pub fn restricted_to_key(&self, path: &KeyPath) -> Self {
+        let value = format!("Q{{{FN_NAMESPACE}}}string({})", path.expression());
+        let key = key_variable();
+        let predicate = match self.has_collation {
+            true => format!("[Q{{{FN_NAMESPACE}}}codepoint-equal({value}, ${key})]"),
+            false => format!("[{value} = ${key}]"),
+        };
+        let declaration = format!("declare variable ${key} external; ");
+        let mut text = self.text.clone();
+        self.documents_ends.iter().rev().for_each(|end| text.insert_str(*end, &predicate));
+        text.insert_str(self.body_offset, &declaration);
+        let moved = |offset: usize| match offset < self.body_offset {
+            true => offset,
+            false => {
+                offset + declaration.len() + predicate.len() * self.documents_ends.partition_point(|end| *end <= offset)
+            }
+        };
+        Self {
+            text,
+            body_offset: moved(self.body_offset),
+            limit_offset: self.limit_offset.map(moved),
+            parameters: self.parameters.clone(),
+            joined: self.joined.clone(),
+            origins: self.origins.iter().map(|(offset, span)| (moved(*offset), *span)).collect(),
+            documents_ends: self.documents_ends.iter().copied().map(moved).collect(),
+            has_collation: self.has_collation,
+        }
+    }
+
     /// The text to send. `limit` is the number of items that a page needs from each shard.
     #[must_use]
     pub fn text(&self, limit: Option<u64>) -> Cow<'_, str> {

@@ -143,7 +143,7 @@ async fn changes_can_be_watched_listed_and_reverted() {
     // The session expires while the other checks run.
     let mut sessions = client.watch("sessions", WatchOptions::default()).await.unwrap();
     client.put_document("sessions", "s1", "<session/>").await.unwrap();
-    run(&at, &["container", "set", "sessions", "--expire-after", "1s"]);
+    run(&at, &["container", "set", "sessions", "--expire-after", "1s", "--yes"]);
 
     run(&at, &["container", "set", "orders", "--history", "90d", "--expire-after", "30d"]);
     client.put_document("orders", "exported.xml", "<order/>").await.unwrap();

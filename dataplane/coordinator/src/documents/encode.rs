@@ -82,7 +82,9 @@ pub(crate) fn encode_document_with(
     let encoded = encoded.map_err(too_large)?;
     let metadata = metadata.cloned().map(bounded_metadata).transpose()?;
     let encoded = EncodedDocument { metadata, ..encoded };
-    run_blocking(text.len(), || with_placement(document, with_postings(document.container, encoded)?))
+    run_blocking(text.len(), || {
+        with_placement(document, with_postings(document.container, encoded)?, options.is_restored)
+    })
 }
 
 /// Whether a document is rejected only because the entities or prefixes that it uses are declared in its DTD.
@@ -106,7 +108,7 @@ pub(crate) fn encode_binary(
         return Err(too_large("the encoded document", encoded.encoded_bytes()));
     }
     let metadata = metadata.cloned().map(bounded_metadata).transpose()?;
-    with_placement(document, with_postings(document.container, EncodedDocument { metadata, ..encoded })?)
+    with_placement(document, with_postings(document.container, EncodedDocument { metadata, ..encoded })?, false)
 }
 
 #[cfg(test)]

@@ -9,7 +9,7 @@
 //! gap.
 
 use crate::coordinator::Coordinator;
-use crate::documents::read_point::{ReadPoint, falls_back_to_stale};
+use crate::documents::read_point::ReadPoint;
 use crate::documents::request::DocumentInfo;
 use crate::documents::shard_pages::{self, merge_pages};
 use crate::limits::{PAGE_ENTRIES_DEFAULT, PAGE_ENTRIES_MAX};
@@ -114,8 +114,8 @@ pub(crate) fn page_size(field: &'static str, count: u32) -> Result<u32, Coordina
 
 impl Coordinator {
     /// Lists one page of documents in name order over all shards. The token keeps the timestamp of the first page, so
-    /// all pages show one snapshot. It also lets a minority of the replicas serve the next pages, if they have resolved
-    /// that timestamp.
+    /// all pages show one snapshot. A stale read can continue a strong listing on a minority of the replicas, if they have
+    /// resolved that timestamp.
     ///
     /// Errors: [`CoordinatorError::Field`] for a timestamp in the future and for a malformed token;
     /// [`CoordinatorError::ContainerDropped`] if the container was deleted since the page before.
@@ -125,8 +125,7 @@ impl Coordinator {
         request: ListRequest<'a>,
         limit: Duration,
     ) -> Result<Listed, CoordinatorError> {
-        let (deadline, mut consistency) = (Instant::now() + limit, request.consistency);
-        let this = &self.for_reads(consistency);
+        let (deadline, consistency) = (Instant::now() + limit, request.consistency);
         let container = &ContainerName::parse(request.container)?;
         let count = page_size("page_size", request.count)?;
         let token = (!request.token.is_empty()).then(|| Token::parse(request.token)).transpose()?;
@@ -137,9 +136,9 @@ impl Coordinator {
             }
             (asked, before) => before.or(asked),
         };
-        let this = &this.clone().with_given_timestamp(at);
+        let this = &self.clone().with_given_timestamp(at);
         if let Some(at) = at {
-            consistency = this.check_given_timestamp(at, consistency, limit).await?;
+            this.check_given_timestamp(at, consistency, limit).await?;
         }
         let ListRequest { prefix, delimiter, .. } = request;
         let folders = Folders { prefix, delimiter };
@@ -148,24 +147,11 @@ impl Coordinator {
         let page =
             &|container, read| PageRequest { container, prefix, delimiter, after, count, read, schema_revision: None };
         let range = request.range.unwrap_or(HashRange::ALL);
-        let list_strong = |container: MapContainer| async move {
-            let point = this.strong_point(at, limit).await?;
+        let list = |container: MapContainer| async move {
+            let point = this.container_point(container.id, consistency, at, deadline).await?;
             this.check_snapshot(&container, point.read, None)?;
             let pages = this.pages_within(page(container.id, point.read), range, deadline).await?;
             Ok::<_, CoordinatorError>((container, point, pages))
-        };
-        let list_strong = &list_strong;
-        let list = |container: MapContainer| async move {
-            if consistency != ReadConsistency::Stale {
-                match list_strong(container.clone()).await {
-                    Err(error) if falls_back_to_stale(&error, consistency) => {}
-                    listed => return listed,
-                }
-            }
-            let (point, _) = self.stale_point(&self.router().shards_of(container.id)?, at, deadline, false).await?;
-            this.check_snapshot(&container, point.read, None)?;
-            let pages = self.pages_within(page(container.id, point.read), range, deadline).await?;
-            Ok((container, point, pages))
         };
         let (found, point, pages): (MapContainer, ReadPoint, _) = match at {
             // A deleted container took its old versions with it, so another container of the same name is no

@@ -5,6 +5,7 @@
 //! | `containers` | creates, deletes and describes containers |
 //! | `deletions` | undeletes containers, and purges containers and histories |
 //! | `retention` | changes their history and expiry, and deletes expired documents |
+//! | `retention_losses` | finds out what a new history or expiry would delete |
 //! | `versions` | the history of a document |
 //! | `list` | pages of documents in name order |
 //! | `shard_pages` | what each shard contributes to such a page |
@@ -50,6 +51,7 @@ mod read_batch;
 pub(crate) mod read_point;
 pub(crate) mod request;
 mod retention;
+mod retention_losses;
 pub(crate) mod shard_key;
 pub(crate) mod shard_pages;
 pub(crate) mod stale_attempts;

@@ -7,7 +7,6 @@
 //! ```
 
 use crate::coordinator::Coordinator;
-use crate::documents::read_point::falls_back_to_stale;
 use crate::documents::request::{DocumentInfo, DocumentRef, GetRequest, ReadAnswer};
 use crate::documents::stale_attempts::StaleAttempts;
 use crate::shards::splits::follow_splits;
@@ -63,13 +62,13 @@ impl Coordinator {
         limit: Duration,
     ) -> Result<ReadAnswer, CoordinatorError> {
         let deadline = Instant::now() + limit;
-        let GetRequest { mut consistency, at, .. } = request;
-        let this = &self.for_reads(consistency).with_given_timestamp(at);
+        let GetRequest { consistency, at, .. } = request;
+        let this = &self.clone().with_given_timestamp(at);
         let (container, name) = (&ContainerName::parse(request.container)?, &DocumentName::parse(request.name)?);
         // The first releases stored some names as they were typed, later ones compose the letters.
         let composed = &name.in_normal_form();
         if let Some(at) = at {
-            consistency = this.check_given_timestamp(at, consistency, limit).await?;
+            this.check_given_timestamp(at, consistency, limit).await?;
         }
         let read_as = |this: &Self, container: &MapContainer, read| {
             let this = this.clone();
@@ -93,14 +92,11 @@ impl Coordinator {
         };
         let read_as = &read_as;
         let read = |this: Self, container: MapContainer, at: Option<Timestamp>| async move {
-            let stale = at.map_or(Read::Stale, Read::StaleAt);
-            if consistency == ReadConsistency::Stale {
-                return read_as(&this, &container, stale).await;
-            }
-            match read_as(&this, &container, at.map_or(Read::Newest, Read::At)).await {
-                Err(error) if falls_back_to_stale(&error, consistency) => read_as(&this, &container, stale).await,
-                answer => answer,
-            }
+            let read = match consistency {
+                ReadConsistency::Strong => at.map_or(Read::Newest, Read::At),
+                ReadConsistency::Stale => at.map_or(Read::Stale, Read::StaleAt),
+            };
+            read_as(&this, &container, read).await
         };
         match at {
             // A deleted container took its old versions with it, so another container of the same name is no
@@ -115,7 +111,7 @@ impl Coordinator {
     }
 
     /// Reads a document whose shard key the caller has given.
-    async fn read_by_key(
+    pub(crate) async fn read_by_key(
         &self,
         document: DocumentRef<'_>,
         shard_key: &str,

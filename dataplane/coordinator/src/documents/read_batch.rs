@@ -1,7 +1,6 @@
 //! Reads many documents from one snapshot, with one request to each shard that has any of them.
 
 use crate::coordinator::Coordinator;
-use crate::documents::read_point::{ReadPoint, falls_back_to_stale};
 use crate::documents::request::{DocumentInfo, DocumentRef};
 use crate::limits::FAN_OUT_MAX;
 use crate::shards::splits::follow_splits;
@@ -61,29 +60,19 @@ impl Coordinator {
         request: GetManyRequest<'a>,
         limit: Duration,
     ) -> Result<(Vec<BatchEntry>, Served), CoordinatorError> {
-        let GetManyRequest { mut consistency, at, .. } = request;
+        let GetManyRequest { consistency, at, .. } = request;
         let deadline = Instant::now() + limit;
-        let this = &self.for_reads(consistency).with_given_timestamp(at);
+        let this = &self.clone().with_given_timestamp(at);
         let container = &ContainerName::parse(request.container)?;
         let names = &parse_names(request.names)?;
         if let Some(at) = at {
-            consistency = this.check_given_timestamp(at, consistency, limit).await?;
+            this.check_given_timestamp(at, consistency, limit).await?;
         }
-        let read_at = |container: MapContainer, point: ReadPoint| async move {
+        let read = |container: MapContainer| async move {
+            let point = this.container_point(container.id, consistency, at, deadline).await?;
             this.check_snapshot(&container, point.read, None)?;
             let entries = follow_splits(|| this.read_entries(&container, names, point.read, deadline)).await?;
             Ok::<_, CoordinatorError>((entries, point.served))
-        };
-        let read = |container: MapContainer| async move {
-            if consistency != ReadConsistency::Stale {
-                let strong = async { read_at(container.clone(), this.strong_point(at, limit).await?).await };
-                match strong.await {
-                    Err(error) if falls_back_to_stale(&error, consistency) => {}
-                    answer => return answer,
-                }
-            }
-            let (point, _) = self.stale_point(&self.router().shards_of(container.id)?, at, deadline, false).await?;
-            read_at(container, point).await
         };
         match at {
             // A deleted container took its old versions with it, so another container of the same name is no substitute.

@@ -3,7 +3,6 @@
 //! ```text
 //!  strong  a new timestamp of the clock group           served by the leader of each shard
 //!  stale   the lowest resolved timestamp of all shards  served by any replica that has resolved it
-//!  auto    strong, then stale if no quorum is within reach
 //!  given   the caller's timestamp instead of either
 //! ```
 //!
@@ -12,12 +11,12 @@
 
 use crate::coordinator::Coordinator;
 use crate::limits::{LEADER_POLL_MS_MAX, QUICK_FAN_OUT_MAX};
-use crate::shards::retry::{RequestKind, ask_any, lost_quorum};
+use crate::shards::retry::{ask_any, lost_quorum};
 use crate::shards::splits::ask_successors;
 use futures::StreamExt;
 use phoenixmldb_protocol::error::CoordinatorError;
 use phoenixmldb_protocol::transport::{Read, ReadConsistency, Served};
-use phoenixmldb_types::{ShardId, Timestamp, boxed};
+use phoenixmldb_types::{ContainerId, ShardId, Timestamp, boxed};
 use std::time::Duration;
 use tokio::time::Instant;
 
@@ -40,11 +39,26 @@ impl Coordinator {
         Ok(ReadPoint { read: Read::At(read_ts), served })
     }
 
+    /// The point of a read that may ask any shard of one container.
+    pub(crate) async fn container_point(
+        &self,
+        container: ContainerId,
+        consistency: ReadConsistency,
+        at: Option<u64>,
+        deadline: Instant,
+    ) -> Result<ReadPoint, CoordinatorError> {
+        match consistency {
+            ReadConsistency::Strong => self.strong_point(at, deadline.saturating_duration_since(Instant::now())).await,
+            ReadConsistency::Stale => {
+                Ok(self.stale_point(&self.router().shards_of(container)?, at, deadline, false).await?.0)
+            }
+        }
+    }
+
     /// A new timestamp of the clock group. Error: the clock group has no quorum within reach. On the minority side of a
     /// partition the error is [`CoordinatorError::NoQuorum`], which clients do not wait out as they do an election.
     #[boxed]
     pub async fn now(&self, limit: Duration) -> Result<Timestamp, CoordinatorError> {
-        let limit = limit.min(self.leader_wait(RequestKind::Read).election);
         let mut asked = self.transport().timestamp(limit);
         let (now, minority) = match tokio::time::timeout(Duration::from_millis(LEADER_POLL_MS_MAX), &mut asked).await {
             Ok(Ok(now)) => return Ok(now),
@@ -56,33 +70,27 @@ impl Coordinator {
     }
 
     /// Checks a timestamp that the client has given. A timestamp in the future is refused, because what it sees could
-    /// still change, and so is a time of day that may select the state of another time. Returns the consistency of the
-    /// read, which becomes stale if the clock group is out of reach and the client allows that.
+    /// still change, and so is a time of day that may select the state of another time.
     pub(crate) async fn check_given_timestamp(
         &self,
         at: u64,
         consistency: ReadConsistency,
         limit: Duration,
-    ) -> Result<ReadConsistency, CoordinatorError> {
+    ) -> Result<(), CoordinatorError> {
         let refused = |rule: String| Err(CoordinatorError::Field { field: "at_timestamp", rule });
         if at == 0 {
             return refused("0 precedes every write; omit the timestamp to read the current state".to_owned());
         }
-        let consistency = match consistency {
-            ReadConsistency::Stale => consistency,
-            ReadConsistency::Auto | ReadConsistency::Strong => match self.now(limit).await {
-                Ok(now) if at > now.0 => {
-                    return refused(format!("{at} is in the future; the current timestamp is {}", now.0));
-                }
-                Ok(_) => consistency,
-                Err(error) if falls_back_to_stale(&error, consistency) => ReadConsistency::Stale,
-                Err(error) => return Err(error),
-            },
-        };
+        if consistency == ReadConsistency::Strong {
+            let now = self.now(limit).await?;
+            if at > now.0 {
+                return refused(format!("{at} is in the future; the current timestamp is {}", now.0));
+            }
+        }
         if Timestamp(at).is_time_of_day() && Timestamp(at) < self.transport().distorted_below().await {
             return Err(CoordinatorError::DistortedTime { ms: Timestamp(at).ms() });
         }
-        Ok(consistency)
+        Ok(())
     }
 
     /// A stale point: the newest timestamp that a replica of each shard has resolved, or the given timestamp. Also
@@ -143,9 +151,4 @@ impl Coordinator {
             (None, None) => Err(CoordinatorError::Forming { waiting: "shards have not been placed yet".to_owned() }),
         }
     }
-}
-
-/// A strong read that failed with this error is repeated as a stale read.
-pub(crate) fn falls_back_to_stale(error: &CoordinatorError, consistency: ReadConsistency) -> bool {
-    consistency == ReadConsistency::Auto && error.lacks_quorum()
 }

@@ -18,16 +18,12 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 impl Coordinator {
-    /// When this returns, every shard follows the new settings, whatever map its leader has.
-    #[boxed]
-    pub async fn update_container(
+    /// Checks the values and the caller's permissions, and returns the parsed name.
+    pub(super) async fn check_retention_change(
         &self,
         name: &str,
         change: RetentionChange,
-        call_id: Option<CallId>,
-        limit: Duration,
-    ) -> Result<MapContainer, CoordinatorError> {
-        let deadline = Instant::now() + limit;
+    ) -> Result<ContainerName, CoordinatorError> {
         let name = ContainerName::parse(name)?;
         self.check_container(&name)?;
         for (field, period_ms) in [("history_ms", change.history_ms), ("expire_after_ms", change.expire_after_ms)] {
@@ -41,6 +37,21 @@ impl Coordinator {
             }
         }
         self.check_majority_side().await?;
+        Ok(name)
+    }
+
+    /// When this returns, every shard follows the new settings, whatever map its leader has. Unless the client has
+    /// confirmed them, call [`Self::check_harmless`] first.
+    #[boxed]
+    pub async fn update_container(
+        &self,
+        name: &str,
+        change: RetentionChange,
+        call_id: Option<CallId>,
+        limit: Duration,
+    ) -> Result<MapContainer, CoordinatorError> {
+        let deadline = Instant::now() + limit;
+        let name = self.check_retention_change(name, change).await?;
         let change = ContainerChange::Retention(change);
         let updated = tokio::time::timeout(limit, self.control().change_container(&name, change, call_id)).await;
         let (container, _) = updated.map_err(|_| CoordinatorError::Deadline { limit })??;

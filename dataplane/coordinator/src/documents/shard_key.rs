@@ -16,16 +16,18 @@ use phoenixmldb_xdm::{EventSink, QName, SinkError};
 
 /// Adds the hash of the shard key, if the container has a shard key path. A binary document is placed by its name.
 ///
-/// Errors: [`CoordinatorError::ShardKeyMissing`], [`CoordinatorError::ShardKeyAmbiguous`].
+/// Errors: [`CoordinatorError::ShardKeyMissing`], [`CoordinatorError::ShardKeyAmbiguous`], and unless the document is restored
+/// from a backup, [`CoordinatorError::ShardKeyComposite`].
 pub(crate) fn with_placement(
     document: DocumentRef<'_>,
     encoded: EncodedDocument,
+    is_restored: bool,
 ) -> Result<EncodedDocument, CoordinatorError> {
     let Some(path) = &document.container.shard_key_path else { return Ok(encoded) };
     if encoded.media_type.is_some() {
         return Ok(EncodedDocument { placement: placement_by_name(document), ..encoded });
     }
-    let mut finder = KeyFinder::new(path);
+    let mut finder = KeyFinder::new(path, is_restored);
     encoded
         .replay(&mut finder)
         .map_err(|error| CoordinatorError::Internal { what: "looking up a shard key", reason: error.to_string() })?;
@@ -49,11 +51,26 @@ pub(crate) struct KeyFinder<'a> {
     /// Number of values at the path.
     found: u64,
     value: String,
+    /// Backups of releases up to 0.6.0 can have JSON keys that are arrays or objects.
+    is_restored: bool,
+    is_json: bool,
+    /// The key is a JSON array or object with content.
+    is_composite: bool,
 }
 
 impl<'a> KeyFinder<'a> {
-    pub(crate) fn new(path: &'a ShardKeyPath) -> Self {
-        Self { path, depth: 0, on_path: 0, in_key: false, found: 0, value: String::new() }
+    pub(crate) fn new(path: &'a ShardKeyPath, is_restored: bool) -> Self {
+        Self {
+            path,
+            depth: 0,
+            on_path: 0,
+            in_key: false,
+            found: 0,
+            value: String::new(),
+            is_restored,
+            is_json: false,
+            is_composite: false,
+        }
     }
 
     /// Whether the events so far have had a whole value.
@@ -63,7 +80,8 @@ impl<'a> KeyFinder<'a> {
 
     /// Where the document belongs by the events so far. Errors: those of [`with_placement`].
     pub(crate) fn placement(&self, document: DocumentRef<'_>) -> Result<Placement, CoordinatorError> {
-        if self.found == 1 && !self.value.is_empty() {
+        let is_rejected = self.is_composite && !self.is_restored;
+        if self.found == 1 && !self.value.is_empty() && !is_rejected {
             return Ok(Placement {
                 hash: document.container.partitioner().hash(&self.value),
                 created_ts: Timestamp::ZERO,
@@ -71,6 +89,7 @@ impl<'a> KeyFinder<'a> {
         }
         let ((container, document), path) = (document.names(), self.path.to_string());
         Err(match self.found {
+            1 if is_rejected => CoordinatorError::ShardKeyComposite { container, document, path },
             0 | 1 => CoordinatorError::ShardKeyMissing { container, document, path, empty: self.found == 1 },
             found => CoordinatorError::ShardKeyAmbiguous { container, document, path, found },
         })
@@ -82,7 +101,13 @@ impl<'a> KeyFinder<'a> {
 }
 
 impl EventSink for KeyFinder<'_> {
+    fn start_json(&mut self) -> Result<(), SinkError> {
+        self.is_json = true;
+        Ok(())
+    }
+
     fn start_element(&mut self, name: &QName) -> Result<(), SinkError> {
+        self.is_composite |= self.is_json && self.in_key;
         let next = self.path.elements().get(self.depth).filter(|_| self.on_path == self.depth);
         self.depth += 1;
         if next.is_some_and(|next| has_name(name, next)) {
@@ -147,7 +172,7 @@ mod tests {
         };
         let document = EncodedDocument::from_xml(xml.as_bytes(), &ParseOptions::default()).unwrap();
         let name = DocumentName::parse("o1.xml").unwrap();
-        let placed = with_placement(DocumentRef { container: &container, name: &name }, document)?;
+        let placed = with_placement(DocumentRef { container: &container, name: &name }, document, false)?;
         Ok(placed.placement.unwrap().hash)
     }
 

@@ -153,7 +153,8 @@ impl<'a> Upload<'a> {
         deadline: Instant,
     ) -> Self {
         let values = Some(ValueCollector::new(document.container, metadata));
-        let key = document.container.shard_key_path.as_ref().map(KeyFinder::new);
+        let key =
+            document.container.shard_key_path.as_ref().map(|path| KeyFinder::new(path, coordinator.is_verbatim()));
         let (first, waiting, waiting_bytes, encoded_bytes, begun, sent, in_flight) = Default::default();
         Self {
             coordinator,

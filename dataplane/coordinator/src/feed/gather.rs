@@ -17,10 +17,10 @@ use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
 /// Consecutive versions of a container.
-pub(super) struct Gathered {
-    pub(super) versions: Vec<Version>,
+pub(crate) struct Gathered {
+    pub(crate) versions: Vec<Version>,
     /// No version up to here is missing.
-    pub(super) end: Position,
+    pub(crate) end: Position,
     /// The lowest resolved timestamp, and its shard.
     pub(super) resolved: Timestamp,
     pub(super) slowest: ShardId,
@@ -64,7 +64,7 @@ impl Coordinator {
         .await
     }
 
-    pub(super) async fn gather_changes(
+    pub(crate) async fn gather_changes(
         &self,
         request: &ShardChangesRequest,
         deadline: Instant,

@@ -9,6 +9,7 @@ use futures::FutureExt;
 use phoenixmldb_access::{Permission, Permissions};
 use phoenixmldb_protocol::error::CoordinatorError;
 use phoenixmldb_protocol::transport::ContentWanted;
+use phoenixmldb_protocol::trees::{tree, unreadable};
 use phoenixmldb_protocol::uris::require_internal;
 use phoenixmldb_shard::Change;
 use phoenixmldb_store::EncodedDocument;
@@ -135,12 +136,19 @@ impl ClusterReader {
         while addresses.next_if(request).is_some() {}
     }
 
-    /// As [`Self::existing`], but like `fn:doc` it finds nothing outside the shard to which the query is restricted.
+    /// As [`Self::existing`], but like `fn:doc` it finds no document with another key than the query.
     pub(super) fn visible(&self, address: &Address, wanted: ContentWanted) -> Fetched<Option<Existing>> {
-        let only = self.restricted_shard(&self.container_at(address)?)?;
-        Ok(self
-            .existing(address, wanted)?
-            .filter(|(info, _)| only.is_none_or(|only| self.coordinator.router().are_related(only, info.shard))))
+        let container = self.container_at(address)?;
+        let found = self.existing(address, wanted)?.filter(|(info, _)| self.may_see(&container, &info.stored));
+        let has_tree = found.as_ref().is_some_and(|(info, _)| info.stored.media_type.is_none());
+        if self.key_in(&container).is_none() || !has_tree || self.held.get(&address.key).is_some() {
+            return Ok(found);
+        }
+        let Some((info, Some(content))) = self.existing(address, ContentWanted::Whole)? else { return Ok(None) };
+        let content = self.runtime.block_on(self.coordinator.whole(&info, content, self.scope.deadline))?;
+        phoenixmldb_memory::expect(info.stored.bytes)?;
+        let whole = tree(container.name.as_str(), &info.stored, &content).map_err(unreadable)?;
+        Ok(found.filter(|_| self.sees(&container, &whole)))
     }
 
     /// A visible document with its content. Error: [`CoordinatorError::DocumentNotFound`].

@@ -26,7 +26,8 @@ async fn fetch(reader: &ClusterReader, document: &str) -> Fetched<Option<Vec<u8>
     let coordinator = reader.coordinator.for_call(&Call::unrestricted());
     let deadline = reader.scope.deadline;
     let limit = deadline.saturating_duration_since(Instant::now());
-    let found = coordinator.get_document(STATIC_CONTAINER, document, ReadConsistency::Auto, None, true, limit).await?;
+    let found =
+        coordinator.get_document(STATIC_CONTAINER, document, ReadConsistency::Strong, None, true, limit).await?;
     let Some((info, Some(content))) = found.document else { return Ok(None) };
     phoenixmldb_memory::expect(info.stored.bytes)?;
     coordinator.whole(&info, content, deadline).await?.to_binary().map(Some).map_err(unreadable)

@@ -124,6 +124,8 @@ impl ClusterReader {
                 names.push(key.name.clone());
             }
         }
+        // The key of a binary document is its name.
+        names.retain(|name| self.key_in(container).is_none_or(|key| name.as_str() == key));
         Ok(names)
     }
 

@@ -29,7 +29,8 @@ pub struct DescribeRequest<'a> {
     pub now_ms: u64,
 }
 
-fn fragment(container: &MapContainer, prefix: &str, read: Read) -> FragmentRequest {
+/// The request for the structure of the documents whose names begin with `prefix`.
+pub(super) fn whole_container(container: &MapContainer, prefix: &str, read: Read) -> FragmentRequest {
     FragmentRequest {
         container: container.id,
         container_name: container.name.to_string(),
@@ -106,7 +107,7 @@ impl Coordinator {
         let at = self.now(deadline.saturating_duration_since(Instant::now())).await?;
         let read = Read::Snapshot(at);
         self.check_snapshot(&container, read, None)?;
-        let request = Arc::new(fragment(&container, prefix, read));
+        let request = Arc::new(whole_container(&container, prefix, read));
         let started = self.start_fragments(&self.router().shards_of(container.id)?, &request, deadline).await;
         let started: Result<Vec<_>, _> =
             started.into_iter().map(|(shard, parts)| parts.map(|it| (shard, it))).collect();

@@ -138,8 +138,8 @@ async fn describe_request(reader: &ClusterReader, request: &ShardRequest) -> Fet
     if !target.folder.is_empty() {
         details.push(format!("restricted to the folder {}", target.folder));
     }
-    let restriction = match (&reader.scope.shard_key, target.keys.as_deref()) {
-        (Some(key), _) => Some(format!("the shard of key {key}")),
+    let restriction = match (reader.key_in(&target.container), target.keys.as_deref()) {
+        (Some(key), _) => Some(format!("the documents with key {key}")),
         (None, Some([key])) => Some(format!("the shard of key {key}, derived from the query")),
         (None, Some(keys)) => Some(format!("the shards of {} keys, derived from the query", keys.len())),
         (None, None) => target.index.as_ref().map(|index| format!("the shards that the global index {index} names")),
@@ -154,6 +154,8 @@ async fn describe_request(reader: &ClusterReader, request: &ShardRequest) -> Fet
         details.push(format!("restricted to {restriction}"));
         details.push(format!("shards_queried={} of {total}, restricted_by={by}", shards.len()));
     }
+    // With the condition of the shard key option.
+    let request = &target.request;
     let plan =
         request.fragment.as_ref().and_then(|fragment| reader.coordinator.fragment_plan(&fragment.text(Some(1))).ok());
     let estimated = estimates(reader, &target).await;

@@ -70,16 +70,13 @@ impl ClusterReader {
         };
         let found = coordinator.read_own_version(container, at, read_at).await?.document;
         let Some((info, Some(content))) = found else { return Ok(None) };
-        if self
-            .restricted_shard(container)?
-            .is_some_and(|only| !self.coordinator.router().are_related(only, info.shard))
-        {
+        if !self.may_see(container, &info.stored) {
             return Ok(None);
         }
         refuse_binary(&info)?;
         let content = self.coordinator.whole(&info, content, deadline).await?;
         phoenixmldb_memory::expect(info.stored.bytes)?;
         let tree = tree(container.name.as_str(), &info.stored, &content).map_err(unreadable)?;
-        Ok(Some(self.held.add_version(document.key(), at, &tree)))
+        Ok(self.sees(container, &tree).then(|| self.held.add_version(document.key(), at, &tree)))
     }
 }

@@ -13,7 +13,7 @@ use phoenixmldb_xquery::shards::ShardRequest;
 use tokio::time::Instant;
 
 /// A JSON number equals several texts of an XML document, which are placed apart.
-fn is_json(path: &KeyPath) -> bool {
+pub(super) fn is_json(path: &KeyPath) -> bool {
     path.attribute.is_none() && path.elements.first().is_some_and(|root| matches!(&*root.local, "map" | "array"))
 }
 

@@ -9,6 +9,7 @@ use phoenixmldb_protocol::transport::ReadConsistency;
 use phoenixmldb_protocol::uris::document_uri;
 use phoenixmldb_runtime::threads::Runtime;
 use phoenixmldb_types::xquery_module::{MODULES_CONTAINER, document_of};
+use phoenixmldb_types::{Code, Retry};
 use phoenixmldb_xdm::Str;
 use phoenixmldb_xdm::error::{Result, fail};
 use phoenixmldb_xquery::Resolver;
@@ -26,6 +27,8 @@ pub(crate) struct StoredModules {
     pub(crate) runtime: Runtime,
     /// The modules that the compiler has read.
     pub(crate) versions: Mutex<Vec<ModuleVersion>>,
+    /// Why the cluster could not deliver a module. The query is not to blame, and a client may succeed on another node.
+    pub(crate) failure: Mutex<Option<CoordinatorError>>,
     /// The modules of an endpoint, which take the place of the stored ones.
     pub(crate) endpoint_code: Option<Arc<EndpointCode>>,
 }
@@ -38,12 +41,12 @@ impl Coordinator {
 }
 
 impl StoredModules {
-    /// Replaces the error about a missing module if the caller may not read any.
+    /// Replaces the error about a missing module if the caller may not read any, or if the cluster is unavailable.
     pub(crate) fn explain(&self, error: CoordinatorError) -> CoordinatorError {
         let is_import = matches!(&error, CoordinatorError::Query { code, .. } if code == "XQST0059");
         match self.coordinator.check_may_import() {
             Err(denied) if is_import && self.endpoint_code.is_none() => denied.into(),
-            Ok(()) | Err(_) => error,
+            Ok(()) | Err(_) => self.failure.lock().take().unwrap_or(error),
         }
     }
 
@@ -99,7 +102,13 @@ impl Resolver for StoredModules {
         let document = document_of(namespace).map_err(|error| wrong(&error))?;
         let text = match &self.endpoint_code {
             Some(code) => code.modules.get(namespace).map(ToString::to_string),
-            None => self.runtime.block_on(self.text(document.as_str())).map_err(|error| wrong(&error))?,
+            None => self.runtime.block_on(self.text(document.as_str())).map_err(|error| {
+                let shown = wrong(&error);
+                if error.code().retry() != Retry::Never || error.code() == Code::DeadlineExceeded {
+                    *self.failure.lock() = Some(error);
+                }
+                shown
+            })?,
         };
         let text =
             text.ok_or_else(|| wrong(&"no module is stored for this namespace; phoenixmldb-cluster module put FILE"))?;

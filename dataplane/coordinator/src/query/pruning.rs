@@ -1,9 +1,8 @@
 //! Restricts a read to the shards of a shard key: the one that the client has given, or those that a fragment asks for.
 
-use crate::coordinator::Coordinator;
 use crate::query::request::QueryRequest;
 use phoenixmldb_protocol::error::CoordinatorError;
-use phoenixmldb_types::{DocumentName, KeyName, MapContainer, ShardId};
+use phoenixmldb_types::{KeyName, MapContainer};
 use phoenixmldb_xdm::json_escapes::escaped;
 use phoenixmldb_xdm::{QName, ValueRange};
 use phoenixmldb_xquery::distribute::index_predicates::Condition;
@@ -13,7 +12,7 @@ use phoenixmldb_xquery::fragment::KeyPath;
 pub(crate) fn requested_key(request: &QueryRequest) -> Result<Option<String>, CoordinatorError> {
     match request.shard_key.as_deref() {
         Some("") => {
-            let rule = "must not be empty; specify a shard key, or a document name if the container is sharded by name";
+            let rule = "must not be empty; specify a shard key, or omit the option";
             Err(CoordinatorError::Field { field: "shard_key", rule: rule.to_owned() })
         }
         key => Ok(key.map(str::to_owned)),
@@ -52,17 +51,6 @@ pub(crate) fn required_keys(path: &KeyPath, conditions: &[Condition]) -> Option<
         .filter(is_on_key)
         .filter_map(|condition| condition.values.iter().map(key).collect())
         .min_by_key(Vec::len)
-}
-
-impl Coordinator {
-    /// The shard of a shard key or, where names place documents, of a document's name.
-    pub(crate) fn shard_of_key(&self, container: &MapContainer, key: &str) -> Result<ShardId, CoordinatorError> {
-        let shard = match container.is_keyed() {
-            true => self.router().locate_hash(container.partitioner().hash(key)),
-            false => self.router().locate(container, &DocumentName::parse(key)?),
-        };
-        Ok(shard?.id)
-    }
 }
 
 #[cfg(test)]

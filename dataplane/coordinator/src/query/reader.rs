@@ -31,7 +31,7 @@ use phoenixmldb_shard::txn::NameRange;
 use phoenixmldb_store::EncodedDocument;
 use phoenixmldb_store::limits::UNCHANGED_BLOCKS_MIN;
 use phoenixmldb_types::xquery_module::{MODULES_CONTAINER, namespace_of};
-use phoenixmldb_types::{ContainerName, DocumentName, MapContainer, ShardId, Timestamp, Violation};
+use phoenixmldb_types::{ContainerId, ContainerName, DocumentName, MapContainer, ShardId, Timestamp, Violation};
 use phoenixmldb_xdm::atomic::Moment;
 use phoenixmldb_xdm::error::{Cause, Error, Location, Result, fail};
 use phoenixmldb_xdm::{Node, Tree};
@@ -57,7 +57,7 @@ pub(crate) struct ReadScope {
     pub(crate) deadline: Instant,
     /// The value of `fn:current-dateTime()`.
     pub(crate) current: Moment,
-    /// The key to whose shard the client has restricted the query.
+    /// The key to which the client has restricted the containers that have a shard key path.
     pub(crate) shard_key: Option<String>,
     /// The only shard whose documents the collections have, for a join within that shard.
     pub(crate) only_shard: Option<ShardId>,
@@ -106,6 +106,8 @@ pub(crate) struct ClusterReader {
     /// The documents that the shards have sent with the tuples of the last page.
     pub(crate) attached: Mutex<HashMap<DocumentKey, (ShardId, SelectedDocument)>>,
     pub(crate) container_bytes: Mutex<HashMap<String, Option<u64>>>,
+    /// The answers of [`Self::has_scalar_keys`].
+    pub(super) scalar_keys: Mutex<HashMap<ContainerId, bool>>,
     /// What a serializable transaction has to check when it commits.
     pub(crate) reads: Mutex<Reads>,
     pub(crate) read_containers: Mutex<ReadContainers>,
@@ -152,6 +154,7 @@ impl ClusterReader {
             written: Mutex::default(),
             attached: Mutex::default(),
             container_bytes: Mutex::default(),
+            scalar_keys: Mutex::default(),
             reads: Mutex::default(),
             read_containers: Mutex::default(),
             statistics: Mutex::default(),
@@ -227,10 +230,10 @@ impl ClusterReader {
         Ok(container)
     }
 
-    /// The only shard that the client lets the query read of a container; `None`: all shards.
+    /// The only shard that the query reads of a container; `None`: all shards.
     pub(crate) fn restricted_shard(&self, container: &MapContainer) -> Fetched<Option<ShardId>> {
-        let of_key = self.scope.shard_key.as_ref().map(|key| self.coordinator.shard_of_key(container, key));
-        Ok(of_key.transpose()?.or(self.scope.only_shard))
+        let Some(key) = self.stored_key_in(container) else { return Ok(self.scope.only_shard) };
+        Ok(Some(self.coordinator.router().locate_hash(container.partitioner().hash(&key))?.id))
     }
 
     /// Whether the transaction has written to a folder, or anywhere in the container if `folder` is empty.
@@ -238,44 +241,39 @@ impl ClusterReader {
         self.scope.writes.keys().any(|key| key.is_in(container.id, folder))
     }
 
-    /// Fetches one document, and asks only its shard. `None` also if the query is restricted to another shard.
+    /// Fetches one document, and asks only its shard. `None` also if the query is restricted to another key.
     pub(crate) async fn fetch_document(&self, container: &str, name: &str) -> Fetched<Option<Node>> {
         let container = self.find_container(&ContainerName::parse(container)?).await?;
         let name = self.coordinator.meant_name(&container, name, self.scope.deadline).await?;
         let document = DocumentRef { container: &container, name: &name };
-        let only = self.restricted_shard(&container)?;
-        let is_excluded = |shard| only.is_some_and(|only| !self.coordinator.router().are_related(only, shard));
         let key = document.key();
         if self.scope.writes.contains_key(&key) {
             return self.written_document(document).await;
         }
-        // The shard of the name. If a shard key places the document, this shard has only the directory entry.
-        let name_shard = self.coordinator.router().locate(&container, &name)?.id;
-        if is_excluded(name_shard) && !container.is_keyed() {
-            return Ok(None);
-        }
-        self.statistics.lock().document_shards.insert(name_shard);
+        let first_shard = match self.restricted_shard(&container)? {
+            Some(shard) => shard,
+            // If a shard key places the document, the shard of the name has only the directory entry.
+            None => self.coordinator.router().locate(&container, &name)?.id,
+        };
+        self.statistics.lock().document_shards.insert(first_shard);
         self.reads.lock().documents.insert(key.clone(), container.name.clone());
         if let Some(known) = self.held.get(&key) {
             return Ok(Some(known));
         }
-        if !self.coordinator.router().hosts(name_shard) {
+        if !self.coordinator.router().hosts(first_shard) {
             self.waits.record(self.coordinator.transport().distance());
         }
-        self.fetch_stored(document, is_excluded).await
+        self.fetch_stored(document).await
     }
 
-    /// A document as the query's transaction has written it. `None`: it is deleted, or on a shard that is not read.
+    /// A document as the query's transaction has written it. `None`: it is deleted, or has another key than the query.
     pub(crate) async fn written_document(&self, document: DocumentRef<'_>) -> Fetched<Option<Node>> {
         let key = document.key();
         let Some(Change::Put(written)) = self.scope.writes.get(&key).map(|write| &write.change) else {
             return Ok(None);
         };
         let info = self.coordinator.uncommitted_info(document, written)?;
-        if self
-            .restricted_shard(document.container)?
-            .is_some_and(|only| !self.coordinator.router().are_related(only, info.shard))
-        {
+        if !self.may_see(document.container, &info.stored) {
             return Ok(None);
         }
         refuse_binary(&info)?;
@@ -288,22 +286,20 @@ impl ClusterReader {
             written.metadata = self.coordinator.stored_metadata(document, self.scope.read, self.scope.deadline).await?;
         }
         let written = self.coordinator.whole(&info, written, self.scope.deadline).await?;
-        self.decoded(document.container, &info.stored, written).map(Some)
+        self.decoded(document.container, &info.stored, written)
     }
 
     /// The root of a stored document: of the tree that the node keeps, or of a new one. That of a large document has only the parts that
     /// the query needs, if they are known.
-    async fn fetch_stored(
-        &self,
-        document: DocumentRef<'_>,
-        is_excluded: impl Fn(ShardId) -> bool,
-    ) -> Fetched<Option<Node>> {
+    async fn fetch_stored(&self, document: DocumentRef<'_>) -> Fetched<Option<Node>> {
         let (DocumentRef { container, name }, key) = (document, document.key());
         let ReadScope { read, deadline, .. } = self.scope;
         let kept = self.kept_trees().and_then(|trees| trees.get(container.id, name));
         let kept = kept.filter(|kept| is_of_container(&kept.tree, container.name.as_str()));
-        let mut parts =
-            self.scope.query.as_ref().and_then(|query| query.planned.document_parts()).map(|needed| (**needed).clone());
+        let shard_key = self.stored_key_in(container);
+        // The parts may not include the key.
+        let query = self.scope.query.as_ref().filter(|_| shard_key.is_none());
+        let mut parts = query.and_then(|query| query.planned.document_parts()).map(|needed| (**needed).clone());
         let mut usable = kept.clone().filter(|kept| kept.has(parts.as_ref()));
         let (stored, root) = loop {
             let wanted = match (&usable, &parts) {
@@ -311,24 +307,28 @@ impl ClusterReader {
                 (None, Some(_)) => ContentWanted::Beginning,
                 (None, None) => ContentWanted::Whole,
             };
-            let answer = self
-                .prefetcher
-                .read(&self.coordinator, document, ReadOptions { read, content: wanted, deadline })
-                .await?;
+            let answer = match &shard_key {
+                Some(key) => Box::pin(self.coordinator.read_by_key(document, key, read, wanted, deadline)).await?,
+                None => {
+                    self.prefetcher
+                        .read(&self.coordinator, document, ReadOptions { read, content: wanted, deadline })
+                        .await?
+                }
+            };
             let Some((info, content)) = answer.document else { return Ok(None) };
             self.statistics.lock().document_shards.insert(info.shard);
-            if is_excluded(info.shard) {
+            if !self.may_see(container, &info.stored) {
                 return Ok(None);
             }
             refuse_binary(&info)?;
             let text_bytes = info.stored.bytes;
             let Some(content) = content else {
                 let Some(kept) = usable.take().filter(|kept| kept.version == info.stored.version) else { continue };
-                return Ok(Some(self.register(container, key, &kept.tree)));
+                return Ok(self.sees(container, &kept.tree).then(|| self.register(container, key, &kept.tree)));
             };
             let Some(mut needed) = parts.take().filter(|_| !content.is_whole()) else {
                 let content = self.coordinator.whole(&info, content, deadline).await?;
-                let root = self.decoded(container, &info.stored, content)?;
+                let Some(root) = self.decoded(container, &info.stored, content)? else { return Ok(None) };
                 break (info.stored, root);
             };
             // So that one tree serves all queries of an application, as long as it cannot become too large for this one.
@@ -357,11 +357,19 @@ impl ClusterReader {
         self.coordinator.kept_trees().filter(|_| !self.scope.is_updating)
     }
 
-    /// Makes the tree of a document, and returns its root.
-    pub(crate) fn decoded(&self, container: &MapContainer, stored: &Stored, content: EncodedDocument) -> Fetched<Node> {
+    /// Makes the tree of a document, and returns its root. `None`: it has another key than the query.
+    pub(crate) fn decoded(
+        &self,
+        container: &MapContainer,
+        stored: &Stored,
+        content: EncodedDocument,
+    ) -> Fetched<Option<Node>> {
         let key = DocumentKey { container: container.id, name: stored.name.clone() };
         phoenixmldb_memory::expect(stored.bytes)?;
         let tree = tree(container.name.as_str(), stored, &content).map_err(unreadable)?;
+        if !self.sees(container, &tree) {
+            return Ok(None);
+        }
         let content =
             Some(content).filter(|content| self.scope.is_updating && content.blocks.len() >= UNCHANGED_BLOCKS_MIN);
         // What the transaction has written has no version, and says itself which of its blocks the shard has.
@@ -369,7 +377,7 @@ impl ClusterReader {
             Timestamp::ZERO => content,
             version => content.referring_to(version),
         });
-        Ok(self.held.add(&tree, Origin { key, container: container.name.clone(), content }))
+        Ok(Some(self.held.add(&tree, Origin { key, container: container.name.clone(), content })))
     }
 
     /// Makes a tree that may be shared the one of a document, and returns its root.

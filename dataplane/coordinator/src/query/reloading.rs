@@ -86,7 +86,8 @@ impl ClusterReader {
             }
         }
         let documents = self.runtime.block_on(self.documents_by_shard(container, by_shard))?;
-        documents.into_iter().map(|(shard, document)| self.root_of_selected(container, shard, document)).collect()
+        let roots = documents.into_iter().map(|(shard, document)| self.root_of_selected(container, shard, document));
+        roots.filter_map(Result::transpose).collect()
     }
 
     /// The name of a document does not tell where its shard key has placed it.

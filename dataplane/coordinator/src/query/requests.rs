@@ -26,7 +26,7 @@ pub(crate) struct Target {
     /// The prefix of the names that it reads; empty for the whole container.
     pub(crate) folder: String,
     pub(crate) shards: Vec<ShardId>,
-    /// The shard keys to which the fragment's conditions restrict it.
+    /// The shard keys to which the client or the fragment's conditions restrict it.
     pub(crate) keys: Option<Vec<String>>,
     /// The global index that has named the shards.
     pub(crate) index: Option<String>,
@@ -54,11 +54,18 @@ impl ClusterReader {
             let plan = self.coordinator.fragment_plan(&fragment.text(Some(1))).ok()?;
             Some((plan.conditions(&request.variables, self.scope.current), plan.without_indexes))
         });
-        let keys = key_path(&container).zip(conditions.as_ref()).and_then(|(path, (all, _))| required_keys(&path, all));
+        let given_key = self.stored_key_in(&container);
+        let derived =
+            key_path(&container).zip(conditions.as_ref()).and_then(|(path, (all, _))| required_keys(&path, all));
+        let keys = match (given_key, derived) {
+            (Some(key), _) => Some(vec![key]),
+            (None, Some(keys)) if Box::pin(self.has_scalar_keys(&container)).await? => Some(keys),
+            (None, _) => None,
+        };
         let partitioner = container.partitioner();
         let mut ranges = vec![partitioner.range()];
         let mut index = None;
-        let shards = match (self.restricted_shard(&container)?, &keys) {
+        let shards = match (self.scope.only_shard, &keys) {
             (Some(shard), _) => {
                 ranges = vec![self.coordinator.router().map()?.shards.range_of(shard).unwrap_or(HashRange::ALL)];
                 vec![shard]
@@ -94,7 +101,7 @@ impl ClusterReader {
                 }
             }
         };
-        let request = request.clone();
+        let request = self.restricted_request(&container, request);
         Ok(Target {
             request,
             container,

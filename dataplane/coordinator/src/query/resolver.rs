@@ -14,7 +14,7 @@ use crate::query::stylesheets::Stylesheets;
 use crate::stylesheet_cache::CompiledStylesheet;
 use parking_lot::Mutex;
 use phoenixmldb_access::{Permission, Permissions};
-use phoenixmldb_protocol::transport::{FragmentRequest, Output, Read, ReadConsistency};
+use phoenixmldb_protocol::transport::{Output, Read, ReadConsistency};
 use phoenixmldb_protocol::uris::{document_uri, require_internal};
 use phoenixmldb_schema::QuerySchemas;
 use phoenixmldb_types::{ContainerName, MediaType, content_type};
@@ -126,15 +126,16 @@ impl ClusterResolver {
         if has_tree { Ok(None) } else { self.reader().binary_at(uri) }
     }
 
-    /// The URIs of all documents of a collection, in name order. The shards read no document for this. `None`: they do not
-    /// know all of them.
+    /// The URIs of all documents of a collection, in name order. The shards read documents only to check a shard key.
+    /// `None`: they do not know all of them.
     async fn list_collection(&self, container: &str, uri: Option<&str>) -> Fetched<Option<Vec<Str>>> {
         let reader = self.reader();
         let Some(target) = reader.pushed_target(container, &whole_collection(uri)).await? else { return Ok(None) };
-        let query = format!("${} ! 1", documents_variable());
-        let tuples = reader
-            .ranked_tuples(&target, FragmentRequest { query, ..reader.fragment_request(&target, Output::Keys, None) })
-            .await?;
+        let mut request = reader.fragment_request(&target, Output::Keys, None);
+        if target.request.fragment.is_none() {
+            request.query = format!("${} ! 1", documents_variable());
+        }
+        let tuples = reader.ranked_tuples(&target, request).await?;
         Ok(Some(tuples.iter().map(|tuple| document_uri(container, &tuple.document).into()).collect()))
     }
 }
@@ -164,9 +165,11 @@ impl Resolver for ClusterResolver {
         }
         let found = reader.runtime.block_on(reader.fetch_document(&container, &name));
         let Some(node) = found.map_err(|error| reader.query_error(error))? else {
-            let restriction = reader.scope.shard_key.as_ref().map_or_else(String::new, |key| {
-                format!(" in the shard of key {key}, to which the query is restricted")
-            });
+            let map = reader.coordinator.router().map().ok();
+            let known = map.as_ref().and_then(|map| map.containers.iter().find(|it| it.name.as_str() == container));
+            let restriction = known
+                .and_then(|known| reader.key_in(known))
+                .map_or_else(String::new, |key| format!(" with the shard key {key}, to which the query is restricted"));
             let address = format!("{container}/{name}");
             let error = fail("FODC0002", format!("document {address} does not exist{restriction}"));
             return Err(error.because(Cause::MissingDocument(address.into())));
@@ -324,7 +327,7 @@ impl Resolver for ClusterResolver {
 
     fn module(&self, namespace: &str, hints: &[Str]) -> Result<Vec<(Option<Str>, String)>> {
         let (consistency, at) = match self.reader().scope.read {
-            Read::Newest => (ReadConsistency::Auto, None),
+            Read::Newest => (ReadConsistency::Strong, None),
             Read::At(at) | Read::Snapshot(at) => (ReadConsistency::Strong, Some(at.0)),
             Read::Stale => (ReadConsistency::Stale, None),
             Read::StaleAt(at) => (ReadConsistency::Stale, Some(at.0)),
@@ -332,9 +335,11 @@ impl Resolver for ClusterResolver {
         let ClusterReader { coordinator, runtime, scope, .. } = self.reader();
         let (coordinator, runtime) = (coordinator.clone(), runtime.clone());
         let deadline = scope.deadline;
-        let versions = Mutex::default();
-        StoredModules { coordinator, consistency, at, deadline, runtime, versions, endpoint_code: None }
-            .module(namespace, hints)
+        let (versions, failure) = Default::default();
+        let modules =
+            StoredModules { coordinator, consistency, at, deadline, runtime, versions, failure, endpoint_code: None };
+        let found = modules.module(namespace, hints);
+        modules.failure.into_inner().map_or(found, |error| Err(self.reader().query_error(error)))
     }
 
     fn new_uuid(&self) -> Result<String> {

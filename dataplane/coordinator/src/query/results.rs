@@ -63,8 +63,8 @@ pub(crate) struct ReaderDone;
 impl ResultSender {
     /// Prepares for running the query again. Only allowed before the first item has been sent.
     pub(crate) fn reset(&mut self) {
-        let Summary { shards_total, restricted_by, kind, .. } = self.summary;
-        self.summary = Summary { shards_total, restricted_by, kind, ..Summary::default() };
+        let Summary { shards_total, kind, .. } = self.summary;
+        self.summary = Summary { shards_total, kind, ..Summary::default() };
     }
 
     /// Sends one piece. Error: the result is too long.

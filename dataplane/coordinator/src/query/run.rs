@@ -1,6 +1,6 @@
 //! Runs a query at one timestamp for all shards, strong or stale.
 
-use crate::documents::read_point::{ReadPoint, falls_back_to_stale};
+use crate::documents::read_point::ReadPoint;
 use crate::documents::stale_attempts::StaleAttempts;
 use crate::query::query_run::QueryRun;
 use crate::query::results::ResultSender;
@@ -26,20 +26,11 @@ impl QueryRun<'_> {
         }
     }
 
-    /// Runs the query at a strong timestamp. If the request allows it, and no quorum is within reach, runs at a stale
-    /// timestamp.
     async fn run_once(&self, output: &mut ResultSender) -> Result<(), CoordinatorError> {
-        let (consistency, at) = (self.request.consistency, self.request.at);
-        if consistency != ReadConsistency::Stale {
+        let at = self.request.at;
+        if self.request.consistency == ReadConsistency::Strong {
             let left = self.deadline.saturating_duration_since(Instant::now());
-            let ended = match self.coordinator.strong_point(at, left).await {
-                Ok(point) => self.run_at(point, output).await,
-                Err(error) => Err(error),
-            };
-            match ended {
-                Err(error) if falls_back_to_stale(&error, consistency) && output.summary.items == 0 => output.reset(),
-                ended => return ended,
-            }
+            return self.run_at(self.coordinator.strong_point(at, left).await?, output).await;
         }
         // A query with one source has read it before it sends an item.
         let is_repeatable = self.compiled.planned.sources() != Sources::Unknown && !self.request.allow_partial;

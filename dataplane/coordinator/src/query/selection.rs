@@ -129,25 +129,30 @@ impl<'r> Selection<'r> {
             self.rows += 1;
             // A write hides the stored document, even if it has moved it to a shard that the query does not read.
             let key = DocumentKey { container: self.container.id, name };
-            if !reader.scope.writes.contains_key(&key) {
-                return reader.root_of_selected(&self.container, shard, document).map(Some);
+            if !reader.scope.writes.contains_key(&key)
+                && let Some(root) = reader.root_of_selected(&self.container, shard, document)?
+            {
+                return Ok(Some(root));
             }
         }
     }
 }
 
 impl ClusterReader {
-    /// Blocks the thread if blocks of the document have to be fetched.
+    /// `None`: the document has another key than the query. Blocks the thread if blocks of the document have to be fetched.
     pub(crate) fn root_of_selected(
         &self,
         container: &MapContainer,
         shard: ShardId,
         document: SelectedDocument,
-    ) -> Fetched<Node> {
+    ) -> Fetched<Option<Node>> {
         let SelectedDocument { stored, content } = document;
+        if !self.may_see(container, &stored) {
+            return Ok(None);
+        }
         let key = DocumentKey { container: container.id, name: stored.name.clone() };
         if let Some(known) = self.held.get(&key) {
-            return Ok(known);
+            return Ok(Some(known));
         }
         threads::checkpoint();
         phoenixmldb_memory::check()?;
@@ -169,10 +174,13 @@ impl ClusterReader {
                 trees::tree(container.name.as_str(), &info.stored, &content).map_err(trees::unreadable)?
             }
         };
+        if !self.sees(container, &tree) {
+            return Ok(None);
+        }
         if let Some(projector) = projector {
             tree = projector.lock().project(&tree);
         }
-        Ok(self.register(container, key, &tree))
+        Ok(Some(self.register(container, key, &tree)))
     }
 
     /// The documents that the transaction has put into a container or folder, in name order.

@@ -18,7 +18,7 @@ use phoenixmldb_protocol::transport::Output;
 use phoenixmldb_xdm::error::Result;
 use phoenixmldb_xdm::{Atomic, Limit, Node, Tree};
 use phoenixmldb_xquery::Sources;
-use phoenixmldb_xquery::fragment::error_with_code;
+use phoenixmldb_xquery::fragment::{error_with_code, key_variable};
 use phoenixmldb_xquery::shards::{
     DocumentAddress, DocumentStream, PartialResults, RankedTuple, Row, Shape, ShardRequest, Shards,
 };
@@ -45,7 +45,8 @@ pub(crate) struct ClusterShards {
 
 fn is_same(one: &ShardRequest, other: &ShardRequest) -> bool {
     let values = |request: &ShardRequest| -> Vec<Vec<_>> {
-        request.variables.iter().map(|(_, values)| values.iter().map(Atomic::identity).collect()).collect()
+        let of_engine = request.variables.iter().filter(|(name, _)| *name != key_variable());
+        of_engine.map(|(_, values)| values.iter().map(Atomic::identity).collect()).collect()
     };
     one.operator == other.operator && one.collection == other.collection && values(one) == values(other)
 }
@@ -180,7 +181,7 @@ impl Shards for ClusterShards {
         for (shard, document) in documents {
             let name = document.stored.name.clone();
             let root = reader.root_of_selected(&container, shard, document);
-            roots.insert(name, root.map_err(|error| reader.query_error(error))?);
+            roots.extend(root.map_err(|error| reader.query_error(error))?.map(|root| (name, root)));
         }
         if reader.is_written(&container, "") {
             let folder = reader.folder_of(request.collection.as_deref()).map_err(|error| reader.query_error(error))?;

@@ -79,8 +79,8 @@ impl Coordinator {
         let (coordinator, runtime) = (self.clone(), Runtime::current());
         let (consistency, at) = (request.consistency, request.at);
         let endpoint_code = request.invocation.as_ref().map(|invocation| invocation.code.clone());
-        let versions = parking_lot::Mutex::default();
-        StoredModules { coordinator, consistency, at, deadline, runtime, versions, endpoint_code }
+        let (versions, failure) = Default::default();
+        StoredModules { coordinator, consistency, at, deadline, runtime, versions, failure, endpoint_code }
     }
 
     /// Compiles a query, unless this node has done so with the same versions of its modules. Must be called on the runtime.
@@ -144,12 +144,11 @@ impl Coordinator {
     #[boxed]
     pub async fn query(
         &self,
-        mut request: QueryRequest,
+        request: QueryRequest,
         limit: Duration,
     ) -> Result<mpsc::Receiver<Result<ResultPart, CoordinatorError>>, CoordinatorError> {
         if let Some(at) = request.at {
-            let this = self.for_reads(request.consistency);
-            request.consistency = this.check_given_timestamp(at, request.consistency, limit).await?;
+            self.check_given_timestamp(at, request.consistency, limit).await?;
         }
         let admitted = self.admit_query(&request, None, limit).await?;
         self.clone().with_given_timestamp(request.at).start_query(request, limit, None, admitted).await
@@ -174,7 +173,6 @@ impl Coordinator {
             return Err(CoordinatorError::Field { field: "options", rule });
         }
         request.at = Some(transaction.read_ts().0);
-        request.consistency = ReadConsistency::Strong;
         let mut guard = transaction.lock_open().await?;
         // The shards know nothing about the writes of an open transaction.
         request.hints &= guard.buffer().writes.is_empty();
@@ -200,7 +198,7 @@ impl Coordinator {
         let deadline = started + limit;
         let shards_total = self.router().shards()?.len() as u32;
         let transaction = guard.as_ref().map(|guard| guard.transaction.clone());
-        let restricted_by = if requested_key(&request)?.is_some() { "shard_key" } else { "" };
+        requested_key(&request)?;
         let compiled = tokio::select! {
             // Without this, each poll draws a random number, and a simulated history depends on when other threads end.
             biased;
@@ -223,7 +221,7 @@ impl Coordinator {
             (!has_parameter_document(query.static_context())).then(|| request.style.parameters(query, &NoResolver));
         let parameters = parameters.transpose().map_err(|error| engine_error(&error, &request.text))?;
         let (sender, receiver) = mpsc::channel(RESULT_PIECES_BUFFERED);
-        let summary = Summary { shards_total, restricted_by, kind: "here", ..Summary::default() };
+        let summary = Summary { shards_total, kind: "here", ..Summary::default() };
         let items_max = if request.max_results == 0 { MAX_RESULTS_DEFAULT } else { request.max_results };
         // Without a `rest:response`, the shards may deliver the result, and only its length shows that it is not one value.
         let is_single = request.needs_single_json()
@@ -242,7 +240,7 @@ impl Coordinator {
             is_zero: false,
             sent,
         };
-        let this = self.for_reads(request.consistency);
+        let this = self.clone();
         // A query that another node has forwarded has no account yet.
         let account = phoenixmldb_memory::current().unwrap_or_default();
         tokio::spawn(account.scope(async move {

@@ -74,7 +74,7 @@ impl QueryStatistics {
             Some(Work::Aggregate) => "aggregate",
             Some(Work::Coordinator) | None => "here",
         };
-        if summary.restricted_by.is_empty() && !self.has_read_all_shards {
+        if !self.has_read_all_shards {
             if self.has_used_global_index {
                 summary.restricted_by = "global_index";
             } else if !self.collection_shards.is_empty() {

@@ -74,16 +74,12 @@ async fn read_revision(reader: &ClusterReader, uri: &str) -> Option<Revision> {
     let name = coordinator.meant_name(&container, &name, scope.deadline).await.ok()?;
     let document = DocumentRef { container: &container, name: &name };
     let key = document.key();
-    // An uncommitted write has no version, and must not reach other callers.
-    if scope.writes.contains_key(&key) {
+    // An uncommitted write has no version, and must not reach other callers. Only the content tells whether the query sees a keyed one.
+    if scope.writes.contains_key(&key) || reader.key_in(&container).is_some() {
         return None;
     }
     let answer = coordinator.read_document(document, scope.read, ContentWanted::Nothing, scope.deadline).await;
     let (info, _) = answer.ok()?.document?;
-    let only = reader.restricted_shard(&container).ok()?;
-    if only.is_some_and(|only| !coordinator.router().are_related(only, info.shard)) {
-        return None;
-    }
     // A relative URI can mean another document in another query, and one transaction gives many the same version.
     let Stored { version, content_hash, .. } = info.stored;
     let text = format!("{}/{name} {} {} {content_hash}", container.name, container.id.0, version.0);

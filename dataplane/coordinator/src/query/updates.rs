@@ -328,7 +328,7 @@ impl ClusterReader {
     ) -> Result<Change> {
         let placed = self.container_at(address).and_then(|container| {
             let document = DocumentRef { container: &container, name: &address.key.name };
-            let content = with_placement(document, with_postings(&container, content)?)?;
+            let content = with_placement(document, with_postings(&container, content)?, false)?;
             // With another shard key the document may go to a shard that has none of its blocks.
             let hash = |content: &EncodedDocument| content.placement.map(|placement| placement.hash);
             match before.filter(|before| hash(before) == hash(&content)) {

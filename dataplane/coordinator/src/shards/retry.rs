@@ -41,15 +41,6 @@ pub(crate) enum RequestKind {
     PlainWrite,
 }
 
-/// How long a request waits while no replica leads.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) struct LeaderWait {
-    /// While a majority of the replicas is silent.
-    pub(crate) quorum: Duration,
-    /// While a majority answers, and has not elected a leader.
-    pub(crate) election: Duration,
-}
-
 /// What one round over the replicas of a shard has shown.
 #[derive(Default)]
 struct Round {
@@ -169,13 +160,13 @@ pub(crate) async fn lost_quorum(router: &Router, prober: &dyn Prober) -> Option<
 }
 
 /// Asks one replica after another until one answers as the shard's leader. Error: [`CoordinatorError::ShardSplit`] if the
-/// router has replaced the shard with its children.
+/// router has replaced the shard with its children. `quorum_wait` is how long it waits while a majority is silent.
 pub(crate) async fn ask_leader<T, F, Fut>(
     router: &Router,
     shard: ShardId,
     deadline: Instant,
     kind: RequestKind,
-    wait: LeaderWait,
+    quorum_wait: Duration,
     prober: &dyn Prober,
     ask: F,
 ) -> Result<T, CoordinatorError>
@@ -247,7 +238,7 @@ where
                 Err(TransportError::Sealed { epoch }) if learn_children(router, shard, epoch, deadline).await => {
                     continue 'rounds;
                 }
-                Err(TransportError::Opening) if pause_for_opening(started, deadline, wait.election).await => {
+                Err(TransportError::Opening) if pause_for_opening(started, deadline, Duration::MAX).await => {
                     router.set_leader(shard, Some(name));
                     continue 'rounds;
                 }
@@ -270,14 +261,14 @@ where
         let now = Instant::now();
         let (give_up, next) = if round.clock.is_some() {
             // The node that asked the clock group has already waited for an election there.
-            (started + wait.quorum, now)
+            (started + quorum_wait, now)
         } else if round.has_majority() {
             router.record_quorum(shard);
-            (started.checked_add(wait.election).unwrap_or(deadline), now)
+            (deadline, now)
         } else {
             // The next round may take as long as this one, and has to end in time as well.
             let since = router.record_quorum_loss(shard, begun, round.is_cut_off());
-            (since + wait.quorum, now + (now - begun))
+            (since + quorum_wait, now + (now - begun))
         };
         let pause = router.jitter(pause(now - started));
         if next + pause >= give_up || now + pause >= deadline {
@@ -481,7 +472,7 @@ mod tests {
         Router::new(name(1), watch::Sender::new(Some(Arc::new(map))).subscribe())
     }
 
-    const WRITE: LeaderWait = LeaderWait { quorum: Duration::from_millis(LEADER_WAIT_MS), election: Duration::MAX };
+    const WRITE: Duration = Duration::from_millis(LEADER_WAIT_MS);
     const MINUTE: Duration = Duration::from_secs(60);
 
     /// The nodes as probes find them.
@@ -580,15 +571,6 @@ mod tests {
             assert_eq!(answer.unwrap(), 2);
             assert!(took < Duration::from_millis(9_500), "{took:?}");
         }
-        // A read with a stale fallback waits less. Its error is not a lost quorum, because all replicas have answered.
-        let (router, wait) = (router(3), LeaderWait { election: Duration::from_secs(3), ..WRITE });
-        let nodes = Nodes::default();
-        let none = |_, _| async { Err(TransportError::NoQuorum { since_ms: 1 }) };
-        let (started, kind) = (Instant::now(), RequestKind::Read);
-        let asked = ask_leader::<(), _, _>(&router, ShardId(0), started + MINUTE, kind, wait, &nodes, none);
-        let refused = asked.await.unwrap_err();
-        assert!(matches!(refused, CoordinatorError::ShardUnavailable { .. }), "{refused}");
-        assert!((2_500..3_500).contains(&started.elapsed().as_millis()), "{:?}", started.elapsed());
     }
 
     #[tokio::test(start_paused = true)]

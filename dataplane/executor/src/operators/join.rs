@@ -11,7 +11,6 @@ use phoenixmldb_protocol::limits::JOINED_BYTES_MAX;
 use phoenixmldb_protocol::transport::{Read, TransportError};
 use phoenixmldb_runtime::threads;
 use phoenixmldb_types::{DocumentName, ShardId};
-use phoenixmldb_xdm::atomic::json_number;
 use phoenixmldb_xdm::{Item, Node, NodeKind, Sequence, Tree};
 use std::collections::HashMap;
 use std::sync::{Arc, Weak};
@@ -58,11 +57,11 @@ pub(crate) struct JoinedSides {
 
 /// The element that holds the shard key of a container's JSON documents.
 ///
-/// Documents are placed by the text of their key, but the JSON numbers `1` and `1.0` are equal. A join within each shard
-/// finds all pairs only if every number among the keys has its canonical spelling.
+/// Documents are placed by the text of their key, but the JSON number `1` equals `1.0` and `"01"`, and an array equals its items. A
+/// join within each shard finds all pairs only if no key can equal another text.
 struct JsonKey {
-    /// `None` if the container is not known here. Any element may then be the key.
-    local_name: Option<String>,
+    /// Its local name and its level. `None` if the container is not known here. Any element may then be the key.
+    place: Option<(String, usize)>,
 }
 
 impl JsonKey {
@@ -76,20 +75,24 @@ impl JsonKey {
         let mut containers = map.iter().flat_map(|map| &map.containers);
         let container = containers.find(|container| container.name.as_str() == name);
         let Some(path) = container.and_then(|container| container.shard_key_path.as_ref()) else {
-            return Some(Self { local_name: None });
+            return Some(Self { place: None });
         };
         let is_json = path.attribute().is_none() && matches!(path.elements().first()?.local.as_str(), "map" | "array");
-        is_json.then(|| Self { local_name: path.elements().last().map(|name| name.local.clone()) })
+        is_json.then(|| Self { place: path.elements().last().map(|name| (name.local.clone(), path.elements().len())) })
     }
 
-    /// Error: the document has a key with another spelling.
+    /// Error: the document has a key that can equal another text.
     fn check(&self, tree: &Tree) -> Result<()> {
         let is_key = |row: &u32| {
             let name = || tree.names().get(tree.name_id(*row)).map(|name| name.local.as_str());
-            tree.kind(*row) == NodeKind::Element && self.local_name.as_deref().is_none_or(|key| name() == Some(key))
+            let is_at = |(key, level): &(String, usize)| {
+                usize::from(tree.level(*row)) == *level && name() == Some(key.as_str())
+            };
+            tree.kind(*row) == NodeKind::Element && self.place.as_ref().is_none_or(is_at)
         };
-        let is_respelled = |row| json_number::is_respelled(tree.string_value(row));
-        if tree.has_json() && (0..tree.len()).filter(is_key).any(is_respelled) {
+        // With a known key, an XML document of the same shape matters too, because it can equal a JSON number.
+        let is_relevant = self.place.is_some() || tree.has_json();
+        if is_relevant && (0..tree.len()).filter(is_key).any(|row| !tree.is_identified_by_text(row)) {
             return Err(not_joined("equal shard keys may be on different shards".to_owned()));
         }
         Ok(())
@@ -153,7 +156,7 @@ fn read_colocated(run: &ShardRun<'_>, fetch: &Fetch) -> Result<Sequence> {
             run.task.checkpoint()?;
             own_key.check(&*document.tree(&run.request().container_name, document.open()?)?).map(|()| true)
         })?;
-        let key = JsonKey::of_container(run, &fetch.container).unwrap_or(JsonKey { local_name: None });
+        let key = JsonKey::of_container(run, &fetch.container).unwrap_or(JsonKey { place: None });
         roots.iter().try_for_each(|root| root.as_node().map_or(Ok(()), |root| key.check(&root.tree)))?;
     }
     Ok(roots)

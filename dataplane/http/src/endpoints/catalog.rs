@@ -16,7 +16,7 @@ use futures::{StreamExt, TryStreamExt};
 use parking_lot::Mutex;
 use phoenixmldb_memory::Shortage;
 use phoenixmldb_proto::problem::Problem;
-use phoenixmldb_proto::v1::{Consistency, ListDocumentsRequest, ListDocumentsResponse};
+use phoenixmldb_proto::v1::{ListDocumentsRequest, ListDocumentsResponse};
 use phoenixmldb_types::xquery_module::{ENDPOINTS_CONTAINER, MODULES_CONTAINER, is_system_container};
 use phoenixmldb_types::{Access, ClusterMap, Code};
 use std::collections::BTreeSet;
@@ -34,7 +34,6 @@ pub(crate) struct Snapshot {
     pub(crate) table: Arc<Table>,
     /// The table has every change that was complete at this instant.
     pub(crate) as_of: Instant,
-    timestamp: u64,
     /// The table is current for as long as the code has this revision.
     revision: Option<u64>,
 }
@@ -203,15 +202,9 @@ impl Catalog {
         let modules = self.list(MODULES_CONTAINER, None).await?;
         let endpoints = self.list(ENDPOINTS_CONTAINER, timestamp_of(&modules)).await?;
         let at = timestamp_of(&modules).or(timestamp_of(&endpoints));
-        // Without a quorum the listing is stale, and can be older than what this node has seen.
-        if let Some(newer) = known.clone().filter(|known| at.is_some_and(|at| at < known.timestamp)) {
-            return Ok(Snapshot { as_of, revision: None, ..newer });
-        }
         // A container that is being restored lists nothing, and appears without a write.
-        let is_exact = |container: &str, listing: &ListDocumentsResponse| match &listing.read {
-            Some(read) => read.consistency() == Consistency::Strong,
-            None => self.is_absent(container),
-        };
+        let is_exact =
+            |container: &str, listing: &ListDocumentsResponse| listing.read.is_some() || self.is_absent(container);
         let revision =
             revision.filter(|_| is_exact(MODULES_CONTAINER, &modules) && is_exact(ENDPOINTS_CONTAINER, &endpoints));
         let previous = known.map(|known| known.table).unwrap_or_default();
@@ -231,9 +224,8 @@ impl Catalog {
         if bytes > CODE_BYTES_MAX as u64 {
             return Err(too_large("the stored code", CODE_BYTES_MAX).help("delete the modules that are no longer used"));
         }
-        let timestamp = at.unwrap_or(0);
         if changed.is_empty() && sources.len() == previous.sources.len() {
-            return Ok(Snapshot { table: previous, as_of, timestamp, revision });
+            return Ok(Snapshot { table: previous, as_of, revision });
         }
         let reads = futures::stream::iter(changed).map(|id| async move {
             let source = source::read(&self.services, &id, at).await?;
@@ -242,6 +234,6 @@ impl Catalog {
         let read: Vec<_> = reads.buffer_unordered(SOURCE_READS_MAX).try_collect().await?;
         sources.extend(read.into_iter().flatten());
         let table = compiling(move || Table::build(sources, &previous)).await?;
-        Ok(Snapshot { table: Arc::new(table), as_of, timestamp, revision })
+        Ok(Snapshot { table: Arc::new(table), as_of, revision })
     }
 }

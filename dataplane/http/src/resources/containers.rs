@@ -165,6 +165,8 @@ pub(crate) async fn update(context: Context, mut body: RequestBody) -> Result<Re
     kind.require(&context.method, &[MERGE_PATCH, JSON])?;
     let Settings { history_ms, expire_after_ms, rules } =
         json::parse(&body.read_text(&kind).await?, "the request body")?;
+    let confirm = context.parameters.flag("confirm")?;
+    let settings = Some(ContainerSettings { history_ms, expire_after_ms });
     if let change @ Some(_) = rules.into_change(&["historyMs", "expireAfterMs"])? {
         // The two calls are not atomic, so the second must not fail for its input.
         [history_ms, expire_after_ms]
@@ -172,13 +174,17 @@ pub(crate) async fn update(context: Context, mut body: RequestBody) -> Result<Re
             .flatten()
             .try_for_each(|ms| check_period(ms).map(drop))
             .map_err(Problem::invalid)?;
+        let has_periods = history_ms.or(expire_after_ms).is_some();
+        if has_periods && !confirm {
+            let check = UpdateContainerRequest { name: context.container(), check: settings, ..Default::default() };
+            context.services.update_container(check).await?;
+        }
         let set = rules::set(&context, SetRulesRequest { change, ..SetRulesRequest::default() }).await?;
-        if history_ms.or(expire_after_ms).is_none() {
+        if !has_periods {
             return Ok(json::ok(&view(set.container.unwrap_or_default(), false)));
         }
     }
-    let settings = Some(ContainerSettings { history_ms, expire_after_ms });
-    let mut request = UpdateContainerRequest { name: context.container(), settings, ..Default::default() };
+    let mut request = UpdateContainerRequest { name: context.container(), settings, confirm, ..Default::default() };
     request.call_id = call_id(&context, &request).await?;
     let outcome = context.services.update_container(request).await?.into_inner();
     Ok(json::ok(&view(outcome.container.unwrap_or_default(), false)))

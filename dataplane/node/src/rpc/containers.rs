@@ -24,6 +24,7 @@ use phoenixmldb_types::{
 };
 use std::sync::Arc;
 use std::time::Duration;
+use tokio::time::Instant;
 use tonic::{Request, Response, Status};
 
 pub struct ContainerRpc {
@@ -246,8 +247,19 @@ impl ContainerRpc {
         let coordinator = for_caller(&self.coordinator, &request)?;
         let request = request.into_inner();
         let call_id = call_id(request.call_id.as_deref())?;
-        let ContainerSettings { history_ms, expire_after_ms } = request.settings.unwrap_or_default();
+        if request.check.is_some() && request.settings.is_some() {
+            return Err(invalid("check", "it replaces settings; give only one of them"));
+        }
+        let ContainerSettings { history_ms, expire_after_ms } = request.check.or(request.settings).unwrap_or_default();
         let change = RetentionChange { history_ms, expire_after_ms };
+        let begun = Instant::now();
+        if !request.confirm {
+            coordinator.check_harmless(&request.name, change, limit).await.map_err(status)?;
+        }
+        if request.check.is_some() {
+            return Ok(Response::new(UpdateContainerResponse::default()));
+        }
+        let limit = limit.saturating_sub(begun.elapsed());
         let updated = coordinator.update_container(&request.name, change, call_id, limit).await.map_err(status)?;
         let map = coordinator.visible_map().ok();
         Ok(Response::new(UpdateContainerResponse {

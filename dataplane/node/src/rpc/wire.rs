@@ -113,9 +113,8 @@ pub(super) fn metadata_to_wire(document: &EncodedDocument) -> v1::Metadata {
 
 pub(super) fn consistency_from_wire(wire: i32) -> ReadConsistency {
     match Consistency::try_from(wire) {
-        Ok(Consistency::Strong) => ReadConsistency::Strong,
+        Ok(Consistency::Strong | Consistency::Unspecified) | Err(_) => ReadConsistency::Strong,
         Ok(Consistency::Stale) => ReadConsistency::Stale,
-        Ok(Consistency::Unspecified) | Err(_) => ReadConsistency::Auto,
     }
 }
 

@@ -101,6 +101,24 @@ async fn a_patch_changes_only_the_settings_that_it_names(api: &Api) {
     for body in ["", r#"{"history": 1000}"#, r#"{"historyMs": -1}"#, r#"{"expireAfterMs": 1}"#] {
         problem(400, "INVALID_ARGUMENT", patch(body).await);
     }
+
+    // A setting that deletes a document is refused together with the rules beside it, until the request confirms it.
+    expect(201, api.send("PUT /v1/containers/expiring").await);
+    expect(
+        201,
+        api.request("PUT /v1/containers/expiring/documents/a.xml").body("application/xml", "<a/>").send().await,
+    );
+    let expire = |parameters: &str| {
+        let body = r#"{"expireAfterMs": 60000, "namespaces": {"p": "urn:p"}}"#;
+        api.request(&format!("PATCH /v1/containers/expiring{parameters}"))
+            .body("application/merge-patch+json", body)
+            .send()
+    };
+    problem(409, "REFUSED", expire("").await);
+    let container = json(200, api.send("GET /v1/containers/expiring").await);
+    assert_eq!((container.get("expireAfterMs"), container.get("namespaces")), (None, None));
+    assert_eq!(json(200, expire("?confirm=true").await)["expireAfterMs"], 60_000);
+    expect(200, api.send("DELETE /v1/containers/expiring").await);
 }
 
 async fn an_invalid_request_gets_a_status_in_both_formats(api: &Api) {

@@ -117,7 +117,7 @@ pub(super) async fn documents_with_the_same_shard_key_share_a_shard(servers: &Se
     };
     let one = by_key("C123", "count(collection('orders')//order)").await.unwrap();
     assert_eq!((one.summary.shards_queried, one.summary.restricted_by.as_str()), (1, "shard_key"));
-    assert!(one.items[0].text.parse::<u32>().unwrap() >= 100);
+    assert_eq!(one.items[0].text, "100");
     let after = requests_by_shard(&at).await;
     let asked: BTreeSet<u32> = after.keys().copied().filter(|shard| after.get(shard) != before.get(shard)).collect();
     let d7 = client.locate_key("orders", "D7").await.unwrap().shard;

@@ -70,7 +70,7 @@ fn queries_over_lost_shards_fail_or_are_stale_or_marked_partial() {
         let (found, summary) = query(&here, partial).await.unwrap();
         assert_eq!((&summary.missing, summary.served.stale), (&lost, false));
         assert!(found.parse::<u32>().unwrap() < DOCUMENTS, "{found}");
-        let (found, summary) = query(&here, request(COUNT, ReadConsistency::Auto)).await.unwrap();
+        let (found, summary) = query(&here, request(COUNT, ReadConsistency::Stale)).await.unwrap();
         assert_eq!((found, summary.served.stale, summary.missing.len()), (DOCUMENTS.to_string(), true, 0));
     });
 }
@@ -86,10 +86,9 @@ fn a_query_of_one_shard_is_not_affected_by_the_loss_of_others() {
         cluster.until_down(&dead[1]).await;
         let here = cluster.through(&last[0]);
         let name = document_on(&here, |shard| !lost.contains(&shard));
-        let all = request("collection('sim')/o/string()", ReadConsistency::Strong);
-        let (found, summary) = query(&here, QueryRequest { shard_key: Some(name.clone()), ..all }).await.unwrap();
-        assert_eq!((summary.shards_queried, summary.restricted_by), (1, "shard_key"));
-        assert_eq!(Vec::from_iter(summary.shards.iter().map(|(shard, _)| *shard)), [shard_of(&here, &name)]);
+        let one = request(&format!("doc('sim/{name}')/o/string()"), ReadConsistency::Strong);
+        let (found, summary) = query(&here, one).await.unwrap();
+        assert_eq!((summary.shards_queried, summary.restricted_by), (1, "document"));
         assert!(found.contains('1'), "{found}");
     });
 }

@@ -1,12 +1,14 @@
 //! What a node serves without a majority of its shards, or without a control leader, and how soon it answers.
 
 use crate::operated::{Cluster, nodes, operate};
+use crate::queries::{query, request};
 use crate::{LIMIT, put, text};
 use phoenixmldb_coordinator::{BeginRequest, Coordinator, Isolation, ReadConsistency};
 use phoenixmldb_protocol::transport::Served;
 use phoenixmldb_sim::ClusterConfig;
 use phoenixmldb_sim::world::CONTAINER;
-use phoenixmldb_types::Code;
+use phoenixmldb_types::xquery_module::{MODULES_CONTAINER, document_of};
+use phoenixmldb_types::{Code, ContainerOptions};
 use std::time::Duration;
 use tokio::time::{sleep, timeout};
 
@@ -24,18 +26,27 @@ async fn read(through: &Coordinator, consistency: ReadConsistency) -> Served {
 fn the_last_of_three_nodes_answers_at_once_and_accepts_no_write() {
     operate(nodes(3), async |cluster| {
         let last = cluster.through("node3");
+        last.create_container(MODULES_CONTAINER, &ContainerOptions::default(), false, None, LIMIT).await.unwrap();
+        let module = "<module>module namespace m = 'urn:m'; declare function m:f() { 42 };</module>";
+        let name = document_of("urn:m").unwrap();
+        last.put_document(put(MODULES_CONTAINER, name.as_str(), module, true), LIMIT).await.unwrap();
         sleep(Duration::from_secs(3)).await;
         cluster.kill("node1").await;
         cluster.kill("node2").await;
-        assert!(within(1_500, read(&last, ReadConsistency::Auto)).await.stale);
+        let by_default = last.get_document(CONTAINER, "7.xml", ReadConsistency::default(), None, true, LIMIT);
+        assert_eq!(within(1_500, by_default).await.unwrap_err().code(), Code::NoQuorum);
         for limit_ms in [1_300, 500] {
             let refused = within(limit_ms, last.put_document(put(CONTAINER, "7.xml", "<never/>", true), LIMIT)).await;
             assert_eq!(refused.unwrap_err().code(), Code::NoQuorum);
             assert_eq!(within(limit_ms, text(&last, CONTAINER, "7.xml")).await.unwrap_err().code(), Code::NoQuorum);
-            assert!(within(limit_ms, read(&last, ReadConsistency::Auto)).await.stale);
+            assert!(within(limit_ms, read(&last, ReadConsistency::Stale)).await.stale);
             sleep(Duration::from_secs(3)).await;
         }
         within(10, read(&last, ReadConsistency::Stale)).await;
+        // A module that is out of reach is no error in the query, so clients may try another node, or a stale read.
+        let import = |consistency| query(&last, request("import module namespace m = 'urn:m'; m:f()", consistency));
+        assert_eq!(import(ReadConsistency::Strong).await.unwrap_err().code(), Code::NoQuorum);
+        assert_eq!(import(ReadConsistency::Stale).await.unwrap().0, "42");
         cluster.start("node1").await;
         cluster.start("node2").await;
         cluster.settled().await;

@@ -124,7 +124,7 @@ fn queries_see_transfers_whole_while_nodes_are_killed() {
             assert_eq!(Vec::from_iter(sums), ["1600"], "{consistency:?}");
         };
         let ((), committed, (), ()) =
-            tokio::join!(faults, transfers, audit(ReadConsistency::Strong), audit(ReadConsistency::Auto));
+            tokio::join!(faults, transfers, audit(ReadConsistency::Strong), audit(ReadConsistency::Stale));
         assert!(committed > ACCOUNTS, "{committed}");
         cluster.settled().await;
     });

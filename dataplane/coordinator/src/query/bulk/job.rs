@@ -124,8 +124,10 @@ impl Coordinator {
         }
         let modules = self.modules(request, deadline);
         let options = Options { main_namespaces: defaults.bindings.clone(), ..Options::default() };
-        let compiled = run_engine(move || BulkQuery::compile(&text, &options, &modules)).await?;
-        compiled.map_err(|error| defaults.explain(engine_error(&error, &request.text)))?.map_err(obstacle_error)
+        let compile = move || {
+            BulkQuery::compile(&text, &options, &modules).map_err(|error| modules.explain(engine_error(&error, &text)))
+        };
+        run_engine(compile).await?.map_err(|error| defaults.explain(error))?.map_err(obstacle_error)
     }
 
     /// Compiles a request, and finds its container as of the timestamp `at`.

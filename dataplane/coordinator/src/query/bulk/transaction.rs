@@ -83,7 +83,7 @@ impl BatchDocuments {
     fn into_roots(self, reader: &ClusterReader, container: &MapContainer) -> Fetched<Sequence> {
         let mut roots = self.moved;
         for (shard, document) in self.in_place {
-            roots.push(reader.root_of_selected(container, shard, document)?);
+            roots.extend(reader.root_of_selected(container, shard, document)?);
         }
         roots.sort_by(Node::document_order);
         Ok(roots.into_iter().map(Item::Node).collect())

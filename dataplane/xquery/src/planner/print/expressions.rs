@@ -6,6 +6,7 @@ use crate::compile::plan::{
 };
 use crate::compile::reads;
 use crate::context::{DecimalFormat, LOCAL_NAMESPACE, StaticContext};
+use crate::fragment::DOCUMENTS_REFERENCE;
 use crate::stack::deeper;
 use phoenixmldb_xdm::atomic::{arithmetic, compare};
 use phoenixmldb_xdm::axes::Axis;
@@ -154,7 +155,13 @@ impl Printer<'_> {
                 Item::Atomic(value) => self.literal(&value)?,
                 Item::Node(_) | Item::Function(_) => return None,
             },
-            Op::Local(slot) => format!("${}", self.slots.get(slot)?),
+            Op::Local(slot) => {
+                let reference = format!("${}", self.slots.get(slot)?);
+                if reference == DOCUMENTS_REFERENCE {
+                    self.documents_ends.push(self.text.len() + reference.len());
+                }
+                reference
+            }
             Op::Global(index) => format!("${}", self.globals[*index]),
             Op::ContextItem => ".".to_owned(),
             Op::Position => "position()".to_owned(),

@@ -75,6 +75,8 @@ pub(super) fn print(
         body_offset: body_offset + setters.len(),
         limit_offset: limit_offset.map(|offset| offset + setters.len()),
         origins: printer.origins.iter().map(|(offset, span)| (offset + setters.len(), *span)).collect(),
+        documents_ends: printer.documents_ends.iter().map(|offset| offset + setters.len()).collect(),
+        has_collation: declarations.context.default_collation != CODEPOINT_COLLATION,
         text: setters + &printer.text,
         parameters,
         joined: parts.joined.clone(),

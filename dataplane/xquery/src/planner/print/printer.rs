@@ -48,6 +48,8 @@ pub(super) struct Printer<'p> {
     pub(super) declarations: &'p Declarations,
     pub(super) text: String,
     pub(super) origins: Vec<(usize, Span)>,
+    /// Where each reference to the documents variable ends.
+    pub(super) documents_ends: Vec<usize>,
     pub(super) globals: Vec<String>,
     /// The names of the variables of the current frame.
     pub(super) slots: HashMap<Slot, String>,
@@ -70,6 +72,7 @@ impl<'p> Printer<'p> {
             declarations,
             text: String::new(),
             origins: Vec::new(),
+            documents_ends: Vec::new(),
             globals: parts.names(),
             slots: HashMap::new(),
             bindings: 0,

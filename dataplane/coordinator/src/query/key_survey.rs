@@ -1,0 +1,139 @@
+//! Finds out whether a container has JSON documents whose shard key is an array or an object.
+//!
+//! Releases up to 0.6.0 placed such a document by its joined text, and a restore still does. `key = 'a'` matches `["a", "b"]`, which
+//! is not on the shard of `a`, so a condition can name shards only in a container without them. Once all nodes reject new ones, a
+//! container that has none stays so, and each node searches it only once.
+
+use crate::coordinator::Coordinator;
+use crate::limits::{KEY_SURVEY_MS_MAX, KEY_SURVEY_PAUSE_MS};
+use crate::query::describe::whole_container;
+use crate::query::joins::is_json;
+use crate::query::pruning::key_path;
+use crate::query::reader::{ClusterReader, Fetched};
+use crate::query::results::cut_off;
+use futures::StreamExt;
+use parking_lot::Mutex;
+use phoenixmldb_protocol::transport::{FragmentRequest, Output, Read};
+use phoenixmldb_types::{ClusterMap, ContainerId, Feature, MapContainer, Timestamp};
+use phoenixmldb_xdm::Atomic;
+use phoenixmldb_xquery::distribute::documents_variable;
+use phoenixmldb_xquery::fragment::KeyPath;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::time::{Instant, timeout_at};
+
+#[derive(Clone, Copy)]
+enum Finding {
+    /// No snapshot from this one on has an array or an object as a key.
+    ScalarSince(Timestamp),
+    Composite {
+        at: Instant,
+    },
+    Failed {
+        at: Instant,
+    },
+}
+
+impl Finding {
+    fn is_outdated(self) -> bool {
+        match self {
+            Self::ScalarSince(_) => false,
+            Self::Composite { at } | Self::Failed { at } => at.elapsed() >= Duration::from_millis(KEY_SURVEY_PAUSE_MS),
+        }
+    }
+}
+
+/// Locked while a search runs.
+type Survey = Arc<tokio::sync::Mutex<Option<Finding>>>;
+
+/// What a node knows, by container and timeline: a loss of data can bring deleted documents back.
+#[derive(Default)]
+pub(crate) struct KeySurveys(Mutex<BTreeMap<(ContainerId, u64), Survey>>);
+
+impl KeySurveys {
+    fn of(&self, map: &ClusterMap, container: ContainerId) -> Survey {
+        let timeline = map.shards.timeline();
+        let mut all = self.0.lock();
+        if !all.contains_key(&(container, timeline)) {
+            all.retain(|(id, of), _| *of == timeline && map.containers.iter().any(|known| known.id == *id));
+        }
+        all.entry((container, timeline)).or_default().clone()
+    }
+}
+
+impl Coordinator {
+    async fn has_composite_keys(
+        &self,
+        container: &MapContainer,
+        path: &KeyPath,
+        read: Read,
+        deadline: Instant,
+    ) -> Fetched<bool> {
+        let query = format!("exists(${}/{}/*)", documents_variable(), path.expression());
+        let request =
+            Arc::new(FragmentRequest { query, output: Output::Items, ..whole_container(container, "", read) });
+        let shards = self.router().shards_of(container.id)?;
+        for (shard, stream) in self.with_coverage(None).start_fragments(&shards, &request, deadline).await {
+            let mut stream = stream?;
+            loop {
+                let part =
+                    stream.next().await.ok_or_else(|| cut_off(shard))?.map_err(|error| error.for_query(shard))?;
+                if part.values.iter().any(|value| matches!(value, Atomic::Boolean(true))) {
+                    return Ok(true);
+                }
+                if part.summary.is_some() {
+                    break;
+                }
+            }
+        }
+        Ok(false)
+    }
+
+    async fn survey_keys(&self, container: &MapContainer, path: &KeyPath) -> Finding {
+        let limit = Duration::from_millis(KEY_SURVEY_MS_MAX);
+        let Ok(now) = self.now(limit).await else { return Finding::Failed { at: Instant::now() } };
+        match self.has_composite_keys(container, path, Read::At(now), Instant::now() + limit).await {
+            Ok(false) => Finding::ScalarSince(now),
+            Ok(true) => Finding::Composite { at: Instant::now() },
+            Err(_) => Finding::Failed { at: Instant::now() },
+        }
+    }
+}
+
+impl ClusterReader {
+    /// Whether every document that equals a key is certain to be on the shard of that key.
+    pub(super) async fn has_scalar_keys(&self, container: &MapContainer) -> Fetched<bool> {
+        let Some(path) = key_path(container).filter(is_json) else { return Ok(true) };
+        if let Some(known) = self.scalar_keys.lock().get(&container.id) {
+            return Ok(*known);
+        }
+        let map = self.coordinator.router().map()?;
+        if !map.supports(Feature::TypedJson) || map.restores.contains_key(&container.name) {
+            return Ok(false);
+        }
+        // The query needs the rest of its time to ask all shards instead.
+        let patience = Instant::now() + self.scope.deadline.saturating_duration_since(Instant::now()) / 2;
+        let is_scalar = match timeout_at(patience, self.finding(&map, container, &path)).await.ok().flatten() {
+            Some(Finding::ScalarSince(since)) if self.scope.read.timestamp().is_some_and(|at| at >= since) => true,
+            Some(Finding::ScalarSince(_) | Finding::Failed { .. }) => {
+                let found = self.coordinator.has_composite_keys(container, &path, self.scope.read, patience).await;
+                found.is_ok_and(|found| !found)
+            }
+            Some(Finding::Composite { .. }) | None => false,
+        };
+        self.scalar_keys.lock().insert(container.id, is_scalar);
+        Ok(is_scalar)
+    }
+
+    /// Concurrent queries share one search, which continues if they leave.
+    async fn finding(&self, map: &ClusterMap, container: &MapContainer, path: &KeyPath) -> Option<Finding> {
+        let mut known = self.coordinator.key_surveys().of(map, container.id).lock_owned().await;
+        if known.is_some_and(|finding| !finding.is_outdated()) {
+            return *known;
+        }
+        let (coordinator, container, path) = (self.coordinator.clone(), container.clone(), path.clone());
+        let search = async move { *known.insert(coordinator.survey_keys(&container, &path).await) };
+        self.runtime.handle().spawn(search).await.ok()
+    }
+}
