@@ -2,7 +2,7 @@
 
 use crate::pty::Pty;
 use phoenixmldb_client::v1::Consistency;
-use phoenixmldb_cluster_tests::{cli, ok, refused, single_with, stored, turn, until};
+use phoenixmldb_cluster_tests::{cli, ok, refused, single_with, stored, turn};
 
 #[tokio::test]
 async fn deletions_are_undone_confirmed_or_made_final() {
@@ -29,15 +29,11 @@ async fn deletions_are_undone_confirmed_or_made_final() {
     ok(&run("rm old secret.xml --purge --yes")).clear();
     assert!(!read_earlier());
 
-    until("the document is a second old", || async {
-        let now = client.query("1 + count(collection('old'))").await.unwrap().summary.read.unwrap().read_timestamp;
-        phoenixmldb_types::Timestamp(now).ms_since(phoenixmldb_types::Timestamp(before)) > 1_000
-    })
-    .await;
+    assert!(refused(&run("container set old --expire-after 1s")).1.contains("add --yes"));
     let program = phoenixmldb_local::sibling("phoenixmldb-cluster").unwrap();
     let line = format!("{} container set old --expire-after 1s", program.display());
     let mut terminal = Pty::start(&line, (200, 20), &[("PHOENIXMLDB_ENDPOINTS", &node.client)]);
-    terminal.until("the question", |screen| screen.contains("deletes 1 of 1 documents now"));
+    terminal.until("the question", |screen| screen.contains("deletes 1 existing document"));
     terminal.press("no\r");
     assert!(terminal.end().text().contains("does not match"));
     assert!(stored(&client, "old", "kept.xml").await.is_some());

@@ -158,7 +158,7 @@ Examples:
     },
 }
 
-#[derive(Clone, Copy, clap::ValueEnum)]
+#[derive(Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
 pub(crate) enum Isolation {
     /// Equivalent to running transactions one at a time
     Serializable,

@@ -3,6 +3,7 @@
 use super::flags::{Query, Source};
 use crate::commands::backup::interruption::unless_interrupted;
 use crate::commands::rm::documents;
+use crate::commands::txn::Isolation;
 use crate::error::CliError;
 use crate::exit::Exit;
 use crate::global::Global;
@@ -83,7 +84,7 @@ pub(super) async fn run(
         default_container: query.cluster.container.clone(),
         shard_key: query.cluster.shard_key.clone(),
         start_after: query.bulk.start_after.clone().unwrap_or_default(),
-        ..BulkUpdate::default()
+        snapshot_isolation: query.cluster.isolation == Isolation::Snapshot,
     };
     let token = match &query.bulk.resume {
         Some(token) => token.clone(),
