@@ -41,7 +41,7 @@ impl Statement {
         write_id::digest([kind.into_bytes(), request])
     }
 
-    fn into_step(self) -> Step {
+    fn into_step(self, services: &Services) -> Step {
         match self {
             Self::Put(request) => Step::Put(request),
             Self::Delete(request) => Step::Delete(request),
@@ -112,7 +112,7 @@ impl AutoCommit {
         let request_digest = write_id.as_ref().map(|_| write_id::digest(statements.iter().map(Statement::fingerprint)));
         let script = Script {
             caller: Arc::new(services.clone()),
-            steps: statements.into_iter().map(|statement| statement.into_step()).collect(),
+            steps: statements.into_iter().map(|statement| statement.into_step(services)).collect(),
             isolation,
             timeout: services.timeout().unwrap_or(Duration::from_millis(REQUEST_DEADLINE_MS_DEFAULT)),
             write_id,

@@ -137,7 +137,7 @@ mod tests {
     use std::sync::Arc;
 
     /// Parts as `places; contents; attributes`.
-    fn shown(Parts { places, contents, attributes }: &Parts) -> String {
+    fn shown(Parts { places, contents, attributes, .. }: &Parts) -> String {
         let list = |names: &[QName]| names.iter().map(QName::to_string).collect::<Vec<_>>().join(" ");
         format!("{}; {}; {}", list(places), list(contents), list(attributes))
     }
