@@ -160,6 +160,7 @@ async fn data_of_the_sixth_release_is_right_throughout_its_rebuild() {
     step(a_rebuild_outlasts_the_restart_of_every_node(&client, &mut release.cluster)).await;
     client.create_container("orders", Default::default(), false).await.unwrap();
     release.check_data(&client).await;
+    step(a_violated_unique_index_hides_nothing_and_stays_enforced(&client, &at)).await;
     step(an_undeleted_container_is_rebuilt(&client, &at)).await;
     let restored = release.check_backups().await;
     check_json(&restored.client, "after a restore").await;
@@ -171,6 +172,14 @@ async fn data_of_the_sixth_release_is_right_throughout_its_rebuild() {
 const JSON_QUERIES: &[(&str, &str, &str)] = &[
     ("collection('items')/map[id = 7]/string(kind)", "k1", "the index id"),
     ("sum(collection('items')/map/id)", "820", "columns"),
+    ("collection('items')/map[tags = 'office']/string(id)", "1", "the index tags"),
+    ("collection('items')/map[codes = 'b7']/string(id)", "7", "the index codes"),
+    ("collection('items')/map[sizes = 45]/string(id)", "", "the index sizes"),
+    ("collection('items')/map[kind = 'k1'][tags = 'gift']/string(id)", "1", "the index"),
+    ("sum(collection('items')/map[id = 1]/sizes)", "9", ""),
+    ("sum(collection('items')/map/sizes)", "828", ""),
+    ("count(collection('items')/map[active])", "10", ""),
+    ("count(collection('people')/map[mails = 'shared@x'])", "2", ""),
 ];
 
 /// Checks the results of [`JSON_QUERIES`] and the unique indexes. Returns the access paths of each query.
@@ -199,6 +208,14 @@ async fn outdated_indexes_and_columns_are_unused_and_say_so(client: &Client, at:
     let plan = ok(&cli(at, &["query", "--explain", "sum(collection('items')/map[id > 7]/id)"]));
     assert!(plan.contains("index id, which is outdated") && plan.contains("the columns are outdated"), "{plan}");
 
+    // Document 7 has no entries for its items yet, and must not release that of another document.
+    let seventh = client.get_document("items", "7.json", Consistency::Strong).await.unwrap().content;
+    client.put_document("items", "other.json", r#"{"codes": "a7"}"#).await.unwrap();
+    client.delete_document("items", "7.json", false).await.unwrap();
+    let rejected = client.put_document("items", "7.json", seventh.to_vec()).await.unwrap_err();
+    assert_eq!(rejected.code(), Some(Code::UniqueViolation), "{rejected}");
+    client.delete_document("items", "other.json", false).await.unwrap();
+    client.put_document("items", "7.json", seventh.to_vec()).await.unwrap();
     check_json(client, "after a write").await;
 }
 
@@ -226,6 +243,20 @@ async fn a_rebuild_outlasts_the_restart_of_every_node(client: &Client, cluster: 
         paths.iter().zip(JSON_QUERIES).all(|(path, (_, _, wanted))| path.contains(wanted))
     })
     .await;
+}
+
+/// Two documents of `people` have different arrays with one item in common.
+async fn a_violated_unique_index_hides_nothing_and_stays_enforced(client: &Client, at: &[String]) {
+    let index = client.list_indexes("people").await.unwrap().remove(0);
+    assert!(index.enforced && index.failure.contains("2.json has the same value as 1.json"), "{index:?}");
+    let listed = cli(at, &["index", "ls", "people"]);
+    assert!(String::from_utf8_lossy(&listed.stderr).contains("index rebuild people mails"), "{listed:?}");
+    for duplicate in [r#"{"mails": "bob@x"}"#, r#"{"mails": ["new@x", "shared@x"]}"#] {
+        let rejected = client.put_document("people", "new.json", duplicate).await.unwrap_err();
+        assert_eq!(rejected.code(), Some(Code::UniqueViolation), "{duplicate}: {rejected}");
+    }
+    client.put_document("people", "2.json", r#"{"mails": ["bob@x"]}"#).await.unwrap();
+    assert!(ok(&cli(at, &["index", "rebuild", "people", "mails"])).contains("is complete"));
 }
 
 async fn an_undeleted_container_is_rebuilt(client: &Client, at: &[String]) {
