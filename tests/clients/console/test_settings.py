@@ -106,7 +106,7 @@ def test_settings_that_delete_data_need_confirmation(
 
     button(page, "Save settings").click()
     button(question, "Save and delete").click()
-    expect(page.get_by_role("row", name=container)).to_contain_text("after 5 minutes")
+    expect(page.get_by_role("row", name=container)).to_contain_text("after 5 min")
 
 
 def test_rejected_settings_are_explained(page: Page, cluster: Cluster, container: str, settings: str) -> None:
