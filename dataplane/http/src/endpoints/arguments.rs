@@ -56,19 +56,23 @@ fn wire_type(parameter: &Parameter) -> &str {
     }
 }
 
-/// Replaces the characters that no XML document can contain. Word processors use the first two as line breaks.
-pub(crate) fn as_xml_text(text: &str) -> String {
-    let replace = |character| match character {
-        '\u{B}' | '\u{C}' => '\n',
-        '\t' | '\n' | '\r' => character,
-        '\0'..='\u{1F}' | '\u{FFFE}' | '\u{FFFF}' => char::REPLACEMENT_CHARACTER,
-        _ => character,
-    };
-    text.chars().map(replace).collect()
+/// Text that is pasted from a word processor has vertical tabs and form feeds as line breaks, which XML forbids.
+pub(crate) fn with_xml_line_breaks(text: &str) -> String {
+    text.replace(['\u{B}', '\u{C}'], "\n")
 }
 
-/// The value of a form field or a URL parameter. `None`: the field was left empty, and the type has no empty value.
+/// The value of a form field or a URL parameter.
 fn of_text(parameter: &Parameter, text: &str) -> Option<TypedValue> {
+    // The parameters of main modules come from programs, not from forms.
+    if parameter.origin == Origin::Anywhere {
+        of_string(parameter, text)
+    } else {
+        of_string(parameter, &with_xml_line_breaks(text))
+    }
+}
+
+/// `None`: the field was left empty, and the type has no empty value.
+fn of_string(parameter: &Parameter, text: &str) -> Option<TypedValue> {
     let wire_type = wire_type(parameter);
     let can_be_empty =
         [UNTYPED, "xs:string", "xs:normalizedString", "xs:token", "xs:anyURI", "xs:base64Binary", "xs:hexBinary"];
@@ -80,9 +84,7 @@ fn of_text(parameter: &Parameter, text: &str) -> Option<TypedValue> {
         ("xs:boolean", "on") => typed(wire_type, "true"),
         ("xs:boolean", "off") => typed(wire_type, "false"),
         ("xs:time" | "xs:dateTime", _) if lacks_seconds => typed(wire_type, format!("{text}:00")),
-        // Main modules have always received the text as it was sent.
-        _ if parameter.origin == Origin::Anywhere => typed(wire_type, text),
-        _ => typed(wire_type, as_xml_text(text)),
+        _ => typed(wire_type, text),
     })
 }
 
@@ -90,7 +92,7 @@ fn of_json(parameter: &Parameter, json: &str) -> Vec<TypedValue> {
     let is_structure = wire_type(parameter) == "json";
     let one = |json: &str| match serde_json::from_str::<String>(json) {
         _ if json == "null" => None,
-        Ok(text) if !is_structure => of_text(parameter, &text),
+        Ok(text) if !is_structure => of_string(parameter, &text),
         _ if is_structure || parameter.is_untyped() => Some(typed("json", json)),
         _ => Some(typed(wire_type(parameter), json)),
     };

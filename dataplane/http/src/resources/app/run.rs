@@ -6,7 +6,7 @@ use phoenixmldb_types::Code;
 
 use crate::applications::folder::media_type_of;
 use crate::auto_commit::{self, AutoCommit, Statement};
-use crate::endpoints::arguments::{Arguments, as_xml_text};
+use crate::endpoints::arguments::{Arguments, with_xml_line_breaks};
 use crate::endpoints::definition::{Definition, Origin};
 use crate::endpoints::input::{Field, Input, cookies};
 use crate::endpoints::output::Output;
@@ -108,7 +108,7 @@ impl Visit {
                     request.parameters.push((name.clone(), text.clone()));
                 }
             }
-            request.parameters.iter_mut().for_each(|(_, value)| *value = as_xml_text(value));
+            request.parameters.iter_mut().for_each(|(_, value)| *value = with_xml_line_breaks(value));
         }
         let mut session = None;
         if definition.has_session {
