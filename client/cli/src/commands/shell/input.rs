@@ -166,29 +166,36 @@ impl Input {
 
     /// Removes all input until it pauses.
     pub(super) fn take_waiting(&mut self) -> io::Result<Waiting> {
-        let before = tcgetattr(stdin())?;
-        let had_read_ahead = !self.is_plain && self.discard_read_ahead()?;
-        let mut has_text = had_read_ahead;
-        let mut queued = Vec::new();
-        let mut buffer = [0; 4096];
-        loop {
-            set_modes(&self.unedited(0, if has_text { PASTE_PAUSE_DS } else { INPUT_WAIT_DS }))?;
-            let length = retry_on_intr(|| read(stdin(), &mut buffer))?;
-            if length == 0 {
-                break;
-            }
-            has_text |= !buffer[..length].trim_ascii().is_empty();
-            if queued.len() < STATEMENT_BYTES_MAX {
-                queued.extend_from_slice(&buffer[..length]);
-            }
+        // The kernel's queue comes first, because the editor would read it together with its own buffer.
+        let queued = self.take_queued(INPUT_WAIT_DS)?;
+        if !self.is_plain && self.discard_read_ahead()? {
+            self.take_queued(PASTE_PAUSE_DS)?;
+            return Ok(Waiting::Other);
         }
-        set_modes(&before)?;
-        let is_whole = !had_read_ahead && queued.len() < STATEMENT_BYTES_MAX;
+        let is_whole = queued.len() < STATEMENT_BYTES_MAX;
         Ok(match String::from_utf8(queued).map(|text| text.replace('\r', "\n")) {
-            _ if !has_text => Waiting::Nothing,
+            Ok(text) if is_whole && text.trim().is_empty() => Waiting::Nothing,
             Ok(text) if is_whole && text.ends_with('\n') && !text.contains(is_obeyed) => Waiting::Lines(text),
             Ok(_) | Err(_) => Waiting::Other,
         })
+    }
+
+    /// Reads the input that begins within `wait_ds` until it pauses, and returns about as much as a statement may have.
+    fn take_queued(&self, mut wait_ds: u8) -> io::Result<Vec<u8>> {
+        let before = tcgetattr(stdin())?;
+        let mut queued = Vec::new();
+        let mut buffer = [0; 4096];
+        loop {
+            set_modes(&self.unedited(0, wait_ds))?;
+            let length = retry_on_intr(|| read(stdin(), &mut buffer))?;
+            if length == 0 {
+                return set_modes(&before).map(|()| queued);
+            }
+            if queued.len() < STATEMENT_BYTES_MAX {
+                queued.extend_from_slice(&buffer[..length]);
+            }
+            wait_ds = PASTE_PAUSE_DS;
+        }
     }
 
     /// The editor gives no access to its buffer. So it reads lines, without output, until it would have to wait; after
