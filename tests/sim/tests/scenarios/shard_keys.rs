@@ -127,8 +127,12 @@ async fn change(here: &Coordinator, container: &str) {
     let others = text("count(collection('#')/o[c != 'c1'][not(@seen)])");
 
     let update = by_key(&text("for $o in collection('#')/o return insert node attribute seen { 1 } into $o"));
-    let bulk = || BulkRequest { query: update.clone(), encoded_variables: Vec::new(), start_after: String::new() };
+    let bulk = || BulkRequest {
+        query: update.clone(),
+        encoded_variables: Vec::new(),
+        start_after: String::new(),
         has_snapshot_isolation: false,
+    };
     let token = here.prepare_bulk_update(bulk(), LIMIT).await.unwrap().token;
     let limits = BulkLimits { batch_documents: 2, batch: LIMIT, selection: LIMIT };
     let mut progress = here.run_bulk_update(bulk(), token, limits).await.unwrap();
