@@ -9,7 +9,7 @@ use crate::documents::coverage::Coverage;
 use crate::limits::READ_QUORUM_WAIT_MS;
 use crate::query::compiled::CompiledQuery;
 use crate::query::hints::outline_cache::OutlineCache;
-use crate::query::key_survey::KeySurveys;
+use crate::query::key_findings::KeySurveys;
 use crate::query::namespaces::mentions::Mentions;
 use crate::query_cache::QueryCache;
 use crate::query_shape::QueryShape;

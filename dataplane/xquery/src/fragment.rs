@@ -2,7 +2,6 @@
 //!
 //! A fragment is XQuery text, printed from the plan, so that nodes of different releases can run each other's fragments.
 
-use crate::context::FN_NAMESPACE;
 use crate::syntax::ast::Span;
 use phoenixmldb_xdm::error::{Cause, ERROR_NAMESPACE, Error};
 use phoenixmldb_xdm::{QName, Str};
@@ -93,10 +92,10 @@ impl Fragment {
     /// ordinary XQuery, so shards of any release run it, with their indexes and columns.
     #[must_use]
     pub fn restricted_to_key(&self, path: &KeyPath) -> Self {
-        let value = format!("Q{{{FN_NAMESPACE}}}string({})", path.expression());
+        let value = format!("string({})", path.expression());
         let key = key_variable();
         let predicate = match self.has_collation {
-            true => format!("[Q{{{FN_NAMESPACE}}}codepoint-equal({value}, ${key})]"),
+            true => format!("[codepoint-equal({value}, ${key})]"),
             false => format!("[{value} = ${key}]"),
         };
         let declaration = format!("declare variable ${key} external; ");

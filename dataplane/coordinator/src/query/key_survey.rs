@@ -5,62 +5,22 @@
 //! container that has none stays so, and each node searches it only once.
 
 use crate::coordinator::Coordinator;
-use crate::limits::{KEY_SURVEY_MS_MAX, KEY_SURVEY_PAUSE_MS};
+use crate::limits::KEY_SURVEY_MS_MAX;
 use crate::query::describe::whole_container;
 use crate::query::joins::is_json;
+use crate::query::key_findings::Finding;
 use crate::query::pruning::key_path;
 use crate::query::reader::{ClusterReader, Fetched};
 use crate::query::results::cut_off;
 use futures::StreamExt;
-use parking_lot::Mutex;
 use phoenixmldb_protocol::transport::{FragmentRequest, Output, Read};
-use phoenixmldb_types::{ClusterMap, ContainerId, Feature, MapContainer, Timestamp};
+use phoenixmldb_types::{ClusterMap, Feature, MapContainer};
 use phoenixmldb_xdm::Atomic;
 use phoenixmldb_xquery::distribute::documents_variable;
 use phoenixmldb_xquery::fragment::KeyPath;
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{Instant, timeout_at};
-
-#[derive(Clone, Copy)]
-enum Finding {
-    /// No snapshot from this one on has an array or an object as a key.
-    ScalarSince(Timestamp),
-    Composite {
-        at: Instant,
-    },
-    Failed {
-        at: Instant,
-    },
-}
-
-impl Finding {
-    fn is_outdated(self) -> bool {
-        match self {
-            Self::ScalarSince(_) => false,
-            Self::Composite { at } | Self::Failed { at } => at.elapsed() >= Duration::from_millis(KEY_SURVEY_PAUSE_MS),
-        }
-    }
-}
-
-/// Locked while a search runs.
-type Survey = Arc<tokio::sync::Mutex<Option<Finding>>>;
-
-/// What a node knows, by container and timeline: a loss of data can bring deleted documents back.
-#[derive(Default)]
-pub(crate) struct KeySurveys(Mutex<BTreeMap<(ContainerId, u64), Survey>>);
-
-impl KeySurveys {
-    fn of(&self, map: &ClusterMap, container: ContainerId) -> Survey {
-        let timeline = map.shards.timeline();
-        let mut all = self.0.lock();
-        if !all.contains_key(&(container, timeline)) {
-            all.retain(|(id, of), _| *of == timeline && map.containers.iter().any(|known| known.id == *id));
-        }
-        all.entry((container, timeline)).or_default().clone()
-    }
-}
 
 impl Coordinator {
     async fn has_composite_keys(

@@ -19,7 +19,7 @@
 //! | `binary` | reads and lists binary documents |
 //! | `requests`, `pruning`, `fan_out` | starts a fragment on the shards that it concerns |
 //! | `key_scope` | hides the documents with other shard keys than the one that the client has given |
-//! | `key_survey` | finds out whether a condition on a JSON shard key can name the shards |
+//! | `key_survey`, `key_findings` | finds out whether a condition on a JSON shard key can name the shards |
 //! | `joins` | decides where a join runs |
 //! | `selection`, `pushdown` | receives selected documents, and results that the shards have computed |
 //! | `reloading` | limits what an operator holds, and reads released documents again |
@@ -66,8 +66,9 @@ pub(crate) mod hints;
 mod history;
 mod interface;
 mod joins;
+pub(crate) mod key_findings;
 mod key_scope;
-pub(crate) mod key_survey;
+mod key_survey;
 mod module_folders;
 mod module_lookup;
 pub(crate) mod modules;
