@@ -57,10 +57,10 @@ pub(crate) struct JoinedSides {
 
 /// The element that holds the shard key of a container's JSON documents.
 ///
-/// Documents are placed by the text of their key, but the JSON number `1` equals `1.0` and `"01"`, and an array equals its items. A
+/// Documents are placed by the text of their key, but the JSON number `1` equals `1.0` and `"1.0"`, and an array equals its items. A
 /// join within each shard finds all pairs only if no key can equal another text.
 struct JsonKey {
-    /// Its local name and its level. `None` if the container is not known here. Any element may then be the key.
+    /// Its local name and its level. `None` if the container is not known here. Any element below the root may then be the key.
     place: Option<(String, usize)>,
 }
 
@@ -88,7 +88,7 @@ impl JsonKey {
             let is_at = |(key, level): &(String, usize)| {
                 usize::from(tree.level(*row)) == *level && name() == Some(key.as_str())
             };
-            tree.kind(*row) == NodeKind::Element && self.place.as_ref().is_none_or(is_at)
+            tree.kind(*row) == NodeKind::Element && self.place.as_ref().map_or(tree.level(*row) > 1, is_at)
         };
         // With a known key, an XML document of the same shape matters too, because it can equal a JSON number.
         let is_relevant = self.place.is_some() || tree.has_json();
