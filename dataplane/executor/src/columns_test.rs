@@ -225,7 +225,7 @@ fn outdated_columns_are_unused_until_their_segments_are_rewritten() {
     assert!(keys_with(&replica, &id).is_empty(), "the previous release could misread the values");
     assert!(check(&replica));
     assert!(replica.answer(&count, replica.now).summary.read_reason.starts_with("the columns are outdated"));
-    assert_eq!(cost(&replica, &count).1, ORDERS as u64);
+    assert!(!cost(&replica, &count).0.contains("columns"));
     replica.update_columns();
     assert!(check(&replica) && !keys_with(&replica, &id).is_empty());
     assert_eq!(cost(&replica, &count), by_columns(0));

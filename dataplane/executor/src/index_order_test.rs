@@ -31,10 +31,11 @@ fn an_index_names_the_few_documents_with_the_first_values() {
         (distinct("//@k"), "the index @k", 3),
         (orders(10, "", &[("number($o/w[1])", "descending")]), "the index w", 6),
         (orders(2, "where $o/@k != 'k0'", &[("xs:double($o/v[1])", "empty greatest")]), "the index v", 2),
-        // NaN is the result, and an index of numbers does not have it.
-        ("max($D//w)".to_owned(), "full scan", 1_000),
-        (orders(2, "", &[("number($o/v)", "descending")]), "full scan", 1_000),
         (orders(2, "", &[("$o/@k", "descending")]), "full scan", 1_000),
+        // NaN would be the result, and an index of numbers marks the documents that have it.
+        ("max($D//w)".to_owned(), "the index w", 2),
+        // An index whose path names no parent cannot find the orders without the key.
+        (orders(2, "", &[("number($o/v)", "")]), "full scan", 1_000),
     ] {
         let found = replica.ask(&fragment);
         let expected = replica.answer(&without_indexes(&request(&fragment, Output::Items)), replica.now);

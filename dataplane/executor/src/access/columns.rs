@@ -16,16 +16,11 @@ use phoenixmldb_types::DocumentName;
 use phoenixmldb_types::migrations::OUTDATED;
 use std::collections::BTreeSet;
 
-/// `None` unless the columns are complete and current on this shard.
+/// `None` unless the columns are complete on this shard.
 pub(crate) fn journal(run: &ShardRun<'_>, view: &View<'_>) -> Result<Option<Journal>> {
     let (shard, container) = run.reader.place();
     let state = columns::get(&*view.snapshot, shard, container).map_err(failed)?;
-    let Some(state) = state.filter(|state| state.is_complete) else { return Ok(None) };
-    if !columns::are_current(&*view.snapshot, shard, container).map_err(failed)? {
-        run.note_reason(&format!("the columns are {OUTDATED}"));
-        return Ok(None);
-    }
-    Ok(Some(state.journal))
+    Ok(state.filter(|state| state.is_complete).map(|state| state.journal))
 }
 
 /// `None` if the columns are incomplete or outdated, or too far from the reader's timestamp.
@@ -37,6 +32,11 @@ pub(crate) fn open<'a>(run: &ShardRun<'_>, view: &'a View<'_>) -> Result<Option<
         return Ok(None);
     }
     let mut set = SegmentSet::open(view, IndexKeys::of_columns(shard, container), journal)?;
+    // Only the manifest tells, which a lookup through an index never has to read.
+    if set.iter().flat_map(|set| &set.segments).any(|segment| !segment.format.is_current()) {
+        run.note_reason(&format!("the columns are {OUTDATED}"));
+        return Ok(None);
+    }
     set.iter_mut().for_each(|set| set.stale.retain(|name| run.reader.is_in_folder(name)));
     Ok(set)
 }
