@@ -98,12 +98,41 @@ fn an_array_has_the_values_of_its_items() {
         ("/map/tags = 'gift', /map/tags = 'officegift', /map/r > 10, /map/empty = ''", "true false false false"),
         ("string-join(/map/tags, ','), <a b='{ /map/tags }'/>/@b/string()", "office,gift office gift"),
         ("/map/r + 1", "XPTY0004"),
+        ("/map/r/number()", "XPTY0004"),
         ("xs:integer(/map/r)", "XPTY0004"),
         ("contains(/map/tags, 'eg')", "XPTY0004"),
         ("/map/tags || '!'", "XPTY0004"),
     ];
     check(PEN, "text", &cases);
     check("[1,2]", "text", &[("sum(.)", "3")]);
+}
+
+#[test]
+fn the_error_for_an_array_as_one_value_shows_how_to_select_an_item() {
+    for query in ["/map/r + 1", "contains(/map/tags, 'x')", "/map/r/number()", "for $m in map order by $m/r return 1"] {
+        let (_, compiled, context) = prepare(PEN, query);
+        let error = compiled.run(&context).unwrap_err();
+        assert!(error.message.contains("/_"), "{query}: {error}");
+    }
+}
+
+#[test]
+fn a_sum_is_exact_in_any_order() {
+    let cases = [("sum(/array), sum(reverse(/array/_)), avg(/array)", "10.5 10.5 2.625")];
+    check("[89445001021983048201, 1e1, -89445001021983048201, 5e-1]", "text", &cases);
+    check("[1e300, 1]", "text", &[("sum(/array)", "1.0E300")]);
+}
+
+#[test]
+fn stored_values_are_compared_with_maps_and_arrays() {
+    let json = r#"{"unit price":1.50,"all":["1",true,null,{"a":[]}]}"#;
+    let cases = [
+        ("deep-equal(., map { 'all': ['1', true(), (), map { 'a': [] }], 'unit price': 1.5 })", "true"),
+        ("deep-equal(parse-json(serialize(., map { 'method': 'json' })), /map)", "true"),
+        ("deep-equal(/map/all, [1, true(), (), map { 'a': [] }])", "false"),
+        ("deep-equal(/map/all/_[4], map { 'a': map { } }), deep-equal(<a/>, map { })", "false false"),
+    ];
+    check(json, "text", &cases);
 }
 
 #[test]

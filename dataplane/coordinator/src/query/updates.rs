@@ -51,6 +51,10 @@ struct ChangeSet<'a> {
     bytes: u64,
 }
 
+fn has_json_extension(address: &Address) -> bool {
+    address.key.name.as_str().rsplit_once('.').is_some_and(|(_, end)| end.eq_ignore_ascii_case("json"))
+}
+
 impl ChangeSet<'_> {
     fn fetched<T>(&self, result: Fetched<T>) -> Result<T> {
         result.map_err(|error| self.reader.query_error(error))
@@ -213,6 +217,13 @@ impl ChangeSet<'_> {
             let invalid = || fail("FODC0006", format!("the update would leave {address} as invalid JSON"));
             return Self::of_json(address, &to_json(root).ok_or_else(invalid)?);
         }
+        if root.kind() == NodeKind::Element && root.tree.is_json_row(root.pre) && has_json_extension(address) {
+            let advice = "put it into one, as in map { 'value': $value }";
+            return Err(fail(
+                "FODC0006",
+                format!("cannot store {address}: the JSON value is not an object or an array; {advice}"),
+            ));
+        }
         let is_json = self.fetched(self.is_json(address, &stored.node))?;
         // An unchanged stored document is copied as it is.
         if is_json && stored.node.tree.facts().is_none() {
@@ -240,7 +251,7 @@ impl ChangeSet<'_> {
         if !name.is_some_and(|name| name.uri.is_empty() && matches!(&*name.local, "map" | "array")) {
             return Ok(false);
         }
-        if address.key.name.as_str().rsplit_once('.').is_some_and(|(_, end)| end.eq_ignore_ascii_case("json")) {
+        if has_json_extension(address) {
             return Ok(true);
         }
         let replaced = self.reader.existing(address, ContentWanted::Beginning)?.and_then(|(_, content)| content);

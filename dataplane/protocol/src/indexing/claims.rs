@@ -64,6 +64,16 @@ impl PartValues {
         }
     }
 
+    /// Adds a JSON object, which only an index without a type can hold.
+    pub(super) fn add_object(&mut self, value_type: IndexType, digest: [u8; 32]) {
+        if matches!(value_type, IndexType::Any | IndexType::String) {
+            let [a, b, c, d, ..] = digest;
+            self.insert_digest(Posting::number(ANY_INDEX, u32::from_le_bytes([a, b, c, d]).into()), digest);
+        } else {
+            self.fault = Some(ClaimedValue::Unfit);
+        }
+    }
+
     pub(super) fn add_if_fit(&mut self, value_type: IndexType, text: &str) {
         let mut added = Self::default();
         added.add(value_type, text);
@@ -71,7 +81,11 @@ impl PartValues {
     }
 
     fn insert(&mut self, posting: Posting, exact: &str) {
-        self.values.insert((posting, Sha256::digest(exact).into()));
+        self.insert_digest(posting, Sha256::digest(exact).into());
+    }
+
+    fn insert_digest(&mut self, posting: Posting, digest: [u8; 32]) {
+        self.values.insert((posting, digest));
         if self.values.len() > INDEXED_VALUES_MAX {
             self.overflow();
         }

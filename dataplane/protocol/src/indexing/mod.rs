@@ -6,6 +6,7 @@ pub mod compound;
 pub mod directory_lookup;
 mod groups;
 pub mod indexer;
+mod json_digests;
 pub mod marks;
 pub mod order;
 pub mod texts;

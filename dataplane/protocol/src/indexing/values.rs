@@ -16,6 +16,7 @@
 use crate::error::CoordinatorError;
 use crate::indexing::claims::{self, PartValues};
 use crate::indexing::groups;
+use crate::indexing::json_digests::JsonDigests;
 use crate::indexing::marks::{Marks, OwnedNode, has_marks};
 use crate::limits::{INDEXED_VALUES_MAX, INDEXED_WORDS_MAX};
 use phoenixmldb_store::DecodeError;
@@ -244,7 +245,7 @@ impl Found {
         let is_respelled = json == Some(JsonValue::Number) && json_number::is_respelled(text);
         let canonical = is_respelled.then(|| json_number::canonical(&text.into()));
         match (&mut self.values, json) {
-            (Values::Claimed(_), Some(JsonValue::Null | JsonValue::Array)) => {}
+            (Values::Claimed(_), Some(JsonValue::Null | JsonValue::Array | JsonValue::Object)) => {}
             (Values::Claimed(_), _) => self.add(canonical.as_deref().unwrap_or(text), is_additional),
             // Comparing an object is an error, which the query has to raise.
             (Values::Posted(..), Some(JsonValue::Object)) => self.overflow(),
@@ -280,6 +281,8 @@ pub struct ValueCollector {
     /// The number of each value directory, and how many paths it has.
     directories: Vec<(u64, usize)>,
     json_values: JsonValues,
+    /// `None` for XML.
+    json_digests: Option<JsonDigests>,
     /// The text since the beginning of the outermost open element that has an index.
     text: String,
     /// One entry for each open element.
@@ -313,6 +316,7 @@ impl ValueCollector {
             found: indexes.into_iter().flat_map(with_leading).map(posted).collect(),
             directories: Vec::new(),
             json_values: JsonValues::default(),
+            json_digests: None,
             text: String::new(),
             open: Vec::new(),
             names: Vec::new(),
@@ -444,6 +448,14 @@ impl ValueCollector {
         }
     }
 
+    fn add_object_claims(&mut self, element: &IndexedElement, digest: [u8; 32]) {
+        for target in element.targets.iter().filter(|target| !target.is_additional) {
+            if let Found { index, values: Values::Claimed(claimed) } = &mut self.found[target.place] {
+                claimed.add_object(index.definition.value_type(), digest);
+            }
+        }
+    }
+
     /// See [`claims_joined_text`](phoenixmldb_types::migrations::IndexFormat::claims_joined_text).
     fn add_joined_claims(&mut self, element: &IndexedElement) {
         for target in element.targets.iter().filter(|target| !target.is_additional) {
@@ -515,6 +527,7 @@ impl EventSink for ValueCollector {
     fn start_json(&mut self) -> Result<(), SinkError> {
         self.unescaper = Unescaper::for_json();
         self.json_values = JsonValues::for_json();
+        self.json_digests = Some(JsonDigests::default());
         Ok(())
     }
 
@@ -528,6 +541,10 @@ impl EventSink for ValueCollector {
         self.names.push(name.clone());
         let from = self.text.len();
         self.markup.start_element(name, from);
+        if let Some(digests) = &mut self.json_digests {
+            let is_claimed = targets.iter().any(|target| matches!(self.found[target.place].values, Values::Claimed(_)));
+            digests.start_element(is_claimed, from);
+        }
         self.open.push((!targets.is_empty()).then_some(IndexedElement { from, child_from: from, targets }));
         Ok(())
     }
@@ -544,7 +561,8 @@ impl EventSink for ValueCollector {
 
     fn end_element(&mut self) -> Result<(), SinkError> {
         self.unescaper.end_element();
-        if let Some(name) = self.names.pop() {
+        let name = self.names.pop();
+        if let Some(name) = &name {
             let owned = Self::owned_nodes(&mut self.found);
             owned.filter(|(path, _)| *name.local == *path.owner.local).for_each(|(_, marks)| marks.end_owner());
         }
@@ -554,8 +572,15 @@ impl EventSink for ValueCollector {
             self.end_text_child();
         }
         let element = self.open.pop().flatten();
-        let json = self.json_values.end_element(element.as_ref().map_or("", |element| &self.text[element.from..]));
+        let from = element.as_ref().map(|element| element.from).or_else(|| self.json_digests.as_ref()?.text_from());
+        let text = from.and_then(|from| self.text.get(from..)).unwrap_or_default();
+        let json = self.json_values.end_element(text);
+        let followed = self.json_digests.as_mut().zip(name);
+        let object = followed.and_then(|(digests, name)| digests.end_element(&name.local, json, text));
         if let Some(element) = element {
+            if let Some(digest) = object {
+                self.add_object_claims(&element, digest);
+            }
             self.add_element(&element, json);
             if json != Some(JsonValue::Null) {
                 self.add_joined_claims(&element);

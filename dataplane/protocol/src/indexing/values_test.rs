@@ -269,3 +269,33 @@ fn a_document_with_too_many_values_matches_every_condition() {
     let many: String = (0..INDEXED_VALUES_MAX).map(|number| format!("<a>{number}</a>")).collect();
     assert_eq!(entries(&["a"], &format!("<r>{many}</r>")), BTreeSet::from([Posting::any(IndexKey(1))]));
 }
+
+#[test]
+fn json_values_share_a_claim_only_if_they_are_equal() {
+    let mut container = container(1, Vec::new());
+    let directory = phoenixmldb_types::ValueDirectory::new(IndexDefinition::parse("e unique").unwrap(), 1);
+    container.index_changes.directories.push(directory);
+    let claims = |value: &str| {
+        let text = format!(r#"{{"e":{value}}}"#);
+        let document = EncodedDocument::from_text(text.as_bytes(), &ParseOptions::default()).unwrap();
+        let mut collector = ValueCollector::of_indexes(Vec::new(), 1);
+        collector.add_directories(&container);
+        document.replay(&mut collector).unwrap();
+        collector.finish().claims
+    };
+    for (one, other, is_shared) in [
+        (r#"["a","b"]"#, r#""b""#, true),
+        (r#"["a","b"]"#, r#""ab""#, false),
+        ("1.0", "1", true),
+        (r#"{"a":"1","b":[2.0,null]}"#, r#"{"b":[2,null],"a":"1"}"#, true),
+        (r#"[{"a":1},{"a":2}]"#, r#"{"a":2}"#, true),
+        (r#"{"a":"1","b":"23"}"#, r#"{"a":"12","b":"3"}"#, false),
+        (r#"{"a":[1,2]}"#, r#"{"a":[2,1]}"#, false),
+        (r#"{"a":1}"#, r#"{"b":1}"#, false),
+        (r#"{"a":1}"#, r#"{"a":"1"}"#, false),
+        (r#"{"a":1}"#, "1", false),
+        ("{}", r#""""#, false),
+    ] {
+        assert_eq!(!claims(one).is_disjoint(&claims(other)), is_shared, "{one} and {other}");
+    }
+}

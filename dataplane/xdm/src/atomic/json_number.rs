@@ -13,6 +13,9 @@ use crate::limits::JSON_EXPONENT_MAX;
 /// Decimals of up to this many digits remain distinct when they are rounded to doubles.
 const DOUBLE_DIGITS_MAX: usize = 15;
 
+/// The magnitudes of the numbers with an exponent that are added as decimals. Others would give a sum hundreds of digits.
+const SUMMED_EXACTLY: std::ops::Range<f64> = 1e-40..1e40;
+
 /// The annotation that marks an `xs:integer` from [`typed`]. No other value has this abstract type.
 pub(super) const TYPED_INTEGER: AtomicType = AtomicType::Numeric;
 
@@ -112,6 +115,15 @@ pub fn comparable(text: &str) -> Atomic {
     match value(text) {
         Atomic::Double(double) => Decimal::parse(&double.to_string()).map_or(Atomic::Double(double), Atomic::Decimal),
         exact => exact,
+    }
+}
+
+/// The value that a number has in a sum. One double would round the whole sum, and make it depend on the order of the terms.
+#[must_use]
+pub fn summand(text: &str) -> Atomic {
+    match value(text) {
+        Atomic::Double(double) if double == 0.0 || SUMMED_EXACTLY.contains(&double.abs()) => comparable(text),
+        number => number,
     }
 }
 

@@ -1,6 +1,7 @@
 //! The function conversion rules (XQuery 3.1 §3.1.5.2), and casts.
 
 use super::context::Env;
+use super::operators::array_advice;
 use super::{Evaluator, function};
 use crate::compile::plan::Plan;
 use crate::context::StaticContext;
@@ -113,7 +114,8 @@ pub(crate) fn convert(value: Sequence, wanted: &SequenceType) -> Result<Sequence
             }
             if !wanted.occurrence.accepts(items.len()) {
                 let length = items.len();
-                let advice = if length > 1 { "; select one item with [1], or process each with for" } else { "" };
+                let usual = "; select one item with [1], or process each with for";
+                let advice = if length > 1 { array_advice(&value).unwrap_or(usual) } else { "" };
                 return Err(fail(
                     "XPTY0004",
                     format!("expected {wanted}, found a sequence of length {length}{advice}"),

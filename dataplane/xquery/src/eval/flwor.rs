@@ -375,7 +375,7 @@ impl Evaluator {
             let mut values = Vec::with_capacity(keys.len());
             let mut place = Vec::with_capacity(keys.len());
             for (key, how) in keys.iter().zip(&how) {
-                let value = this.key_value(&key.value, env, |_| several_key_values("group by"))?;
+                let value = this.key_value(&key.value, env, |_, _| several_key_values("group by"))?;
                 if let (Some(wanted), Some(value)) = (&key.declared_type, &value) {
                     check_item(&Item::Atomic(value.clone()), wanted)?;
                 }

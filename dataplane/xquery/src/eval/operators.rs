@@ -55,10 +55,19 @@ fn whole(op: arithmetic::Op, a: i64, b: i64) -> Option<i64> {
 }
 
 /// Makes the error for an operand that has this many values instead of at most one.
-pub(super) type Several = fn(usize) -> Box<Error>;
+pub(super) type Several = fn(&Sequence, usize) -> Box<Error>;
 
-fn several_values(count: usize) -> Box<Error> {
-    fail("XPTY0004", format!("expected at most one value, found {count}"))
+/// What to do about an operand that is a JSON array, for which the usual `[1]` and `for` make no difference.
+pub(super) fn array_advice(operand: &Sequence) -> Option<&'static str> {
+    let is_array =
+        matches!(operand.first(), Some(Item::Node(node)) if node.tree.json_value(node.pre) == Some(JsonValue::Array));
+    is_array.then_some(
+        "; the operand is a JSON array, so select one item with a/_[1], or process each with for $item in a/_",
+    )
+}
+
+fn several_values(operand: &Sequence, count: usize) -> Box<Error> {
+    fail("XPTY0004", format!("expected at most one value, found {count}{}", array_advice(operand).unwrap_or_default()))
 }
 
 /// An operator and its operands.
@@ -256,10 +265,10 @@ impl Evaluator {
                 if let Sequence::Range(first, last) = &other
                     && first < last
                 {
-                    return Err(several(other.len()));
+                    return Err(several(&other, other.len()));
                 }
                 let mut values = other.atomize()?;
-                if values.len() > 1 { Err(several(values.len())) } else { Ok(values.pop()) }
+                if values.len() > 1 { Err(several(&other, values.len())) } else { Ok(values.pop()) }
             }
         }
     }

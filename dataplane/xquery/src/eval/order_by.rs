@@ -106,7 +106,7 @@ impl Evaluator {
         {
             return Ok(Some(Atomic::string(self.text_of(&node))));
         }
-        Ok(match self.key_value(plan, env, |_| sorting::several_key_values("order by"))? {
+        Ok(match self.key_value(plan, env, |_, _| sorting::several_key_values("order by"))? {
             Some(Atomic::Untyped(text)) => Some(Atomic::string(text)),
             value => value,
         })

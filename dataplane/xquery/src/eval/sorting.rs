@@ -15,7 +15,8 @@ use std::cmp::Ordering;
 
 /// The error for a key of `order by` or `group by` with several values. It has no count, because shards send only two.
 pub(super) fn several_key_values(clause: &str) -> Box<Error> {
-    let advice = "select one with [1], as in ($item/name)[1], or combine them with min(), max() or string-join()";
+    let advice = "select one with [1], as in ($item/name)[1] or, for a JSON array, $item/tags/_[1]; or combine them with \
+                  min(), max() or string-join()";
     fail("XPTY0004", format!("the {clause} key has more than one value; {advice}"))
 }
 

@@ -26,8 +26,8 @@ pub(super) const TABLE: &[FunctionEntry] = &[
     .depends(Depends::Context),
 ];
 
-/// The typed values of a sequence. Untyped values become doubles, JSON numbers their exact values.
-fn numbers(sequence: &Sequence) -> Result<Vec<Atomic>> {
+/// The typed values of a sequence. Untyped values become doubles.
+fn numbers(sequence: &Sequence, of_json: fn(&str) -> Atomic) -> Result<Vec<Atomic>> {
     let mut values = sequence.atomize()?;
     // Without arrays and JSON nulls each item has exactly one value, so an error can name the item.
     let is_aligned = values.len() == sequence.len();
@@ -37,7 +37,7 @@ fn numbers(sequence: &Sequence) -> Result<Vec<Atomic>> {
     };
     for (at, value) in values.iter_mut().enumerate() {
         if let Atomic::JsonNumber(text) = value {
-            *value = json_number::value(text);
+            *value = of_json(text);
         } else if matches!(value, Atomic::Untyped(_)) {
             *value = value.cast_as(AtomicType::Double, &|_| None).map_err(|error| about(error, at))?;
         }
@@ -81,7 +81,7 @@ fn sum(_: &mut CallContext<'_>, args: Vec<Sequence>) -> Result<Sequence> {
         let (first, last) = (i128::from(*first), i128::from(*last));
         return Ok(super::args::integer((first + last) * (last - first + 1) / 2));
     }
-    let values = numbers(args.get(0))?;
+    let values = numbers(args.get(0), json_number::summand)?;
     if values.is_empty() {
         return Ok(if args.count() == 2 { args.get(1).clone() } else { Sequence::from(Atomic::integer(0)) });
     }
@@ -90,7 +90,7 @@ fn sum(_: &mut CallContext<'_>, args: Vec<Sequence>) -> Result<Sequence> {
 }
 
 fn avg(_: &mut CallContext<'_>, args: Vec<Sequence>) -> Result<Sequence> {
-    let values = numbers(&args[0])?;
+    let values = numbers(&args[0], json_number::summand)?;
     if values.is_empty() {
         return Ok(Sequence::Empty);
     }
@@ -104,7 +104,7 @@ fn extreme(ctx: &mut CallContext<'_>, args: Vec<Sequence>, op: compare::Op) -> R
     let args = Args::new(args);
     let how = comparison(ctx, args.text(1)?)?;
     let name = if op == compare::Op::Lt { "min" } else { "max" };
-    let mut values = numbers(args.get(0))?;
+    let mut values = numbers(args.get(0), json_number::value)?;
     if values.is_empty() {
         return Ok(Sequence::Empty);
     }

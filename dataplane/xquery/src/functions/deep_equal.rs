@@ -3,8 +3,9 @@
 use phoenixmldb_xdm::atomic::compare::{self, Comparison};
 use phoenixmldb_xdm::atomic::json_number;
 use phoenixmldb_xdm::error::{Result, fail};
+use phoenixmldb_xdm::json::key_of;
 use phoenixmldb_xdm::json_values::JsonValue;
-use phoenixmldb_xdm::{Array, Function, Item, Map, Node, NodeKind, Sequence, Tree};
+use phoenixmldb_xdm::{Array, Atomic, Function, Item, Map, Node, NodeKind, Sequence, Tree};
 
 /// Two sequences that are being compared, with the index of the next items.
 struct Pair {
@@ -34,6 +35,13 @@ pub fn sequences(a: &Sequence, b: &Sequence, how: &Comparison) -> Result<bool> {
             (Item::Node(a), Item::Node(b)) => nodes(a, b, how),
             (Item::Function(Function::Map(a)), Item::Function(Function::Map(b))) => maps(a, b, &mut pending),
             (Item::Function(Function::Array(a)), Item::Function(Function::Array(b))) => arrays(a, b, &mut pending),
+            (Item::Node(node), Item::Function(_)) | (Item::Function(_), Item::Node(node))
+                if node.tree.has_structured(&[node.pre]) =>
+            {
+                let other = if a.as_node().is_some() { &b } else { &a };
+                pending.push(Pair { a: opened(node), b: Sequence::One(other.clone()), next: 0 });
+                true
+            }
             _ => false,
         };
         if !same {
@@ -41,6 +49,26 @@ pub fn sequences(a: &Sequence, b: &Sequence, how: &Comparison) -> Result<bool> {
         }
     }
     Ok(true)
+}
+
+/// A JSON object or array as a map or an array. The objects and arrays in it remain nodes.
+fn opened(node: &Node) -> Sequence {
+    let tree = &node.tree;
+    let value = |pre: u32| match tree.json_value(pre) {
+        None => Sequence::string(tree.string_value(pre)),
+        Some(JsonValue::Number) => json_number::value(tree.string_value(pre)).into(),
+        Some(JsonValue::Boolean(value)) => Atomic::Boolean(value).into(),
+        Some(JsonValue::Null) => Sequence::Null,
+        Some(JsonValue::Array | JsonValue::Object) => Sequence::One(Item::Node(Node { tree: tree.clone(), pre })),
+    };
+    let key = |pre: u32| Atomic::string(&*key_of(tree.names().get(tree.name_id(pre)).map_or("", |name| &name.local)));
+    let mut children = tree.child_elements(node.pre);
+    let function: Function = match (node.kind(), tree.json_value(node.pre)) {
+        (NodeKind::Document, _) => return children.next().map_or(Sequence::Empty, value),
+        (_, Some(JsonValue::Array)) => Array::new(children.map(value).collect()).into(),
+        _ => children.map(|pre| (key(pre), value(pre))).collect::<Map>().into(),
+    };
+    Sequence::One(Item::Function(function))
 }
 
 /// Whether two maps have the same keys. Their values are added to `pending`.

@@ -157,6 +157,11 @@ fn number(ctx: &mut CallContext<'_>, args: Vec<Sequence>) -> Result<Sequence> {
         Some(arg) => arg.atomize()?,
         None => Sequence::One(ctx.context_item()?.clone()).atomize()?,
     };
+    if value.len() > 1 {
+        let message =
+            format!("fn:number needs one value, but the array has {}; for its items, write a/_/number()", value.len());
+        return Err(fail("XPTY0004", message));
+    }
     let value = value.first().and_then(|value| value.cast_as(AtomicType::Double, &|_| None).ok());
     Ok(double(value.map_or(Ok(f64::NAN), |value| to_double(&value))?))
 }

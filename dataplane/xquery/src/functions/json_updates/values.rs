@@ -50,8 +50,7 @@ fn check(ctx: &CallContext<'_>, value: &Sequence, xml: Xml) -> Result<()> {
             Err(fail(code, format!("the value{within} {problem}")))
         };
         if matches!(value, Sequence::Empty) {
-            let advice =
-                "check the path for a missing member, supply a default as in ($value, 0)[1], or write () for null";
+            let advice = "check the path for a missing member, supply a default as in (data($value), 0)[1], or write () for null";
             return wrong("XPTY0004", &format!("is an empty result; {advice}"));
         }
         if value.len() > 1 {
