@@ -99,7 +99,11 @@ mod tests {
             let outline = Outline::of(block).unwrap();
             projector.block(wanted.stand_in(&outline).unwrap_or(block), &mut Grafting(&mut tree)).unwrap();
             wanted.pass(&outline);
-            assert_eq!(wanted.inside, projector.inside());
+            // Only JSON needs the content of conditions, which an outline cannot know.
+            assert!(
+                wanted.inside == projector.inside()
+                    || !parts.conditions.is_empty() && wanted.inside > projector.inside()
+            );
         }
         tree.end_document().unwrap();
         tree.finish()

@@ -17,7 +17,7 @@ pub struct QueryRequest {
     pub text: String,
     /// Values of the query's external variables.
     pub variables: Vec<(QName, Vec<Atomic>)>,
-    /// The external variables that contain nodes, maps or arrays. They are not sent to shards.
+    /// The external variables that contain nodes, maps or arrays, or are null. They take precedence, and are not sent to shards.
     pub structured_variables: Vec<(QName, Sequence)>,
     /// The container that `collection()` stands for; empty for none.
     pub default_container: String,

@@ -264,7 +264,13 @@ impl Arguments<'_> {
                     return Err(Problem::invalid(format!("the parameter {name} is missing")));
                 }
                 // An explicit null is passed on, so that an update can tell it from an omitted parameter.
-                (0, None) if parameter.occurrence.accepts(0) && self.is_null(parameter) => {}
+                (0, default)
+                    if default.as_ref().is_none_or(Vec::is_empty)
+                        && parameter.occurrence.accepts(0)
+                        && self.is_null(parameter) =>
+                {
+                    values.push(typed("json", "null"))
+                }
                 (0, None) => continue,
                 (0, Some(default)) => values.clone_from(default),
                 (2.., _) if !parameter.takes_many() => {

@@ -57,8 +57,7 @@ impl Evaluator {
         let global = &program.globals[index];
         let given = if global.external { self.dynamic.variables.get(&global.name).cloned() } else { None };
         let value = match (given, &global.value) {
-            // This is how clients pass a JSON null.
-            (Some(Sequence::Empty), _) if global.declared_type.as_ref().is_none_or(|it| it.occurrence.accepts(0)) => {
+            (Some(Sequence::Null), _) if global.declared_type.as_ref().is_none_or(|it| it.occurrence.accepts(0)) => {
                 Sequence::Null
             }
             (Some(value), _) => {

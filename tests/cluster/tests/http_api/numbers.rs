@@ -47,6 +47,8 @@ async fn an_endpoint_stores_what_it_is_given_or_nothing(api: &Api, documents: &s
         (format!("{body} dbxml:json-set(doc('cards/c.json'), 'o', $body)"), r#"["\u001d"]"#, with(r#"["\u001d"]"#)),
         (format!("{body} dbxml:json-set(doc('cards/c.json'), 'o', $body)"), r#"["\ud800"]"#, None),
         (optional.to_owned(), "{}", None),
+        (optional.replace("external := ()", "as xs:integer? external"), "{}", None),
+        (optional.replace("external := ()", "as xs:integer? external"), r#"{"v":null}"#, with("null")),
         ("dbxml:put('cards/c.json', doc('cards/c.json')/map/id)".to_owned(), "{}", None),
         (optional.to_owned(), r#"{"v":null}"#, with("null")),
         ("dbxml:put('cards/c.json', json-doc('cards/c.json'))".to_owned(), "{}", with(r#"{"n":1.50}"#)),
