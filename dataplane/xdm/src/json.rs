@@ -18,6 +18,7 @@
 //! numbers as they are written.
 
 pub use crate::input::is_json;
+pub use crate::json_values::ITEM;
 
 use crate::cursor::{Cursor, ParseError};
 use crate::error::{bounded, quoted};
@@ -34,9 +35,6 @@ use hashbrown::HashMap;
 use json_event_parser::{JsonEvent, LowLevelJsonParser, LowLevelJsonSerializer, SliceJsonParser};
 use std::borrow::Cow;
 use std::sync::Arc;
-
-/// Name of the elements for items of an array.
-pub const ITEM: &str = "_";
 
 /// Parses a document into a tree: as JSON if [`is_json`] says so, otherwise as XML.
 pub fn parse_document(bytes: &[u8], options: &ParseOptions) -> Result<Arc<Tree>, ParseError> {

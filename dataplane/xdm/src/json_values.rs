@@ -1,10 +1,13 @@
 //! The JSON values that the nodes of a JSON document stand for.
 
 use crate::atomic::json_number;
-use crate::json::ITEM;
+
 use crate::names::QName;
 use crate::tree::{NodeKind, Tree};
 use std::sync::LazyLock;
+
+/// Name of the elements for items of an array.
+pub const ITEM: &str = "_";
 
 /// Name of the attribute that gives the JSON type.
 pub(crate) static TYPE: LazyLock<QName> = LazyLock::new(|| QName::local("type"));

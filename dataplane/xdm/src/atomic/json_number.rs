@@ -180,7 +180,7 @@ mod tests {
     }
 
     #[test]
-    fn untyped_numbers_have_the_spelling_of_json_numbers_unless_they_are_identifiers() {
+    fn untyped_numbers_are_respelled_unless_they_are_identifiers() {
         let canonical = |text: &str| Atomic::Untyped(text.into()).canonical_number().map(|text| text.to_string());
         for (text, expected) in [(" 100\n", "100"), (".5", "0.5"), ("+7.", "7"), ("1E3", "1000"), ("0.0", "0")] {
             assert_eq!(canonical(text).as_deref(), Some(expected), "{text}");

@@ -3,7 +3,6 @@
 //! Soundness: the value of every node that passes the test lies in one of the ranges. Ranges include their bounds, and
 //! those of numbers and dates are slightly wider than the test, which covers rounding and the implicit time zone.
 
-use super::index_predicates::JsonMatching;
 use super::nodes::Conversion;
 use super::requirements::{Relation, Test};
 use super::typed_values::{ComparedAs, ZONE_SECONDS_MAX, tokens, typed_number};
@@ -13,6 +12,25 @@ use crate::syntax::parse_selection;
 use phoenixmldb_xdm::atomic::compare::Op;
 use phoenixmldb_xdm::atomic::json_number;
 use phoenixmldb_xdm::{Atomic, AtomicType, Function, Item, Sequence, ValueRange};
+
+/// How JSON values satisfy a condition. An array always does so through its items, and an object always has to be looked
+/// at, because comparing it is an error.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub struct JsonMatching {
+    /// An array also does through its string value, which joins its items.
+    pub by_string_value: bool,
+    /// A number also does through its [canonical spelling](phoenixmldb_xdm::atomic::json_number::canonical).
+    pub by_canonical_number: bool,
+}
+
+impl JsonMatching {
+    pub(super) const fn union(self, other: Self) -> Self {
+        Self {
+            by_string_value: self.by_string_value || other.by_string_value,
+            by_canonical_number: self.by_canonical_number || other.by_canonical_number,
+        }
+    }
+}
 
 /// The values that a test accepts. Without ranges it accepts none.
 #[derive(Clone)]

@@ -12,6 +12,7 @@
 //! Soundness: a document without a node that satisfies a condition adds no item to the result. A requirement whose
 //! values cannot be computed gives no condition.
 
+pub use super::compared_values::JsonMatching;
 use super::compared_values::{Accepted, accepted};
 use super::document_query::DocumentQuery;
 use super::nodes::is_json_path;
@@ -53,25 +54,6 @@ pub struct Condition {
     pub values: Vec<ValueRange>,
     /// What else satisfies it in a JSON document.
     pub json: JsonMatching,
-}
-
-/// How JSON values satisfy a condition. An array always does so through its items, and an object always has to be looked
-/// at, because comparing it is an error.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
-pub struct JsonMatching {
-    /// An array also does through its string value, which joins its items.
-    pub by_string_value: bool,
-    /// A number also does through its [canonical spelling](phoenixmldb_xdm::atomic::json_number::canonical).
-    pub by_canonical_number: bool,
-}
-
-impl JsonMatching {
-    pub(super) const fn union(self, other: Self) -> Self {
-        Self {
-            by_string_value: self.by_string_value || other.by_string_value,
-            by_canonical_number: self.by_canonical_number || other.by_canonical_number,
-        }
-    }
 }
 
 impl Condition {
