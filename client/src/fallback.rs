@@ -3,9 +3,7 @@
 //! The client makes this decision, because a node that is cut off cannot know whether the client reaches the majority.
 //! Only calls whose result says how it was read may use it.
 
-use crate::sign_in::Channel;
-use crate::{Client, ClientError, Code, ErrorClass, PublicError};
-use phoenixmldb_proto::v1::Consistency;
+use crate::{ClientError, Code, ErrorClass, PublicError};
 use std::sync::OnceLock;
 
 /// Whether one read has fallen back.
@@ -27,7 +25,7 @@ impl Fallback {
 
     /// The error for the caller. An error has no stale mark, so a document that an old snapshot lacks must not be
     /// reported as missing.
-    fn reported(self, failure: ClientError) -> ClientError {
+    pub(crate) fn reported(self, failure: ClientError) -> ClientError {
         let depends_on_data = matches!(failure.code(), Some(Code::DocumentNotFound | Code::QueryDynamic))
             && failure.class() != Some(ErrorClass::ContextItemAbsent);
         match (self.refusal.into_inner(), failure) {
@@ -37,30 +35,5 @@ impl Fallback {
             }
             (_, failure) => failure,
         }
-    }
-}
-
-impl Client {
-    /// Like [`Client::run_preferring`], for a read. `call` gets the consistency to send, which is never unspecified:
-    /// releases up to 0.6.0 would then fall back by themselves.
-    pub(crate) async fn run_read<T, F, Fut>(
-        &self,
-        preferred: Option<&str>,
-        consistency: Consistency,
-        call: F,
-    ) -> Result<(T, String), ClientError>
-    where
-        T: Send + 'static,
-        F: Fn(Channel, Consistency) -> Fut + Send + Sync,
-        Fut: Future<Output = Result<T, tonic::Status>> + Send,
-    {
-        let fallback = Fallback::default();
-        let send = |channel| {
-            let is_stale = consistency == Consistency::Stale || fallback.has_begun();
-            call(channel, if is_stale { Consistency::Stale } else { Consistency::Strong })
-        };
-        let allowed = (consistency == Consistency::Unspecified).then_some(&fallback);
-        let ended = self.run_with_fallback(preferred, allowed, send).await;
-        ended.map_err(|failure| fallback.reported(failure))
     }
 }

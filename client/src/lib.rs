@@ -37,6 +37,7 @@
 //! | `attempt` | a single attempt, hedged to another node if the first is unresponsive |
 //! | `history` | the failed attempts of a call, and the error that results |
 //! | `fallback` | the fallback to a stale read when no node has a quorum |
+//! | `read_calls` | the consistency that each attempt of a read sends |
 //! | [`retry`] | retry classification and backoff |
 //! | `encryption` | TLS connections |
 //! | `packed_items` | decoding of packed result items |
@@ -87,6 +88,7 @@ pub mod peer;
 mod pool;
 mod probe;
 pub mod query;
+mod read_calls;
 pub mod restore;
 pub mod retry;
 pub mod rules;

@@ -139,7 +139,7 @@ async fn waiting_input_is_discarded_after_an_error() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn only_an_unfinished_statement_survives_the_failure_of_the_query_during_which_it_was_typed() {
+async fn only_an_unfinished_statement_survives_the_failure_of_a_query() {
     let at = node().await;
     for terminal in TERMINALS {
         let home = tempfile::tempdir().unwrap();

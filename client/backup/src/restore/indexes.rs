@@ -1,7 +1,6 @@
 //! Creates global and unique indexes after the documents. The release that took the backup may have seen other values in them, as
 //! 0.6.0 did in JSON arrays, and an index must not reject a document that the cluster held.
 
-use super::Target;
 use crate::job::{Cause, JobError, Observer, POLL};
 use phoenixmldb_client::Client;
 use phoenixmldb_types::IndexScope;
@@ -17,10 +16,9 @@ pub(super) fn deferred(definitions: &[String]) -> &[String] {
 pub(super) async fn build_deferred(
     observer: &dyn Observer,
     client: &Client,
-    target: &Target,
+    container: &str,
     definitions: &[String],
 ) -> Result<(), JobError> {
-    let container = target.name.as_str();
     let mut created = Vec::new();
     for definition in deferred(definitions) {
         created.extend(client.create_index(container, definition, true).await?.index);

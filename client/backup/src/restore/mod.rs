@@ -201,7 +201,8 @@ impl Started<'_> {
         targets::check_present(client, targets).await?;
         // After the documents, so that none expires during the restore; before the marks end, so that a failure is resumed.
         for target in targets.iter().filter(|target| !target.exists || target.is_marked) {
-            indexes::build_deferred(observer, client, target, &manifest.containers[target.place].indexes).await?;
+            indexes::build_deferred(observer, client, target.name.as_str(), &manifest.containers[target.place].indexes)
+                .await?;
             rules::restore(observer, client, target.name.as_str(), &manifest.containers[target.place].rules).await?;
             let saved = settings_of(&manifest.containers[target.place]);
             let settings =

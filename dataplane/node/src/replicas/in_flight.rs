@@ -5,10 +5,12 @@
 //! reader's timestamp. A get without a timestamp waits for the registered write to its document.
 
 use super::reservations::Reservations;
-use crate::transactions::held::HeldCommit;
 use parking_lot::Mutex;
+use phoenixmldb_raft::LeaderToken;
+use phoenixmldb_shard::entry::Entry;
 use phoenixmldb_shard::limits::HOLD_MS_MAX;
 use phoenixmldb_shard::txn::Intent;
+use phoenixmldb_shard::txn::reservation::Claim;
 use phoenixmldb_types::planted::{self, Bug};
 use phoenixmldb_types::{ContainerId, DocumentName, Timestamp, TxnId};
 use std::collections::{BTreeMap, HashMap};
@@ -52,6 +54,17 @@ struct Writes {
     commits: BTreeMap<u64, Timestamp>,
     /// Those of these writes that are held, or have been until their confirmation.
     held: BTreeMap<u64, Arc<HeldWrite>>,
+}
+
+/// A commit that has its latches and its timestamp, and waits for its confirmation.
+pub(crate) struct HeldCommit {
+    /// A leader of another term may have served reads above the timestamp.
+    pub(crate) token: LeaderToken,
+    pub(crate) verb: &'static str,
+    pub(crate) entry: Entry,
+    pub(crate) latches: Vec<Latch>,
+    pub(crate) ticket: Ticket,
+    pub(crate) claim: Option<Claim>,
 }
 
 /// What a held commit will change, so that the validation of another one need not wait to find out.

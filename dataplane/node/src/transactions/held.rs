@@ -8,28 +8,20 @@
 //! decision. Nothing is replicated before the confirmation, so a commit that expires or loses its leader leaves no trace.
 
 use crate::error::failed;
-use crate::replicas::in_flight::HeldWrite;
+use crate::replicas::in_flight::{HeldCommit, HeldWrite};
 use crate::replicas::write_queue::Guards;
 use crate::replicas::{Leading, Replicas};
 use phoenixmldb_coordinator::crash_point::reach;
 use phoenixmldb_protocol::transport::TransportError;
-use phoenixmldb_raft::LeaderToken;
+
 use phoenixmldb_shard::entry::Entry;
 use phoenixmldb_shard::txn::reservation::Claim;
 use phoenixmldb_shard::txn::{TxnCommand, TxnStatus};
 use phoenixmldb_shard::{Outcome, Refusal, ShardCommand};
 use phoenixmldb_types::{Timestamp, TxnId};
 
-pub(crate) struct HeldCommit {
-    /// A leader of another term may have served reads above the timestamp.
-    token: LeaderToken,
-    verb: &'static str,
-    entry: Entry,
-    guards: Guards,
-}
-
 impl Replicas {
-    /// Cancel safe.
+    /// Answers with the commit timestamp, as the status of a pending transaction. Cancel safe.
     pub(crate) async fn hold_commit(
         &self,
         leading: Leading<'_>,
@@ -54,8 +46,7 @@ impl Replicas {
         ticket.hold(HeldWrite { start_ts: txn.start_ts, commit_ts, intents: intents.clone() });
         self.check_step(shard, &step)?;
         let (verb, entry) = (step.verb(), Entry::new(&ShardCommand::Transaction(step)));
-        let guards = Guards { ticket: Some(ticket), claim, ..guards };
-        in_flight.keep_held(commit_ts, HeldCommit { token, verb, entry, guards });
+        in_flight.keep_held(commit_ts, HeldCommit { token, verb, entry, latches: guards.latches, ticket, claim });
         Ok(Outcome::Transaction(TxnStatus::Pending { min_commit_ts: commit_ts, deadline }))
     }
 
@@ -67,12 +58,13 @@ impl Replicas {
         commit_ts: Timestamp,
     ) -> Result<Outcome, TransportError> {
         let held = self.in_flight(leading.shard).take_held(commit_ts).filter(|held| held.token == leading.token);
-        let Some(HeldCommit { verb, entry, guards, .. }) = held else {
+        let Some(HeldCommit { verb, entry, latches, ticket, claim, .. }) = held else {
             return Ok(match self.transaction(leading.shard, txn).await?.0 {
                 status @ (TxnStatus::Committed { .. } | TxnStatus::Absent) => Outcome::Transaction(status),
                 TxnStatus::Aborted | TxnStatus::Pending { .. } => Outcome::Refused(Refusal::Ended),
             });
         };
+        let guards = Guards { latches, ticket: Some(ticket), claim };
         reach("proposing", verb).await;
         let submitted = self.submit(leading, entry, Some(txn.start_ts), guards).await;
         reach("applied", verb).await;

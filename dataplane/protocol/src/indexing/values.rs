@@ -281,7 +281,7 @@ pub struct ValueCollector {
     /// The number of each value directory, and how many paths it has.
     directories: Vec<(u64, usize)>,
     json_values: JsonValues,
-    /// `None` for XML.
+    /// Only a JSON document has objects to identify.
     json_digests: Option<JsonDigests>,
     /// The text since the beginning of the outermost open element that has an index.
     text: String,
@@ -456,7 +456,7 @@ impl ValueCollector {
         }
     }
 
-    /// See [`claims_joined_text`](phoenixmldb_types::migrations::IndexFormat::claims_joined_text).
+    /// Until its rebuild ends, a directory has earlier documents under the joined text of their arrays and objects.
     fn add_joined_claims(&mut self, element: &IndexedElement) {
         for target in element.targets.iter().filter(|target| !target.is_additional) {
             if let Found { index, values: Values::Claimed(claimed) } = &mut self.found[target.place]

@@ -73,7 +73,7 @@ async fn conflicts(here: &Coordinator, txn: TxnHandle) -> bool {
 }
 
 #[test]
-fn an_uncontended_update_takes_as_many_log_entries_as_under_snapshot_isolation() {
+fn an_uncontended_update_takes_no_additional_log_entry() {
     for size in [1, 3] {
         with_orders(size, async |cluster, _| {
             let serial = Cell::new(0);
@@ -137,7 +137,7 @@ fn concurrent_updates_give_each_invoice_its_own_number() {
 }
 
 #[test]
-fn of_simultaneous_commits_that_invalidate_each_other_exactly_one_succeeds() {
+fn of_commits_that_invalidate_each_other_exactly_one_succeeds() {
     with_orders(3, async |cluster, here| {
         cluster.world.network.set_weather(Weather { delay_ms: (1, 5), ..Weather::default() });
         let by_name = "every $at in 0 to 5 satisfies doc('c/' || $at)/o/@n != #";
@@ -265,7 +265,7 @@ fn a_commit_whose_hold_expires_takes_locks_instead() {
 }
 
 #[test]
-fn a_batch_of_a_bulk_update_validates_what_it_has_read_in_other_containers() {
+fn a_bulk_update_validates_what_it_reads_in_other_containers() {
     const COPY: &str =
         "for $o in collection('c')/o[@id = 'o1'] return replace value of node $o/@n with doc('k/1')/o/@n";
     with_orders(3, async |cluster, here| {

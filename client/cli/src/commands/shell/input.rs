@@ -63,7 +63,7 @@ pub(super) enum Typed {
 
 /// Input that was ahead of the prompt.
 pub(super) enum Waiting {
-    /// At most whitespace.
+    /// No input is waiting, or only whitespace is.
     Nothing,
     /// Whole lines without editing keys, none of which the editor had read.
     Lines(String),
