@@ -2,11 +2,12 @@
 //! After a few such lookups, one listing shows that it has no folder `orders/` at all.
 
 use super::reader::{ClusterReader, Fetched};
+use crate::change::DocumentKey;
 use crate::limits::{FAN_OUT_MAX, MODULE_FOLDER_LISTING_MS_MAX, MODULE_LOOKUPS_MAX};
 use futures::StreamExt;
 use phoenixmldb_protocol::transport::PageRequest;
-use phoenixmldb_types::ContainerName;
 use phoenixmldb_types::xquery_module::MODULES_CONTAINER;
+use phoenixmldb_types::{ContainerName, DocumentName};
 use std::time::Duration;
 use tokio::time::Instant;
 
@@ -23,7 +24,15 @@ impl ClusterReader {
                 return Ok(false);
             }
         }
-        self.has_document(MODULES_CONTAINER, name).await
+        // What a name means belongs to the code, which no commit validates. Otherwise, each would depend on further shards.
+        let modules = self.find_container(&ContainerName::parse(MODULES_CONTAINER)?).await?;
+        let key = DocumentKey { container: modules.id, name: DocumentName::parse(name)? };
+        let was_read = self.reads.lock().documents.contains_key(&key);
+        let is_found = self.has_document(MODULES_CONTAINER, name).await?;
+        if !(is_found || was_read) {
+            self.reads.lock().documents.remove(&key);
+        }
+        Ok(is_found)
     }
 
     /// Also false if a shard does not answer soon, because the query may not need that one.
@@ -53,10 +62,6 @@ impl ClusterReader {
             .buffer_unordered(FAN_OUT_MAX)
             .collect()
             .await;
-        let is_empty = pages.into_iter().all(|page| page.is_ok_and(|page| page.documents.is_empty()));
-        if is_empty {
-            self.reads.lock().add_whole(&modules, prefix);
-        }
-        Ok(is_empty)
+        Ok(pages.into_iter().all(|page| page.is_ok_and(|page| page.documents.is_empty())))
     }
 }
