@@ -44,6 +44,13 @@ def test_a_marked_read_falls_back_after_every_node(driver: Driver, op: str) -> N
     assert len({received.node for received in nodes.received[:3]}) == 3
 
 
+def test_a_query_falls_back_if_no_node_reaches_the_timestamp_oracle(driver: Driver) -> None:
+    with ScriptedNodes({"query": ["CLOCK_UNAVAILABLE"] * 3 + ["minority"]}) as nodes:
+        driver.call("connect", connection=f"Host={','.join(nodes.addresses)}")
+        assert driver.call("query", query="1")["stale"]
+    assert consistencies(nodes) == ["strong", "strong", "strong", "stale"]
+
+
 def test_unreachable_nodes_do_not_prevent_the_fallback(driver: Driver) -> None:
     with ScriptedNodes(MINORITY) as nodes:
         nodes.stop(0)

@@ -42,7 +42,8 @@ internal sealed record Problem(string Code, string Detail, string? Help = null)
         Code is "NO_QUORUM" or "SHARD_UNAVAILABLE" or "CLOCK_UNAVAILABLE" or "CONTROL_UNAVAILABLE" or "READ_ONLY"
             or "FORMING";
 
-    public bool HasLostQuorum => Code == "NO_QUORUM" && !IsTransient;
+    /// <summary>A node reports the timestamp oracle as unavailable only after it has waited for an election.</summary>
+    public bool HasLostQuorum => Code == "CLOCK_UNAVAILABLE" || (Code == "NO_QUORUM" && !IsTransient);
 
     public bool NeedsConfirmation => Metadata.GetValueOrDefault("error_class") == "CONFIRMATION_REQUIRED";
 

@@ -140,7 +140,8 @@ def _is_transient(error: PhoenixmlError) -> bool:
 
 
 def _has_lost_quorum(error: PhoenixmlError) -> bool:
-    return error.code == "NO_QUORUM" and not _is_transient(error)
+    """A node reports the timestamp oracle as unavailable only after it has waited for an election there."""
+    return error.code == "CLOCK_UNAVAILABLE" or (error.code == "NO_QUORUM" and not _is_transient(error))
 
 
 class Backoff:

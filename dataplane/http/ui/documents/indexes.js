@@ -23,11 +23,11 @@ function withScope(definition, scope) {
 }
 
 /** @param {string} container @param {Index} index */
-function failureNotice(container, { name, failure = "" }) {
+function failureNotice(container, { name, failure = "", enforced }) {
   const rebuild = h("code", "", `phoenixmldb-cluster index rebuild ${container} ${name}`);
   return notice(
     "bad",
-    `The build of ${name} has failed, so it is only a local index`,
+    `The build of ${name} has failed, ${enforced ? "but it still rejects new duplicates" : "so it is only a local index"}`,
     h("p", "", capitalize(failure)),
     h("p", "", "Correct the documents. Then drop the index and create it again, or run ", rebuild, "."),
   );
@@ -77,7 +77,7 @@ export function showIndexes(container) {
         title: "Drop this index?",
         content: [
           h("p", "", "Queries that use ", h("strong", "", index.name), " may become slower."),
-          index.definition.endsWith(" unique") && index.state !== "failed" &&
+          index.definition.endsWith(" unique") && (index.state !== "failed" || index.enforced) &&
           h("p", "", "Duplicate values will no longer be rejected."),
         ],
         action: "Drop index",
@@ -87,7 +87,9 @@ export function showIndexes(container) {
     return [
       index.automatic ? `${index.name} (automatic)` : index.name,
       h("code", "", index.definition),
-      badge(index.state, TONES[index.state] ?? "warn"),
+      index.outdated && index.state === "complete"
+        ? badge("outdated", "warn")
+        : badge(index.state, TONES[index.state] ?? "warn"),
       mayChange && button(`Drop ${index.name}`, drop, { icon: "trash", kind: "quiet icon-only" }),
     ];
   }

@@ -119,7 +119,7 @@ export async function strongOrStale(read) {
   try {
     return await read("strong");
   } catch (error) {
-    if (!(error instanceof ApiError) || error.code !== "NO_QUORUM") throw error;
+    if (!(error instanceof ApiError) || !["NO_QUORUM", "CLOCK_UNAVAILABLE"].includes(error.code)) throw error;
     // An error has no place for the mark: a document that this node lacks may well exist.
     return await read("stale").catch(() => Promise.reject(error));
   }

@@ -64,8 +64,9 @@ public record Problem(
         return is("NO_QUORUM", "SHARD_UNAVAILABLE", "CLOCK_UNAVAILABLE", "CONTROL_UNAVAILABLE", "READ_ONLY", "FORMING");
     }
 
+    /** A node reports the timestamp oracle as unavailable only after it has waited for an election there. */
     boolean hasLostQuorum() {
-        return is("NO_QUORUM") && !isTransient();
+        return is("CLOCK_UNAVAILABLE") || is("NO_QUORUM") && !isTransient();
     }
 
     boolean reportsSilentPeers() {
