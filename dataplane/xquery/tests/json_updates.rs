@@ -119,7 +119,7 @@ fn replacing_a_value_stores_arrays_objects_and_booleans_as_such() {
 #[test]
 fn only_a_null_that_was_asked_for_is_stored() {
     let json = r#"{"a":1,"t":[]}"#;
-    for value in ["$m/b", "$m/b + 1", "map { 'k': 1 }?b", "(let $b := $m/b return $b)"] {
+    for value in ["$m/b", "$m/b + 1", "map { 'k': 1 }?b", "(let $b := $m/b return $b)", "$v"] {
         for update in [
             "~set($m, 'a', #)",
             "~set($m/a, [#])",
@@ -132,7 +132,7 @@ fn only_a_null_that_was_asked_for_is_stored() {
         }
     }
     for value in ["if ($m/b) then $m/b else ()", "parse-json('{\"k\":null}')?k", "function($x) { $x }(())", "$v"] {
-        let stored = run(json, &format!("~set($m, 'a', {value})"), Sequence::Empty).unwrap();
+        let stored = run(json, &format!("~set($m, 'a', {value})"), Sequence::Null).unwrap();
         assert_eq!(stored, r#"{"a":null,"t":[]}"#, "{value}");
     }
 }
