@@ -85,10 +85,10 @@ async fn begin_reports_start_and_deadline(client: &Client, cluster: &LocalCluste
     let after = put().await;
     let info = txn.info();
     assert!((before..after).contains(&info.start_timestamp), "{before} {info:?} {after}");
-    assert_eq!((info.isolation(), info.read_only, info.timeout_ms), (Isolation::Snapshot, false, 60_000));
+    assert_eq!((info.isolation(), info.read_only, info.timeout_ms), (Isolation::Serializable, false, 60_000));
     assert_eq!(Timestamp(info.deadline_timestamp), Timestamp(info.start_timestamp).plus_ms(60_000));
     for (args, isolation, open_ms) in
-        [(&[][..], "snapshot", 60_000), (&["--isolation", "serializable", "--open-for", "2m"], "serializable", 120_000)]
+        [(&[][..], "serializable", 60_000), (&["--isolation", "snapshot", "--open-for", "2m"], "snapshot", 120_000)]
     {
         let begun = ok(&cli(&cluster.endpoints(), &[&["txn", "begin", "--json"], args].concat()));
         let begun: Value = serde_json::from_str(&begun).unwrap();
@@ -101,7 +101,7 @@ async fn begin_reports_start_and_deadline(client: &Client, cluster: &LocalCluste
 /// A transaction sees its own writes. Others see them after the commit, and then all of them.
 async fn writes_are_seen_inside_at_once_and_outside_after_the_commit(client: &Client) {
     client.put_document("inventory", "i1.xml", "<item left='12'/>").await.unwrap();
-    let txn = client.begin(TransactionOptions::default()).await.unwrap();
+    let txn = begin(client, Isolation::Snapshot).await;
     txn.put("orders", "o1.xml", "<order item='i1'/>").await.unwrap();
     txn.put("inventory", "i1.xml", "<item left='11'/>").await.unwrap();
     assert_eq!(text(&txn, "inventory", "i1.xml").await, "<item left=\"11\"/>");

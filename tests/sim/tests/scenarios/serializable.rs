@@ -124,7 +124,7 @@ fn concurrent_updates_give_each_invoice_its_own_number() {
             for round in 0..3 {
                 // Names that a seed can reproduce.
                 let text = NEXT.replace("dbxml:uuid()", &format!("'i{client}-{round}'"));
-                let key = (client % 2 == 0).then(|| format!("{client} {round}"));
+                let key = client.is_multiple_of(2).then(|| format!("{client} {round}"));
                 match (client, round) {
                     (1, 0) => send(cluster, client, "POST /app/next", None, String::new()).await,
                     _ => send(cluster, client, "POST /v1/update", key, text).await,
