@@ -25,9 +25,10 @@ function withScope(definition, scope) {
 /** @param {string} container @param {Index} index */
 function failureNotice(container, { name, failure = "", enforced }) {
   const rebuild = h("code", "", `phoenixmldb-cluster index rebuild ${container} ${name}`);
+  const effect = enforced ? "but it still rejects new duplicates" : "so it is only a local index";
   return notice(
     "bad",
-    `The build of ${name} has failed, ${enforced ? "but it still rejects new duplicates" : "so it is only a local index"}`,
+    `The build of ${name} has failed, ${effect}`,
     h("p", "", capitalize(failure)),
     h("p", "", "Correct the documents. Then drop the index and create it again, or run ", rebuild, "."),
   );
