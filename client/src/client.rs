@@ -200,21 +200,6 @@ impl Client {
         self.attempt_erased(preferred, Effect::None, None, call).await
     }
 
-    /// Like [`Client::run_preferring`]. Begins the fallback once no node that responds has a quorum.
-    pub(crate) async fn run_with_fallback<T, F, Fut>(
-        &self,
-        preferred: Option<&str>,
-        fallback: Option<&Fallback>,
-        call: F,
-    ) -> Result<(T, String), ClientError>
-    where
-        T: Send + 'static,
-        F: Fn(Channel) -> Fut + Send + Sync,
-        Fut: Future<Output = Result<T, tonic::Status>> + Send,
-    {
-        self.attempt_erased(preferred, Effect::None, fallback, call).await
-    }
-
     /// Like [`Client::run`], for a write with a number.
     ///
     /// Refusal: `OUTCOME_UNKNOWN`, when an earlier attempt may have been applied, and the last answer does not tell.
@@ -264,7 +249,7 @@ impl Client {
 
     /// Like [`Client::attempt`], with the types of the call erased. Otherwise the retry loop would be compiled once per
     /// RPC, in every crate that awaits one. Uploads cannot use this, because their readers need not be `Send`.
-    async fn attempt_erased<T, F, Fut>(
+    pub(crate) async fn attempt_erased<T, F, Fut>(
         &self,
         preferred: Option<&str>,
         effect: Effect,

@@ -1,6 +1,7 @@
 //! Runs a read at the consistency that its caller has asked for.
 
 use crate::fallback::Fallback;
+use crate::history::Effect;
 use crate::sign_in::Channel;
 use crate::{Client, ClientError};
 use phoenixmldb_proto::v1::Consistency;
@@ -25,7 +26,7 @@ impl Client {
             call(channel, if is_stale { Consistency::Stale } else { Consistency::Strong })
         };
         let allowed = (consistency == Consistency::Unspecified).then_some(&fallback);
-        let ended = self.run_with_fallback(preferred, allowed, send).await;
+        let ended = self.attempt_erased(preferred, Effect::None, allowed, send).await;
         ended.map_err(|failure| fallback.reported(failure))
     }
 }
