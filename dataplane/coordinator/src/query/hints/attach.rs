@@ -89,7 +89,6 @@ impl QueryRun<'_> {
             default_container: request.default_container.clone(),
             namespaces: self.compiled.namespaces.bindings.clone(),
             strings: strings.collect(),
-
             has_collation: request.collation.is_some(),
         };
         // The answer still has to reach the client before its deadline.

@@ -26,9 +26,7 @@ pub(super) enum Kind {
     /// With the default element namespace that would help, if any.
     Namespace(String),
     PositionZero,
-
     JsonCounted,
-
     StringOrder,
     /// Only explains an error. With a query for the URI of a document that has such a value.
     NotNumeric(String),
@@ -60,9 +58,7 @@ impl Finding {
         let code = match self.kind {
             Kind::NoMatch { .. } | Kind::PositionZero => "NO_MATCH",
             Kind::Namespace(_) => "NAMESPACE",
-
             Kind::JsonCounted => "JSON_COUNTED",
-
             Kind::StringOrder => "STRING_ORDER",
             Kind::NotNumeric(_) | Kind::SequenceInMap => return None,
         };
@@ -74,7 +70,6 @@ impl Finding {
     fn may_cause(&self, code: &str, cause: Option<&Cause>) -> bool {
         match self.kind {
             Kind::NoMatch { .. } | Kind::Namespace(_) | Kind::PositionZero => code == "XUDY0027",
-
             Kind::NotNumeric(_) => code == "FORG0001" && cause == Some(&Cause::NotANumber),
             Kind::SequenceInMap => code == "SERE0023" || cause == Some(&Cause::UnserializableMap),
             Kind::JsonCounted | Kind::StringOrder => false,

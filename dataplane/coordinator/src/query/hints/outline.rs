@@ -33,7 +33,6 @@ pub(super) struct Counts {
     pub(super) arrays: u64,
     pub(super) objects: u64,
     pub(super) numbers: u64,
-
     pub(super) empty: u64,
 }
 
@@ -49,7 +48,6 @@ pub(super) struct Path {
     pub(super) is_attribute: bool,
     pub(super) is_json: bool,
     pub(super) repeats: bool,
-
     /// Its numbers have another order as text.
     pub(super) sorts_differently: bool,
     /// It may have children that are not listed.
@@ -72,7 +70,6 @@ fn counts(path: &PathDescription) -> Counts {
         arrays: of("array"),
         objects: of("object"),
         numbers: of("integer") + of("number"),
-
         empty: of("empty"),
     }
 }
@@ -101,7 +98,6 @@ impl Outline {
                 is_attribute: described.is_attribute,
                 is_json: paths[parent].is_json || counts.arrays + counts.objects > 0,
                 repeats: described.max_per_parent > 1,
-
                 sorts_differently: described.range.as_ref().is_some_and(sorts_differently),
                 is_open: described.is_truncated,
                 local: described.name,
@@ -181,7 +177,6 @@ pub(super) struct Nodes<'a> {
     pub(super) outline: &'a Outline,
     /// Every node is on one of these paths. There is at least one.
     pub(super) paths: Vec<usize>,
-
     /// A condition may have excluded some nodes of the paths.
     pub(super) is_filtered: bool,
     pub(super) is_several: bool,

@@ -20,7 +20,6 @@ pub(super) struct Subject {
     pub(super) namespaces: Vec<(Str, Str)>,
     /// The external variables that are one string.
     pub(super) strings: Vec<(Str, Str)>,
-
     pub(super) has_collation: bool,
 }
 

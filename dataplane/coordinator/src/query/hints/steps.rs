@@ -27,7 +27,6 @@ impl<'a> Walk<'a> {
             return None;
         }
         let is_attribute = step.axis == Axis::Attribute;
-
         let candidates = from.outline.axis(step.axis, &from.paths)?;
         self.steps += candidates.len();
         let (local, uri, has_prefix) = match &step.test {
@@ -96,7 +95,6 @@ impl<'a> Walk<'a> {
                 source,
                 outline,
                 paths: vec![DOCUMENT],
-
                 // The outline of a document includes those whose names begin with its name.
                 is_filtered: is_document && outline.documents > 1,
                 is_several: !is_document,

@@ -71,7 +71,6 @@ impl<'a> Walk<'a> {
         match string {
             _ if name.qualifier != Qualifier::None => Value::Unknown,
             Some((_, text)) => Value::String(text.clone()),
-
             None => Value::Unknown,
         }
     }
@@ -152,7 +151,6 @@ impl<'a> Walk<'a> {
             }
             ExprKind::DirectElement(element) => self.element(element, context),
             ExprKind::Map(entries) => entries.iter().for_each(|(key, value)| self.entry(key, value, context)),
-
             ExprKind::Delete(target) => drop(self.optional_if(true, |walk| walk.value(target, context))),
             _ => return self.other(expr, context),
         }
