@@ -50,7 +50,7 @@ fn fragments() -> Vec<String> {
     all.push(distinct("$D/map/v"));
     all.push(groups("$D/map[not(v/_)]", "$o/v", "count($o)"));
     all.push(groups("$D/map", "$o/k", "sum($o/v)"));
-    for key in ["$m/v", "$m/v[1]", "string($m/v)", "number($m/v)"] {
+    for key in ["$m/v", "$m/v[1]", "string($m/v)", "number($m/v)", "xs:decimal($m/v)"] {
         for modifiers in ["", "descending", "empty greatest"] {
             all.push(first(2, "for $m in $D/map", &[(key, modifiers)], "string($m/k)"));
         }
@@ -65,7 +65,7 @@ fn replica(indexes: &[&str], values: &[&str]) -> Replica {
 
 #[test]
 fn every_access_path_finds_the_items_of_arrays_and_the_values_of_booleans() {
-    let cases: [(&[&str], &str, Result<&str, &str>); 9] = [
+    let cases: [(&[&str], &str, Result<&str, &str>); 15] = [
         (&["[4,5]", "[]", "1"], "sum($D/map/v)", Ok("10")),
         (&["[1,2]", "[11]", "9"], "count($D/map[v > 10])", Ok("1")),
         (&["[0,9]", "3", "[9]"], "count($D/map/v[. > 1 and . < 8])", Ok("2")),
@@ -75,6 +75,12 @@ fn every_access_path_finds_the_items_of_arrays_and_the_values_of_booleans() {
         (&["24.90", "150"], "count($D/map[v > xs:untypedAtomic('100')])", Ok("1")),
         (&["24.90", "150"], "count($D/map[v = xs:untypedAtomic('24.9')])", Ok("1")),
         (&[r#"{"w":"a"}"#, r#""b""#], "count($D/map[v = 'b'])", Err("FOTY0012")),
+        (&["1e1", "10.0", "9", "11e-1"], "count($D/map[xs:decimal(v) = 10])", Ok("2")),
+        (&["1e1", "10.0", "9"], "count($D/map[xs:integer(v) > 9])", Ok("2")),
+        (&["1e-400", "1e400", "0e9"], "count($D/map[xs:decimal(v) > 0])", Ok("2")),
+        (&["1e-1", "2e-1", "1"], "sum($D/map/xs:decimal(v))", Ok("1.3")),
+        (&["2", "1e1", "9"], "max($D/map/xs:decimal(v))", Ok("10")),
+        (&["2", "\"1e1\""], "sum($D/map/xs:decimal(v))", Err("FORG0001")),
     ];
     for (values, fragment, expected) in cases {
         let expected = expected.map(str::to_owned).map_err(str::to_owned);

@@ -115,7 +115,7 @@ pub const MESSAGE_BYTES_MAX: usize = 1_024;
 /// be many times their size.
 pub const INDENTED_LEVELS_MAX: usize = 64;
 
-/// Largest exponent of a JSON number whose digits a variable keeps, in powers of ten. It exceeds the range of doubles,
+/// Largest exponent of a JSON number that can become a decimal, in powers of ten. It exceeds the range of doubles,
 /// and prevents a short text from becoming a huge decimal.
 pub const JSON_EXPONENT_MAX: u32 = 400;
 

@@ -5,7 +5,7 @@ use super::dates::{MomentKind, Unreadable};
 use super::{Atomic, AtomicType, Decimal, Duration, Integer, Moment, NotDecimal, json_number};
 use crate::Str;
 use crate::error::{Cause, Error, Result, fail, quoted};
-use crate::limits::NUMBER_DIGITS_MAX;
+use crate::limits::{JSON_EXPONENT_MAX, NUMBER_DIGITS_MAX};
 use crate::names::{QName, is_name_char, is_name_start, is_ncname};
 use std::sync::Arc;
 
@@ -20,6 +20,9 @@ impl Atomic {
         if let Self::JsonNumber(text) = self {
             return match target {
                 T::Numeric => Ok(json_number::value(text)),
+                _ if matches!(target.primitive(), T::Decimal | T::Integer) && text.contains(['.', 'e', 'E']) => {
+                    from_json_number(text, target)
+                }
                 _ => Self::Untyped(text.clone()).cast_as(target, namespaces),
             };
         }
@@ -176,6 +179,29 @@ fn from_double(value: f64, target: AtomicType) -> Result<Atomic> {
         Decimal::from_f64(value).map(Atomic::Decimal)
     };
     exact.ok_or_else(|| fail("FOCA0002", format!("{value} cannot be cast to {target}")))
+}
+
+/// Casts a JSON number to a decimal or integer type by its value, whatever its spelling. A fraction is never cut off.
+fn from_json_number(text: &str, target: AtomicType) -> Result<Atomic> {
+    let is_integer = target.primitive() == AtomicType::Integer;
+    let value = json_number::exact(text).map_err(|why| {
+        let code = match why {
+            NotDecimal::TooLarge if is_integer => "FOCA0003",
+            NotDecimal::TooLarge => "FOCA0001",
+            NotDecimal::TooPrecise if !is_integer => "FOCA0006",
+            NotDecimal::TooPrecise | NotDecimal::Form => return wrong(text, target),
+        };
+        let limits = format!("an exponent of ±{JSON_EXPONENT_MAX} and {NUMBER_DIGITS_MAX} digits");
+        fail(code, format!("{} exceeds the limits of {target}, {limits}; use xs:double instead", quoted(text)))
+    })?;
+    if !is_integer {
+        return Ok(Atomic::Decimal(value));
+    }
+    let whole = value.trunc();
+    if Decimal::from(&whole) != value {
+        return Err(wrong(text, target));
+    }
+    restrict(Atomic::Integer(whole, AtomicType::Integer), target)
 }
 
 fn is_space(c: char) -> bool {
@@ -471,6 +497,36 @@ mod tests {
         check("en-US", AtomicType::Language, Ok("en-US"));
         check("p:a", AtomicType::QName, Err("FONS0004"));
         check("2000-01-01T00:00:00", AtomicType::DateTimeStamp, Err("FORG0001"));
+    }
+
+    #[test]
+    fn json_numbers_are_cast_by_value_whatever_their_spelling() {
+        use AtomicType as T;
+        let cast = |text: &str, target| match Atomic::JsonNumber(text.into()).cast_as(target, &|_| None) {
+            Ok(value) => {
+                assert_eq!(value.type_of(), target, "{text}");
+                value.to_str().to_string()
+            }
+            Err(error) => error.code.local.to_string(),
+        };
+        for (text, decimal, integer) in [
+            ("1e1", "10", "10"),
+            ("-1.50E+02", "-150", "-150"),
+            ("2500e-2", "25", "25"),
+            ("10.0", "10", "10"),
+            ("-0e99999999999", "0", "0"),
+            ("15e-1", "1.5", "FORG0001"),
+            ("1.5", "1.5", "FORG0001"),
+            ("0.12345678901234567890123456789e1", "1.2345678901234567890123456789", "FORG0001"),
+            ("1e401", "FOCA0001", "FOCA0003"),
+            ("1e99999999999", "FOCA0001", "FOCA0003"),
+            ("1e-401", "FOCA0006", "FORG0001"),
+        ] {
+            assert_eq!([cast(text, T::Decimal), cast(text, T::Integer)], [decimal, integer], "{text}");
+        }
+        assert_eq!(cast("1e400", T::Integer), format!("1{}", "0".repeat(400)));
+        assert_eq!(cast("1e-400", T::Decimal), format!("0.{}1", "0".repeat(399)));
+        assert_eq!([cast("1e2", T::Byte), cast("1e3", T::Byte)], ["100", "FORG0001"]);
     }
 
     #[test]

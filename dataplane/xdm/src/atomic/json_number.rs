@@ -5,8 +5,7 @@
 //!
 //! The numbers of JSON that is passed to a query are numeric from the start: see [`typed`].
 
-use super::arithmetic::{Op, apply};
-use super::{Atomic, AtomicType, Decimal, parse_double, parse_number};
+use super::{Atomic, AtomicType, Decimal, NotDecimal, parse_double, parse_number};
 use crate::Str;
 use crate::limits::JSON_EXPONENT_MAX;
 
@@ -93,18 +92,32 @@ pub fn double_unless_rounded(text: &str) -> Atomic {
     if is_rounded { typed(text) } else { Atomic::Double(double) }
 }
 
+/// The exact value of a number. Error: its exponent exceeds [`JSON_EXPONENT_MAX`], or it has too many digits.
+pub(super) fn exact(text: &str) -> Result<Decimal, NotDecimal> {
+    let Some((mantissa, exponent)) = text.split_once(['e', 'E']) else { return Decimal::parse(text) };
+    let mantissa = Decimal::parse(mantissa)?;
+    if mantissa.is_zero() {
+        return Ok(mantissa);
+    }
+    let is_negative = exponent.starts_with('-');
+    let exceeded = || if is_negative { NotDecimal::TooPrecise } else { NotDecimal::TooLarge };
+    let places = exponent.parse().map(i32::unsigned_abs).ok().filter(|places| *places <= JSON_EXPONENT_MAX);
+    let places = places.ok_or_else(exceeded)?;
+    let power = if is_negative {
+        Decimal::new(1, places)
+    } else {
+        Decimal::parse(&format!("1{}", "0".repeat(places as usize)))?
+    };
+    mantissa.checked_mul(&power).ok_or_else(exceeded)
+}
+
 /// The exact value of a number with an exponent, if the shortest spelling of its double has another value.
 fn beyond_double(text: &str, double: f64) -> Option<Decimal> {
-    let (mantissa, exponent) = text.split_once(['e', 'E'])?;
+    let (mantissa, _) = text.split_once(['e', 'E'])?;
     if mantissa.len() <= DOUBLE_DIGITS_MAX && double.is_normal() {
         return None;
     }
-    let exponent = exponent.parse::<i32>().ok().filter(|exponent| exponent.unsigned_abs() <= JSON_EXPONENT_MAX)?;
-    let power = Atomic::Decimal(Decimal::new(1, exponent.unsigned_abs()));
-    let op = if exponent < 0 { Op::Multiply } else { Op::Div };
-    let Atomic::Decimal(exact) = apply(op, &Atomic::Decimal(Decimal::parse(mantissa).ok()?), &power, 0).ok()? else {
-        return None;
-    };
+    let exact = exact(text).ok()?;
     (Decimal::parse(&double.to_string()).as_ref() != Ok(&exact)).then_some(exact)
 }
 
