@@ -48,11 +48,6 @@ impl Selection<'_> {
         name.as_str().starts_with(&self.request.folder)
     }
 
-    /// Whether the fragment can ask for the times or the metadata of a version, which are not final before its commit.
-    fn may_read_metadata(&self) -> bool {
-        ["metadata", "function-lookup"].iter().any(|function| self.request.query.contains(function))
-    }
-
     fn evaluate(&self, tree: &Arc<Tree>) -> Contribution {
         let mut context = DynamicContext::new(self.request.current, Arc::new(NoResolver));
         let variables = self.request.variables.iter();
@@ -246,7 +241,8 @@ impl<'a> Validator<'a> {
                 return Ok(Contribution::Nothing);
             }
         }
-        if !version.is_committed() && selection.may_read_metadata() {
+        // The times and the metadata of a version are not final before its commit.
+        if !version.is_committed() && selection.plan.may_read_metadata {
             return Ok(Contribution::Unknown);
         }
         let tree = match tree {

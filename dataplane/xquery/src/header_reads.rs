@@ -1,7 +1,8 @@
 //! Finds the request headers that a program can read.
 
-use crate::compile::expressions::each_plan;
-use crate::compile::plan::{FunctionRef, Op, Plan, Program};
+use crate::compile::expressions::each_builtin;
+use crate::compile::plan::{Op, Plan, Program};
+use crate::functions::signature::FunctionEntry;
 use crate::web::REQUEST_NAMESPACE;
 use std::collections::BTreeSet;
 
@@ -24,27 +25,17 @@ fn literal(plan: &Plan) -> Option<String> {
 impl HeaderReads {
     pub(crate) fn of(program: &Program) -> Self {
         let mut reads = Self::default();
-        let functions = program.functions.iter().filter_map(|function| function.body.as_ref());
-        let globals = program.globals.iter().filter_map(|global| global.value.as_ref());
-        let values = globals.chain(program.context_item.iter().filter_map(|item| item.value.as_ref()));
-        for body in functions.chain(values.map(|(value, _)| value)).chain([&program.body]) {
-            each_plan(body, &mut |plan| reads.add(plan));
-        }
+        each_builtin(program, &mut |entry, argument| reads.add(entry, argument));
         reads
     }
 
-    fn add(&mut self, plan: &Plan) {
-        let (entry, argument) = match &plan.op {
-            Op::CallBuiltin(builtin, arguments, _) => (builtin.entry, arguments.first()),
-            Op::FunctionRef(FunctionRef::Builtin(builtin, ..)) => (builtin.entry, None),
-            _ => return,
-        };
+    fn add(&mut self, entry: &FunctionEntry, argument: Option<&Plan>) {
         self.calls_request |= entry.namespace == REQUEST_NAMESPACE;
         if entry.namespace == REQUEST_NAMESPACE && matches!(entry.local, "header" | "header-names") {
             let name = argument.and_then(literal);
             self.is_open_ended |= name.is_none();
             self.named.extend(name.map(|name| name.to_ascii_lowercase()));
         }
-        self.is_open_ended |= matches!(entry.local, "function-lookup" | "load-xquery-module" | "transform");
+        self.is_open_ended |= entry.can_call_any_function();
     }
 }

@@ -74,10 +74,14 @@ impl Replicas {
     ) -> Result<(), TransportError> {
         let in_flight = self.in_flight(shard);
         self.while_committing(shard, group, in_flight.wait_unheld_decided(request.commit_ts)).await?;
-        for held in in_flight.held_until(request.commit_ts).iter().filter(|held| held.start_ts != request.txn.start_ts)
-        {
-            // A new leader may not have applied the versions that the transaction has read.
+        let all_held = in_flight.held_until(request.commit_ts);
+        let mut others = all_held.iter().filter(|held| held.start_ts != request.txn.start_ts).peekable();
+        if others.peek().is_some() {
+            // A new leader may not have applied the versions that the transaction has read. They were all committed before this
+            // call, so one barrier serves every comparison.
             group.read_barrier().await.map_err(|error| self.group_error(group, &error))?;
+        }
+        for held in others {
             if self.may_change_reads(shard, request, &held.intents) {
                 self.while_committing(shard, group, in_flight.wait_commit_decided(held.start_ts)).await?;
             }

@@ -1,9 +1,10 @@
 //! Small questions about plans, and small changes to them.
 
 use super::operators::{Access, Scan, Test};
-use super::plan::{Clause, FunctionRef, Key, Op, Plan, Predicate, Slot, Step, Update};
+use super::plan::{Clause, FunctionRef, Key, Op, Plan, Predicate, Program, Slot, Step, Update};
 use super::{Scope, builtins, children, children_mut};
 use crate::context::{FN_NAMESPACE, StaticContext};
+use crate::functions::signature::FunctionEntry;
 use crate::stack::deeper;
 use phoenixmldb_xdm::{Atomic, QName, Sequence};
 use std::sync::Arc;
@@ -70,6 +71,20 @@ pub(crate) fn each_plan(plan: &Plan, visit: &mut dyn FnMut(&Plan)) {
         function.body.iter().for_each(|body| deeper(|| each_plan(body, visit)));
     }
     children(&plan.op, &mut |child, _| deeper(|| each_plan(child, visit)));
+}
+
+/// Visits the calls of built-in functions in all parts of a program, each with its first argument, and the references to them.
+pub(crate) fn each_builtin(program: &Program, visit: &mut dyn FnMut(&FunctionEntry, Option<&Plan>)) {
+    let functions = program.functions.iter().filter_map(|function| function.body.as_ref());
+    let globals = program.globals.iter().filter_map(|global| global.value.as_ref());
+    let values = globals.chain(program.context_item.iter().filter_map(|item| item.value.as_ref()));
+    for body in functions.chain(values.map(|(value, _)| value)).chain([&program.body]) {
+        each_plan(body, &mut |plan| match &plan.op {
+            Op::CallBuiltin(builtin, arguments, _) => visit(builtin.entry, arguments.first()),
+            Op::FunctionRef(FunctionRef::Builtin(builtin, ..)) => visit(builtin.entry, None),
+            _ => {}
+        });
+    }
 }
 
 /// Visits a plan and everything in it that is in the same frame, operands first.

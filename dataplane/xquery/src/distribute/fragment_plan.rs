@@ -11,7 +11,8 @@ use super::reduction::{Reduction, reduction};
 use super::requirements::Requirements;
 use super::text_search::{TextSearch, text_search};
 use super::value_order::{ValueOrder, value_order};
-use crate::compile::plan::Op;
+use crate::compile::expressions::each_builtin;
+use crate::compile::plan::{Op, Program};
 use crate::fault::guarded;
 use crate::stack::for_tree;
 use phoenixmldb_xdm::QName;
@@ -41,7 +42,17 @@ pub struct FragmentPlan {
     pub without_indexes: bool,
     /// Whether the body is only the documents variable, so that it selects every document.
     pub selects_all: bool,
+    /// Whether it can ask for the times or the metadata of a document.
+    pub may_read_metadata: bool,
     requirements: Option<Requirements>,
+}
+
+fn may_read_metadata(program: &Program) -> bool {
+    let mut found = false;
+    each_builtin(program, &mut |entry, _| {
+        found |= matches!(entry.local, "metadata" | "doc-metadata") || entry.can_call_any_function();
+    });
+    found
 }
 
 impl FragmentPlan {
@@ -68,6 +79,7 @@ impl FragmentPlan {
             requirements: indexed.map(|compiled| Requirements::of(compiled, is_partial)),
             without_indexes,
             selects_all: matches!(body.op, Op::Local(slot) if slot == compiled.documents),
+            may_read_metadata: may_read_metadata(&compiled.program),
             reduction,
             query: compiled.optimized(),
         }
@@ -79,5 +91,26 @@ impl FragmentPlan {
     pub fn conditions(&self, variables: &[(QName, Vec<Atomic>)], current: Moment) -> Vec<Condition> {
         let requirements = self.requirements.as_ref();
         requirements.map(|all| conditions(all, &self.query, variables, current)).unwrap_or_default()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::analyzed;
+
+    #[test]
+    fn only_functions_read_metadata_not_names_or_strings() {
+        for (fragment, expected) in [
+            ("$D/a[metadata = 'function-lookup'] (: metadata :)", false),
+            ("$D/a[dbxml:metadata('k') = 1]", true),
+            ("$D ! doc-metadata(., 'k')", true),
+            ("$D ! dbxml:metadata#2(., 'k')", true),
+            ("$D ! function($d) { dbxml:metadata($d) }(.)", true),
+            ("declare function local:f($d) { dbxml:metadata($d) }; $D ! local:f(.)", true),
+            ("$D ! function-lookup(xs:QName(name(*)), 1)(.)", true),
+            ("$D ! transform(map { 'source-node': ., 'stylesheet-node': . })?output", true),
+        ] {
+            assert_eq!(analyzed(fragment).may_read_metadata, expected, "{fragment}");
+        }
     }
 }

@@ -113,6 +113,11 @@ impl FunctionEntry {
         self.dependencies & 1 << on as u8 != 0
     }
 
+    /// Whether it looks up functions or loads code, which the analysis of a program cannot follow.
+    pub(crate) fn can_call_any_function(&self) -> bool {
+        matches!(self.local, "function-lookup" | "load-xquery-module" | "transform")
+    }
+
     /// Says that a call can give pending updates.
     #[must_use]
     pub const fn updating(mut self) -> Self {
