@@ -19,7 +19,7 @@ pub fn count(number: u64) -> String {
 /// `1 node`, `3 nodes`
 #[must_use]
 pub fn plural(count: usize, what: &str) -> String {
-    if count == 1 { format!("1 {what}") } else { format!("{count} {what}s") }
+    phoenixmldb_types::units::counted(count as u64, what)
 }
 
 /// `999`, `1.2k`, `98k`, `4.0M`: at most five columns.

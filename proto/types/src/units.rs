@@ -105,6 +105,12 @@ pub fn period_text(period_ms: u64) -> String {
     }
 }
 
+/// A count with its noun, such as `1 node` or `3 nodes`.
+#[must_use]
+pub fn counted(count: u64, noun: &str) -> String {
+    format!("{count} {noun}{}", if count == 1 { "" } else { "s" })
+}
+
 /// Parses a size into bytes, which is also the unit of a plain number.
 pub fn size_bytes(text: &str) -> Result<u64, String> {
     text.trim().parse::<ByteSize>().map(|size| size.as_u64()).map_err(|_| EXPECTED_SIZE.to_owned())

@@ -9,6 +9,7 @@ use phoenixmldb_access::Call;
 use phoenixmldb_protocol::error::CoordinatorError;
 use phoenixmldb_protocol::transport::{Position, ShardChangesRequest, Version};
 use phoenixmldb_shard::limits::HISTORY_MS;
+use phoenixmldb_types::units::counted;
 use phoenixmldb_types::{MapContainer, RetentionChange, Timestamp, boxed};
 use std::time::Duration;
 use tokio::time::{Instant, sleep, timeout_at};
@@ -23,12 +24,12 @@ struct Losses {
 impl Losses {
     /// `None` if nothing is lost.
     fn consequence(&self, noun: &str) -> Option<String> {
-        let plural = if self.count == 1 { "" } else { "s" };
+        let lost = counted(self.count as u64, noun);
         match (self.count, self.is_complete) {
             (0, true) => None,
             (0, false) => Some(format!("may delete {noun}s (there are too many to check)")),
-            (count, true) => Some(format!("deletes {count} {noun}{plural}")),
-            (count, false) => Some(format!("deletes at least {count} {noun}{plural}")),
+            (_, true) => Some(format!("deletes {lost}")),
+            (_, false) => Some(format!("deletes at least {lost}")),
         }
     }
 }

@@ -15,6 +15,7 @@ use phoenixmldb_protocol::time::utc;
 use phoenixmldb_protocol::transport::{FragmentSummary, Output, Read};
 use phoenixmldb_protocol::uris::document_uri;
 use phoenixmldb_types::migrations::OUTDATED;
+use phoenixmldb_types::units::counted;
 use phoenixmldb_types::xquery_module::MODULES_CONTAINER;
 use phoenixmldb_xdm::limits::INDENTED_LEVELS_MAX;
 use phoenixmldb_xdm::{QName, QueryBudget};
@@ -43,10 +44,6 @@ fn print(out: &mut Vec<String>, line: &PlanLine, more_details: Vec<String>) {
     out.push(format!("{indent}{}", line.text.replace(&document_uri(MODULES_CONTAINER, ""), "")));
     let details = line.operator.iter().flat_map(|operator| operator.details.iter().cloned()).chain(more_details);
     out.extend(details.map(|detail| format!("{indent}  | {}", detail.replace('\n', " "))));
-}
-
-fn counted(count: u64, noun: &str) -> String {
-    format!("{count} {noun}{}", if count == 1 { "" } else { "s" })
 }
 
 fn access_paths<'s>(summaries: impl Iterator<Item = &'s FragmentSummary>) -> String {

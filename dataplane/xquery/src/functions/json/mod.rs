@@ -50,16 +50,34 @@ fn flag(options: &Map, name: &str) -> Result<Option<bool>> {
     }
 }
 
-/// `is_stored`: the text is that of a document in a database.
-fn options(ctx: &CallContext<'_>, args: &Args, duplicates: &[&str], is_stored: bool) -> Result<Options> {
-    let default = if duplicates.contains(&"retain") { "retain" } else { "use-first" };
+/// The function that parses the JSON.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Parsing {
+    /// `parse-json`, or `json-doc` outside a database.
+    Items,
+    /// `json-doc` in a database.
+    StoredItems,
+    /// `json-to-xml`.
+    Xml,
+}
+
+fn options(ctx: &CallContext<'_>, args: &Args, parsing: Parsing) -> Result<Options> {
+    let (duplicates, default) = match parsing {
+        Parsing::Items | Parsing::StoredItems => (&["reject", "use-first", "use-last"], "use-first"),
+        Parsing::Xml => (&["reject", "use-first", "retain"], "retain"),
+    };
     let mut found = Options {
         escape: false,
         duplicates: default.to_owned(),
         fallback: None,
-        number: if is_stored { json_number::typed } else { json_number::double_unless_rounded },
-        // An update would store the replacement. The attributes of `json-to-xml` cannot hold such characters.
-        keeps_controls: is_stored || ctx.evaluator.program.updating && !duplicates.contains(&"retain"),
+        number: if parsing == Parsing::StoredItems { json_number::typed } else { json_number::double_unless_rounded },
+        keeps_controls: match parsing {
+            // An update would store the replacement.
+            Parsing::Items => ctx.evaluator.program.updating,
+            Parsing::StoredItems => true,
+            // Attributes cannot hold such characters.
+            Parsing::Xml => false,
+        },
     };
     if args.count() < 2 {
         return Ok(found);
@@ -68,7 +86,7 @@ fn options(ctx: &CallContext<'_>, args: &Args, duplicates: &[&str], is_stored: b
     // This option allows deviations from the JSON grammar. None are supported.
     flag(&map, "liberal")?;
     found.escape = flag(&map, "escape")?.unwrap_or(false);
-    let is_validated = duplicates.contains(&"retain") && flag(&map, "validate")?.unwrap_or(false);
+    let is_validated = parsing == Parsing::Xml && flag(&map, "validate")?.unwrap_or(false);
     if is_validated {
         return Err(fail("FOJS0004", "schema validation is not supported"));
     }
@@ -199,14 +217,15 @@ fn to_items(ctx: &mut CallContext<'_>, text: &str, options: &Options) -> Result<
 
 fn parse_json(ctx: &mut CallContext<'_>, args: Vec<Sequence>) -> Result<Sequence> {
     let args = Args::new(args);
-    let options = options(ctx, &args, &["reject", "use-first", "use-last"], false)?;
+    let options = options(ctx, &args, Parsing::Items)?;
     let Some(text) = args.text(0)? else { return Ok(Sequence::Empty) };
     to_items(ctx, &text, &options)
 }
 
 fn json_doc(ctx: &mut CallContext<'_>, args: Vec<Sequence>) -> Result<Sequence> {
     let args = Args::new(args);
-    let options = options(ctx, &args, &["reject", "use-first", "use-last"], ctx.dynamic().resolver.is_database())?;
+    let parsing = if ctx.dynamic().resolver.is_database() { Parsing::StoredItems } else { Parsing::Items };
+    let options = options(ctx, &args, parsing)?;
     let Some(href) = args.text(0)? else { return Ok(Sequence::Empty) };
     let text = raw_text_at(ctx, &href, None)?;
     to_items(ctx, &text, &options)

@@ -1,7 +1,7 @@
 //! `fn:json-to-xml`: converts JSON to elements of the namespace `fn` (F&O 3.1 §17.4.2).
 
 use super::reader::{Event, Reader, Text};
-use super::{duplicate, options, string};
+use super::{Parsing, duplicate, options, string};
 use crate::context::FN_NAMESPACE;
 use crate::eval::CallContext;
 use crate::functions::args::Args;
@@ -20,7 +20,7 @@ fn sink_error(error: SinkError) -> Box<Error> {
 
 pub(super) fn json_to_xml(ctx: &mut CallContext<'_>, args: Vec<Sequence>) -> Result<Sequence> {
     let args = Args::new(args);
-    let options = options(ctx, &args, &["reject", "use-first", "retain"], false)?;
+    let options = options(ctx, &args, Parsing::Xml)?;
     let Some(text) = args.text(0)? else { return Ok(Sequence::Empty) };
     let held = ctx.evaluator.dynamic.budget.held_bytes();
     let mut reader = Reader::new(&text);
