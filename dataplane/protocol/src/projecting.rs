@@ -5,10 +5,10 @@ use phoenixmldb_store::projector::Kept;
 use phoenixmldb_xdm::{EventSink, QName, SinkError, TreeBuilder};
 use phoenixmldb_xquery::distribute::projection::Parts;
 
-/// What a reader of these parts needs of blocks, at the beginning of a document.
+/// What a reader of these parts needs of blocks, at the beginning of an XML or a JSON document.
 #[must_use]
-pub fn wanted_names(parts: &Parts) -> WantedNames {
-    let contents = parts.contents_of(true);
+pub fn wanted_names(parts: &Parts, is_json: bool) -> WantedNames {
+    let contents = parts.contents_of(is_json);
     let names = parts.places.iter().chain(&contents).chain(&parts.attributes).map(name_hash).collect();
     WantedNames { names, contents: contents.iter().map(name_hash).collect(), inside: 0 }
 }
@@ -92,18 +92,14 @@ mod tests {
 
     /// The tree with these parts, made of stand-ins wherever they are allowed.
     fn projection(document: &EncodedDocument, parts: &Parts) -> Arc<Tree> {
-        let (mut tree, mut wanted) = (TreeBuilder::default(), wanted_names(parts));
+        let (mut tree, mut wanted) = (TreeBuilder::default(), wanted_names(parts, false));
         tree.start_document().unwrap();
         let mut projector = Projector::new(|name| kept_of(parts, name)).with_namespaces();
         for block in &document.blocks {
             let outline = Outline::of(block).unwrap();
             projector.block(wanted.stand_in(&outline).unwrap_or(block), &mut Grafting(&mut tree)).unwrap();
             wanted.pass(&outline);
-            // Only JSON needs the content of conditions, which an outline cannot know.
-            assert!(
-                wanted.inside == projector.inside()
-                    || !parts.conditions.is_empty() && wanted.inside > projector.inside()
-            );
+            assert_eq!(wanted.inside, projector.inside());
         }
         tree.end_document().unwrap();
         tree.finish()

@@ -29,6 +29,8 @@ pub struct Outline {
     ended: u32,
     /// The elements that it leaves open, the outermost first.
     begun: Vec<u64>,
+    /// A JSON document begins in the block.
+    begins_json: bool,
     /// `None`: it would be no shorter than the block.
     stand_in: Option<Vec<u8>>,
 }
@@ -66,6 +68,7 @@ impl Outline {
             names: names.iter().map(|(name, _)| name_hash(name)).collect(),
             ended,
             begun: open.iter().filter_map(|at| events[*at].1).map(|(name, _)| name_hash(name)).collect(),
+            begins_json: events.iter().any(|(tag, ..)| matches!(tag, Tag::StartJson)),
             stand_in: Some(stand_in).filter(|stand_in| blocks.is_empty() && stand_in.len() < block.len()),
         })
     }
@@ -87,6 +90,22 @@ pub struct WantedNames {
     pub contents: Vec<u64>,
     /// How many elements are open in such content, the kept one included.
     pub inside: u32,
+}
+
+/// What a reader keeps of documents whose format it learns only from their first block.
+#[derive(Debug)]
+pub struct WantedByFormat {
+    pub xml: WantedNames,
+    /// It includes all that is kept of XML.
+    pub json: WantedNames,
+}
+
+impl WantedByFormat {
+    /// What is wanted of the document that begins with this block.
+    #[must_use]
+    pub const fn of(&self, first: &Outline) -> &WantedNames {
+        if first.begins_json { &self.json } else { &self.xml }
+    }
 }
 
 impl WantedNames {
@@ -139,6 +158,16 @@ mod tests {
         let content = format!("<w>{others}<w/>{long}</w>").replace('\'', "\"");
         let (text, _) = read(&format!("<r>{others}{content}{others}</r>"));
         assert!(text.contains(&content) && text.len() < content.len() + others.len());
+    }
+
+    #[test]
+    fn the_first_block_decides_what_is_wanted() {
+        let json = WantedNames { contents: vec![1], ..WantedNames::default() };
+        let wanted = WantedByFormat { xml: WantedNames::default(), json };
+        for (text, contents) in [("<a/>", 0), (r#"{"a": 1}"#, 1)] {
+            let document = EncodedDocument::from_text(text.as_bytes(), &ParseOptions::default()).unwrap();
+            assert_eq!(wanted.of(&Outline::of(&document.blocks[0]).unwrap()).contents.len(), contents, "{text}");
+        }
     }
 
     #[test]

@@ -35,7 +35,7 @@ impl Coordinator {
         parts: &Parts,
         deadline: Instant,
     ) -> Result<Arc<Tree>, CoordinatorError> {
-        let (stored, names) = (&info.stored, wanted_names(parts));
+        let (stored, names) = (&info.stored, wanted_names(parts, beginning.is_json().map_err(unreadable)?));
         let mut tree = builder(info.container.as_str(), stored, beginning).map_err(unreadable)?;
         tree.start_document().map_err(unreadable)?;
         let mut projector = Projector::new(|name| kept_of(parts, name)).with_namespaces();

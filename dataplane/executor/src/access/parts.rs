@@ -4,7 +4,7 @@ use crate::error::{Result, failed};
 use crate::replica::reader::Document;
 use crate::shard_run::ShardRun;
 use phoenixmldb_protocol::projecting::{kept_of, wanted_names};
-use phoenixmldb_store::outline::WantedNames;
+use phoenixmldb_store::outline::WantedByFormat;
 use phoenixmldb_store::projector::{Kept, KeptName, Projector, kept_in};
 use phoenixmldb_xdm::EventSink;
 use phoenixmldb_xquery::distribute::projection::Parts;
@@ -12,13 +12,14 @@ use phoenixmldb_xquery::distribute::projection::Parts;
 pub(crate) struct PartsReader<'a> {
     projector: Projector<'a>,
     /// By which the blocks of a large document are skipped. `None` if the namespaces are not known.
-    outlined: Option<WantedNames>,
+    outlined: Option<WantedByFormat>,
 }
 
 impl<'a> PartsReader<'a> {
     /// For the parts that a fragment projects.
     pub(crate) fn new(parts: &'a Parts) -> Self {
-        Self { projector: Projector::new(|name| kept_of(parts, name)), outlined: Some(wanted_names(parts)) }
+        let wanted = WantedByFormat { xml: wanted_names(parts, false), json: wanted_names(parts, true) };
+        Self { projector: Projector::new(|name| kept_of(parts, name)), outlined: Some(wanted) }
     }
 
     /// For the nodes with these local names, in any namespace.

@@ -27,7 +27,7 @@ use phoenixmldb_store::encode::decode_block;
 use phoenixmldb_store::keyspace::MetaTag;
 use phoenixmldb_store::kv::Caching;
 use phoenixmldb_store::mvcc::VersionInfo;
-use phoenixmldb_store::outline::WantedNames;
+use phoenixmldb_store::outline::WantedByFormat;
 use phoenixmldb_store::visible::VisibleVersions;
 use phoenixmldb_store::{Cf, EncodedDocument, Kv, Snapshot, keyspace, mvcc, tally};
 use phoenixmldb_types::folders::Folders;
@@ -551,20 +551,24 @@ impl Document<'_> {
     /// stand-in.
     pub(crate) fn each_block(
         &self,
-        wanted: Option<&WantedNames>,
+        wanted: Option<&WantedByFormat>,
         mut visit: impl FnMut(&[u8]) -> Result<()>,
     ) -> Result<()> {
         self.count_read();
         let caches = &self.reader.caches;
         let blocks = self.info.content_blocks();
-        let mut wanted = wanted.filter(|_| blocks >= scaled(OUTLINED_BLOCKS_MIN)).cloned();
+        let by_format = wanted.filter(|_| blocks >= scaled(OUTLINED_BLOCKS_MIN));
+        let mut wanted = by_format.map(|by_format| (by_format, by_format.json.clone()));
         (0..blocks).try_for_each(|place| {
-            let Some(wanted) = &mut wanted else {
+            let Some((by_format, wanted)) = &mut wanted else {
                 return visit(&self.read(|view, document| content::block(view, document, self.info, place))?);
             };
             let found = self.read(|view, document| {
                 caches.outlines.block(view, (document, self.info, place), wanted, &caches.counters)
             })?;
+            if place == 0 {
+                wanted.clone_from(by_format.of(&found.outline));
+            }
             wanted.pass(&found.outline);
             visit(&found.block)
         })
