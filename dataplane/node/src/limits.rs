@@ -560,6 +560,10 @@ pub const COLUMN_QUIET_MS_MIN: u64 = 700;
 /// meanwhile, which need no merge. A failed build is retried after the same time.
 pub const COLUMN_DELAY_MS_MAX: u64 = 30_000;
 
+/// How long a replica whose columns are all current is not searched for outdated ones, in milliseconds. The search reads every
+/// manifest. A lagging replica can still receive outdated segments, which queries ignore meanwhile.
+pub const COLUMN_FORMAT_CHECK_MS: u64 = 300_000;
+
 /// Interval at which a queued step checks whether queries have begun to use its columns, in milliseconds: well within one round.
 pub const COLUMN_URGENCY_POLL_MS: u64 = 250;
 

@@ -125,7 +125,12 @@ impl Replicas {
     }
 
     fn with_outdated_columns(&self, map: &ClusterMap, shard: ShardId) -> Vec<ContainerId> {
-        let mut outdated = columns::outdated(&*self.kv().snapshot(), shard).unwrap_or_default();
+        let search = || columns::outdated(&*self.kv().snapshot(), shard);
+        // Nodes still write outdated segments during an upgrade, and the child of a split still receives its parent's.
+        let is_settled = ColumnFormat::written_in(map.generation).is_current() && map.shards.shard(shard).is_some();
+        let leadership = self.group(shard).ok().and_then(|group| group.leadership());
+        let found = if is_settled { self.column_builds.outdated(shard, leadership, search) } else { search() };
+        let mut outdated = found.unwrap_or_default();
         outdated.retain(|id| map.containers.iter().any(|container| container.id == *id));
         outdated
     }

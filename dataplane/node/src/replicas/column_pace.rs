@@ -2,9 +2,13 @@
 //!
 //! A document is copied by every merge of its segment, so small segments are made only if queries profit from them.
 
-use crate::limits::{COLUMN_DELAY_MS_MAX, COLUMN_JOURNAL_ENTRIES_MIN, COLUMN_QUIET_MS_MIN, COLUMN_URGENCY_POLL_MS};
+use crate::limits::{
+    COLUMN_DELAY_MS_MAX, COLUMN_FORMAT_CHECK_MS, COLUMN_JOURNAL_ENTRIES_MIN, COLUMN_QUIET_MS_MIN,
+    COLUMN_URGENCY_POLL_MS,
+};
 use parking_lot::Mutex;
 use phoenixmldb_executor::limits::SEGMENT_DOCUMENTS_MAX;
+use phoenixmldb_raft::LeaderToken;
 use phoenixmldb_runtime::threads::Urgency;
 use phoenixmldb_types::{ContainerId, ShardId};
 use std::collections::BTreeMap;
@@ -62,6 +66,8 @@ pub(crate) struct ColumnBuilds {
     pub(crate) paces: Mutex<BTreeMap<ShardId, BTreeMap<ContainerId, Pace>>>,
     /// Prompt steps take turns among themselves, and never wait for one in the background.
     prompt_turn: Semaphore,
+    /// When all columns of a replica were found to be current, and whether it led then.
+    found_current: Mutex<BTreeMap<ShardId, (Instant, Option<LeaderToken>)>>,
 }
 
 /// The right to compute one step.
@@ -77,7 +83,27 @@ impl ColumnBuilds {
             background_turn: Semaphore::new(builders),
             paces: Mutex::default(),
             prompt_turn: Semaphore::new(builders),
+            found_current: Mutex::default(),
         }
+    }
+
+    /// The containers with outdated columns. `search` is skipped if it has found none lately. A new leader always searches,
+    /// because it has to rebuild them.
+    pub(crate) fn outdated<E>(
+        &self,
+        shard: ShardId,
+        leadership: Option<LeaderToken>,
+        search: impl FnOnce() -> Result<Vec<ContainerId>, E>,
+    ) -> Result<Vec<ContainerId>, E> {
+        let is_recent = |at: &Instant| at.elapsed() < Duration::from_millis(COLUMN_FORMAT_CHECK_MS);
+        if self.found_current.lock().get(&shard).is_some_and(|(at, then)| is_recent(at) && *then == leadership) {
+            return Ok(Vec::new());
+        }
+        let outdated = search()?;
+        let mut found_current = self.found_current.lock();
+        found_current.retain(|other, (at, _)| *other != shard && is_recent(at));
+        found_current.extend(outdated.is_empty().then(|| (shard, (Instant::now(), leadership))));
+        Ok(outdated)
     }
 
     /// A step leaves the queue of the background when it becomes urgent.
@@ -110,6 +136,20 @@ mod tests {
         let prompt = tokio::time::timeout(patience, builds.turn(|| Instant::now() >= queried)).await.unwrap();
         assert_eq!([slow.urgency, prompt.urgency], [Urgency::Background, Urgency::Prompt]);
         assert!(tokio::time::timeout(patience, builds.turn(|| true)).await.is_err());
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn current_columns_are_searched_again_only_later_or_by_a_new_leader() {
+        let builds = ColumnBuilds::new(1, 1);
+        let (none, one) = (|| Ok::<_, ()>(Vec::new()), || Ok::<_, ()>(vec![ContainerId(7)]));
+        let (shard, leader) = (ShardId(1), Some(LeaderToken { term: 2 }));
+        assert_eq!(builds.outdated(shard, None, || Err(())), Err(()));
+        assert_eq!([builds.outdated(shard, None, one), builds.outdated(shard, None, one)], [one(), one()]);
+        assert_eq!([builds.outdated(shard, None, none), builds.outdated(shard, None, one)], [none(), none()]);
+        assert_eq!([builds.outdated(ShardId(2), None, one), builds.outdated(shard, leader, one)], [one(), one()]);
+        assert_eq!(builds.outdated(shard, leader, none), none());
+        tokio::time::advance(Duration::from_millis(COLUMN_FORMAT_CHECK_MS)).await;
+        assert_eq!(builds.outdated(shard, leader, one), one());
     }
 
     #[test]
