@@ -19,7 +19,7 @@ use crate::{
 use phoenixmldb_types::generation::FIRST_PUBLISHED_GENERATION;
 use phoenixmldb_types::migrations::IndexFormat;
 use phoenixmldb_types::xquery_module::is_system_container;
-use phoenixmldb_types::{ContainerId, ContainerOptions, GroupId, IndexChanges, MapContainer, Settings};
+use phoenixmldb_types::{ContainerId, ContainerOptions, Feature, GroupId, IndexChanges, MapContainer, Settings};
 
 /// Applies a command. A repeated call that has created, renamed or deleted a container changes nothing more: it gets
 /// its first outcome.
@@ -107,6 +107,8 @@ fn change(state: &mut ClusterState, command: &Command) -> Result<Outcome, Refusa
             let rules = IndexRules::new(state.cluster_generation());
             let first_format = if indexes.is_empty() { IndexFormat::default() } else { rules.first_format() };
             let index_changes = IndexChanges { first_format, ..IndexChanges::default() };
+            let has_scalar_keys =
+                shard_key_path.is_some() && state.supports(Feature::TypedJson) && !state.restores.contains_key(&name);
             let container = MapContainer {
                 name: name.clone(),
                 id,
@@ -120,6 +122,7 @@ fn change(state: &mut ClusterState, command: &Command) -> Result<Outcome, Refusa
                 restored_at: None,
                 name_vacated_at: None,
                 name_held_during: None,
+                has_scalar_keys,
                 retention: Default::default(),
                 rules: Default::default(),
             };
@@ -206,6 +209,7 @@ fn change(state: &mut ClusterState, command: &Command) -> Result<Outcome, Refusa
         Command::SetChain { chain, now_ms } => Ok(certificates::set_chain(state, chain, *now_ms)),
         Command::TrustAuthorities { node, user, now_ms } => Ok(certificates::trust(state, node, user, *now_ms)),
         Command::SetSecurityLevel { level, now_ms } => certificates::set_level(state, *level, *now_ms),
+        Command::SecureNodes { step, now_ms } => certificates::secure_nodes(state, step, *now_ms),
         Command::ChangeAccess { change, by, now_ms } => access::change(state, change, by, *now_ms),
         Command::BeginRestore { containers, restore, now_ms } => restores::begin(state, containers, restore, *now_ms),
         Command::EndRestore { containers, restore, restored_at, now_ms } => {

@@ -231,6 +231,7 @@ mod tests {
             restored_at: None,
             name_vacated_at: None,
             name_held_during: None,
+            has_scalar_keys: false,
             retention: Default::default(),
             rules: Default::default(),
         }

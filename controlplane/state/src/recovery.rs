@@ -91,6 +91,7 @@ impl Recovery<'_> {
                 restored_at: None,
                 name_vacated_at: None,
                 name_held_during: None,
+                has_scalar_keys: false,
                 retention: Default::default(),
                 rules: Default::default(),
             };

@@ -140,6 +140,7 @@ impl Replica {
             restored_at: None,
             name_vacated_at: None,
             name_held_during: None,
+            has_scalar_keys: false,
             retention: Default::default(),
             rules: Default::default(),
         };

@@ -199,6 +199,10 @@ pub struct MapContainer {
     /// The exception to that: it had this very name until it was deleted, and has been undeleted since.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub name_held_during: Option<Range<Timestamp>>,
+    /// It has never had, and never accepts, a JSON array or object as a shard key. Releases up to 0.6.0 stored such keys, and
+    /// a restore still does.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_scalar_keys: bool,
 }
 
 impl MapContainer {

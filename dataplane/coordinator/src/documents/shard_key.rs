@@ -17,7 +17,7 @@ use phoenixmldb_xdm::{EventSink, QName, SinkError};
 /// Adds the hash of the shard key, if the container has a shard key path. A binary document is placed by its name.
 ///
 /// Errors: [`CoordinatorError::ShardKeyMissing`], [`CoordinatorError::ShardKeyAmbiguous`], and unless the document is restored
-/// from a backup, [`CoordinatorError::ShardKeyComposite`].
+/// into a container that a backup or an earlier release has made, [`CoordinatorError::ShardKeyComposite`].
 pub(crate) fn with_placement(
     document: DocumentRef<'_>,
     encoded: EncodedDocument,
@@ -80,7 +80,7 @@ impl<'a> KeyFinder<'a> {
 
     /// Where the document belongs by the events so far. Errors: those of [`with_placement`].
     pub(crate) fn placement(&self, document: DocumentRef<'_>) -> Result<Placement, CoordinatorError> {
-        let is_rejected = self.is_composite && !self.is_restored;
+        let is_rejected = self.is_composite && (!self.is_restored || document.container.has_scalar_keys);
         if self.found == 1 && !self.value.is_empty() && !is_rejected {
             return Ok(Placement {
                 hash: document.container.partitioner().hash(&self.value),
@@ -167,6 +167,7 @@ mod tests {
             restored_at: None,
             name_vacated_at: None,
             name_held_during: None,
+            has_scalar_keys: false,
             retention: Default::default(),
             rules: Default::default(),
         };

@@ -2,7 +2,8 @@
 //!
 //! Releases up to 0.6.0 placed such a document by its joined text, and a restore still does. `key = 'a'` matches `["a", "b"]`, which
 //! is not on the shard of `a`, so a condition can name shards only in a container without them. Once all nodes reject new ones, a
-//! container that has none stays so, and each node searches it only once.
+//! container that has none stays so, and each node searches it only once. A container that was created later, other than by a
+//! restore, needs no search.
 
 use crate::coordinator::Coordinator;
 use crate::limits::KEY_SURVEY_MS_MAX;
@@ -21,6 +22,13 @@ use phoenixmldb_xquery::fragment::KeyPath;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{Instant, timeout_at};
+
+/// Whether a node of an earlier release, a restore or a refill can still store such a key. No search would then remain valid.
+fn may_gain_composite_keys(map: &ClusterMap, container: &MapContainer) -> bool {
+    // A refill can follow a loss at any time, and leaves no trace in the map.
+    let may_be_refilled = map.shards.data_lost_ms.is_some_and(|lost_ms| lost_ms >= container.created_ms);
+    !map.supports(Feature::TypedJson) || map.restores.contains_key(&container.name) || may_be_refilled
+}
 
 impl Coordinator {
     async fn has_composite_keys(
@@ -64,12 +72,14 @@ impl Coordinator {
 impl ClusterReader {
     /// Whether every document that equals a key is certain to be on the shard of that key.
     pub(super) async fn has_scalar_keys(&self, container: &MapContainer) -> Fetched<bool> {
-        let Some(path) = key_path(container).filter(is_json) else { return Ok(true) };
+        let Some(path) = key_path(container).filter(|path| is_json(path) && !container.has_scalar_keys) else {
+            return Ok(true);
+        };
         if let Some(known) = self.scalar_keys.lock().get(&container.id) {
             return Ok(*known);
         }
         let map = self.coordinator.router().map()?;
-        if !map.supports(Feature::TypedJson) || map.restores.contains_key(&container.name) {
+        if may_gain_composite_keys(&map, container) {
             return Ok(false);
         }
         // The query needs the rest of its time to ask all shards instead.

@@ -220,7 +220,7 @@ impl Replicas {
                         blocking(|| postings_of(view, &document, &info, &mut Indexer::new(&container)))
                     };
                     let version = self.stored_version(&guard, (shard, container.id, &name), &info);
-                    Box::pin(version.repair_and_read(damaged, read)).await.map_err(BuildError::Failed)?;
+                    Box::pin(version.repair_for_job(damaged, read)).await.map_err(BuildError::Failed)?;
                     continue;
                 }
             };
@@ -307,6 +307,7 @@ mod tests {
             restored_at: None,
             name_vacated_at: None,
             name_held_during: None,
+            has_scalar_keys: false,
             retention: Default::default(),
             rules: Default::default(),
         };
@@ -359,6 +360,7 @@ mod tests {
             restored_at: None,
             name_vacated_at: None,
             name_held_during: None,
+            has_scalar_keys: false,
             retention: Default::default(),
             rules: Default::default(),
         };

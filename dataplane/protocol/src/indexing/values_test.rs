@@ -46,6 +46,7 @@ fn container(version: u64, added: Vec<DeclaredIndex>) -> MapContainer {
         restored_at: None,
         name_vacated_at: None,
         name_held_during: None,
+        has_scalar_keys: false,
         retention: Default::default(),
         rules: Default::default(),
     }

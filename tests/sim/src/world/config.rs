@@ -167,6 +167,7 @@ pub(super) fn container(id: u64, name: ContainerName, shard_key_path: Option<Sha
         restored_at: None,
         name_vacated_at: None,
         name_held_during: None,
+        has_scalar_keys: false,
         retention: Default::default(),
         rules: Default::default(),
     }

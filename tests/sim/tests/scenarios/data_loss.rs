@@ -14,7 +14,7 @@ pub(crate) fn loss_of(shards: &[u32]) -> AcceptDataLossRequest {
     AcceptDataLossRequest { shards: shards.to_vec(), ..AcceptDataLossRequest::default() }
 }
 
-fn unavailable(seen: &ClusterSnapshot) -> Vec<u32> {
+pub(crate) fn unavailable(seen: &ClusterSnapshot) -> Vec<u32> {
     seen.shards.iter().filter(|shard| shard.state() == ShardStatus::Unavailable).map(|shard| shard.id).collect()
 }
 

@@ -1,5 +1,6 @@
 //! No result depends on the layout of shards, with the shard key option or with a condition on the key.
 
+use crate::data_loss::{loss_of, unavailable};
 use crate::operated::{Cluster, nodes, operate};
 use crate::queries::{query, request};
 use crate::{LIMIT, put};
@@ -7,7 +8,7 @@ use phoenixmldb_coordinator::{
     BeginRequest, BulkLimits, BulkRequest, Coordinator, CoordinatorError, Isolation, QueryRequest, ReadConsistency,
     ResultPart,
 };
-use phoenixmldb_proto::admin::SplitShardRequest;
+use phoenixmldb_proto::admin::{MarkRestoreRequest, SplitShardRequest};
 use phoenixmldb_sim::ClusterConfig;
 use phoenixmldb_types::placement::ContainerPlacement;
 use phoenixmldb_types::{Code, ContainerName, ContainerOptions, ShardKeyPath};
@@ -190,27 +191,75 @@ fn keys_with_equal_hashes_are_told_apart() {
     });
 }
 
+/// Creates a container with the key `/map/k` as a restore does, with this many documents whose key is an array.
+async fn restore(cluster: &Cluster, container: &str, arrays: u32) {
+    let here = &cluster.through("node1");
+    let mark = async |finished| {
+        let (backup, backup_time) = ("0".repeat(64), "2026-01-31T12:00:00Z".to_owned());
+        let mark = MarkRestoreRequest { containers: vec![container.to_owned()], backup, backup_time, finished };
+        cluster.world.operator.mark_restore(&mark, None).await.unwrap();
+    };
+    mark(false).await;
+    create(here, container, Some("/map/k"), ContainerPlacement::default()).await;
+    store_arrays(here, container, arrays).await;
+    mark(true).await;
+    here.control().refresh().await.unwrap();
+}
+
+async fn store_arrays(here: &Coordinator, container: &str, count: u32) {
+    for number in 0..count {
+        let content = format!(r#"{{"k": ["a", "{number}"]}}"#);
+        store(&here.verbatim_if(true), container, &number.to_string(), &content).await;
+    }
+}
+
+/// How many documents have the key `a`, and how many shards were asked for them.
+async fn count_by_key(here: &Coordinator, container: &str) -> (String, u32) {
+    let (found, summary) = query(here, plain(&format!("count(collection('{container}')/map[k = 'a'])"))).await.unwrap();
+    (found, summary.shards_queried)
+}
+
+#[test]
+fn a_condition_on_a_json_key_finds_the_arrays_that_a_refill_has_brought() {
+    operate(ClusterConfig { copies: 1, ..nodes(5) }, async |cluster| {
+        let here = &cluster.through("node1");
+        restore(cluster, "restored", 0).await;
+        create(here, "scalars", Some("/map/k"), ContainerPlacement::default()).await;
+        let clock_nodes = cluster.view().await.clock_nodes;
+        let dead = ["node4", "node5"].into_iter().find(|name| !clock_nodes.iter().any(|it| it == name)).unwrap();
+        cluster.stop_monitor();
+        cluster.kill(dead).await;
+        let shards = unavailable(&cluster.until_down(dead).await);
+        cluster.world.operator.accept_data_loss(&loss_of(&shards)).await.unwrap();
+        cluster.write().await;
+
+        assert_eq!(count_by_key(here, "restored").await.0, "0");
+        store_arrays(here, "restored", 8).await;
+        assert_eq!(count_by_key(here, "restored").await.0, "8");
+        assert_eq!(count_by_key(here, "scalars").await, ("0".to_owned(), 1));
+    });
+}
+
 #[test]
 fn a_condition_on_a_json_key_finds_the_arrays_that_a_backup_has_brought() {
     operate(nodes(3), async |cluster| {
         let here = &cluster.through("node1");
-        for container in ["scalars", "restored"] {
-            create(here, container, Some("/map/k"), ContainerPlacement::default()).await;
+        create(here, "created", Some("/map/k"), ContainerPlacement::default()).await;
+        restore(cluster, "scalars", 0).await;
+        restore(cluster, "restored", 8).await;
+        for container in ["created", "scalars", "restored"] {
             store(here, container, "a", r#"{"k": "a"}"#).await;
         }
         for content in [r#"{"k": ["a", "b"]}"#, r#"{"k": {"id": "a"}}"#] {
-            let error = here.put_document(put("scalars", "new", content, true), LIMIT).await.unwrap_err();
-            assert_eq!(error.code(), Code::ShardKeyAmbiguous, "{error}");
-            assert!(error.to_string().contains("an array or an object"), "{error}");
+            for (writer, container) in [(here, "scalars"), (&here.verbatim_if(true), "created")] {
+                let error = writer.put_document(put(container, "new", content, true), LIMIT).await.unwrap_err();
+                assert_eq!(error.code(), Code::ShardKeyAmbiguous, "{error}");
+                assert!(error.to_string().contains("an array or an object"), "{error}");
+            }
         }
-        for number in 0..8 {
-            let content = format!(r#"{{"k": ["a", "{number}"]}}"#);
-            store(&here.verbatim_if(true), "restored", &number.to_string(), &content).await;
-        }
-        for (container, expected, shards) in [("scalars", "1", 1), ("restored", "9", 8)].repeat(2) {
-            let text = format!("count(collection('{container}')/map[k = 'a'])");
-            let (found, summary) = query(here, plain(&text)).await.unwrap();
-            assert_eq!((summary.shards_queried, found.as_str()), (shards, expected), "{container}");
+        for (container, expected, shards) in [("created", "1", 1), ("scalars", "1", 1), ("restored", "9", 8)].repeat(2)
+        {
+            assert_eq!(count_by_key(here, container).await, (expected.to_owned(), shards), "{container}");
         }
         // Such a document has the key that has placed it.
         let by_key = QueryRequest { shard_key: Some("a3".to_owned()), ..plain("count(collection('restored'))") };
