@@ -74,9 +74,9 @@ impl Replicas {
     ) -> Result<(), TransportError> {
         let in_flight = self.in_flight(shard);
         self.while_committing(shard, group, in_flight.wait_unheld_decided(request.commit_ts)).await?;
-        let all_held = in_flight.held_until(request.commit_ts);
-        let mut others = all_held.iter().filter(|held| held.start_ts != request.txn.start_ts).peekable();
-        if others.peek().is_some() {
+        let mut others = in_flight.held_until(request.commit_ts);
+        others.retain(|held| held.start_ts != request.txn.start_ts);
+        if !others.is_empty() {
             // A new leader may not have applied the versions that the transaction has read. They were all committed before this
             // call, so one barrier serves every comparison.
             group.read_barrier().await.map_err(|error| self.group_error(group, &error))?;
