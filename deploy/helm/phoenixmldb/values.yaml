@@ -86,8 +86,9 @@ minReadySeconds: 10
 # None by default: restarting a busy node makes an overload worse.
 livenessProbe: {}
 
-# `required` never runs two data nodes, or two controllers, on one host. `preferred` also fits a single-host test cluster.
-hostAntiAffinity: preferred
+# `required` never runs two data nodes, or two controllers, on one host, so it needs as many hosts as `replicas`.
+# `preferred` is for a test cluster with fewer hosts, where the loss of one host can lose data.
+hostAntiAffinity: required
 nodeSelector: {}
 tolerations: []
 priorityClassName: ""

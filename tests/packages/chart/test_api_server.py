@@ -65,7 +65,7 @@ def test_pods_spread_over_hosts_and_zones(installed):
 
 
 def test_pods_run_in_the_zone_that_they_announce(kubernetes):
-    release = Release(kubernetes, "pinned", {"zones": ["3", "1"], "hostAntiAffinity": "required"})
+    release = Release(kubernetes, "pinned", {"zones": ["3", "1"]})
     release.install()
     zones = {pod: zone_of(host) for pod, host in scheduled(release, 3).items()}
     assert zones == {"db-phoenixmldb-3-0": "zone3", "db-phoenixmldb-3-1": "zone3", "db-phoenixmldb-1-0": "zone1"}

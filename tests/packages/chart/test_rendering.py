@@ -308,3 +308,10 @@ def test_every_node_holds_the_generation_only_on_request(offline, is_held):
     for pod in pods:
         variables = pod["spec"]["containers"][0]["env"]
         assert ({"name": "PHOENIXMLDB_HOLD_GENERATION", "value": "true"} in variables) == is_held
+
+
+@pytest.mark.parametrize(("values", "rule"), [({}, "required"), ({"hostAntiAffinity": "preferred"}, "preferred")])
+def test_nodes_share_a_host_only_on_request(offline, values, rule):
+    pods = node_pods(offline.template({"controllers": {"separate": True}, **values}))
+    rules = [list(pod["spec"]["affinity"]["podAntiAffinity"]) for pod in pods]
+    assert rules == [[f"{rule}DuringSchedulingIgnoredDuringExecution"]] * 2

@@ -30,7 +30,7 @@ EVERYTHING: Object = {
     "extraVolumes": [{"name": "scratch", "emptyDir": {}}],
     "extraVolumeMounts": [{"name": "scratch", "mountPath": "/scratch"}],
     "livenessProbe": {"httpGet": {"path": "/live", "port": "client"}},
-    "hostAntiAffinity": "required",
+    "hostAntiAffinity": "preferred",
     "nodeSelector": {"kubernetes.io/os": "linux"},
     "tolerations": [{"key": "database", "operator": "Exists"}],
     "priorityClassName": "database",
