@@ -4,6 +4,7 @@ use clap::{CommandFactory, FromArgMatches, Parser};
 use phoenixmldb_client::{Client, ClusterClientOptions};
 use phoenixmldb_tui::{Options, Start, Surroundings, TuiError};
 use phoenixmldb_types::clock::SystemClock;
+use phoenixmldb_types::shell;
 use std::io::Write;
 use std::process::ExitCode;
 use std::sync::Arc;
@@ -26,7 +27,7 @@ struct Cli {
 async fn run(cli: Cli) -> Result<(), TuiError> {
     let open = || ClusterClientOptions { nodes: cli.endpoint.clone(), ..ClusterClientOptions::default() };
     let options = cli.connection.unwrap_or_else(open);
-    let program = format!("phoenixmldb-cluster --endpoint {}", options.nodes.join(","));
+    let program = format!("phoenixmldb-cluster {}", shell::option("--endpoint", options.nodes.join(",")));
     let client = Client::new(options)?;
     let surroundings = Surroundings::detect();
     let start = Start { client, options: cli.options, surroundings, program, clock: Arc::new(SystemClock) };

@@ -4,10 +4,11 @@ use crate::diagnostic::Problem;
 use crate::error::CliError;
 use crate::exit::Exit;
 use crate::files::read_text;
-use crate::output::{Out, quoted};
+use crate::output::Out;
 use crate::table::table;
 use phoenixmldb_client::v1::{DeployResponse, DeploymentChange, EndpointInfo, EndpointParameter};
 use phoenixmldb_client::{Client, ClientError, Code};
+use phoenixmldb_types::shell;
 use serde_json::{Value, json};
 use similar::TextDiff;
 use std::path::Path;
@@ -35,7 +36,7 @@ pub(crate) async fn explained(client: &Client, error: ClientError) -> CliError {
 pub(crate) fn read_source(file: &Path) -> Result<String, CliError> {
     let name = file.display().to_string();
     if file != Path::new("-") && file.is_dir() {
-        let next = format!("to store all files in it, run: phoenixmldb-cluster deploy {}", quoted(&name));
+        let next = format!("to store all files in it, run: phoenixmldb-cluster deploy {}", shell::path(file));
         return Err(CliError::new(Exit::Failed, format!("{name} is a directory")).next(next));
     }
     read_text(file, &name)

@@ -4,11 +4,11 @@
 use crate::contexts::{Contexts, client_port};
 use crate::error::CliError;
 use crate::exit::Exit;
-use crate::files::make_private;
-use crate::output::{Out, quoted};
+use crate::output::Out;
+use phoenixmldb_import::make_private;
 use phoenixmldb_import::replace;
 use phoenixmldb_types::intent::{BootstrapIntent, INTENT_FILE, PEER_PORT_DEFAULT};
-use phoenixmldb_types::{ClusterId, NodeName};
+use phoenixmldb_types::{ClusterId, NodeName, shell};
 use std::path::{Path, PathBuf};
 
 /// The ports that the node will have. They are not recorded: the server's command line has them.
@@ -57,7 +57,7 @@ pub(crate) fn refuse_used(folder: &Path, node: &NodeName) -> Result<(), CliError
         let why = format!("{}: this data directory belongs to {owner}", folder.display());
         return Err(CliError::new(Exit::Failed, why).next("choose another directory with --data"));
     }
-    let start = format!("start it: phoenixmldb-server --cluster --node-id {node} --data {}", word(folder));
+    let start = format!("start it: phoenixmldb-server --cluster --node-id {node} --data {}", shell::path(folder));
     let since = |name: &str| written(&folder.join(name)).map(|at| format!(", since {at}")).unwrap_or_default();
     if let Some(cluster) = member.and_then(|text| field(&text, "clusterId")) {
         let why =
@@ -79,14 +79,9 @@ pub(crate) fn record(folder: &Path, intent: &BootstrapIntent) -> Result<(), CliE
     replace(&file, &partial, text.as_bytes(), true).map_err(|error| CliError::io(&error))
 }
 
-/// A path as it has to be typed in a shell.
-fn word(path: &Path) -> String {
-    quoted(&path.display().to_string())
-}
-
 /// The command line that starts the node's server, indented.
 pub(crate) fn server_line(node: &NodeName, folder: &Path, ports: Ports) -> String {
-    let (client, raft, folder) = (ports.client(), ports.raft(), word(folder));
+    let (client, raft, folder) = (ports.client(), ports.raft(), shell::path(folder));
     format!("  phoenixmldb-server --cluster --node-id {node} --data {folder} --port {client} --raft-port {raft}")
 }
 

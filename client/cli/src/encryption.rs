@@ -1,8 +1,8 @@
 //! The flags for encrypted connections. They count more than what the context says.
 
 use crate::contexts::{Context, ContextTls};
-use crate::output::quoted;
 use phoenixmldb_client::{ClientError, Code, Tls};
+use phoenixmldb_types::shell;
 use std::path::PathBuf;
 
 #[derive(clap::Args, Clone, Debug, Default)]
@@ -62,7 +62,7 @@ impl TlsFlags {
         let files = [("--tls-ca", &self.tls_ca), ("--tls-cert", &self.tls_cert), ("--tls-key", &self.tls_key)];
         for (flag, file) in files {
             if let Some(file) = file {
-                words += &format!(" {flag} {}", quoted(&file.display().to_string()));
+                words += &format!(" {flag} {}", shell::path(file));
             }
         }
         for (flag, is_set) in [("--tls", self.tls), ("--tls-skip-verify", self.tls_skip_verify)] {

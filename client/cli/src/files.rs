@@ -2,7 +2,7 @@
 
 use crate::error::CliError;
 use phoenixmldb_backup::job::extended;
-use phoenixmldb_import::{replace, sync_entry};
+use phoenixmldb_import::replace;
 use std::path::Path;
 
 /// Reads a file. `-` is standard input.
@@ -25,25 +25,4 @@ pub(crate) fn read_text(file: &Path, name: &str) -> Result<String, CliError> {
 /// Replaces a file atomically and durably. With `is_private`, only its owner can read it.
 pub(crate) fn save(file: &Path, bytes: &[u8], is_private: bool) -> Result<(), CliError> {
     replace(file, &extended(file, ".partial"), bytes, is_private).map_err(|error| CliError::io(&error))
-}
-
-/// Creates a folder, and its parents, if it does not exist. Only its owner can enter the new folder, from its first
-/// moment on.
-pub(crate) fn make_private(folder: &Path) -> std::io::Result<()> {
-    if folder.is_dir() {
-        return Ok(());
-    }
-    let missing: Vec<&Path> =
-        folder.ancestors().take_while(|path| !path.as_os_str().is_empty() && !path.exists()).collect();
-    if let Some(parent) = folder.parent().filter(|parent| !parent.as_os_str().is_empty() && !parent.exists()) {
-        fs_err::create_dir_all(parent)?;
-    }
-    #[allow(unused_mut)] // only changed on Unix
-    let mut builder = std::fs::DirBuilder::new();
-    #[cfg(unix)]
-    std::os::unix::fs::DirBuilderExt::mode(&mut builder, 0o700);
-    builder.create(folder).map_err(|error| {
-        std::io::Error::new(error.kind(), format!("failed to create directory `{}`: {error}", folder.display()))
-    })?;
-    missing.into_iter().try_for_each(sync_entry)
 }

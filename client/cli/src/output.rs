@@ -12,8 +12,6 @@ use std::borrow::Cow;
 use std::io::{ErrorKind, IsTerminal, Write};
 use std::sync::atomic::{AtomicBool, Ordering};
 
-pub use phoenixmldb_backup::job::quoted;
-
 /// Version of the JSON format.
 const API_VERSION: &str = "phoenixmldb.io/v1";
 

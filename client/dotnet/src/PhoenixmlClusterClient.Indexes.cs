@@ -1,4 +1,6 @@
 using System.Diagnostics;
+using System.Globalization;
+using System.Text;
 using System.Text.Json.Nodes;
 
 namespace PhoenixmlDb.Cluster;
@@ -98,5 +100,23 @@ public sealed partial class PhoenixmlClusterClient
         PhoenixmlDbException.From(new Problem(
             index.Definition.EndsWith(" unique", StringComparison.Ordinal) ? "UNIQUE_VIOLATION" : "SCHEMA_VIOLATION",
             $"index \"{index.Name}\" could not be built: {index.Failure}",
-            $"correct the documents, and run: phoenixmldb-cluster index rebuild {container} {index.Name}"));
+            $"correct the documents, and run: phoenixmldb-cluster index rebuild {container} {ShellWord(index.Name)}"));
+
+    /// <summary>
+    /// Quotes a value in a suggested command. Invisible characters become escapes, because a terminal obeys them.
+    /// </summary>
+    private static string ShellWord(string text)
+    {
+        if (text.Length > 0 && text.All(one => char.IsAsciiLetterOrDigit(one) || "_./@-".Contains(one)))
+        {
+            return text;
+        }
+
+        static string Escape(byte part) => $"'$'\\{Convert.ToString(part, 8).PadLeft(3, '0')}''";
+        static string Quote(Rune character) =>
+            Rune.GetUnicodeCategory(character) is UnicodeCategory.Control or UnicodeCategory.Format
+                ? string.Concat(Encoding.UTF8.GetBytes(character.ToString()).Select(Escape))
+                : character.Value == '\'' ? @"'\''" : character.ToString();
+        return $"'{string.Concat(text.EnumerateRunes().Select(Quote))}'";
+    }
 }

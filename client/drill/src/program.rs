@@ -3,6 +3,7 @@
 
 use crate::error::DrillError;
 use crate::limits::POLL_MS;
+use phoenixmldb_types::shell;
 use std::path::PathBuf;
 use std::process::{Child, Command, Stdio};
 use std::time::Duration;
@@ -27,7 +28,7 @@ impl Drop for Running {
 impl Program {
     /// Runs a command, and returns its standard output. Error: it has failed.
     pub(crate) async fn run(&self, args: &[&str]) -> Result<String, DrillError> {
-        let line = format!("phoenixmldb-cluster {}", args.join(" "));
+        let line = format!("phoenixmldb-cluster {}", Vec::from_iter(args.iter().map(shell::word)).join(" "));
         let io = || DrillError::io(line.clone());
         // Files take any amount of output without anybody reading it.
         let files = [tempfile::NamedTempFile::new().map_err(io())?, tempfile::NamedTempFile::new().map_err(io())?];

@@ -13,6 +13,42 @@ pub fn from_json<T: serde::de::DeserializeOwned>(text: &[u8]) -> Result<T, Strin
     serde_json::from_slice(text).map_err(|error| error.to_string())
 }
 
+/// Options for writing a file that, if it is new, only its owner can read.
+#[must_use]
+pub fn private_file() -> fs_err::OpenOptions {
+    let mut options = fs_err::OpenOptions::new();
+    options.write(true);
+    #[cfg(unix)]
+    fs_err::os::unix::fs::OpenOptionsExt::mode(&mut options, 0o600);
+    options
+}
+
+/// Creates one folder that only its owner can enter, from its first moment on. Error: the path exists.
+pub fn create_private_folder(folder: &Path) -> std::io::Result<()> {
+    #[allow(unused_mut)] // only changed on Unix
+    let mut builder = std::fs::DirBuilder::new();
+    #[cfg(unix)]
+    std::os::unix::fs::DirBuilderExt::mode(&mut builder, 0o700);
+    builder.create(folder).map_err(|error| {
+        std::io::Error::new(error.kind(), format!("failed to create directory `{}`: {error}", folder.display()))
+    })
+}
+
+/// Creates a private folder, and its parents, unless it exists.
+pub fn make_private(folder: &Path) -> std::io::Result<()> {
+    if folder.is_dir() {
+        return Ok(());
+    }
+    let missing: Vec<&Path> =
+        folder.ancestors().take_while(|path| !path.as_os_str().is_empty() && !path.exists()).collect();
+    if let Some(parent) = folder.parent().filter(|parent| !parent.as_os_str().is_empty() && !parent.exists()) {
+        fs_err::create_dir_all(parent)?;
+    }
+    // Another command may be creating it too.
+    create_private_folder(folder).or_else(|error| if folder.is_dir() { Ok(()) } else { Err(error) })?;
+    missing.into_iter().try_for_each(sync_entry)
+}
+
 /// Replaces a file atomically and durably. The new one is written to `partial`, which has to be on the same disk. A symbolic
 /// link is replaced, not followed. With `is_private` only the owner can read the file, from its first byte on.
 pub fn replace(file: &Path, partial: &Path, bytes: &[u8], is_private: bool) -> std::io::Result<()> {
@@ -20,9 +56,10 @@ pub fn replace(file: &Path, partial: &Path, bytes: &[u8], is_private: bool) -> s
     sync_entry(file)
 }
 
-/// As [`replace`], for one of many files. They are durable only after [`sync_tree`], which is much faster than a sync for each.
+/// As [`replace`], for one of many private files. They are durable only after [`sync_tree`], which is much faster than a
+/// sync for each.
 pub fn replace_unsynced(file: &Path, partial: &Path, bytes: &[u8]) -> std::io::Result<()> {
-    write_and_rename(file, partial, false, |new| new.write_all(bytes))
+    write_and_rename(file, partial, true, |new| new.write_all(bytes))
 }
 
 /// Makes a directory durable, with everything below it.
@@ -61,13 +98,8 @@ fn write_and_rename(
     is_private: bool,
     write: impl FnOnce(&mut fs_err::File) -> std::io::Result<()>,
 ) -> std::io::Result<()> {
-    let mut options = fs_err::OpenOptions::new();
+    let mut options = if is_private { private_file() } else { fs_err::OpenOptions::new() };
     options.write(true).create_new(true);
-    #[cfg(unix)]
-    if is_private {
-        use fs_err::os::unix::fs::OpenOptionsExt;
-        options.mode(0o600);
-    }
     let opened = options.open(partial).or_else(|error| match error.kind() {
         // A process that was killed may have left its partial file.
         ErrorKind::AlreadyExists => fs_err::remove_file(partial).and_then(|()| options.open(partial)),

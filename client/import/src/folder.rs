@@ -3,7 +3,7 @@
 
 use crate::names::{self, CONTAINER, MARKED, MEDIA_TYPE, METADATA, PARTIAL, Spellings};
 use crate::settings::Settings;
-use crate::{listing, replace_unsynced, sync_tree};
+use crate::{create_private_folder, listing, make_private, replace_unsynced, sync_tree};
 use phoenixmldb_backup::job::extended;
 use phoenixmldb_types::DocumentName;
 use std::collections::{BTreeMap, HashSet};
@@ -36,7 +36,7 @@ fn remove(path: &Path) -> Result<()> {
 impl Folder {
     /// Creates the folder if it does not exist.
     pub(crate) fn open(root: &Path) -> Result<Self> {
-        fs_err::create_dir_all(root)?;
+        make_private(root)?;
         let is_new = fs_err::read_dir(root)?.next().is_none();
         let partial = root.join(format!("{PARTIAL}-{}", std::process::id()));
         // Only the file system itself can tell whether it ignores the case of letters.
@@ -67,7 +67,7 @@ impl Folder {
             return Ok(());
         }
         let path = self.root.join(relative);
-        if let Err(error) = fs_err::create_dir(&path) {
+        if let Err(error) = create_private_folder(&path) {
             let found = fs_err::symlink_metadata(&path).map_err(|_| error)?;
             if found.is_file() {
                 let marked = extended(&path, MARKED);
@@ -78,7 +78,7 @@ impl Folder {
                     }
                 }
                 fs_err::rename(&path, marked)?;
-                fs_err::create_dir(&path)?;
+                create_private_folder(&path)?;
             } else if !found.is_dir() {
                 return Err(Error::other(format!("{} is a symbolic link, which is not followed", path.display())));
             }
@@ -129,5 +129,21 @@ impl Folder {
             remove(&extended(&other, MEDIA_TYPE))?;
         }
         Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    #[cfg(unix)]
+    #[test]
+    fn only_the_owner_can_read_an_export() {
+        use super::*;
+        use std::os::unix::fs::MetadataExt;
+        let home = tempfile::tempdir().unwrap();
+        let (root, name) = (home.path().join("out"), DocumentName::parse("a/b.xml").unwrap());
+        let metadata = BTreeMap::from([("key".to_owned(), "value".to_owned())]);
+        Folder::open(&root).unwrap().write(&name, b"<b/>", &metadata, None).unwrap();
+        let paths = ["", "a", "a/b.xml", &format!("a/b.xml{METADATA}")].map(|path| root.join(path));
+        assert_eq!(paths.map(|path| path.metadata().unwrap().mode() & 0o777), [0o700, 0o700, 0o600, 0o600]);
     }
 }

@@ -12,8 +12,9 @@ use crate::settings::Settings;
 use crate::split::path::SplitPath;
 use crate::store::{Done, Files, Store};
 use crate::template::Template;
-use phoenixmldb_backup::job::{Cause, JobError, Observer, apply_settings, needs_upgrade, patient, quoted, rules};
+use phoenixmldb_backup::job::{Cause, JobError, Observer, apply_settings, needs_upgrade, patient, rules};
 use phoenixmldb_client::{Client, Code};
+use phoenixmldb_types::shell;
 use std::ops::ControlFlow;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -193,9 +194,9 @@ impl Import {
         let path = options.paths.iter().rfind(|path| second.starts_with(path)).map_or(second, PathBuf::as_path);
         let folder = if path.is_dir() { path.file_name() } else { path.parent().and_then(Path::file_name) };
         let prefix = folder.map_or_else(|| "more".to_owned(), |name| name.to_string_lossy().into_owned());
-        let again = [&options.container, &path.display().to_string()].map(|word| quoted(word)).join(" ");
-        let prefix = quoted(&(prefix + "/"));
-        let next = format!("import them separately: phoenixmldb-cluster import {again} --prefix {prefix}");
+        let again = format!("{} {}", shell::word(&options.container), shell::path(path));
+        let prefix = shell::option("--prefix", prefix + "/");
+        let next = format!("import them separately: phoenixmldb-cluster import {again} {prefix}");
         Err(JobError::new(Cause::Refused, shortened(&pairs)).next(next))
     }
 }
@@ -208,7 +209,7 @@ async fn create(
     settings: &Settings,
 ) -> Result<(), JobError> {
     let note_difference = || {
-        let look = format!("phoenixmldb-cluster container info {}", quoted(container));
+        let look = format!("phoenixmldb-cluster container info {}", shell::word(container));
         observer
             .note(&format!("container {container} keeps its settings, which differ from the exported ones: {look}"));
     };

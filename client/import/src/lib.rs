@@ -67,7 +67,7 @@ pub use csv::options::{CsvOptions, Quote};
 pub use documents::Source;
 pub use dtd_defaults::{DtdDefaults, NamedCatalog};
 pub use export::{Export, Exported};
-pub use files::{from_json, replace, replace_unsynced, sync_tree};
+pub use files::{create_private_folder, from_json, make_private, private_file, replace, replace_unsynced, sync_tree};
 pub use import::{Import, ImportOptions, ImportProgress, Imported, shortened};
 pub use listing::{Listing, Refusal};
 pub use names::PARTIAL;

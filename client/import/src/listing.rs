@@ -13,8 +13,7 @@ use crate::root::Root;
 use crate::settings::Settings;
 use lzma_rust2::XzReader;
 use phoenixmldb_backup::job::extended;
-use phoenixmldb_backup::job::quoted;
-use phoenixmldb_types::{DocumentName, MediaType};
+use phoenixmldb_types::{DocumentName, MediaType, shell};
 use phoenixmldb_xdm::ParseOptions;
 use phoenixmldb_xdm::json::parse_document;
 use std::collections::HashMap;
@@ -248,7 +247,7 @@ impl Listing {
         match content {
             Content::Empty => self.pass_over(shown, EMPTY),
             Content::Packed(name, unpack) => {
-                self.refuse(shown, unpacking(name, &format!("{unpack} {}", quoted(shown))))
+                self.refuse(shown, unpacking(name, &format!("{unpack} {}", shell::path(shown))))
             }
             Content::Zip | Content::Tar => match fs_err::File::open(path) {
                 Ok(file) => self.archive(shown, file.into_file(), content, looking)?,

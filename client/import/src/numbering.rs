@@ -6,10 +6,11 @@
 
 use crate::documents::Source;
 use futures::future::try_join_all;
-use phoenixmldb_backup::job::{JobError, Observer, quoted};
+use phoenixmldb_backup::job::{JobError, Observer};
 use phoenixmldb_client::documents::ListOptions;
 use phoenixmldb_client::v1::Consistency;
 use phoenixmldb_client::{Client, ClientError, Code};
+use phoenixmldb_types::shell;
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -79,7 +80,7 @@ impl<'a> Numbering<'a> {
         let unique = self.moved_to.get_or_init(|| format!("{}import-{}/", self.prefix, uuid::Uuid::now_v7().simple()));
         self.observer.note(&format!(
             "prefix: standard input is stored under {} so that it replaces no numbered documents",
-            quoted(unique)
+            shell::word(unique)
         ));
     }
 

@@ -2,7 +2,7 @@
 
 use crate::config::Origin;
 use phoenixmldb_tls::TlsError;
-use phoenixmldb_types::NodeName;
+use phoenixmldb_types::{NodeName, shell};
 use std::path::PathBuf;
 
 /// What to do about a data directory that is corrupt or incomplete.
@@ -100,7 +100,8 @@ impl StartError {
             Self::OtherNode { owner, .. } => format!("start it with --node-id {owner}, or choose another --data"),
             Self::Duplicate { address, .. } => format!(
                 "stop the other process; or empty this data directory and run: phoenixmldb-cluster join \
-                 --bootstrap-peer {address} --node-id ANOTHER-NAME"
+                 {} --node-id ANOTHER-NAME",
+                shell::option("--bootstrap-peer", address)
             ),
             Self::Abandoned { name } => format!(
                 "move the data directory aside, and run: phoenixmldb-cluster rebuild-node {name} --no-wait; then start \

@@ -2,6 +2,7 @@
 //! the command line and the server use this.
 
 use crate::ids::{ClusterId, NodeName};
+use crate::shell;
 use serde::{Deserialize, Serialize};
 
 /// Name of the file in the node's data folder.
@@ -34,7 +35,7 @@ pub const AWAITS_JOIN: &str = "started with an empty data directory: run join on
 /// The command that joins a node through the member whose Raft address is `peer`.
 #[must_use]
 pub fn join_command(node: &str, peer: &str) -> String {
-    format!("phoenixmldb-cluster join --node-id {node} --bootstrap-peer {peer}")
+    format!("phoenixmldb-cluster join {} {}", shell::option("--node-id", node), shell::option("--bootstrap-peer", peer))
 }
 
 /// How a node without a certificate joins a cluster that requires one.

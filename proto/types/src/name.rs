@@ -157,7 +157,7 @@ const FORMAT_CHARS: [(char, char); 9] = [
 
 /// Whether nobody can see a character, or tell it from another one: control and format characters, blanks other than
 /// the plain one, private and undefined characters.
-fn is_hidden(c: char) -> bool {
+pub(crate) fn is_hidden(c: char) -> bool {
     let is_blank = c != ' ' && c.is_whitespace();
     let is_format = c == '\u{FEFF}' || FORMAT_CHARS.iter().any(|(first, last)| (*first..=*last).contains(&c));
     let is_private = matches!(c, '\u{E000}'..='\u{F8FF}' | '\u{F0000}'..);

@@ -19,7 +19,7 @@ pub use secret::read_secret;
 
 use clap::error::{ContextKind, ContextValue, ErrorKind};
 use clap::{Arg, ArgMatches, Command};
-use phoenixmldb_types::PROTOCOL_VERSION;
+use phoenixmldb_types::{PROTOCOL_VERSION, shell};
 use std::ffi::OsString;
 use std::io::Write;
 use std::process::ExitCode;
@@ -216,7 +216,7 @@ fn with_word_replaced(line: &[String], wrong: &str, right: &str) -> Option<Strin
     let mut words = line.to_vec();
     right.clone_into(&mut words[at]);
     words[0] = words[0].rsplit('/').next().unwrap_or_default().to_owned();
-    shlex::try_join(words.iter().map(String::as_str)).ok()
+    Some(Vec::from_iter(words.iter().map(shell::word)).join(" "))
 }
 
 /// Whether a command or flag may be suggested for the one that was typed. `clap` also offers names that merely share a

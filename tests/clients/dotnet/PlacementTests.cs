@@ -51,6 +51,10 @@ internal static class PlacementTests
         IndexInfo global = await Client.CreateIndexAsync("duplicates", "numbers", "email as number", IndexScope.Global);
         await ThrowsAsync<SchemaViolationException>(() => Client.WaitForIndexAsync("duplicates", global));
         Check((await Client.ListIndexesAsync("duplicates"))[0] is { State: "failed", Failure: not null });
+        await Client.PutDocumentsAsync("duplicates", [new("c", "<n xmlns=\"urn:it's\">one</n>")]);
+        IndexInfo odd = await Client.CreateIndexAsync("duplicates", "Q{urn:it's}n as number", null, IndexScope.Global);
+        var unfit = await ThrowsAsync<SchemaViolationException>(() => Client.WaitForIndexAsync("duplicates", odd));
+        Contains(@" 'Q{urn:it'\''s}n'", unfit.Message);
     }
 
     public static async Task AnIncompleteDefinitionDoesNotBecomeALocalIndex()

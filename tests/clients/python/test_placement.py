@@ -2,6 +2,7 @@
 
 import io
 import json
+import shlex
 from collections.abc import Iterator
 
 import pytest
@@ -83,6 +84,10 @@ def test_a_wait_ends_when_existing_documents_fail_the_build(db: Client, containe
     assert index.failure in raised.value.message
     with pytest.raises(SchemaViolation, match="'numbers' failed"):
         users.create_index("numbers", "email as number", scope="global", wait=True)
+    users.put("third.xml", '<n xmlns="urn:it\'s">one</n>')
+    with pytest.raises(SchemaViolation) as unfit:
+        users.create_index("Q{urn:it's}n as number", scope="global", wait=True)
+    assert shlex.split(str(unfit.value).partition("index rebuild ")[2]) == [users.name, "Q{urn:it's}n"]
     assert users.create_index("any", "user/email", scope="global", wait=True).definition == "any: user/email global"
 
 

@@ -14,6 +14,27 @@ pub fn quoted_paths(document: &str) -> impl Iterator<Item = &str> {
     lines.flat_map(|line| line.split('`').skip(1).step_by(2)).filter(is_path)
 }
 
+/// The lines before a file's tests that have a command with a formatted value in quotes, or that quote with another library.
+pub fn handwritten_quotes(source: &str) -> impl Iterator<Item = &str> {
+    const COMMANDS: [&str; 8] = [
+        "phoenixmldb-cluster ",
+        "phoenixmldb-server ",
+        "phoenixmldb-admin ",
+        "index create ",
+        "index drop ",
+        "index rebuild ",
+        "chmod ",
+        " --",
+    ];
+    let quotes_a_value = |line: &str| {
+        let mut commands = COMMANDS.iter().filter_map(|command| line.split_once(command)?.1.split([';', ',']).next());
+        commands.any(|command| command.contains(" '{") || command.contains(" \\\"{"))
+    };
+    let product = source.split("#[cfg(test)]\nmod tests").next().unwrap_or_default();
+    let code = product.lines().map(str::trim).filter(|line| !line.starts_with("//"));
+    code.filter(move |line| quotes_a_value(line) || line.contains("shlex::try_"))
+}
+
 /// Whether a path exists below `root`. It may leave out the folders at its beginning.
 ///
 /// Paths that cannot belong to the source tree count as existing: those without an ending of our source files whose first
@@ -103,6 +124,13 @@ mod tests {
         for path in ["src/gone.rs", "gone.rs", "src/gone", "old/texts.rs"] {
             assert!(!exists(folder, &files, path), "{path}");
         }
+    }
+
+    #[test]
+    fn quotes_are_found_only_around_the_values_of_commands() {
+        let source =
+            "f(\"index create {name} '{index}'\")\nf(\"the index '{index}'\")\nf(\"add --all; see '{page}'\")\n";
+        assert_eq!(Vec::from_iter(handwritten_quotes(source)), [source.lines().next().unwrap()]);
     }
 
     #[test]

@@ -6,6 +6,7 @@ use crate::exit::Exit;
 use crate::global::Global;
 use phoenixmldb_tui::{Options, Start, Surroundings, TuiError};
 use phoenixmldb_types::clock::SystemClock;
+use phoenixmldb_types::shell;
 use std::sync::Arc;
 
 /// Open the live terminal dashboard
@@ -39,7 +40,11 @@ impl Command for Dashboard {
         let program = if global.endpoint.is_empty() {
             format!("phoenixmldb-cluster{}", global.tls.words())
         } else {
-            format!("phoenixmldb-cluster --endpoint {}{}", global.endpoint.join(","), global.tls.words())
+            format!(
+                "phoenixmldb-cluster {}{}",
+                shell::option("--endpoint", global.endpoint.join(",")),
+                global.tls.words()
+            )
         };
         let (surroundings, clock) = (Surroundings::detect(), Arc::new(SystemClock));
         let start = Start { client, options, surroundings, program, clock };

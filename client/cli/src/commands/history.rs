@@ -4,8 +4,9 @@ use crate::command::Command;
 use crate::error::CliError;
 use crate::exit::Exit;
 use crate::global::Global;
-use crate::output::{Stdout, quoted};
+use crate::output::Stdout;
 use phoenixmldb_client::v1::{ChangeKind, DocumentVersion};
+use phoenixmldb_types::shell;
 use serde_json::{Value, json};
 
 /// Versions in one page: few enough that the first lines of a long history appear at once.
@@ -44,7 +45,7 @@ impl Command for History {
             let page = client.list_versions(&self.container, &self.name, before, remaining.min(PAGE_ENTRIES)).await?;
             if before.is_none() && page.versions.is_empty() {
                 let why = "the document never existed, or was deleted before the retained history";
-                let next = format!("phoenixmldb-cluster ls {}", quoted(&self.container));
+                let next = format!("phoenixmldb-cluster ls {}", shell::operands([&self.container]));
                 return Err(CliError::new(Exit::Failed, why).next(next));
             }
             if before.is_none() && !out.json() {

@@ -15,7 +15,7 @@ use phoenixmldb_status::operations::line;
 use phoenixmldb_types::IndexScope;
 use phoenixmldb_types::declared_index::BUILD_CANCELED;
 use phoenixmldb_types::migrations::OUTDATED;
-use phoenixmldb_types::{ContainerName, IndexDefinition, IndexPath, KeyName, NameError};
+use phoenixmldb_types::{ContainerName, IndexDefinition, IndexPath, KeyName, NameError, shell};
 use serde_json::json;
 use std::time::Duration;
 use tokio::time::Instant;
@@ -230,13 +230,17 @@ fn list(out: &Out, container: &str, indexes: &[IndexInfo]) -> Result<Exit, CliEr
         for IndexInfo { name, failure, enforced, .. } in indexes.iter().filter(|index| !index.failure.is_empty()) {
             let status = if *enforced { "still rejects new duplicates" } else { "is only a local index" };
             out.note(&format!("note: {name} has failed, and {status}: {failure}"));
-            out.note(&format!("correct the documents, and run: phoenixmldb-cluster index rebuild {container} {name}"));
+            out.note(&correct_and_rebuild(container, name));
         }
         for IndexInfo { name, .. } in indexes.iter().filter(|index| index.outdated) {
             out.note(&format!("note: queries do not use {name}, which is {OUTDATED}"));
         }
     }
     Ok(Exit::Ok)
+}
+
+fn correct_and_rebuild(container: &str, index: &str) -> String {
+    format!("correct the documents, and run: phoenixmldb-cluster index rebuild {}", shell::operands([container, index]))
 }
 
 /// Waits for indexes unless `no_wait` is set, and tells how they are.
@@ -295,10 +299,7 @@ async fn wait(
             }
             Some(known) if known.state == "failed" => {
                 let remains = if known.enforced { "still rejects new duplicates" } else { "remains as a local one" };
-                let next = format!(
-                    "the index {remains}; correct the documents, and run: phoenixmldb-cluster index rebuild {container} {}",
-                    known.name
-                );
+                let next = format!("the index {remains}; {}", correct_and_rebuild(container, &known.name));
                 return Err(CliError::new(Exit::Failed, known.failure).next(next));
             }
             Some(known) => open.clone_from(&known),

@@ -8,7 +8,7 @@ use crate::exit::Exit;
 use crate::global::Global;
 use phoenixmldb_client::Code;
 use phoenixmldb_client::peer::{PeerError, greet};
-use phoenixmldb_types::intent::{BootstrapIntent, INTENT_FORMAT, PEER_PORT_DEFAULT, peer_address};
+use phoenixmldb_types::intent::{BootstrapIntent, INTENT_FORMAT, PEER_PORT_DEFAULT, join_command, peer_address};
 use phoenixmldb_types::limits::{REPLICATION_FACTOR_MAX, SHARDS_MAX};
 use phoenixmldb_types::{ClusterId, NodeName};
 use std::path::PathBuf;
@@ -124,8 +124,7 @@ impl Init {
     /// listen on its raft port there.
     async fn ask_peers(&self, addresses: &[String]) -> Result<(), CliError> {
         let asked = addresses.iter().map(|address| greet(address, Some(&self.cluster_id)));
-        let join =
-            |address: &str| format!("phoenixmldb-cluster join --node-id {} --bootstrap-peer {address}", self.node_id);
+        let join = |address: &str| join_command(self.node_id.as_str(), address);
         for (address, answer) in addresses.iter().zip(futures::future::join_all(asked).await) {
             let failed = |why: String| CliError::new(Exit::Failed, why);
             match answer {

@@ -6,10 +6,11 @@ use crate::consistency::tell_age;
 use crate::error::CliError;
 use crate::exit::Exit;
 use crate::global::Global;
-use crate::output::{Out, quoted};
+use crate::output::Out;
 use crate::values::pair;
 use phoenixmldb_client::Client;
 use phoenixmldb_client::documents::{MetadataChange, ReadOptions};
+use phoenixmldb_types::shell;
 use serde_json::json;
 use std::collections::BTreeMap;
 
@@ -132,7 +133,7 @@ async fn get(out: &Out, client: &Client, document: &Document, key: Option<&str>)
     if let Some(key) = key {
         let Some(value) = values.remove(key) else {
             let why = format!("{container}/{name} has no metadata key {key:?}");
-            let next = format!("phoenixmldb-cluster metadata get {} {}", quoted(container), quoted(name));
+            let next = format!("phoenixmldb-cluster metadata get {}", shell::operands([container, name]));
             return Err(CliError::new(Exit::Failed, why).next(next));
         };
         values = BTreeMap::from([(key.to_owned(), value)]);

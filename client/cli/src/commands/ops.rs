@@ -13,6 +13,7 @@ use phoenixmldb_client::admin_v1::{ClusterSnapshot, OperationView, RebalanceRequ
 use phoenixmldb_client::states::{OperationKind, OperationStatus};
 use phoenixmldb_status::format::plural;
 use phoenixmldb_status::operations::{age, detail, line, progress, step};
+use phoenixmldb_types::shell;
 use std::time::Duration;
 use tokio::time::Instant;
 
@@ -277,7 +278,7 @@ pub(crate) async fn follow_to(
             let last = if last.is_empty() { "no control leader is reachable".to_owned() } else { last };
             let why = format!("no progress for {} s; {last}", limit.as_secs());
             return Err(CliError::new(Exit::Timeout, why)
-                .next(format!("the operation continues: phoenixmldb-cluster ops wait {id}")));
+                .next(format!("the operation continues: phoenixmldb-cluster ops wait {}", shell::operands([id]))));
         }
         tokio::time::sleep(POLL).await;
     }

@@ -6,7 +6,7 @@ use crate::error::CliError;
 use crate::exit::Exit;
 use crate::files::read_input;
 use crate::global::Global;
-use crate::output::{quoted, report};
+use crate::output::report;
 use crate::values::{pair, version};
 use crate::warnings::tell_warnings;
 use phoenixmldb_client::documents::PutOptions;
@@ -14,8 +14,8 @@ use phoenixmldb_client::v1::PutDocumentResponse;
 use phoenixmldb_client::violations::with_list;
 use phoenixmldb_client::{Client, ClientError, Code, PublicError};
 use phoenixmldb_import::{DtdDefaults, Neighbors, by_extension, has_values};
-use phoenixmldb_types::MediaType;
 use phoenixmldb_types::limits::{DOCUMENT_BYTES_MAX, STREAMED_DOCUMENT_BYTES_MAX};
+use phoenixmldb_types::{MediaType, shell};
 use phoenixmldb_xdm::json::parse_document;
 use phoenixmldb_xdm::{ParseError, ParseOptions};
 use serde_json::json;
@@ -101,7 +101,7 @@ impl Put {
         // Without this check, `put` without a file would wait for the operator to type the document.
         if self.file.is_none() && std::io::stdin().is_terminal() {
             let again =
-                format!("phoenixmldb-cluster {command} {} {} FILE", quoted(&self.container), quoted(&self.name));
+                format!("phoenixmldb-cluster {command} {} FILE", shell::operands([&self.container, &self.name]));
             return Err(CliError::usage("no file was specified, and standard input is a terminal").next(again));
         }
         Ok(self.file.as_deref().unwrap_or(Path::new("-")))
@@ -168,7 +168,7 @@ impl Put {
         if file.metadata().is_ok_and(|about| about.len() > STREAMED_DOCUMENT_BYTES_MAX as u64) {
             let message = format!("the document exceeds the limit of {STREAMED_DOCUMENT_BYTES_MAX} bytes");
             let import =
-                format!("phoenixmldb-cluster import {} FILE --split /ELEMENT/ELEMENT", quoted(&self.container));
+                format!("phoenixmldb-cluster import {} FILE --split /ELEMENT/ELEMENT", shell::word(&self.container));
             let how = if self.media_type().is_some() { String::new() } else { format!(": {import}") };
             let error = PublicError::new(Code::TooLarge, message).help(format!("split it into smaller documents{how}"));
             return Err(ClientError::Refused { error: Box::new(error), node: String::new(), attempts: 0 });
@@ -198,7 +198,9 @@ impl Command for Put {
             Text::File(_) | Text::Spooled(_) if self.xinclude || self.dtd_defaults => {
                 let flag = if self.xinclude { "--xinclude" } else { "--dtd-defaults" };
                 let error = CliError::usage(format!("put {flag} is limited to {DOCUMENT_BYTES_MAX} bytes"));
-                return Err(error.next(format!("phoenixmldb-cluster import {} FILE {flag}", quoted(&self.container))));
+                return Err(
+                    error.next(format!("phoenixmldb-cluster import {} FILE {flag}", shell::word(&self.container)))
+                );
             }
             large @ (Text::File(_) | Text::Spooled(_)) => large,
         };
@@ -215,7 +217,7 @@ impl Command for Put {
         let answer = answer.map_err(|error| {
             let is_list = error.code() == Some(Code::MalformedDocument) && text.has_values().unwrap_or(false);
             let error = CliError::from(error);
-            let file = self.file.as_ref().map_or_else(|| "-".to_owned(), |file| quoted(&file.display().to_string()));
+            let file = self.file.as_ref().map_or_else(|| "-".to_owned(), shell::path);
             let import =
                 format!("store each value as a document: phoenixmldb-cluster import {} {file}", self.container);
             if is_list { error.next(import) } else { error }

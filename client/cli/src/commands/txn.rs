@@ -10,13 +10,13 @@ use crate::error::CliError;
 use crate::exit::Exit;
 use crate::global::Global;
 use crate::hints::tell_hints;
-use crate::output::{Out, quoted};
+use crate::output::Out;
 use crate::table::table;
 use crate::values::duration;
 use crate::warnings::tell_warnings;
 use phoenixmldb_client::v1::{self, QueryOptions, TransactionInfo};
 use phoenixmldb_client::{Client, ClientError, Code, TransactionOptions};
-use phoenixmldb_types::Timestamp;
+use phoenixmldb_types::{Timestamp, shell};
 use serde_json::{Value, json};
 use std::time::Duration;
 
@@ -358,7 +358,8 @@ async fn abort_lost(client: &Client, id: &str, refused: ClientError) -> Result<(
         Ok(info) if info.state == "aborted" => Ok(()),
         Ok(info) if info.state == "committed" => {
             let why = format!("the transaction was committed at {}", info.commit_timestamp);
-            Err(CliError::new(Exit::Refused, why).next(format!("phoenixmldb-cluster txn show {}", quoted(id))))
+            Err(CliError::new(Exit::Refused, why)
+                .next(format!("phoenixmldb-cluster txn show {}", shell::operands([id]))))
         }
         Ok(_) | Err(_) => Err(refused.into()),
     }

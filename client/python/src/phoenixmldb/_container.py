@@ -3,6 +3,7 @@
 import builtins
 import dataclasses
 import json
+import shlex
 import time
 from collections.abc import AsyncGenerator, Iterable, Mapping
 from typing import Unpack, get_args
@@ -49,10 +50,16 @@ def _with_scope(definition: str, scope: IndexScope) -> str:
     return f"{definition} {scope}"
 
 
+def _shell_word(text: str) -> str:
+    """Quotes a value in a suggested command. Invisible characters become escapes, because a terminal obeys them."""
+    escapes = {c: "".join(f"'$'\\{byte:03o}''" for byte in c.encode()) for c in text if not c.isprintable()}
+    return shlex.quote(text).translate(str.maketrans(escapes))
+
+
 def _build_failure(container: str, index: Index) -> PhoenixmlError:
     """Has the code with which the index rejects a write."""
     message = f"the build of index {index.name!r} failed: {index.failure}"
-    advice = f"correct the documents, and run: phoenixmldb-cluster index rebuild {container} {index.name}"
+    advice = f"correct the documents, and run: phoenixmldb-cluster index rebuild {container} {_shell_word(index.name)}"
     if index.definition.endswith(" unique"):
         return UniqueViolation("UNIQUE_VIOLATION", message, advice)
     return SchemaViolation("SCHEMA_VIOLATION", message, advice)

@@ -12,7 +12,7 @@ use phoenixmldb_protocol::indexing::compound::CompoundLookup;
 use phoenixmldb_protocol::indexing::order::{has_values, ordering_index, why_no_index, why_not};
 use phoenixmldb_protocol::indexing::values::indexed_conditions;
 use phoenixmldb_types::migrations::OUTDATED;
-use phoenixmldb_types::{DeclaredIndex, IndexDefinition, MapContainer};
+use phoenixmldb_types::{DeclaredIndex, IndexDefinition, MapContainer, shell};
 use phoenixmldb_xquery::distribute::FragmentPlan;
 use phoenixmldb_xquery::distribute::index_predicates::Condition;
 use phoenixmldb_xquery::distribute::typed_values::ComparedAs;
@@ -111,8 +111,10 @@ fn with_index(index: &DeclaredIndex, choice: Choice<'_>) -> String {
 
 fn without_index(container: &MapContainer, definition: &str) -> String {
     let definition = with_free_name(container, definition);
-    let quoted = if definition.contains([' ', '(', '{']) { format!("'{definition}'") } else { definition };
-    format!("no index; create one with phoenixmldb-cluster index create {} {quoted}", container.name)
+    format!(
+        "no index; create one with phoenixmldb-cluster index create {}",
+        shell::operands([container.name.as_str(), &definition])
+    )
 }
 
 fn why_unfinished(container: &MapContainer, index: &DeclaredIndex) -> String {

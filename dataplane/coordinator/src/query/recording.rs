@@ -46,7 +46,8 @@ impl QueryRun<'_> {
             peak_memory_bytes,
             ..attempt(error, now - started)
         };
-        let advise = summary.spread_read.as_ref().map(|read| || self.coordinator.scaling_advice(read));
+        let shape = Some(&*self.compiled.shape.text);
+        let advise = summary.spread_read.as_ref().map(|read| move || self.coordinator.advice_for_shape(read, shape));
         let advice = match &advise {
             Some(advise) => Advice::Renew(advise),
             None if error.is_none() => Advice::Withdraw,

@@ -6,15 +6,23 @@ use crate::query::explain_indexes::definition;
 use crate::query::joins::joined_key;
 use crate::query::spread_read::SpreadRead;
 use phoenixmldb_protocol::indexing::directory_lookup::buckets;
-use phoenixmldb_types::{IndexDefinition, IndexType, MapContainer, ValueDirectory};
+use phoenixmldb_types::{IndexDefinition, IndexType, MapContainer, ValueDirectory, shell};
 use phoenixmldb_xquery::distribute::index_predicates::Condition;
 use std::collections::BTreeSet;
 
+/// The path of a condition, as far as the query's `shape` shows it. A hidden namespace becomes any namespace.
+fn shown_path(condition: &Condition, shape: Option<&str>) -> Option<String> {
+    let is_shown = |text: &str| shape.is_none_or(|shape| shape.contains(text));
+    let namespace = format!("Q{{{}}}", condition.name.uri);
+    let path = is_shown(&condition.name.local).then(|| definition(condition))?;
+    Some(if is_shown(&namespace) { path } else { path.replace(&namespace, "") })
+}
+
 /// The definition of a global index that would serve a condition.
-fn global_index(container: &MapContainer, condition: &Condition) -> Option<IndexDefinition> {
+fn global_index(container: &MapContainer, condition: &Condition, shape: Option<&str>) -> Option<IndexDefinition> {
     let declared = container.declared_indexes().into_iter().map(|index| index.definition);
-    let new = [definition(condition), format!("{} as number", definition(condition))];
-    declared.chain(new.iter().filter_map(|text| IndexDefinition::parse(text).ok())).find(|definition| {
+    let new = shown_path(condition, shape).map(|path| [path.clone(), format!("{path} as number")]);
+    declared.chain(new.iter().flatten().filter_map(|text| IndexDefinition::parse(text).ok())).find(|definition| {
         let directory = ValueDirectory::new(definition.clone(), 0);
         let may_be_global = IndexDefinition::parse(&format!("{} global", definition.local())).is_ok();
         may_be_global
@@ -26,17 +34,21 @@ fn global_index(container: &MapContainer, condition: &Condition) -> Option<Index
 impl Coordinator {
     /// `None` if the read has to ask all these shards, or an option that the container has does not help it.
     pub(crate) fn scaling_advice(&self, read: &SpreadRead) -> Option<String> {
+        self.advice_for_shape(read, None)
+    }
+
+    /// Advice that is shown with the `shape` of a query, in place of its text, repeats no literal that the shape hides.
+    pub(crate) fn advice_for_shape(&self, read: &SpreadRead, shape: Option<&str>) -> Option<String> {
         let map = self.router().map().ok()?;
         let container = map.containers.iter().find(|known| known.id == read.container)?;
         let name = &container.name;
         map.shards.overlapping(container.partitioner().range()).nth(2)?;
         let plan = read.request.fragment.as_ref().and_then(|fragment| self.fragment_plan(&fragment.text(Some(1))).ok());
         let conditions = plan.map(|plan| plan.conditions(&read.request.variables, read.current)).unwrap_or_default();
-        let mut candidates = conditions.iter().filter_map(|condition| global_index(container, condition));
+        let mut candidates = conditions.iter().filter_map(|condition| global_index(container, condition, shape));
         if let Some(index) = candidates.next() {
             // Nothing here tells which condition selects the fewest documents.
-            let others =
-                BTreeSet::from_iter(candidates.filter(|other| *other != index).map(|other| format!("'{other}'")));
+            let others = BTreeSet::from_iter(candidates.filter(|other| *other != index).map(shell::word));
             let or_else = if others.is_empty() {
                 String::new()
             } else {
@@ -46,10 +58,14 @@ impl Coordinator {
                 return None;
             }
             let is_declared = container.declared_indexes().iter().any(|known| known.definition.name() == index.name());
-            let first =
-                if is_declared { format!("index drop {name} '{}', then ", index.name()) } else { String::new() };
+            let first = if is_declared {
+                format!("index drop {name} {}, then ", shell::word(index.name()))
+            } else {
+                String::new()
+            };
             return Some(format!(
-                "if few documents have each value, {first}index create {name} '{index}' --global{or_else}"
+                "if few documents have each value, {first}index create {name} {} --global{or_else}",
+                shell::word(&index)
             ));
         }
         let is_apart = |other: &&MapContainer| {

@@ -3,7 +3,7 @@
 import { path, request, requestJson } from "../shared/api.js";
 import { ask, openDialog } from "../shared/dialogs.js";
 import { debounce, fill, h, patch } from "../shared/dom.js";
-import { capitalize } from "../shared/format.js";
+import { capitalize, shellQuote } from "../shared/format.js";
 import { may } from "../shared/permissions.js";
 import { badge, button, errorNotice, field, input, loading, notice, select, table } from "../shared/widgets.js";
 
@@ -24,7 +24,7 @@ function withScope(definition, scope) {
 
 /** @param {string} container @param {Index} index */
 function failureNotice(container, { name, failure = "", enforced }) {
-  const rebuild = h("code", "", `phoenixmldb-cluster index rebuild ${container} ${name}`);
+  const rebuild = h("code", "", `phoenixmldb-cluster index rebuild ${container} ${shellQuote(name)}`);
   const effect = enforced ? "but it still rejects new duplicates" : "so it is only a local index";
   return notice(
     "bad",

@@ -73,7 +73,14 @@ export function capitalize(text) {
   return text.charAt(0).toUpperCase() + text.slice(1);
 }
 
-/** Quotes one word for a POSIX shell. @param {string} text */
+/**
+ * Quotes one word for a POSIX shell. Line breaks and tabs stay, because queries have them. Other invisible characters
+ * become escapes, because a terminal would obey them.
+ * @param {string} text
+ */
 export function shellQuote(text) {
-  return `'${text.replaceAll("'", "'\\''")}'`;
+  if (/^\w[\w./@-]*$/.test(text)) return text;
+  const octal = (/** @type {number} */ byte) => `\\${byte.toString(8).padStart(3, "0")}`;
+  const escaped = (/** @type {string} */ run) => `'$'${Array.from(new TextEncoder().encode(run), octal).join("")}''`;
+  return `'${text.replaceAll("'", "'\\''").replace(/(?:(?![\n\t])[\p{Cc}\p{Cf}])+/gu, escaped)}'`;
 }

@@ -2,6 +2,7 @@
 
 use super::cgroup::Cgroup;
 use anyhow::{Context, Result, ensure};
+use phoenixmldb_types::shell;
 use std::fs::{read_dir, read_to_string};
 use std::path::Path;
 use std::process::{Command, Stdio};
@@ -32,10 +33,6 @@ pub(super) fn choose_cores(count: usize) -> Result<Vec<u32>> {
     Ok(cores.split_off(cores.len().saturating_sub(count)))
 }
 
-fn quoted(path: &Path) -> String {
-    format!("'{}'", path.to_string_lossy().replace('\'', r"'\''"))
-}
-
 /// The CPU time of a process and of its children, running or exited, in steps of one [`TICK`].
 fn family_cpu_time(pid: u32) -> Result<Duration> {
     let pid = pid.to_string();
@@ -57,9 +54,9 @@ impl Confinement {
     pub(super) fn script(&self, program: &Path) -> String {
         let mut lines = vec!["#!/bin/sh".to_owned(), "set -e".to_owned()];
         let files = self.cgroup.iter().flat_map(Cgroup::membership_files);
-        lines.extend(files.map(|file| format!("echo $$ > {}", quoted(&file))));
+        lines.extend(files.map(|file| format!("echo $$ > {}", shell::path(file))));
         let cores: Vec<String> = self.cores.iter().map(u32::to_string).collect();
-        lines.push(format!("exec taskset --cpu-list {} {} \"$@\"\n", cores.join(","), quoted(program)));
+        lines.push(format!("exec taskset --cpu-list {} {} \"$@\"\n", cores.join(","), shell::path(program)));
         lines.join("\n")
     }
 

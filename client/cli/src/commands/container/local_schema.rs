@@ -2,9 +2,9 @@
 
 use crate::error::CliError;
 use crate::exit::Exit;
-use crate::output::quoted;
 use phoenixmldb_client::v1::Consistency;
 use phoenixmldb_client::{Client, Code};
+use phoenixmldb_types::shell;
 use std::path::Path;
 
 /// Whether the cluster says that it has no such document. A stored schema often has the same path as its file.
@@ -33,10 +33,9 @@ pub(super) async fn with_upload_advice<T>(
             let next = format!(
                 "store it, together with any files that it imports, and repeat the command with --schema {}:\n        \
                  phoenixmldb-cluster container create schemas --if-not-exists\n        \
-                 phoenixmldb-cluster put schemas {} {}",
-                quoted(&format!("schemas/{name}")),
-                quoted(name),
-                quoted(schema),
+                 phoenixmldb-cluster put schemas {}",
+                shell::word(format_args!("schemas/{name}")),
+                shell::operands([name, schema.as_str()]),
             );
             return Err(CliError { why, next, ..error });
         }

@@ -3,12 +3,13 @@
 use super::summary::Summary;
 use crate::error::CliError;
 use crate::exit::Exit;
-use crate::output::{Out, quoted};
+use crate::output::Out;
 use crate::progress_line::ProgressLine;
 use phoenixmldb_backup::job::patient;
 use phoenixmldb_client::Client;
 use phoenixmldb_client::v1::ValidationReport;
 use phoenixmldb_status::format::plural;
+use phoenixmldb_types::shell;
 use serde_json::json;
 
 fn print(out: &Out, report: &ValidationReport) -> Result<(), CliError> {
@@ -43,9 +44,8 @@ pub(super) async fn run(
             Err(error) => {
                 // The repeated command counts only the rest.
                 progress.suspend(|| summary.iter().try_for_each(|summary| summary.print(out)))?;
-                return Err(
-                    CliError::from(error).next(format!("repeat the command with --start-after {}", quoted(&after)))
-                );
+                return Err(CliError::from(error)
+                    .next(format!("repeat the command with {}", shell::option("--start-after", &after))));
             }
         };
         match &mut summary {

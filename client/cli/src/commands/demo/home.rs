@@ -5,8 +5,8 @@
 
 use crate::error::CliError;
 use crate::exit::Exit;
-use crate::files::make_private;
 use phoenixmldb_drills::GUESTS;
+use phoenixmldb_import::make_private;
 use rustix::io::Errno;
 use rustix::process::{Pid, Signal, kill_process};
 use std::collections::BTreeSet;

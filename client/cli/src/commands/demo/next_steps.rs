@@ -1,6 +1,7 @@
 //! The commands that the demo suggests at its end. They must work when pasted, whether or not the CLI is installed.
 
 use crate::contexts::Context;
+use phoenixmldb_types::shell;
 use std::ffi::OsStr;
 use std::path::Path;
 
@@ -12,8 +13,7 @@ pub(super) fn command(own: &Path, search_path: &OsStr) -> String {
     if first.is_some() && first == own.canonicalize().ok() {
         return NAME.to_owned();
     }
-    // Quoting fails only for a NUL byte, which no path contains.
-    shlex::try_quote(&own.to_string_lossy()).map_or_else(|_| NAME.to_owned(), String::from)
+    shell::path(own)
 }
 
 /// The address of the web console on the first node, and how to sign in to a secured cluster.

@@ -8,10 +8,10 @@ use crate::command::Command;
 use crate::error::CliError;
 use crate::exit::Exit;
 use crate::global::Global;
-use crate::output::quoted;
 use crate::values::now;
 use csv_flags::CsvFlags;
 use phoenixmldb_import::{ImportOptions, Imported, SplitPath, Template};
+use phoenixmldb_types::shell;
 use progress::Progress;
 use std::path::{Path, PathBuf};
 use tell::Told;
@@ -114,20 +114,20 @@ impl Import {
     }
 
     fn resume_command(&self, paths: &[PathBuf], prefix: &str) -> String {
-        let mut words = vec!["phoenixmldb-cluster".to_owned(), "import".to_owned(), self.container.clone()];
-        words.extend(paths.iter().map(|path| path.display().to_string()));
+        let mut words = vec!["phoenixmldb-cluster".to_owned(), "import".to_owned(), shell::word(&self.container)];
+        words.extend(paths.iter().map(shell::path));
         let split = self.split.as_ref().map(SplitPath::text);
         let prefix = Some(prefix.to_owned()).filter(|prefix| !prefix.is_empty());
         for (flag, value) in [("--prefix", prefix), ("--name", self.name.clone()), ("--split", split)] {
-            words.extend(value.into_iter().flat_map(|value| [flag.to_owned(), value]));
+            words.extend(value.map(|value| shell::option(flag, value)));
         }
-        words.extend(self.csv.arguments());
+        words.extend(self.csv.arguments().iter().map(shell::word));
         words.extend(self.all.then(|| "--all".to_owned()));
         words.extend(self.xinclude.then(|| "--xinclude".to_owned()));
         words.extend(self.dtd_defaults.then(|| "--dtd-defaults".to_owned()));
-        words.extend(self.catalog.iter().flat_map(|catalog| ["--catalog".to_owned(), catalog.path()]));
+        words.extend(self.catalog.iter().map(|catalog| shell::option("--catalog", catalog.path())));
         words.extend(self.rename.then(|| "--rename".to_owned()));
         words.push("--resume".to_owned());
-        words.iter().map(|word| quoted(word)).collect::<Vec<_>>().join(" ")
+        words.join(" ")
     }
 }

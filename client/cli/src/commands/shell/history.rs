@@ -1,8 +1,8 @@
 //! The history of the shell, and what is kept out of its file.
 
 use super::limits::{HISTORY_ENTRIES_MAX, HISTORY_ENTRY_BYTES_MAX};
-use crate::files::make_private;
 use crate::output::report;
+use phoenixmldb_import::make_private;
 use phoenixmldb_status::format::is_obeyed;
 use rustyline::Config;
 use rustyline::error::ReadlineError;

@@ -6,7 +6,7 @@ use crate::error::CliError;
 use crate::exit::Exit;
 use crate::output::Out;
 use phoenixmldb_client::transform::{OUTPUT_ROOT, ResultDocument};
-use phoenixmldb_import::{PARTIAL, replace_unsynced, sync_tree};
+use phoenixmldb_import::{PARTIAL, create_private_folder, make_private, replace_unsynced, sync_tree};
 use phoenixmldb_status::format::plural;
 use phoenixmldb_types::escapes::unescaped;
 use serde_json::json;
@@ -65,7 +65,7 @@ impl<'a> OutputDirectory<'a> {
         let mut parent = self.root.to_owned();
         for part in folder_of(path).split_terminator('/') {
             parent.push(part);
-            if let Err(error) = fs_err::create_dir(&parent)
+            if let Err(error) = create_private_folder(&parent)
                 && !fs_err::symlink_metadata(&parent).map_err(|_| error)?.is_dir()
             {
                 let why = format!("{} is a file or a symbolic link, not a directory", parent.display());
@@ -96,7 +96,7 @@ impl<'a> OutputDirectory<'a> {
                 }
             }
         }
-        fs_err::create_dir_all(self.root).map_err(|error| CliError::io(&error))?;
+        make_private(self.root).map_err(|error| CliError::io(&error))?;
         for (path, key, result) in files {
             let bytes = encoded(result);
             self.write_file(&path, &bytes).map_err(|error| match error.kind() {
@@ -157,6 +157,17 @@ mod tests {
             directory.write("a.xml", secondary("file:///output/file", "")).unwrap();
         }
         assert_eq!(std::fs::read_dir(home.path()).unwrap().count(), 1);
+    }
+
+    #[cfg(unix)]
+    #[test]
+    fn only_the_owner_can_read_the_results() {
+        use std::os::unix::fs::MetadataExt;
+        let home = tempfile::tempdir().unwrap();
+        let root = home.path().join("out");
+        OutputDirectory::new(&root, None).write("a.xml", secondary("file:///output/a/b", "")).unwrap();
+        let modes = ["", "a", "a/b"].map(|path| root.join(path).metadata().unwrap().mode() & 0o777);
+        assert_eq!(modes, [0o700, 0o700, 0o600]);
     }
 
     #[test]

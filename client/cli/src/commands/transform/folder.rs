@@ -5,12 +5,13 @@ use super::runner::{Runner, failure_of, folder_of, is_slow, report_warnings};
 use crate::consistency::tell_age;
 use crate::error::CliError;
 use crate::exit::Exit;
-use crate::output::{Out, quoted, report};
+use crate::output::{Out, report};
 use crate::progress_line::ProgressLine;
 use futures::StreamExt;
 use phoenixmldb_client::documents::ListOptions;
 use phoenixmldb_client::{ClientError, Code};
 use phoenixmldb_status::format::plural;
+use phoenixmldb_types::shell;
 use std::time::Duration;
 use tokio::time::Instant;
 
@@ -99,7 +100,7 @@ pub(super) async fn run(
     tell_age(&read);
     if attempted == 0 {
         let error = CliError::new(Exit::Failed, "no XML or JSON documents were found");
-        return Err(error.next(format!("phoenixmldb-cluster ls {}", quoted(runner.container))));
+        return Err(error.next(format!("phoenixmldb-cluster ls {}", shell::operands([runner.container]))));
     }
     directory.finish(out, failed)?;
     Ok(if failed > 0 { Exit::Partial } else { Exit::Ok })

@@ -16,11 +16,13 @@ use directory::OutputDirectory;
 use phoenixmldb_backup::job::{check_clocks, patient};
 use phoenixmldb_client::transform::{self, ResultDocument};
 use phoenixmldb_client::v1::QueryOptions;
+use phoenixmldb_import::private_file;
 use phoenixmldb_status::format::plural;
 use phoenixmldb_types::{ContainerName, DocumentName};
 use runner::{Runner, Transformed, encoded, report_warnings};
 use serde_json::json;
 use std::io::IsTerminal;
+use std::io::Write;
 use std::path::PathBuf;
 
 /// Transform a document or a folder with a stored XSLT stylesheet
@@ -137,7 +139,12 @@ impl Transform {
             (None, _) => {}
             (Some(result), Some(file)) => {
                 let bytes = encoded(result);
-                fs_err::write(file, &bytes).map_err(|error| CliError::io(&error))?;
+                private_file()
+                    .create(true)
+                    .truncate(true)
+                    .open(file)
+                    .and_then(|mut file| file.write_all(&bytes))
+                    .map_err(|error| CliError::io(&error))?;
                 if out.json() {
                     out.value("Transform", &json!({ "documents": 1, "failed": 0, "files": 1, "bytes": bytes.len() }))?;
                 }

@@ -42,7 +42,7 @@ impl CursorFile {
     fn create_partial(&self) -> io::Result<fs_err::File> {
         // If a leftover cannot be removed, creating the file reports it.
         drop(fs_err::remove_file(&self.partial));
-        fs_err::OpenOptions::new().write(true).create_new(true).open(&self.partial)
+        phoenixmldb_import::private_file().create_new(true).open(&self.partial)
     }
 
     fn replace(&self, cursor: &str) -> io::Result<()> {

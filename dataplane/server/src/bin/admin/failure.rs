@@ -2,7 +2,6 @@
 
 use phoenixmldb_process::StartError;
 use std::io::{ErrorKind, Write};
-use std::path::Path;
 
 /// The numbers mean what they do for `phoenixmldb-cluster`.
 #[derive(Clone, Copy)]
@@ -45,10 +44,4 @@ pub(crate) fn print(bytes: &[u8]) -> Result<(), Failure> {
         Err(error) if error.kind() != ErrorKind::BrokenPipe => Err(Failure::io(error)),
         Ok(()) | Err(_) => Ok(()),
     }
-}
-
-/// A path as it has to be typed in a shell.
-pub(crate) fn shell_word(path: &Path) -> String {
-    let text = path.display().to_string();
-    shlex::try_quote(&text).map_or_else(|_| text.clone(), std::borrow::Cow::into_owned)
 }

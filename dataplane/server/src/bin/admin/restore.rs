@@ -4,10 +4,11 @@
 //! The server works in a staging directory inside the target, and its files are moved up only when the restore is
 //! complete. A restore that fails therefore never leaves a database that opens with part of its documents.
 
-use crate::failure::{Exit, Failure, print, shell_word};
+use crate::failure::{Exit, Failure, print};
 use fs_err as fs;
 use phoenixmldb_process::data_dir::DataDir;
 use phoenixmldb_process::signals::Signals;
+use phoenixmldb_types::shell;
 use rustix::process::{Pid, Signal, kill_process};
 use std::ffi::OsString;
 use std::io::Write;
@@ -78,7 +79,7 @@ impl Restore {
         staging.publish(&self.data).map_err(Failure::io)?;
         print(&summary)?;
         if !as_json {
-            print(format!("Next:\n  phoenixmldb-server --data {}\n", shell_word(&self.data)).as_bytes())?;
+            print(format!("Next:\n  phoenixmldb-server --data {}\n", shell::path(&self.data)).as_bytes())?;
         }
         Ok(())
     }

@@ -5,6 +5,7 @@
 use crate::output::report;
 use phoenixmldb_schema::{QuerySchemas, ValidatorCache};
 use phoenixmldb_types::escapes::unescaped;
+use phoenixmldb_types::shell;
 use phoenixmldb_xdm::error::{Result, fail};
 use phoenixmldb_xdm::json::parse_document;
 use phoenixmldb_xdm::parse::parse_with_dtd;
@@ -97,7 +98,7 @@ impl Files {
         let path =
             path_of(uri).ok_or_else(|| fail(code, format!("{uri} is not a file URI; only files can be read")))?;
         let refused = || {
-            let folder = path.parent().unwrap_or(&path).display();
+            let folder = shell::path(path.parent().unwrap_or(&path));
             fail(code, format!("access to {} is not allowed; add --allow-files {folder}", path.display()))
         };
         if self.folders.is_empty() {

@@ -76,6 +76,11 @@ final class PlacementTest extends ClusterFixture {
         IndexInfo global = db.createIndex(container, "numbers", "email as number", IndexScope.GLOBAL);
         assertCode("SCHEMA_VIOLATION", () -> db.awaitIndex(container, global, PATIENCE));
         assertTrue(message.contains(db.indexes(container).get(0).failure().orElseThrow()), message);
+        db.put(container, "c", "<n xmlns=\"urn:it's\">one</n>");
+        String path = "Q{urn:it's}n as number";
+        IndexInfo odd = db.createIndex(container, path, path, IndexScope.GLOBAL);
+        message = assertCode("SCHEMA_VIOLATION", () -> db.awaitIndex(container, odd, PATIENCE)).getMessage();
+        assertTrue(message.contains(" 'Q{urn:it'\\''s}n'"), message);
     }
 
     @Test

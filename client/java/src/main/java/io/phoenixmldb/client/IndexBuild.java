@@ -1,6 +1,7 @@
 package io.phoenixmldb.client;
 
 import io.phoenixmldb.client.internal.cluster.Problem;
+import java.nio.charset.StandardCharsets;
 import java.time.Duration;
 import java.util.Optional;
 
@@ -11,6 +12,24 @@ final class IndexBuild {
     private static final long POLL_MAX_MS = 1000;
 
     private IndexBuild() {}
+
+    /** Quotes a value in a suggested command. Invisible characters become escapes, because a terminal obeys them. */
+    private static String shellWord(String text) {
+        if (text.matches("[\\w./@-]+")) {
+            return text;
+        }
+        StringBuilder word = new StringBuilder("'");
+        text.codePoints().forEach(character -> {
+            if (Character.isISOControl(character) || Character.getType(character) == Character.FORMAT) {
+                for (byte part : Character.toString(character).getBytes(StandardCharsets.UTF_8)) {
+                    word.append(String.format("'$'\\%03o''", part));
+                }
+            } else {
+                word.append(character == '\'' ? "'\\''" : Character.toString(character));
+            }
+        });
+        return word.append('\'').toString();
+    }
 
     static IndexInfo await(PhoenixmlClient client, String container, IndexInfo index, Duration timeout) {
         Arguments.require(!timeout.isNegative(), "timeout must not be negative");
@@ -28,7 +47,7 @@ final class IndexBuild {
                 String code = index.definition().endsWith(" unique") ? "UNIQUE_VIOLATION" : "SCHEMA_VIOLATION";
                 throw failure(code, index, "could not be built: " + listed.get().failure().orElse(""),
                         "correct the documents, and run: phoenixmldb-cluster index rebuild " + container + " "
-                                + index.name());
+                                + shellWord(index.name()));
             } else if (state.equals("cancelled")) {
                 throw failure("CANCELLED", index, "was cancelled during its build",
                         "resume it with: phoenixmldb-cluster index rebuild " + container);
