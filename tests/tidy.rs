@@ -44,10 +44,10 @@ const IMPORTS: &[(&str, &[&str])] = &[
     ("schema", &["xquery", "xdm", "memory"]),
     ("store", &["xdm", "types"]),
     ("structure", &["xdm"]),
-    ("engine", &["store"]),
+    ("engine", &["store", "types"]),
     ("shard", &["store", "xdm", "types"]),
     ("protocol", &["access", "shard", "store", "xquery", "xdm", "memory", "types"]),
-    ("runtime", &["protocol", "xdm", "memory"]),
+    ("runtime", &["protocol", "xdm", "memory", "types"]),
     (
         "coordinator",
         &["access", "protocol", "runtime", "schema", "shard", "store", "structure", "xquery", "xdm", "memory", "types"],
@@ -529,6 +529,16 @@ fn test_names_are_understood_at_the_first_reading() {
         long.extend(names.map(|test| format!("{}: {test}", name(&file))));
     }
     assert!(long.is_empty(), "say the promise in at most {TEST_NAME_MAX} characters:\n{}", long.join("\n"));
+}
+
+/// Quotes around a value do not hold if the value contains a quote.
+#[test]
+fn suggested_commands_have_no_handwritten_quotes() {
+    for path in files(".rs").iter().filter(|path| !name(path).contains("test")) {
+        let text = fs::read_to_string(path).unwrap();
+        let found = texts::handwritten_quotes(&text).next();
+        assert_eq!(found, None, "{}: quote the value with types::shell", name(path));
+    }
 }
 
 #[test]

@@ -27,6 +27,7 @@ use futures::{FutureExt, StreamExt};
 use openraft::EntryPayload;
 use openraft::storage::{ApplyResponder, EntryResponder, RaftSnapshotBuilder, RaftStateMachine};
 use parking_lot::Mutex;
+use phoenixmldb_types::panic_message::panic_message;
 use phoenixmldb_types::planted::{self, Bug};
 use std::io;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -207,11 +208,8 @@ fn catch_panic<R>(what: &str, inner: &mut Inner, work: impl FnOnce(&mut Inner) -
     if inner.closed {
         return Err(io::Error::other(format!("{what}: the local state machine is closed")));
     }
-    let done = catch_unwind(AssertUnwindSafe(|| work(inner))).unwrap_or_else(|panic| {
-        let text = panic.downcast_ref::<&str>().map(|text| (*text).to_owned());
-        let text = text.or_else(|| panic.downcast_ref::<String>().cloned()).unwrap_or_default();
-        Err(io::Error::other(format!("{what} panicked: {text}")))
-    });
+    let done = catch_unwind(AssertUnwindSafe(|| work(inner)))
+        .unwrap_or_else(|panic| Err(io::Error::other(format!("{what} panicked: {}", panic_message(&*panic)))));
     inner.closed = done.is_err();
     let fault = done.as_ref().err().and_then(|error| error.get_ref()?.downcast_ref::<StateFault>());
     inner.has_found_corruption = fault.is_some_and(|fault| fault.is_corruption);

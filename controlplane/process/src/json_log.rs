@@ -1,6 +1,7 @@
 //! Keeps standard error valid JSON under `--log-format json`, for the output that bypasses the log: errors that end
 //! the program, and panics. No log level hides these.
 
+use phoenixmldb_types::panic_message::panic_message;
 use serde_json::{Value, json};
 use std::backtrace::{Backtrace, BacktraceStatus};
 use std::ffi::OsString;
@@ -41,7 +42,7 @@ pub(crate) fn error_fields(text: &str) -> Value {
 
 fn panic_fields(panic: &PanicHookInfo<'_>) -> Value {
     let mut fields = json!({
-        "message": panic.payload_as_str().unwrap_or("panic without a message"),
+        "message": panic_message(panic.payload()),
         "thread": std::thread::current().name(),
         "location": panic.location().map(ToString::to_string),
     });

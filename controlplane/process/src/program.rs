@@ -8,6 +8,7 @@ use crate::log_queue::{LogQueue, queue_standard_error, standard_error};
 use crate::signals::end;
 use clap::{ArgMatches, Command};
 use phoenixmldb_raft::Fatal;
+use phoenixmldb_types::panic_message::panic_message;
 use phoenixmldb_usage::NothingToRun;
 use std::backtrace::{Backtrace, BacktraceStatus};
 use std::fs::{File, OpenOptions};
@@ -77,7 +78,9 @@ pub fn start_log(config: &LogConfig) {
 }
 
 fn print_panic(panic: &PanicHookInfo<'_>) {
-    let mut text = format!("thread '{}' {panic}\n", std::thread::current().name().unwrap_or("<unnamed>"));
+    let location = panic.location().map(ToString::to_string).unwrap_or_default();
+    let (thread, message) = (std::thread::current(), panic_message(panic.payload()));
+    let mut text = format!("thread '{}' panicked at {location}:\n{message}\n", thread.name().unwrap_or("<unnamed>"));
     let backtrace = Backtrace::capture();
     if backtrace.status() == BacktraceStatus::Captured {
         text += &format!("stack backtrace:\n{backtrace}");
@@ -85,7 +88,7 @@ fn print_panic(panic: &PanicHookInfo<'_>) {
     drop(standard_error().write_all(text.as_bytes()));
 }
 
-/// Opens the file for appending, so that it can be rotated by truncation. The log can contain query text, so a new file
+/// Opens the file for appending, so that it can be rotated by truncation. The log has the shapes of queries, so a new file
 /// is readable by its owner only.
 fn open_log_file(path: &Path) -> std::io::Result<File> {
     if let Some(directory) = path.parent() {

@@ -564,8 +564,12 @@ pub const HIDDEN_DOCUMENTS_MAX: usize = 1_000;
 /// a conflict with a client repeats little.
 pub const VALUE_DIRECTORY_PAGE_DOCUMENTS: u32 = 500;
 
-/// Rejected documents that a failed build names, in documents. They are part of the cluster map.
+/// Rejected documents that the listing of a failed index names, in documents: enough to show what is wrong.
 pub const BUILD_FAILURE_EXAMPLES_MAX: usize = 10;
+
+/// Part of a request's time that a listing spends on finding those documents, as a divisor: the search reads the container,
+/// and the listing must still arrive in time.
+pub const FAILURE_SEARCH_SHARE: u32 = 5;
 
 /// Documents with one value that a lookup reads from a value directory, in entries. More of them are on most shards anyway.
 pub const LOOKUP_ENTRIES_MAX: u32 = 256;

@@ -25,6 +25,7 @@ use parking_lot::{Mutex, RwLock};
 use phoenixmldb_store::keyspace;
 use phoenixmldb_store::kv::{Batch, Caching, Cf, Cursor, Kv, KvError, Scan, Snapshot, Write};
 use phoenixmldb_store::resident::{ReadCounts, Resident};
+use phoenixmldb_types::limits::{INFO_LOG_BYTES_MAX, INFO_LOG_FILES_MAX};
 use rocksdb::{
     BoundColumnFamily, Cache, ColumnFamilyDescriptor, DB, DBWithThreadMode, Direction, FlushOptions, IteratorMode,
     MultiThreaded, Options, ReadOptions, SnapshotWithThreadMode, WriteBatch, WriteOptions,
@@ -141,7 +142,8 @@ impl RocksEngine {
         options.set_atomic_flush(true);
         options.set_manifest_preallocation_size(MANIFEST_PREALLOCATED_BYTES);
         options.set_max_background_jobs(i32::try_from(background_jobs).unwrap_or(i32::MAX));
-        options.set_keep_log_file_num(4);
+        options.set_max_log_file_size(INFO_LOG_BYTES_MAX);
+        options.set_keep_log_file_num(INFO_LOG_FILES_MAX);
         options.set_bytes_per_sync(BYTES_PER_SYNC);
         options.set_auto_tuned_ratelimiter(BACKGROUND_BYTES_PER_S_MAX, BACKGROUND_REFILL_US, BACKGROUND_FAIRNESS);
         let cache = Cache::new_lru_cache(block_cache_bytes as usize);

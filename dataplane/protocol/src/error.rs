@@ -411,6 +411,23 @@ impl CoordinatorError {
         )
     }
 
+    /// The text for a log, from which a purge cannot remove anything: only the code, if the message may quote a document
+    /// or its name.
+    #[must_use]
+    pub fn for_log(&self) -> String {
+        let is_about_cluster = matches!(
+            self,
+            Self::Forming { .. }
+                | Self::WrongEpoch { .. }
+                | Self::ShardSplit { .. }
+                | Self::Deadline { .. }
+                | Self::Overloaded { .. }
+                | Self::NotAdmitted { .. }
+                | Self::Internal { .. }
+        );
+        if is_about_cluster || self.lacks_quorum() { self.to_string() } else { self.code().name().to_owned() }
+    }
+
     #[must_use]
     pub fn code(&self) -> Code {
         match self {

@@ -4,6 +4,7 @@
 use crate::limits::BLOCKING_BYTES_MIN;
 use futures::FutureExt;
 use phoenixmldb_protocol::error::CoordinatorError;
+use phoenixmldb_types::panic_message::panic_message;
 use std::any::Any;
 use std::future::Future;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -97,8 +98,7 @@ pub fn catch_panic_async<T>(
 }
 
 fn panic_error(what: &'static str, panic: &(dyn Any + Send)) -> CoordinatorError {
-    let message = panic.downcast_ref::<String>().map(String::as_str).or(panic.downcast_ref::<&str>().copied());
-    let reason = format!("internal error on this node: {}", message.unwrap_or("see the node's log for details"));
+    let reason = format!("internal error on this node: {}", panic_message(panic));
     CoordinatorError::Internal { what, reason }
 }
 

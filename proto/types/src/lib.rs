@@ -44,6 +44,7 @@ pub mod media_type;
 pub mod metadata;
 pub mod migrations;
 pub mod name;
+pub mod panic_message;
 pub mod placement;
 pub mod planted;
 pub mod retention;
@@ -51,8 +52,10 @@ pub mod rules;
 pub mod security;
 pub mod shard_map;
 pub mod shard_split;
+pub mod shell;
 pub mod timeline;
 pub mod timestamp;
+pub mod trusted_hosts;
 pub mod units;
 pub mod user_reset;
 pub mod value_directory;
@@ -87,6 +90,7 @@ pub use rules::{ContainerRules, Namespaces, RulesUpdate, Schemas, ValidationMode
 pub use security::{Security, SecurityLevel};
 pub use shard_map::{Epoch, HashRange, Shard, ShardMap, Split};
 pub use timestamp::Timestamp;
+pub use trusted_hosts::{Network, TrustedHosts};
 pub use value_directory::{DirectoryState, ValueDirectory};
 
 /// Version of the public and internal APIs: the `v1` in the names of their packages. Nodes and clients work together

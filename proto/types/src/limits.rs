@@ -111,3 +111,10 @@ pub const NAMESPACE_BYTES_MAX: usize = 512;
 
 /// Most schema warnings that an update or a load reports, in violations: `container validate` lists all of them.
 pub const WARNINGS_MAX: usize = 20;
+
+/// Size at which RocksDB starts a new info log, in bytes. It would otherwise do so only at a restart, and every round of
+/// erasure adds 80 KB.
+pub const INFO_LOG_BYTES_MAX: usize = 4 << 20;
+
+/// Info logs that each RocksDB database retains, in files: enough for the last few restarts.
+pub const INFO_LOG_FILES_MAX: usize = 4;

@@ -15,13 +15,22 @@ use crate::migrations::{Entries, IndexFormat};
 use crate::timestamp::Timestamp;
 use serde::{Deserialize, Serialize};
 
-/// Why a directory could not be built.
+/// Why a directory could not be built. It names no documents, because a purge does not reach the control state.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 pub struct BuildFailure {
     /// The documents that the index rejects.
     pub documents: u64,
-    /// What is wrong with the first of them. It names documents, but no values.
-    pub examples: Vec<String>,
+    /// Release 0.6.0 stored names here, and cannot read a failure without the list. No command's effect depends on it.
+    #[serde(skip_deserializing)]
+    examples: [(); 0],
+}
+
+impl BuildFailure {
+    /// The failure of an index that rejects this many documents.
+    #[must_use]
+    pub const fn new(documents: u64) -> Self {
+        Self { documents, examples: [] }
+    }
 }
 
 /// See the diagram above.
@@ -128,4 +137,16 @@ pub struct DirectoryStep {
 #[must_use]
 pub fn placing_part(entry: &str) -> &str {
     entry.rsplit_once('/').map_or(entry, |(bucket, _)| bucket)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_failure_of_an_earlier_release_loses_its_names() {
+        let stored = r#"{"failed":{"documents":2,"examples":["b.xml has the same value as a.xml"]}}"#;
+        let state: DirectoryState = serde_json::from_str(stored).unwrap();
+        assert_eq!(serde_json::to_string(&state).unwrap(), r#"{"failed":{"documents":2,"examples":[]}}"#);
+    }
 }

@@ -38,6 +38,7 @@ use phoenixmldb_raft::meter::Histogram;
 use phoenixmldb_raft::{LogEngine, LogMetrics, LogOp, raise_priority};
 use phoenixmldb_types::GroupId;
 use phoenixmldb_types::clock::{Clock, SystemClock};
+use phoenixmldb_types::limits::{INFO_LOG_BYTES_MAX, INFO_LOG_FILES_MAX};
 use reclaim::{PurgedRanges, Reclaimer};
 use rocksdb::{
     BlockBasedOptions, BoundColumnFamily, Cache, ColumnFamilyDescriptor, DB, DBWithThreadMode, Direction, IteratorMode,
@@ -219,7 +220,8 @@ impl RocksLog {
         options.create_missing_column_families(true);
         options.set_max_background_jobs(2);
         options.set_max_total_wal_size(WAL_WRITE_BUFFERS_MAX * buffer_bytes);
-        options.set_keep_log_file_num(4);
+        options.set_max_log_file_size(INFO_LOG_BYTES_MAX);
+        options.set_keep_log_file_num(INFO_LOG_FILES_MAX);
         options.set_bytes_per_sync(BYTES_PER_SYNC);
         options.set_auto_tuned_ratelimiter(BACKGROUND_BYTES_PER_S_MAX, 10_000, 10);
         options.set_wal_recovery_mode(rocksdb::DBRecoveryMode::TolerateCorruptedTailRecords);

@@ -8,6 +8,7 @@ use std::path::{Path, PathBuf};
 /// Words that compression leaves legible. The first sorts last, so that the manifest of a table file quotes its index entry.
 const DOCUMENT: &str = "zwtgmlqucavltalsfyxaaoyj";
 const CONTAINER: &str = "gvrcaatgcqibenehslimakke";
+const NAME: &str = "hpqsdnvbwyreoixjtumclkag";
 const KEPT: &str = "fkaflmggflhavoqezwdissyk";
 
 fn files_with(folder: &Path, word: &str) -> Vec<PathBuf> {
@@ -45,6 +46,9 @@ async fn purged_text_leaves_all_files_even_of_a_node_that_was_down() {
         let others = (0..20).map(|number| document(number.to_string(), format!("<p>number {number}</p>")));
         load(&servers.client, container, others.chain([document("a", format!("<p>{word}</p>"))])).await;
     }
+    load(&servers.client, "gone", [document(NAME, "<p>number 1</p>")]).await;
+    let failed = run(&["index", "create", "gone", "once: p", "--unique"]);
+    assert!(String::from_utf8_lossy(&failed.stderr).contains(&format!("{NAME} has the same value as 1")), "{failed:?}");
     assert!(quote(&at[0], "people", KEYS[0]).await.body.contains(DOCUMENT));
     assert!(quote(&at[0], "kept", KEYS[1]).await.body.contains(KEPT));
     until("the columns are built", || async {
@@ -65,7 +69,10 @@ async fn purged_text_leaves_all_files_even_of_a_node_that_was_down() {
 
     assert_eq!(files_with(servers.folder(), DOCUMENT), [] as [PathBuf; 0]);
     assert_eq!(files_with(servers.folder(), CONTAINER), [] as [PathBuf; 0]);
+    assert_eq!(files_with(servers.folder(), NAME), [] as [PathBuf; 0]);
     assert!(!files_with(servers.folder(), KEPT).is_empty());
+    let unbounded = files_with(servers.folder(), "  max_log_file_size=0\n  ");
+    assert_eq!(unbounded, [] as [PathBuf; 0], "every erasure adds to the info logs of RocksDB");
     healthy(&servers.client).await;
     let replayed = quote(&at[0], "people", KEYS[0]).await;
     assert!(replayed.headers.contains_key("phoenixml-result-omitted") && !replayed.body.contains(DOCUMENT));

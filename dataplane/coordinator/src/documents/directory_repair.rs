@@ -232,7 +232,7 @@ impl Coordinator {
             }
         }
         Err(CoordinatorError::Overloaded {
-            what: format!("{} keeps changing while its directory entry is repaired", document.name),
+            what: "a document keeps changing while its directory entry is repaired".to_owned(),
         })
     }
 

@@ -7,7 +7,9 @@ use super::claims::Found;
 use super::entry::{EntryChange, directory_prefix};
 use crate::coordinator::Coordinator;
 use crate::documents::shard_pages::merge_pages;
-use crate::limits::{BUILD_FAILURE_EXAMPLES_MAX, BUILD_REPORT_MS, FAN_OUT_MAX, VALUE_DIRECTORY_PAGE_DOCUMENTS};
+use crate::limits::{
+    BUILD_FAILURE_EXAMPLES_MAX, BUILD_REPORT_MS, FAILURE_SEARCH_SHARE, FAN_OUT_MAX, VALUE_DIRECTORY_PAGE_DOCUMENTS,
+};
 use futures::{StreamExt, TryStreamExt};
 use phoenixmldb_protocol::error::CoordinatorError;
 use phoenixmldb_protocol::transport::{PageRequest, Read};
@@ -28,7 +30,7 @@ type Result<T> = std::result::Result<T, CoordinatorError>;
 pub struct DirectoryJob {
     is_fenced: bool,
     after: Option<DocumentName>,
-    failure: BuildFailure,
+    documents_rejected: u64,
     documents_done: u64,
     reported_at: Option<Instant>,
 }
@@ -68,20 +70,20 @@ impl Coordinator {
                 let rebuilt = with_built_formats(container);
                 let survey = self.survey_values(&rebuilt, &is_built, job.after.as_ref(), at, deadline).await?;
                 self.commit_entries(at, survey.missing, deadline).await?;
-                let failure = with_rejected(&job.failure, survey.rejected);
+                let rejected = job.documents_rejected + survey.rejected.len() as u64;
                 if survey.end.is_some() {
                     job.after = survey.end;
-                    job.failure = failure;
+                    job.documents_rejected = rejected;
                     job.documents_done += survey.documents as u64;
                     if job.reported_at.is_some_and(|at| at.elapsed() < Duration::from_millis(BUILD_REPORT_MS)) {
                         return Ok(());
                     }
                     job.reported_at = Some(Instant::now());
                     Some(DirectoryState::Building)
-                } else if failure.documents == 0 {
+                } else if rejected == 0 {
                     Some(DirectoryState::Complete(self.now(limit).await?))
                 } else {
-                    Some(DirectoryState::Failed(failure))
+                    Some(DirectoryState::Failed(BuildFailure::new(rejected)))
                 }
             }
             DirectoryState::Retiring => Some(DirectoryState::Sweeping),
@@ -106,6 +108,47 @@ impl Coordinator {
         };
         let change = ContainerChange::Indexes(IndexChange::Advance(step));
         self.control().change_container(&container.name, change, None).await.map(drop)
+    }
+
+    /// Searches for some of the documents that a failed index rejects, and describes them. Their names are stored nowhere
+    /// else, so that a purge removes them. `None`: the index has not failed, or the caller may not see names.
+    #[boxed]
+    pub async fn rejected_examples<'a>(
+        &'a self,
+        container: &'a MapContainer,
+        index: &'a str,
+        limit: Duration,
+    ) -> Option<String> {
+        let failed = container.directory_of(index).filter(|_| self.may_see_names(container))?;
+        let DirectoryState::Failed(failure) = &failed.state else { return None };
+        let wanted = usize::try_from(failure.documents).unwrap_or(usize::MAX).min(BUILD_FAILURE_EXAMPLES_MAX);
+        let deadline = Instant::now() + limit / FAILURE_SEARCH_SHARE;
+        // A failed directory keeps its entries, but only a maintained one is surveyed.
+        let mut surveyed = container.clone();
+        surveyed.index_changes.directories = vec![ValueDirectory { state: DirectoryState::Building, ..failed.clone() }];
+        let mut examples = Vec::new();
+        let search = async {
+            let mut after = None;
+            loop {
+                let at = self.now(deadline.saturating_duration_since(Instant::now())).await?;
+                let survey = self.survey_values(&surveyed, &|_| true, after.as_ref(), at, deadline).await?;
+                let found = survey.rejected.into_iter().map(|(name, fault)| format!("{name} {fault}"));
+                examples.extend(found.take(wanted - examples.len()));
+                after = survey.end;
+                if after.is_none() || examples.len() == wanted {
+                    return Ok::<_, CoordinatorError>(());
+                }
+            }
+        };
+        if !matches!(tokio::time::timeout_at(deadline, search).await, Ok(Ok(()))) {
+            let list = format!("phoenixmldb-cluster index ls {} --timeout 10m", container.name);
+            examples.push(format!("the search for them did not finish; to search longer: {list}"));
+        } else if examples.is_empty() {
+            examples.push("none was found again, so a rebuild may succeed".to_owned());
+        } else if failure.documents > examples.len() as u64 {
+            examples.push("…".to_owned());
+        }
+        Some(examples.join("; "))
     }
 
     /// The names of one page, and the last of them if more follow.
@@ -194,13 +237,4 @@ fn with_built_formats(container: &MapContainer) -> MapContainer {
         directory.format = container.format_after_build(directory);
     }
     rebuilt
-}
-
-fn with_rejected(failure: &BuildFailure, rejected: BTreeMap<DocumentName, String>) -> BuildFailure {
-    let documents = failure.documents + rejected.len() as u64;
-    let new = rejected.into_iter().map(|(name, fault)| format!("{name} {fault}"));
-    BuildFailure {
-        documents,
-        examples: failure.examples.iter().cloned().chain(new).take(BUILD_FAILURE_EXAMPLES_MAX).collect(),
-    }
 }

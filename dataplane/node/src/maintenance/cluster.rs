@@ -68,7 +68,7 @@ impl Job for LossRepair {
         if repair.timeline != map.shards.timeline() {
             *repair = Repair { timeline: map.shards.timeline(), ..Repair::default() };
         }
-        Box::pin(repair.step(replicas.coordinator()?, &map)).await?;
+        Box::pin(repair.step(replicas.coordinator()?, &map)).await.map_err(|error| error.for_log())?;
         Ok(Next::Now)
     }
 }

@@ -47,8 +47,13 @@ impl Job for DirectoryBuilds {
                     Err(error) if error.code() == Code::TxnConflict => {}
                     Err(error) => {
                         failure = Some(
-                            format!("index {} of container {}: {error}", directory.definition.name(), container.name)
-                                .into(),
+                            format!(
+                                "index {} of container {}: {}",
+                                directory.definition.name(),
+                                container.name,
+                                error.for_log()
+                            )
+                            .into(),
                         );
                     }
                 }

@@ -296,8 +296,8 @@ impl Replicas {
         let (guard, document) = (self.state_changes(shard).guard(), keyspace::document(shard, *container, name));
         let info = mvcc::version(&*self.kv.snapshot(), &document, *version).map_err(|error| failed(&error))?;
         let info = info.filter(|info| places.iter().all(|place| (*place as usize) < info.blocks.len()));
-        let info = info
-            .ok_or_else(|| TransportError::Unreachable(format!("the replica does not have this version of {name}")))?;
+        let info =
+            info.ok_or_else(|| TransportError::Unreachable(format!("the replica lacks the version {version}")))?;
         let read = |view: &dyn Snapshot| {
             let (mut blocks, mut bytes, mut wanted) = (Vec::new(), 0, wanted.clone());
             for place in places.iter().map(|place| *place as usize) {

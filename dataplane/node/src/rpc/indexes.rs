@@ -4,6 +4,7 @@ use super::containers::call_id;
 use super::wire::for_caller;
 use crate::error::status;
 use crate::metrics::counters::{Method, NodeCounters};
+use futures::future::join_all;
 use phoenixmldb_coordinator::{Coordinator, CoordinatorError};
 use phoenixmldb_proto::deadline::limit;
 use phoenixmldb_proto::v1::index_service_server::IndexService;
@@ -31,22 +32,18 @@ impl IndexRpc {
     }
 }
 
-fn failure_text(failure: &BuildFailure, names_documents: bool) -> String {
-    let BuildFailure { documents, examples } = failure;
-    let count = format!("the index rejects {documents} existing document{}", if *documents == 1 { "" } else { "s" });
-    let more = if *documents > examples.len() as u64 { "; …" } else { "" };
-    if names_documents { format!("{count}: {}{more}", examples.join("; ")) } else { count }
+fn failure_text(failure: &BuildFailure) -> String {
+    let documents = failure.documents;
+    format!("the index rejects {documents} existing document{}", if documents == 1 { "" } else { "s" })
 }
 
 /// The indexes of a container, in the order in which they were declared.
-fn to_wire(coordinator: &Coordinator, container: &MapContainer) -> Vec<IndexInfo> {
+fn to_wire(container: &MapContainer) -> Vec<IndexInfo> {
     let changes = &container.index_changes;
     let info = |index: DeclaredIndex| {
         let directory = container.directory_of(index.definition.name());
         let (state, failure) = match directory.map(|directory| &directory.state) {
-            Some(DirectoryState::Failed(failure)) => {
-                ("failed", failure_text(failure, coordinator.may_see_names(container)))
-            }
+            Some(DirectoryState::Failed(failure)) => ("failed", failure_text(failure)),
             None | Some(DirectoryState::Complete(_)) if index.since <= changes.built => ("complete", String::new()),
             _ if changes.is_cancelled => ("cancelled", String::new()),
             _ => ("building", String::new()),
@@ -98,7 +95,7 @@ impl IndexRpc {
         let change = IndexChange::create(definition.clone(), if_not_exists);
         let changed = coordinator.change_indexes(&container, &change, call_id(id.as_deref())?, limit).await;
         let (container, created) = changed.map_err(status)?;
-        let index = to_wire(&coordinator, &container).into_iter().find(|index| index.name == definition.name());
+        let index = to_wire(&container).into_iter().find(|index| index.name == definition.name());
         Ok(Response::new(CreateIndexResponse { index, created }))
     }
 
@@ -115,7 +112,7 @@ impl IndexRpc {
         let (limit, coordinator) = (limit(&request), for_caller(&self.coordinator, &request)?);
         let ListIndexesRequest { container, with_counts, with_automatic } = request.into_inner();
         let container = coordinator.described_container(&container).await.map_err(status)?;
-        let mut indexes = to_wire(&coordinator, &container);
+        let mut indexes = to_wire(&container);
         if with_counts {
             let counts = coordinator.index_counts(&container, limit).await.map_err(status)?;
             for (index, (unfit, unspecific)) in indexes.iter_mut().zip(counts).filter(|(index, _)| !index.outdated) {
@@ -123,6 +120,11 @@ impl IndexRpc {
                 index.unfit = Some(if index.definition.contains(" as ") { unfit } else { 0 });
                 index.unspecific = Some(unspecific);
             }
+        }
+        let found =
+            join_all(indexes.iter().map(|index| coordinator.rejected_examples(&container, &index.name, limit))).await;
+        for (index, examples) in indexes.iter_mut().zip(found) {
+            index.failure.extend(examples.map(|examples| format!(": {examples}")));
         }
         indexes.retain(|index| with_automatic || !index.automatic);
         Ok(Response::new(ListIndexesResponse { indexes }))
@@ -142,7 +144,7 @@ impl IndexRpc {
         let chosen = Some(name.clone()).filter(|name| !name.is_empty());
         let change = IndexChange::rebuild(chosen);
         let changed = coordinator.change_indexes(&container, &change, call_id(id.as_deref())?, limit).await;
-        let mut indexes = to_wire(&coordinator, &changed.map_err(status)?.0);
+        let mut indexes = to_wire(&changed.map_err(status)?.0);
         indexes.retain(|index| index.state == "building" && (!index.automatic || index.name == name));
         Ok(Response::new(RebuildIndexesResponse { indexes }))
     }

@@ -50,8 +50,9 @@ impl StagedBlocks {
         let options = ParseOptions { has_stored_doctype: true, ..ParseOptions::default() };
         let parsed =
             PieceParser::open(pieces, &options).and_then(|parser| EncodedDocument::from_pieces(parser, &mut store));
-        if let Err(error) = parsed {
-            tracing::debug!(%error, "a document of the backup cannot be staged");
+        if parsed.is_err() {
+            // The error would quote the document.
+            tracing::debug!("a document of the backup cannot be staged");
         }
         stored
     }

@@ -258,9 +258,9 @@ impl Driver<'_> {
                     let place = block.place;
                     let read = |view: &dyn Snapshot| content::block(view, &document, &info, place);
                     let version = self.replicas.stored_version(&guard, (parent, container, &name), &info);
-                    match Box::pin(version.repair_and_read(block, read)).await {
+                    match Box::pin(version.repair_for_job(block, read)).await {
                         Ok(_) => continue,
-                        Err(error) => format!("an intact replica of {name} ({error})"),
+                        Err(error) => format!("an intact replica of a document ({error})"),
                     }
                 }
             };

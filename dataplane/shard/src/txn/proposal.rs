@@ -78,7 +78,7 @@ fn check_intents(
         let version = mvcc::record_at(snapshot, &keyspace::document(shard, *container, name), txn.start_ts)?;
         if version.is_some_and(|version| version.commit_ts() == txn.start_ts) {
             return Ok(Some(format!(
-                "{name} has a version at {}, which is also the transaction's start timestamp",
+                "a document has a version at {}, which is also the transaction's start timestamp",
                 txn.start_ts
             )));
         }

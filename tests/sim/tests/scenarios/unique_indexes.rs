@@ -103,13 +103,19 @@ fn a_build_reports_duplicates_and_succeeds_once_they_are_gone() {
         let [DirectoryState::Failed(failure)] = &change_index(&cluster.world, "sim", create).await[..] else {
             panic!()
         };
+        assert_eq!(failure.documents, 2);
+        let examples = async || {
+            let container = here.described_container("sim").await.unwrap();
+            here.rejected_examples(&container, "n", LIMIT).await.unwrap()
+        };
         assert_eq!(
-            failure.examples,
-            ["b has the same value as a", "c has a value that is not of the type of the index 'n as number unique'"]
+            examples().await,
+            "b has the same value as a; c has a value that is not of the type of the index 'n as number unique'"
         );
 
         store(here, "b", "<u><n>2</n></u>").await.unwrap();
         store(here, "c", "<u/>").await.unwrap();
+        assert_eq!(examples().await, "none was found again, so a rebuild may succeed");
         let rebuild = IndexChange::Rebuild { name: Some("n".to_owned()), words_version: 0, converts: None };
         assert!(matches!(change_index(&cluster.world, "sim", rebuild).await[..], [DirectoryState::Complete(_)]));
         assert_eq!(store(here, "c", "<u><n>2</n></u>").await, Err(Code::UniqueViolation));
