@@ -1,7 +1,10 @@
 # A cluster of three nodes. Build the image first: deploy/docker/build.sh
 #
-# Only this machine can reach the ports, because there is no authentication. To serve a private network, replace 127.0.0.1 by the
-# machine's address there. Docker ignores the rules of ufw and firewalld. secure.yml is the same cluster with encryption and logins.
+# This machine's clients arrive from Docker's gateway address, which the empty cluster trusts as soon as they write. If an error
+# names another address, admit it with: docker compose exec node1 phoenixmldb-cluster allow ADDRESS
+#
+# Only this machine can reach the ports. To serve other hosts, replace 127.0.0.1 by the machine's private address. Docker ignores the
+# rules of ufw and firewalld, and can make every client appear as the gateway, so prefer secure.yml, which requires a login.
 services:
   node1:
     image: phoenixmldb/server:local

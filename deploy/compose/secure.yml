@@ -1,4 +1,4 @@
-# A cluster of three nodes that closes itself: nodes have certificates, clients encrypt and sign in.
+# A cluster of three nodes whose clients must use TLS and log in.
 #
 #   deploy/docker/build.sh
 #   (umask 077; openssl rand -hex 16 > deploy/compose/admin.password)

@@ -40,6 +40,8 @@ services:
   dashboard:
     image: phoenixmldb/server:local
     entrypoint: ["/bin/phoenixmldb-cluster", "--endpoint", "d1:5432,d2:5432,d3:5432", "dashboard"]
+    # A member's address needs no credentials.
+    network_mode: "service:c1"
     profiles: ["dashboard"]
 volumes:
   c1-data:

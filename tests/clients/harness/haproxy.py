@@ -1,4 +1,4 @@
-"""HAProxy in front of an unsecured cluster, balancing every request without affinity."""
+"""HAProxy in front of a cluster without users, balancing every request without affinity."""
 
 import socket
 import subprocess
